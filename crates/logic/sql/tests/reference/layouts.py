@@ -6,11 +6,15 @@ from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from random import Random
 
+from events import DAMAGED, EVENT_HASHES, EVENT_TABLES, EVENTS, TYPES
 from harness import resp
 from harness.cluster import Cluster
-from harness.process import wait_until
+from harness.process import require, wait_until
 from local import spread_leaders
-from tables import DENSE, INDEXES, LARGE, ORDERS, TABLES, Cell, Table
+from tables import DENSE, INDEXES, LARGE, ORDERS, TABLES, Cell
+from terms import listed
+
+CACHED = [LARGE, *EVENT_TABLES]
 
 
 def spelling(cell: Cell, random: Random) -> str:
@@ -45,12 +49,22 @@ def record(row: Mapping[str, Cell], random: Random, is_irregular: bool) -> str:
     return "{" + f"{space},{space}".join(pairs) + "}"
 
 
-def store_hashes(cluster: Cluster, table: Table, random: Random) -> None:
-    with resp.connect(cluster.nodes()[0]["redis"]) as connection:
-        for key, row in table.rows.items():
-            names = [name for name, cell in row.items() if cell is not None or random.random() < 0.5]
-            words = [word for name in names for word in (name, spelling(row[name], random))]
-            resp.send(connection, "HSET", key.removeprefix("redis/0/"), *words)
+def hash_of(row: Mapping[str, Cell], random: Random) -> dict[str, str]:
+    names = [name for name, cell in row.items() if cell is not None or random.random() < 0.5]
+    return {name: spelling(row[name], random) for name in names}
+
+
+def store_hashes(cluster: Cluster, hashes: Mapping[str, Mapping[str, str]]) -> None:
+    """In one pipeline, whose short replies fit the buffer of the socket."""
+    commands = [
+        resp.encode("HSET", key.removeprefix("redis/0/"), *(word for pair in fields.items() for word in pair))
+        for key, fields in hashes.items()
+    ]
+    with resp.connect(cluster.nodes()[0]["redis"]) as connection, connection.makefile("rb") as replies:
+        connection.sendall(b"".join(commands))
+        for key in hashes:
+            reply = replies.readline()
+            require(reply.startswith(b":"), f"HSET {key}: {reply!r}")
 
 
 def in_one_range(cluster: Cluster) -> None:
@@ -60,19 +74,31 @@ def in_one_range(cluster: Cluster) -> None:
         values |= {table.name + end: '{"qty":1,"price":1}' for end in ["", ".", "0"]}
         match table.form:
             case "hash":
-                store_hashes(cluster, table, random)
+                store_hashes(cluster, {key: hash_of(row, random) for key, row in table.rows.items()})
             case "plain":
                 values |= {key: spelling(row["_value"], random) for key, row in table.rows.items()}
             case "json":
                 values |= {key: record(row, random, table.is_irregular(key)) for key, row in table.rows.items()}
+    values |= {key: events.record(key) for events in (EVENTS, DAMAGED) for key in events.keys}
+    store_hashes(cluster, {key: {name: row[name].text for name in row} for key, row in EVENT_HASHES.rows.items()})
     file = cluster.dir / "rows.jsonl"
     file.write_text("".join(json.dumps({"key": key, "value": value}) + "\n" for key, value in values.items()))
     cluster.run("import", file)
 
 
+def with_columns(cluster: Cluster) -> None:
+    """Caches every field, so that a query that is repeated alone reads columns too."""
+    fields = {table.name: list(TYPES) for table in EVENT_TABLES}
+    fields[LARGE.name] = [f'"{column.name}"' if " " in column.name else column.name for column in LARGE.columns]
+    for table, names in fields.items():
+        counts = listed(*(f"count({name})" for name in names))
+        cluster.run("sql", f'SELECT {counts} FROM "{table}"')
+
+
 def in_many_ranges(cluster: Cluster) -> None:
     """Among them are an empty range, one with a single row, and those that two tables share."""
-    bounds = [table.keys[len(table.keys) * share // 100] for table in TABLES for share in (10, 35, 60)]
+    bounds = [table.keys[len(table.keys) * share // 100] for table in TABLES for share in (10, 60)]
+    bounds += [EVENTS.keys[1500], EVENTS.keys[3000], DAMAGED.keys[500], EVENT_HASHES.keys[40]]
     for key in [*bounds, DENSE.keys[1], ORDERS.keys[150], ORDERS.keys[150] + "!", ORDERS.keys[151], "large/京/"]:
         cluster.run("range", "split", key)
     spread_leaders(cluster, [DENSE.keys[-1], LARGE.keys[-1], ORDERS.keys[-1]])

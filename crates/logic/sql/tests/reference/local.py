@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from decimal import Decimal
+from typing import NamedTuple
 
 from harness.cluster import Cluster
 from harness.process import Failed
@@ -34,20 +35,30 @@ class Refused(Exception):
     """The command has ended with an error."""
 
 
+class Warned(NamedTuple):
+    code: str
+    message: str
+    number: int
+
+
 @dataclass(frozen=True)
 class Answer:
     columns: list[str]
     rows: list[list[Value]]
-    invalid_values: int
+    warnings: list[Warned]
     rows_read: int
     ranges: int
+
+    @property
+    def codes(self) -> frozenset[str]:
+        return frozenset(warning.code for warning in self.warnings)
 
 
 class Shell:
     """One process answers many statements, because its start takes longer than most of them."""
 
-    def __init__(self, cluster: Cluster) -> None:
-        self.cluster = cluster
+    def __init__(self, cluster: Cluster, *flags: str) -> None:
+        self.cluster, self.flags = cluster, flags
         self.process: subprocess.Popen[bytes] | None = None
         self.errors = cluster.dir / f"shell-{id(self)}.log"
 
@@ -69,11 +80,11 @@ class Shell:
                 raise Refused(f"exit code {code}: {self.errors.read_text()[-1000:].strip()}")
         finally:
             watchdog.cancel()
-        invalid = sum(int(warning["count"]) for warning in answer["warnings"] if warning["code"] == "invalid_values")
-        return Answer(answer["columns"], answer["rows"], invalid, int(answer["rows_read"]), int(answer["ranges"]))
+        warnings = [Warned(one["code"], one["message"], int(one["count"])) for one in answer["warnings"]]
+        return Answer(answer["columns"], answer["rows"], warnings, int(answer["rows_read"]), int(answer["ranges"]))
 
     def start(self) -> subprocess.Popen[bytes]:
-        argv, pipe = [str(self.cluster.binary), "sql"], subprocess.PIPE
+        argv, pipe = [str(self.cluster.binary), "sql", *self.flags], subprocess.PIPE
         with self.errors.open("wb") as errors:
             return subprocess.Popen(argv, env=self.cluster.env, stdin=pipe, stdout=pipe, stderr=errors)
 

@@ -5,14 +5,11 @@ import tempfile
 from collections.abc import Mapping, Sequence
 
 import duckdb
+from events import TYPES, Events
 from tables import Column, Table
 from terms import Kind, listed
 
-SETTINGS = [
-    "threads = 1",
-    "autoinstall_known_extensions = false",
-    "TimeZone = 'UTC'",
-]
+SETTINGS = ["threads = 1", "autoinstall_known_extensions = false", "TimeZone = 'UTC'"]
 
 
 def type_of(column: Column) -> str:
@@ -41,24 +38,40 @@ class Unanswered(Exception):
 
 
 class Oracle:
-    def __init__(self, tables: Sequence[Table] = ()) -> None:
+    def __init__(self, tables: Sequence[Table | Events] = ()) -> None:
         self.connection = duckdb.connect()
         for setting in SETTINGS:
             self.ask(f"SET {setting}")
         for table in tables:
-            self.create(table)
+            if isinstance(table, Events):
+                self.create_events(table)
+            else:
+                self.create(table)
 
     def create(self, table: Table) -> None:
         cells = {column.name: f"CAST(cells[{at}] AS {type_of(column)})" for at, column in enumerate(table.columns, 1)}
         columns = listed(*(f'{text} AS "{name}"' for name, text in nested(cells).items()))
+        self.load(table.name, columns, {key: list(row.values()) for key, row in table.rows.items()})
+
+    def create_events(self, table: Events) -> None:
+        """A broken record has the values that its writer meant. Only excuses read `broken` and the spellings."""
+        types = {"broken": "BOOLEAN"}
+        for name, typed in TYPES.items():
+            types |= {name: typed, f"{name}_text": "TEXT"}
+        columns = listed(*(f"cells[{at}]::{typed} AS {name}" for at, (name, typed) in enumerate(types.items(), 1)))
+        rows = {
+            key: [key in table.broken, *(part for name in TYPES for part in row.get(name, (None, None))[:2])]
+            for key, row in table.rows.items()
+        }
+        self.load(table.name, columns, rows)
+
+    def load(self, name: str, columns: str, rows: Mapping[str, Sequence[object]]) -> None:
         with tempfile.NamedTemporaryFile("w") as file:
-            json.dump(
-                [{"_key": key, "cells": list(row.values())} for key, row in table.rows.items()], file, default=str
-            )
+            file.write(json.dumps([{"_key": key, "cells": cells} for key, cells in rows.items()], default=str))
             file.flush()
             source = f"read_json('{file.name}', columns = {{_key: 'TEXT', cells: 'TEXT[]'}})"
-            self.ask(f'CREATE TABLE "{table.name}" AS SELECT _key, {columns} FROM {source}')
-        self.ask(f'CREATE VIEW "{table.name}/" AS FROM "{table.name}"')
+            self.ask(f'CREATE TABLE "{name}" AS SELECT _key, {columns} FROM {source}')
+        self.ask(f'CREATE VIEW "{name}/" AS FROM "{name}"')
 
     def ask(self, statement: str) -> list[tuple[object, ...]]:
         try:

@@ -1,14 +1,24 @@
 """The random statement of a seed."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from random import Random
 
+from events import Events
 from expressions import QUOTIENT_TOLERANCE
 from scopes import STDDEV_DIGITS_MAX, STDDEV_TOLERANCE, Constants, Groups, Rows
-from tables import DENSE, HASHES, INDEXES, LARGE, ORDERS, SCORES
+from tables import DENSE, HASHES, INDEXES, LARGE, ORDERS, SCORES, Table
 from terms import Kind, Term, either, for_duckdb, for_isotherm, listed
 
 TABLE_WEIGHTS = {ORDERS: 10, DENSE: 4, LARGE: 3, HASHES: 2, SCORES: 1}
+
+
+@dataclass(frozen=True)
+class Excuse:
+    # The codes of the warnings for which the query and its fields give a reason.
+    fitting: frozenset[str]
+    # The statement with which DuckDB does what the given warnings admit.
+    admitted: Callable[[frozenset[str]], str]
 
 
 @dataclass(frozen=True)
@@ -17,8 +27,10 @@ class Query:
     isotherm: str
     duckdb: str
     columns: list[Term]
+    table: Table | Events
     # No limit ends its scan early, so only an index lets it read fewer rows.
     reads_all: bool
+    excuse: Excuse | None = None
 
 
 def query(seed: int) -> Query:
@@ -26,7 +38,7 @@ def query(seed: int) -> Query:
     shapes = {select.plain: 30, select.grouped: 42, select.distinct: 9, select.indexed: 14, select.constant: 5}
     shape = select.random.choices(list(shapes), list(shapes.values()))[0]
     text = shape()
-    return Query(seed, for_isotherm(text), for_duckdb(text), select.outputs, reads_all=shape != select.plain)
+    return Query(seed, for_isotherm(text), for_duckdb(text), select.outputs, select.rows.table, shape != select.plain)
 
 
 class Select:

@@ -34,6 +34,8 @@ class Term:
     scale: int = 0
     width: Width = Width.NARROW
     tolerance: float = 0
+    # Isotherm returns a field as it is stored, so any spelling of DuckDB's value is right.
+    is_stored: bool = False
 
     def __str__(self) -> str:
         return self.text

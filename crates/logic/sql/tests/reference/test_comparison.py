@@ -27,6 +27,19 @@ class Comparison(unittest.TestCase):
         for actual, expected in ((True, 1), (Decimal(1), True), ("1", 1), (None, ""), (None, 0.0), (Decimal(0), None)):
             self.assertFalse(is_equal(actual, expected, QUOTIENT), (actual, expected))
 
+    def test_a_stored_field_may_differ_only_in_its_spelling(self) -> None:
+        stored, noon = (Term("x", is_stored=True), datetime.fromisoformat("2024-02-29 12:00"))
+        for right, wrong, expected in (
+            ("8.50", "8.51", Decimal("8.5")),
+            ("2024-02-29T13:00:00+01:00", "2024-02-29T12:00:00+01:00", noon),
+            ("1234e8", "123400000000", "1234e8"),
+            ("0.30000000000000004", "0.3", 0.1 + 0.2),
+            ("f", "t", False),
+            ("", None, ""),
+        ):
+            self.assertTrue(is_equal(right, expected, stored), right)
+            self.assertFalse(is_equal(wrong, expected, stored), wrong)
+
     def test_only_midnight_is_a_date(self) -> None:
         midnight, date = datetime.fromisoformat("2024-02-29"), Term("x", Kind.DATE)
         self.assertTrue(is_equal("2024-02-29", midnight, date))

@@ -7,47 +7,76 @@ import sys
 import unittest
 from collections import Counter
 from contextlib import closing
+from dataclasses import replace
 
 import layouts
 from comparison import difference
-from local import Answer, Refused, Shell, new_cluster
+from event_fields import Fields
+from event_queries import event_query
+from events import DAMAGED, EVENT_TABLES, EVENTS, TYPES, US_DATE, Events
+from local import Answer, Refused, Shell, Warned, new_cluster
 from oracle import Oracle, Unanswered
-from queries import Query, query
+from queries import Excuse, Query, query
 from tables import DENSE, TABLES
+from terms import Term, for_duckdb, for_isotherm
 
 FIRST = int(os.environ.get("ISOTHERM_SQL_FROM", "1"))
-COUNT = int(os.environ.get("ISOTHERM_SQL_QUERIES", "200"))
+COUNT = int(os.environ.get("ISOTHERM_SQL_QUERIES", "100"))
 FAILURES_SHOWN = 20
 # A run is worth little unless these shares of its queries do what their names say. Fewer queries vary too much.
 LEAST_SHARES = {
     "return a value": 0.7,
     "return different rows": 0.45,
-    "report invalid values": 0.01,
+    "report invalid values": 0.005,
     "read several ranges": 0.6,
-    "use an index": 0.03,
+    "use an index": 0.015,
+    "are about events and agree without a warning": 0.2,
 }
-LEAST_QUERIES = 200
+LEAST_QUERIES = 100
+# Of the queries about events, and of the rows that queries read from the large tables.
+MOST_EXCUSED, LEAST_CACHED = 0.3, 0.6
 
 
 def digest(answer: Answer) -> bytes:
     return hashlib.sha256(repr((answer.columns, answer.rows)).encode()).digest()
 
 
+def plain_total(table: Events, warned: frozenset[str] = frozenset()) -> Query:
+    """The query of the negative controls."""
+    fields = Fields(table, "", warned)
+    text = f"SELECT sum({fields.value('amount')}) FROM {table.name}"
+    excuse = Excuse(frozenset(fields.fitting), lambda codes: plain_total(table, codes).duckdb)
+    return Query(0, for_isotherm(text), for_duckdb(text), [Term("sum")], table, True, excuse)
+
+
 class Run:
     """The first answer to a query has to be that of DuckDB. Later ones have to repeat it, without any tolerance."""
 
-    def __init__(self, shell: Shell, oracle: Oracle) -> None:
-        self.shell, self.oracle = shell, oracle
-        self.first: dict[int, tuple[bytes, int]] = {}
+    def __init__(self, oracle: Oracle) -> None:
+        self.oracle = oracle
+        self.first: dict[int, tuple[bytes, list[Warned]]] = {}
         self.rows_read: dict[int, int] = {}
         self.failures: dict[int, str] = {}
+        self.excused: dict[int, frozenset[str]] = {}
         self.facts = set[tuple[int, str]]()
 
-    def check(self, query: Query, layout: str) -> None:
+    def check_all(self, shell: Shell, queries: list[Query], layout: str) -> float:
+        """Returns the share of the rows that came from cached columns."""
+        names = ["isotherm_column_rows_total", "isotherm_scanned_rows_total"]
+        before = {name: shell.cluster.metric(name) for name in names}
+        for one in queries:
+            self.check(shell, one, layout)
+        cached, read = (shell.cluster.metric(name) - before[name] for name in names)
+        return cached / max(read, 1)
+
+    def check(self, shell: Shell, query: Query, layout: str) -> None:
+        if query.seed in self.failures:
+            return
         try:
-            answer = self.shell.ask(query.isotherm)
-            self.observe(query, answer)
+            answer = shell.ask(query.isotherm)
             problem = self.problem(query, answer)
+            if not problem:
+                self.observe(query, answer)
         except Refused as error:
             problem = f"Isotherm fails with {error}"
         except Unanswered as error:
@@ -55,18 +84,36 @@ class Run:
         if problem:
             lines = [f"seed {query.seed}, {layout}: {problem}", f"query: {query.isotherm}"]
             lines += [f"in DuckDB: {query.duckdb}"] if query.duckdb != query.isotherm else []
-            binary = shlex.quote(str(self.shell.cluster.binary))
+            lines = [line if COUNT == 1 or len(line) < 1000 else f"{line[:700]} … {line[-300:]}" for line in lines]
+            binary = shlex.quote(str(shell.cluster.binary))
             lines.append(f"repeat: make test-sql TEST=random FROM={query.seed} QUERIES=1 BIN={binary}")
             self.failures.setdefault(query.seed, "\n  ".join(lines))
 
     def problem(self, query: Query, answer: Answer) -> str | None:
-        is_first, rows = query.seed not in self.first, digest(answer)
-        first_rows, first_invalid = self.first.setdefault(query.seed, (rows, answer.invalid_values))
-        if is_first or rows != first_rows:
-            found = difference(answer.rows, self.oracle.ask(query.duckdb), query.columns)
-            return found or (None if is_first else "names or digits differ from those in one range")
-        if answer.invalid_values != first_invalid:
-            return f"{answer.invalid_values} invalid values are reported, but {first_invalid} in one range"
+        if query.seed not in self.first:
+            self.first[query.seed] = digest(answer), answer.warnings
+            return self.against_duckdb(query, answer)
+        rows, warnings = self.first[query.seed]
+        if answer.warnings != warnings:
+            return f"the warnings are\n    {answer.warnings}, but from the rows of one range\n    {warnings}"
+        if digest(answer) != rows:
+            return self.against_duckdb(query, answer) or "names or spellings differ from those of the rows of one range"
+        return None
+
+    def against_duckdb(self, query: Query, answer: Answer) -> str | None:
+        found = difference(answer.rows, self.oracle.ask(query.duckdb), query.columns)
+        if not query.excuse:
+            return found
+        if needless := [warning for warning in answer.warnings if warning.code not in query.excuse.fitting]:
+            return f"neither the query nor its fields give a reason for {needless}; {found or 'the rows are right'}"
+        if not found:
+            return None
+        if not answer.warnings:
+            return f"without a warning, {found}"
+        admitted = query.excuse.admitted(answer.codes)
+        if found := difference(answer.rows, self.oracle.ask(admitted), query.columns):
+            return f"beyond what {sorted(answer.codes)} admits, {found}\n  admitted: {admitted}"
+        self.excused[query.seed] = answer.codes
         return None
 
     def observe(self, query: Query, answer: Answer) -> None:
@@ -74,7 +121,8 @@ class Run:
             "have the same text in DuckDB": query.isotherm == query.duckdb,
             "return a value": any(map(any, answer.rows)),
             "return different rows": any(row != answer.rows[0] for row in answer.rows),
-            "report invalid values": answer.invalid_values > 0,
+            "report invalid values": "invalid_values" in answer.codes,
+            "are about events and agree without a warning": query.table in EVENT_TABLES and not answer.warnings,
             "read several ranges": answer.ranges > 1,
             "use an index": query.reads_all
             and answer.rows_read < self.rows_read.setdefault(query.seed, answer.rows_read),
@@ -85,17 +133,27 @@ class Run:
 class Differential(unittest.TestCase):
     def test_random_queries_agree_with_duckdb_in_every_layout(self) -> None:
         self.assertGreater(COUNT, 0, "QUERIES is a number from 1 on")
-        queries = [query(seed) for seed in range(FIRST, FIRST + COUNT)]
-        with new_cluster() as cluster, closing(Shell(cluster)) as shell:
-            run = Run(shell, Oracle(TABLES))
-            for lay_out in (layouts.in_one_range, layouts.in_many_ranges, layouts.with_indexes):
-                lay_out(cluster)
-                for one in queries:
-                    run.check(one, lay_out.__name__.replace("_", " "))
+        queries = [query(seed) if seed % 2 else event_query(seed) for seed in range(FIRST, FIRST + COUNT)]
+        run = Run(Oracle([*TABLES, *EVENT_TABLES]))
+        self.spellings_mean_the_typed_values(run.oracle)
+        with new_cluster() as cluster, closing(Shell(cluster)) as shell, closing(Shell(cluster, "--no-index")) as scans:
+            layouts.in_one_range(cluster)
+            self.assertEqual(run.check_all(scans, queries, "from rows"), 0, "--no-index has read columns")
+            layouts.with_columns(cluster)
+            cached = run.check_all(shell, [one for one in queries if one.table in layouts.CACHED], "from columns")
+            layouts.in_many_ranges(cluster)
+            run.check_all(shell, queries, "in many ranges")
+            layouts.with_indexes(cluster)
+            run.check_all(shell, [one for one in queries if one.table in TABLES and one.reads_all], "with indexes")
             counts = Counter(fact for _, fact in run.facts)
-            print(
-                f"\nof {COUNT} queries,", ", ".join(f"{n} {fact}" for fact, n in counts.most_common()), file=sys.stderr
-            )
+            excused = len(run.excused) / max(1, sum(one.table in EVENT_TABLES for one in queries))
+            excuses = Counter(code for codes in run.excused.values() for code in codes)
+            report = [
+                f"\nof {COUNT} queries, " + ", ".join(f"{n} {fact}" for fact, n in counts.most_common()),
+                f"warnings excuse {excused:.1%} of those about events (at most {MOST_EXCUSED:.0%}): {dict(excuses)}",
+                f"{cached:.1%} of the rows of cached tables came from columns (at least {LEAST_CACHED:.0%})",
+            ]
+            print(*report, sep="\n", file=sys.stderr)
             if run.failures:
                 shown = list(run.failures.values())[:FAILURES_SHOWN]
                 self.fail(
@@ -104,14 +162,34 @@ class Differential(unittest.TestCase):
             if COUNT >= LEAST_QUERIES:
                 for fact, share in LEAST_SHARES.items():
                     self.assertGreaterEqual(counts[fact], share * COUNT, f"too few queries {fact}")
-            self.notices_one_wrong_cent(Run(shell, run.oracle))
+                self.assertLessEqual(excused, MOST_EXCUSED, "too many queries are excused")
+                self.assertGreaterEqual(cached, LEAST_CACHED, "too few rows came from columns")
+            # The negative controls share the cluster, which takes longer to fill than to query.
+            self.notices_wrong_warnings(Run(run.oracle), shell)
+            self.notices_wrong_cents(Run(run.oracle), shell)
 
-    def notices_one_wrong_cent(self, run: Run) -> None:
-        """The negative control. It shares the cluster, which takes longer to fill than to query."""
-        run.oracle.ask(f"UPDATE dense SET price = price + 0.01 WHERE _key = '{DENSE.keys[100]}'")
-        for one in map(query, range(1, 600)):
-            if "price" in one.isotherm.rpartition(" FROM dense")[0]:
-                run.check(one, "with a wrong cent")
-        noticed = sum("Isotherm has" in failure for failure in run.failures.values())
-        print(f"{noticed} queries notice a wrong cent in one row", file=sys.stderr)
-        self.assertGreater(noticed, 0, "the comparison cannot fail")
+    def spellings_mean_the_typed_values(self, oracle: Oracle) -> None:
+        """DuckDB's parsers check the generator of events."""
+        for name, typed in TYPES.items():
+            text = f"nullif({name}_text, '')"
+            special = {"TIMESTAMP": f"{text}::TIMESTAMPTZ", "DATE": f"strptime({text}, {US_DATE})"}
+            parsed = f"{name}_text" if typed == "TEXT" else f"{special.get(typed, text)}::{typed}"
+            self.assertEqual(oracle.ask(f"SELECT {text} FROM events WHERE {parsed} IS DISTINCT FROM {name}"), [], name)
+
+    def notices_wrong_warnings(self, run: Run, shell: Shell) -> None:
+        one = plain_total(DAMAGED)
+        answer = shell.ask(one.isotherm)
+        self.assertIsNone(run.problem(one, answer))
+        unfit = Warned("text_order", "", 1)
+        for warnings in ([], [unfit], [*answer.warnings, unfit]):
+            self.assertIsNotNone(run.against_duckdb(one, replace(answer, warnings=warnings)), warnings)
+        self.assertIsNotNone(run.problem(one, replace(answer, warnings=[answer.warnings[0]._replace(number=1)])))
+
+    def notices_wrong_cents(self, run: Run, shell: Shell) -> None:
+        """Also in an answer that has a fitting warning."""
+        for table, field in ((DENSE, "price"), (EVENTS, "amount"), (DAMAGED, "amount")):
+            run.oracle.ask(f"UPDATE {table.name} SET {field} = {field} + 0.01 WHERE _key = '{table.keys[100]}'")
+        prices = (one for one in map(query, range(1, 600)) if "price" in one.isotherm.rpartition(" FROM dense")[0])
+        for queries in (prices, [plain_total(EVENTS)], [plain_total(DAMAGED)]):
+            problems = (run.against_duckdb(one, shell.ask(one.isotherm)) for one in queries)
+            self.assertTrue(any(problems), "the comparison cannot fail")

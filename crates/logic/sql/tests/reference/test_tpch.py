@@ -29,7 +29,7 @@ def mean(total: Decimal, count: Decimal) -> Decimal:
 
 
 def exact_results(file: Path) -> dict[str, Result]:
-    groups, revenue = defaultdict[tuple[str, str], list[list[Decimal]]](list), Decimal(0)
+    groups, revenue = (defaultdict[tuple[str, str], list[list[Decimal]]](list), Decimal(0))
     with file.open(newline="") as lines:
         for row in csv.DictReader(lines):
             quantity, price, discount, tax = (Decimal(row[name]) for name in NUMBERS)
@@ -52,7 +52,7 @@ def exact_results(file: Path) -> dict[str, Result]:
 class Tpch(unittest.TestCase):
     def test_results_stay_exact_while_ranges_split_and_a_node_is_killed(self) -> None:
         with new_cluster() as cluster:
-            generator, file = Path(sys.executable).with_name("tpchgen-cli"), cluster.dir / "lineitem.csv"
+            generator, file = (Path(sys.executable).with_name("tpchgen-cli"), cluster.dir / "lineitem.csv")
             output(generator, "csv", "--scale-factor", "0.01", "--tables", "lineitem", "--output-dir", cluster.dir)
             expected = exact_results(file)
             self.duckdb_confirms(file, expected)
@@ -78,7 +78,7 @@ class Tpch(unittest.TestCase):
             with closing(Shell(cluster)) as shell:
                 while not done.is_set():
                     answer = shell.ask(QUERIES[name])
-                    self.assertEqual((answer.rows, answer.invalid_values), (expected[name], 0), name)
+                    self.assertEqual((answer.rows, answer.warnings), (expected[name], []), name)
                     self.assertGreaterEqual(answer.rows_read, ROWS)
                     ranges[name].append(answer.ranges)
 
