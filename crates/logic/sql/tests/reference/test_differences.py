@@ -1,76 +1,117 @@
-"""Intended differences from DuckDB, which the random queries avoid or translate. The manual lists each of them."""
+"""Intended differences from DuckDB. The manual lists each of them, and none may be silent."""
 
+import json
+import math
 import unittest
-from collections.abc import Callable, Sequence
-from contextlib import closing
+from collections.abc import Sequence
+from contextlib import closing, suppress
+from decimal import Decimal, InvalidOperation
+from typing import NamedTuple
 
+from comparison import instant
 from local import Refused, Shell, new_cluster
 from oracle import Oracle, Unanswered
 
-STORED = {
-    "t/1": '{"n":1,"word":"","zip":"007","tags":["a","b"],"due":"2024-01-31","seen":"2024-01-01T12:00:00+05:00"}',
-    "t/2": '{"n":2,"word":"x","zip":"N/A","tags":["c","d"],"seen":"2024-01-01T08:00:00Z"}',
+# The type in DuckDB, and the stored values of the two rows.
+FIELDS: dict[str, tuple[str, object, object]] = {
+    "n": ("INTEGER", 1, 2),
+    "word": ("TEXT", "", "x"),
+    "zip": ("TEXT", "007", "N/A"),
+    "tags": ("TEXT[]", ["a", "b"], ["c", "d"]),
+    "due": ("DATE", "2024-01-31", None),
+    "seen": ("TIMESTAMP", "2024-01-01T12:00:00+05:00", "2024-01-01T08:00:00Z"),
+    "us": ("DATE", "11/8/2018", "9/1/2018"),
+    "balance": ("DECIMAL(9, 1)", "8.5", "100.5"),
+    "fee": ("DECIMAL(9, 2)", "8.5", "8.50"),
+    "flag": ("BOOLEAN", 1, "t"),
+    "paid": ("BOOLEAN", "true", "true"),
 }
-TYPED = """CREATE TABLE t AS FROM (VALUES
-    (1, '', '007', ['a', 'b'], DATE '2024-01-31', TIMESTAMP '2024-01-01 07:00:00'),
-    (2, 'x', 'N/A', ['c', 'd'], NULL, TIMESTAMP '2024-01-01 08:00:00')) v(n, word, zip, tags, due, seen)"""
+PARSED = {"seen": "seen::TIMESTAMPTZ", "us": "strptime(us, '%m/%d/%Y')"}
+BROKEN = {"b/1": '{"n":1}', "b/2": '{"n":2,"ratio":NaN}'}
 REFUSED = "refused"
 
-# What follows SELECT, the values in Isotherm, and those in DuckDB.
+
+class Case(NamedTuple):
+    """What follows SELECT, the values in Isotherm and in DuckDB, and the code of Isotherm's warning."""
+
+    text: str
+    ours: str
+    theirs: str
+    warning: str = ""
+    # DuckDB cuts the exact result to the places of a decimal type.
+    is_cut: bool = False
+
+
 CASES = [
     # Numbers are exact, and have no fixed width or scale.
-    ("2 / 3", "0.666666666666666667", "0.6666666666666666"),
-    ("stddev(n) FROM t", "0.707106781186547524", "0.7071067811865476"),
-    ("1 / 3 * 3 = 1", "False", "True"),
-    ("1e-1 + 2e-1", "0.3", "0.30000000000000004"),
-    ("median(n * 0.01) FROM t", "0.015", "0.01"),
-    ("median(n * 100000000000000001.0) FROM t", "150000000000000001.5", "150000000000000001.0"),
-    ("max(n * 2147483647) FROM t", "4294967294", REFUSED),
-    ("CAST(1.23456 AS DECIMAL)", "1.23456", "1.235"),
-    ("CAST(1.50 * 2 AS TEXT)", "3", "3.00"),
-    ("CAST(1 AS DOUBLE)", REFUSED, "1.0"),
+    Case("2 / 3", "0.666666666666666667", "0.6666666666666666"),
+    Case("stddev(n) FROM t", "0.707106781186547524", "0.7071067811865476"),
+    Case("1 / 3 * 3 = 1", "False", "True"),
+    Case("1e-1 + 2e-1", "0.3", "0.30000000000000004"),
+    Case("median(n * 0.01) FROM t", "0.015", "0.01", is_cut=True),
+    Case("median(n * 100000000000000001.0) FROM t", "150000000000000001.5", "150000000000000001.0"),
+    Case("max(n * 2147483647) FROM t", "4294967294", REFUSED),
+    Case("CAST(1.23456 AS DECIMAL)", "1.23456", "1.235", is_cut=True),
+    Case("CAST(1.50 * 2 AS TEXT)", "3", "3.00"),
+    Case("CAST(1 AS DOUBLE)", REFUSED, "1.0"),
     # An operation that fails is null in a row, and an error in a constant.
-    ("n / (n - 1) FROM t", "None, 2", "inf, 2.0"),
-    ("n % (n - 1) FROM t", "None, 0", REFUSED),
-    ("CAST(zip AS INTEGER) FROM t", "7, None", REFUSED),
-    ("CASE WHEN zip::INTEGER > 5 THEN 1 ELSE 0 END FROM t", "1, None", REFUSED),
-    ("coalesce(zip::INTEGER, 0) FROM t", "7, 0", REFUSED),
-    ("1 / 0", REFUSED, "inf"),
+    Case("n / (n - 1) FROM t", "None, 2", "inf, 2.0", "invalid_values"),
+    Case("n % (n - 1) FROM t", "None, 0", REFUSED, "invalid_values"),
+    Case("CAST(zip AS INTEGER) FROM t", "7, None", REFUSED, "invalid_values"),
+    Case("CASE WHEN zip::INTEGER > 5 THEN 1 ELSE 0 END FROM t", "1, None", REFUSED, "invalid_values"),
+    Case("coalesce(zip::INTEGER, 0) FROM t", "7, 0", REFUSED),
+    Case("1 / 0", REFUSED, "inf"),
     # Types belong to values.
-    ("count(word) FROM t", "1", "2"),
-    ("n FROM t WHERE word = ''", REFUSED, "1"),
-    ("sum(zip) FROM t", "7", REFUSED),
-    ("n <> 'N/A' FROM t", "True, True", REFUSED),
-    ("n FROM t WHERE n", "", "1, 2"),
-    ("TRUE = 1", "False", "True"),
-    ("TRY_CAST('yes' AS BOOLEAN)", "None", "True"),
-    ("TRY_CAST(' 5' AS INTEGER)", "None", "5"),
-    ("median(due) FROM t", "None", "2024-01-31 00:00:00"),
-    # A stored date or time is text until something converts it.
-    ("n FROM t ORDER BY seen", "2, 1", "1, 2"),
+    Case("count(word) FROM t", "1", "2", "empty_text"),
+    Case("n FROM t WHERE word = ''", REFUSED, "1"),
+    Case("sum(zip) FROM t", "7", REFUSED, "invalid_values"),
+    Case("n <> 'N/A' FROM t", "True, True", REFUSED),
+    Case("n FROM t WHERE n", "1", "1, 2", "invalid_values"),
+    Case("'on'::BOOLEAN", "True", REFUSED),
+    Case("TRY_CAST(' 5' AS INTEGER)", "None", "5"),
+    Case("median(due) FROM t", "None", "2024-01-31 00:00:00", "invalid_values"),
+    Case("sum(n) FROM b", "1", "3", "broken_records"),
+    Case("length(tags) FROM t", "10, 10", "2, 2", "array_length"),
+    # A field keeps its spelling.
+    Case("min(seen) FROM t", "2024-01-01T12:00:00+05:00", "2024-01-01 07:00:00"),
+    Case("n FROM t ORDER BY us", "1, 2", "2, 1", "text_order"),
+    Case("count(DISTINCT fee) FROM t", "2", "1", "several_spellings"),
+    Case("n FROM t WHERE fee = '8.50'", "2", "1, 2", "several_spellings"),
+    Case("count(DISTINCT flag) FROM t", "2", "1", "several_spellings"),
+    Case("n FROM t WHERE flag = 1", "1", "1, 2", "type_mismatch"),
+    Case("n FROM t WHERE paid = 't'", "", "1, 2", "several_spellings"),
     # Dates stay dates, and times are ISO 8601 in UTC.
-    ("date_trunc('month', DATE '2024-01-31')", "2024-01-01", "2024-01-01 00:00:00"),
-    ("count(*) FROM t WHERE zip > '2023-02-29'", REFUSED, "1"),
-    ("DATE '2024-01-31' + INTERVAL '1' month", "2024-02-29", "2024-02-29 00:00:00"),
-    ("count(DISTINCT coalesce(due::DATE, TIMESTAMP '2024-01-31')) FROM t", "2", "1"),
-    ("DATE '2024-01-31' - INTERVAL '1' day (3)", "2024-01-30", REFUSED),
-    ("TIMESTAMP '2024-01-01 12:00:00+05:00'::TEXT", "2024-01-01T07:00:00Z", "2024-01-01 12:00:00"),
-    ("TRY_CAST('2024-1-5' AS DATE)", "None", "2024-01-05"),
-    ("n FROM t WHERE due > '2024-1-5'", REFUSED, "1"),
-    ("max(seen::TIMESTAMP) - min(seen::TIMESTAMP) FROM t", "None", "1:00:00"),
+    Case("date_trunc('month', DATE '2024-01-31')", "2024-01-01", "2024-01-01 00:00:00"),
+    Case("count(*) FROM t WHERE zip > '2023-02-29'", REFUSED, "1"),
+    Case("DATE '2024-01-31' + INTERVAL '1' month", "2024-02-29", "2024-02-29 00:00:00"),
+    Case("count(DISTINCT coalesce(due::DATE, TIMESTAMP '2024-01-31')) FROM t", "2", "1", "several_spellings"),
+    Case("DATE '2024-01-31' - INTERVAL '1' day (3)", "2024-01-30", REFUSED),
+    Case("TIMESTAMP '2024-01-01 12:00:00+05:00'::TEXT", "2024-01-01T07:00:00Z", "2024-01-01 12:00:00"),
+    Case("TRY_CAST('2024-1-5' AS DATE)", "None", "2024-01-05"),
+    Case("n FROM t WHERE due > '2024-1-5'", REFUSED, "1"),
+    Case("max(seen::TIMESTAMP) - min(seen::TIMESTAMP) FROM t", "None", "1:00:00", "invalid_values"),
     # A letter whose capital is several letters stays.
-    ("upper('ßᾳ')", "ßᾳ", "ẞᾼ"),
+    Case("upper('ßᾳ')", "ßᾳ", "ẞᾼ"),
     # The escape character is a constant, and has no case.
-    ("'a_' ILIKE 'AX_' ESCAPE 'x'", REFUSED, "True"),
-    ("'a' LIKE 'a' ESCAPE NULL", REFUSED, "None"),
+    Case("'a_' ILIKE 'AX_' ESCAPE 'x'", REFUSED, "True"),
+    Case("'a' LIKE 'a' ESCAPE NULL", REFUSED, "None"),
     # Names and paths.
-    ("tags[1] FROM t", "b, d", "a, c"),
-    ('"N" FROM t', REFUSED, "1, 2"),
-    ("n * 0 AS n FROM t GROUP BY n", "0", "0, 0"),
+    Case("tags[1] FROM t", "b, d", "a, c"),
+    Case("tags[0] FROM t", "a, c", "None, None"),
+    Case('"N" FROM t', REFUSED, "1, 2"),
+    Case("n * 0 AS n FROM t GROUP BY n", "0", "0, 0", "ambiguous_name"),
 ]
 
 # What follows SELECT, and the values in both systems.
 ALIKE = [
+    # Texts that all spell numbers or times are ordered as such, and flags convert.
+    ("n FROM t ORDER BY seen", "1, 2"),
+    ("min(balance), max(balance) FROM t", "8.5, 100.5"),
+    ("n FROM t WHERE flag", "1, 2"),
+    ("TRUE = 1, TRY_CAST('yes' AS BOOLEAN)", "True, True"),
+    # An alias is known in WHERE and in later columns.
+    ("n + 1 AS m FROM t WHERE m = 2", "2"),
+    ("n + 1 AS m, m * 2 FROM t", "2, 4, 3, 6"),
     # A field is read as a time beside a time, or beside text that spells one.
     ("n FROM t WHERE seen < '2024-01-01 09:00:00'", "1, 2"),
     ("n FROM t WHERE coalesce(seen, seen) < '2024-01-01 09:00:00'", "1, 2"),
@@ -91,21 +132,72 @@ ALIKE = [
 ]
 
 
-def outcome(ask: Callable[[str], Sequence[Sequence[object]]], statement: str) -> str:
+def is_same_value(ours: str, theirs: str, is_cut: bool) -> bool:
+    """Another spelling of a number or an instant, or more digits of a number."""
+    with suppress(InvalidOperation):
+        exact, rounded = Decimal(ours), Decimal(theirs)
+        if is_cut:
+            return rounded in (exact.quantize(rounded, way) for way in ("ROUND_DOWN", "ROUND_HALF_UP"))
+        return math.isclose(exact, rounded, rel_tol=1e-15)
+    with suppress(ValueError):
+        return instant(ours) == instant(theirs)
+    return ours == theirs
+
+
+def is_silent(case: Case) -> bool:
+    if case.warning or REFUSED in (case.ours, case.theirs):
+        return False
+    ours, theirs = case.ours.split(", "), case.theirs.split(", ")
+    return len(ours) != len(theirs) or not all(
+        is_same_value(*two, case.is_cut) for two in zip(ours, theirs, strict=True)
+    )
+
+
+def printed(rows: Sequence[Sequence[object]]) -> str:
+    return ", ".join(str(value) for row in rows for value in row)
+
+
+def in_duckdb(oracle: Oracle, text: str) -> str:
     try:
-        return ", ".join(str(value) for row in ask(statement) for value in row)
-    except (Refused, Unanswered):
+        return printed(oracle.ask(f"SELECT {text}"))
+    except Unanswered:
         return REFUSED
 
 
+def in_isotherm(shell: Shell, text: str) -> tuple[str, str]:
+    """The values, and the codes of the warnings."""
+    try:
+        answer = shell.ask(f"SELECT {text}")
+    except Refused:
+        return REFUSED, ""
+    return printed(answer.rows), ", ".join(sorted(answer.codes))
+
+
 class Differences(unittest.TestCase):
+    def test_no_intended_difference_is_silent(self) -> None:
+        if silent := [f"{case.text}: {case.ours} for {case.theirs}" for case in CASES if is_silent(case)]:
+            self.fail("\n  ".join(["these need a warning, a refusal or DuckDB's value:", *silent]))
+
+    def test_another_value_without_a_warning_is_silent(self) -> None:
+        pairs = [("1.4", "1"), ("None", "5"), ("1", "1, 1"), ("1, 2", "2, 1"), ("2024-01-01T00:00+01:00", "2024-01-01")]
+        for ours, theirs in pairs:
+            self.assertTrue(is_silent(Case("", ours, theirs)), ours)
+        self.assertTrue(is_silent(Case("", "0.025", "0.01", is_cut=True)))
+
     def test_results_differ_only_as_intended(self) -> None:
-        oracle = Oracle()
-        oracle.ask(TYPED)
+        oracle, rows = (Oracle(), {f"t/{row}": [field[row] for field in FIELDS.values()] for row in (1, 2)})
+        oracle.load("texts", ", ".join(f"cells[{at}] AS {name}" for at, name in enumerate(FIELDS, 1)), rows)
+        typed = ", ".join(f"{PARSED.get(name, name)}::{field[0]} AS {name}" for name, field in FIELDS.items())
+        oracle.ask(f"CREATE TABLE t AS SELECT {typed} FROM texts; CREATE TABLE b AS SELECT n FROM t")
+        records = {key: json.dumps(dict(zip(FIELDS, row, strict=True))) for key, row in rows.items()}
         with new_cluster(nodes=1) as cluster, closing(Shell(cluster)) as shell:
-            for key, value in STORED.items():
+            for key, value in (records | BROKEN).items():
                 cluster.run("put", key, value)
-            for text, ours, theirs in CASES + [(text, both, both) for text, both in ALIKE]:
-                with self.subTest(statement := f"SELECT {text}"):
-                    self.assertEqual(outcome(oracle.ask, statement), theirs, "in DuckDB")
-                    self.assertEqual(outcome(lambda asked: shell.ask(asked).rows, statement), ours, "in Isotherm")
+            for case in CASES:
+                with self.subTest(case.text):
+                    self.assertEqual(in_duckdb(oracle, case.text), case.theirs, "in DuckDB")
+                    self.assertEqual(in_isotherm(shell, case.text), (case.ours, case.warning), "in Isotherm")
+            for text, both in ALIKE:
+                with self.subTest(text):
+                    self.assertEqual(in_duckdb(oracle, text), both, "in DuckDB")
+                    self.assertEqual(in_isotherm(shell, text)[0], both, "in Isotherm")
