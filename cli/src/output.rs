@@ -93,3 +93,11 @@ pub fn count(n: usize, what: &str) -> String {
 pub fn is_interactive() -> bool {
     std::io::stderr().is_terminal()
 }
+
+/// Fails if stdout is a terminal, which would take some bytes for commands.
+pub fn check_takes_parquet() -> Result<(), Failure> {
+    if std::io::stdout().is_terminal() {
+        return Err(Failure::usage("Parquet is binary: write it to a file with > FILE.parquet"));
+    }
+    Ok(())
+}

@@ -33,25 +33,27 @@ pub enum ExportFormat {
     Jsonl,
     /// Commands for `redis-cli --pipe`, with expiry times
     Resp,
+    /// A Parquet file, with hashes and expiry times
+    Parquet,
 }
 
 impl ExportFormat {
-    /// The same format for `import`, if that reads it.
+    /// The same format for `import`, if that reads it as text.
     pub fn of_file(self) -> Option<FileFormat> {
         match self {
             Self::Tsv => Some(FileFormat::Tsv),
             Self::Csv => Some(FileFormat::Csv),
             Self::Jsonl => Some(FileFormat::Jsonl),
-            Self::Resp => None,
+            Self::Resp | Self::Parquet => None,
         }
     }
 }
 
 #[derive(Debug, ClapArgs)]
 pub struct Import {
-    /// File to read, also with gzip or zstd; - is stdin. Or a running Redis: redis://HOST:PORT/DATABASE, or rediss:// with TLS
+    /// CSV, TSV, JSON, Parquet or xlsx file, also with gzip or zstd; - is stdin. Or a running Redis: redis://HOST:PORT/DATABASE, or rediss:// with TLS
     pub file: PathBuf,
-    /// Format of the file [default: by its extension or first line, else tsv]
+    /// Format of a text file [default: by its extension or first line, else tsv]
     #[arg(long, hide_possible_values = true)]
     pub format: Option<FileFormat>,
     /// Column or JSON field of the key: a name, or for columns a number (the first is 1)
@@ -107,6 +109,9 @@ impl std::str::FromStr for Template {
 // No doc comment, which clap could take for the description of the command.
 #[derive(Debug, ClapArgs)]
 struct FileForm {
+    /// Sheet of a workbook: a name, or a number (the first is 1)
+    #[arg(long, help_heading = FORM)]
+    sheet: Option<String>,
     /// Character between columns, such as ';' or tab
     #[arg(long, help_heading = FORM, value_name = "CHAR", value_parser = separator)]
     separator: Option<u8>,
@@ -254,6 +259,7 @@ impl Import {
             ("--resume", self.resume.is_some()),
             ("--ttl", self.ttl.is_some()),
             ("--presplit", self.presplit.is_some()),
+            ("--sheet", form.sheet.is_some()),
             ("--separator", form.separator.is_some()),
             ("--encoding", form.encoding.is_some()),
             ("--compression", form.compression.is_some()),
@@ -294,6 +300,8 @@ impl Import {
         Ok(tables::Options {
             format: self.format.map(Into::into),
             format_by_name: tables::Format::by_name(&self.file),
+            path: (self.file.as_os_str() != "-" && self.file.is_file()).then(|| self.file.clone()),
+            sheet: form.sheet.clone(),
             key: self.key.clone(),
             key_template: self.key_template.as_ref().map(|template| template.parsed.clone()),
             import_id: self.resume.map_or(0, NonZeroU64::get),

@@ -109,6 +109,8 @@ pub enum Output {
     Html,
     /// Comma-separated, with a header; only for sql
     Csv,
+    /// A Parquet file; only for sql
+    Parquet,
 }
 
 impl Global {

@@ -8,6 +8,7 @@ use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
 use crate::text::{Encoding, escape_high_controls, is_formula, is_unsafe};
 use isotherm_client::{ScanOptions, ValueKind};
+use isotherm_tables::ParquetExport;
 use serde_json::{Map, Value};
 use std::io::{IsTerminal, Write};
 use std::time::Instant;
@@ -18,6 +19,9 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
     }
     if args.strip_prefix && args.format != ExportFormat::Resp {
         return Err(Failure::usage("--strip-prefix needs --format resp"));
+    }
+    if args.format == ExportFormat::Parquet {
+        output::check_takes_parquet()?;
     }
     let (client, started) = (client(global)?, Instant::now());
     let span = span(global, &args.span)?;
@@ -44,6 +48,7 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
             rows.begin()?;
             Sink::File(Box::new(rows))
         }
+        None if args.format == ExportFormat::Parquet => Sink::Parquet(ParquetExport::new()?),
         None => Sink::Redis(Commands::new(global, &client, &args).await?),
     };
     let mut count = 0u64;
@@ -59,6 +64,13 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
         for (key, row) in page.entries {
             let rows = match &mut sink {
                 Sink::File(rows) => rows,
+                Sink::Parquet(file) => {
+                    let fields = (row.kind == ValueKind::Hash)
+                        .then(|| hash::fields(Encoding::Text, &row.value).to_string());
+                    let value = fields.as_ref().map_or(&row.value[..], String::as_bytes);
+                    file.row(&key, value, row.kind, row.ts, row.expires_at)?;
+                    continue;
+                }
                 Sink::Redis(commands) => {
                     commands.row(&key, &row)?;
                     continue;
@@ -75,6 +87,7 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
     }
     match sink {
         Sink::File(rows) => rows.end()?,
+        Sink::Parquet(file) => file.finish(&mut std::io::stdout())?,
         Sink::Redis(commands) => commands.end()?,
     }
     if output::is_interactive() {
@@ -85,6 +98,7 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
 
 enum Sink {
     File(Box<Rows<std::io::Stdout>>),
+    Parquet(ParquetExport),
     Redis(Commands),
 }
 
@@ -234,7 +248,7 @@ mod tests {
         drop(sender);
         std::iter::from_fn(|| queue.try_recv().ok())
             .map(|line| match line {
-                Line::Row(_, key, value, _) => (key.to_vec(), value.to_vec()),
+                Line::Row(_, key, value, ..) => (key.to_vec(), value.to_vec()),
                 Line::Bad(number, why) => panic!("line {number}: {why}"),
             })
             .collect()

@@ -84,6 +84,9 @@ pub fn run(args: Args) -> Result<(), Failure> {
             "only sql takes --output csv: use --output table or json, or export --format csv",
         ));
     }
+    if global.output == Some(Output::Parquet) && !matches!(command, Command::Sql(_)) {
+        return Err(Failure::usage("only sql takes --output parquet: see export --format parquet"));
+    }
     // The other commands connect to no cluster, or have certificates of their own.
     let uses_certificates = match &command {
         Command::Cert { command } => matches!(command, CertCommand::Reload),

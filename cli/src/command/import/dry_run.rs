@@ -23,7 +23,7 @@ pub fn run(global: &Global, input: Input, options: &Options, is_file: bool) -> R
     let mut shown: Result<(), Failure> = Ok(());
     let send = |line: Line| {
         match line {
-            Line::Row(_, key, value, kind) => {
+            Line::Row(_, key, value, kind, _) => {
                 rows += 1;
                 if rows <= SHOWN_MAX {
                     shown = show(global, &key, &value, kind);

@@ -72,8 +72,9 @@ impl LineWriter {
 
     async fn add(&mut self, line: Line) -> Result<(), ClientError> {
         match line {
-            Line::Row(number, key, value, kind) => {
-                self.lanes.push_row(number, key, value, kind, self.expiry).await
+            Line::Row(number, key, value, kind, deadline) => {
+                let expiry = self.expiry.or(deadline.map(Expiry::At));
+                self.lanes.push_row(number, key, value, kind, expiry).await
             }
             Line::Bad(number, why) => {
                 self.bad += 1;

@@ -12,7 +12,7 @@ pub const LINES: usize = 100;
 pub async fn check(client: &Client, id: u64, first: &[Line]) -> Result<(), Failure> {
     let (mark, mut is_found) = (id.to_string(), false);
     for line in first.iter().take(LINES) {
-        let Line::Row(number, key, value, _) = line else { continue };
+        let Line::Row(number, key, value, ..) = line else { continue };
         if !String::from_utf8_lossy(key).contains(&mark) {
             // The file has keys of its own, whose values it is meant to replace.
             return Ok(());

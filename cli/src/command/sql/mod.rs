@@ -3,18 +3,27 @@
 mod csv_rows;
 mod json_line;
 mod layout;
+mod parquet_file;
 mod prompt;
 mod runner;
 mod splitter;
 mod table;
 
-use crate::args::{Global, Sql};
+use crate::args::{Global, Output, Sql};
 use crate::failure::Failure;
 use runner::Runner;
 use splitter::Splitter;
 use std::io::{BufReader, IsTerminal, Read, stdin};
 
 pub async fn run(global: &Global, args: Sql) -> Result<(), Failure> {
+    if global.output == Some(Output::Parquet) {
+        if args.watch || args.query.is_none() {
+            return Err(Failure::usage(
+                "a Parquet file has one result: give the statement as an argument, without --watch",
+            ));
+        }
+        crate::output::check_takes_parquet()?;
+    }
     let runner = Runner::new(global, &args).await?;
     match &args.query {
         Some(query) if args.watch => super::live::until_stopped(runner.watch(query)).await,

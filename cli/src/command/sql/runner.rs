@@ -3,6 +3,7 @@
 use super::csv_rows::CsvRows;
 use super::json_line::JsonLine;
 use super::layout::{Layout, Row};
+use super::parquet_file::ParquetFile;
 use super::table::Table;
 use crate::args::{self, Global, Output};
 use crate::command::at::ReadTime;
@@ -50,6 +51,10 @@ impl<'a> Runner<'a> {
             next = self.explained(stream.next_rows().await).await?;
         }
         let summary = stream.summary().expect("the rows end with a summary");
+        if self.global.output == Some(Output::Parquet) {
+            // A command that fails must leave no complete file.
+            check_columns(summary)?;
+        }
         layout.end(summary)?;
         check_columns(summary)?;
         warn(summary);
@@ -89,6 +94,7 @@ impl<'a> Runner<'a> {
         match self.global.output {
             Some(Output::Json) => Box::new(JsonLine::new(encoding, at)),
             Some(Output::Csv) => Box::new(CsvRows::new(encoding)),
+            Some(Output::Parquet) => Box::<ParquetFile>::default(),
             _ => Box::new(Table::new(encoding)),
         }
     }

@@ -1,6 +1,6 @@
 //! Builds a key and a value from the cells of a row, and warns about cells that may mean something else.
 
-use crate::columns::{find_column, position_of};
+use crate::columns::{Columns, find_column, position_of};
 use crate::evidence::{Choice, Evidence};
 use crate::fields::Fields;
 use crate::header::Layout;
@@ -24,17 +24,22 @@ pub struct Cells<'a> {
 }
 
 /// The name in a record of a column that has none.
-fn unnamed(at: usize) -> String {
+pub fn unnamed(at: usize) -> String {
     format!("column_{}", at + 1)
 }
 
-fn record_names(layout: &Layout, line: u64, sink: &mut Sink<'_>) -> Result<Vec<String>, String> {
+pub fn record_names<'h>(
+    header: impl Iterator<Item = &'h [u8]>,
+    columns: &Columns,
+    line: u64,
+    sink: &mut Sink<'_>,
+) -> Result<Vec<String>, String> {
     // A user who selects `Order ID` as `order_id` will also ask for `Amount` as `amount`.
-    let typed = layout.columns.respelled.as_deref();
+    let typed = columns.respelled.as_deref();
     let is_typed_lower = typed.is_some_and(|name| !name.contains(char::is_uppercase));
     let is_lower = sink.options.lower_names.unwrap_or(is_typed_lower);
     let mut names = Vec::new();
-    for name in layout.header.iter() {
+    for name in header {
         let name = utf8(name)?.trim();
         names.push(if is_lower { name.to_lowercase().replace(' ', "_") } else { name.to_owned() });
     }
@@ -67,7 +72,7 @@ fn rename_repeated(names: &mut [String], line: u64, sink: &mut Sink<'_>) {
     }
 }
 
-fn named_types(options: &Options, names: &[String]) -> Result<BTreeMap<usize, Choice>, String> {
+pub fn named_types(options: &Options, names: &[String]) -> Result<BTreeMap<usize, Choice>, String> {
     let types = options
         .types
         .iter()
@@ -104,8 +109,11 @@ fn push_string(json: &mut Vec<u8>, text: &str) -> Result<(), String> {
 impl<'a> Cells<'a> {
     /// Fails if the header, which ends in `line`, cannot name the fields of records.
     pub fn new(layout: &'a Layout, line: u64, sink: &mut Sink<'_>) -> Result<Self, String> {
-        let names =
-            if sink.options.record { record_names(layout, line, sink)? } else { Vec::new() };
+        let names = if sink.options.record {
+            record_names(layout.header.iter(), &layout.columns, line, sink)?
+        } else {
+            Vec::new()
+        };
         let numbers = Numbers::new(sink.options, layout.dialect.separator);
         let named = named_types(sink.options, &names)?;
         Ok(Self { layout, numbers, names, named, columns: Vec::new() })

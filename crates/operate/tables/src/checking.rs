@@ -46,7 +46,10 @@ fn is_plain_text(file: &mut impl Read) -> io::Result<bool> {
         }
         if at == 0 {
             let text = chunk.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&chunk).trim_ascii_start();
-            if is_array(text) || matches!(text, [b'{', b'\n' | b'\r', ..]) {
+            if crate::typed::begins(text)
+                || is_array(text)
+                || matches!(text, [b'{', b'\n' | b'\r', ..])
+            {
                 return Ok(false);
             }
         }

@@ -8,7 +8,8 @@ use serde::Serialize;
 pub struct ColumnType {
     /// Its name in the records.
     pub name: String,
-    /// `text`, `number`, `date`, `timestamp`, or `empty` if it had no value.
+    /// `text`, `number`, `date`, `timestamp`, or `empty` if it had no value. Parquet and xlsx also have `boolean`,
+    /// `binary` and `json`.
     #[serde(rename = "type")]
     pub kind: &'static str,
     /// The format of the first date that was converted.

@@ -3,6 +3,9 @@
 use crate::message::{listed, quoted};
 use crate::options::Options;
 
+/// The end of an advice, for formats whose header can be a row.
+pub const NO_HEADER: &str = ", or use --no-header if this line is data";
+
 /// Positions in a row, from 0.
 pub struct Columns {
     /// The column of the key, or those of its template. Empty: the number of the row is the key.
@@ -90,7 +93,7 @@ impl Columns {
         let unselected = |_: String| {
             format!(
                 "the header has the columns {}: select the key with --key NAME and the value with \
-                 --value NAME or --record, or use --no-header if this line is data",
+                 --value NAME or --record{NO_HEADER}",
                 listed(names)
             )
         };

@@ -1,4 +1,4 @@
-//! Decompresses gzip and zstd, and refuses files that are no text at all.
+//! Decompresses gzip and zstd, and refuses files of other formats.
 
 use crate::gzip::Members;
 use crate::input::{Input, buffered, peek};
@@ -12,12 +12,10 @@ const WINDOW_LOG_MAX: u32 = 27;
 
 /// Position and bytes of the signatures of other files, with advice.
 const FOREIGN: &[(usize, &[u8], &str)] = &[
-    (0, b"PK\x03\x04", "a workbook (xlsx, ods) or a zip archive: save it as CSV, or unpack it"),
-    (0, b"\xd0\xcf\x11\xe0", "a workbook (xls): save it as CSV"),
+    (0, b"\xd0\xcf\x11\xe0", "an old (xls) or encrypted workbook: save it as plain xlsx"),
     (0, b"\xfd7zXZ\0", "compressed with xz: unpack it, or use gzip or zstd"),
     (0, b"BZh91AY&SY", "compressed with bzip2: unpack it, or use gzip or zstd"),
     (0, b"\x1f\x8b", "still compressed with gzip: unpack it"),
-    (0, b"PAR1\x15", "a Parquet file: convert it to CSV"),
     (0, b"SQLite format 3\0", "an SQLite database: export a table as CSV"),
     (0, b"\xff\xfe\0\0", "UTF-32: save it as UTF-8"),
     (0, b"\0\0\xfe\xff", "UTF-32: save it as UTF-8"),
@@ -34,7 +32,7 @@ fn is_rdb(head: &[u8]) -> bool {
 }
 
 /// Whether the first line is a row of a TSV file, whose key may begin like a signature.
-fn is_row(line: &[u8]) -> bool {
+pub fn is_row(line: &[u8]) -> bool {
     line.contains(&b'\t') && !line.contains(&0) && std::str::from_utf8(line).is_ok()
 }
 

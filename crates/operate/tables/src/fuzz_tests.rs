@@ -74,7 +74,7 @@ fn every_record_of_any_file_is_json() {
         let types = "1=number".parse().into_iter().collect();
         lines.extend(lines_of(Options { types, fill_rows: true, ..records() }, input));
         for line in lines {
-            if let Line::Row(_, _, value, _) = line {
+            if let Line::Row(_, _, value, ..) = line {
                 assert!(serde_json::from_slice::<IgnoredAny>(&value).is_ok(), "{value:?}");
             }
         }

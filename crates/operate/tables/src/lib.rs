@@ -1,10 +1,12 @@
-//! Reads CSV, TSV and JSON files as keys and values, in bounded memory. Knows nothing about clusters.
+//! Reads CSV, TSV, JSON, Parquet and xlsx as keys and values, and writes Parquet, in bounded memory.
+//! Knows nothing about clusters.
 //!
 //! The form of a file is recognized: compression, encoding, line ends, separator and header. What would change a
 //! value is not guessed: the value stays as it is, and a warning names the flag of `isotherm import` that decides.
 //!
 //! Bytes pass through `compression` and `charset`. JSON then goes to `jsonl` or `json_stream`. For other files
 //! `header` finds the layout and `separated` reads the rows. All rows and messages leave through `sink`.
+//! Parquet and xlsx go from `compression` to `typed`.
 //!
 //! For records, `sample` reads ahead, `evidence` chooses the type of each column, and `typing` applies it.
 
@@ -43,6 +45,7 @@ mod template;
 #[cfg(test)]
 mod tests;
 mod type_flags;
+mod typed;
 mod typing;
 
 pub use checking::check;
@@ -56,3 +59,4 @@ pub use sink::{Line, Summary};
 pub use surveying::survey;
 pub use template::KeyTemplate;
 pub use type_flags::{DateFormat, NamedType};
+pub use typed::{Cell, ParquetExport, ParquetWriter};

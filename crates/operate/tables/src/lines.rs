@@ -6,7 +6,7 @@ use crate::input::{buffered, peek};
 use crate::message::problem;
 use crate::options::{Format, LineEnds, Options};
 use crate::sink::{Line, Sink, Summary};
-use crate::{charset, compression, json_stream, jsonl, separated};
+use crate::{charset, compression, json_stream, jsonl, separated, typed};
 use std::io::{self, Read};
 
 /// Calls `send` for every row of `input`, until it returns `false`. `note` gets a bounded number of lines for the
@@ -20,7 +20,17 @@ pub fn read(
     mut note: impl FnMut(&str),
 ) -> io::Result<Summary> {
     let sink = &mut Sink::new(options, &mut send, &mut note);
-    let input = compression::unpack(buffered(input), sink)?;
+    let (head, input) = peek(compression::unpack(buffered(input), sink)?, |_| true)?;
+    if typed::begins(&head) {
+        typed::read(&head, input, sink)?;
+        return Ok(sink.finish());
+    }
+    if options.sheet.is_some() {
+        return Err(problem("the file is no xlsx workbook: leave out --sheet"));
+    }
+    if let Some(extension) = typed::extension(options).filter(|_| head.len() <= 4) {
+        return Err(problem(format!("the {extension} file is empty or truncated: write it again")));
+    }
     let (head, input) = peek(charset::decode(input, sink)?, |_| true)?;
     let named = options
         .format

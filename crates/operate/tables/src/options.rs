@@ -7,7 +7,7 @@ use crate::type_flags::{DateFormat, NamedType};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 /// How to read a file. What is `None` is recognized from the file, or gets a warning where it matters.
@@ -17,6 +17,10 @@ pub struct Options {
     pub format: Option<Format>,
     /// The format that the name of the file suggests.
     pub format_by_name: Option<Format>,
+    /// The regular file that the input comes from. Without it, Parquet and xlsx need a temporary copy.
+    pub path: Option<PathBuf>,
+    /// The sheet of a workbook: a name, or a number from 1.
+    pub sheet: Option<String>,
     /// Column or field of the key: a name, or for columns a number from 1.
     pub key: Option<String>,
     /// Builds the key from several columns, instead of `key`.

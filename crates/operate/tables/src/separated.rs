@@ -12,7 +12,7 @@ use crate::sink::{Parsed, Sink};
 use std::io;
 
 /// Limits for the footnotes below a total, which may be held back with it.
-const FOOTNOTES_MAX: usize = 10;
+pub const FOOTNOTES_MAX: usize = 10;
 const FOOTNOTE_BYTES_MAX: usize = 1 << 10;
 
 /// Sends every row of a file, until the sink closes.
@@ -77,7 +77,13 @@ pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io:
         sink.send(number, row);
     }
     cells.finish(sink);
-    match (total.filter(|_| sink.is_open), options.skip_total) {
+    note_total(total, sink);
+    Ok(())
+}
+
+/// Says what has become of a last row with this line and name.
+pub fn note_total(total: Option<(u64, &str)>, sink: &mut Sink<'_>) {
+    match (total.filter(|_| sink.is_open), sink.options.skip_total) {
         (Some((number, name)), None) => {
             let why = "names the last row, so sums may count twice: `--total-row skip` leaves it \
                        out, `--total-row keep` imports it";
@@ -88,7 +94,6 @@ pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io:
         }
         _ => {}
     }
-    Ok(())
 }
 
 /// Whether the row is a single short cell in a wider table, such as the source of its figures.
@@ -101,14 +106,16 @@ fn is_footnote(fields: &Fields, layout: &Layout) -> bool {
 fn total_name(fields: &Fields, layout: &Layout) -> Option<&'static str> {
     let first = fields.iter().find(|field| !field.is_empty())?;
     let key = layout.columns.key.first().map(|at| fields.get(*at));
-    [first].into_iter().chain(key).find_map(|cell| {
-        let cell = match cell.trim_ascii() {
-            [name @ .., b':'] => name,
-            name @ [.., b'a'..=b'z' | b'A'..=b'Z'] => name,
-            _ => return None,
-        };
-        TOTALS.into_iter().find(|name| cell.eq_ignore_ascii_case(name.as_bytes()))
-    })
+    [first].into_iter().chain(key).find_map(total_in)
+}
+
+pub fn total_in(cell: &[u8]) -> Option<&'static str> {
+    let cell = match cell.trim_ascii() {
+        [name @ .., b':'] => name,
+        name @ [.., b'a'..=b'z' | b'A'..=b'Z'] => name,
+        _ => return None,
+    };
+    TOTALS.into_iter().find(|name| cell.eq_ignore_ascii_case(name.as_bytes()))
 }
 
 /// Compares rows with the layout.

@@ -7,7 +7,7 @@ use crate::message::quoted;
 use crate::options::{CellEncoding, Charset, Options};
 use bytes::Bytes;
 use isotherm_types::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
-use isotherm_types::{Key, ValueKind};
+use isotherm_types::{Key, Timestamp, ValueKind};
 
 /// Number of columns that get the same warning.
 const WARNED_COLUMNS_MAX: usize = 10;
@@ -15,8 +15,8 @@ const WARNED_COLUMNS_MAX: usize = 10;
 /// A row or an error, each with the number of its first line, from 1.
 #[derive(Debug)]
 pub enum Line {
-    /// A key and its value, with the type of the value.
-    Row(u64, Key, Bytes, ValueKind),
+    /// A key and its value, with the type of the value and its deadline.
+    Row(u64, Key, Bytes, ValueKind, Option<Timestamp>),
     /// Why the line is left out.
     Bad(u64, String),
 }
@@ -25,7 +25,7 @@ impl Line {
     /// Bytes of its key and value, or of its error.
     pub fn bytes(&self) -> usize {
         match self {
-            Self::Row(_, key, value, _) => key.len() + value.len(),
+            Self::Row(_, key, value, ..) => key.len() + value.len(),
             Self::Bad(_, why) => why.len(),
         }
     }
@@ -67,6 +67,8 @@ pub struct Sink<'a> {
     warned: Vec<Topic>,
     /// Number of the row that is being parsed, from 1. Bad rows count, so that correcting one changes no other key.
     pub row: u64,
+    /// When that row expires.
+    pub deadline: Option<Timestamp>,
     /// `None` if the keys cannot repeat.
     seen: Option<SeenKeys>,
     pub summary: Summary,
@@ -92,6 +94,7 @@ impl<'a> Sink<'a> {
             recognized: Vec::new(),
             warned: Vec::new(),
             row: 0,
+            deadline: None,
             seen: (!are_unique).then(SeenKeys::default),
             summary: Summary::default(),
             if_single: None,
@@ -218,6 +221,12 @@ impl<'a> Sink<'a> {
             self.count_repetition(number, &key);
         }
         // Without spare capacity, which the bounds of queues would not count.
-        Ok(Line::Row(number, Key::from(key), Bytes::from(value.into_boxed_slice()), kind))
+        Ok(Line::Row(
+            number,
+            Key::from(key),
+            Bytes::from(value.into_boxed_slice()),
+            kind,
+            self.deadline,
+        ))
     }
 }

@@ -7,12 +7,14 @@ mod doubts;
 mod forms;
 mod json_lines;
 mod numbered;
+mod parquet_files;
 mod plain_tables;
 mod problems;
 mod records;
 mod resemblance;
 mod round_trips;
 mod types;
+mod workbooks;
 
 use crate::{Format, Line, Options, read};
 use std::io::{Read, Write};
@@ -28,6 +30,15 @@ fn piped() -> Options {
 
 fn record_by(key: &str) -> Options {
     Options { record: true, key: Some(key.to_owned()), ..Options::default() }
+}
+
+/// A file that `fixtures/make.py` has written.
+fn fixture(name: &str) -> Vec<u8> {
+    std::fs::read(format!("{}/fixtures/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
+fn refusal(options: Options, file: &[u8]) -> String {
+    read(file, &options, |_| true, |_| {}).unwrap_err().to_string()
 }
 
 fn gzip(text: &str) -> Vec<u8> {
@@ -49,7 +60,7 @@ fn outcome_of(options: &Options, input: impl Read) -> (Vec<String>, String) {
     let (mut rows, mut notes) = (Vec::new(), Vec::<String>::new());
     let send = |line: Line| {
         rows.push(match line {
-            Line::Row(_, key, value, _) => {
+            Line::Row(_, key, value, ..) => {
                 format!("{}={}", String::from_utf8_lossy(&key), String::from_utf8_lossy(&value))
             }
             Line::Bad(number, why) => format!("line {number}: {why}"),
@@ -86,7 +97,7 @@ fn lines_of(
     let mut lines = Vec::new();
     let send = |line: Line| {
         lines.push(match line {
-            Line::Row(_, k, v, _) => Ok(format!("{}={}", k.escape_ascii(), v.escape_ascii())),
+            Line::Row(_, k, v, ..) => Ok(format!("{}={}", k.escape_ascii(), v.escape_ascii())),
             Line::Bad(number, why) => Err((number, why)),
         });
         true

@@ -1,0 +1,42 @@
+//! A result as a Parquet file, of which nothing is printed before the result is complete.
+
+use super::layout::{Layout, Row};
+use crate::failure::Failure;
+use crate::output;
+use isotherm_client::{QuerySummary, SqlValue};
+use isotherm_tables::{Cell, ParquetWriter};
+
+#[derive(Default)]
+pub struct ParquetFile(Option<ParquetWriter>);
+
+fn cell(value: &SqlValue) -> Cell<'_> {
+    match value {
+        SqlValue::Bool(truth) => Cell::Bool(*truth),
+        SqlValue::Number(digits) => Cell::Number(digits),
+        SqlValue::Text(text) | SqlValue::Date(text) | SqlValue::Timestamp(text) => Cell::Text(text),
+        _ => value.as_bytes().map_or(Cell::Null, Cell::Bytes),
+    }
+}
+
+impl Layout for ParquetFile {
+    fn begin(&mut self, columns: &[String], _: &[Row]) -> Result<(), Failure> {
+        self.0 = Some(ParquetWriter::new(columns)?);
+        Ok(())
+    }
+
+    fn rows(&mut self, rows: &[Row]) -> Result<(), Failure> {
+        let writer = self.0.as_mut().expect("the result has begun");
+        for row in rows {
+            writer.row(row.iter().map(cell))?;
+        }
+        Ok(())
+    }
+
+    fn end(&mut self, _: &QuerySummary) -> Result<(), Failure> {
+        let writer = self.0.take().expect("the result has begun");
+        for warning in writer.finish(&mut std::io::stdout())? {
+            output::stderr_line(&format!("warning: {warning}"));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,78 @@
+//! Workbooks of other programs, and damaged ones.
+
+use super::{expect, fixture, outcome_of, piped, record_by, refusal};
+use crate::Options;
+use std::io::{Cursor, Write};
+
+fn sheet(name: &str) -> Options {
+    Options { sheet: Some(name.to_owned()), ..record_by("order_id") }
+}
+
+#[test]
+fn sheet_with_title_gaps_errors_and_dates_from_1904() {
+    let rows = [
+        r#"007={"order_id":"007","amount":30.25,"when":"2026-03-01T00:00:00","took":"09:30:00"}"#,
+        r#"8={"order_id":8,"amount":60.5,"when":"2026-03-02T23:59:59","took":"30:00:00"}"#,
+        r##"9={"order_id":9,"amount":"#DIV/0!","when":null,"took":null}"##,
+    ];
+    let file = fixture("libreoffice.xlsx");
+    for note in ["header in line 3", "error of a formula", "another type", "total in line 8"] {
+        expect(Options { skip_total: Some(true), ..sheet("sales") }, &file, &rows, note);
+    }
+    let (rows, notes) = outcome_of(&Options { key: None, ..sheet("1") }, &file[..]);
+    assert!(rows.len() == 4 && notes.contains("count twice"), "{rows:?} {notes}");
+}
+
+#[test]
+fn formula_without_a_result_is_a_bad_line() {
+    let rows = outcome_of(&sheet("1"), &fixture("openpyxl.xlsx")[..]).0;
+    assert!(rows[1].starts_with("line 6: the column \"amount\" has a formula without"), "{rows:?}");
+}
+
+#[test]
+fn one_of_several_sheets_must_be_selected() {
+    let file = fixture("libreoffice.xlsx");
+    assert!(refusal(piped(), &file).contains("sheets Sales, Notes: select"));
+    assert!(refusal(sheet("x"), &file).contains("no sheet \"x\""));
+    assert!(refusal(sheet("x"), b"a\t1\n").contains("--sheet"));
+    expect(
+        Options { header: Some(false), sheet: Some("2".to_owned()), ..piped() },
+        file,
+        &["a=true"],
+        "Notes",
+    );
+    let options =
+        Options { key_template: "{key}/{at}".parse().ok(), value: Some("2".to_owned()), ..piped() };
+    let expected: Vec<_> =
+        (0..40).map(|n| format!("k{n}/1969-12-31T01:{n:02}:00={}", f64::from(n) / 4.0)).collect();
+    assert_eq!(outcome_of(&options, &fixture("pandas.xlsx")[..]).0, expected);
+}
+
+#[test]
+fn damage_changes_no_row() {
+    let file = fixture("pandas.xlsx");
+    let whole = outcome_of(&record_by("key"), &file[..]).0;
+    for at in (5..file.len()).step_by(97) {
+        let mut file = file.clone();
+        file[at] ^= 4;
+        if crate::check(&mut Cursor::new(&file), &record_by("key")).is_ok() {
+            assert_eq!(outcome_of(&record_by("key"), &file[..]).0, whole);
+        }
+    }
+}
+
+#[test]
+fn small_archive_that_needs_much_memory_is_refused() {
+    let text = "x".repeat(1 << 20);
+    for (xml, why) in [
+        (format!("<si><t>{text}</t><t>{text}</t></si>"), "2 MiB"),
+        ("<a>".repeat(100), "64 levels"),
+        (format!("<name val='{text}'/>{}", "<xf/>".repeat(1000)), "512 MiB"),
+    ] {
+        let mut zip = zip::ZipWriter::new_append(Cursor::new(fixture("pandas.xlsx"))).unwrap();
+        let options = zip::write::SimpleFileOptions::default().compression_level(Some(1));
+        zip.start_file("styles.xml", options).unwrap();
+        zip.write_all(xml.as_bytes()).unwrap();
+        assert!(refusal(piped(), zip.finish().unwrap().get_ref()).contains(why));
+    }
+}

@@ -1,0 +1,179 @@
+//! Chooses the type that holds all values of a column exactly.
+
+use crate::message::quoted;
+use crate::typed::value::SECOND_NS;
+use chrono::{NaiveDate, NaiveTime, Timelike};
+
+/// The most digits of a decimal that common readers keep exact.
+pub const DIGITS_MAX: i32 = 38;
+
+/// A value to be written.
+#[derive(Debug, Clone, Copy)]
+pub enum Cell<'a> {
+    /// No value.
+    Null,
+    /// True or false.
+    Bool(bool),
+    /// A JSON number.
+    Number(&'a str),
+    /// Text, or a date or time if its whole column spells such, as in ISO 8601.
+    Text(&'a str),
+    /// Text if its whole column is UTF-8, or else binary data.
+    Bytes(&'a [u8]),
+}
+
+impl<'a> Cell<'a> {
+    pub(super) fn bytes(self) -> Option<&'a [u8]> {
+        match self {
+            Self::Null => None,
+            Self::Bool(truth) => Some(if truth { b"true" } else { b"false" }),
+            Self::Number(text) | Self::Text(text) => Some(text.as_bytes()),
+            Self::Bytes(bytes) => Some(bytes),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ColumnType {
+    Bool,
+    Integer,
+    Decimal {
+        scale: i32,
+    },
+    Double,
+    Date,
+    Time {
+        is_utc: bool,
+        has_nanos: bool,
+    },
+    #[default]
+    Text,
+    Binary,
+}
+
+/// A number as digits without zeros at the end, and a power of ten.
+pub fn parse_number(text: &str) -> Option<(i128, i32)> {
+    let (plain, power) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let (whole, fraction) = plain.split_once('.').unwrap_or((plain, ""));
+    let digits = [whole, fraction].concat();
+    let digits = digits.trim_end_matches('0');
+    if matches!(digits, "" | "-") {
+        return Some((0, 0));
+    }
+    let power = i32::from(power.parse::<i16>().ok()?) + whole.len() as i32 - digits.len() as i32;
+    Some((digits.parse().ok()?, power))
+}
+
+/// The number in units of its last place.
+pub fn unscaled((digits, power): (i128, i32), scale: i32) -> Option<i128> {
+    digits.checked_mul(10_i128.checked_pow((power + scale).try_into().ok()?)?)
+}
+
+/// Nanoseconds since 1970, and the kind of time. Parquet has no place for an offset, so a time with one is none.
+pub fn parse_time(text: &str) -> Option<(i128, ColumnType)> {
+    const SHAPE: &[u8] = b"0000-00-00T00:00:00.000000000";
+    let (plain, is_utc) = text.strip_suffix('Z').map_or((text, false), |plain| (plain, true));
+    let fits =
+        |pair: (u8, &u8)| pair.0 == *pair.1 || matches!(pair, (b'0'..=b'9', b'0') | (b' ', b'T'));
+    if plain.len() > SHAPE.len() || !plain.bytes().zip(SHAPE).all(fits) {
+        return None;
+    }
+    let (time, kind) = match text.len() {
+        10 => (NaiveTime::MIN, ColumnType::Date),
+        19.. => (plain[11..].parse().ok()?, ColumnType::Time { is_utc, has_nanos: false }),
+        _ => return None,
+    };
+    let seconds = text[..10].parse::<NaiveDate>().ok()?.and_time(time).and_utc().timestamp();
+    // A leap second has more.
+    let ns = i128::from(time.nanosecond());
+    (ns < SECOND_NS).then_some((i128::from(seconds) * SECOND_NS + ns, kind))
+}
+
+/// What is known about the values of a column.
+#[derive(Default)]
+pub struct Seen {
+    pub if_empty: ColumnType,
+    /// The kind of the first value, and that value in quotes. All numbers count as integers here.
+    first: Option<(ColumnType, String)>,
+    /// A value of another kind.
+    other: Option<String>,
+    is_binary: bool,
+    whole_digits: i32,
+    scale: i32,
+    exceeds_64_bits: bool,
+    /// A number that a double would round, or a time that microseconds would.
+    fine: Option<String>,
+}
+
+impl Seen {
+    pub fn add(&mut self, cell: Cell<'_>) {
+        let shown = || quoted(cell.bytes().unwrap_or_default());
+        let (kind, is_fine) = match cell {
+            Cell::Null => return,
+            Cell::Bool(_) => (ColumnType::Bool, false),
+            Cell::Number(text) => (ColumnType::Integer, !self.add_number(text)),
+            Cell::Text(text) => {
+                let (ns, kind) = parse_time(text).unwrap_or_default();
+                self.exceeds_64_bits |= i64::try_from(ns).is_err();
+                (kind, ns % 1000 != 0)
+            }
+            Cell::Bytes(bytes) => {
+                self.is_binary |= std::str::from_utf8(bytes).is_err();
+                (ColumnType::Text, false)
+            }
+        };
+        if is_fine {
+            self.fine.get_or_insert_with(shown);
+        }
+        if self.first.get_or_insert_with(|| (kind, shown())).0 != kind {
+            self.other.get_or_insert_with(shown);
+        }
+    }
+
+    /// Returns whether a double gives the same digits back.
+    fn add_number(&mut self, text: &str) -> bool {
+        let Some(number @ (digits, power)) = parse_number(text) else {
+            (self.whole_digits, self.exceeds_64_bits) = (DIGITS_MAX + 1, true);
+            return false;
+        };
+        let count = digits.unsigned_abs().checked_ilog10().map_or(0, |log| log as i32 + 1);
+        self.whole_digits = self.whole_digits.max(count + power);
+        self.scale = self.scale.max(-power);
+        self.exceeds_64_bits |= unscaled(number, 0).is_none_or(|it| i64::try_from(it).is_err());
+        text.parse::<f64>().is_ok_and(|double| parse_number(&format!("{double:e}")) == Some(number))
+    }
+
+    /// The type, and a warning if it is not that of the values.
+    pub fn choose(&self) -> (ColumnType, Option<String>) {
+        let text = if self.is_binary { ColumnType::Binary } else { ColumnType::Text };
+        let Some((kind, first)) = &self.first else { return (self.if_empty, None) };
+        if let Some(other) = &self.other {
+            let why = format!(
+                "is written as text, because {first} and {other} have different types: TRY_CAST chooses one"
+            );
+            return (text, Some(why));
+        }
+        let kind = match (*kind, &self.fine) {
+            (ColumnType::Text, _) => text,
+            (ColumnType::Integer, _) if !self.exceeds_64_bits => ColumnType::Integer,
+            (ColumnType::Integer, _) if self.whole_digits + self.scale <= DIGITS_MAX => {
+                ColumnType::Decimal { scale: self.scale }
+            }
+            (ColumnType::Integer, None) => {
+                let why = "is written as doubles, because a decimal has only 38 digits: round() shortens fractions";
+                return (ColumnType::Double, Some(why.to_owned()));
+            }
+            (ColumnType::Time { is_utc, .. }, Some(_)) if !self.exceeds_64_bits => {
+                ColumnType::Time { is_utc, has_nanos: true }
+            }
+            (_, Some(fine)) => {
+                let why = format!(
+                    "is written as text, because no type holds {fine} and its other values exactly: use round() or date_trunc()"
+                );
+                return (text, Some(why));
+            }
+            (kind, None) => kind,
+        };
+        (kind, None)
+    }
+}

@@ -1,0 +1,98 @@
+//! The columns of `isotherm export`, in both directions.
+
+use super::column_type::{Cell, ColumnType, parse_time};
+use super::writer::ParquetWriter;
+use crate::json_hash::{self, HASH_FIELDS};
+use crate::message::utf8;
+use crate::options::{CellEncoding, Options};
+use crate::sink::Sink;
+use crate::typed::value::Value;
+use isotherm_types::{Timestamp, ValueKind};
+use std::io::{self, Write};
+use std::time::UNIX_EPOCH;
+
+const COLUMNS: [&str; 5] = ["key", "value", HASH_FIELDS, "expires_at", "ts"];
+const MS_NS: i128 = 1_000_000;
+
+/// Writes stored rows as a Parquet file from which `import` restores them.
+pub struct ParquetExport(ParquetWriter);
+
+impl ParquetExport {
+    /// Fails if no temporary file can be created.
+    pub fn new() -> io::Result<Self> {
+        let mut writer = ParquetWriter::new(&COLUMNS.map(str::to_owned))?;
+        writer.columns[3].if_empty = ColumnType::Time { is_utc: true, has_nanos: false };
+        writer.columns[4].if_empty = ColumnType::Integer;
+        Ok(Self(writer))
+    }
+
+    /// Adds a row. The `value` of a hash is the JSON of [`HASH_FIELDS`].
+    pub fn row(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        kind: ValueKind,
+        ts: Timestamp,
+        expires_at: Option<Timestamp>,
+    ) -> io::Result<()> {
+        let value_if = |wanted| if kind == wanted { Cell::Bytes(value) } else { Cell::Null };
+        let deadline = expires_at.map(|at| Value::time(i128::from(at.physical_ms()) * MS_NS, true));
+        let deadline = deadline.as_ref().map(Value::text);
+        self.0.row([
+            Cell::Bytes(key),
+            value_if(ValueKind::String),
+            value_if(ValueKind::Hash),
+            deadline.as_deref().map_or(Cell::Null, Cell::Text),
+            Cell::Number(&ts.get().to_string()),
+        ])
+    }
+
+    /// Writes the file.
+    pub fn finish(self, out: &mut (dyn Write + Send)) -> io::Result<()> {
+        self.0.finish(out).map(drop)
+    }
+}
+
+/// Whether the file is an export, and no option says to read it otherwise.
+pub fn is_export(names: &[String], options: &Options) -> bool {
+    let is_plain = |given: &Option<String>, name: &str| given.as_ref().is_none_or(|it| it == name);
+    names == COLUMNS
+        && !options.record
+        && options.key_template.is_none()
+        && is_plain(&options.key, "key")
+        && is_plain(&options.value, "value")
+}
+
+/// Sends a row of an export.
+pub fn send(cells: &[Value], sink: &mut Sink<'_>) {
+    let mut parse = || {
+        for (cell, name) in cells.iter().zip(COLUMNS) {
+            if let Value::Bad(why) = cell {
+                return Err(format!("the column {name:?} {why}"));
+            }
+        }
+        let key = cells[0].bytes().to_vec();
+        if cells[3] != Value::Null {
+            let (ns, _) = parse_time(&cells[3].text()).ok_or("expires_at is no time")?;
+            let ms = (ns / MS_NS).clamp(1, Timestamp::MAX.physical_ms().into());
+            sink.deadline = Some(Timestamp::from_physical_ms(ms as u64));
+            if UNIX_EPOCH.elapsed().is_ok_and(|now| now.as_millis() >= ms as u128) {
+                let why =
+                    "has expired since the export, so the key will be absent unless --ttl is given";
+                sink.warn(("deadline", 0), sink.row, &key, why);
+            }
+        }
+        match (&cells[1], &cells[2]) {
+            (Value::Null, Value::Null) => Err("the value is null".to_owned()),
+            (value, Value::Null) => Ok((key, value.bytes().to_vec(), ValueKind::String)),
+            (_, hash) => Ok((
+                key,
+                json_hash::parse(utf8(hash.bytes())?, CellEncoding::Text)?,
+                ValueKind::Hash,
+            )),
+        }
+    };
+    let parsed = parse();
+    sink.send_typed(sink.row, parsed);
+    sink.deadline = None;
+}

@@ -1,0 +1,248 @@
+//! Writes rows that have no schema as Parquet.
+
+use super::column_type::{Cell, ColumnType, DIGITS_MAX, Seen, parse_number, parse_time, unscaled};
+use crate::message::quoted;
+use crate::typed::damage::of_temporary;
+use crate::typed::value::DAY_NS;
+use bytes::{Buf, Bytes};
+use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical};
+use parquet::data_type::{
+    BoolType, ByteArrayType, DataType, DoubleType, FixedLenByteArrayType, Int32Type, Int64Type,
+};
+use parquet::errors::{ParquetError, Result};
+use parquet::file::properties::{EnabledStatistics, WriterProperties};
+use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
+use parquet::schema::types::Type;
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Read, Seek, Write};
+
+/// Size limits of a row group, which is in memory.
+const GROUP_BYTES_MAX: usize = 32 << 20;
+const GROUP_ROWS_MAX: usize = 500_000;
+const BATCH_BYTES_MAX: usize = 64 << 10;
+/// Takes the place of the length of a value.
+const NULL: u32 = u32::MAX;
+
+/// The last row can change the type of a column, so all rows wait in a temporary file without a name.
+pub struct ParquetWriter {
+    names: Vec<String>,
+    pub(super) columns: Vec<Seen>,
+    /// For each column of the current row group, the lengths and texts of its values.
+    group: Vec<Vec<u8>>,
+    group_rows: usize,
+    waiting: File,
+    waiting_groups: usize,
+}
+
+impl ParquetWriter {
+    /// Fails if no temporary file can be created.
+    pub fn new(names: &[String]) -> io::Result<Self> {
+        Ok(Self {
+            names: names.to_vec(),
+            columns: names.iter().map(|_| Seen::default()).collect(),
+            group: vec![Vec::new(); names.len()],
+            group_rows: 0,
+            waiting: tempfile::tempfile().map_err(of_temporary)?,
+            waiting_groups: 0,
+        })
+    }
+
+    /// Adds a row with one cell for each column.
+    pub fn row<'a>(&mut self, cells: impl IntoIterator<Item = Cell<'a>>) -> io::Result<()> {
+        let mut bytes = 0;
+        for ((cell, seen), texts) in cells.into_iter().zip(&mut self.columns).zip(&mut self.group) {
+            seen.add(cell);
+            texts.extend(cell.bytes().map_or(NULL, |text| text.len() as u32).to_le_bytes());
+            texts.extend_from_slice(cell.bytes().unwrap_or_default());
+            bytes += texts.len();
+        }
+        self.group_rows += 1;
+        if bytes >= GROUP_BYTES_MAX || self.group_rows >= GROUP_ROWS_MAX {
+            self.set_aside().map_err(of_temporary)?;
+        }
+        Ok(())
+    }
+
+    fn set_aside(&mut self) -> io::Result<()> {
+        for texts in self.group.iter_mut().map(std::mem::take) {
+            let packed = zstd::bulk::compress(&texts, 1)?;
+            self.waiting.write_all(&(packed.len() as u64).to_le_bytes())?;
+            self.waiting.write_all(&packed)?;
+        }
+        self.waiting_groups += 1;
+        self.group_rows = 0;
+        Ok(())
+    }
+
+    /// Writes the file, and returns warnings. After an error it has no footer, so that no reader accepts it.
+    pub fn finish(mut self, out: &mut (dyn Write + Send)) -> io::Result<Vec<String>> {
+        if self.names.is_empty() {
+            return Err(io::Error::other(
+                "Parquet needs a column, and the result has none: name the columns",
+            ));
+        }
+        if self.group_rows > 0 {
+            self.set_aside().map_err(of_temporary)?;
+        }
+        let (mut types, mut warnings) = (Vec::new(), self.rename_repeated());
+        for (name, (kind, why)) in self.names.iter().zip(self.columns.iter().map(Seen::choose)) {
+            types.push(kind);
+            warnings.extend(why.map(|why| format!("the column {} {why}", quoted(name))));
+        }
+        self.write(&types, out).map_err(|error| match error {
+            ParquetError::External(cause) => {
+                cause.downcast().map_or_else(io::Error::other, |it| *it)
+            }
+            error => io::Error::other(error),
+        })?;
+        out.flush()?;
+        Ok(warnings)
+    }
+
+    /// Some readers refuse two columns of one name.
+    fn rename_repeated(&mut self) -> Vec<String> {
+        let mut taken: BTreeSet<_> = self.names.iter().cloned().collect();
+        let (mut earlier, mut warnings) = (BTreeSet::new(), Vec::new());
+        for (at, name) in self.names.iter_mut().enumerate() {
+            if !earlier.insert(name.clone()) {
+                while !taken.insert(name.clone()) {
+                    *name = format!("{name}_{}", at + 1);
+                }
+                warnings.push(format!(
+                    "a repeated name is written as {}: AS chooses another",
+                    quoted(&*name)
+                ));
+            }
+        }
+        warnings
+    }
+
+    fn write(&mut self, types: &[ColumnType], out: &mut (dyn Write + Send)) -> Result<()> {
+        let fields =
+            self.names.iter().zip(types).map(|(name, kind)| Ok(field(name, *kind)?.into()));
+        let schema = Type::group_type_builder("schema")
+            .with_fields(fields.collect::<Result<_>>()?)
+            .build()?;
+        // Indexes of pages would stay in memory until the end.
+        let properties = WriterProperties::builder()
+            .set_compression(Compression::SNAPPY)
+            .set_statistics_enabled(EnabledStatistics::Chunk)
+            .set_offset_index_disabled(true);
+        let mut file = SerializedFileWriter::new(out, schema.into(), properties.build().into())?;
+        self.waiting.rewind()?;
+        for _ in 0..self.waiting_groups {
+            let mut group = file.next_row_group()?;
+            for kind in types {
+                let mut length = [0; 8];
+                self.waiting.read_exact(&mut length)?;
+                let texts = zstd::decode_all((&self.waiting).take(u64::from_le_bytes(length)))?;
+                let mut column =
+                    group.next_column()?.expect("the schema has a column for each type");
+                write_column(&mut column, *kind, texts.into())?;
+                column.close()?;
+            }
+            group.close()?;
+        }
+        file.close().map(drop)
+    }
+}
+
+fn field(name: &str, kind: ColumnType) -> Result<Type> {
+    let of =
+        |physical, logical| Type::primitive_type_builder(name, physical).with_logical_type(logical);
+    let field = match kind {
+        ColumnType::Bool => of(Physical::BOOLEAN, None),
+        ColumnType::Integer => of(Physical::INT64, None),
+        ColumnType::Decimal { scale } => {
+            of(Physical::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::decimal(scale, DIGITS_MAX)))
+                .with_length(16)
+                .with_precision(DIGITS_MAX)
+                .with_scale(scale)
+        }
+        ColumnType::Double => of(Physical::DOUBLE, None),
+        ColumnType::Date => of(Physical::INT32, Some(LogicalType::Date)),
+        ColumnType::Time { is_utc, has_nanos } => {
+            let unit = if has_nanos { TimeUnit::NANOS } else { TimeUnit::MICROS };
+            of(Physical::INT64, Some(LogicalType::timestamp(is_utc, unit)))
+        }
+        ColumnType::Text => of(Physical::BYTE_ARRAY, Some(LogicalType::String)),
+        ColumnType::Binary => of(Physical::BYTE_ARRAY, None),
+    };
+    field.with_repetition(Repetition::OPTIONAL).build()
+}
+
+fn write_column(
+    out: &mut SerializedColumnWriter<'_>,
+    kind: ColumnType,
+    texts: Bytes,
+) -> Result<()> {
+    let number = |text: &[u8], scale| unscaled(parse_number(str::from_utf8(text).ok()?)?, scale);
+    let time = |text: &[u8], unit: i128| Some(parse_time(str::from_utf8(text).ok()?)?.0 / unit);
+    match kind {
+        ColumnType::Bool => write::<BoolType>(out, texts, &|text| Some(text == b"true")),
+        ColumnType::Integer => {
+            write::<Int64Type>(out, texts, &|text| number(text, 0)?.try_into().ok())
+        }
+        ColumnType::Decimal { scale } => write::<FixedLenByteArrayType>(out, texts, &|text| {
+            Some(number(text, scale)?.to_be_bytes().to_vec().into())
+        }),
+        ColumnType::Double => {
+            write::<DoubleType>(out, texts, &|text| str::from_utf8(text).ok()?.parse().ok())
+        }
+        ColumnType::Date => {
+            write::<Int32Type>(out, texts, &|text| time(text, DAY_NS)?.try_into().ok())
+        }
+        ColumnType::Time { has_nanos, .. } => write::<Int64Type>(out, texts, &|text| {
+            time(text, if has_nanos { 1 } else { 1000 })?.try_into().ok()
+        }),
+        // A copy, because the statistics in the footer would keep the whole group in memory through a slice of it.
+        ColumnType::Text | ColumnType::Binary => {
+            write::<ByteArrayType>(out, texts, &|text| Some(text.to_vec().into()))
+        }
+    }
+}
+
+type Parse<'a, T> = &'a dyn Fn(&[u8]) -> Option<T>;
+
+fn write<T: DataType>(
+    out: &mut SerializedColumnWriter<'_>,
+    mut texts: Bytes,
+    parse: Parse<'_, T::T>,
+) -> Result<()> {
+    while !texts.is_empty() {
+        let (mut values, mut levels) = (Vec::new(), Vec::new());
+        let rest = texts.len().saturating_sub(BATCH_BYTES_MAX);
+        while texts.len() > rest {
+            let length = texts.get_u32_le();
+            levels.push(i16::from(length != NULL));
+            if length != NULL {
+                values.push(
+                    parse(&texts.split_to(length as usize)).expect("the type holds all values"),
+                );
+            }
+        }
+        out.typed::<T>().write_batch(&values, Some(&levels), None)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use parquet::file::reader::SerializedFileReader;
+
+    #[test]
+    fn later_row_group_changes_the_type_of_an_earlier_one() -> Result<()> {
+        let mut writer = ParquetWriter::new(&["a".to_owned(), "a".to_owned()])?;
+        writer.row([Cell::Number("1"), Cell::Number("2")])?;
+        writer.set_aside()?;
+        writer.row([Cell::Number("1.5"), Cell::Text("x")])?;
+        let mut file = tempfile::tempfile()?;
+        assert_eq!(writer.finish(&mut file)?.len(), 2);
+        let rows = SerializedFileReader::new(file)?.into_iter();
+        let rows = rows.map(|row| Ok(row?.to_string())).collect::<Result<Vec<_>>>()?;
+        assert_eq!(rows, [r#"{a: 1.0, a_2: "2"}"#, r#"{a: 1.5, a_2: "x"}"#]);
+        Ok(())
+    }
+}

@@ -1,0 +1,105 @@
+//! Reads the rows of a sheet that are not empty, one at a time.
+
+use crate::typed::damage::{damaged, guarded};
+use crate::typed::value::{DAY_NS, ROW_BYTES_MAX, Value, clock};
+use calamine::{DataRef, ExcelDateTime, Xlsx, XlsxCellReader};
+use std::fs::File;
+use std::io::{self, BufReader};
+
+/// The limit of Excel.
+const COLUMNS_MAX: u32 = 16_384;
+
+pub type Workbook = Xlsx<BufReader<File>>;
+
+pub struct Row {
+    /// From 1.
+    pub number: u64,
+    /// From column A up to the last filled cell.
+    pub cells: Vec<Value>,
+    pub bytes: usize,
+}
+
+pub struct Sheet<'a> {
+    /// `None` after the last cell.
+    reader: Option<XlsxCellReader<'a, BufReader<File>>>,
+    is_1904: bool,
+    is_uncalculated: bool,
+    row: Option<Row>,
+    /// Row and column of the previous cell.
+    previous: Option<(u32, u32)>,
+}
+
+impl<'a> Sheet<'a> {
+    pub fn open(book: &'a mut Workbook, name: &str, is_uncalculated: bool) -> io::Result<Self> {
+        let is_1904 = book.has_1904_epoch();
+        let reader = Some(guarded(|| book.worksheet_cells_reader(name).map_err(damaged))?);
+        Ok(Self { reader, is_1904, is_uncalculated, row: None, previous: None })
+    }
+
+    fn next_row(&mut self) -> io::Result<Option<Row>> {
+        while let Some(reader) = &mut self.reader
+            && let Some(cell) = reader.next_cell_with_formula_metadata().map_err(damaged)?
+        {
+            let value = self.value(cell.value, cell.formula.is_some());
+            if value == Value::Null {
+                continue;
+            }
+            if self.previous.replace(cell.pos) >= Some(cell.pos) || cell.pos.1 >= COLUMNS_MAX {
+                return Err(damaged("a cell is out of place"));
+            }
+            let number = u64::from(cell.pos.0) + 1;
+            let complete = self.row.take_if(|row| row.number < number);
+            let row = self.row.get_or_insert(Row { number, cells: Vec::new(), bytes: 0 });
+            row.bytes += value.bytes().len();
+            row.cells.resize(cell.pos.1 as usize, Value::Null);
+            row.cells.push(if row.bytes > ROW_BYTES_MAX { Value::TOO_LARGE } else { value });
+            if complete.is_some() {
+                return Ok(complete);
+            }
+        }
+        self.reader = None;
+        Ok(self.row.take())
+    }
+
+    fn value(&self, data: DataRef<'_>, is_formula: bool) -> Value {
+        match data {
+            DataRef::Empty if is_formula => Value::Bad("has a formula without a result: open the file in a spreadsheet, and save it"),
+            // XlsxWriter saves this result for every formula.
+            DataRef::Float(0.0) if is_formula && self.is_uncalculated => Value::float(0.0)
+                .doubtful("has a formula whose result 0 may be a placeholder: recalculate the file in a spreadsheet"),
+            DataRef::Empty | DataRef::SharedString("") => Value::Null,
+            DataRef::String(text) if text.is_empty() => Value::Null,
+            DataRef::Int(number) => Value::Number(number.to_string()),
+            DataRef::Float(number) => Value::float(number),
+            DataRef::Bool(truth) => Value::Bool(truth),
+            DataRef::SharedString(text) => Value::Text(text.to_owned()),
+            DataRef::String(text) | DataRef::DurationIso(text) => Value::Text(text),
+            DataRef::DateTimeIso(text) => Value::Time(text),
+            DataRef::DateTime(time) => self.time(&time),
+            DataRef::Error(error) => Value::Text(error.to_string())
+                .doubtful("has the error of a formula: it is stored as text, which sums leave out"),
+        }
+    }
+
+    fn time(&self, time: &ExcelDateTime) -> Value {
+        // Spreadsheets show milliseconds at most, and further digits are errors of rounding.
+        let ns = i128::from((time.as_f64() * 86_400_000.0).round() as i64) * 1_000_000;
+        let day_of_1970 = match ns.div_euclid(DAY_NS) {
+            day if day == 0 || time.is_duration() => return Value::Text(clock(ns)),
+            _ if self.is_1904 => 24_107,
+            // Excel counts a 29 February 1900.
+            1..60 => 25_568,
+            _ => 25_569,
+        };
+        let ns = ns - day_of_1970 * DAY_NS;
+        if ns % DAY_NS == 0 { Value::date(ns / DAY_NS) } else { Value::time(ns, false) }
+    }
+}
+
+impl Iterator for Sheet<'_> {
+    type Item = io::Result<Row>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        guarded(|| self.next_row()).transpose()
+    }
+}
