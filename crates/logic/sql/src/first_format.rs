@@ -43,7 +43,11 @@ impl OlderPlan {
             ids.push(program.push(expr));
         }
         let mut plan = Plan { program, checks: None, ..original.clone() };
-        plan.fields.pop_if(|last| *last == Field::Broken);
+        // The last fields only serve warnings.
+        let read = plan.program.0.iter().filter_map(Expr::field).max();
+        let own =
+            plan.fields.iter().rposition(|field| matches!(field, Field::Key | Field::Unlisted));
+        plan.fields.truncate(read.max(own).map_or(0, |last| last + 1));
         let used: Vec<&mut ExprId> = match &mut plan.sink {
             Sink::Groups { keys, aggregates } => {
                 aggregates.iter_mut().for_each(|one| one.function = one.function.in_first_format());

@@ -197,8 +197,12 @@ fn json_of_any_depth_is_read_by_the_longest_path() {
             let table = Table::of([&whole[..], &whole[..whole.len() / 2]]);
             let ask = |sql: &str| table.run(sql, Context::default(), WHOLE);
             let length =
-                |steps| ask(&format!("SELECT length(_value{}) FROM t", step.repeat(steps)));
-            assert_eq!(length(128), Ok(format!("{}|NULL", repeated(form, "1", DEPTH - 128).len())));
+                |steps| ask(&format!("SELECT length(_value{}::TEXT) FROM t", step.repeat(steps)));
+            let warning = if step == ".a" { "|broken_records 1" } else { "" };
+            assert_eq!(
+                length(128),
+                Ok(format!("{}|NULL{warning}", repeated(form, "1", DEPTH - 128).len()))
+            );
             assert!(length(129).expect_err("too long").0.contains("128 steps"));
             assert!(ask("DESCRIBE t").expect("described").starts_with("_key,text"));
         }

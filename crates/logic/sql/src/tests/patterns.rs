@@ -17,9 +17,10 @@ fn only_unusual_patterns_need_the_second_format() {
         ("starts_with(_key, name)", 2),
     ] {
         let sql = format!("SELECT sum(_value) FROM t WHERE {condition}");
-        let cursor = Statement::parse(&sql, Context::default())
+        let mut cursor = Statement::parse(&sql, Context::default())
             .and_then(|statement| statement.plan(&Sample::default()))
             .expect(condition);
+        assert_eq!(cursor.fall_back(), format == 1, "{condition}");
         let (plan, _) = cursor.next_read().expect("a query");
         assert_eq!(plan.encode().expect("encodes")[0], format, "{condition}");
     }
