@@ -19,6 +19,7 @@ mod read_many;
 mod results;
 mod scan;
 mod sql;
+mod sql_progress;
 mod sql_value;
 mod step;
 mod transact;

@@ -4,6 +4,7 @@
 //! rows that were already returned can be skipped.
 
 use super::read::{check_at, unexpected_response};
+use super::sql_progress::Progress;
 use super::sql_value::SqlValue;
 use crate::call_error::{CallError, NoResponse};
 use crate::client::Client;
@@ -69,12 +70,11 @@ impl From<&str> for Sql {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QueryWarning {
-    /// `unknown_column`, `unseen_column`, `invalid_values`, `empty_table`, `omitted_columns`, `sampled` or
-    /// `literal_backslash`. More may be added.
+    /// A name such as `unknown_column` or `text_order`. The SQL reference lists them, and more may be added.
     pub code: String,
     /// A sentence for people. It can contain any text of a row.
     pub message: String,
-    /// The number of values or rows that it is about.
+    /// The number of values or rows that it is about, or 0 if they were not counted.
     pub count: u64,
 }
 
@@ -113,9 +113,7 @@ pub struct QueryStream {
     began: Instant,
     responses: Option<(NodeId, Streaming<v1::QueryResponse>)>,
     header: Option<v1::QueryHeader>,
-    /// Rows that the caller has got, and those that the current node has sent.
-    returned: usize,
-    received: usize,
+    progress: Progress,
     summary: Option<QuerySummary>,
     /// Nodes that do not know SQL.
     older: Vec<NodeId>,
@@ -165,8 +163,7 @@ impl Client {
             began: Instant::now(),
             responses: None,
             header: None,
-            returned: 0,
-            received: 0,
+            progress: Progress::default(),
             summary: None,
             older: Vec::new(),
         };
@@ -195,6 +192,9 @@ impl QueryStream {
     }
 
     /// At least one further row; `None` at the end. No row is lost if the future is dropped.
+    ///
+    /// During an upgrade, a node that takes over may order the rows differently. Then this and all later calls fail with
+    /// [`ErrorKind::Unavailable`]: discard the rows, and run the statement again.
     pub fn next_rows(&mut self) -> BoxFuture<'_, Result<Option<Vec<Vec<SqlValue>>>, ClientError>> {
         Box::pin(async move {
             let rows = if self.summary.is_some() { Vec::new() } else { self.advance().await? };
@@ -221,6 +221,7 @@ impl QueryStream {
                 error.kind,
                 ErrorKind::Unreachable | ErrorKind::Unavailable | ErrorKind::Busy
             );
+            self.progress.check()?;
             if !is_passing
                 || !attempts.again(Next::AfterPause(error.retry_after.unwrap_or_default())).await
             {
@@ -233,6 +234,7 @@ impl QueryStream {
 
     /// Waits for something new: the first header, further rows, or the summary.
     async fn receive(&mut self) -> Result<Vec<v1::QueryRow>, ClientError> {
+        self.progress.check()?;
         loop {
             let Some((node, responses)) = &mut self.responses else {
                 self.open().await?;
@@ -249,15 +251,14 @@ impl QueryStream {
                     (self.request.at, self.header) = (Some(header.at), Some(header));
                     return Ok(Vec::new());
                 }
-                (Some(Part::Rows(v1::QueryRows { mut rows })), Some(_)) => {
-                    let repeated = (self.returned - self.received).min(rows.len());
-                    self.received += rows.len();
-                    self.returned = self.returned.max(self.received);
-                    if repeated < rows.len() {
-                        return Ok(rows.split_off(repeated));
+                (Some(Part::Rows(v1::QueryRows { rows })), Some(_)) => {
+                    let rows = self.progress.new_rows(rows)?;
+                    if !rows.is_empty() {
+                        return Ok(rows);
                     }
                 }
                 (Some(Part::Summary(summary)), Some(_)) => {
+                    self.progress.finish()?;
                     self.summary = Some(summary_of(summary));
                     // A stream that is dropped before its end is reset, and servers limit how often that may happen.
                     if let Some((_, mut responses)) = self.responses.take() {
@@ -287,7 +288,8 @@ impl QueryStream {
             .insert_bin(QUERY_TAG_HEADER, MetadataValue::from_bytes(&self.tag.encode_to_vec()));
         match timeout(SILENCE_MAX, rpc.query(request)).await.map_err(|_| silent(node))? {
             Ok(responses) => {
-                (self.responses, self.received) = (Some((node, responses.into_inner())), 0)
+                self.responses = Some((node, responses.into_inner()));
+                self.progress.restart();
             }
             Err(status) if is_unknown_method(&status) => self.older.push(node),
             Err(status) => return Err(error_of(status)),
