@@ -1,6 +1,7 @@
 //! Statements over tables in memory.
 
 mod cases;
+mod cursors;
 mod names;
 mod nesting;
 mod patterns;

@@ -12,21 +12,22 @@ from comparison import instant
 from local import Refused, Shell, new_cluster
 from oracle import Oracle, Unanswered
 
-# The type in DuckDB, and the stored values of the two rows.
+# The type in DuckDB, and the stored values of the two rows. Our arrays are JSON, and our times are instants.
 FIELDS: dict[str, tuple[str, object, object]] = {
     "n": ("INTEGER", 1, 2),
     "word": ("TEXT", "", "x"),
     "zip": ("TEXT", "007", "N/A"),
-    "tags": ("TEXT[]", ["a", "b"], ["c", "d"]),
+    "street": ("TEXT", "ß", "ᾳ"),
+    "tags": ("JSON", [10, 20], [30, 40]),
     "due": ("DATE", "2024-01-31", None),
-    "seen": ("TIMESTAMP", "2024-01-01T12:00:00+05:00", "2024-01-01T08:00:00Z"),
+    "seen": ("TIMESTAMPTZ", "2024-01-01T12:00:00+05:00", "2024-01-01T08:00:00Z"),
     "us": ("DATE", "11/8/2018", "9/1/2018"),
     "balance": ("DECIMAL(9, 1)", "8.5", "100.5"),
     "fee": ("DECIMAL(9, 2)", "8.5", "8.50"),
     "flag": ("BOOLEAN", 1, "t"),
     "paid": ("BOOLEAN", "true", "true"),
 }
-PARSED = {"seen": "seen::TIMESTAMPTZ", "us": "strptime(us, '%m/%d/%Y')"}
+PARSED = {"us": "strptime(us, '%m/%d/%Y')"}
 BROKEN = {"b/1": '{"n":1}', "b/2": '{"n":2,"ratio":NaN}'}
 REFUSED = "refused"
 
@@ -46,7 +47,7 @@ CASES = [
     # Numbers are exact, and have no fixed width or scale.
     Case("2 / 3", "0.666666666666666667", "0.6666666666666666"),
     Case("stddev(n) FROM t", "0.707106781186547524", "0.7071067811865476"),
-    Case("1 / 3 * 3 = 1", "False", "True"),
+    Case("1 / 3 * 3 = 1", "False", "True", "rounded_quotient"),
     Case("1e-1 + 2e-1", "0.3", "0.30000000000000004"),
     Case("median(n * 0.01) FROM t", "0.015", "0.01", is_cut=True),
     Case("median(n * 100000000000000001.0) FROM t", "150000000000000001.5", "150000000000000001.0"),
@@ -68,12 +69,12 @@ CASES = [
     Case("n <> 'N/A' FROM t", "True, True", REFUSED),
     Case("n FROM t WHERE n", "1", "1, 2", "invalid_values"),
     Case("'on'::BOOLEAN", "True", REFUSED),
-    Case("TRY_CAST(' 5' AS INTEGER)", "None", "5"),
     Case("median(due) FROM t", "None", "2024-01-31 00:00:00", "invalid_values"),
     Case("sum(n) FROM b", "1", "3", "broken_records"),
-    Case("length(tags) FROM t", "10, 10", "2, 2", "array_length"),
+    # Both count characters, but DuckDB has loaded the arrays without their spaces.
+    Case("length(tags) FROM t", "8, 8", "7, 7", "array_length"),
     # A field keeps its spelling.
-    Case("min(seen) FROM t", "2024-01-01T12:00:00+05:00", "2024-01-01 07:00:00"),
+    Case("min(seen)::TEXT FROM t", "2024-01-01T12:00:00+05:00", "2024-01-01 07:00:00+00"),
     Case("n FROM t ORDER BY us", "1, 2", "2, 1", "text_order"),
     Case("count(DISTINCT fee) FROM t", "2", "1", "several_spellings"),
     Case("n FROM t WHERE fee = '8.50'", "2", "1, 2", "several_spellings"),
@@ -86,18 +87,15 @@ CASES = [
     Case("DATE '2024-01-31' + INTERVAL '1' month", "2024-02-29", "2024-02-29 00:00:00"),
     Case("count(DISTINCT coalesce(due::DATE, TIMESTAMP '2024-01-31')) FROM t", "2", "1", "several_spellings"),
     Case("DATE '2024-01-31' - INTERVAL '1' day (3)", "2024-01-30", REFUSED),
-    Case("TIMESTAMP '2024-01-01 12:00:00+05:00'::TEXT", "2024-01-01T07:00:00Z", "2024-01-01 12:00:00"),
-    Case("TRY_CAST('2024-1-5' AS DATE)", "None", "2024-01-05"),
+    Case("TIMESTAMPTZ '2024-01-01 12:00:00+05:00'::TEXT", "2024-01-01T07:00:00Z", "2024-01-01 07:00:00+00"),
     Case("n FROM t WHERE due > '2024-1-5'", REFUSED, "1"),
     Case("max(seen::TIMESTAMP) - min(seen::TIMESTAMP) FROM t", "None", "1:00:00", "invalid_values"),
     # A letter whose capital is several letters stays.
-    Case("upper('ßᾳ')", "ßᾳ", "ẞᾼ"),
+    Case("upper(street) FROM t", "ß, ᾳ", "ẞ, ᾼ", "unchanged_letter"),
     # The escape character is a constant, and has no case.
     Case("'a_' ILIKE 'AX_' ESCAPE 'x'", REFUSED, "True"),
     Case("'a' LIKE 'a' ESCAPE NULL", REFUSED, "None"),
-    # Names and paths.
-    Case("tags[1] FROM t", "b, d", "a, c"),
-    Case("tags[0] FROM t", "a, c", "None, None"),
+    # Names.
     Case('"N" FROM t', REFUSED, "1, 2"),
     Case("n * 0 AS n FROM t GROUP BY n", "0", "0, 0", "ambiguous_name"),
 ]
@@ -109,6 +107,9 @@ ALIKE = [
     ("min(balance), max(balance) FROM t", "8.5, 100.5"),
     ("n FROM t WHERE flag", "1, 2"),
     ("TRUE = 1, TRY_CAST('yes' AS BOOLEAN)", "True, True"),
+    ("TRY_CAST(' 5' AS INTEGER), TRY_CAST('2024-1-5' AS DATE)", "5, 2024-01-05"),
+    # Positions in JSON count from 0.
+    ("tags[0], tags[1], json_array_length(tags) FROM t", "10, 20, 2, 30, 40, 2"),
     # An alias is known in WHERE and in later columns.
     ("n + 1 AS m FROM t WHERE m = 2", "2"),
     ("n + 1 AS m, m * 2 FROM t", "2, 4, 3, 6"),

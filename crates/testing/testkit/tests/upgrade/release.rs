@@ -4,6 +4,7 @@ use crate::common::eventually;
 use crate::common::operated::{Operated, with_redis};
 use crate::common::operator::{DENIED, DISCONNECTED, Operator};
 use crate::common::sql_answer::shown;
+use crate::redis_spans::field;
 use crate::watch::{next, of_prefix};
 use isotherm_testkit::{ClusterOptions, LogAlarmKind, Member, ProcessCluster, isotherm_binary};
 use isotherm_types::ClusterVersion;
@@ -100,6 +101,11 @@ impl Rollout {
             self.add_user();
             self.old.ok(TOTAL);
             self.check_sql().await;
+            if member == Member::Node(0)
+                && self.cluster.process(Member::Node(1)).spec().program != program
+            {
+                self.check_sql_across_versions(program == self.new.binary).await;
+            }
             self.delete_span();
             self.old.ok(FOLLOW);
             let (mut redis, restarts) = (self.old.redis(&self.cluster).await, self.users.len());
@@ -127,6 +133,42 @@ impl Rollout {
         assert_eq!(shown(&result), doubled.to_string());
         let released = self.old.run_args(&["sql", DOUBLED, "--at", &at, "-o", "json"]);
         assert_eq!(released.json()["rows"][0][0], doubled);
+    }
+
+    /// The first node coordinates through its Redis port, while a node of the other version leads the rows.
+    async fn check_sql_across_versions(&self, is_first_new: bool) {
+        const SHOW: &str = "range show --key redis/0/fees/1";
+        let list = Vec::from_iter((2..300).map(|n| n.to_string())).join(", ");
+        let listed = format!("SELECT sum(n) FROM fees WHERE n IN ({list})");
+        let identity = self.cluster.process(Member::Node(1)).spec().data_dir.join("identity.json");
+        let identity: serde_json::Value =
+            serde_json::from_slice(&std::fs::read(identity).unwrap()).unwrap();
+        let leader = identity["node"].as_u64().unwrap();
+        for (sql, rows) in [
+            ("SELECT n FROM fees ORDER BY fee DESC LIMIT 2", "[[1], [3]]"),
+            ("SELECT min(n), max(n), max(fee) FROM fees", "[[1, 3, 8.5]]"),
+            ("SELECT count(DISTINCT fee) FROM fees", "[[2]]"),
+            (listed.as_str(), "[[5]]"),
+            ("SELECT * FROM fees LIMIT 1 OFFSET 1", "[[fees/2, 2, 100.5]]"),
+        ] {
+            // The scheduler may move the leader at any time.
+            eventually(TIMEOUT, async || {
+                let range = self.old.until_ok(SHOW).json();
+                if range["leader"] != leader {
+                    let transfer = format!("range transfer-leader {} --to {leader}", range["id"]);
+                    return Err(format!("another node leads: {:?}", self.old.run(&transfer)));
+                }
+                let mut redis = self.old.redis(&self.cluster).await;
+                let reply = redis.call(&["ISO.QUERY", sql]).await.unwrap();
+                let has_warned = field(&reply, "warnings").text().contains("older_node");
+                if field(&reply, "rows").text() == rows && has_warned == is_first_new {
+                    Ok(())
+                } else {
+                    Err(format!("{sql}: {}", reply.text()))
+                }
+            })
+            .await;
+        }
     }
 
     /// A limited user deletes a span, whichever version leads its range.
@@ -185,6 +227,9 @@ async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
         "grant shop write --prefix count/",
         "token create shop --out shop",
         "put count/a 0",
+        r#"put redis/0/fees/1 {"n":1,"fee":"8.5"}"#,
+        r#"put redis/0/fees/2 {"n":2,"fee":"100.5"}"#,
+        r#"put redis/0/fees/3 {"n":3,"fee":"8.5"}"#,
         "backup create backups/before --prefix count/",
     ] {
         old.ok(line);
