@@ -17,7 +17,7 @@ export interface QueryWarning {
   /** A name such as `unknown_column`. */
   code: string;
   message: string;
-  /** The number of values or rows that it is about. */
+  /** The number of values or rows that it is about, or 0 if they were not counted. */
   count: bigint;
 }
 

@@ -22,7 +22,7 @@ Parameter: TypeAlias = bool | int | float | Decimal | str | bytes | date | datet
 
 @dataclass(frozen=True)
 class QueryWarning:
-    """`code` is a name such as "unknown_column", and `count` the number of values or rows that it is about."""
+    """`code` is a name such as "unknown_column", and `count` the number of its values or rows, or 0 if unknown."""
 
     code: str
     message: str
