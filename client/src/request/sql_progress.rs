@@ -58,6 +58,8 @@ impl Progress {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
+
     use super::*;
     use crate::request::sql_value::SqlValue;
 

@@ -1,5 +1,7 @@
 //! Cursors whose reads are answered by older nodes, or from cached chunks.
 
+#![allow(clippy::unwrap_used)]
+
 use super::table::{Table, WHOLE, fold, shown};
 use crate::cursor::Cursor;
 use crate::{Context, Sample, Statement};
