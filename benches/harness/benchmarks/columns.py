@@ -2,7 +2,7 @@
 
 Each cluster has one range. 64 clients put plain numbers, in bursts of a second. A total after each burst keeps the rows
 cached, as its share from columns shows; its CPU time is listed apart. The queries read TPC-H's `lineitem`, with a budget
-of 6 bytes per row, about a tenth of what its columns need. Memory is that of the node with the most, after a turn.
+of 2 bytes per row, about a tenth of what its columns need. Memory is that of the node with the most, after a turn.
 Ratios are of times: lower is faster.
 """
 
@@ -19,7 +19,7 @@ from harness.sql import duck, isotherm, lineitem, queries
 from harness.sql.isotherm import COLUMN_BYTES, COLUMN_ROWS, FROM_COLUMNS
 from harness.sql.queries import Query
 
-BUDGET_BYTES_PER_ROW = 6
+BUDGET_BYTES_PER_ROW = 2
 TOTAL = "select count(*), sum(_value) from cached"
 
 

@@ -18,6 +18,9 @@ const SHARED_LISTS: usize = 16;
 pub(crate) const IDLE_TICKS: u64 = 60;
 /// After so many it is not worth keeping up with writes.
 pub(crate) const ABANDONED_TICKS: u64 = 15 * IDLE_TICKS;
+/// Idle columns make room so long after it was lacking. Otherwise the first query of a dashboard that refreshes every few
+/// minutes would evict the columns of its other queries.
+pub(crate) const GRACE_TICKS: u64 = IDLE_TICKS / 2;
 
 /// A cache that may have columns which no query has read.
 pub(crate) trait HoldsUnread: Send + Sync {
@@ -35,6 +38,8 @@ pub struct Budget {
     /// The largest size that was refused lately, so that no query parses a chunk again that will not fit.
     refused: AtomicUsize,
     is_short: AtomicBool,
+    /// The tick at which the latest grace ends.
+    grace_end: AtomicU64,
     /// Until this tick, a column that no query needs would only be dropped again.
     tight_until: AtomicU64,
     /// Oldest first. It is locked before any cache.
@@ -67,12 +72,23 @@ impl Budget {
         self.used.load(Relaxed)
     }
 
-    /// To be called every second. Returns whether room was lacking since the last call.
+    /// To be called every second. Returns whether idle columns should make room now.
     pub fn tick(&self) -> bool {
         if self.ticks.fetch_add(1, Relaxed).is_multiple_of(IDLE_TICKS) {
             self.refused.store(0, Relaxed);
         }
-        self.is_short.swap(false, Relaxed)
+        let (is_short, now) = (self.is_short.swap(false, Relaxed), self.now());
+        if is_short && self.grace_end.load(Relaxed) < now {
+            self.grace_end.store(now + GRACE_TICKS, Relaxed);
+        }
+        is_short || self.grace_end.load(Relaxed) == now
+    }
+
+    /// Columns that were last read before this tick have to make room.
+    pub(crate) fn idle_before(&self) -> u64 {
+        let now = self.now();
+        let ticks = if self.grace_end.load(Relaxed) == now { IDLE_TICKS } else { ABANDONED_TICKS };
+        (now + 1).saturating_sub(ticks)
     }
 
     /// Replaces a list of fields by an equal one that is in use. A read looks up its fields in every chunk, and each name
@@ -106,7 +122,7 @@ impl Budget {
         self.holders.try_lock().is_none_or(|holders| !holders.is_empty()) || !self.is_full()
     }
 
-    /// Drops unread columns until another chunk should be built. If that fails, idle ones make room after the next tick.
+    /// Drops unread columns until another chunk should be built. If that fails, idle ones make room at a later tick.
     pub(crate) fn make_room(&self) -> bool {
         if !self.is_full() {
             return true;

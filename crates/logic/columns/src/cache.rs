@@ -168,12 +168,12 @@ impl ColumnCache {
         self.drop_if(|chunk| chunk.base.unused_ticks() >= IDLE_TICKS);
     }
 
-    /// Drops each column that no query has read within the last minute, and the chunks that none has read.
+    /// Drops each column that no query has read lately, and the chunks that none has read.
     pub fn drop_idle_columns(&self, budget: &Budget) {
-        self.keep_columns_read_since((budget.now() + 1).saturating_sub(IDLE_TICKS));
+        self.keep_columns_read_since(budget.idle_before());
     }
 
-    fn keep_columns_read_since(&self, tick: u64) {
+    pub(crate) fn keep_columns_read_since(&self, tick: u64) {
         let starts: Vec<Key> = self
             .0
             .lock()

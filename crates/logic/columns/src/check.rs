@@ -47,7 +47,7 @@ impl Chunk {
     /// Whether all its columns equal the rows of a snapshot of the same moment. `at` is not below [`Self::newest`].
     pub fn equals<S: StoredRows>(&self, stored: &S, at: Timestamp) -> Result<bool, S::Error> {
         let (fields, span) = (&self.base.segment.fields, &self.base.span);
-        let batches = self.batches(fields, &Vec::from_iter(0..fields.len()), at, None);
+        let batches = self.batches(fields, &Vec::from_iter((0..fields.len()).map(Some)), at, None);
         self.forget_delta();
         batches.map_or(Ok(true), |batches| are_equal(&batches, fields, stored, span, at))
     }

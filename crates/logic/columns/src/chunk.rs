@@ -2,7 +2,7 @@
 
 use crate::budget::{Budget, Charge, IDLE_TICKS};
 use crate::delta::Delta;
-use crate::segment::Segment;
+use crate::segment::{Position, Segment};
 use crate::tail::{Tail, effect};
 use crate::usage::Usage;
 use isotherm_plan::batch::{Batch, Field};
@@ -95,10 +95,10 @@ impl Base {
         &self.charge.budget
     }
 
-    pub fn note_use(&self, columns: &[usize]) {
+    pub fn note_use(&self, positions: &[Position]) {
         let now = self.budget().now();
         self.used_at.store(now, Relaxed);
-        self.usage.note(columns, now);
+        self.usage.note(self.segment.used_by(positions), now);
     }
 
     pub fn unused_ticks(&self) -> u64 {
@@ -132,7 +132,7 @@ impl Chunk {
     pub(crate) fn batches(
         &self,
         fields: &[Field],
-        positions: &[usize],
+        positions: &[Position],
         at: Timestamp,
         within: Option<&KeyRange>,
     ) -> Option<Vec<Batch>> {

@@ -311,7 +311,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
             && !self.is_warm_up()
             && let Some(positions) = segment.positions(self.fields)
         {
-            usage.note(&positions, budget.now());
+            usage.note(segment.used_by(&positions), budget.now());
         }
         let span = KeyRange::new(start, end).expect("keys ascend");
         if let Some(base) = Base::new(span, filling.valid_from, segment, usage, budget) {

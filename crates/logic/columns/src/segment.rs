@@ -2,7 +2,9 @@
 
 use crate::rows::Rows;
 use indexmap::IndexSet;
-use isotherm_plan::batch::{Batch, BatchBuilder, Column, Field, KeyColumn, Records, Run, Step};
+use isotherm_plan::batch::{
+    Batch, BatchBuilder, Column, Extractor, Field, KeyColumn, Records, Run, Step,
+};
 use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,9 +16,12 @@ const BYTES_MAX: usize = 16 << 20;
 /// A column with so many bytes per row is cheap to keep, even if the rows have nothing else.
 const SHORT_BYTES: usize = 64;
 
+/// The number of a column; `None` for a path that no row has.
+pub(crate) type Position = Option<usize>;
+
 /// Rows in key order. It never changes.
 pub(crate) struct Segment {
-    /// The first is [`Field::Key`].
+    /// The first is [`Field::Key`]. If there is a path, the second is [`Field::Broken`], which SQL reads beside any path.
     pub fields: Arc<[Field]>,
     columns: Vec<Arc<Column>>,
     /// Fields that were parsed and not kept, so that no query builds the chunk again for them. A merge forgets them.
@@ -28,19 +33,21 @@ pub(crate) struct Segment {
     pub row_bytes: usize,
 }
 
-/// What can make two spellings of a field differ.
+/// What the rows may have. That decides which fields need no column of their own.
 #[derive(Clone, Copy, Default, PartialEq)]
 struct Mixture {
     has_strings: bool,
     has_hashes: bool,
     has_other_case: bool,
+    /// A Bloom filter of the top-level names.
+    names: [u64; Extractor::NAME_WORDS],
 }
 
 /// Finds the columns of the same fields in many segments. Most share their list of fields, so names are rarely compared.
 pub(crate) struct Lookup<'a> {
     fields: &'a [Field],
     last: Option<(Arc<[Field]>, Mixture)>,
-    positions: Option<Vec<usize>>,
+    positions: Option<Vec<Position>>,
 }
 
 impl<'a> Lookup<'a> {
@@ -49,7 +56,7 @@ impl<'a> Lookup<'a> {
     }
 
     /// The same as [`Segment::positions`].
-    pub fn positions(&mut self, segment: &Segment) -> Option<&[usize]> {
+    pub fn positions(&mut self, segment: &Segment) -> Option<&[Position]> {
         if !self.last.as_ref().is_some_and(|(fields, mixture)| {
             Arc::ptr_eq(fields, &segment.fields) && *mixture == segment.mixture
         }) {
@@ -97,8 +104,15 @@ fn is_same_member(wanted: &Field, kept: &Field) -> bool {
 }
 
 impl Mixture {
+    /// Whether it is certain that no row has `field`. A warm-up reads the empty name, and must not be served without a scan.
+    fn lacks(&self, field: &Field) -> bool {
+        let Field::Path(steps, _) = field else { return false };
+        let name = steps.first().and_then(Step::name).filter(|name| !name.is_empty());
+        name.map(Extractor::name_bits).is_some_and(|(word, bits)| self.names[word] & bits != bits)
+    }
+
     /// Whether `field` has the same cells as its [`general`] form.
-    fn allows_general(self, field: &Field) -> bool {
+    fn allows_general(&self, field: &Field) -> bool {
         match field {
             Field::Path(_, Records::All) => !self.has_other_case,
             Field::Path(_, Records::Json) => !self.has_other_case && !self.has_hashes,
@@ -114,7 +128,7 @@ impl Segment {
         let fields =
             Vec::from_iter(IndexSet::<Field>::from_iter([Field::Key].into_iter().chain(fields)));
         let (mut builder, mut deadlines, mut mixture) =
-            (BatchBuilder::new(&fields[1..], 0), Vec::new(), Mixture::default());
+            (BatchBuilder::with_names(&fields[1..]), Vec::new(), Mixture::default());
         for (at, (key, row)) in (0..).zip(rows.iter()) {
             builder
                 .push(key, row.value, row.kind)
@@ -125,6 +139,7 @@ impl Segment {
             mixture.has_hashes |= row.kind == ValueKind::Hash;
         }
         mixture.has_other_case = builder.has_other_case();
+        mixture.names = builder.names();
         deadlines.sort_unstable();
         let row_bytes = rows.iter().map(|(key, row)| key.len() + row.value.len()).sum::<usize>()
             / rows.count().max(1);
@@ -149,8 +164,13 @@ impl Segment {
         adds_usual: bool,
     ) -> Option<Self> {
         let optional = if adds_usual { usual } else { &[] };
-        let parse = |needed: Vec<Field>| {
+        let mut all = needed.iter().chain(kept).chain(optional);
+        let reads_records = all.any(|field| matches!(field, Field::Path(..) | Field::Broken));
+        let parse = |mut needed: Vec<Field>| {
             let room = FIELDS_MAX.saturating_sub(needed.len());
+            if reads_records {
+                needed.insert(0, Field::Broken);
+            }
             let others = IndexSet::<&Field>::from_iter(
                 kept.iter().chain(optional).filter(|field| !needed.contains(field)),
             );
@@ -175,6 +195,16 @@ impl Segment {
             .or_else(|| parse(needed.to_vec()))
     }
 
+    /// So many of the first columns stay as long as any other.
+    fn fixed_columns(&self) -> usize {
+        1 + usize::from(self.fields.get(1) == Some(&Field::Broken))
+    }
+
+    /// The columns that count as read by a read of `positions`.
+    pub fn used_by(&self, positions: &[Position]) -> impl Iterator<Item = usize> {
+        (0..self.fixed_columns()).chain(positions.iter().flatten().copied())
+    }
+
     /// The same rows with their keys, and with the columns whose position `stays`.
     pub fn with_columns(&self, stays: impl Fn(usize) -> bool) -> Self {
         let left: Vec<usize> = (0..self.fields.len()).filter(|at| *at == 0 || stays(*at)).collect();
@@ -187,16 +217,15 @@ impl Segment {
         }
     }
 
-    /// Leaves out the columns that no query can use, and those that would be a second copy of the rows. It remembers their
+    /// Leaves out the columns that would be a second copy of the rows. It remembers their
     /// fields, and those that are `known` to be too large.
     pub fn without_large_columns(&self, known: &[Field]) -> Self {
         let (rows, bytes_max) = (self.rows(), (self.row_bytes * 3 / 4).max(SHORT_BYTES));
         let is_large = |at: &usize| {
-            let column = self.columns[*at].clone();
-            column.size_bytes() > size_of::<Column>() + rows.max(1) * bytes_max
-                || !Batch { rows, columns: vec![column], hidden: Vec::new() }.suits(1)
+            self.columns[*at].size_bytes() > size_of::<Column>() + rows.max(1) * bytes_max
         };
-        let large: Vec<usize> = (1..self.fields.len()).filter(is_large).collect();
+        let large: Vec<usize> =
+            (self.fixed_columns()..self.fields.len()).filter(is_large).collect();
         let fields = large.iter().map(|at| &self.fields[*at]).chain(known);
         Self {
             too_large: fields.take(FIELDS_MAX).cloned().collect(),
@@ -268,6 +297,7 @@ impl Segment {
             has_strings: a.has_strings | b.has_strings,
             has_hashes: a.has_hashes | b.has_hashes,
             has_other_case: a.has_other_case | b.has_other_case,
+            names: std::array::from_fn(|word| a.names[word] | b.names[word]),
         };
         Some(Self {
             fields: sources[0].fields.clone(),
@@ -304,9 +334,13 @@ impl Segment {
         self.keys().search(key).ok().map(|row| row as u16)
     }
 
-    /// The column of each field. `None` if it lacks one.
-    pub fn positions(&self, fields: &[Field]) -> Option<Vec<usize>> {
-        fields.iter().map(|field| self.position_in(&self.fields, field)).collect()
+    /// The column of each field. `None` if it lacks one that a row may have.
+    pub fn positions(&self, fields: &[Field]) -> Option<Vec<Position>> {
+        let position = |field| {
+            let found = self.position_in(&self.fields, field);
+            (found.is_some() || self.mixture.lacks(field)).then_some(found)
+        };
+        fields.iter().map(position).collect()
     }
 
     fn position_in(&self, list: &[Field], field: &Field) -> Option<usize> {
@@ -320,12 +354,14 @@ impl Segment {
     /// The columns at `positions` without the `hidden` rows, those that have expired by `at`, and those that are not `within` a span.
     pub fn batch(
         &self,
-        positions: &[usize],
+        positions: &[Position],
         at: Timestamp,
         within: Option<&KeyRange>,
         hidden: &[u16],
     ) -> Batch {
-        let columns = positions.iter().map(|at| self.columns[*at].clone()).collect();
+        let missing = || Arc::new(BatchBuilder::missing_column(self.rows()));
+        let column = |at: &Position| at.map_or_else(missing, |at| self.columns[at].clone());
+        let columns = positions.iter().map(column).collect();
         let (keys, mut hidden) = (self.keys(), hidden.to_vec());
         hidden.extend(
             self.deadlines.iter().take_while(|(deadline, _)| *deadline <= at).map(|(_, row)| row),

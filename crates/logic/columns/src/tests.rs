@@ -1,6 +1,6 @@
 //! Random histories with tiny chunks: every read must give the rows that a scan of its snapshot gives.
 
-use crate::budget::{ABANDONED_TICKS, IDLE_TICKS};
+use crate::budget::{ABANDONED_TICKS, GRACE_TICKS, IDLE_TICKS};
 use crate::{
     Budget, ColumnCache, Consumer, Miss, Outcome, Read, StoredRow, StoredRows, Ticket, Version,
 };
@@ -99,6 +99,10 @@ fn named(name: &str) -> Field {
     Field::Path(vec![Step::AnyCase(name.into())], Records::All)
 }
 
+fn nested(outer: &str, inner: &str) -> Field {
+    Field::Path(vec![Step::AnyCase(outer.into()), Step::AnyCase(inner.into())], Records::All)
+}
+
 fn second(number: u64) -> Timestamp {
     Timestamp::from_physical_ms(1000 * number)
 }
@@ -135,6 +139,10 @@ impl World {
         (0..ticks).for_each(|_| _ = self.budget.tick());
     }
 
+    fn drop_idle_columns(&self) {
+        self.cache.keep_columns_read_since((self.budget.now() + 1).saturating_sub(IDLE_TICKS));
+    }
+
     fn warm_up(&mut self) {
         let field = Field::Path(vec![Step::Exact(Vec::new())], Records::Json);
         self.read(&KeyRange::all(), second(self.now), &[field]);
@@ -158,6 +166,13 @@ impl World {
             8 => (Some(a.into()), ValueKind::String),
             14 if rng.u8(..4) == 0 => {
                 (Some(format!(r#"{{"c":"{a:>900}"}}"#).into()), ValueKind::String)
+            }
+            15 if rng.u8(..4) == 0 => {
+                (Some(isotherm_values::hash::encode([("Rare", r#"{"a":1}"#)])), ValueKind::Hash)
+            }
+            16 => {
+                let odd = [r#"{"RARE":{"a":2}}"#, r#"{"r\u0061re":3}"#, r#"{"rare":NaN}"#];
+                (Some(odd[rng.usize(..odd.len())].into()), ValueKind::String)
             }
             _ => (
                 Some(format!(r#"{{"a":{a},"b":"x","d":{a},"c":"t{a}"}}"#).into()),
@@ -201,7 +216,7 @@ impl World {
             80..280 => self.write(number),
             280..320 => return ControlFlow::Break(()),
             320..324 => self.wait(IDLE_TICKS / 2),
-            324 => self.cache.drop_idle_columns(&self.budget),
+            324 => self.drop_idle_columns(),
             325 if self.reads.len() < 2 => self.warm_up(),
             _ => {}
         }
@@ -222,6 +237,10 @@ impl World {
             exact(Records::Json),
             exact(Records::Hashes),
             Field::Value,
+            Field::Broken,
+            named("rare"),
+            nested("rare", "a"),
+            named(&format!("alias{}", self.rng.u8(..))),
         ];
         let fields: Vec<Field> = all.into_iter().filter(|_| self.rng.u8(..4) == 0).collect();
         let span =
@@ -295,6 +314,48 @@ fn first_read_caches_its_own_fields_and_the_next_miss_adds_the_usual_ones() {
 }
 
 #[test]
+fn broken_records_stay_beside_any_path() {
+    let mut world =
+        World::with_rows(KEYS, 8, 1 << 20, |n| ["{", "{ ", r#"{"a":1}"#][n as usize % 3].into());
+    world.warm_up();
+    world.wait(IDLE_TICKS);
+    world.cached_rows("a");
+    world.drop_idle_columns();
+    world.write(0);
+    let outcome = world.read(&KeyRange::all(), second(world.now), &[named("a"), Field::Broken]);
+    assert_eq!(outcome.why, None);
+}
+
+#[test]
+fn name_that_no_row_has_needs_no_scan() {
+    let mut world = World::with_rows(KEYS, 8, 1 << 20, |n| format!(r#"{{"units":{n}}}"#));
+    world.cached_rows("units");
+    // The new row has `a`, first in the tail, and then in the two halves of the merged chunk.
+    for (writes, why) in [(0, None), (200, None), (0, Some(Miss::OtherFields))] {
+        (0..writes).for_each(|_| world.write(0));
+        let mut read = |fields: &[Field]| world.read(&KeyRange::all(), second(20), fields).why;
+        assert_eq!(read(&[named("a")]), why);
+        assert_eq!(read(&[named("hour"), nested("events", "units"), Field::Broken]), None);
+    }
+}
+
+#[test]
+fn slow_dashboard_keeps_its_part_of_a_large_table() {
+    let mut world = World::with_rows(1000, 100, 20_000, wide_row);
+    world.read(&KeyRange::all(), second(world.now), &[named("a"), named("b")]);
+    let mut query = |(pause, field)| {
+        let due = (0..pause).filter(|_| world.budget.tick());
+        due.for_each(|_| world.cache.drop_idle_columns(&world.budget));
+        world.cached_rows(field)
+    };
+    let part = query((0, "a"));
+    assert!(part > 0 && part < 1000);
+    assert_eq!([(120, "a"), (5, "b"), (120, "a"), (5, "b")].map(&mut query), [part; 4]);
+    let [.., alone] = [(120, "a"); 3].map(query);
+    assert!(alone > part, "the column that it no longer reads makes room");
+}
+
+#[test]
 fn warm_up_caches_the_usual_fields() {
     let mut world = World::with_rows(KEYS, 8, 1 << 20, |n| {
         let (id, at) =
@@ -314,10 +375,10 @@ fn row_with_a_counted_key_and_an_amount_takes_eight_bytes() {
     assert!(world.budget.used() <= 8 * 4096, "{}", world.budget.used());
 }
 
-/// Six fields that take eight bytes each as columns.
+/// Six fields that take eight bytes each as columns, and a text that is no usual field.
 fn wide_row(number: u32) -> String {
     let n = u64::from(number) << 32;
-    format!(r#"{{"a":{n},"b":{n},"c":{n},"d":{n},"e":{n},"f":{n}}}"#)
+    format!(r#"{{"a":{n},"b":{n},"c":{n},"d":{n},"e":{n},"f":{n},"other":"t{number}"}}"#)
 }
 
 #[test]
@@ -333,7 +394,7 @@ fn unread_columns_of_any_replica_make_room_at_once() {
 
 #[test]
 fn missing_field_gets_its_place_in_a_budget_full_of_unread_columns() {
-    let mut world = World::with_rows(1000, 100, 30_000, wide_row);
+    let mut world = World::with_rows(1000, 100, 35_000, wide_row);
     world.warm_up();
     assert!(!world.budget.has_spare_room());
     assert_eq!(["other"; 2].map(|field| world.cached_rows(field)), [0, 1000]);
@@ -348,7 +409,7 @@ fn idle_column_leaves_a_chunk_that_is_read_and_merged() {
         (0..200).for_each(|_| world.write(0));
         assert_eq!(world.cached_rows("a"), KEYS);
         let used = world.budget.used();
-        world.cache.drop_idle_columns(&world.budget);
+        world.drop_idle_columns();
         assert!(world.budget.used() < used);
         let has = |field| world.cache.serves(&key(0), (&[named(field)], 1), second(world.now));
         assert_eq!(["a", "b", "d"].map(has), [true, ticks > 1, false]);
@@ -428,7 +489,7 @@ fn part_of_a_large_table_stays_cached_until_it_is_idle() {
     let [_, part, again] = ["a"; 3].map(|field| world.cached_rows(field));
     assert!(part > 0 && part < KEYS && again == part, "{part} {again}");
     for tick in 1..=IDLE_TICKS {
-        assert_eq!(world.budget.tick(), tick == 1);
+        assert_eq!(world.budget.tick(), tick == 1 || tick == 1 + GRACE_TICKS);
         world.cache.drop_idle();
         assert_eq!(world.cache.is_empty(), tick == IDLE_TICKS);
     }

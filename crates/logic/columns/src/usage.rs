@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 const NEVER: u64 = u64::MAX;
 
-/// A tick for each column. Every read counts for the first, which has the keys.
+/// A tick for each column.
 #[derive(Default)]
 pub(crate) struct Usage(Box<[AtomicU64]>);
 
@@ -17,8 +17,8 @@ impl Usage {
         Self(new.iter().map(|field| read_at(field).unwrap_or(NEVER).into()).collect())
     }
 
-    pub fn note(&self, columns: &[usize], now: u64) {
-        [0].iter().chain(columns).for_each(|column| self.0[*column].store(now, Relaxed));
+    pub fn note(&self, columns: impl Iterator<Item = usize>, now: u64) {
+        columns.for_each(|column| self.0[column].store(now, Relaxed));
     }
 
     /// `None` if no query has read it.

@@ -5,6 +5,7 @@ use super::column::Column;
 use super::extractor::{Extractor, Places};
 use super::field::Field;
 use super::json;
+use super::packed::Packed;
 use super::rows::{Batch, limits};
 use crate::error::{PlanError, Result};
 use isotherm_types::ValueKind;
@@ -78,6 +79,24 @@ impl BatchBuilder {
             rows_max,
             bytes_max,
         }
+    }
+
+    /// A builder that also collects the [names](Self::names) of its rows.
+    pub fn with_names(fields: &[Field]) -> Self {
+        let mut builder = Self::new(fields, 0);
+        builder.places.names = builder.extractor.is_some().then_some([0; Extractor::NAME_WORDS]);
+        builder
+    }
+
+    /// The [bits](Extractor::name_bits) of the top-level names of all rows so far. All are set if it has not looked at them.
+    pub fn names(&self) -> [u64; Extractor::NAME_WORDS] {
+        self.places.names.unwrap_or([u64::MAX; Extractor::NAME_WORDS])
+    }
+
+    /// The column that it would build of so many rows without the field.
+    pub fn missing_column(rows: usize) -> Column {
+        let codes = Packed::of(std::iter::repeat_n(0, rows), 0);
+        Column::Dictionary { codes, entries: Cells::from_iter([Cell::Missing]) }
     }
 
     /// Adds a row, and returns whether the batch is full. After an error the builder is of no use.

@@ -51,6 +51,18 @@ pub struct Places {
     /// That of an earlier value, and `has_other_case` after it.
     shape: Option<(Shape, bool)>,
     misses: u64,
+    /// If set, it gets the [bits](Extractor::name_bits) of each top-level name. A row that has the shape has no new ones.
+    pub(super) names: Option<[u64; Extractor::NAME_WORDS]>,
+}
+
+impl Places {
+    #[inline]
+    fn note_name(&mut self, name: &[u8]) {
+        if let Some(names) = &mut self.names {
+            let (word, bits) = Extractor::name_bits(name);
+            names[word] |= bits;
+        }
+    }
 }
 
 /// Equal for names that differ only in case.
@@ -100,6 +112,17 @@ impl Default for Extractor {
 impl Extractor {
     /// Most steps of a path: the search recurses.
     pub const STEPS_MAX: usize = 128;
+    /// The size of a Bloom filter of names.
+    pub const NAME_WORDS: usize = 8;
+
+    /// The word of that filter, and the bits in it, that stand for a name in any case.
+    #[inline]
+    pub fn name_bits(name: &[u8]) -> (usize, u64) {
+        let product = fingerprint(name) as u128 * 0x9e37_79b9_7f4a_7c15;
+        let hash = (product >> 64) as u64 ^ product as u64;
+        let bit = |shift: u32| 1 << ((hash >> shift) % 64);
+        ((hash >> 32) as usize % Self::NAME_WORDS, bit(40) | bit(46) | bit(52) | bit(58))
+    }
 
     /// Adds a path, and returns its slot.
     pub fn add(&mut self, steps: &[Step], records: Records) -> usize {
@@ -159,6 +182,7 @@ impl Extractor {
         for (name, content) in hash::fields(value) {
             let start = content.as_ptr().addr() - value.as_ptr().addr();
             let end = start + content.len();
+            places.note_name(name);
             self.member(ROOT, name, start, places, |child, places| {
                 if let Some(child) = child {
                     self.document(child, &value[..end], start, places);
@@ -169,10 +193,14 @@ impl Extractor {
         true
     }
 
-    /// A shape knows only the members of the record itself.
+    /// A shape knows only the members of the record itself, so no path may lead into one of them.
     fn learn_shape(&self, object: &[u8], places: &mut Places) {
+        let is_flat = |(_, child): &(usize, usize)| {
+            self.nodes[*child].children.is_empty() || places.nodes[*child].0 == Match::None
+        };
         if places.unlisted.is_none()
-            && self.slots.iter().all(|(node, _)| self.nodes[*node].is_top_level)
+            && self.slots.iter().all(|(node, _)| *node != ROOT)
+            && self.nodes[ROOT].children.iter().all(is_flat)
         {
             let readers = |start| {
                 (0..self.nodes.len()).filter(|node| places.nodes[*node].1 == start).collect()
@@ -230,6 +258,9 @@ impl Extractor {
         let parent = &self.nodes[node];
         match text.get(at)? {
             b'{' => json::object(text, at, |name, start| {
+                if node == ROOT {
+                    places.note_name(name);
+                }
                 if parent.lengths & length_bit(name) == 0 {
                     return json::value(text, start);
                 }
