@@ -6,6 +6,15 @@ use std::fmt;
 /// Digits after the decimal point.
 const SCALE: u32 = 18;
 const UNIT: i128 = 10_i128.pow(SCALE);
+/// The powers of ten up to [`UNIT`].
+pub(crate) static POWERS: [i64; SCALE as usize + 1] = {
+    let (mut powers, mut at) = ([1; _], 1);
+    while at <= SCALE as usize {
+        powers[at] = 10 * powers[at - 1];
+        at += 1;
+    }
+    powers
+};
 
 /// A multiple of 10⁻¹⁸ between about −1.7 × 10²⁰ and 1.7 × 10²⁰.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -96,6 +105,14 @@ impl Decimal {
     /// Converts an integer.
     pub fn from_i64(whole: i64) -> Self {
         Self(i128::from(whole) * UNIT)
+    }
+
+    /// `units / 10^places`, unless there are too many places.
+    #[inline]
+    pub(crate) fn of_units(units: i64, places: u32) -> Option<Self> {
+        Some(Self(
+            i128::from(units).wrapping_mul(POWERS[SCALE.checked_sub(places)? as usize].into()),
+        ))
     }
 
     /// The nearest double.

@@ -27,6 +27,12 @@ impl DecimalSum {
         self.high = self.high.wrapping_add(other.high).wrapping_add(i64::from(carry));
     }
 
+    /// The sum, if it is within the range of one value.
+    pub(crate) fn small(&self) -> Option<Decimal> {
+        let low = self.low as i128;
+        (low >> 127 == i128::from(self.high)).then_some(Decimal(low))
+    }
+
     /// The sum in units of 10⁻¹⁸.
     pub fn units(&self) -> BigInt {
         (BigInt::from(self.high) << 128) + BigInt::from(self.low)

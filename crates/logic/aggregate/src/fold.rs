@@ -1,19 +1,24 @@
 //! Folding rows into a partial.
 
-use crate::lowered::{decimal_places, part_of};
+use crate::lowered::{GroupName, decimal_places, part_of};
 use crate::number::Number;
 use crate::numbers::Needs;
 use crate::{AggregateError, Decimal, Digest, Partial, Query, Result, distinct};
-use isotherm_plan::batch::{Batch, BatchBuilder, Column};
-use isotherm_plan::expr::{Evaluation, Input, Integers, Vector};
-use isotherm_plan::value::Value;
+use isotherm_plan::batch::{Batch, BatchBuilder, Cell, Column, Field};
+use isotherm_plan::expr::{Evaluation, Input, Integers};
+use isotherm_plan::spelled::{CellGroups, bare_number};
 use isotherm_types::{Timestamp, ValueKind};
+
+/// Neighbours of one group are added at once if there are so many on average.
+const RUN_MIN: usize = 8;
 
 /// Folds rows into a [`Partial`], one after the other.
 pub struct Fold<'q> {
     query: &'q Query,
     needs: Needs,
     pub(crate) partial: Partial,
+    /// The positions of the groups of cells, so that each name is computed once.
+    pub(crate) known: Option<Box<CellGroups>>,
     /// Position of the previous row's group, which neighbours often share.
     last: Option<usize>,
     /// The rows that are not evaluated yet, and their digests if the query has that function.
@@ -33,6 +38,7 @@ impl<'q> Fold<'q> {
             query,
             needs,
             partial: Partial::new(),
+            known: None,
             last: None,
             pending,
             digests: Vec::new(),
@@ -118,56 +124,74 @@ impl<'q> Fold<'q> {
         let lowered = &self.query.lowered;
         let mut rows = Evaluation::new(&lowered.program, Input::Batch(batch), part);
         rows.filter(lowered.condition).map_err(AggregateError::of_plan)?;
-        let groups = match lowered.group {
+        let groups = match &lowered.group {
             _ if rows.rows() == 0 => return Ok(()),
-            Some(id) => {
-                self.groups(&*rows.vector(id).map_err(AggregateError::of_plan)?, rows.rows())?
-            }
-            None => vec![self.group(&Value::Null)?; rows.rows()],
+            Some(name) => self.groups(name, &batch.columns[name.column], &rows)?,
+            None => vec![self.group(None)?; rows.rows()],
         };
         if self.needs.digest.is_some() {
             groups.iter().enumerate().for_each(|(at, group)| {
-                self.partial.groups[*group].digest.merge(self.digests[rows.row(at)])
+                self.partial.groups[*group as usize].digest.merge(self.digests[rows.row(at)])
             });
         }
         let Some(column) = lowered.value.map(|at| &*batch.columns[at]) else {
-            groups.iter().for_each(|group| self.partial.groups[*group].rows += 1);
+            match &mut self.partial.groups[..] {
+                [only] => only.rows += groups.len() as u64,
+                all => groups.iter().for_each(|group| all[*group as usize].rows += 1),
+            }
             return Ok(());
         };
+        let (source, Needs { distinct, squares, quantiles, .. }) =
+            (&self.query.values.source, self.needs);
+        let is_plain = !(distinct || squares || quantiles);
         if let Column::Integers(column) = column
-            && !self.needs.distinct
-            && let Some(places) = decimal_places(column, &self.query.values.source)
+            && is_plain
+            && let Some(places) = decimal_places(column, source)
         {
-            return self.add_integers(&groups, &Integers::of(column, rows.selection()), places);
+            self.add_integers(&groups, &Integers::of(column, rows.selection()), places);
+            return Ok(());
         }
         let mut buffer = Vec::new();
-        groups.into_iter().enumerate().try_for_each(|(at, group)| {
-            let part = part_of(column.cell(rows.row(at), &mut buffer));
-            self.accumulate(group, part.and_then(|part| self.query.number(part)), part)
-        })
-    }
-
-    /// Neighbours of one group are added at once.
-    fn add_integers(&mut self, groups: &[usize], integers: &Integers, places: u32) -> Result<()> {
-        let (unit, mut rows) = (10_i64.pow(18 - places), 0..0);
-        for run in groups.chunk_by(usize::eq) {
-            rows = rows.end..rows.end + run.len();
-            let group = &mut self.partial.groups[run[0]];
-            if integers.nulls.is_none()
-                && group.numbers.as_mut().is_some_and(|numbers| {
-                    numbers.add_multiples(&integers.values[rows.clone()], unit)
-                })
+        for (at, group) in groups.into_iter().enumerate() {
+            let (row, group) = (rows.row(at), group as usize);
+            match bare_number(column, row)
+                .filter(|_| !distinct)
+                .and_then(|units| source.number_of_units(units))
             {
-                group.rows += run.len() as u64;
-                continue;
+                Some(Number::Decimal(value)) if is_plain => {
+                    self.partial.groups[group].add_plain(Some(value))
+                }
+                number @ Some(_) => self.accumulate(group, number, None)?,
+                None => {
+                    let part = part_of(column.cell(row, &mut buffer));
+                    self.accumulate(group, part.and_then(|part| self.query.number(part)), part)?;
+                }
             }
-            let decimal =
-                |units: i64| Number::Decimal(Decimal(i128::from(units) * i128::from(unit)));
-            rows.clone().try_for_each(|row| {
-                self.accumulate(run[0], integers.get(row).map(decimal), None)
-            })?;
         }
         Ok(())
+    }
+
+    /// Only for counts, sums and extremes.
+    fn add_integers(&mut self, groups: &[u32], integers: &Integers, places: u32) {
+        let (unit, all) = (10_i64.pow(18 - places), &mut self.partial.groups[..]);
+        let decimal = |units: i64| Decimal(i128::from(units).wrapping_mul(unit.into()));
+        let changes = groups.iter().zip(&groups[1..]).filter(|(a, b)| a != b).count();
+        if integers.nulls.is_some() || changes * RUN_MIN > groups.len() {
+            for (row, group) in groups.iter().enumerate() {
+                all[*group as usize].add_plain(integers.get(row).map(decimal));
+            }
+            return;
+        }
+        let mut rows = 0..0;
+        for run in groups.chunk_by(|a, b| changes == 0 || a == b) {
+            rows = rows.end..rows.end + run.len();
+            let (group, values) = (&mut all[run[0] as usize], &integers.values[rows.clone()]);
+            if group.numbers.as_mut().is_some_and(|numbers| numbers.add_multiples(values, unit)) {
+                group.rows += run.len() as u64;
+            } else {
+                values.iter().for_each(|units| group.add_plain(Some(decimal(*units))));
+            }
+        }
     }
 
     /// Adds a row to a group. Only `distinct` needs the `part` that the number was read from.
@@ -198,29 +222,50 @@ impl<'q> Fold<'q> {
         Ok(())
     }
 
-    fn groups(&mut self, names: &Vector, rows: usize) -> Result<Vec<usize>> {
-        let Vector::Coded(codes, names) = names else {
-            return (0..rows).map(|row| self.group(&names.get(row))).collect();
+    fn groups(
+        &mut self,
+        name: &GroupName,
+        column: &Column,
+        rows: &Evaluation<'_>,
+    ) -> Result<Vec<u32>> {
+        if let Column::Keys(keys) = column {
+            return keys
+                .cells(rows.selection())
+                .iter()
+                .map(|key| self.group(name.of(key).as_deref()))
+                .collect();
+        }
+        // Keys never repeat, and a single row does not pay for the tables.
+        if rows.rows() == 1 || self.query.lowered.fields[name.column] == Field::Key {
+            let mut buffer = Vec::new();
+            return (0..rows.rows())
+                .map(|at| self.group(name.of(column.cell(rows.row(at), &mut buffer)).as_deref()))
+                .collect();
+        }
+        let (mut known, mut last) = (self.known.take().unwrap_or_default(), Ok(0));
+        let group_of = |cell: Cell<'_>| {
+            if last.is_ok() {
+                last = self.group(name.of(cell).as_deref());
+            }
+            *last.as_ref().unwrap_or(&0)
         };
-        let mut known = vec![None; names.len()];
-        let of_code = |code: usize| match known[code] {
-            Some(group) => Ok(group),
-            None => self.group(&names[code]).inspect(|group| known[code] = Some(*group)),
-        };
-        codes.iter().map(|code| usize::from(*code)).map(of_code).collect()
+        let groups = known.find(column, rows.selection(), group_of);
+        // After an error it has learned wrong groups, and is dropped.
+        last?;
+        self.known = Some(known);
+        groups.map_err(AggregateError::of_plan)
     }
 
     #[inline]
-    fn group(&mut self, name: &Value) -> Result<usize> {
-        let name = if let Value::Text(name) = name { Some(&name[..]) } else { None };
+    fn group(&mut self, name: Option<&[u8]>) -> Result<u32> {
         if let Some(last) = self.last
             && self.partial.groups[last].name.as_deref() == name
         {
-            return Ok(last);
+            return Ok(last as u32);
         }
         let at = self.partial.find(name, self.needs, self.query.groups_max)?;
         self.last = Some(at);
-        Ok(at)
+        Ok(at as u32)
     }
 
     /// Returns the partial of all added rows.

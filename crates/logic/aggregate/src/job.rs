@@ -5,6 +5,7 @@
 use crate::numbers::Needs;
 use crate::{AggregateError, Fold, Partial, Query, Result, index_match};
 use isotherm_plan::batch::{Batch, BatchBuilder, Field};
+use isotherm_plan::spelled::CellGroups;
 use isotherm_plan::{self as plan, Plan, Sink};
 use isotherm_types::{Timestamp, ValueKind};
 
@@ -48,13 +49,17 @@ pub enum PausedFold {
     #[default]
     Empty,
     /// Of [`Job::Totals`].
-    Totals(Partial),
+    Totals(Partial, Option<Box<CellGroups>>),
     /// Of [`Job::Select`].
     Select(Box<plan::Fold>),
 }
 
 fn lift<T>(result: plan::Result<T>) -> Result<T> {
     result.map_err(AggregateError::of_plan)
+}
+
+fn fold_bytes(partial: &Partial, known: Option<&CellGroups>) -> usize {
+    partial.size_bytes() + known.map_or(0, CellGroups::size_bytes)
 }
 
 fn of_another_job<T>() -> Result<T> {
@@ -107,7 +112,9 @@ impl Job {
         match self {
             Self::Totals(query) => {
                 let mut fold = Box::new(Fold::new(query));
-                fold.partial = paused.finish().into_totals();
+                if let PausedFold::Totals(partial, known) = paused {
+                    (fold.partial, fold.known) = (partial, known);
+                }
                 JobFold::Totals(fold)
             }
             Self::Select(plan, _) => {
@@ -143,7 +150,7 @@ impl JobFold<'_> {
     /// See [`Partial::size_bytes`].
     pub fn size_bytes(&self) -> usize {
         match self {
-            Self::Totals(fold) => fold.partial.size_bytes(),
+            Self::Totals(fold) => fold_bytes(&fold.partial, fold.known.as_deref()),
             Self::Select(_, _, fold) => fold.size_bytes(),
         }
     }
@@ -159,7 +166,9 @@ impl JobFold<'_> {
     /// Evaluates the rows that wait for a batch.
     pub fn pause(self) -> Result<PausedFold> {
         match self {
-            Self::Totals(mut fold) => fold.flush().map(|()| PausedFold::Totals(fold.finish())),
+            Self::Totals(mut fold) => {
+                fold.flush().map(|()| PausedFold::Totals(fold.partial, fold.known))
+            }
             Self::Select(plan, mut pending, mut fold) => {
                 lift(fold.add(plan, &pending.take())).map(|()| PausedFold::Select(fold))
             }
@@ -177,7 +186,7 @@ impl PausedFold {
     pub fn size_bytes(&self) -> usize {
         match self {
             Self::Empty => 0,
-            Self::Totals(partial) => partial.size_bytes(),
+            Self::Totals(partial, known) => fold_bytes(partial, known.as_deref()),
             Self::Select(fold) => fold.size_bytes(),
         }
     }
@@ -186,7 +195,7 @@ impl PausedFold {
     pub fn finish(self) -> JobPartial {
         match self {
             Self::Empty => JobPartial::Empty,
-            Self::Totals(partial) => JobPartial::Totals(partial),
+            Self::Totals(partial, _) => JobPartial::Totals(partial),
             Self::Select(fold) => JobPartial::Select(fold.finish().into()),
         }
     }

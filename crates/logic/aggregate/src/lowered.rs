@@ -12,6 +12,7 @@ use isotherm_plan::batch::{Batch, Cell, Column, Field, IntegerColumn, Meaning, R
 use isotherm_plan::expr::{
     Comparison, Expr, ExprId, External, ExternalFunction, Op, Program, Vector, compare_column,
 };
+use isotherm_plan::spelled;
 use isotherm_plan::value::{Exact, Value};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -21,8 +22,7 @@ pub(crate) struct Lowered {
     pub fields: Vec<Field>,
     pub program: Program,
     pub condition: Option<ExprId>,
-    /// The name of a row's group, as text or null.
-    pub group: Option<ExprId>,
+    pub group: Option<GroupName>,
     /// The column that becomes numbers, if a function needs it.
     pub value: Option<usize>,
 }
@@ -73,18 +73,18 @@ impl Lowered {
         }
     }
 
-    pub fn add_grouping(&mut self, by: &GroupBy, rules: Rules) -> ExprId {
+    pub fn add_grouping(&mut self, by: &GroupBy, rules: Rules) -> GroupName {
         let column = self.column(if let GroupBy::Json(path, _) = by {
             Field::Path(path.exact_steps(), Records::Json)
         } else {
             Field::Key
         });
-        self.external(GroupName { column, by: Some((by.clone(), rules)) })
+        GroupName { column, by: Some((by.clone(), rules)) }
     }
 
-    pub fn add_hash_grouping(&mut self, slot: usize, reader: &ValueReader) -> ExprId {
+    pub fn add_hash_grouping(&mut self, slot: usize, reader: &ValueReader) -> GroupName {
         let column = self.hash_column(slot, reader);
-        self.external(GroupName { column, by: None })
+        GroupName { column, by: None }
     }
 
     pub fn add_condition(&mut self, node: &Node, reader: &ValueReader) -> ExprId {
@@ -125,42 +125,16 @@ impl Lowered {
     }
 }
 
-#[derive(Debug)]
-struct GroupName {
-    column: usize,
+#[derive(Debug, Clone)]
+pub(crate) struct GroupName {
+    pub column: usize,
     /// `None`: the cell is the name.
     by: Option<(GroupBy, Rules)>,
 }
 
-impl ExternalFunction for GroupName {
-    fn evaluate(&self, batch: &Batch, rows: Option<&[u16]>) -> Vector {
-        let column = &*batch.columns[self.column];
-        let (cells, rows) = match column {
-            Column::Cells(cells) => (cells, rows),
-            Column::Keys(keys) => (&keys.cells(rows), None),
-            _ => {
-                return Vector::of_cells(column, rows, |cell| {
-                    self.of(cell).map_or(Value::Null, Value::text)
-                });
-            }
-        };
-        // Keys all differ, but neighbours often share their group.
-        let (mut names, mut last) = (Vec::new(), None);
-        let code = |at: usize| {
-            let name = self.of(cells.get(rows.map_or(at, |rows| rows[at].into())));
-            if at == 0 || name != last {
-                names.push(name.as_ref().map_or(Value::Null, Value::text));
-                last = name;
-            }
-            (names.len() - 1) as u16
-        };
-        Vector::Coded((0..rows.map_or(cells.count(), <[u16]>::len)).map(code).collect(), names)
-    }
-}
-
 impl GroupName {
     #[inline]
-    fn of<'c>(&self, cell: Cell<'c>) -> Option<Cow<'c, [u8]>> {
+    pub fn of<'c>(&self, cell: Cell<'c>) -> Option<Cow<'c, [u8]>> {
         let bytes = cell.bytes()?;
         match &self.by {
             Some((by, rules)) => by.group(bytes, *rules, || std::str::from_utf8(bytes).ok()),
@@ -223,6 +197,36 @@ impl Compare {
         )
     }
 
+    /// Spells only a few cells of a packed column, where they are in the same order as its values.
+    fn by_order(
+        &self,
+        column: &Column,
+        rows: Option<&[u16]>,
+        reading: &Reading,
+        literal: &Scalar<'_>,
+    ) -> Option<Vector> {
+        let is_equality = matches!(self.comparison, Comparison::Equal | Comparison::NotEqual);
+        let is_in_order = match (column, literal) {
+            (Column::Times(_) | Column::Uuids(_), Scalar::Text(_)) | (_, Scalar::Null) => true,
+            (Column::Integers(own), Scalar::Text(_)) => own.meaning() == Meaning::DateText,
+            (Column::Quoted(own), Scalar::Text(text))
+                if is_equality && own.meaning() == Meaning::Scaled(0) =>
+            {
+                let integer = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<i64>().ok();
+                let wanted = integer(text).filter(|id| id.to_string().as_bytes() == &**text)?;
+                return spelled::compare(column, rows, self.comparison, |cell| {
+                    Some(integer(reading.scalar(cell)?.text()?).cmp(&Some(wanted)))
+                });
+            }
+            (_, Scalar::Number(..)) => {
+                !matches!(reading, Reading::Value(source) if source.is_binary())
+            }
+            _ => false,
+        };
+        let order_of = |cell: Cell<'_>| reading.scalar(cell)?.compare(literal);
+        is_in_order.then(|| spelled::compare(column, rows, self.comparison, order_of))?
+    }
+
     /// Uses the typed loop of SQL where the rules agree.
     fn as_in_sql(
         &self,
@@ -250,7 +254,9 @@ impl ExternalFunction for Compare {
             let column = &batch.columns[*column];
             let typed =
                 if rows.is_none() { self.as_in_sql(column, reading, literal) } else { None };
-            return typed.unwrap_or_else(|| {
+            let by_order =
+                || (batch.rows > 1).then(|| self.by_order(column, rows, reading, literal))?;
+            return typed.or_else(by_order).unwrap_or_else(|| {
                 Vector::of_cells(column, rows, |cell| {
                     self.holds(reading.scalar(cell).as_ref(), Some(literal))
                 })

@@ -212,6 +212,16 @@ impl Numbers {
         Some(grown)
     }
 
+    /// Adds a decimal under a query that needs neither squares nor quantiles.
+    #[inline(always)]
+    pub fn add_plain(&mut self, value: Decimal) {
+        if let Kind::Decimal { sum, min, max, .. } = &mut self.kind {
+            sum.add(value);
+            (*min, *max) = (value.0.min(*min), value.0.max(*max));
+            self.count += 1;
+        }
+    }
+
     /// Adds at least one multiple of `unit × 10⁻¹⁸`. Returns false, and adds nothing, if they must be added one by one.
     #[inline]
     pub fn add_multiples(&mut self, multiples: &[i64], unit: i64) -> bool {

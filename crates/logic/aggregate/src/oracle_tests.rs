@@ -4,7 +4,7 @@ use crate::filter::Node;
 use crate::numbers::Needs;
 use crate::row::Row;
 use crate::tests::query;
-use crate::{Fold, Partial, Query, Rules, distinct};
+use crate::{AggregateError, Fold, Job, Partial, PausedFold, Query, Rules, distinct};
 use isotherm_types::ValueKind;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -115,5 +115,76 @@ proptest! {
         }
         fold.flush()?;
         prop_assert_eq!(fold.finish().encode(&query)?, expected.encode(&query)?);
+    }
+}
+
+/// A JSON value. Each `form` gives another form of column, or other spellings within it.
+fn packed_cell(form: usize, n: u16) -> String {
+    let (wide, signed) = (u64::from(n).wrapping_mul(0x9e37_79b9_7f4a_7c15), i32::from(n) - 20);
+    match (form, n % 3) {
+        (0, _) => format!("\"{:08x}-0000-0000-0000-000000000000\"", wide >> 32),
+        (1, _) | (2, 0) => format!("\"2024-02-29T12:{:02}:{:02}Z\"", n / 60, n % 60),
+        (2, 1) => format!("\"2024-02-29T12:03:00.000000{n:03}+02:00\""),
+        (2, _) => format!("\"2024-02-29 12:{:02}\"", n % 60),
+        (3, _) | (5, 0) => signed.to_string(),
+        (4, _) | (5, 1) => format!("\"{signed}\""),
+        (5, _) => format!("{}.0", signed / 9),
+        (6, _) | (7, 0) => (f64::from(signed) / 7.0).to_string(),
+        (7, _) => format!("{:e}", f64::from(n + 1) / 7001.0),
+        (8, _) => (wide >> 8).to_string(),
+        (_, 0) => format!("\"\\u0063{}\"", n / 2),
+        _ => format!("\"c{}\"", n / 2),
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 300, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn packed_columns_give_the_bytes_of_the_plain_loop_across_slices(
+        (forms, nulls) in ([0..10_usize, 0..10, 0..10], 0..3_usize),
+        rows in prop::collection::vec(0..500_u16, 600),
+        functions in select(&["count", "sum", "sum,stddev"]),
+        source in select(&["json:a", "json-f64:a", "field:a", "i64", "f64"]),
+        (operator, length, is_text) in (select(&["=", "!=", "<", "<=", ">", ">="]), 3..60_usize, any::<bool>()),
+        operand in select(&["json:a", "value", "key"]),
+        rules in select(&[Rules::First, Rules::Second]),
+    ) {
+        let literal: String = packed_cell(forms[0], rows[0]).replace(['"', '\\'], "").chars().take(length).collect();
+        let quote = if is_text || literal.parse::<f64>().is_err() { "'" } else { "" };
+        let filter = format!("{operand} {operator} {quote}{literal}{quote}");
+        let query = query(functions, source, &filter, if source == "field:a" { "field:b" } else { "json:b" }).under(rules);
+        let (job, mut paused, mut expected) = (Job::Totals(query.clone().into()), PausedFold::Empty, Partial::new());
+        for (slice, group_form) in rows.chunks(200).zip([forms[1], forms[2], forms[1]]) {
+            let mut fold = job.fold(paused);
+            for (a, b) in slice.iter().zip(slice.iter().rev()) {
+                let [a, b] = [(forms[0], *a), (group_form, *b)].map(|(form, n)| {
+                    ["null", "\"\""][..nulls].get(usize::from(n + 5) % 40).map_or_else(|| packed_cell(form, n), |null| (*null).to_owned())
+                });
+                let plain = [("a", &a), ("b", &b)].map(|(name, cell)| (name, cell.trim_matches('"').as_bytes()));
+                let (value, kind) = match source {
+                    "field:a" => (isotherm_values::hash::encode(plain).to_vec(), ValueKind::Hash),
+                    "i64" | "f64" => (plain[0].1.to_vec(), ValueKind::String),
+                    _ => (format!("{{\"a\":{a},\"b\":{b}}}").into_bytes(), ValueKind::String),
+                };
+                fold.push(b"k", &value, kind, None)?;
+                add_row(&mut expected, &query, b"k", &value, kind);
+            }
+            paused = fold.pause()?;
+        }
+        prop_assert_eq!(paused.finish().encode(&job)?, expected.encode(&query)?);
+    }
+}
+
+#[test]
+fn every_form_of_column_keeps_the_limit_of_groups() {
+    let query = Query { groups_max: 50, ..query("count", "", "", "json:b") };
+    for form in 0..10 {
+        let mut fold = Fold::new(&query);
+        for n in 0..200 {
+            let value = format!("{{\"b\":{}}}", packed_cell(form, n));
+            fold.push(b"k", value.as_bytes(), ValueKind::String, None).expect("less than a batch");
+        }
+        assert!(matches!(fold.flush(), Err(AggregateError::TooManyGroups { max: 50 })), "{form}");
     }
 }

@@ -1,11 +1,11 @@
 //! Partial results.
 
 use crate::numbers::{Needs, Numbers, Wide};
-use crate::{AggregateError, Digest, Query, Result, Rules};
+use crate::{AggregateError, Decimal, Digest, Query, Result, Rules};
 use isotherm_codec::decode_prefix;
 use isotherm_plan::sink::{COUNT_MAX, Distinct, MEMORY_MAX};
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
+use std::hash::BuildHasher;
 
 /// Partials with more groups than this are not merged on async threads.
 const GROUPS_INLINE_MAX: usize = 1_000;
@@ -16,8 +16,11 @@ const GROUPS_SMALL: usize = 4;
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Partial {
     pub(crate) groups: Vec<Group>,
+    /// Positions in `groups`, each with the hash of its name.
     #[serde(skip)]
-    index: HashMap<Vec<u8>, usize>,
+    index: hashbrown::HashTable<(usize, u64)>,
+    #[serde(skip)]
+    hasher: foldhash::quality::RandomState,
     #[serde(skip)]
     null: Option<usize>,
     /// Number of the first groups that `index` and `null` know. Others are entered when a group is looked up: most partials
@@ -56,11 +59,21 @@ impl Group {
         }
     }
 
+    /// Adds a row under a query that has only counts, sums and extremes.
+    #[inline(always)]
+    pub fn add_plain(&mut self, value: Option<Decimal>) {
+        self.rows += 1;
+        match (&mut self.numbers, value) {
+            (Some(numbers), Some(value)) => numbers.add_plain(value),
+            _ => self.skipped += 1,
+        }
+    }
+
     pub fn size_bytes(&self) -> usize {
         let name = self.name.as_ref().map_or(0, Vec::len);
         let numbers = self.numbers.as_ref().map_or(0, Numbers::size_bytes);
         let distinct = self.distinct.as_ref().map_or(0, Distinct::size_bytes);
-        // The index contains the name as well.
+        // Sorting copies the name.
         size_of::<Self>() + 2 * name + 64 + numbers + distinct
     }
 
@@ -134,13 +147,20 @@ impl Partial {
     fn position(&mut self, name: Option<&[u8]>) -> Option<usize> {
         for (at, group) in self.groups.iter().enumerate().skip(self.indexed) {
             match &group.name {
-                Some(name) => drop(self.index.insert(name.clone(), at)),
+                Some(name) => {
+                    let hash = self.hasher.hash_one(&name[..]);
+                    self.index.insert_unique(hash, (at, hash), |(_, hash)| *hash);
+                }
                 None => self.null = Some(at),
             }
         }
         self.indexed = self.groups.len();
         match name {
-            Some(name) => self.index.get(name).copied(),
+            Some(name) => {
+                let has_name =
+                    |(at, _): &(usize, u64)| self.groups[*at].name.as_deref() == Some(name);
+                self.index.find(self.hasher.hash_one(name), has_name).map(|(at, _)| *at)
+            }
             None => self.null,
         }
     }
@@ -268,6 +288,7 @@ impl Partial {
             return Err(bad("bytes follow its end".to_owned()));
         }
         let mut partial = Self::new();
+        partial.groups.reserve_exact(groups.len());
         let needs = Needs::of(query);
         for group in groups {
             let fits = group.numbers.is_some() == needs.numbers

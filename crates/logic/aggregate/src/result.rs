@@ -76,7 +76,8 @@ impl Partial {
             let needs = crate::numbers::Needs::of(query);
             self.find(None, needs, 1).expect("room for one");
         }
-        self.groups.sort_by(|a, b| a.name.cmp(&b.name));
+        // Groups are large, and this moves each only once.
+        self.groups.sort_by_cached_key(|group| group.name.clone());
         Finishing {
             rows: self.groups.iter().map(|g| g.rows).sum(),
             skipped: self.groups.iter().map(|g| g.skipped).sum(),
@@ -151,6 +152,9 @@ fn decimal(function: Function, numbers: &Numbers, n: &BigInt) -> Option<String> 
         (Function::Min, Kind::Decimal { min: bound, wide: None, .. })
         | (Function::Max, Kind::Decimal { max: bound, wide: None, .. }) => {
             return Some(crate::Decimal(*bound).to_string());
+        }
+        (Function::Sum, Kind::Decimal { sum, wide: None, .. }) if let Some(sum) = sum.small() => {
+            return Some(sum.to_string());
         }
         _ => {}
     }

@@ -57,7 +57,7 @@ impl<'a> Scalar<'a> {
         }
     }
 
-    fn text(&self) -> Option<&[u8]> {
+    pub fn text(&self) -> Option<&[u8]> {
         match self {
             Self::Text(text) | Self::Value(_, text) => Some(text),
             _ => None,

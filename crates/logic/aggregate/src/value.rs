@@ -1,5 +1,6 @@
 //! Formats of values.
 
+use crate::decimal::POWERS;
 use crate::error::excerpt;
 use crate::number::Number;
 use crate::{AggregateError, Decimal, JsonPath, Result};
@@ -66,6 +67,28 @@ impl ValueSource {
             Self::Json(..) => is_json_number(part).then(|| Number::decimal(part))?,
             Self::JsonF64(..) => is_json_number(part).then(|| parse_double(part))?.and_then(float),
         }
+    }
+
+    /// The same for the text of `units / 10^places`. `None`: that text must be read.
+    #[inline]
+    pub(crate) fn number_of_units(&self, (units, places): (i64, u32)) -> Option<Number> {
+        let decimal = Decimal::of_units(units, places)?;
+        match (self, places) {
+            (Self::Text | Self::Json(..), _) | (Self::I64, 0) => Some(Number::Decimal(decimal)),
+            // Both are exact as doubles, so only their quotient is rounded.
+            (Self::F64 | Self::JsonF64(..), _)
+                if units.unsigned_abs() < 1 << f64::MANTISSA_DIGITS =>
+            {
+                Some(Number::Float(units as f64 / POWERS[places as usize] as f64))
+            }
+            (Self::F64 | Self::JsonF64(..), _) => Some(Number::Float(decimal.to_f64())),
+            _ => None,
+        }
+    }
+
+    /// Whether its numbers are 8 bytes, and not text.
+    pub(crate) fn is_binary(&self) -> bool {
+        matches!(self, Self::I64Le | Self::I64Be | Self::F64Le | Self::F64Be)
     }
 
     /// The number that a part of a value is compared as. This includes numbers that cannot be summed, so that

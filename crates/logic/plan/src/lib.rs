@@ -23,6 +23,7 @@ pub mod remarks;
 mod simd;
 pub mod similar;
 pub mod sink;
+pub mod spelled;
 pub mod value;
 
 pub use error::{PlanError, Result};

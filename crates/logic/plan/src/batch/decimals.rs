@@ -7,18 +7,18 @@ use crate::value::POWERS;
 use std::ops::Range;
 
 /// Bits of a spelling: `1.5e-7` has the first, `1.5E-7` the second too, and `1.5e-07` the third.
-const SCIENTIFIC: u8 = 1;
+pub(crate) const SCIENTIFIC: u8 = 1;
 const CAPITAL: u8 = 2;
 const PADDED: u8 = 4;
 
 /// A column whose cells are null or numbers. At least one is not null.
 #[derive(Debug, Clone)]
 pub struct DecimalColumn {
-    digits: Box<[i64]>,
-    places: Box<[u8]>,
+    pub(crate) digits: Box<[i64]>,
+    pub(crate) places: Box<[u8]>,
     /// The most places.
     scale: u8,
-    pub(super) spellings: Spellings,
+    pub(crate) spellings: Spellings,
 }
 
 /// The digits, the places and the spelling of a JSON number that they determine.

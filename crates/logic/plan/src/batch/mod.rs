@@ -3,7 +3,7 @@
 mod builder;
 mod cell;
 mod column;
-mod decimals;
+pub(crate) mod decimals;
 mod extractor;
 mod field;
 #[cfg(test)]
@@ -14,7 +14,7 @@ mod keys;
 mod packed;
 mod rows;
 mod shape;
-mod spellings;
+pub(crate) mod spellings;
 mod splice;
 #[cfg(test)]
 mod tests;

@@ -5,11 +5,11 @@ use crate::simd;
 use std::ops::Range;
 
 /// Spellings from this one on stand for the [`NULLS`].
-pub(super) const FIRST_NULL: u8 = 0x80;
+pub(crate) const FIRST_NULL: u8 = 0x80;
 /// Set for a [`Cell::Plain`].
 pub(super) const PLAIN: u8 = 0x40;
 /// Set for a JSON string. Each kind of column has its own use for the bits below.
-pub(super) const QUOTED: u8 = 0x20;
+pub(crate) const QUOTED: u8 = 0x20;
 
 /// The text of a cell without its quotes, and the bits that tell how it was wrapped.
 #[inline]

@@ -29,7 +29,7 @@ pub struct TimeColumn {
     /// Each with the offset of its zone in microseconds.
     layouts: Box<[(Layout, i64)]>,
     /// The digits below microseconds, which only the text has.
-    nanos: Packed,
+    pub(crate) nanos: Packed,
 }
 
 #[derive(Default)]

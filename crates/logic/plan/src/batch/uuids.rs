@@ -9,7 +9,7 @@ use std::ops::Range;
 #[derive(Debug, Clone)]
 pub struct UuidColumn {
     pub(crate) uuids: Box<[u128]>,
-    pub(super) spellings: Spellings,
+    pub(crate) spellings: Spellings,
 }
 
 impl UuidColumn {

@@ -15,7 +15,7 @@ mod set;
 mod tests;
 mod text;
 mod time_loops;
-mod vector;
+pub(crate) mod vector;
 
 pub use comparisons::compare_column;
 pub use evaluation::{Evaluation, Input};

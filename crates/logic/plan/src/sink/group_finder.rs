@@ -7,7 +7,7 @@ use crate::error::Result;
 use crate::expr::{Integers, Vector};
 use std::rc::Rc;
 
-const UNKNOWN: u32 = u32::MAX;
+pub(crate) const UNKNOWN: u32 = u32::MAX;
 /// Most integers whose groups are remembered.
 const REMEMBERED_MAX: u64 = 1 << 20;
 
@@ -16,7 +16,7 @@ const TOKENS_MAX: usize = 1 << 16;
 
 /// What the numbers stand for by which groups are remembered.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Tokens {
+pub(crate) enum Tokens {
     Integers(Meaning),
     /// Each with its spelling.
     Quoted(Meaning),
@@ -28,7 +28,7 @@ enum Tokens {
 pub(crate) struct GroupFinder {
     /// For a key of one integer: what it means, and the integer of the first entry of `by_integer`.
     first: Option<(Meaning, i64)>,
-    by_integer: Vec<u32>,
+    pub(crate) by_integer: Vec<u32>,
     tokens: Option<Tokens>,
     /// As two halves, which need less padding.
     by_token: foldhash::HashMap<(u64, u64), u32>,
@@ -41,7 +41,7 @@ impl GroupFinder {
     }
 
     /// For a key that a number determines. Only the first row with a number is looked up.
-    fn find_tokens(
+    pub(crate) fn find_tokens(
         &mut self,
         (kind, nulls): (Tokens, Option<&[bool]>),
         tokens: impl ExactSizeIterator<Item = (u64, u64)>,
@@ -131,7 +131,7 @@ impl GroupFinder {
     }
 
     /// Makes room for these integers and for null, and returns the first integer.
-    fn cover(&mut self, integers: &Integers) -> Option<i64> {
+    pub(crate) fn cover(&mut self, integers: &Integers) -> Option<i64> {
         let (min, max) = integers.bounds;
         if let Some((meaning, first)) = self.first
             && meaning == integers.meaning
@@ -150,7 +150,7 @@ impl GroupFinder {
     }
 }
 
-fn offsets(integers: &Integers, first: i64, null: u32) -> Vec<u32> {
+pub(crate) fn offsets(integers: &Integers, first: i64, null: u32) -> Vec<u32> {
     let mut offsets: Vec<u32> =
         integers.values.iter().map(|value| value.wrapping_sub(first) as u32).collect();
     for (offset, is_null) in offsets.iter_mut().zip(integers.nulls.as_deref().unwrap_or_default()) {
@@ -160,7 +160,7 @@ fn offsets(integers: &Integers, first: i64, null: u32) -> Vec<u32> {
 }
 
 /// Replaces each code by its group. Only the first row with a code is looked up.
-fn resolve(
+pub(crate) fn resolve(
     mut codes: Vec<u32>,
     known: &mut [u32],
     mut look_up: impl FnMut(usize) -> Result<u32>,

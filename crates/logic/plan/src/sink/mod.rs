@@ -2,7 +2,7 @@
 
 mod accumulator;
 mod best;
-mod group_finder;
+pub(crate) mod group_finder;
 mod group_loops;
 mod groups;
 mod limits;
