@@ -50,7 +50,7 @@ impl Finish {
         let counted =
             aggregates.iter().enumerate().map(|(at, one)| (one.argument, groups.counted_twin(at)));
         for (subject, twin) in
-            keys.iter().copied().zip(groups.key_twins(keys.len())?).chain(counted)
+            keys.iter().copied().zip(groups.key_twins(keys.len(), is_wanted)?).chain(counted)
         {
             // A cast to text asks for the spellings.
             let is_checked = plan.checks.is_some()
@@ -64,7 +64,7 @@ impl Finish {
         }
         loop {
             let (best, own) = self.sort(&groups, (keys, aggregates), is_wanted)?;
-            if !self.checks.revise(&own.remarks) {
+            if !self.checks.revise(&own.remarks, &mut self.program) {
                 return Ok((Page { rows: best.into_rows(), last_key: None, findings }, own));
             }
             self.ranking.follow(&self.checks, &self.program);
@@ -99,6 +99,7 @@ impl Finish {
     fn add(&self, groups: &[Vec<Value>], best: &mut Best, findings: &mut Findings) -> Result<()> {
         let mut rows = Evaluation::new(&self.program, Input::Rows(groups), 0..groups.len());
         let mut review = Review::new(Some(&self.checks), &mut rows, &findings.remarks);
+        review.survey_bounded(&rows, &mut findings.remarks)?;
         if let Some(id) = self.condition {
             review.check(&mut rows, id, Role::Condition, &mut |_, remark| {
                 findings.remarks.add(remark)

@@ -62,6 +62,7 @@ impl Fold {
                 remarks.push((row, remark.clone()))
             })?;
         }
+        review.survey_bounded(&rows, &mut self.partial.findings.remarks)?;
         let invalid = rows.filter(plan.condition)?;
         let end = match &plan.sink {
             Sink::Page { key, outputs, limit } => {

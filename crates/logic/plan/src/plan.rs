@@ -106,6 +106,7 @@ impl Plan {
         self.program.validate(self.fields.len())?;
         let is_too_deep = |field: &Field| matches!(field, Field::Path(steps, _) if steps.len() > Extractor::STEPS_MAX);
         let mut used = Vec::from_iter(self.deciding().into_iter().map(|(id, _)| id));
+        used.dedup();
         // The planner adds these by itself.
         let added = [Field::Key, Field::Unlisted, Field::Broken]
             .iter()
@@ -131,12 +132,12 @@ impl Plan {
                 (&outputs[..], self.fields.get(*key) == Some(&Field::Key))
             }
         };
-        if let Some(Checks { sorted, texts, .. }) = &self.checks {
+        if let Some(Checks { sorted, bounded, texts, .. }) = &self.checks {
             require(
                 texts.iter().chain([&self.fields.len()]).is_sorted_by(|a, b| a < b),
                 "an unknown column",
             )?;
-            used.extend(sorted.keys());
+            used.extend(sorted.keys().chain(bounded));
         }
         used.extend(outputs.iter().chain(&self.condition));
         require(
@@ -151,7 +152,7 @@ impl Plan {
     /// so has to run again. Only the `remarks` of all rows can tell that.
     pub fn revise(&mut self, remarks: &Remarks) -> bool {
         let Some(checks) = &mut self.checks else { return false };
-        let has_changed = checks.revise(remarks);
+        let has_changed = checks.revise(remarks, &mut self.program);
         match &mut self.sink {
             Sink::Groups { aggregates, .. } => {
                 for one in aggregates.iter_mut().filter(|one| one.function.is_extreme()) {

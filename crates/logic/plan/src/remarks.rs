@@ -55,6 +55,8 @@ pub enum Topic {
     Spelled,
     /// Among sorted values is other text.
     Word,
+    /// Among sorted values is a word such as `N/A`.
+    Placeholder,
     /// Of the texts with numbers or times that are sorted by bytes, one with the least mark of its layout.
     FirstLayout,
     /// One with the greatest. It is the same text if all have one layout.

@@ -1,11 +1,11 @@
-//! Finds the fields whose empty text can matter. In one that is only read as a number or a time, it is a gap under any rule.
+//! Finds what a program has to be checked for.
 
-use isotherm_plan::expr::{Expr, Op};
+use isotherm_plan::expr::{Checks, Comparison, Expr, Op, Program};
 use isotherm_plan::value::Value;
 use isotherm_plan::{Plan, Sink};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
-/// The fields that a plan reads as text, ascending.
+/// The fields that a plan reads as text, ascending. In any other, empty text is a gap under every rule.
 pub(crate) fn text_fields(plan: &Plan) -> Vec<usize> {
     let all = &plan.program.0;
     let mut used = match &plan.sink {
@@ -48,4 +48,38 @@ fn takes_text(op: Op) -> bool {
             | Op::Substring
             | Op::SplitPart
     )
+}
+
+/// Keeps two uses of `<` and `>` on text working: reading page after page, and `x >= '49' AND x < '50'` for a prefix.
+pub(crate) fn note_bounds(program: &mut Program, checks: &mut Checks) {
+    let (mut starts, mut ends) = (Vec::new(), HashMap::new());
+    for (id, expr) in program.0.iter().enumerate() {
+        if let Expr::Call(Op::CompareTyped(comparison), sides) = expr
+            && !comparison.is_equality()
+            && let Expr::Constant(Value::Text(text)) = &program.0[sides[1]]
+        {
+            checks.bounded.extend(checks.sorted.contains_key(&sides[0]).then_some(sides[0]));
+            let digits = std::str::from_utf8(text).ok().and_then(|text| text.parse::<u64>().ok());
+            match (comparison, digits, text.split_last()) {
+                (Comparison::GreaterOrEqual, Some(number), Some((last, first))) => {
+                    let next = [
+                        [first, &[last + 1]].concat(),
+                        (u128::from(number) + 1).to_string().into_bytes(),
+                    ];
+                    starts.extend(
+                        next.into_iter()
+                            .filter(|next| next.len() == text.len())
+                            .map(|next| ((sides[0], next), id)),
+                    );
+                }
+                (Comparison::Less, ..) => ends.extend([((sides[0], text.to_vec()), id)]),
+                _ => {}
+            }
+        }
+    }
+    for id in starts.iter().filter_map(|(end, start)| Some([*start, *ends.get(end)?])).flatten() {
+        if let Expr::Call(op, _) = &mut program.0[id] {
+            *op = op.comparison().map_or(*op, Op::CompareChecked);
+        }
+    }
 }

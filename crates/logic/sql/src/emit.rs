@@ -76,11 +76,13 @@ impl<'g> Emitter<'g> {
     }
 
     /// What `ORDER BY` sorts by for an expression.
-    pub fn sort_key(&mut self, id: NodeId) -> Result<ExprId> {
+    pub fn sort_keys(&mut self, id: NodeId) -> Result<Vec<ExprId>> {
         let emitted = self.sorted(id)?;
         Ok(match self.graph.text_order(id) {
-            Some(TextOrder::Typed) => self.program.push(Expr::Call(Op::Ordinal, vec![emitted])),
-            _ => emitted,
+            Some(TextOrder::Typed) => [Op::Ordinal, Op::Nanoseconds]
+                .map(|op| self.program.push(Expr::Call(op, vec![emitted])))
+                .into(),
+            _ => vec![emitted],
         })
     }
 

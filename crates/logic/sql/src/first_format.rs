@@ -21,7 +21,7 @@ impl OlderPlan {
         for expr in &original.program.0 {
             let arguments = Vec::from_iter(expr.arguments().iter().map(|id| ids[*id]));
             let expr = match expr {
-                Expr::Call(Op::Ordinal, _) => {
+                Expr::Call(Op::Ordinal | Op::Nanoseconds, _) => {
                     ids.push(arguments[0]);
                     continue;
                 }
@@ -54,6 +54,9 @@ impl OlderPlan {
                 aggregates.iter_mut().map(|one| &mut one.argument).chain(keys).collect()
             }
             Sink::Best(ranking) => {
+                ranking.order.retain(|(id, _)| {
+                    !matches!(original.program.0[*id], Expr::Call(Op::Nanoseconds, _))
+                });
                 ranking.order.iter_mut().map(|(id, _)| id).chain(&mut ranking.outputs).collect()
             }
             Sink::Page { outputs, .. } => outputs.iter_mut().collect(),

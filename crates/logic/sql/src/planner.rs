@@ -1,6 +1,6 @@
 //! Resolves the clauses of a `SELECT`, and chooses its sink.
 
-use crate::checks::text_fields;
+use crate::checks::{note_bounds, text_fields};
 use crate::emit::{Emitter, Labels};
 use crate::error::{Result, excerpt, refuse};
 use crate::graph::{Node, NodeId};
@@ -81,6 +81,7 @@ pub(crate) fn plan(
                 resolved.ranking(&mut groups)?,
                 resolved.having.map(|id| groups.emit(id)).transpose()?,
             );
+            note_bounds(&mut groups.program, &mut groups.checks);
             groups.program.validate(keys.len() + groups.aggregates.len())?;
             finish = Some((
                 Finish { program: groups.program, condition, ranking, checks: groups.checks },
@@ -118,6 +119,7 @@ pub(crate) fn plan(
         .collect();
     rows.fields.extend(reads_records.then_some((Field::Broken, None)));
     let (fields, field_names) = rows.fields.into_iter().unzip();
+    note_bounds(&mut rows.program, &mut rows.checks);
     let mut plan = Plan { fields, program: rows.program, condition, sink, checks: None };
     plan.checks = Some(Checks {
         texts: if lowering.empty_is_value == Some(false) { Vec::new() } else { text_fields(&plan) },
@@ -289,10 +291,11 @@ impl Resolved {
             expr = inner;
         }
         if let Expr::Identifier(name) = expr
-            && let Some(&Alias { id, yields_to_field, .. }) = lowering.alias(name)?
+            && let Some(&Alias { id, .. }) = lowering.alias(name)?
         {
-            // The author of `date_trunc('day', ts) AS ts` knows of the field, and means to replace it.
-            lowering.names.preferred.extend((!yields_to_field).then(|| name.clone()));
+            if !lowering.is_field_among(name, &[id]) {
+                lowering.names.preferred.push(name.clone());
+            }
             return Ok(vec![id]);
         }
         let unsigned = if let Expr::UnaryOp { expr, .. } = expr { expr } else { expr };
@@ -312,12 +315,15 @@ impl Resolved {
 
     fn ranking(&self, emitter: &mut Emitter<'_>) -> Result<Ranking> {
         let outputs = emitter.all(&self.outputs)?;
-        let order = self.order.iter().enumerate().map(|(at, (id, direction))| {
-            Ok((
-                if at < self.named_keys { emitter.sort_key(*id)? } else { emitter.emit(*id)? },
-                *direction,
-            ))
-        });
-        Ok(Ranking { order: order.collect::<Result<_>>()?, outputs, limit: self.limit })
+        let mut order = Vec::new();
+        for (at, (id, direction)) in self.order.iter().enumerate() {
+            let keys = if at < self.named_keys {
+                emitter.sort_keys(*id)?
+            } else {
+                vec![emitter.emit(*id)?]
+            };
+            order.extend(keys.into_iter().map(|key| (key, *direction)));
+        }
+        Ok(Ranking { order, outputs, limit: self.limit })
     }
 }

@@ -243,6 +243,25 @@ impl<'a> Reviewed<'a> {
             {
                 return None;
             }
+            Topic::Mismatch(Need::Number) if Value::text(example).to_bool().is_some() => (
+                "type_mismatch",
+                format!(
+                    "in {name}, the flag {value} counted as unequal to a number: compare the field with TRUE or FALSE"
+                ),
+            ),
+            Topic::Placeholder
+                if remarks.example(subject, Topic::Spelled).is_some()
+                    && remarks.example(subject, Topic::FirstLayout)
+                        == remarks.example(subject, Topic::LastLayout)
+                    && remarks.example(subject, Topic::Typed).is_none() =>
+            {
+                (
+                    "text_order",
+                    format!(
+                        "in {name}, {value} was ordered among numbers or times by its bytes: {CASTS}"
+                    ),
+                )
+            }
             Topic::Mismatch(need) | Topic::UnequalWord(need) => (
                 "type_mismatch",
                 format!(
@@ -312,6 +331,7 @@ impl<'a> Reviewed<'a> {
             | Topic::Invalid(_)
             | Topic::Typed
             | Topic::Spelled
+            | Topic::Placeholder
             | Topic::Word
             | Topic::LastLayout => return None,
         };

@@ -1,7 +1,9 @@
 //! The unsent result of one scan thread. It continues from slice to slice and from range to range, because a fold of its own
 //! for each would create all groups again.
 
-use crate::limits::{PIECE_BYTES, PIECE_SPANS_BYTES, SEND_EVERY, SMALL_PIECE_BYTES};
+use crate::limits::{
+    LARGE_PIECE_BYTES, PIECE_BYTES, PIECE_SPANS_BYTES, SEND_EVERY, SMALL_PIECE_BYTES,
+};
 use crate::results::{Covered, Piece};
 use isotherm_aggregate::PausedFold;
 use isotherm_memory::{ByteBudget, BytesHeld};
@@ -50,7 +52,8 @@ impl Lane {
     /// Whether it is old or large enough to be sent.
     pub fn is_due(&self) -> bool {
         self.since.elapsed() >= SEND_EVERY
-            || self.fold.size_bytes() >= PIECE_BYTES
+            || self.fold.size_bytes()
+                >= (self.memory.budget().spare() / 8).clamp(PIECE_BYTES, LARGE_PIECE_BYTES)
             || self.covered_bytes >= PIECE_SPANS_BYTES
             || self.is_in_the_way()
     }

@@ -72,10 +72,7 @@ impl Builder {
         let layout = Layout { wrapping, separator: text[10], clock_end: clock_end as u8, zone };
         let spelling =
             self.spelling(layout, || Some(Time::parse(local)?.micros() - time.micros()))?;
-        let digit = |place: usize| {
-            local.get(SECONDS_END + place).map_or(0, |digit| u16::from(digit - b'0'))
-        };
-        self.push(time.micros(), 100 * digit(7) + 10 * digit(8) + digit(9), spelling);
+        self.push(time.micros(), Time::dropped_nanos(local), spelling);
         Some(())
     }
 
@@ -121,6 +118,10 @@ impl TimeColumn {
             }
         }
         builder.finish()
+    }
+
+    pub(crate) fn has_nanos(&self) -> bool {
+        self.nanos.heap_bytes() > 0
     }
 
     #[inline]

@@ -51,6 +51,9 @@ pub(super) fn apply(op: Op, a: &Vector, b: &Vector, rows: usize) -> Option<Vecto
             find_texts(op, (a, stored, rows), is_word, |own| (own == text) == wanted, |_| constant)
         }
         (_, Vector::Constant(_)) => None,
+        (Vector::Stored(stored), _) | (_, Vector::Stored(stored)) if matches!(&*stored.column, Column::Times(times) if times.has_nanos()) => {
+            None
+        }
         _ => {
             let is_text = |side: &Vector| {
                 matches!(

@@ -8,6 +8,10 @@ use crate::value::{TextKind, Value};
 /// Words that stand for a missing number or time.
 const PLACEHOLDERS: [&str; 8] = ["n/a", "na", "nan", "null", "none", "unknown", "-", "?"];
 
+pub(super) fn is_placeholder(text: &[u8]) -> bool {
+    PLACEHOLDERS.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()))
+}
+
 fn need_of(value: &Value) -> Need {
     match value {
         Value::Bool(_) => Need::Bool,
@@ -48,11 +52,11 @@ fn of_texts<'v>(
     (b, right): (&'v Value, &[u8]),
 ) -> Option<(Topic, &'v Value)> {
     use TextKind::{Code, FormattedDate, FormattedNumber, Number, Time, Word};
-    let is_placeholder =
-        |text: &[u8]| PLACEHOLDERS.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()));
     let meant = match (TextKind::of(left), TextKind::of(right)) {
         (Number(a) | Code(a), Number(b) | Code(b)) => a.cmp(&b),
-        (Time(a), Time(b)) => a.micros().cmp(&b.micros()),
+        (Time(own), Time(other)) => {
+            (own.micros(), a.dropped_nanos()).cmp(&(other.micros(), b.dropped_nanos()))
+        }
         (FormattedDate, Time(_)) => return Some((Topic::FormattedDate, a)),
         (Time(_), FormattedDate) => return Some((Topic::FormattedDate, b)),
         _ if comparison.is_equality() => a

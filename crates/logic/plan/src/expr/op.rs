@@ -110,6 +110,8 @@ pub enum Op {
     ArrayLength,
     /// A text, and its [`TimeFormat`].
     ParseTime,
+    /// What orders the texts of times with one ordinal; 0 for other values.
+    Nanoseconds,
 }
 
 impl Op {
@@ -122,6 +124,7 @@ impl Op {
                 | Self::CompareChecked(_)
                 | Self::CompareTyped(_)
                 | Self::Ordinal
+                | Self::Nanoseconds
                 | Self::LengthChecked
                 | Self::ArrayLength
                 | Self::ParseTime
@@ -143,7 +146,9 @@ impl Op {
             return a.compare(b);
         };
         Some(match Time::parse(right).and_then(|right| Some((Time::parse(left)?, right))) {
-            Some((left, right)) => left.micros().cmp(&right.micros()),
+            Some((left, right)) => {
+                (left.micros(), a.dropped_nanos()).cmp(&(right.micros(), b.dropped_nanos()))
+            }
             // The versions 1.10 and 1.1 differ.
             None if comparison.is_equality() => left.cmp(right),
             None => match (TextKind::of(left), TextKind::of(right)) {
@@ -302,6 +307,7 @@ impl Op {
                     .then(|| Value::Text(parts.concat().into()))
             }
             Self::Ordinal => Some(arguments[0].ordinal()),
+            Self::Nanoseconds => Some(u64::from(arguments[0].dropped_nanos()).into()),
             Self::ArrayLength => array_length(&text(0)?).map(Value::from),
             Self::ParseTime => {
                 Some(Value::Time(TimeFormat::new(&text(1)?).ok()?.parse(&text(0)?)?.instant()))

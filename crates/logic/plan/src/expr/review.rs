@@ -1,8 +1,9 @@
 //! Finds the remarks on the values that reach a result. Columns that have only what their type promises cost it nothing.
 
-use super::doubts::culprit;
+use super::doubts::{culprit, is_placeholder};
 use super::evaluation::{Evaluation, Input};
-use super::program::{Expr, ExprId};
+use super::op::Op;
+use super::program::{Expr, ExprId, Program};
 use super::vector::{Vector, truth};
 use crate::batch::{Batch, Column, Meaning};
 use crate::error::Result;
@@ -25,6 +26,9 @@ pub enum TextOrder {
 pub struct Checks {
     /// The expressions that are sorted, or of which an extreme is taken, if they can be text.
     pub sorted: BTreeMap<ExprId, TextOrder>,
+    /// Those of them that are also compared with a text by `<` or `>`, as a program does that reads page after page. All
+    /// rows decide about their order, so that it is the same for every page, and the comparison follows it.
+    pub bounded: BTreeSet<ExprId>,
     /// The fields that are read as text, ascending. Their empty text gets a remark where it matters, …
     pub texts: Vec<usize>,
     /// … unless it is a value.
@@ -33,10 +37,19 @@ pub struct Checks {
 
 impl Checks {
     /// Gives up the typed order of the expressions that have shown other text too. Returns whether there are any.
-    pub(crate) fn revise(&mut self, remarks: &Remarks) -> bool {
+    pub(crate) fn revise(&mut self, remarks: &Remarks, program: &mut Program) -> bool {
         let mut has_changed = false;
         for (_, order) in self.sorted.iter_mut().filter(|(id, _)| remarks.has_mixed_texts(**id)) {
             has_changed |= std::mem::replace(order, TextOrder::Bytes) == TextOrder::Typed;
+        }
+        for expr in &mut program.0 {
+            if let Expr::Call(op, sides) = expr
+                && let Op::CompareTyped(comparison) = *op
+                && self.bounded.contains(&sides[0])
+                && remarks.has_mixed_texts(sides[0])
+            {
+                *op = Op::CompareChecked(comparison);
+            }
         }
         has_changed
     }
@@ -145,7 +158,27 @@ impl<'a> Review<'a> {
 
     /// Notes what kinds of values are sorted. At least one row is selected.
     pub fn survey(&self, rows: &mut Evaluation<'a>, remarks: &mut Remarks) -> Result<()> {
-        for (&id, &order) in self.checks.iter().flat_map(|checks| &checks.sorted) {
+        self.survey_where(rows, remarks, false)
+    }
+
+    /// The same for the [bounded](Checks::bounded) expressions, before `rows` are filtered.
+    pub fn survey_bounded(&self, rows: &Evaluation<'a>, remarks: &mut Remarks) -> Result<()> {
+        if self.checks.is_none_or(|checks| checks.bounded.is_empty()) {
+            return Ok(());
+        }
+        let mut visible = rows.keeping_empty(rows.keeps_empty);
+        visible.filter(None)?;
+        if visible.rows() == 0 { Ok(()) } else { self.survey_where(&mut visible, remarks, true) }
+    }
+
+    fn survey_where(
+        &self,
+        rows: &mut Evaluation<'a>,
+        remarks: &mut Remarks,
+        is_bounded: bool,
+    ) -> Result<()> {
+        let Some(Checks { sorted, bounded, .. }) = self.checks else { return Ok(()) };
+        for (&id, &order) in sorted.iter().filter(|(id, _)| bounded.contains(id) == is_bounded) {
             let (is_typed, count) = (order == TextOrder::Typed, rows.rows());
             let of_all = match rows.column(id) {
                 Some(Column::Integers(own)) if own.meaning() != Meaning::DateText => {
@@ -223,6 +256,7 @@ fn survey_text(id: ExprId, text: &[u8], is_typed: bool, remarks: &mut Remarks) {
         TextKind::Number(_) | TextKind::Time(_) => return remarks.note(id, Topic::Spelled, b""),
         TextKind::FormattedDate => remarks.note(id, Topic::FormattedDate, text),
         TextKind::FormattedNumber => remarks.note(id, Topic::FormattedNumber, text),
+        TextKind::Word if is_placeholder(text) => remarks.note(id, Topic::Placeholder, text),
         TextKind::Code(_) | TextKind::Word => {}
     }
     remarks.note(id, Topic::Word, text);

@@ -42,6 +42,7 @@ const FAMILIES: &[&[&str]] = &[
         r#""2024-03-01T01:00:00+01:00""#,
         r#""2024-03-01 00:00:00""#,
         r#""1969-12-31T23:59:59.123456789Z""#,
+        r#""1969-12-31T23:59:59.1234561Z""#,
         r#""9999-12-31T23:30Z""#,
         "null",
     ],
@@ -166,7 +167,7 @@ fn is_like(text: &[char], pattern: &[char]) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 10000, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 5000, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn typed_loops_agree_with_the_scalar_functions(

@@ -29,7 +29,7 @@ impl Ranking {
     /// The expressions that it sorts by, whether by their ordinals or not.
     pub fn sorted(&self, program: &Program) -> impl Iterator<Item = ExprId> {
         self.order.iter().map(|(id, _)| match program.0.get(*id) {
-            Some(Expr::Call(Op::Ordinal, arguments)) => arguments[0],
+            Some(Expr::Call(Op::Ordinal | Op::Nanoseconds, arguments)) => arguments[0],
             _ => *id,
         })
     }
@@ -37,12 +37,13 @@ impl Ranking {
     /// Sorts by bytes where `checks` says so.
     pub(crate) fn follow(&mut self, checks: &Checks, program: &Program) {
         for (id, _) in &mut self.order {
-            if let Expr::Call(Op::Ordinal, arguments) = &program.0[*id]
+            if let Expr::Call(Op::Ordinal | Op::Nanoseconds, arguments) = &program.0[*id]
                 && checks.sorted.get(&arguments[0]) == Some(&TextOrder::Bytes)
             {
                 *id = arguments[0];
             }
         }
+        self.order.dedup();
     }
 }
 

@@ -178,16 +178,21 @@ impl Groups {
     }
 
     /// For each of so many keys, the least value that it has in several spellings.
-    pub fn key_twins(&self, keys: usize) -> Result<Vec<Option<Value>>> {
+    pub fn key_twins(
+        &self,
+        keys: usize,
+        is_wanted: &dyn Fn() -> bool,
+    ) -> Result<Vec<Option<Value>>> {
+        let all = || self.keys.iter().take_while(|_| is_wanted());
         let mut twins = Vec::from_iter((0..keys).map(|_| Twins::default()));
-        for key in self.keys.iter().filter(|key| keys > 1 || tuple::may_convert(key)) {
+        for key in all().filter(|key| keys > 1 || tuple::may_convert(key)) {
             twins
                 .iter_mut()
                 .zip(tuple::decode(key, keys)?)
                 .for_each(|(twins, value)| twins.add(&value));
         }
-        if twins.iter().any(Twins::has_spellings) {
-            for key in self.keys.iter() {
+        if twins.iter().any(|twins| twins.has_spellings() && (twins.has_typed || keys == 1)) {
+            for key in all() {
                 twins
                     .iter_mut()
                     .zip(tuple::decode(key, keys)?)

@@ -9,6 +9,8 @@ use std::hash::BuildHasher;
 pub(super) struct Twins {
     /// A spelling of each ordinal.
     spellings: foldhash::HashMap<u64, u64>,
+    /// Whether an added value was a number or an instant itself.
+    pub has_typed: bool,
     /// The least ordinal that has several.
     pub least: Option<Value>,
 }
@@ -23,7 +25,9 @@ impl Twins {
     /// Notes a value that may spell another.
     pub fn add(&mut self, value: &Value) {
         let ordinal = value.ordinal();
+        self.has_typed |= ordinal == *value && matches!(value, Value::Number(_) | Value::Time(_));
         if ordinal != *value
+            && value.dropped_nanos() == 0
             && *self.spellings.entry(hash(&ordinal)).or_insert_with(|| hash(value)) != hash(value)
         {
             self.found(ordinal);
@@ -53,5 +57,11 @@ pub(super) fn of_flags(values: impl Iterator<Item = Value>) -> Option<Value> {
     for value in values.filter(|value| !value.is_null()) {
         spellings[usize::from(value.to_bool()?)].insert(value);
     }
-    spellings.iter().position(|all| all.len() > 1).map(|truth| Value::Bool(truth == 1))
+    // `F` beside `N` is rather a code.
+    let is_letter =
+        |value: &Value| matches!(value, Value::Text(text) if matches!(text[..], [b'A'..=b'z']));
+    spellings
+        .iter()
+        .position(|all| all.len() > 1 && !all.iter().all(is_letter))
+        .map(|truth| Value::Bool(truth == 1))
 }

@@ -66,6 +66,19 @@ impl Value {
         }
     }
 
+    /// The nanoseconds of a text that its [ordinal](Self::ordinal) lacks.
+    pub(crate) fn dropped_nanos(&self) -> u16 {
+        match self {
+            Self::Text(text)
+                if let nanos @ 1.. = Time::dropped_nanos(text)
+                    && Time::parse(text).is_some() =>
+            {
+                nanos
+            }
+            _ => 0,
+        }
+    }
+
     /// A boolean, the numbers 0 and 1, or text that PostgreSQL takes for a boolean.
     pub fn to_bool(&self) -> Option<bool> {
         const WORDS: [&str; 12] =

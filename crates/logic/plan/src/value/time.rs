@@ -112,6 +112,16 @@ impl Time {
         )
     }
 
+    /// The nanoseconds that [`Self::parse`] drops of the text of a time.
+    #[inline]
+    pub(crate) fn dropped_nanos(text: &[u8]) -> u16 {
+        let Some([b'.', fraction @ ..]) = text.get(19..).filter(|rest| rest.len() > 7) else {
+            return 0;
+        };
+        let digits = fraction.iter().take_while(|byte| byte.is_ascii_digit()).skip(6);
+        digits.zip([100, 10, 1]).map(|(digit, unit)| u16::from(digit - b'0') * unit).sum()
+    }
+
     /// Microseconds since 1970.
     pub fn micros(self) -> i64 {
         self.micros
