@@ -278,7 +278,7 @@ impl<'a> Reviewed<'a> {
             Topic::FormattedDate => (
                 "text_order",
                 format!(
-                    "in {name}, {value} was compared as text and not as a date: read it with its format, as in strptime(…, '%m/%d/%Y'), or write …::TEXT if bytes are meant"
+                    "in {name}, {value} was compared as text and not as a date: write a constant like '2026-11-08', read a field as in strptime(…, '%m/%d/%Y'), or write …::TEXT if bytes are meant"
                 ),
             ),
             Topic::FormattedNumber => (

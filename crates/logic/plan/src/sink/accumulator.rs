@@ -180,13 +180,19 @@ impl Accumulator {
         Self::Ranked(Box::new(Ranked { others: others(&ordinal), ordinal, value }))
     }
 
-    /// Adds a value of a typed extreme by its ordinal. Most values are then not needed.
+    /// Adds the best of so many values of one type by its ordinal. The value itself is then rarely needed.
     #[inline]
-    pub fn rank(&mut self, function: Function, ordinal: Value, value: impl FnOnce() -> Value) {
-        let others = u64::from(!matches!(ordinal, Value::Number(_)));
+    pub fn rank(
+        &mut self,
+        function: Function,
+        ordinal: Value,
+        count: u64,
+        value: impl FnOnce() -> Value,
+    ) {
+        let others = count * u64::from(!matches!(ordinal, Value::Number(_)));
         match self {
             Self::Ranked(ranked) => ranked.offer(function, ordinal, others, value),
-            _ => *self = Self::of_extreme(function, value(), 1),
+            _ => *self = Self::of_extreme(function, value(), count),
         }
     }
 
@@ -252,7 +258,7 @@ impl Accumulator {
             (Self::Moments(sums), Value::Number(number)) => {
                 **sums = (sums.0 + 1, sums.1.plus(number), sums.2.plus(&number.times(number)))
             }
-            (own @ Self::Ranked(_), _) => own.rank(function, value.ordinal(), || value.clone()),
+            (own @ Self::Ranked(_), _) => own.rank(function, value.ordinal(), 1, || value.clone()),
             (Self::Set(set), _) => set.add(value, buffer),
             (Self::Values(values), _) => values.add(buffer, 1),
             (Self::Distinct(sketch), _) => sketch.add(&buffer[..]),

@@ -7,14 +7,17 @@ use crate::batch::Meaning;
 use crate::error::Result;
 use crate::expr::{Integers, Vector, Wide};
 use crate::value::{Exact, Value};
+use std::ops::Range;
 
-/// Up to so many groups are summed in an array, and their accumulators are changed once per batch.
+/// Up to so many neighbouring groups are summed in an array, and their accumulators are changed once per batch.
 const FEW: usize = 64;
 
 /// The groups of the rows of a batch.
 pub(crate) struct Assignment {
     of_rows: Vec<u32>,
-    /// The number of rows in each group, if there are [`FEW`].
+    /// Contains them all. Rows in the order of time have only the latest groups.
+    range: Range<u32>,
+    /// The number of rows in each group by its remainder, if the range has [`FEW`].
     sizes: Option<[i64; FEW]>,
 }
 
@@ -33,8 +36,19 @@ fn sums(groups: &[u32], values: impl Iterator<Item = i64>) -> [i64; FEW] {
 
 impl Groups {
     pub fn assign(&self, of_rows: Vec<u32>) -> Assignment {
-        let has_few = (2..=FEW).contains(&self.count()) && of_rows.len() >= FEW;
-        Assignment { sizes: has_few.then(|| sums(&of_rows, std::iter::repeat(1))), of_rows }
+        let mut range = 0..self.count() as u32;
+        let are_ends_near = of_rows
+            .first()
+            .zip(of_rows.last())
+            .is_some_and(|(first, last)| first.abs_diff(*last) < FEW as u32);
+        if range.len() > FEW && are_ends_near {
+            let (min, max) = of_rows
+                .iter()
+                .fold((u32::MAX, 0), |(min, max), group| (min.min(*group), max.max(*group)));
+            range = min..max + 1;
+        }
+        let has_few = (2..=FEW).contains(&range.len()) && of_rows.len() >= FEW;
+        Assignment { sizes: has_few.then(|| sums(&of_rows, std::iter::repeat(1))), range, of_rows }
     }
 
     /// Adds each of the `values` to an aggregate of the group of its row.
@@ -58,11 +72,11 @@ impl Groups {
                 }
             },
             (Function::CountSet, _) => self.collect(aggregate, groups, values),
-            (Function::Sum, Vector::Wide(wide)) => self.sum_wide(aggregate, groups, wide),
+            (Function::Sum, Vector::Wide(wide)) => self.sum_wide(aggregate, rows, wide),
             (Function::MinTyped | Function::MaxTyped, Vector::Stored(stored))
                 if let Some(ordinals) = stored.converted() =>
             {
-                self.rank(aggregate, function, groups, [&ordinals, values])
+                self.rank(aggregate, function, rows, [&ordinals, values])
             }
             (
                 Function::Sum,
@@ -94,28 +108,28 @@ impl Groups {
         &mut self,
         aggregate: usize,
         function: Function,
-        sizes: &[i64],
+        (range, sizes): (&Range<u32>, &[i64]),
         state: impl Fn(usize) -> Accumulator,
     ) -> Result<()> {
-        (0..self.count())
-            .filter(|group| sizes[*group] > 0)
-            .try_for_each(|group| self.merge_state(aggregate, group as u32, function, state(group)))
+        range.clone().filter(|group| sizes[*group as usize % FEW] > 0).try_for_each(|group| {
+            self.merge_state(aggregate, group, function, state(group as usize % FEW))
+        })
     }
 
     fn count_rows(
         &mut self,
         aggregate: usize,
-        Assignment { of_rows: groups, sizes }: &Assignment,
+        Assignment { of_rows: groups, range, sizes }: &Assignment,
     ) -> Result<()> {
         if let Some(sizes) = sizes {
-            return self.merge_few(aggregate, Function::Count, sizes, |group| {
+            return self.merge_few(aggregate, Function::Count, (range, sizes), |group| {
                 Accumulator::Count(sizes[group] as u64)
             });
         }
-        if self.count() == 1 {
+        if range.len() == 1 {
             return self.merge_state(
                 aggregate,
-                0,
+                range.start,
                 Function::Count,
                 Accumulator::Count(groups.len() as u64),
             );
@@ -133,7 +147,7 @@ impl Groups {
     fn sum(
         &mut self,
         aggregate: usize,
-        Assignment { of_rows: groups, sizes }: &Assignment,
+        Assignment { of_rows: groups, range, sizes }: &Assignment,
         integers: &Integers,
         scale: u32,
     ) -> Result<()> {
@@ -144,9 +158,11 @@ impl Groups {
             && fits(integers.bounds.1)
         {
             let sums = sums(groups, integers.values.iter().copied());
-            return self.merge_few(aggregate, Function::Sum, sizes, |group| of(sums[group].into()));
+            return self.merge_few(aggregate, Function::Sum, (range, sizes), |group| {
+                of(sums[group].into())
+            });
         }
-        if self.count() == 1 && integers.nulls.is_none() {
+        if range.len() == 1 && integers.nulls.is_none() {
             let sum = match fits(integers.bounds.0) && fits(integers.bounds.1) {
                 true => {
                     integers.values.iter().fold(0_i64, |sum, value| sum.wrapping_add(*value)).into()
@@ -156,17 +172,22 @@ impl Groups {
                     .iter()
                     .fold(0_i128, |sum, value| sum.wrapping_add((*value).into())),
             };
-            return self.merge_state(aggregate, 0, Function::Sum, of(sum));
+            return self.merge_state(aggregate, range.start, Function::Sum, of(sum));
         }
         self.sum_each(aggregate, groups, scale, |row| integers.get(row).map(i128::from))
     }
 
-    fn sum_wide(&mut self, aggregate: usize, groups: &[u32], wide: &Wide) -> Result<()> {
-        if self.count() == 1 && wide.nulls.is_none() {
+    fn sum_wide(
+        &mut self,
+        aggregate: usize,
+        Assignment { of_rows: groups, range, .. }: &Assignment,
+        wide: &Wide,
+    ) -> Result<()> {
+        if range.len() == 1 && wide.nulls.is_none() {
             let sum = wide.units.iter().fold(0_i128, |sum, units| sum.wrapping_add(*units));
             return self.merge_state(
                 aggregate,
-                0,
+                range.start,
                 Function::Sum,
                 Accumulator::Sum(Exact::new(sum, wide.scale)),
             );
@@ -241,16 +262,41 @@ impl Groups {
         &mut self,
         aggregate: usize,
         function: Function,
-        groups: &[u32],
+        Assignment { of_rows: groups, range, .. }: &Assignment,
         [ordinals, values]: [&Vector; 2],
     ) -> Result<()> {
-        for at in 0..groups.len() {
-            // Times mostly ascend, and only a new best one is spelled.
-            let row = if function.is_min() { at } else { groups.len() - 1 - at };
+        let candidates = match ordinals {
+            Vector::Integers(all) if range.len() <= 4 * groups.len() => {
+                // The complement reverses the order.
+                let (flip, mut best) =
+                    (-i64::from(function.is_min()), vec![(i64::MIN, 0_u64); range.len()]);
+                let ranks = || {
+                    groups.iter().enumerate().filter_map(|(row, group)| {
+                        Some((row, (group - range.start) as usize, all.get(row)? ^ flip))
+                    })
+                };
+                ranks().for_each(|(_, group, rank)| best[group].0 = rank.max(best[group].0));
+                let mut candidates = Vec::new();
+                ranks().for_each(|(row, group, rank)| {
+                    if rank == best[group].0 {
+                        candidates.push((row, group))
+                    } else {
+                        best[group].1 += 1
+                    }
+                });
+                Vec::from_iter(
+                    candidates
+                        .into_iter()
+                        .map(|(row, group)| (row, 1 + std::mem::take(&mut best[group].1))),
+                )
+            }
+            _ => (0..groups.len()).map(|row| (row, 1)).collect(),
+        };
+        for (row, count) in candidates {
             let ordinal = ordinals.get(row).into_owned();
             if ordinal != Value::Null {
                 self.change(aggregate, groups[row], |state| {
-                    state.rank(function, ordinal, || values.get(row).into_owned());
+                    state.rank(function, ordinal, count, || values.get(row).into_owned());
                     Ok(())
                 })?;
             }

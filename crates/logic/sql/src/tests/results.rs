@@ -24,6 +24,11 @@ fn column() -> impl Strategy<Value = Vec<String>> {
         r#""2024-0[12]-1[0-9]"|"""#,
         r#"[12]|"[1x]"|true|null"#,
         "[1-9]0{0,6}",
+        r#""[1-9][0-9]?(\.50?)?"|7"#,
+        r#""2024-01-01T1[01]:00:00(\.[0-9])?(Z|\+01:00)"|null"#,
+        r"[1-9]\.[0-9]{16}(e-5)?",
+        r#""[0-9a-f]{2}000000-0000-0000-0000-000000000000"|"""#,
+        r#""[0-9a]{1,2}""#,
     ];
     select(patterns.to_vec()).prop_flat_map(|pattern| {
         prop::collection::vec(prop::string::string_regex(pattern).expect("valid"), 100)
