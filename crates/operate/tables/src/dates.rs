@@ -65,6 +65,8 @@ impl<'t> Spelling<'t> {
                 ('0'..='9', 3, Some(b'.' | b',')) => "%n",
                 ('0'..='9', ..) => "%?",
                 ('a'..='z' | 'A'..='Z', ..) => of_word(token)?,
+                // `9:00-11:00` is a span of hours, and has no offset.
+                ('-', 2, Some(b'M' | b'p')) => return None,
                 ('+' | '-', 1.., _) => "%z",
                 (
                     ' ' | '/' | '-' | '.' | ',' | ':' | '\u{a0}' | '\u{202f}' | '年' | '月' | '日',
@@ -95,9 +97,14 @@ impl<'t> Spelling<'t> {
             b"." => is_padded || c.0.len() == 4,
             _ => false,
         };
-        self.has_month_name()
+        let second_mark = &self.format[b.1 + 1..c.1 - 1];
+        // Such as `May 10-15`.
+        let is_span = self.has_short_year()
+            && mark.ends_with(b" ")
+            && matches!(second_mark.trim_ascii(), b"-" | b"/");
+        (self.has_month_name() && !is_span)
             || mark == "年".as_bytes()
-            || (fits && mark == &self.format[b.1 + 1..c.1 - 1])
+            || (fits && mark == second_mark)
     }
 
     fn has_month_name(&self) -> bool {

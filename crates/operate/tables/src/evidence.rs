@@ -4,6 +4,7 @@ use crate::dates::{ORDERS, Order, Spelling, resembles_date};
 use crate::numbers::{Numbers, resembles_number};
 use crate::type_flags::DateFormat;
 use isotherm_plan::value::Time;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 /// What people and programs write for a missing value. It says nothing about the type.
 #[rustfmt::skip]
@@ -78,6 +79,8 @@ pub struct Evidence {
     /// The length of the last number or code, and whether another one differs.
     width: usize,
     widths_differ: bool,
+    /// The hash of the first other text, and the number of cells that have it.
+    word: Option<(u64, u64)>,
     iso_dates: u64,
     other_dates: u64,
     near_dates: u64,
@@ -118,6 +121,10 @@ impl Evidence {
             self.near_numbers += 1;
         } else if resembles_date(text) {
             self.near_dates += 1;
+        } else {
+            let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(text);
+            let (first, count) = self.word.get_or_insert((hash, 0));
+            *count += u64::from(*first == hash);
         }
     }
 
@@ -161,9 +168,9 @@ impl Evidence {
         self.values >= VALUES_MIN && !self.awaits_order()
     }
 
-    /// Whether a cell that spells a number would be no surprise.
-    pub fn has_digits(&self) -> bool {
-        self.numbers + self.codes > 0
+    /// Whether a cell that spells a number would be no surprise as text: it is an id, or a rare name such as `1984`.
+    pub fn expects_digits(&self) -> bool {
+        (self.codes > 0 && !self.has_quantity) || (1..=self.values / 20).contains(&self.numbers)
     }
 
     pub fn choice(&self) -> Choice {
@@ -179,6 +186,13 @@ impl Evidence {
             _ if 2 * (dates + self.near_dates) > self.values => self.choice_of_dates(dates),
             _ if are_codes || self.numbers == 0 => Choice::Text,
             _ if 2 * (self.numbers + self.near_numbers + padded) >= self.values => Choice::Number,
+            // One word such as `pending` stands for a missing number, however often it occurs.
+            _ if self.word.is_some_and(|(_, count)| {
+                count + self.numbers + self.near_numbers == self.values
+            }) =>
+            {
+                Choice::Number
+            }
             _ => Choice::Text,
         }
     }

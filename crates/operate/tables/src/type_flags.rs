@@ -56,6 +56,14 @@ impl FromStr for DateFormat {
         {
             return Err("%M is the minute: write %m for the month".to_owned());
         }
+        if text.replace("%-", "%").matches("%m").count() > 1 {
+            return Err("%m is the month: write %M for the minute".to_owned());
+        }
+        if !["%Y", "%y", "%-y", "%x", "%c"].iter().any(|year| text.contains(year)) {
+            return Err(
+                "without %Y or %y, all dates would be in 1900: keep such cells as text".to_owned()
+            );
+        }
         Ok(Self { column, text: text.to_owned(), format })
     }
 }

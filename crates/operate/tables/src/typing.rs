@@ -45,7 +45,7 @@ impl TypedColumn {
             label: if is_plain { name.to_owned() } else { (at + 1).to_string() },
             choice: named.unwrap_or_else(|| evidence.choice()),
             is_named: named.is_some(),
-            expects_digits: evidence.has_digits(),
+            expects_digits: evidence.expects_digits(),
             may_count_days: named.is_none() && names_date(name),
             has_clock: false,
             date_format: None,
@@ -78,7 +78,7 @@ impl TypedColumn {
         if self.choice == Choice::Open {
             let mut evidence = Evidence::default();
             evidence.add(text, numbers, &sink.options.date_formats);
-            (self.choice, self.expects_digits) = (evidence.choice(), evidence.has_digits());
+            (self.choice, self.expects_digits) = (evidence.choice(), evidence.expects_digits());
         }
         let cell = &mut Cell { line, at: self.at, text, sink };
         match self.choice {
@@ -97,9 +97,9 @@ impl TypedColumn {
         if numbers.read_in_record(cell.text).is_none() {
             cell.check_near_number(numbers);
         } else if !self.expects_digits {
-            cell.warn("late number", || {
+            cell.warn("number as text", || {
                 format!(
-                    "is stored as text, like the rows above it: --type '{}=number' stores numbers",
+                    "is stored as text, like the rest of its column: --type '{}=number' stores numbers",
                     self.label
                 )
             });

@@ -46,7 +46,8 @@ fn ids_and_words_are_text_in_every_cell() {
         "12345678|309944e2|a81f3c2d",
         "66e47927",
         "10001|02134|94105",
-        "1984|Emma|Dune",
+        &("Emma|Dune|".repeat(10) + "1984"),
+        "May 10-15|June 3 - 20",
         "t|f|",
         "1.13.10|2024.1.5",
     ] {
@@ -58,6 +59,8 @@ fn ids_and_words_are_text_in_every_cell() {
 fn numbers_stay_numbers_beside_other_cells() {
     expect_cells(&[], "N/A|null|-||2.50|1e5", "'N/A'|'null'|'-'|''|2.50|1e5", "");
     expect_cells(&[], "1|open|2", "1|'open'|2", "--type 'a=text'");
+    expect_cells(&[], "open|open|2.5", "'open'|'open'|2.5", "--type 'a=text'");
+    expect_text(&[], "open|free|2.5", "--type 'a=number'");
     expect_cells(&[], "1,300|2,400|5", "'1,300'|'2,400'|5", "--thousands");
     expect_cells(&[], "1.5|07", "1.5|'07'", "--type 'a=number'");
 }
@@ -101,7 +104,9 @@ fn doubtful_dates_stay_text_with_a_warning() {
         "--date-format 'a=%d/%m/%Y' or --date-format 'a=%m/%d/%Y'",
     );
     expect_text(&[], "13/2/2024|2/13/2024|1/2/2024", "both orders");
-    for cell in ["20/11/24", "10.15.20", "1/13/2024 10:00 EST", "5. März 2024"] {
+    for cell in
+        ["20/11/24", "10.15.20", "1/13/2024 9:00-11:00", "1/13/2024 10:00 EST", "5. März 2024"]
+    {
         expect_text(&[], cell, "--date-format");
     }
 }
@@ -121,6 +126,9 @@ fn flags_set_types_and_formats() {
     expect_cells(&["A=%Y%m%d"], "20240201", "'2024-02-01'", "");
     expect_cells(&["%Y%m%d"], "123411", "123411", "fits no column");
     expect_text(&["a=%d/%m/%Y"], "1/2/24", "contradicts");
+    for format in ["%d/%m", "%d/%m/%Y %H:%m", "%d/%M/%Y"] {
+        assert!(format.parse::<crate::DateFormat>().is_err(), "{format}");
+    }
     for (flags, file, why) in [
         (&["b=text"][..], "id,a\n", "no column \"b\""),
         (&["a=text", "2=%Y"], "id,a\n", "twice"),
