@@ -329,6 +329,7 @@ impl Import {
             thousands: form.thousands,
             skip_total: form.total_row.map(|total| total == TotalRow::Skip),
             fill_rows: form.fill_rows,
+            replaces_deadlines: self.ttl.is_some(),
             rows_at: form.rows_at.clone(),
             types: form.r#type.clone(),
             date_formats: form.date_format.clone(),

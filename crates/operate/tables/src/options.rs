@@ -61,6 +61,8 @@ pub struct Options {
     pub skip_total: Option<bool>,
     /// Whether a row with too few cells gets empty ones at its end.
     pub fill_rows: bool,
+    /// Whether the caller gives all rows a new deadline, and so also wants those that have expired.
+    pub replaces_deadlines: bool,
     /// The field of a JSON object whose array has the rows, with points between nested names.
     pub rows_at: Option<String>,
     /// Types of columns in records.

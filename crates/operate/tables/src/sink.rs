@@ -69,6 +69,8 @@ pub struct Sink<'a> {
     pub row: u64,
     /// When that row expires.
     pub deadline: Option<Timestamp>,
+    /// Number of rows that were left out for their deadline, and the first key in quotes.
+    pub expired: Option<(u64, String)>,
     /// `None` if the keys cannot repeat.
     seen: Option<SeenKeys>,
     pub summary: Summary,
@@ -95,6 +97,7 @@ impl<'a> Sink<'a> {
             warned: Vec::new(),
             row: 0,
             deadline: None,
+            expired: None,
             seen: (!are_unique).then(SeenKeys::default),
             summary: Summary::default(),
             if_single: None,
@@ -162,7 +165,11 @@ impl<'a> Sink<'a> {
     }
 
     pub fn finish(&mut self) -> Summary {
-        if self.sent == 0 {
+        if let Some((count, first)) = self.expired.take() {
+            self.warn_of_file(&format!(
+                "expired rows are left out ({count}, the first is {first}): --ttl imports all rows with a new time to live"
+            ));
+        } else if self.sent == 0 {
             self.warn_of_file("the file has no rows");
         } else if let Some(advice) = self.if_single.take().filter(|_| self.sent == 1) {
             self.warn_of_file(&format!("the whole file is one row: {advice}"));

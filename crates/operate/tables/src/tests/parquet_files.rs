@@ -159,3 +159,15 @@ fn export_keeps_bytes_hashes_and_deadlines() {
         ]
     );
 }
+
+#[test]
+fn expired_rows_are_left_out_and_counted() {
+    let names = ["key", "value", "hash_fields", "expires_at"].map(str::to_owned);
+    let (mut writer, mut file) = (ParquetWriter::new(&names).unwrap(), Vec::new());
+    for (key, day) in [("a", "2001-01-01"), ("b", "2201-01-01"), ("c", "1960-01-01")] {
+        writer.row([Cell::Text(key), Cell::Text("x"), Cell::Null, Cell::Text(day)]).unwrap();
+    }
+    writer.finish(&mut file).unwrap();
+    expect(piped(), &file, &["b=x"], "(2, the first is \"a\")");
+    expect(Options { replaces_deadlines: true, ..piped() }, &file, &["a=x", "b=x", "c=x"], "");
+}

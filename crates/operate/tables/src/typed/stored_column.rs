@@ -36,8 +36,8 @@ impl StoredColumn {
         let cell = match (cell, named) {
             (Value::Null, _) => return Ok(Value::Null),
             (Value::Text(text), _) => self.convert(line, text, numbers, sink),
-            (cell @ Value::Number(_), Some(Choice::Number))
-            | (cell @ (Value::Date(_) | Value::Time(_)), Some(Choice::Formatted(_)))
+            (cell, Some(Choice::Number)) if cell.type_name() == Some("number") => cell,
+            (cell @ (Value::Date(_) | Value::Time(_)), Some(Choice::Formatted(_)))
             | (cell, None) => cell,
             (cell, Some(_)) => match String::from_utf8(cell.bytes().to_vec()) {
                 Ok(text) => self.convert(line, text, numbers, sink),

@@ -4,7 +4,7 @@ use super::thrift::walk;
 use crate::message::problem;
 use crate::typed::damage::damaged;
 use flate2::read::MultiGzDecoder;
-use parquet::basic::Compression;
+use parquet::basic::{Compression, Type};
 use parquet::file::metadata::{
     ColumnChunkMetaData, ParquetMetaData, ParquetMetaDataReader, RowGroupMetaData,
 };
@@ -79,22 +79,31 @@ fn check_footer(mut bytes: &[u8]) -> io::Result<()> {
 }
 
 pub fn check_pages(file: &File, group: &RowGroupMetaData) -> io::Result<()> {
-    let mut room = PAGES_BYTES_MAX;
+    let mut needed = Needed::default();
     for chunk in group.columns() {
         if matches!(chunk.compression(), Compression::BROTLI(_) | Compression::LZO) {
             return Err(problem(
                 "the file is compressed with Brotli or LZO: write it with Snappy, zstd, gzip or LZ4",
             ));
         }
-        room -= needed_bytes(file, chunk, room)?;
+        add_column(file, chunk, &mut needed)?;
     }
     Ok(())
 }
 
-fn needed_bytes(file: &File, chunk: &ColumnChunkMetaData, room: u64) -> io::Result<u64> {
+/// Bytes of memory for a row group.
+#[derive(Default)]
+struct Needed {
+    held: u64,
+    /// A page is freed only after the next one is unpacked, which happens in one column at a time.
+    unpacking: u64,
+}
+
+fn add_column(file: &File, chunk: &ColumnChunkMetaData, needed: &mut Needed) -> io::Result<()> {
     let (mut at, length) = chunk.byte_range();
     let (end, mut input) = (at.saturating_add(length), BufReader::new(file));
-    let (mut dictionary, mut largest, mut previous) = (0, 0, 0);
+    // The library keeps a decoder for each encoding, with its last page.
+    let mut largest = [0; 16];
     while at < end {
         input.seek(SeekFrom::Start(at)).map_err(damaged)?;
         let page =
@@ -103,13 +112,22 @@ fn needed_bytes(file: &File, chunk: &ColumnChunkMetaData, room: u64) -> io::Resu
         if at > end {
             return Err(damaged("a page is longer than its column"));
         }
-        let bytes = page.plain + if page.has_lengths { 8 * page.values } else { 0 };
+        let bytes =
+            page.plain.max(page.packed) + if page.has_lengths { 8 * page.values } else { 0 };
         if page.entries > 0 {
-            dictionary += page.plain + 32 * page.entries;
+            needed.held += match chunk.column_type() {
+                Type::BYTE_ARRAY | Type::FIXED_LEN_BYTE_ARRAY => page.plain + 32 * page.entries,
+                Type::INT96 => 12 * page.entries,
+                _ => 8 * page.entries,
+            };
         }
-        // A page is freed only after the next one is unpacked.
-        largest = largest.max(std::mem::replace(&mut previous, bytes) + page.packed + bytes);
-        if dictionary + largest > room {
+        if page.entries == 0 || page.values > 0 {
+            let largest = &mut largest[page.encoding % 16];
+            needed.held += bytes.saturating_sub(*largest);
+            *largest = bytes.max(*largest);
+        }
+        needed.unpacking = needed.unpacking.max(page.packed + bytes);
+        if needed.held + needed.unpacking > PAGES_BYTES_MAX {
             return Err(problem(
                 "the pages of a row group need more than 1 GiB of memory: write the file with smaller row groups",
             ));
@@ -124,7 +142,7 @@ fn needed_bytes(file: &File, chunk: &ColumnChunkMetaData, room: u64) -> io::Resu
             }
         }
     }
-    Ok(dictionary + largest)
+    Ok(())
 }
 
 /// What the header of a page declares.
@@ -135,6 +153,7 @@ struct Sizes {
     /// Bytes before the compressed part.
     levels: u64,
     values: u64,
+    encoding: usize,
     /// Number of values of a dictionary.
     entries: u64,
     /// Whether the lengths of all values are decoded at once.
@@ -150,7 +169,10 @@ impl Sizes {
                 [2] => sizes.plain = number,
                 [3] => sizes.packed = number,
                 [5 | 8, 1] => sizes.values = sizes.values.max(number),
-                [5, 2] | [8, 4] => sizes.has_lengths |= matches!(number, 6 | 7),
+                [5, 2] | [8, 4] => {
+                    sizes.encoding = number as usize;
+                    sizes.has_lengths |= matches!(number, 6 | 7);
+                }
                 [7, 1] => sizes.entries = number,
                 [8, 5 | 6] => sizes.levels += number,
                 _ => {}
@@ -163,6 +185,29 @@ impl Sizes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use parquet::schema::parser::parse_message_type;
+    use parquet::schema::types::SchemaDescriptor;
+
+    #[test]
+    fn wide_tables_of_duckdb_and_pandas_fit() -> parquet::errors::Result<()> {
+        let schema =
+            SchemaDescriptor::new(parse_message_type("message m { required double a; }")?.into());
+        // Two pages of 100 MiB, and a dictionary of 1 MiB with 131,072 entries.
+        let pages = b"\x15\0\x15\x80\x80\x80\x64\x15\0\0".repeat(2);
+        let dictionary = b"\x15\x04\x15\x80\x80\x80\x01\x15\0\x4c\x15\x80\x80\x10\0\0";
+        for (headers, columns) in [(&pages[..], 9), (dictionary, 1023)] {
+            let (file, mut needed) = (tempfile::tempfile()?, Needed::default());
+            file.write_all_at(headers, 0)?;
+            let chunk = ColumnChunkMetaData::builder(schema.column(0))
+                .set_total_compressed_size(headers.len() as i64)
+                .build()?;
+            assert_eq!(
+                (0..2000).position(|_| add_column(&file, &chunk, &mut needed).is_err()),
+                Some(columns)
+            );
+        }
+        Ok(())
+    }
 
     #[test]
     fn any_footer_or_header_is_checked_without_a_panic() {

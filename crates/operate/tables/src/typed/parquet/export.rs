@@ -3,15 +3,17 @@
 use super::column_type::{Cell, ColumnType, parse_time};
 use super::writer::ParquetWriter;
 use crate::json_hash::{self, HASH_FIELDS};
-use crate::message::utf8;
+use crate::message::{quoted, utf8};
 use crate::options::{CellEncoding, Options};
-use crate::sink::Sink;
+use crate::sink::{Sink, Typed};
 use crate::typed::value::Value;
 use isotherm_types::{Timestamp, ValueKind};
 use std::io::{self, Write};
 use std::time::UNIX_EPOCH;
 
 const COLUMNS: [&str; 5] = ["key", "value", HASH_FIELDS, "expires_at", "ts"];
+/// A program that filters an export may drop `ts`, or add columns.
+const NEEDED: &[&str] = COLUMNS.split_at(4).0;
 const MS_NS: i128 = 1_000_000;
 
 /// Writes stored rows as a Parquet file from which `import` restores them.
@@ -56,43 +58,51 @@ impl ParquetExport {
 /// Whether the file is an export, and no option says to read it otherwise.
 pub fn is_export(names: &[String], options: &Options) -> bool {
     let is_plain = |given: &Option<String>, name: &str| given.as_ref().is_none_or(|it| it == name);
-    names == COLUMNS
+    names.iter().take(NEEDED.len()).eq(NEEDED)
         && !options.record
         && options.key_template.is_none()
         && is_plain(&options.key, "key")
         && is_plain(&options.value, "value")
 }
 
-/// Sends a row of an export.
+/// Sends a row of an export, unless it has expired.
 pub fn send(cells: &[Value], sink: &mut Sink<'_>) {
-    let mut parse = || {
-        for (cell, name) in cells.iter().zip(COLUMNS) {
-            if let Value::Bad(why) = cell {
-                return Err(format!("the column {name:?} {why}"));
-            }
-        }
-        let key = cells[0].bytes().to_vec();
-        if cells[3] != Value::Null {
-            let (ns, _) = parse_time(&cells[3].text()).ok_or("expires_at is no time")?;
-            let ms = (ns / MS_NS).clamp(1, Timestamp::MAX.physical_ms().into());
-            sink.deadline = Some(Timestamp::from_physical_ms(ms as u64));
-            if UNIX_EPOCH.elapsed().is_ok_and(|now| now.as_millis() >= ms as u128) {
-                let why =
-                    "has expired since the export, so the key will be absent unless --ttl is given";
-                sink.warn(("deadline", 0), sink.row, &key, why);
-            }
-        }
-        match (&cells[1], &cells[2]) {
-            (Value::Null, Value::Null) => Err("the value is null".to_owned()),
-            (value, Value::Null) => Ok((key, value.bytes().to_vec(), ValueKind::String)),
-            (_, hash) => Ok((
-                key,
-                json_hash::parse(utf8(hash.bytes())?, CellEncoding::Text)?,
-                ValueKind::Hash,
-            )),
-        }
-    };
-    let parsed = parse();
-    sink.send_typed(sink.row, parsed);
+    let deadline = deadline(&cells[3]);
+    if let Ok(Some(at)) = deadline
+        && !sink.options.replaces_deadlines
+        && UNIX_EPOCH.elapsed().is_ok_and(|now| now.as_millis() >= u128::from(at.physical_ms()))
+    {
+        // Writing it would delete its key, which may have a newer value.
+        sink.expired.get_or_insert_with(|| (0, quoted(cells[0].bytes()))).0 += 1;
+        return;
+    }
+    sink.deadline = deadline.clone().unwrap_or_default();
+    sink.send_typed(sink.row, deadline.and_then(|_| key_and_value(cells)));
     sink.deadline = None;
+}
+
+fn deadline(cell: &Value) -> Result<Option<Timestamp>, String> {
+    if *cell == Value::Null {
+        return Ok(None);
+    }
+    let (ns, _) = parse_time(&cell.text()).ok_or("expires_at is no time")?;
+    let ms = (ns / MS_NS).clamp(1, Timestamp::MAX.physical_ms().into());
+    Ok(Some(Timestamp::from_physical_ms(ms as u64)))
+}
+
+fn key_and_value(cells: &[Value]) -> Typed {
+    for (cell, name) in cells.iter().zip(NEEDED) {
+        if let Value::Bad(why) = cell {
+            return Err(format!("the column {name:?} {why}"));
+        }
+    }
+    let key = cells[0].bytes().to_vec();
+    match (&cells[1], &cells[2]) {
+        _ if cells[0] == Value::Null => Err("the key is null".to_owned()),
+        (Value::Null, Value::Null) => Err("the value is null".to_owned()),
+        (value, Value::Null) => Ok((key, value.bytes().to_vec(), ValueKind::String)),
+        (_, hash) => {
+            Ok((key, json_hash::parse(utf8(hash.bytes())?, CellEncoding::Text)?, ValueKind::Hash))
+        }
+    }
 }

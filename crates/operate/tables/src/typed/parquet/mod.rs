@@ -9,6 +9,7 @@ mod column_type;
 mod export;
 mod nesting;
 mod pages;
+mod pandas;
 mod reader;
 mod scalar;
 mod thrift;

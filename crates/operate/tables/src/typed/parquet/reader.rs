@@ -2,7 +2,7 @@
 
 use super::column::Column;
 use super::nesting::Field;
-use super::{bounds, export};
+use super::{bounds, export, pandas};
 use crate::columns::NO_HEADER;
 use crate::message::problem;
 use crate::sink::Sink;
@@ -23,6 +23,9 @@ pub fn read(file: File, sink: &mut Sink<'_>) -> io::Result<()> {
         return Err(problem("the Parquet file has no columns"));
     }
     let names: Vec<_> = schema.get_fields().iter().map(|field| field.name().to_owned()).collect();
+    if let Some(notes) = footer.file_metadata().key_value_metadata() {
+        pandas::warn(notes, sink);
+    }
     let is_export = export::is_export(&names, sink.options);
     let mut rows = Rows::new(&names, 1, sink).map_err(|why| problem(why.replace(NO_HEADER, "")))?;
     for group in footer.row_groups().iter().filter(|group| group.num_rows() != 0) {

@@ -70,6 +70,8 @@ impl<'a> Sheet<'a> {
             DataRef::Empty | DataRef::SharedString("") => Value::Null,
             DataRef::String(text) if text.is_empty() => Value::Null,
             DataRef::Int(number) => Value::Number(number.to_string()),
+            DataRef::Float(number) if number.abs() >= 1e15 => Value::float(number)
+                .doubtful("has a number of more than 15 digits, which may be rounded: save long ids as text"),
             DataRef::Float(number) => Value::float(number),
             DataRef::Bool(truth) => Value::Bool(truth),
             DataRef::SharedString(text) => Value::Text(text.to_owned()),
