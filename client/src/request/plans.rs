@@ -89,7 +89,7 @@ impl PlanReader {
                 tag: Some(tag.into()),
                 ..AggregateRequest::default()
             };
-            let job = Job::Select(plan.clone(), Vec::new());
+            let job = Job::Select(plan.clone().into(), Vec::new());
             let span =
                 if job.is_paged() { self.within_first_range(span).await? } else { span.clone() };
             let mut memory = Memory::of(&self.memory, copies);

@@ -19,7 +19,7 @@ pub enum Job {
     /// A query of this crate.
     Totals(Box<Query>),
     /// A plan, and the queries by which indexes can answer it.
-    Select(Plan, Vec<Query>),
+    Select(Box<Plan>, Vec<Query>),
 }
 
 /// The result of a job over some rows.
@@ -71,7 +71,7 @@ impl Job {
     pub fn decode(plan: &[u8]) -> Result<Self> {
         let plan = lift(Plan::decode(plan))?;
         let queries = index_match::queries(&plan);
-        Ok(Self::Select(plan, queries))
+        Ok(Self::Select(plan.into(), queries))
     }
 
     /// An index that has the result of one of these queries may answer.
@@ -93,7 +93,7 @@ impl Job {
 
     /// Whether it wants only the first rows of a span, so that reading later ones in parallel is wasted.
     pub fn is_paged(&self) -> bool {
-        matches!(self, Self::Select(Plan { sink: Sink::Page { .. }, .. }, _))
+        matches!(self, Self::Select(plan, _) if matches!(plan.sink, Sink::Page { .. }))
     }
 
     /// The fields of its batches, and its work per row. `None` if it needs the stored rows, or their order.

@@ -21,6 +21,8 @@ pub(crate) enum Tokens {
     /// Each with its spelling.
     Quoted(Meaning),
     Uuids,
+    /// The number of a UUID, and the integer at this position of two keys: a customer and a day, for example.
+    Pairs(Meaning, usize),
 }
 
 /// Belongs to one [`Groups`].
@@ -32,12 +34,14 @@ pub(crate) struct GroupFinder {
     tokens: Option<Tokens>,
     /// As two halves, which need less padding.
     by_token: foldhash::HashMap<(u64, u64), u32>,
+    uuid_numbers: foldhash::HashMap<u128, u64>,
 }
 
 impl GroupFinder {
     /// Its memory that grows with the groups, in bytes.
     pub fn size_bytes(&self) -> usize {
         self.by_token.capacity() * size_of::<(u64, u64, u32)>()
+            + self.uuid_numbers.capacity() * size_of::<(u128, u64)>()
     }
 
     /// For a key that a number determines. Only the first row with a number is looked up.
@@ -124,10 +128,35 @@ impl GroupFinder {
                 _ => {}
             }
         }
+        if let Some((kind, tokens)) = self.pairs(keys, rows) {
+            return self.find_tokens((kind, None), tokens.into_iter(), look_up);
+        }
         match combined_codes(keys, rows) {
             Some((codes, count)) => resolve(codes, &mut vec![UNKNOWN; count], look_up),
             None => (0..rows).map(look_up).collect(),
         }
+    }
+
+    fn pairs(&mut self, keys: &[Rc<Vector>], rows: usize) -> Option<(Tokens, Vec<(u64, u64)>)> {
+        let [first, second] = keys else { return None };
+        let (stored, integers, position) = match (&**first, &**second) {
+            (Vector::Integers(integers), Vector::Stored(stored)) => (stored, integers, 0),
+            (Vector::Stored(stored), Vector::Integers(integers)) => (stored, integers, 1),
+            _ => return None,
+        };
+        let uuids = stored.uuids().filter(|_| keys.iter().all(|key| key.nulls(rows).is_none()))?;
+        if self.uuid_numbers.len() > TOKENS_MAX {
+            self.uuid_numbers.clear();
+            self.by_token.clear();
+        }
+        let token = |(uuid, integer): (&u128, &i64)| {
+            let next = self.uuid_numbers.len() as u64;
+            (*self.uuid_numbers.entry(*uuid).or_insert(next), *integer as u64)
+        };
+        Some((
+            Tokens::Pairs(integers.meaning, position),
+            uuids.iter().zip(&integers.values).map(token).collect(),
+        ))
     }
 
     /// Makes room for these integers and for null, and returns the first integer.

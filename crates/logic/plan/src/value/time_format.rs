@@ -214,7 +214,7 @@ mod tests {
             ("%H %p", "13 PM", ""),
             ("%H %Z", "13 CET", ""),
         ] {
-            let time = TimeFormat::new(format.as_bytes()).unwrap().parse(text.as_bytes());
+            let time = TimeFormat::new(format.as_bytes()).expect(format).parse(text.as_bytes());
             assert_eq!(time.map(|time| time.to_string()).unwrap_or_default(), expected, "{text}");
         }
     }
@@ -222,7 +222,7 @@ mod tests {
     #[test]
     fn a_bad_format_says_what_to_write() {
         for format in ["DD/MM/YYYY", "%Y%", "%Q", &"%Y".repeat(200)] {
-            assert!(TimeFormat::new(format.as_bytes()).unwrap_err().contains("%d/%m/%Y"));
+            assert!(TimeFormat::new(format.as_bytes()).expect_err(format).contains("%d/%m/%Y"));
         }
     }
 }

@@ -35,6 +35,22 @@ fn column() -> impl Strategy<Value = Vec<String>> {
     })
 }
 
+#[test]
+fn groups_of_a_customer_and_a_day_are_found_in_every_batch() {
+    let event = |at: usize| {
+        format!(
+            r#"{{"id":"{:08x}-0000-4000-8000-000000000000","ts":"2026-03-0{}T10:00:00Z"}}"#,
+            at % 200,
+            1 + at % 3
+        )
+    };
+    let table = Table::of((0..1200).map(event));
+    for keys in ["id, ts::DATE", "ts::DATE, id"] {
+        let counts = table.ask(&format!("SELECT count(*) FROM t GROUP BY {keys}"));
+        assert_eq!(counts, Ok(["2"; 600].join("|")));
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
