@@ -183,7 +183,7 @@ impl Heartbeat {
             leaders,
             disk_total_bytes: space.total_bytes,
             disk_free_bytes: space.free_bytes,
-            disk_used_bytes: self.disk.used_bytes(),
+            data_dir_bytes: self.disk.used_bytes(),
             read_only: self.disk.is_full(),
             draining: self.state.draining.load(Ordering::Acquire),
             seeded: self.state.seeded.load(Ordering::Acquire),

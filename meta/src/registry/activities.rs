@@ -102,12 +102,14 @@ impl NodeActivity {
     }
 
     pub fn figures(&self) -> Figures {
-        let Heartbeat { load, memory_bytes, disk_used_bytes, disk_free_bytes, .. } = self.heartbeat;
+        let Heartbeat { load, memory_bytes, disk_total_bytes, disk_free_bytes, .. } =
+            self.heartbeat;
         let mut figures = self.activity.figures();
         figures.cores = if load.is_finite() { load as f32 } else { 0.0 };
         figures.memory_bytes = memory_bytes as f32;
-        figures.disk_used_bytes = disk_used_bytes as f32;
+        figures.disk_used_bytes = disk_total_bytes.saturating_sub(disk_free_bytes) as f32;
         figures.disk_free_bytes = disk_free_bytes as f32;
+        figures.data_dir_bytes = self.heartbeat.data_dir_bytes as f32;
         figures
     }
 
@@ -129,6 +131,11 @@ impl NodeActivity {
             cluster.disk_used_bytes += node.disk_used_bytes;
             cluster.disk_free_bytes += node.disk_free_bytes;
         }
+        // The sum of only some nodes would look like lost data.
+        if nodes.iter().all(|node| node.heartbeat.data_dir_bytes > 0) {
+            cluster.data_dir_bytes =
+                nodes.iter().map(|node| node.heartbeat.data_dir_bytes as f32).sum();
+        }
         cluster
     }
 }
@@ -136,6 +143,24 @@ impl NodeActivity {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn older_node_has_used_space_but_no_size_of_its_directory() {
+        let node = |data_dir_bytes| NodeActivity {
+            heartbeat: Heartbeat {
+                disk_total_bytes: 100,
+                disk_free_bytes: 30,
+                data_dir_bytes,
+                ..Heartbeat::default()
+            },
+            ..NodeActivity::default()
+        };
+        let disk = |sizes: [u64; 2]| {
+            let all = NodeActivity::cluster_figures(&sizes.map(node));
+            (all.disk_used_bytes as u64, all.data_dir_bytes as u64)
+        };
+        assert_eq!([[5, 6], [5, 0]].map(disk), [(140, 11), (140, 0)]);
+    }
 
     #[test]
     fn every_count_is_recorded_once_and_is_recent_for_five_seconds() {

@@ -83,7 +83,7 @@ pub struct Heartbeat {
     /// Resident memory of the process.
     pub memory_bytes: u64,
     /// Size of the data directory; 0: not reported.
-    pub disk_used_bytes: u64,
+    pub data_dir_bytes: u64,
     /// How long the current write of the log has taken so far.
     pub log_waiting_ms: u64,
 }

@@ -75,7 +75,7 @@ fn node_report(request: pb::HeartbeatRequest) -> Result<NodeReport, WireError> {
         log_synced: request.log_synced,
         scripts_refused: request.scripts_refused,
         memory_bytes: request.memory_bytes,
-        disk_used_bytes: request.disk_used_bytes,
+        data_dir_bytes: request.data_dir_bytes,
         log_waiting_ms: request.log_waiting_ms,
     };
     let replicas = request.reports.into_iter().map(|report| replica_report(node, report));

@@ -75,6 +75,7 @@ impl From<Figures> for pb::Figures {
             memory_bytes: figures.memory_bytes,
             disk_used_bytes: figures.disk_used_bytes,
             disk_free_bytes: figures.disk_free_bytes,
+            data_dir_bytes: figures.data_dir_bytes,
         }
     }
 }
@@ -98,6 +99,7 @@ impl From<pb::Figures> for Figures {
         figures.memory_bytes = message.memory_bytes;
         figures.disk_used_bytes = message.disk_used_bytes;
         figures.disk_free_bytes = message.disk_free_bytes;
+        figures.data_dir_bytes = message.data_dir_bytes;
         figures
     }
 }

@@ -18,6 +18,7 @@ import { axis, line, plot, rough, roughTime, timeAxis, timeSeries } from "./plot
  * @property {number} memory_bytes
  * @property {number} disk_used_bytes
  * @property {number} disk_free_bytes
+ * @property {number | null} data_dir_bytes
  * @typedef {{ends_ms: number, seconds: number, cluster: Figures, nodes: (Figures & {id: number})[]}} Column
  * @typedef {{at_ms: number, kind: string, node: number | null, text: string}} ClusterEvent
  * @typedef {object} Chart
@@ -64,8 +65,8 @@ const CHARTS = [
     { title: "Time of a sync of the log", text: roughTime, lines: { mean: (of) => of.sync_ms } },
     { title: "CPU", text: rough, lines: { cores: (of) => of.cores } },
     { title: "Memory", text: bytes, lines: { resident: (of) => of.memory_bytes } },
-    { title: "Disk", text: bytes, lines: { "data directories": (of) => of.disk_used_bytes } },
-    { title: "Free disk space", text: bytes, lines: { free: (of) => of.disk_free_bytes } },
+    { title: "Data directories", text: bytes, lines: { size: (of) => of.data_dir_bytes } },
+    { title: "File systems", text: bytes, lines: { used: (of) => of.disk_used_bytes, free: (of) => of.disk_free_bytes } },
 ];
 
 /** The chosen span. It stays when another node is chosen. */

@@ -25,6 +25,7 @@ fn figures(of: &Figures) -> Value {
         "memory_bytes": of.memory_bytes as u64,
         "disk_used_bytes": of.disk_used_bytes as u64,
         "disk_free_bytes": of.disk_free_bytes as u64,
+        "data_dir_bytes": (of.data_dir_bytes > 0.0).then_some(of.data_dir_bytes as u64),
     })
 }
 

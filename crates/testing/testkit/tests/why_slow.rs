@@ -93,7 +93,7 @@ async fn hot_key_is_named_now_and_in_the_history_which_outlives_its_leader() {
         column.nodes.len() == 3 && column.nodes.values().all(|node| node.memory_bytes > 1e6),
         "{column:?}"
     );
-    assert!((1e3..3e9).contains(&column.cluster.disk_used_bytes), "{column:?}");
+    assert!((1e3..3e9).contains(&column.cluster.data_dir_bytes), "{column:?}");
 
     let leader = operator.ok("range list").json()[0]["leader"].as_u64().unwrap();
     let node = *operator.cluster.nodes().iter().find(|node| operator.id(**node) == leader).unwrap();

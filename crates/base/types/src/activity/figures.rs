@@ -37,10 +37,13 @@ pub struct Figures {
     pub cores: f32,
     /// Resident memory.
     pub memory_bytes: f32,
-    /// Size of the data directories of the nodes.
+    /// Used space of the file systems with the data directories.
     pub disk_used_bytes: f32,
-    /// Free space of their file systems.
+    /// Their free space.
     pub disk_free_bytes: f32,
+    /// Size of the data directories; 0 if it is unknown. The stored format has no place for it.
+    #[serde(skip)]
+    pub data_dir_bytes: f32,
 }
 
 impl Activity {
@@ -73,6 +76,8 @@ impl Figures {
     pub fn average(parts: &[Self]) -> Self {
         let sum = |of: &dyn Fn(&Self) -> f32| parts.iter().map(of).sum::<f32>();
         let mean = |of: &dyn Fn(&Self) -> f32| sum(of) / parts.len().max(1) as f32;
+        let mean_of_known =
+            |of: fn(&Self) -> f32| sum(&of) / sum(&|part| f32::from(of(part) > 0.0)).max(1.0);
         let latency = |of: fn(&Self) -> Latency| Latency {
             rate: mean(&|part| of(part).rate),
             p50_ms: sum(&|part| of(part).p50_ms * of(part).rate)
@@ -86,12 +91,12 @@ impl Figures {
             errors: mean(&|part| part.errors),
             refusals: mean(&|part| part.refusals),
             waiting: mean(&|part| part.waiting),
-            sync_ms: sum(&|part| part.sync_ms)
-                / sum(&|part| f32::from(part.sync_ms > 0.0)).max(1.0),
+            sync_ms: mean_of_known(|part| part.sync_ms),
             cores: mean(&|part| part.cores),
             memory_bytes: mean(&|part| part.memory_bytes),
             disk_used_bytes: mean(&|part| part.disk_used_bytes),
             disk_free_bytes: mean(&|part| part.disk_free_bytes),
+            data_dir_bytes: mean_of_known(|part| part.data_dir_bytes),
         }
     }
 }
@@ -105,6 +110,7 @@ mod tests {
         let writes = |rate, p50_ms, p99_ms| Figures {
             writes: Latency { rate, p50_ms, p99_ms },
             sync_ms: p50_ms,
+            data_dir_bytes: p50_ms,
             ..Figures::default()
         };
         let average = Figures::average(&[
