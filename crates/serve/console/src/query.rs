@@ -193,9 +193,12 @@ impl Statement {
         {
             rows.iter().for_each(|row| shown.add(row));
         }
-        // A failure among the other rows does not make the shown ones wrong.
-        let rest = async { while let Ok(Some(_)) = result.next_rows().await {} };
-        let _ = timeout(REST_TIMEOUT, rest).await;
+        // A live statement would read in vain again, and its pauses grow with the time that it takes.
+        if self.last.as_ref().is_none_or(|last| !last.is_unchecked) {
+            // A failure among the other rows does not make the shown ones wrong.
+            let rest = async { while let Ok(Some(_)) = result.next_rows().await {} };
+            let _ = timeout(REST_TIMEOUT, rest).await;
+        }
         shown.is_unchecked = result.summary().is_none();
         shown.warnings =
             result.summary().map(|summary| summary.warnings.clone()).unwrap_or_default();
