@@ -2,6 +2,7 @@
 
 use super::range::RangeRpc;
 use isotherm_client::{QueryId, QueryTag};
+use isotherm_gateway::StatementCost;
 use isotherm_net::{AuditKind, Role};
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::query_service_server::QueryService;
@@ -21,7 +22,11 @@ impl QueryService for QueryRpc {
         let pb::ListQueriesRequest { cluster_id, user, wants_costs } = request.into_inner();
         ready.check_cluster(cluster_id)?;
         if wants_costs {
-            let costs = ready.running.costs(&sender, user);
+            let message =
+                |StatementCost { user, text, runs, total_micros, longest_micros, rows_read }| {
+                    pb::StatementCost { user, text, runs, total_micros, longest_micros, rows_read }
+                };
+            let costs = ready.running.costs(&sender, user).into_iter().map(message).collect();
             return Ok(Response::new(pb::ListQueriesResponse { costs, ..Default::default() }));
         }
         let (queries, has_more) = ready.running.list(&sender, user);

@@ -29,8 +29,18 @@ fn quoted(example: &[u8]) -> String {
 }
 
 /// What is wrong with a value, and what to do.
-fn advice(need: Need) -> &'static str {
+fn advice(need: Need, example: &[u8]) -> &'static str {
+    let value = Value::text(example);
     match need {
+        Need::Number if value.to_time().is_some() => {
+            "is a time and no number: convert with extract(epoch FROM …) or to_timestamp(…)"
+        }
+        Need::Number if value.to_bool().is_some() => {
+            "is a flag and no number: compare it with TRUE or FALSE, or write …::BOOLEAN::INTEGER"
+        }
+        Need::Number if is_hexadecimal(example) => {
+            "is no number: write …::TEXT for ids, or leave such values out with TRY_CAST(… AS DECIMAL)"
+        }
         Need::Number => {
             "is no number: correct it, or leave such values out with TRY_CAST(… AS DECIMAL)"
         }
@@ -171,7 +181,7 @@ impl<'a> Reviewed<'a> {
                 _ => None,
             });
         let cause = cause
-            .map(|(need, example)| format!("; {} {}", quoted(example), advice(need)))
+            .map(|(need, example)| format!("; {} {}", quoted(example), advice(need, example)))
             .unwrap_or_default();
         let (label, values) =
             (self.labels.get(&id).map_or("an expression", String::as_str), counted(count, "value"));
@@ -216,7 +226,7 @@ impl<'a> Reviewed<'a> {
                 (
                     "empty_text",
                     format!(
-                        "the empty text '' in {field} counted as null: end the statement with SETTINGS empty_text = 'value' as the standard has it, or with SETTINGS empty_text = 'null'"
+                        "the empty text '' in {field} counted as null: end the statement with SETTINGS empty_text = 'value' as the standard has it, or with SETTINGS empty_text = 'null' to keep this result without the warning"
                     ),
                 )
             }
@@ -243,12 +253,6 @@ impl<'a> Reviewed<'a> {
             {
                 return None;
             }
-            Topic::Mismatch(Need::Number) if Value::text(example).to_bool().is_some() => (
-                "type_mismatch",
-                format!(
-                    "in {name}, the flag {value} counted as unequal to a number: compare the field with TRUE or FALSE"
-                ),
-            ),
             Topic::Placeholder
                 if remarks.example(subject, Topic::Spelled).is_some()
                     && remarks.example(subject, Topic::FirstLayout)
@@ -266,7 +270,7 @@ impl<'a> Reviewed<'a> {
                 "type_mismatch",
                 format!(
                     "in {name}, values of different types counted as unequal; {value} {}",
-                    advice(need)
+                    advice(need, example)
                 ),
             ),
             Topic::Spellings => (

@@ -52,7 +52,7 @@ impl Warning {
     }
 
     pub(crate) fn older_node() -> Self {
-        let message = "a node of an older release has rows of this query, so its text may be ordered and converted by the older rules, without further warnings: finish the upgrade of the cluster";
+        let message = "a node of an older release has rows of this query, so its text may be ordered, compared and converted by the older rules, without further warnings: finish the upgrade of the cluster";
         Self::new("older_node", 0, message.to_owned())
     }
 

@@ -114,7 +114,7 @@ impl<'a> Cells<'a> {
         } else {
             Vec::new()
         };
-        let numbers = Numbers::new(sink.options, layout.dialect.separator);
+        let numbers = sink.options.numbers(layout.dialect.separator);
         let named = named_types(sink.options, &names)?;
         Ok(Self { layout, numbers, names, named, columns: Vec::new() })
     }

@@ -1,7 +1,15 @@
 //! Decides which cells are numbers. They are handled as text, so every digit stays.
 
-use crate::options::{Options, Thousands};
 use std::borrow::Cow;
+
+/// The mark between the thousands of numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Thousands {
+    /// Numbers have none, so a cell that seems to have one is text.
+    None,
+    /// This character. A space also stands for no-break spaces.
+    Mark(char),
+}
 
 /// Longer cells get no warning, which keeps large values fast.
 const DOUBTED_BYTES_MAX: usize = 64;
@@ -125,14 +133,18 @@ pub struct Numbers {
 }
 
 impl Numbers {
-    pub fn new(options: &Options, separator: u8) -> Self {
-        let thousands = match options.thousands {
+    pub fn new(
+        named_decimal: Option<char>,
+        named_thousands: Option<Thousands>,
+        separator: u8,
+    ) -> Self {
+        let thousands = match named_thousands {
             Some(Thousands::Mark(mark)) => Some(mark),
             Some(Thousands::None) | None => None,
         };
-        let decimal = options.decimal.unwrap_or(if thousands == Some('.') { ',' } else { '.' });
-        let is_named = options.decimal.is_some() || thousands.is_some();
-        let warns = options.thousands != Some(Thousands::None);
+        let decimal = named_decimal.unwrap_or(if thousands == Some('.') { ',' } else { '.' });
+        let is_named = named_decimal.is_some() || thousands.is_some();
+        let warns = named_thousands != Some(Thousands::None);
         Self { decimal, thousands, is_named, warns, doubts_points: separator == b';' && !is_named }
     }
 

@@ -2,6 +2,7 @@
 
 use crate::evidence::Survey;
 use crate::message::quoted;
+use crate::numbers::{Numbers, Thousands};
 use crate::template::KeyTemplate;
 use crate::type_flags::{DateFormat, NamedType};
 use base64::Engine;
@@ -179,11 +180,9 @@ pub enum LineEnds {
     Cr,
 }
 
-/// The mark between the thousands of numbers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Thousands {
-    /// Numbers have none, so a cell that seems to have one is text.
-    None,
-    /// This character. A space also stands for no-break spaces.
-    Mark(char),
+impl Options {
+    /// How a table with this separator spells its numbers.
+    pub(crate) fn numbers(&self, separator: u8) -> Numbers {
+        Numbers::new(self.decimal, self.thousands, separator)
+    }
 }

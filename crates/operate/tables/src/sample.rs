@@ -4,7 +4,6 @@ use crate::evidence::{Evidence, Source};
 use crate::fields::Fields;
 use crate::file_lines::FileLines;
 use crate::header::Layout;
-use crate::numbers::Numbers;
 use crate::options::Options;
 use std::io;
 
@@ -26,7 +25,7 @@ pub fn gather(
         return Ok(columns.clone());
     }
     let holds = options.survey.0 == Source::FirstRows;
-    let numbers = Numbers::new(options, layout.dialect.separator);
+    let numbers = options.numbers(layout.dialect.separator);
     let (mut columns, mut fields) = (Vec::<Evidence>::new(), Fields::default());
     let (mut bytes, mut pauses) = (0, 0);
     file.release();

@@ -37,4 +37,5 @@ pub use responses::{ResponseSender, ResponseStream, StreamLimits, response_chann
 pub use running::{Running, RunningQueries};
 pub use spans::{DeletePrefixes, DeleteProgress};
 pub use sql::{SqlRequest, SqlRun, SqlSummary, authorize_statement};
+pub use statement_costs::StatementCost;
 pub use streams::{AggregateMessage, ScanMessage, StreamMessage};

@@ -3,10 +3,9 @@
 //! They are stopped with a failed condition, because no client of any release repeats a request after that.
 
 use crate::error::GatewayError;
-use crate::statement_costs::StatementCosts;
+use crate::statement_costs::{StatementCost, StatementCosts};
 use isotherm_client::{ErrorKind, QueryId, QueryTag};
 use isotherm_net::Role;
-use isotherm_proto::internal::StatementCost;
 use isotherm_transport::Principal;
 use isotherm_types::activity::Activity;
 use isotherm_types::limits::{QUERIES_LISTED_MAX, QUERY_TAG_BYTES_MAX, cut_to};

@@ -1,8 +1,19 @@
 //! What the statements that this node has coordinated have cost, by user and text. It is only in memory.
 
-use isotherm_proto::internal::StatementCost;
 use isotherm_types::limits::STATEMENT_COSTS_MAX;
 use std::time::Duration;
+
+/// The sums over the runs of one text by one user.
+#[derive(Debug, Clone, Default)]
+#[allow(missing_docs)]
+pub struct StatementCost {
+    pub user: String,
+    pub text: String,
+    pub runs: u64,
+    pub total_micros: u64,
+    pub longest_micros: u64,
+    pub rows_read: u64,
+}
 
 /// The statement that ran last is at the end.
 #[derive(Default)]

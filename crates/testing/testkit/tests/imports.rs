@@ -238,11 +238,12 @@ const DOORS: &[(&str, &[&str])] = &[
     ("TcpListener::bind", &[]),
     ("TcpStream::connect", &["isotherm-net/security.rs"]),
 ];
-/// Crates that no simulation runs: those for tests and measurements, the files of backups, and the command, which starts
-/// processes.
+/// Crates that no simulation runs: those for tests and measurements, the files of backups and imports, and the command,
+/// which starts processes.
 const OUTSIDE: &[&str] = &[
     "isotherm",
     "isotherm-backup",
+    "isotherm-tables",
     "isotherm-testkit",
     "isotherm-local-net",
     "isotherm-fuzz",

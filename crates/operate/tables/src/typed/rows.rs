@@ -38,8 +38,7 @@ impl Rows {
             true => record_names(header.iter().map(String::as_bytes), &selected, line, sink)?,
             false => header.to_vec(),
         };
-        let (named, numbers) =
-            (named_types(sink.options, &names)?, Numbers::new(sink.options, b','));
+        let (named, numbers) = (named_types(sink.options, &names)?, sink.options.numbers(b','));
         Ok(Self { selected, names, named, columns: Vec::new(), numbers })
     }
 
