@@ -85,7 +85,7 @@ class Rows(Expressions):
             return super().comparable(depth)
         cells = [self.table.rows[key][column.name] for key in self.random.sample(self.table.keys, 12)]
         bounds = sorted([cell for cell in cells if cell is not None][:2])
-        if column.kind is not Kind.TIMESTAMP and self.chance(0.15):
+        if column.kind not in (Kind.TIMESTAMP, Kind.TEXT) and self.chance(0.15):
             return [self.field(column), *(Term(quoted(cell), column.kind) for cell in bounds)]
         return [self.field(column), *(literal_of(cell, column.kind) for cell in bounds)]
 
