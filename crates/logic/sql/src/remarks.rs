@@ -38,7 +38,7 @@ fn advice(need: Need, example: &[u8]) -> &'static str {
         Need::Number if value.to_bool().is_some() => {
             "is a flag and no number: compare it with TRUE or FALSE, or write …::BOOLEAN::INTEGER"
         }
-        Need::Number if is_hexadecimal(example) => {
+        Need::Number if example.iter().all(u8::is_ascii_hexdigit) => {
             "is no number: write …::TEXT for ids, or leave such values out with TRY_CAST(… AS DECIMAL)"
         }
         Need::Number => {
