@@ -1,7 +1,7 @@
 """SQL over events with ISO times, UUIDs, quoted amounts and doubles, against DuckDB.
 
 The events are JSON records without an index, first under ascending keys and then under `customer/UUID`. Each node has
-1 GiB for columns. DuckDB has typed columns in the same order, one copy and no network. Nobody writes meanwhile. Ratios are
+1 GiB for columns. DuckDB has typed columns in the same order, one copy and no network. No client writes meanwhile. Ratios are
 of times: lower is faster. Only the rows of commands include the start of a process. A restart leaves the files in the page
 cache, and its base is DuckDB's repeated query. The [method](README.md#events) has the details.
 """
