@@ -68,13 +68,15 @@ impl ClusterVersion {
     pub const WATCHES: Self = Self::CONTAINMENT;
     /// Ranges grow with the data, replicas store their surveys, and leaders delete the keys of a span themselves.
     pub const LARGE_RANGES: Self = Self::CONTAINMENT;
+    /// Replicas store columns. Older software would change their rows without writing patches.
+    pub const STORED_COLUMNS: Self = Self(11);
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
-    pub const REHEARSAL: Self = Self(11);
+    pub const REHEARSAL: Self = Self(12);
     /// The oldest version that this software can run at.
     pub const OLDEST: Self = Self::FIRST;
     /// The newest version that a release can run at.
-    pub const CURRENT: Self = Self::CONTAINMENT;
+    pub const CURRENT: Self = Self::STORED_COLUMNS;
 
     /// The newest version that this process can run at.
     pub fn newest() -> Self {

@@ -100,6 +100,12 @@ impl KeyRange {
         self.is_before_end(&start).then(|| Self { start, end: self.end.clone() })
     }
 
+    /// The keys of the span that follow all keys of `other`, if any.
+    pub fn beyond(&self, other: &KeyRange) -> Option<Self> {
+        (!other.end.is_empty() && self.is_before_end(&other.end))
+            .then(|| Self { start: (&self.start).max(&other.end).clone(), end: self.end.clone() })
+    }
+
     /// The keys that lie in both, if any.
     pub fn intersect(&self, other: &KeyRange) -> Option<KeyRange> {
         if !self.overlaps(other) {

@@ -213,7 +213,23 @@ catalogue! {
         Gauge COLUMN_MEMORY_BYTES = "isotherm_column_memory_bytes",
             "Memory of the cached columns of this node, with their unmerged changes";
         Counter COLUMN_ROWS = "isotherm_column_rows_total",
-            "Rows that aggregates read from cached columns";
+            "Rows that aggregates read from columns, in memory or on disk";
+        Counter COLUMN_DISK_ROWS = "isotherm_column_disk_rows_total",
+            "Those of these rows that came from columns on disk";
+        Gauge COLUMN_DISK_BYTES = "isotherm_column_disk_bytes",
+            "Disk space of the stored columns of this node, by part: chunks or patches";
+        Gauge COLUMN_REPLICAS = "isotherm_column_replicas",
+            "Replicas whose rows queries read, by the state of their columns on disk: stored or incomplete";
+        Counter COLUMN_PATCHES = "isotherm_column_patches_total",
+            "Written rows that were also kept as patches of stored columns";
+        Counter COLUMN_BUILDS = "isotherm_column_builds_total",
+            "Chunks of columns that were stored, by their source: rows or patches";
+        Counter COLUMN_BUILD_MICROSECONDS = "isotherm_column_build_microseconds_total",
+            "CPU time that building and checking stored columns took";
+        Counter COLUMN_DROPS = "isotherm_column_drops_total",
+            "Stored chunks that were dropped, by the reason: unusable, behind, no_space, unused or removed";
+        Counter COLUMN_DISK_SAMPLES = "isotherm_column_disk_samples_total",
+            "Stored chunks that were compared with the rows";
         Counter COLUMN_MISSES = "isotherm_column_misses_total",
             "Rows that aggregates did not read from cached columns, by the reason";
         Counter COLUMN_SAMPLES = "isotherm_column_samples_total",

@@ -2,7 +2,7 @@
 //!
 //! | column family | key |
 //! |---|---|
-//! | `live`, `agg` | enc(user key) |
+//! | `live`, patches in `agg` | enc(user key) |
 //! | `lock` | enc(user key) ‖ suffix |
 //! | `history` | enc(user key) ‖ inverted start ts, 8 bytes |
 //! | `local` | tag ‖ range id, 8 bytes [‖ ts, 8 bytes]; or the tag alone |

@@ -24,10 +24,11 @@ pub mod sizes;
 use isotherm_types::metrics;
 
 pub use data::{
-    COMPACTION_BYTES_MAX, Change, ChangeWindow, Changes, Checksum, CompactionSizer, DataBatch,
-    DataEngine, DataOptions, DataSnapshot, DeadlineChange, Family, Garbage, InMemory, LockRow,
-    MvccScan, Overlay, Row, RowBuffer, RowCount, RowTally, Scanned, SizedCompaction, SnapshotCf,
-    SnapshotExport, SnapshotFile, StepHook, VerifyPosition, Visited,
+    COMPACTION_BYTES_MAX, Change, ChangeWindow, Changes, Checksum, ChunkBuild, ChunkFile,
+    ChunkStore, ChunkUsage, ChunkView, CompactionSizer, DataBatch, DataEngine, DataOptions,
+    DataSnapshot, DeadlineChange, DropReason, Family, Garbage, InMemory, LockRow, MvccScan,
+    Overlay, PatchCount, Row, RowBuffer, RowCount, RowTally, Scanned, SizedCompaction, SnapshotCf,
+    SnapshotExport, SnapshotFile, StepHook, StoredChunk, VerifyPosition, Visited,
 };
 pub use dir::{
     Damage, DataDir, DiskSpace, HistoryFile, Identity, KnownPeer, LastStart, Place, free_space,

@@ -173,6 +173,16 @@ faults! {
     ColumnsMissChanges = COLUMNS_MISS_CHANGES;
     /// Cached columns miss a change whose timestamp is below one that they have.
     ColumnsMissLateChanges = COLUMNS_MISS_LATE_CHANGES;
+    /// The build of a stored chunk collects the writes of its span only some time after its snapshot.
+    ChunksCoveredLate = CHUNKS_COVERED_LATE;
+    /// A stored chunk that replaces another deletes all patches, also those that are newer than its snapshot.
+    ChunksLosePatches = CHUNKS_LOSE_PATCHES;
+    /// After a start, rows get no patches until something looks for a stored chunk.
+    ChunksLoadedLate = CHUNKS_LOADED_LATE;
+    /// The delete of a span keeps a stored chunk that begins before the span.
+    ChunksSurviveCuts = CHUNKS_SURVIVE_CUTS;
+    /// The build of a stored chunk is finished although its rows were replaced meanwhile.
+    ChunksSurviveInstalls = CHUNKS_SURVIVE_INSTALLS;
     /// Reads do not wait for intents.
     ReadIgnoresIntents = READ_IGNORES_INTENTS;
     /// A leader without a quorum coordinates, and only the home can free the keys of a refused Commit.

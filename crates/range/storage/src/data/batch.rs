@@ -1,7 +1,7 @@
 //! Atomic write batches of the data engine.
 
 use super::Garbage;
-use super::database::{AGG, Database, HISTORY, LIVE, LOCAL, LOCK};
+use super::database::{Database, HISTORY, LIVE, LOCAL, LOCK};
 use crate::key::{self, LocalKey, bounds};
 use foldhash::HashMap;
 use isotherm_types::{KeyRange, RangeId, Timestamp};
@@ -19,6 +19,7 @@ pub struct DataBatch {
     locks: HashMap<Vec<u8>, LockChange>,
     bytes: usize,
     garbage: Garbage,
+    deleted_spans: Vec<KeyRange>,
 }
 
 #[derive(Debug)]
@@ -140,12 +141,13 @@ impl DataBatch {
         self.ops.push(Op::DeleteRange(LOCAL, first, end));
     }
 
-    /// Removes all user rows of a span, and its rows of `lock`.
+    /// Removes all user rows of a span, its rows of `lock`, and the stored chunks that overlap it.
     pub fn delete_span(&mut self, span: &KeyRange) {
         let std::ops::Range { start, end } = bounds(span);
         // They are written last, and would survive.
         self.locks.retain(|key, _| *key < start || *key >= end);
-        for cf in [LIVE, HISTORY, LOCK, AGG] {
+        self.deleted_spans.push(span.clone());
+        for cf in [LIVE, HISTORY, LOCK] {
             self.ops.push(Op::DeleteRange(cf, start.clone(), end.clone()));
         }
     }
@@ -170,10 +172,14 @@ impl DataBatch {
         })
     }
 
-    /// The encoded keys that it sets in `live`.
-    pub(super) fn live_keys(&self) -> impl Iterator<Item = &[u8]> {
+    pub(super) fn deleted_spans(&self) -> &[KeyRange] {
+        &self.deleted_spans
+    }
+
+    /// The encoded keys and rows that it sets in `live`.
+    pub(super) fn live_rows(&self) -> impl Iterator<Item = (&[u8], &[u8])> + Clone {
         self.ops.iter().filter_map(|op| match op {
-            Op::Put(LIVE, key, _) => Some(key.as_slice()),
+            Op::Put(LIVE, key, row) => Some((&key[..], &row[..])),
             _ => None,
         })
     }

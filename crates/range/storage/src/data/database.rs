@@ -1,8 +1,9 @@
 //! The database of the data engine, with its column families.
 
 use crate::key::bounds;
+use crate::{Result, StorageError};
 use isotherm_types::KeyRange;
-use rocksdb::{ColumnFamily, DB};
+use rocksdb::{ColumnFamily, DB, WriteBatch, WriteOptions};
 use std::ops::{Deref, Range};
 use std::sync::Arc;
 
@@ -24,6 +25,13 @@ impl Database {
 
     pub fn cf(&self, name: &str) -> &ColumnFamily {
         self.0.cf_handle(name).expect("every column family is created at open")
+    }
+
+    /// Writes a batch to the memtables only.
+    pub fn write_unlogged(&self, batch: WriteBatch) -> Result<()> {
+        let mut options = WriteOptions::default();
+        options.disable_wal(true);
+        self.0.write_opt(batch, &options).map_err(|source| StorageError::EngineStopped { source })
     }
 
     /// Approximate size on disk of the rows of a span in one column family, in bytes.

@@ -1,5 +1,6 @@
 //! The data engine: opening, writing, flushing and compaction.
 
+use super::chunks::ChunkStore;
 use super::collector::{Collectors, Family, HookSlot};
 use super::database::{AGG, ALL, Database, HISTORY, LIVE, LOCAL, LOCK};
 use super::deleted_runs::DeletedRuns;
@@ -12,11 +13,11 @@ use crate::key::{LocalKey, bounds};
 use crate::metrics as names;
 use crate::{Result, StorageError};
 use isotherm_memory::Pool;
-use isotherm_types::{KeyRange, RangeId, Timestamp};
+use isotherm_types::{Fault, KeyRange, RangeId, Timestamp};
 use rocksdb::{
     Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType,
     FlushOptions, IngestExternalFileOptions, IteratorMode, Options, ReadOptions, ReadTier,
-    WriteBatch, WriteOptions,
+    WriteBatch,
 };
 use std::path::Path;
 use std::sync::Arc;
@@ -52,11 +53,13 @@ pub struct DataOptions {
     pub file_bytes: u64,
     /// The first value of [`DataEngine::set_compacts`].
     pub compacts: bool,
+    /// One of [`ChunkStore::FAULTS`], for negative controls.
+    pub chunk_fault: Option<Fault>,
 }
 
 impl DataOptions {
-    /// Most memtables of full size: `live` and `history` have them, `local` and `lock` those of half the size.
-    pub const MEMTABLES: usize = 3 * MEMTABLES_PER_FAMILY as usize;
+    /// Most memtables of full size: `live` and `history` have them, the other three families those of half the size.
+    pub const MEMTABLES: usize = 7 * MEMTABLES_PER_FAMILY as usize / 2;
 }
 
 impl Default for DataOptions {
@@ -68,6 +71,7 @@ impl Default for DataOptions {
             background_jobs: 2,
             file_bytes: 64 << 20,
             compacts: true,
+            chunk_fault: ChunkStore::FAULTS.into_iter().find(|fault| fault.value() == 1),
         }
     }
 }
@@ -89,6 +93,7 @@ pub struct DataEngine {
     pub(super) compacts: Arc<AtomicBool>,
     pub(super) step_hook: HookSlot,
     deleted_runs: Arc<DeletedRuns>,
+    chunks: Arc<ChunkStore>,
 }
 
 /// Position at which the next call of [`DataEngine::verify`] continues.
@@ -109,8 +114,7 @@ fn cf_options(
     let mut cf = Options::default();
     // One full memtable flushes all column families, so none that is in use may be much smaller than the others.
     cf.set_write_buffer_size(match name {
-        AGG => 1 << 20,
-        LOCAL | LOCK => options.write_buffer_bytes / 2,
+        LOCAL | LOCK | AGG => options.write_buffer_bytes / 2,
         _ => options.write_buffer_bytes,
     });
     cf.set_max_write_buffer_number(MEMTABLES_PER_FAMILY);
@@ -153,17 +157,22 @@ impl DataEngine {
     /// Opens the engine in `dir`, creating it if it does not exist. The safe point is 0: nothing is dropped
     /// before [`DataEngine::raise_safe_point`] is called.
     pub fn open(dir: &Path, options: &DataOptions) -> Result<Self> {
-        Self::open_with(options, |db, families| DB::open_cf_descriptors(db, dir, families))
+        let engine = Self::open_with(dir, options, |db, families| {
+            DB::open_cf_descriptors(db, dir, families)
+        })?;
+        engine.chunks.load()?;
+        Ok(engine)
     }
 
     /// Opens the files in `dir` without changing them. Writes and flushes fail.
     pub(super) fn open_read_only(dir: &Path, options: &DataOptions) -> Result<Self> {
-        Self::open_with(options, |db, families| {
+        Self::open_with(dir, options, |db, families| {
             DB::open_cf_descriptors_read_only(db, dir, families, false)
         })
     }
 
     fn open_with(
+        dir: &Path,
         options: &DataOptions,
         open: impl FnOnce(
             &Options,
@@ -188,10 +197,11 @@ impl DataEngine {
             family.set_disable_auto_compactions(is_paused || isotherm_task::is_simulated());
             ColumnFamilyDescriptor::new(name, family)
         });
-        let db = open(&db, families)?;
+        let db = Database::new(open(&db, families)?);
         let row_memory = RowMemoryTotal::new(options.row_memory_bytes);
         Ok(Self {
-            db: Database::new(db),
+            chunks: ChunkStore::new(db.clone(), dir.join("columns"), options.chunk_fault).into(),
+            db,
             safe_point,
             unflushed: Arc::default(),
             row_memory,
@@ -222,23 +232,27 @@ impl DataEngine {
     /// Writes a batch atomically, to memory only. A flush makes it durable.
     pub fn write(&self, batch: DataBatch) -> Result<()> {
         metrics::counter!(names::DATA_WRITE_BYTES).increment(batch.size_bytes() as u64);
-        let mut options = WriteOptions::default();
-        options.disable_wal(true);
         self.unflushed.note(batch.user_rows());
-        let bytes = batch.size_bytes() as u64 + batch.rows() as u64 * ROW_OVERHEAD_BYTES;
-        let mut written = self.db.write_opt(batch.to_rocksdb(&self.db), &options);
-        self.deleted_runs.cut(batch.live_keys());
+        let written = self.chunks.write(&batch);
+        self.deleted_runs.cut(batch.live_rows().map(|(key, _)| key));
+        let bytes =
+            (batch.size_bytes() + written?) as u64 + batch.rows() as u64 * ROW_OVERHEAD_BYTES;
         self.written.fetch_add(bytes, Ordering::SeqCst);
         if bytes > UNCOUNTED_BYTES_MAX {
             // RocksDB stops counting the size of a memtable when it is full, until the next write replaces it.
-            written = written.and_then(|()| self.db.write_opt(WriteBatch::default(), &options));
+            self.db.write_unlogged(WriteBatch::default())?;
         }
-        written.map_err(|source| StorageError::EngineStopped { source })
+        Ok(())
+    }
+
+    /// The stored chunks.
+    pub fn chunks(&self) -> &Arc<ChunkStore> {
+        &self.chunks
     }
 
     /// A consistent snapshot of the current state.
     pub fn snapshot(&self) -> DataSnapshot {
-        DataSnapshot::new(self.db.clone(), self.deleted_runs.clone())
+        DataSnapshot::new(self.db.clone(), self.deleted_runs.clone(), self.chunks.clone())
     }
 
     /// Makes earlier writes durable, atomically over all column families (an atomic flush covers only those that are
@@ -252,7 +266,9 @@ impl DataEngine {
         let started = Instant::now();
         let written = self.written.load(Ordering::SeqCst);
         self.unflushed.begin_flush();
+        let retired = self.chunks.begin_flush();
         let flushed = self.db.flush_cfs_opt(&families.iter().collect::<Vec<_>>(), &options);
+        self.chunks.remove_files(retired);
         flushed.map_err(|source| StorageError::EngineStopped { source })?;
         self.unflushed.end_flush();
         self.deleted_runs.forget_old();
@@ -358,8 +374,8 @@ impl DataEngine {
         self.write(batch)
     }
 
-    /// Adds the rows of snapshot files. The span of each file must have been deleted and flushed before.
-    /// Consumes the files. Blocking.
+    /// Adds the rows of snapshot files. The span of each file must have been deleted and flushed before, and
+    /// needs [`ChunkStore::drop_span`] afterwards. Consumes the files. Blocking.
     pub fn ingest(&self, files: &[SnapshotFile]) -> Result<()> {
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
@@ -506,6 +522,7 @@ impl DataEngine {
     /// which RocksDB keeps. The caller must delete the remaining rows, and the span must not be read
     /// meanwhile.
     pub fn drop_files(&self, span: &KeyRange) -> Result<()> {
+        self.chunks.drop_span(span)?;
         let std::ops::Range { start, mut end } = bounds(span);
         // RocksDB includes the end, but the first key of the next span must not be included. There is no
         // key between this shortened end and the real one, because keys end with 0x00 0x01.

@@ -6,7 +6,7 @@
 //! | `history` | enc(user key) ‖ inverted start ts → older versions with their end |
 //! | `local` | per-range rows: descriptor, applied state, number of rows, deduplication ([`crate::LocalKey`]) |
 //! | `lock` | enc(user key) ‖ suffix → intents and records of transactions |
-//! | `agg` | empty; keyed by enc(user key), reserved for aggregates |
+//! | `agg` | headers of stored chunks, and enc(user key) → patch (`chunks/`) |
 //!
 //! The WAL is disabled, and flushes are atomic over all column families: after a crash the engine has
 //! exactly the state of the last flush, and each range replays its log from the applied state in it.
@@ -20,6 +20,8 @@ mod batch;
 mod changes;
 #[cfg(test)]
 mod changes_tests;
+mod chunk_view;
+mod chunks;
 mod collector;
 mod compaction_space;
 mod cursor;
@@ -62,6 +64,10 @@ mod write_stall;
 
 pub use batch::DataBatch;
 pub use changes::{Change, ChangeWindow, Changes};
+pub use chunk_view::ChunkView;
+pub use chunks::{
+    ChunkBuild, ChunkFile, ChunkStore, ChunkUsage, DropReason, PatchCount, StoredChunk,
+};
 pub use collector::Family;
 pub use compaction_space::{CompactionSizer, SizedCompaction};
 pub use engine::{COMPACTION_BYTES_MAX, DataEngine, DataOptions, VerifyPosition};

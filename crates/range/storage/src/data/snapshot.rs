@@ -1,5 +1,6 @@
 //! Consistent snapshots of the data engine, with MVCC reads.
 
+use super::chunks::ChunkStore;
 use super::cursor::Cursor;
 use super::database::{Database, HISTORY, LIVE, LOCAL, LOCK};
 use super::deleted_runs::DeletedRuns;
@@ -48,12 +49,18 @@ pub struct DataSnapshot {
     shows_expired: bool,
     /// With the value of their clock.
     deleted_runs: (Arc<DeletedRuns>, u64),
+    pub(super) chunks: (Arc<ChunkStore>, u64),
 }
 
 impl DataSnapshot {
-    pub(super) fn new(db: Database, runs: Arc<DeletedRuns>) -> Self {
-        let clock = runs.clock();
-        Self { raw: RawSnapshot::new(db), shows_expired: false, deleted_runs: (runs, clock) }
+    pub(super) fn new(db: Database, runs: Arc<DeletedRuns>, chunks: Arc<ChunkStore>) -> Self {
+        let clocks = (runs.clock(), chunks.clock());
+        Self {
+            raw: RawSnapshot::new(db),
+            shows_expired: false,
+            deleted_runs: (runs, clocks.0),
+            chunks: (chunks, clocks.1),
+        }
     }
 
     /// The rows of `live` in `span`, for a read at `at`.

@@ -1,7 +1,7 @@
 //! Whether RocksDB makes writers wait for its flushes and compactions.
 
 use super::DataEngine;
-use super::database::{HISTORY, LIVE, LOCAL, LOCK};
+use super::database::{ALL, LIVE};
 use super::engine::STEP_FILES;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -39,7 +39,7 @@ impl DataEngine {
         };
         int(LIVE, "rocksdb.is-write-stopped") > 0
             || int(LIVE, "rocksdb.actual-delayed-write-rate") > 0
-            || [LIVE, HISTORY, LOCAL, LOCK].into_iter().any(|family| {
+            || ALL.into_iter().any(|family| {
                 int(family, "rocksdb.num-immutable-mem-table") >= FULL_MEMTABLES
                     || int(family, "rocksdb.num-files-at-level0") >= LEVEL_0_FILES
             })
@@ -50,6 +50,7 @@ impl DataEngine {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use crate::data::database::{LOCAL, LOCK};
     use crate::data::tests::{apply, open};
     use crate::{DataBatch, DataOptions, LocalKey};
     use isotherm_types::{KeyRange, RangeId};
