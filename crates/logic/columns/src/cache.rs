@@ -2,6 +2,7 @@
 
 use crate::budget::{ABANDONED_TICKS, Budget, HoldsUnread, IDLE_TICKS};
 use crate::chunk::{Base, Chunk};
+use crate::demand::{Demand, Want};
 use crate::tail::{Change, Tail};
 use isotherm_plan::batch::Field;
 use isotherm_types::{Fault, Key, KeyRange, RowChange, Timestamp};
@@ -26,6 +27,7 @@ struct State {
     /// By the number of their ticket. They end whenever rows change in another way than by apply.
     watches: BTreeMap<u64, Watch>,
     tickets: u64,
+    demand: Demand,
 }
 
 /// Collects what the snapshot of a read may lack, for the tails of the chunks that it builds.
@@ -39,7 +41,7 @@ struct Watch {
 
 /// Lets one read use chunks and add some.
 pub struct Ticket {
-    cache: Arc<ColumnCache>,
+    pub(crate) cache: Arc<ColumnCache>,
     number: u64,
     pub(crate) budget: Arc<Budget>,
 }
@@ -150,7 +152,26 @@ impl ColumnCache {
     pub fn hand_over(&self, start: &Key, owner: &Self) {
         let mut taken = self.take_from(start);
         drop(owner.take_from(start));
-        owner.0.lock().chunks.append(&mut taken);
+        let demand = self.0.lock().demand.clone();
+        let mut state = owner.0.lock();
+        state.chunks.append(&mut taken);
+        state
+            .demand
+            .inherit(demand, &KeyRange::new(start.clone(), Key::new()).expect("it has no end"));
+    }
+
+    /// What queries have read of `span`, here or on the leader. The most recent comes first.
+    pub fn wants(&self, span: &KeyRange, budget: &Budget) -> Vec<Want> {
+        let demand = &mut self.0.lock().demand;
+        demand.advance(budget.now());
+        demand.within(span)
+    }
+
+    /// Notes a query of some hours ago. Fields that cannot be stored are left out.
+    pub fn want(&self, span: &KeyRange, fields: &[Field], idle_hours: u32, budget: &Budget) {
+        let demand = &mut self.0.lock().demand;
+        demand.advance(budget.now());
+        demand.note(span, fields, idle_hours);
     }
 
     fn take_from(&self, start: &Key) -> BTreeMap<Key, Chunk> {

@@ -1,8 +1,10 @@
 //! Compares a chunk with the stored rows.
 
 use crate::chunk::Chunk;
-use crate::source::StoredRows;
-use isotherm_plan::batch::{Batch, BatchBuilder, Field};
+use crate::format::Description;
+use crate::load::Loaded;
+use crate::source::{DiskChunk, StoredRows};
+use isotherm_plan::batch::{Batch, BatchBuilder, Field, ROWS_MAX};
 use isotherm_types::{KeyRange, Timestamp};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::num::Wrapping;
@@ -41,6 +43,24 @@ pub(crate) fn are_equal<S: StoredRows>(
     })?;
     Ok(too_large.is_none()
         && expected + checksum(&builder.take()) == batches.iter().map(checksum).sum())
+}
+
+/// Whether all columns of a chunk on disk equal the newest rows of its snapshot. `None` if it cannot be read.
+pub fn equals_rows<S: StoredRows>(
+    chunk: &dyn DiskChunk,
+    stored: &S,
+) -> Result<Option<bool>, S::Error> {
+    let (span, mut at) = (chunk.span(), Timestamp::ZERO);
+    // Above a write that the chunk may have missed, and below most deadlines.
+    stored.visit_once(span, Timestamp::MAX, |row| {
+        at = at.max(row.changed_at);
+        ControlFlow::Continue(())
+    })?;
+    let Some(description) = Description::of(chunk) else { return Ok(None) };
+    let (fields, at) = (description.outline.fields.clone(), at.max(description.valid_from));
+    let loaded = Loaded::of(chunk, description, (span, at), ROWS_MAX, |_| true);
+    let batches = loaded.and_then(|loaded| loaded.batches(&fields));
+    batches.map(|batches| are_equal(&batches, &fields, stored, span, at)).transpose()
 }
 
 impl Chunk {

@@ -16,8 +16,6 @@ use std::sync::atomic::Ordering::Relaxed;
 const RECENT_MS: u64 = 5000;
 /// A merge pays off once one row in so many has changed.
 const MERGED_PART: usize = 32;
-/// A chunk is divided when its columns have grown to this size.
-const BYTES_MAX: usize = 4 << 20;
 
 /// The newest rows that a span had at one moment.
 pub(crate) struct Base {
@@ -107,8 +105,8 @@ impl Base {
 
     /// Whether it should be joined with its neighbours, if it has so many `rows` left. A new one would come out the same.
     pub fn is_sparse(&self, rows: usize) -> bool {
-        let full = self.budget().chunk_rows.min(BYTES_MAX / self.segment.row_bytes.max(1));
-        4 * rows < full && self.built_at + IDLE_TICKS <= self.budget().now()
+        self.segment.are_few(rows, self.budget().chunk_rows)
+            && self.built_at + IDLE_TICKS <= self.budget().now()
     }
 
     /// The [weight](Tail::weight) at which a chunk is dropped. Reads keep the tail below half of it.
@@ -190,22 +188,7 @@ impl Chunk {
         let (keys, rows) = effect(self.tail.until(until));
         let whole = old.updated(&keys, &rows)?;
         let valid_from = self.times().filter(|ts| *ts <= until).fold(*valid_from, Timestamp::max);
-        let rows = whole.rows();
-        let count =
-            rows.div_ceil(budget.chunk_rows).max(old.size_bytes().div_ceil(BYTES_MAX)).min(rows);
-        if count <= 1 {
-            return Some(vec![Base::new(span.clone(), valid_from, whole, usage.clone(), budget)?]);
-        }
-        let bound = |row: usize| match row {
-            0 => span.start().clone(),
-            _ if row == rows => span.end().clone(),
-            _ => whole.key(row),
-        };
-        let base = |part: usize| {
-            let (first, end) = (rows * part / count, rows * (part + 1) / count);
-            let span = KeyRange::new(bound(first), bound(end)).ok()?;
-            Base::new(span, valid_from, whole.part(first..end)?, usage.clone(), budget)
-        };
-        (0..count).map(base).collect()
+        let base = |(span, part)| Base::new(span, valid_from, part, usage.clone(), budget);
+        whole.divided(span, budget.chunk_rows)?.into_iter().map(base).collect()
     }
 }

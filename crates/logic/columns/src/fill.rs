@@ -32,6 +32,10 @@ impl Filling {
                 consumer.row(row.key, version);
             }
         }
+        self.push_newest(row);
+    }
+
+    pub fn push_newest(&mut self, row: StoredRow<'_>) {
         if let Some(version) = row.newest {
             self.rows.push(row.key, version);
         }

@@ -1,15 +1,19 @@
-//! Parsed columns in memory: a second source of batches for the evaluator (ADR 0041). No I/O, no clock.
+//! Parsed columns: a second source of batches for the evaluator (ADR 0041, ADR 0053). No I/O, no clock.
 //!
 //! A scan leaves *chunks*: the newest rows of an interval of keys, as columns. Apply copies each later change into the *tail* of
 //! its chunk, and parses nothing. A read hides the rows that the tail has replaced by its timestamp, and adds their new versions
 //! as a second batch. Reads also merge long tails into their chunks. A chunk that is written but not read is dropped.
+//!
+//! A chunk on disk, with the *patches* of the rows that were written since, is a quicker way to read a snapshot than a scan.
 //!
 //! | file | what |
 //! |---|---|
 //! | `rows.rs`, `segment.rs` | rows before and after parsing |
 //! | `tail.rs`, `delta.rs`, `chunk.rs` | changes before and after parsing, and what a chunk shows at a timestamp |
 //! | `cache.rs` | the chunks of a replica; all that apply calls |
-//! | `read.rs`, `fill.rs` | reads a span from chunks, and from stored rows that become chunks |
+//! | `read.rs`, `fill.rs` | reads a span from memory, from chunks on disk, and from stored rows |
+//! | `format.rs`, `load.rs`, `image.rs` | chunks on disk: their bytes, how they are read, and how they are made |
+//! | `demand.rs` | the spans and fields that are worth storing |
 //! | `check.rs` | compares a chunk with the stored rows |
 //! | `budget.rs`, `usage.rs` | the memory of a node, and which columns deserve it |
 
@@ -18,9 +22,13 @@ mod cache;
 mod check;
 mod chunk;
 mod delta;
+mod demand;
 mod fill;
+mod format;
+mod image;
 #[cfg(test)]
 mod keys_tests;
+mod load;
 mod miss;
 mod read;
 mod rows;
@@ -33,7 +41,10 @@ mod usage;
 
 pub use budget::Budget;
 pub use cache::{ColumnCache, Ticket};
+pub use check::equals_rows;
 pub use chunk::Chunk;
+pub use demand::Want;
+pub use image::{Image, lacks_fields};
 pub use miss::Miss;
 pub use read::{Outcome, Read};
-pub use source::{Consumer, StoredRow, StoredRows, Version};
+pub use source::{Consumer, DiskChunk, StoredRow, StoredRows, Version};

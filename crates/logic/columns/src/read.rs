@@ -1,12 +1,15 @@
-//! Reads a span: from chunks where there are some, and otherwise from the stored rows, which then become chunks.
+//! Reads a span: from the chunks in memory, else from those on disk, else from the stored rows. What was not in memory stays
+//! there as far as there is room.
 
 use crate::cache::{Found, Ticket};
 use crate::check;
 use crate::chunk::{Base, Chunk};
 use crate::fill::Filling;
+use crate::format::Description;
+use crate::load::Loaded;
 use crate::miss::Miss;
 use crate::segment::{Lookup, Segment};
-use crate::source::{Consumer, StoredRow, StoredRows};
+use crate::source::{Consumer, DiskChunk, StoredRow, StoredRows};
 use crate::usage::Usage;
 use isotherm_plan::batch::{Batch, Field, Step};
 use isotherm_types::{Key, KeyRange, Timestamp};
@@ -43,8 +46,12 @@ pub struct Read<'a, S, C> {
 pub struct Outcome {
     /// Bytes of the visible keys and values that were read from the snapshot.
     pub bytes: u64,
+    /// The number of these rows.
+    pub scanned_rows: u64,
     /// Visible rows that came from chunks which existed before.
     pub cached_rows: u64,
+    /// Those of them whose chunks were on disk.
+    pub disk_rows: u64,
     /// The first key of each of these chunks.
     pub chunk_starts: Vec<Key>,
     /// Why other rows did not.
@@ -58,6 +65,7 @@ pub struct Outcome {
 impl Outcome {
     #[inline]
     fn count(&mut self, row: &StoredRow<'_>) {
+        self.scanned_rows += u64::from(row.visible.is_some());
         self.bytes += row.visible.map_or(0, |version| row.key.len() + version.value.len()) as u64;
     }
 
@@ -95,18 +103,40 @@ struct Former {
     too_large: Vec<Field>,
 }
 
+/// What the disk has for the first part of a span.
+enum OnDisk {
+    /// The consumer has got this part.
+    Read(KeyRange, Box<Loaded>),
+    /// The rows of this part have to be read.
+    Lacking(KeyRange),
+}
+
 impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
     /// Reads the beginning of `span` until the consumer breaks, and returns the rest.
-    pub fn run(&mut self, mut span: KeyRange) -> Result<Option<KeyRange>, S::Error> {
+    pub fn run(&mut self, span: KeyRange) -> Result<Option<KeyRange>, S::Error> {
+        let rest = self.read_span(span.clone())?;
+        let (Outcome { bytes, scanned_rows, cached_rows, why, .. }, budget) =
+            (&self.outcome, &self.ticket.budget);
+        let is_large = scanned_rows + cached_rows
+            >= budget.chunk_rows.div_ceil(SMALLEST_PART) as u64
+            || *bytes >= CHUNK_COST;
+        if is_large && !self.fields.is_empty() && !self.is_warm_up() && *why != Some(Miss::TooLarge)
+        {
+            self.ticket.cache.want(&span, self.fields, 0, budget);
+        }
+        Ok(rest)
+    }
+
+    fn read_span(&mut self, mut span: KeyRange) -> Result<Option<KeyRange>, S::Error> {
         let mut lookup = Lookup::new(self.fields);
         loop {
             let reached = match self.ticket.find(&span) {
                 Found::Chunks(chunks) => self.read_chunks(chunks, &span, &mut lookup)?,
                 Found::Gap { span: gap, .. } if self.fields.is_empty() => {
-                    self.scan(&gap, Miss::NoField)?
+                    self.stream(&gap, Miss::NoField)?
                 }
                 Found::Gap { span: gap, .. } if !self.make_room() => {
-                    self.scan(&gap, Miss::NoMemory)?
+                    self.stream(&gap, Miss::NoMemory)?
                 }
                 Found::Gap { span: gap, has_neighbour } => self.fill(&gap, has_neighbour)?,
             };
@@ -124,6 +154,73 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         self.outcome.why = Some(why);
         let last = self.outcome.scan(self.stored, span, self.at, self.consumer)?;
         Ok(last.map_or_else(|| span.end().clone(), |last| after(&last)))
+    }
+
+    /// Reads the beginning of `span`, and keeps nothing in memory.
+    fn stream(&mut self, span: &KeyRange, why: Miss) -> Result<Reached, S::Error> {
+        match self.read_disk(span, &[])? {
+            OnDisk::Read(part, _) => Ok(part.end().clone()),
+            OnDisk::Lacking(part) => self.scan(&part, why),
+        }
+    }
+
+    /// Gives the consumer the chunk on disk with which `span` begins. It loads the `further` fields too.
+    fn read_disk(&mut self, span: &KeyRange, further: &[Field]) -> Result<OnDisk, S::Error> {
+        let stored = self.stored;
+        let Some(chunk) = stored.disk_chunk(span) else { return Ok(OnDisk::Lacking(span.clone())) };
+        let part = chunk.span().intersect(span).expect("it overlaps the span");
+        if part.start() > span.start() {
+            let before = KeyRange::new(span.start().clone(), part.start().clone());
+            return Ok(OnDisk::Lacking(before.expect("keys ascend")));
+        }
+        let Some(description) = Description::of(&*chunk) else { return Ok(OnDisk::Lacking(part)) };
+        let outline = &description.outline;
+        // The next chunks will hardly have the fields either, and one long scan is quicker than many short ones.
+        let Some(positions) = outline.positions(self.fields) else {
+            return Ok(OnDisk::Lacking(span.clone()));
+        };
+        let further =
+            further.iter().filter_map(|field| outline.positions(std::slice::from_ref(field))?[0]);
+        let wanted = Vec::from_iter(outline.used_by(&positions).chain(further));
+        let Some((loaded, batches)) = self.load(&*chunk, description, &part, &wanted) else {
+            return Ok(OnDisk::Lacking(part));
+        };
+        if !self.verify(&batches, &part)? {
+            return Ok(OnDisk::Lacking(part));
+        }
+        self.outcome.disk_rows += self.pass_on(&batches, &part);
+        Ok(OnDisk::Read(part, loaded.into()))
+    }
+
+    fn load(
+        &self,
+        chunk: &dyn DiskChunk,
+        description: Description,
+        part: &KeyRange,
+        wanted: &[usize],
+    ) -> Option<(Loaded, Vec<Batch>)> {
+        let chunk_rows = self.ticket.budget.chunk_rows;
+        let loaded =
+            Loaded::of(chunk, description, (part, self.at), chunk_rows, |at| wanted.contains(&at))?;
+        let batches = loaded.batches(self.fields)?;
+        batches.iter().all(|batch| batch.suits(self.weight)).then_some((loaded, batches))
+    }
+
+    /// Whether the `batches` of a chunk may be used for `part`.
+    fn verify(&mut self, batches: &[Batch], part: &KeyRange) -> Result<bool, S::Error> {
+        let is_right =
+            !self.verifies || check::are_equal(batches, self.fields, self.stored, part, self.at)?;
+        self.outcome.has_mismatch |= !is_right;
+        Ok(is_right)
+    }
+
+    /// Gives the `batches` of a chunk to the consumer, and returns the number of their rows.
+    fn pass_on(&mut self, batches: &[Batch], part: &KeyRange) -> u64 {
+        let rows = batches.iter().map(|batch| batch.visible_rows() as u64).sum();
+        batches.iter().for_each(|batch| self.consumer.batch(batch));
+        self.outcome.cached_rows += rows;
+        self.outcome.chunk_starts.push(part.start().clone());
+        rows
     }
 
     /// Whether it only asks for the usual fields to be cached, as the end of an import does. Its sign is the field with the
@@ -158,6 +255,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
                 let part = part.clone();
                 return match why {
                     Miss::OtherFields => self.refill(chunk, &part),
+                    Miss::TooOld => self.stream(&part, why),
                     _ => self.scan(&part, why),
                 };
             }
@@ -187,20 +285,15 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
             Some(_) => return Ok(Some(Miss::TooHeavy)),
             None => return Ok(Some(Miss::OtherFields)),
         };
-        if self.verifies && !check::are_equal(&batches, self.fields, self.stored, part, self.at)? {
-            self.outcome.has_mismatch = true;
+        if !self.verify(&batches, part)? {
             return Ok(Some(Miss::Wrong));
         }
         if !self.is_warm_up() {
             chunk.base.note_use(positions);
         }
-        for batch in &batches {
-            self.outcome.cached_rows += batch.visible_rows() as u64;
-            self.consumer.batch(batch);
-        }
-        self.outcome.chunk_starts.push(part.start().clone());
+        let rows = self.pass_on(&batches, part);
         if cut.is_none()
-            && chunk.base.is_sparse(batches.iter().map(Batch::visible_rows).sum())
+            && chunk.base.is_sparse(rows as usize)
             && let Some(before) = self.outcome.last_sparse.replace(part.clone())
             && before.end() == part.start()
         {
@@ -225,7 +318,21 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         // Its successor may need its memory.
         drop(chunk);
         if !self.make_room() || !self.ticket.watches(&whole) {
-            return self.scan(part, Miss::OtherFields);
+            return self.stream(part, Miss::OtherFields);
+        }
+        let mut rest = part.clone();
+        while let OnDisk::Read(read, loaded) = self.read_disk(&rest, &self.kept_fields(&former))? {
+            if *part == whole {
+                if rest == whole {
+                    self.ticket.remove(whole.start());
+                }
+                self.keep_loaded(*loaded, &former);
+            }
+            let Some(next) = rest.beyond(&read) else { return Ok(part.end().clone()) };
+            rest = next;
+        }
+        if rest != *part {
+            return Ok(rest.start().clone());
         }
         self.outcome.why.get_or_insert(Miss::OtherFields);
         self.ticket.remove(whole.start());
@@ -233,9 +340,21 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
     }
 
     fn fill(&mut self, gap: &KeyRange, has_neighbour: bool) -> Result<Reached, S::Error> {
-        let reached = self.build(gap, gap, &Former::default(), has_neighbour)?;
-        self.outcome.why.get_or_insert(Miss::NotYet);
-        Ok(reached)
+        let former = Former::default();
+        match self.read_disk(gap, &[])? {
+            OnDisk::Read(part, loaded) => {
+                let (first, chunk_rows) = (&loaded.parts[0].1, self.ticket.budget.chunk_rows);
+                if has_neighbour || part != *gap || !first.are_few(first.rows(), chunk_rows) {
+                    self.keep_loaded(*loaded, &former);
+                }
+                Ok(part.end().clone())
+            }
+            OnDisk::Lacking(part) => {
+                let reached = self.build(&part, &part, &former, has_neighbour || part != *gap)?;
+                self.outcome.why.get_or_insert(Miss::NotYet);
+                Ok(reached)
+            }
+        }
     }
 
     /// Makes chunks of the stored rows of `span`, and gives those of `wanted` to the consumer. It stops only between chunks.
@@ -303,30 +422,54 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
             Some(batch) => self.consumer.batch(batch),
             None => filling.pass_on(wanted, self.at, self.consumer),
         }
-        let (segment, budget) =
-            (parsed.without_large_columns(&former.too_large), &self.ticket.budget);
-        let usage = former.usage.carried(&former.fields, &segment.fields);
+        let span = KeyRange::new(start, end).expect("keys ascend");
+        let segment = parsed.without_large_columns(&former.too_large);
+        self.keep(span, filling.valid_from, segment, former, batch.is_some());
+    }
+
+    fn keep_loaded(&self, loaded: Loaded, former: &Former) {
+        for (span, segment) in loaded.parts {
+            self.keep(span, loaded.valid_from, segment, former, true);
+        }
+    }
+
+    /// Adds the newest rows of the snapshot to the cache.
+    fn keep(
+        &self,
+        span: KeyRange,
+        valid_from: Timestamp,
+        segment: Segment,
+        former: &Former,
+        has_served: bool,
+    ) {
+        let (usage, budget) =
+            (former.usage.carried(&former.fields, &segment.fields), &self.ticket.budget);
         // The columns count as read only if they can serve the same query again.
-        if batch.is_some()
+        if has_served
             && !self.is_warm_up()
             && let Some(positions) = segment.positions(self.fields)
         {
             usage.note(segment.used_by(&positions), budget.now());
         }
-        let span = KeyRange::new(start, end).expect("keys ascend");
-        if let Some(base) = Base::new(span, filling.valid_from, segment, usage, budget) {
+        if let Some(base) = Base::new(span, valid_from, segment, usage, budget) {
             self.ticket.add(base);
         }
+    }
+
+    /// The fields that the successor of a chunk should have too.
+    fn kept_fields(&self, former: &Former) -> Vec<Field> {
+        let has_spare_room = self.ticket.budget.has_spare_room();
+        (0..former.fields.len())
+            .filter(|column| has_spare_room || former.usage.read_at(*column).is_some())
+            .map(|column| former.fields[column].clone())
+            .collect()
     }
 
     /// The first query of some rows waits only for its own fields. One that needs others shows that questions vary, so it
     /// adds the usual fields too.
     fn parse(&self, filling: &Filling, former: &Former) -> Option<Segment> {
         let has_spare_room = self.ticket.budget.has_spare_room();
-        let kept: Vec<Field> = (0..former.fields.len())
-            .filter(|column| has_spare_room || former.usage.read_at(*column).is_some())
-            .map(|column| former.fields[column].clone())
-            .collect();
+        let kept = self.kept_fields(former);
         let reads_records = self.fields.iter().any(|field| matches!(field, Field::Path(..)));
         let usual = if reads_records { filling.rows.usual_fields().collect() } else { Vec::new() };
         let adds_usual = has_spare_room && (self.is_warm_up() || !former.fields.is_empty());

@@ -6,6 +6,7 @@ use isotherm_plan::batch::{
     Batch, BatchBuilder, Column, Extractor, Field, KeyColumn, Records, Run, Step,
 };
 use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
+use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -13,6 +14,8 @@ use std::sync::Arc;
 const FIELDS_MAX: usize = 64;
 /// Most bytes of the columns of a segment. Only paths that overlap can reach it.
 const BYTES_MAX: usize = 16 << 20;
+/// A chunk is divided when its columns have grown to this size.
+const CHUNK_BYTES_MAX: usize = 4 << 20;
 /// A column with so many bytes per row is cheap to keep, even if the rows have nothing else.
 const SHORT_BYTES: usize = 64;
 
@@ -23,19 +26,19 @@ pub(crate) type Position = Option<usize>;
 pub(crate) struct Segment {
     /// The first is [`Field::Key`]. If there is a path, the second is [`Field::Broken`], which SQL reads beside any path.
     pub fields: Arc<[Field]>,
-    columns: Vec<Arc<Column>>,
+    pub columns: Vec<Arc<Column>>,
     /// Fields that were parsed and not kept, so that no query builds the chunk again for them. A merge forgets them.
     pub too_large: Vec<Field>,
     /// The rows that expire, by their deadline.
-    deadlines: Vec<(Timestamp, u16)>,
-    mixture: Mixture,
+    pub deadlines: Vec<(Timestamp, u16)>,
+    pub mixture: Mixture,
     /// The mean size of the rows that were first parsed.
     pub row_bytes: usize,
 }
 
 /// What the rows may have. That decides which fields need no column of their own.
-#[derive(Clone, Copy, Default, PartialEq)]
-struct Mixture {
+#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Mixture {
     has_strings: bool,
     has_hashes: bool,
     has_other_case: bool,
@@ -263,8 +266,40 @@ impl Segment {
 
     /// A copy of some of its `rows`. `None` if it is too large.
     pub fn part(&self, rows: Range<usize>) -> Option<Self> {
-        let runs = [(0, rows)];
+        let mut runs = Vec::new();
+        push_run(&mut runs, 0, rows);
         Self::splice([self, self], &runs, &runs)
+    }
+
+    /// Its rows within `span`.
+    pub fn rows_in(&self, span: &KeyRange) -> Range<usize> {
+        let end = if span.end().is_empty() { self.rows() } else { self.keys().rank(span.end()) };
+        self.keys().rank(span.start())..end
+    }
+
+    /// Divides the rows of `span` evenly, if they are too many or too large for one chunk.
+    pub fn divided(self, span: &KeyRange, chunk_rows: usize) -> Option<Vec<(KeyRange, Self)>> {
+        let rows = self.rows();
+        let count =
+            rows.div_ceil(chunk_rows).max(self.size_bytes().div_ceil(CHUNK_BYTES_MAX)).min(rows);
+        if count <= 1 {
+            return Some(vec![(span.clone(), self)]);
+        }
+        let bound = |row: usize| match row {
+            0 => span.start().clone(),
+            _ if row == rows => span.end().clone(),
+            _ => self.key(row),
+        };
+        let part = |part: usize| {
+            let (first, end) = (rows * part / count, rows * (part + 1) / count);
+            Some((KeyRange::new(bound(first), bound(end)).ok()?, self.part(first..end)?))
+        };
+        (0..count).map(part).collect()
+    }
+
+    /// Whether so many of its `rows` fill only a small part of a chunk.
+    pub fn are_few(&self, rows: usize, chunk_rows: usize) -> bool {
+        4 * rows < chunk_rows.min(CHUNK_BYTES_MAX / self.row_bytes.max(1))
     }
 
     /// Rows of two segments with the same fields. The `key_runs` have the same keys as the `runs`.
@@ -362,14 +397,13 @@ impl Segment {
         let missing = || Arc::new(BatchBuilder::missing_column(self.rows()));
         let column = |at: &Position| at.map_or_else(missing, |at| self.columns[at].clone());
         let columns = positions.iter().map(column).collect();
-        let (keys, mut hidden) = (self.keys(), hidden.to_vec());
+        let mut hidden = hidden.to_vec();
         hidden.extend(
             self.deadlines.iter().take_while(|(deadline, _)| *deadline <= at).map(|(_, row)| row),
         );
         if let Some(span) = within {
-            let end = if span.end().is_empty() { self.rows() } else { keys.rank(span.end()) };
-            hidden
-                .extend((0..keys.rank(span.start())).chain(end..self.rows()).map(|row| row as u16));
+            let Range { start, end } = self.rows_in(span);
+            hidden.extend((0..start).chain(end..self.rows()).map(|row| row as u16));
         }
         hidden.sort_unstable();
         hidden.dedup();

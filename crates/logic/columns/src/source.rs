@@ -50,6 +50,32 @@ pub trait StoredRows {
     ) -> Result<Option<Key>, Self::Error> {
         self.visit(span, at, see)
     }
+
+    /// The first chunk on disk that overlaps `span`.
+    fn disk_chunk(&self, _span: &KeyRange) -> Option<Box<dyn DiskChunk + '_>> {
+        None
+    }
+}
+
+/// A chunk on disk, which together with its patches equals the rows of a snapshot. It has no errors, only `None`, because the rows
+/// can always be read in its place.
+pub trait DiskChunk {
+    /// Its keys.
+    fn span(&self) -> &KeyRange;
+
+    /// One of the [`Image::sections`](crate::Image::sections).
+    fn section(&self, number: usize) -> Option<Vec<u8>>;
+
+    /// Like [`StoredRows::visit`] for those rows of a `part` that have changed since it was built. They are at most 32,768.
+    fn patches(
+        &self,
+        part: &KeyRange,
+        at: Timestamp,
+        see: &mut dyn FnMut(StoredRow<'_>),
+    ) -> Option<()>;
+
+    /// Reports that its bytes have an unknown format.
+    fn discard(&self);
 }
 
 /// Takes each visible row once, alone or in a batch, and in any order.

@@ -279,6 +279,7 @@ impl<S: RowSource> Reader<S> {
         lane.fold = fold;
         metrics::counter!(names::SCANNED_ROWS).increment(work.rows);
         metrics::counter!(names::COLUMN_ROWS).increment(work.cached_rows);
+        metrics::counter!(names::COLUMN_DISK_ROWS).increment(work.disk_rows);
         if let Some(miss) = work.miss {
             metrics::counter!(names::COLUMN_MISSES, "reason" => miss.describe().0)
                 .increment(work.rows - work.cached_rows);

@@ -20,6 +20,8 @@ pub struct Work {
     pub rows: u64,
     /// Those of them that came from cached columns.
     pub cached_rows: u64,
+    /// Those of these whose columns were on disk.
+    pub disk_rows: u64,
     /// Why the others did not.
     pub miss: Option<Miss>,
     /// Bytes of the keys and values of the others.
@@ -36,6 +38,7 @@ impl AddAssign for Work {
     fn add_assign(&mut self, more: Self) {
         self.rows += more.rows;
         self.cached_rows += more.cached_rows;
+        self.disk_rows += more.disk_rows;
         self.miss = more.miss.or(self.miss);
         self.bytes += more.bytes;
         self.took += more.took;

@@ -3,8 +3,8 @@
 use crate::results::Work;
 use crate::{Part, SliceBudget};
 use isotherm_aggregate::{AggregateError, Job, JobFold, PausedFold};
-use isotherm_columns::{ColumnCache, Consumer, Miss, Outcome, Read, StoredRows, Ticket, Version};
-use isotherm_plan::batch::Batch;
+use isotherm_columns::{Consumer, Miss, Outcome, Read, StoredRows, Ticket, Version};
+use isotherm_plan::batch::{Batch, Field};
 use isotherm_types::{KeyRange, Timestamp};
 use parking_lot::Mutex;
 use std::ops::ControlFlow;
@@ -38,10 +38,9 @@ impl Slice {
         }
     }
 
-    /// Whether its first rows will come from `cache`.
-    pub fn begins_in(&self, cache: &ColumnCache) -> bool {
-        let columns = self.aggregate.columns().filter(|_| !self.no_index);
-        columns.is_some_and(|wanted| cache.serves(self.part.span.start(), wanted, self.at))
+    /// The fields that it would take from columns, and its work per row.
+    pub fn columns(&self) -> Option<(&[Field], usize)> {
+        self.aggregate.columns().filter(|_| !self.no_index)
     }
 
     /// Folds the first rows until the budget is spent. With a `ticket` it uses cached columns and adds to them; if it
@@ -95,6 +94,7 @@ impl Slice {
                 rows,
                 bytes: *bytes,
                 cached_rows: *cached_rows,
+                disk_rows: outcome.disk_rows,
                 miss,
                 took: started.elapsed(),
                 ..Work::default()

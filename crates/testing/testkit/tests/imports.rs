@@ -25,7 +25,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-query", &["aggregate", "columns", "plan", "task", "memory", "types"]),
     // Aggregates that follow changes, in memory only.
     ("isotherm-index", &["aggregate", "types"]),
-    ("isotherm-columns", &["plan", "types"]),
+    ("isotherm-columns", &["codec", "plan", "types"]),
     // Knows files, and not where the rows come from.
     ("isotherm-backup", &["types"]),
     // Reads files, and does not know where the rows go.
@@ -51,6 +51,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "aggregate",
             "codec",
             "columns",
+            "plan",
             "index",
             "proto",
             "query",

@@ -101,10 +101,19 @@ pub struct StoreTuning {
     pub index_memory_bytes: usize,
     /// Memory for cached columns, in bytes; 0: none are cached.
     pub column_memory_bytes: usize,
+    /// Disk space for stored columns, in bytes; 0: none are stored.
+    pub column_disk_bytes: u64,
     /// Rows of a chunk of cached columns.
     pub column_chunk_rows: usize,
     /// Every answer of an index is compared with the rows before it is given.
     pub verify_indexes: bool,
+}
+
+impl StoreTuning {
+    /// The pause between two rounds of background work that follows the writes: a second, and less in tests.
+    pub(crate) fn round_interval(&self) -> Duration {
+        (self.flush_interval / 10).clamp(Duration::from_millis(50), Duration::from_secs(1))
+    }
 }
 
 impl Default for StoreTuning {
@@ -143,6 +152,7 @@ impl Default for StoreTuning {
             oracle_timeout: Duration::from_secs(2),
             index_memory_bytes: 256 << 20,
             column_memory_bytes: 256 << 20,
+            column_disk_bytes: 64 << 30,
             column_chunk_rows: 4096,
             verify_indexes: false,
         }

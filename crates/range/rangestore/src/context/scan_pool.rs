@@ -10,6 +10,7 @@ use super::RangeError;
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use isotherm_query::SliceBudget;
 use std::num::NonZero;
+use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -38,6 +39,8 @@ pub enum Priority {
 pub struct ScanPool {
     slices: Sender<Slice>,
     threads: usize,
+    /// Each caller holds a copy.
+    in_use: Arc<()>,
 }
 
 impl ScanPool {
@@ -45,7 +48,7 @@ impl ScanPool {
     pub fn start(priority: Priority) -> Self {
         let (slices, waiting) = bounded::<Slice>(QUEUED_MAX);
         if isotherm_task::is_simulated() {
-            return Self { slices, threads: 1 };
+            return Self { slices, threads: 1, in_use: Arc::default() };
         }
         let threads = available_parallelism().map_or(1, NonZero::get);
         let name = if priority == Priority::Low { "scan" } else { "columns" };
@@ -56,12 +59,17 @@ impl ScanPool {
                 tracing::error!(error = %error, "cannot start a scan thread");
             }
         }
-        Self { slices, threads }
+        Self { slices, threads, in_use: Arc::default() }
     }
 
     /// Number of slices that run concurrently.
     pub fn threads(&self) -> usize {
         self.threads
+    }
+
+    /// Whether a caller waits for a slice.
+    pub fn is_busy(&self) -> bool {
+        Arc::strong_count(&self.in_use) > 1
     }
 
     /// Runs a slice on a scan thread and waits for its result. The slice must end when its budget is spent,
@@ -71,6 +79,7 @@ impl ScanPool {
         &self,
         slice: impl FnOnce(&mut SliceBudget<'_>) -> T + Send + 'static,
     ) -> Result<T, RangeError> {
+        let _in_use = self.in_use.clone();
         let (done, result) = oneshot::channel();
         let slice: Slice = Box::new(move || {
             if !done.is_closed() {
@@ -114,7 +123,6 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use super::*;
-    use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
 
     #[tokio::test]

@@ -99,6 +99,8 @@ pub struct StoreContext {
     pub column_scans: ScanPool,
     /// The memory for the cached columns of all replicas.
     pub columns: Arc<isotherm_columns::Budget>,
+    /// The CPU time that stored columns have taken in the background, in microseconds.
+    pub column_build_micros: AtomicU64,
     /// Slots for outgoing snapshots.
     pub snapshots_out: Arc<Semaphore>,
     /// Rate of all outgoing snapshots together.
@@ -134,7 +136,7 @@ impl StoreContext {
         self.log.note_memory();
         Pool::LogEntries.report(isotherm_raft::log_store::tails_bytes());
         Pool::Results.report(self.large_results.size_bytes());
-        Pool::Columns.report(self.columns.used());
+        Pool::Columns.report(self.columns.used() + self.data.chunks().usage().memory_bytes);
     }
 
     /// Creates the services of a store that keeps staged snapshots in `staging`.
@@ -194,6 +196,7 @@ impl StoreContext {
             watchers: Watchers::default(),
             scans: ScanPool::start(Priority::Low),
             column_scans: ScanPool::start(Priority::Normal),
+            column_build_micros: AtomicU64::new(0),
             events: Events::default(),
             faults,
             tasks,

@@ -1,89 +1,77 @@
-//! The stored rows as cached columns read them, and the comparison of both.
+//! What a replica knows of its columns, and their comparison with the rows.
 
 use super::Replica;
+use super::column_source::Stored;
 use crate::context::RangeError;
-use crate::load::ScannedRows;
 use crate::metrics as names;
-use isotherm_columns::{StoredRow, StoredRows, Version};
-use isotherm_storage::{DataSnapshot, StorageError, Visited};
+use isotherm_columns::Want;
+use isotherm_plan::batch::Field;
 use isotherm_types::{Key, KeyRange, Timestamp};
-use std::cell::{OnceCell, RefCell};
-use std::ops::ControlFlow;
+use std::hash::BuildHasher;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
-/// A span with more bytes on disk is read without filling the block cache.
-const LARGE_BYTES: u64 = 64 << 20;
-/// The same if its rows become chunks. Those of a smaller span may be too few for that.
-const LARGE_CACHED_BYTES: u64 = 1 << 20;
-
-/// A snapshot that notes what is read of it, for the load of the range.
-pub(super) struct Stored<'a> {
-    snapshot: &'a DataSnapshot,
-    /// All that is still to be read.
-    span: &'a KeyRange,
-    /// Its size on disk.
-    bytes: OnceCell<u64>,
-    /// The number of examined rows, and a sample of the visible ones.
-    pub examined: RefCell<(u64, ScannedRows)>,
+/// Hints about the columns of a replica on disk. No result depends on them.
+#[derive(Default)]
+pub(super) struct DiskColumns {
+    is_complete: AtomicBool,
+    /// The [bits](query_bit) of the queries whose last slice had to read mostly rows.
+    missed: AtomicU64,
 }
 
-impl<'a> Stored<'a> {
-    pub fn new(snapshot: &'a DataSnapshot, span: &'a KeyRange) -> Self {
-        Self { snapshot, span, bytes: OnceCell::new(), examined: RefCell::default() }
-    }
-
-    fn read(
-        &self,
-        span: &KeyRange,
-        at: Timestamp,
-        large_bytes: u64,
-        mut see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
-    ) -> Result<Option<Key>, StorageError> {
-        let is_large =
-            *self.bytes.get_or_init(|| self.snapshot.approximate_size(self.span)) > large_bytes;
-        let (examined, seen) = &mut *self.examined.borrow_mut();
-        self.snapshot.visit(
-            span,
-            at,
-            is_large,
-            |Visited { key, value, kind, expires_at, changed_at, newest, cost }| {
-                *examined += 1;
-                let visible = value.inspect(|_| seen.see(key)).map(|value| Version {
-                    value,
-                    kind,
-                    expires_at,
-                });
-                let newest =
-                    newest.map(|(value, kind, expires_at)| Version { value, kind, expires_at });
-                see(StoredRow { key, visible, newest, changed_at, cost })
-            },
-        )
-    }
+pub(super) fn query_bit(fields: &[Field]) -> u64 {
+    1 << (foldhash::quality::FixedState::default().hash_one(fields) % 64)
 }
 
-impl StoredRows for Stored<'_> {
-    type Error = StorageError;
-
-    fn visit(
-        &self,
-        span: &KeyRange,
-        at: Timestamp,
-        see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
-    ) -> Result<Option<Key>, StorageError> {
-        self.read(span, at, LARGE_BYTES, see)
-    }
-
-    fn visit_once(
-        &self,
-        span: &KeyRange,
-        at: Timestamp,
-        see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
-    ) -> Result<Option<Key>, StorageError> {
-        self.read(span, at, LARGE_CACHED_BYTES, see)
+impl DiskColumns {
+    pub fn note_slice(&self, query_bit: u64, has_missed: bool) {
+        if has_missed {
+            self.missed.fetch_or(query_bit, Relaxed);
+        } else {
+            self.missed.fetch_and(!query_bit, Relaxed);
+        }
     }
 }
 
 impl Replica {
+    /// What queries have read of the range, here or on its leader.
+    pub(crate) fn wanted_columns(&self) -> Vec<Want> {
+        self.columns.wants(&self.descriptor().span, &self.ctx.columns)
+    }
+
+    /// Whether there are [wanted columns](Self::wanted_columns), and all of them were on disk at the last check.
+    pub(crate) fn has_stored_columns(&self) -> bool {
+        self.disk_columns.is_complete.load(Relaxed)
+    }
+
+    pub(crate) fn set_has_stored_columns(&self, is_complete: bool) {
+        if !self.disk_columns.is_complete.swap(is_complete, Relaxed) && is_complete {
+            self.disk_columns.missed.store(0, Relaxed);
+        }
+    }
+
+    /// Whether the engine has rows of this replica, and will keep them.
+    pub(crate) fn has_lasting_rows(&self) -> bool {
+        self.applied_index() > 0
+            && !self.is_ending()
+            && !self.is_retired()
+            && !self.is_damaged()
+            && !self.is_installing_snapshot()
+    }
+
+    /// Whether a read from `key` on is likely to begin with columns, in memory or on disk.
+    pub(crate) fn begins_in_columns(
+        &self,
+        key: &Key,
+        wanted: (&[Field], usize),
+        at: Timestamp,
+    ) -> bool {
+        self.columns.serves(key, wanted, at)
+            || (self.disk_columns.missed.load(Relaxed) & query_bit(wanted.0) == 0
+                && self.ctx.data.chunks().first_in(&KeyRange::point(key)).is_some())
+    }
+
     /// Compares a random chunk with the rows. Returns whether they are equal; `None` without a chunk.
     pub(crate) async fn verify_chunk(self: &Arc<Self>) -> Result<Option<bool>, RangeError> {
         let (replica, random) = (self.clone(), fastrand::usize(..));
@@ -107,13 +95,20 @@ impl Replica {
         Ok(Some(is_equal))
     }
 
-    pub(super) fn report_wrong_columns(&self) {
+    pub(crate) fn report_wrong_columns(&self) {
         metrics::counter!(names::INDEX_MISMATCHES).increment(1);
         tracing::error!(
             range_id = %self.range,
             replica_id = %self.id,
             "cached columns differ from the rows: they are dropped, and earlier totals may have been wrong; report this"
         );
+        // The chunks in memory may be copies of these.
+        self.ctx
+            .data
+            .chunks()
+            .list(&self.descriptor().span)
+            .iter()
+            .for_each(|chunk| chunk.discard());
         self.columns.clear();
     }
 }
@@ -125,9 +120,10 @@ mod tests {
     use super::*;
     use crate::context::StoreTuning;
     use crate::testing::{Cluster, put};
-    use isotherm_columns::{Consumer, Outcome, Read};
-    use isotherm_plan::batch::{Batch, Field};
+    use isotherm_columns::{Consumer, Outcome, Read, Version};
+    use isotherm_plan::batch::Batch;
     use isotherm_types::{RowChange, ValueKind};
+    use std::ops::ControlFlow;
 
     struct Ignore;
 

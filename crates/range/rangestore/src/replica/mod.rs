@@ -34,6 +34,7 @@
 mod apply;
 mod background;
 mod catch_up;
+mod column_source;
 mod columns;
 mod damage;
 mod disk_space;
@@ -76,6 +77,7 @@ mod test_access;
 mod tombstone;
 mod write_cost;
 
+pub(crate) use column_source::{OnDisk, Stored};
 pub use damage::{DAMAGED, LOG_LOSS, is_noted_lossy, note_lossy};
 pub use feed::{ChangePage, ChangeRead, Quiet};
 pub use hibernation::{Hibernation, Phase, WakeReason};
@@ -172,6 +174,7 @@ pub struct Replica {
     indexes: Indexes,
     /// The cached columns of the applied state.
     pub(crate) columns: Arc<isotherm_columns::ColumnCache>,
+    disk_columns: columns::DiskColumns,
     snapshots: Snapshots,
     damage: Damage,
     gate: SplitGate,
@@ -214,6 +217,7 @@ impl Replica {
             feed: Feed::new(&state),
             columns: state.columns.clone(),
             indexes: Indexes::new(state.indexes.clone()),
+            disk_columns: columns::DiskColumns::default(),
             snapshots: Snapshots::default(),
             damage: Damage::default(),
             value_sizes: state.value_sizes.clone(),

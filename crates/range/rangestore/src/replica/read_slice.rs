@@ -1,7 +1,8 @@
 //! Reads for the executor of queries: rows and cached columns are folded on a scan thread.
 
 use super::Replica;
-use super::columns::Stored;
+use super::column_source::Stored;
+use super::columns::query_bit;
 use super::read::WhenAsleep;
 use crate::context::RangeError;
 use isotherm_columns::Miss;
@@ -23,8 +24,11 @@ impl Replica {
             takes_columns.map(|()| self.columns.ticket(&part.span, &self.ctx.columns)),
             tuning.verify_indexes,
         );
-        let pool =
-            if slice.begins_in(&self.columns) { &self.ctx.column_scans } else { &self.ctx.scans };
+        let query = slice.columns().map_or(0, |(fields, _)| query_bit(fields));
+        let is_quick = slice
+            .columns()
+            .is_some_and(|wanted| self.begins_in_columns(part.span.start(), wanted, at));
+        let pool = if is_quick { &self.ctx.column_scans } else { &self.ctx.scans };
         let fold = move |snapshot: &DataSnapshot, owned, _, budget: &mut SliceBudget<'_>| {
             if owned != slice.part.span {
                 return Ok(None);
@@ -43,6 +47,7 @@ impl Replica {
         if outcome.has_mismatch {
             self.report_wrong_columns();
         }
+        self.disk_columns.note_slice(query, outcome.scanned_rows > outcome.cached_rows);
         outcome.chunk_starts.iter().for_each(|key| seen.see(key));
         self.load.note_scan(
             examined + outcome.cached_rows / CACHED_ROWS_PER_ROW,

@@ -59,7 +59,8 @@ impl Flusher {
             }
             was_disk_low = is_disk_low;
             let unflushed = self.ctx.data.unflushed_bytes();
-            let dirty = self.replicas.all().iter().any(|r| r.applied_index() > r.durable_index());
+            let dirty = self.ctx.data.chunks().needs_flush()
+                || self.replicas.all().iter().any(|r| r.applied_index() > r.durable_index());
             if !dirty {
                 clean_since = Instant::now();
                 continue;

@@ -5,7 +5,7 @@ use super::admin::RangeAdmin;
 use super::admission::Admission;
 use super::campaign::Campaigner;
 use super::collect::Collector;
-use super::columns::trim_columns;
+use super::columns::{ColumnKeeper, drop_columns_if_short, trim_columns, watch_column_space};
 use super::compaction_watch::watch_compactions;
 use super::expiry::{Refiller, Sweeper};
 use super::find_replicas::{Found, find_replicas};
@@ -57,6 +57,8 @@ impl Store {
                     ctx.data_flushes.check()?;
                     // Before the replicas: an install that is finished below relies on the safe point.
                     ctx.safe_point.load()?;
+                    // Before the replay, whose patches would take space too.
+                    drop_columns_if_short(&ctx);
                     find_replicas(&ctx)
                 };
                 isotherm_task::blocking(find)
@@ -146,6 +148,8 @@ impl Store {
         let verifier = verify_indexes(ctx.clone(), replicas.clone(), self.indexes.subscribe());
         self.spawn_until_stop("verification of indexes", verifier);
         self.spawn_until_stop("cached columns", trim_columns(ctx.clone(), replicas.clone()));
+        self.spawn_until_stop("stored columns", ColumnKeeper::new(ctx, replicas).run());
+        self.spawn_until_stop("space of stored columns", watch_column_space(ctx.clone()));
         self.spawn_until_stop("stall watch", StallWatch::new(ctx, replicas).run());
         // In a simulation RocksDB starts no compactions.
         if ctx.tuning.disk_reserve_bytes > 0 && !isotherm_task::is_simulated() {

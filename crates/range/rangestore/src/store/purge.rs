@@ -23,8 +23,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Purges the logs of `replicas` until the store stops.
 pub async fn purge_logs(ctx: Arc<StoreContext>, replicas: Arc<ReplicaTable>) {
-    let interval =
-        (ctx.tuning.flush_interval / 10).clamp(Duration::from_millis(50), Duration::from_secs(1));
+    let interval = ctx.tuning.round_interval();
     while ctx.stop.run_until_cancelled(tokio::time::sleep(interval)).await.is_some() {
         ctx.stop.run_until_cancelled(purge_all(&ctx, &replicas)).await;
     }

@@ -149,14 +149,17 @@ impl RowSource for Store {
         let mut pool = &self.ctx.scans;
         if let Some(ColumnRead { range, fields, at }) = cached
             && let Ok(replica) = self.replicas.find(range)
-            && !replica.columns.is_empty()
         {
             if let Some(cuts) =
                 replica.columns.cuts(&span, (fields, at), self.threads(), CHUNKS_MIN)
             {
                 return span.split_at(&cuts).unwrap_or_else(|| vec![span]);
             }
-            pool = &self.ctx.column_scans;
+            if !replica.columns.is_empty()
+                || replica.begins_in_columns(span.start(), (fields, 1), at)
+            {
+                pool = &self.ctx.column_scans;
+            }
         }
         let (data, whole) = (self.ctx.data.clone(), span.clone());
         let threads = self.threads();
@@ -166,6 +169,14 @@ impl RowSource for Store {
             if parts < 2 {
                 return None;
             }
+            // A cut through a stored chunk would have it read twice.
+            let stored = data.chunks().list(&whole);
+            if stored.len() >= parts
+                && stored[0].span.hull(&stored[stored.len() - 1].span).covers(&whole)
+            {
+                let start = |part: usize| stored[stored.len() * part / parts].span.start().clone();
+                return whole.split_at(&Vec::from_iter((1..parts).map(start)));
+            }
             whole.split_at(&data.snapshot().cuts(&whole, parts).ok()?)
         };
         pool.run(cut).await.ok().flatten().unwrap_or_else(|| vec![span])
@@ -173,7 +184,7 @@ impl RowSource for Store {
 
     fn begins_in_columns(&self, read: ColumnRead<'_>, weight: usize, span: &KeyRange) -> bool {
         let replica = self.replicas.find(read.range);
-        replica.is_ok_and(|of| of.columns.serves(span.start(), (read.fields, weight), read.at))
+        replica.is_ok_and(|of| of.begins_in_columns(span.start(), (read.fields, weight), read.at))
     }
 
     async fn read_index(

@@ -162,7 +162,10 @@ pub fn roll_forward(
         std::fs::hard_link(&file.path, &path).map_err(StorageError::from)?;
         linked.push(SnapshotFile { path, ..file.clone() });
     }
-    ctx.data.ingest(&linked)?;
+    let ingested = ctx.data.ingest(&linked);
+    // One may have been built of the empty span.
+    ctx.data.chunks().drop_span(&header.descriptor.span)?;
+    ingested?;
     ctx.faults.install_step(2)?;
     let mut batch = DataBatch::new();
     batch.put_local(&LocalKey::Descriptor(key.range), &codec::encode(&header.descriptor));

@@ -1,9 +1,9 @@
 //! Frees the memory of cached columns that nobody reads.
 
-use super::replica_table::ReplicaTable;
 use crate::context::StoreContext;
 use crate::metrics as names;
 use crate::replica::Replica;
+use crate::store::replica_table::ReplicaTable;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,0 +1,96 @@
+//! The bytes of a chunk on disk: a section that describes it, and then one for each column.
+
+use crate::segment::{Mixture, Segment};
+use crate::source::DiskChunk;
+use isotherm_plan::batch::{Column, Field, ROWS_MAX};
+use isotherm_types::Timestamp;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// The first byte. It changes with the layout, and also if a row would be parsed into other cells. Chunks of any other format are
+/// built again, so that needs no migration.
+pub(crate) const FORMAT: u8 = 1;
+/// Memory of a decoded description.
+const MEMORY_MAX: usize = 1 << 20;
+
+#[derive(Serialize, Deserialize)]
+struct Record {
+    valid_from: Timestamp,
+    rows: usize,
+    row_bytes: usize,
+    fields: Vec<Field>,
+    too_large: Vec<Field>,
+    mixture: Mixture,
+    deadlines: Vec<(Timestamp, u16)>,
+}
+
+/// What the first section says.
+pub(crate) struct Description {
+    /// The chunk has no change above this timestamp.
+    pub valid_from: Timestamp,
+    rows: usize,
+    /// It has no columns, so it can only be asked for its fields.
+    pub outline: Segment,
+}
+
+pub(crate) fn encode(segment: &Segment, valid_from: Timestamp) -> Vec<Vec<u8>> {
+    let record = Record {
+        valid_from,
+        rows: segment.rows(),
+        row_bytes: segment.row_bytes,
+        fields: segment.fields.to_vec(),
+        too_large: segment.too_large.clone(),
+        mixture: segment.mixture,
+        deadlines: segment.deadlines.clone(),
+    };
+    let mut first = vec![FORMAT];
+    bincode::serde::encode_into_std_write(record, &mut first, bincode::config::standard())
+        .expect("plain data encodes into memory");
+    [first].into_iter().chain(segment.columns.iter().map(|column| column.encode())).collect()
+}
+
+fn decode_section<T>(
+    chunk: &dyn DiskChunk,
+    number: usize,
+    decode: impl FnOnce(&[u8]) -> Option<T>,
+) -> Option<T> {
+    let decoded = decode(&chunk.section(number)?);
+    if decoded.is_none() {
+        chunk.discard();
+    }
+    decoded
+}
+
+impl Description {
+    pub fn of(chunk: &dyn DiskChunk) -> Option<Self> {
+        decode_section(chunk, 0, Self::decode)
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (record, _) =
+            isotherm_codec::decode_prefix(bytes.strip_prefix(&[FORMAT])?, MEMORY_MAX).ok()?;
+        let Record { valid_from, rows, row_bytes, fields, too_large, mixture, deadlines } = record;
+        let is_valid = rows <= ROWS_MAX
+            && u32::try_from(row_bytes).is_ok()
+            && fields.first() == Some(&Field::Key)
+            && (1..fields.len()).all(|at| !fields[..at].contains(&fields[at]))
+            && deadlines.iter().all(|(_, row)| usize::from(*row) < rows);
+        let (fields, columns) = (fields.into(), Vec::new());
+        let outline = Segment { fields, columns, too_large, deadlines, mixture, row_bytes };
+        is_valid.then_some(Self { valid_from, rows, outline })
+    }
+
+    /// Reads the keys, and the columns whose position `is_wanted`.
+    pub fn read(self, chunk: &dyn DiskChunk, is_wanted: impl Fn(usize) -> bool) -> Option<Segment> {
+        let (mut fields, mut columns) = (Vec::new(), Vec::new());
+        for at in (0..self.outline.fields.len()).filter(|at| *at == 0 || is_wanted(*at)) {
+            let decode = |bytes: &[u8]| {
+                Column::decode(bytes, self.rows)
+                    .filter(|own| matches!(own, Column::Keys(_)) == (at == 0))
+            };
+            columns.push(Arc::new(decode_section(chunk, 1 + at, decode)?));
+            fields.push(self.outline.fields[at].clone());
+        }
+        Some(Segment { fields: fields.into(), columns, ..self.outline })
+    }
+}

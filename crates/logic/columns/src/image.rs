@@ -1,0 +1,86 @@
+//! Makes the chunks that are stored on disk.
+
+use crate::budget::Budget;
+use crate::fill::Filling;
+use crate::format::{self, Description};
+use crate::load::Loaded;
+use crate::segment::Segment;
+use crate::source::{DiskChunk, StoredRows};
+use isotherm_plan::batch::Field;
+use isotherm_types::{KeyRange, Timestamp};
+use std::ops::ControlFlow;
+use std::slice;
+
+/// The content of a chunk on disk: the newest rows of a span in one snapshot.
+pub struct Image {
+    /// Its keys.
+    pub span: KeyRange,
+    /// Whether it has so few rows that it should be joined with a neighbour of the same kind.
+    pub is_sparse: bool,
+    /// The parts that can be read alone.
+    pub sections: Vec<Vec<u8>>,
+}
+
+/// Whether a `chunk` has to be built again for some of the `fields`.
+pub fn lacks_fields(chunk: &dyn DiskChunk, fields: &[Field]) -> bool {
+    Description::of(chunk).is_none_or(|Description { outline, .. }| {
+        fields
+            .iter()
+            .map(slice::from_ref)
+            .any(|one| outline.positions(one).is_none() && !outline.refuses(one))
+    })
+}
+
+impl Image {
+    /// Parses the first rows of `span`. Beside the `fields` it has those of the chunk that it replaces, and the usual ones,
+    /// which cost no query any time here.
+    pub fn of_rows<S: StoredRows>(
+        stored: &S,
+        span: &KeyRange,
+        fields: &[Field],
+        budget: &Budget,
+    ) -> Result<Self, S::Error> {
+        let mut filling = Filling::default();
+        let next = stored.visit_once(span, Timestamp::MAX, |row| {
+            if filling.is_full(budget.chunk_rows) {
+                return ControlFlow::Break(());
+            }
+            filling.push_newest(row);
+            ControlFlow::Continue(())
+        })?;
+        let (rows, is_last) = (&filling.rows, next.is_none());
+        let end = next.unwrap_or_else(|| span.end().clone());
+        let span = KeyRange::new(span.start().clone(), end).expect("keys ascend");
+        let former = stored.disk_chunk(&span).and_then(|chunk| Description::of(&*chunk));
+        let (kept, too_large) = former
+            .as_ref()
+            .map(|former| (&former.outline.fields[..], &former.outline.too_large[..]))
+            .unwrap_or_default();
+        let reads_records = fields.iter().any(|field| matches!(field, Field::Path(..)));
+        let usual = if reads_records { rows.usual_fields().collect() } else { Vec::new() };
+        let segment = match Segment::parse_for(rows, fields, kept, &usual, true) {
+            Some(segment) => segment.without_large_columns(too_large),
+            // The keys alone record that another attempt is useless.
+            None => Segment::parse(rows, [])
+                .expect("no column is too large")
+                .without_large_columns(fields),
+        };
+        let is_sparse = is_last && segment.are_few(segment.rows(), budget.chunk_rows);
+        Ok(Self { span, is_sparse, sections: format::encode(&segment, filling.valid_from) })
+    }
+
+    /// The successors of a `chunk`, which contain its patches. Only those are parsed.
+    pub fn of_patches(chunk: &dyn DiskChunk, budget: &Budget) -> Option<Vec<Self>> {
+        let (whole, chunk_rows) = ((chunk.span(), Timestamp::MAX), budget.chunk_rows);
+        let loaded = Loaded::of(chunk, Description::of(chunk)?, whole, chunk_rows, |_| true)?;
+        let image = |(span, segment): (KeyRange, Segment)| Self {
+            span,
+            is_sparse: segment.are_few(segment.rows(), chunk_rows),
+            sections: format::encode(
+                &segment.without_large_columns(&segment.too_large),
+                loaded.valid_from,
+            ),
+        };
+        Some(loaded.parts.into_iter().map(image).collect())
+    }
+}

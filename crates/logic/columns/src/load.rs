@@ -1,0 +1,80 @@
+//! Reads a chunk from disk, and applies its patches.
+
+use crate::format::Description;
+use crate::rows::Rows;
+use crate::segment::Segment;
+use crate::source::DiskChunk;
+use isotherm_plan::batch::{Batch, BatchBuilder, Field};
+use isotherm_types::{Key, KeyRange, Timestamp};
+
+/// Memory for the versions that patches have replaced after the timestamp of a read.
+const OLDER_BYTES_MAX: usize = 4 << 20;
+
+/// The newest rows of a span in a snapshot, as a scan would have left them.
+pub(crate) struct Loaded {
+    /// Several if the patches have added many rows.
+    pub parts: Vec<(KeyRange, Segment)>,
+    pub valid_from: Timestamp,
+    at: Timestamp,
+    /// The keys that have changed after `at`, and the rows that they had then.
+    too_new: Vec<Key>,
+    older: Rows,
+}
+
+impl Loaded {
+    /// Loads a `part` of a `chunk` for a read at `at`, with the columns whose position `is_wanted`.
+    pub fn of(
+        chunk: &dyn DiskChunk,
+        description: Description,
+        (part, at): (&KeyRange, Timestamp),
+        chunk_rows: usize,
+        is_wanted: impl Fn(usize) -> bool,
+    ) -> Option<Self> {
+        let mut valid_from = Some(description.valid_from).filter(|from| *from <= at)?;
+        let mut segment = description.read(chunk, is_wanted)?;
+        let too_large = std::mem::take(&mut segment.too_large);
+        if part != chunk.span() {
+            segment = segment.part(segment.rows_in(part))?;
+        }
+        let (mut keys, mut newest) = (Vec::new(), Rows::default());
+        let (mut too_new, mut older, mut older_bytes) = (Vec::new(), Rows::default(), 0);
+        chunk.patches(part, at, &mut |row| {
+            keys.push(row.key.to_vec());
+            valid_from = valid_from.max(row.changed_at);
+            if let Some(version) = row.newest {
+                newest.push(row.key, version);
+            }
+            if row.changed_at > at {
+                too_new.push(Key::copy_from_slice(row.key));
+                if let Some(version) = row.visible.filter(|_| older_bytes <= OLDER_BYTES_MAX) {
+                    older_bytes += version.value.len();
+                    older.push(row.key, version);
+                }
+            }
+        })?;
+        if !keys.is_empty() {
+            segment = segment.updated(&Vec::from_iter(keys.iter().map(Vec::as_slice)), &newest)?;
+        }
+        let mut parts = segment.divided(part, chunk_rows)?;
+        parts.iter_mut().for_each(|(_, segment)| segment.too_large.clone_from(&too_large));
+        (older_bytes <= OLDER_BYTES_MAX).then_some(Self { parts, valid_from, at, too_new, older })
+    }
+
+    /// The rows that the read sees. `None` if a patch has a field that the chunk was known to lack.
+    pub fn batches(&self, fields: &[Field]) -> Option<Vec<Batch>> {
+        let mut batches = Vec::new();
+        for (_, segment) in &self.parts {
+            let hidden = Vec::from_iter(self.too_new.iter().filter_map(|key| segment.find(key)));
+            batches.push(segment.batch(&segment.positions(fields)?, self.at, None, &hidden));
+        }
+        if self.older.count() > 0 {
+            let mut builder = BatchBuilder::new(fields, 0);
+            for (count, (key, row)) in (1..).zip(self.older.iter()) {
+                if builder.push(key, row.value, row.kind).ok()? || count == self.older.count() {
+                    batches.push(builder.take());
+                }
+            }
+        }
+        Some(batches)
+    }
+}

@@ -1,0 +1,127 @@
+//! A snapshot as columns read it: its rows, and its chunks on disk.
+
+use crate::load::ScannedRows;
+use isotherm_columns::{DiskChunk, StoredRow, StoredRows, Version};
+use isotherm_storage::{ChunkFile, ChunkView, DataSnapshot, StorageError, Visited};
+use isotherm_types::{Key, KeyRange, Timestamp};
+use std::cell::{OnceCell, RefCell};
+use std::ops::ControlFlow;
+
+/// A span with more bytes on disk is read without filling the block cache.
+const LARGE_BYTES: u64 = 64 << 20;
+/// The same if its rows become chunks. Those of a smaller span may be too few for that.
+const LARGE_CACHED_BYTES: u64 = 1 << 20;
+
+/// A snapshot that notes what is read of it, for the load of the range.
+pub struct Stored<'a> {
+    snapshot: &'a DataSnapshot,
+    /// All that is still to be read.
+    span: &'a KeyRange,
+    /// Its size on disk.
+    bytes: OnceCell<u64>,
+    /// The number of examined rows, and a sample of the visible ones.
+    pub examined: RefCell<(u64, ScannedRows)>,
+}
+
+impl<'a> Stored<'a> {
+    pub fn new(snapshot: &'a DataSnapshot, span: &'a KeyRange) -> Self {
+        Self { snapshot, span, bytes: OnceCell::new(), examined: RefCell::default() }
+    }
+
+    fn read(
+        &self,
+        span: &KeyRange,
+        at: Timestamp,
+        large_bytes: u64,
+        mut see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+    ) -> Result<Option<Key>, StorageError> {
+        let is_large =
+            *self.bytes.get_or_init(|| self.snapshot.approximate_size(self.span)) > large_bytes;
+        let (examined, seen) = &mut *self.examined.borrow_mut();
+        self.snapshot.visit(span, at, is_large, |row| {
+            *examined += 1;
+            if row.value.is_some() {
+                seen.see(row.key);
+            }
+            see(stored_row(row))
+        })
+    }
+}
+
+impl StoredRows for Stored<'_> {
+    type Error = StorageError;
+
+    fn visit(
+        &self,
+        span: &KeyRange,
+        at: Timestamp,
+        see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+    ) -> Result<Option<Key>, StorageError> {
+        self.read(span, at, LARGE_BYTES, see)
+    }
+
+    fn visit_once(
+        &self,
+        span: &KeyRange,
+        at: Timestamp,
+        see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+    ) -> Result<Option<Key>, StorageError> {
+        self.read(span, at, LARGE_CACHED_BYTES, see)
+    }
+
+    fn disk_chunk(&self, span: &KeyRange) -> Option<Box<dyn DiskChunk + '_>> {
+        Some(Box::new(OnDisk::new(self.snapshot.first_chunk(span)?)))
+    }
+}
+
+/// A stored chunk that discards itself at its first error, which says nothing about the rows.
+pub struct OnDisk<'a> {
+    view: ChunkView<'a>,
+    file: OnceCell<Option<ChunkFile>>,
+}
+
+impl<'a> OnDisk<'a> {
+    pub fn new(view: ChunkView<'a>) -> Self {
+        Self { view, file: OnceCell::new() }
+    }
+
+    fn or_discard<T>(&self, result: Result<T, StorageError>) -> Option<T> {
+        let discard = |error: &StorageError| {
+            tracing::debug!(chunk = self.view.chunk().id, %error, "a stored chunk cannot be read");
+            self.discard();
+        };
+        result.inspect_err(discard).ok()
+    }
+}
+
+impl DiskChunk for OnDisk<'_> {
+    fn span(&self) -> &KeyRange {
+        &self.view.chunk().span
+    }
+
+    fn section(&self, number: usize) -> Option<Vec<u8>> {
+        let file = self.file.get_or_init(|| self.or_discard(self.view.open())).as_ref()?;
+        self.or_discard(file.section(number))
+    }
+
+    fn patches(
+        &self,
+        part: &KeyRange,
+        at: Timestamp,
+        see: &mut dyn FnMut(StoredRow<'_>),
+    ) -> Option<()> {
+        self.or_discard(self.view.visit_patches(part, at, |row| see(stored_row(row)))).map(drop)
+    }
+
+    fn discard(&self) {
+        self.view.chunk().discard();
+    }
+}
+
+#[inline]
+fn stored_row(row: Visited<'_>) -> StoredRow<'_> {
+    let Visited { key, value, kind, expires_at, changed_at, newest, cost } = row;
+    let visible = value.map(|value| Version { value, kind, expires_at });
+    let newest = newest.map(|(value, kind, expires_at)| Version { value, kind, expires_at });
+    StoredRow { key, visible, newest, changed_at, cost }
+}

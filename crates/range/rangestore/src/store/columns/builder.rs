@@ -1,0 +1,166 @@
+//! Reads and builds stored chunks on a scan thread, one at a time and within a share of the CPU.
+
+use super::space::has_room;
+use crate::context::{Floor, Purpose, StoreContext};
+use crate::metrics as names;
+use crate::replica::{OnDisk, Replica, Stored};
+use isotherm_columns::Image;
+use isotherm_plan::batch::Field;
+use isotherm_storage::{ChunkBuild, DataSnapshot, StorageError, StoredChunk};
+use isotherm_types::KeyRange;
+use rustix::time::{ClockId, clock_gettime};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+/// The share of the node's cores …
+const CPU_SHARE: f64 = 0.05;
+/// … that can be saved up for so long. So a new replica has its chunks soon, but endless work takes little from writers.
+const SAVED_UP: Duration = Duration::from_secs(30 * 60);
+/// The pause after a chunk could not be written, in rounds.
+const FAILURE_ROUNDS: u32 = 60;
+
+type Chunks = Vec<Arc<StoredChunk>>;
+
+/// Each method returns `None` if its work has to wait for a later round.
+pub(super) struct Builder {
+    ctx: Arc<StoreContext>,
+    /// When the share will have paid for all work so far.
+    paid_at: Instant,
+    paused_until: Instant,
+}
+
+fn thread_time() -> Duration {
+    if isotherm_task::is_simulated() {
+        return Duration::ZERO;
+    }
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
+}
+
+/// Blocking.
+fn store(
+    ctx: &StoreContext,
+    mut build: ChunkBuild,
+    images: &[Image],
+) -> Result<Chunks, StorageError> {
+    let bytes: usize = images.iter().flat_map(|image| &image.sections).map(Vec::len).sum();
+    let Ok(_room) = ctx.disk.reserve(bytes as u64, Floor::Ample, Purpose::Write) else {
+        return Ok(Vec::new());
+    };
+    images.iter().try_for_each(|image| build.add(&image.span, image.is_sparse, &image.sections))?;
+    build.finish()
+}
+
+impl Builder {
+    pub fn new(ctx: &Arc<StoreContext>) -> Self {
+        Self { ctx: ctx.clone(), paid_at: Instant::now(), paused_until: Instant::now() }
+    }
+
+    fn pay(&mut self, took: Duration) {
+        let cores = CPU_SHARE * self.ctx.scans.threads() as f64;
+        self.paid_at = self.paid_at.max(Instant::now()) + took.div_f64(cores);
+        self.ctx.column_build_micros.fetch_add(took.as_micros() as u64, Relaxed);
+        metrics::counter!(names::COLUMN_BUILD_MICROSECONDS).increment(took.as_micros() as u64);
+    }
+
+    async fn wait_for_share(&self) {
+        let debt = self.paid_at.saturating_duration_since(Instant::now() + SAVED_UP);
+        if !debt.is_zero() {
+            tokio::time::sleep(debt).await;
+        }
+    }
+
+    /// Runs `work` with a new snapshot.
+    pub async fn read<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce(&DataSnapshot) -> Option<T> + Send + 'static,
+    ) -> Option<T> {
+        self.wait_for_share().await;
+        let data = self.ctx.data.clone();
+        let timed = self.ctx.scans.run(move |_| {
+            let begun = thread_time();
+            (work(&data.snapshot()), thread_time() - begun)
+        });
+        let (result, took) = timed.await.ok()?;
+        self.pay(took);
+        result
+    }
+
+    /// Stores one chunk with the first rows of `span`.
+    pub async fn build(
+        &mut self,
+        replica: &Arc<Replica>,
+        span: &KeyRange,
+        fields: &Arc<[Field]>,
+    ) -> Option<Arc<StoredChunk>> {
+        let build = self.begin(span, has_room).await?;
+        // Checked after the begin, because a later delete of the rows ends the build.
+        if !replica.has_lasting_rows() || !replica.descriptor().span.overlaps(span) {
+            return None;
+        }
+        let (span, fields, budget) = (span.clone(), fields.clone(), self.ctx.columns.clone());
+        let parse = move |snapshot: &DataSnapshot| {
+            Some(Image::of_rows(&Stored::new(snapshot, &KeyRange::all()), &span, &fields, &budget))
+        };
+        // The span can reach into another range, so damage of rows is left to the scrub and to reads.
+        let image = self.read(parse).await?.ok()?;
+        self.finish(build, vec![image], "rows").await?.pop()
+    }
+
+    /// Replaces a chunk by some that contain its patches.
+    pub async fn merge(&mut self, chunk: &Arc<StoredChunk>) -> Option<Chunks> {
+        let build = self.begin(&chunk.span, |_| true).await?;
+        let (chunk, budget) = (chunk.clone(), self.ctx.columns.clone());
+        let merge = move |snapshot: &DataSnapshot| {
+            let images = Image::of_patches(&OnDisk::new(snapshot.view(chunk.clone())?), &budget);
+            if images.is_none() {
+                chunk.discard();
+            }
+            images
+        };
+        let images = self.read(merge).await?;
+        self.finish(build, images, "patches").await
+    }
+
+    /// Writers wait for the begin and for the end, so neither runs on a thread of low priority.
+    async fn begin(
+        &self,
+        span: &KeyRange,
+        is_allowed: fn(&StoreContext) -> bool,
+    ) -> Option<ChunkBuild> {
+        if Instant::now() < self.paused_until {
+            return None;
+        }
+        self.wait_for_share().await;
+        let (ctx, span) = (self.ctx.clone(), span.clone());
+        isotherm_task::blocking(move || is_allowed(&ctx).then(|| ctx.data.chunks().begin(&span)))
+            .await
+            .ok()?
+    }
+
+    async fn finish(
+        &mut self,
+        build: ChunkBuild,
+        images: Vec<Image>,
+        source: &'static str,
+    ) -> Option<Chunks> {
+        if isotherm_task::is_simulated() {
+            // Parsing takes no time there, so no write would ever meet a build.
+            tokio::time::sleep(Duration::from_millis(1 << fastrand::u32(..9))).await;
+        }
+        let ctx = self.ctx.clone();
+        let timed = isotherm_task::blocking(move || {
+            let begun = thread_time();
+            (store(&ctx, build, &images), thread_time() - begun)
+        });
+        let (stored, took) = timed.await.ok()?;
+        self.pay(took);
+        let pause = |error: &StorageError| {
+            tracing::warn!(%error, "cannot store columns: totals read the rows in their place");
+            self.paused_until = Instant::now() + self.ctx.tuning.round_interval() * FAILURE_ROUNDS;
+        };
+        let chunks = stored.inspect_err(pause).ok().filter(|chunks| !chunks.is_empty())?;
+        metrics::counter!(names::COLUMN_BUILDS, "from" => source).increment(chunks.len() as u64);
+        Some(chunks)
+    }
+}
