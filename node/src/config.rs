@@ -93,6 +93,8 @@ pub struct NodeTuning {
     pub index_memory_bytes: usize,
     /// Memory for cached columns, in bytes; 0: none are cached.
     pub column_memory_bytes: usize,
+    /// Disk space for stored columns, in bytes; 0: none are stored.
+    pub column_disk_bytes: u64,
     /// Rows of a chunk of cached columns.
     pub column_chunk_rows: usize,
     /// Rows that a backup reads between two pauses. The threads that serve clients encode and decode them.
@@ -125,6 +127,7 @@ impl Default for NodeTuning {
             request_memory_bytes: 256 << 20,
             index_memory_bytes: store.index_memory_bytes,
             column_memory_bytes: store.column_memory_bytes,
+            column_disk_bytes: store.column_disk_bytes,
             column_chunk_rows: store.column_chunk_rows,
             backup_page_bytes: 256 << 10,
             verify_indexes: store.verify_indexes,
@@ -189,6 +192,7 @@ impl NodeTuning {
             changed_keys_bytes: memory.bytes(Pool::ChangedKeys),
             index_memory_bytes: self.index_memory_bytes,
             column_memory_bytes: self.column_memory_bytes,
+            column_disk_bytes: self.column_disk_bytes,
             column_chunk_rows: self.column_chunk_rows,
             verify_indexes: self.verify_indexes,
             ..StoreTuning::default()

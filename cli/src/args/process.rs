@@ -152,7 +152,7 @@ pub struct Node {
     /// [default: that of the machine, or the limit of its control group]
     #[arg(long, env = "ISOTHERM_MEMORY_BYTES", help_heading = "Tuning")]
     pub memory_bytes: Option<u64>,
-    /// Memory for data that wait for a flush, in bytes; less than 12 MiB counts as 12 MiB [default: a share of the memory, up to 768 MiB]
+    /// Memory for data that wait for a flush, in bytes; less than 14 MiB counts as 14 MiB [default: a share of the memory, up to 768 MiB]
     #[arg(long, env = "ISOTHERM_MEMTABLE_BYTES", help_heading = "Tuning")]
     pub memtable_bytes: Option<usize>,
     /// Memory for the newest versions of rows that are written often, in bytes [default: a share of the memory, up to 128 MiB]
@@ -207,6 +207,9 @@ pub struct Node {
     /// Memory for the columns that totals leave behind for the next ones, in bytes; 0 turns that off [default: an eighth of the memory]
     #[arg(long, env = "ISOTHERM_COLUMN_MEMORY_BYTES", help_heading = "Tuning")]
     pub column_memory_bytes: Option<usize>,
+    /// Disk space for the columns that keep totals fast after a restart or a change of leader, in bytes; 0 turns that off [default: 64 GiB]
+    #[arg(long, env = "ISOTHERM_COLUMN_DISK_BYTES", help_heading = "Tuning")]
+    pub column_disk_bytes: Option<u64>,
     /// Rows of a chunk of cached columns; for tests [default: 4096]
     #[arg(long, env = "ISOTHERM_COLUMN_CHUNK_ROWS", help_heading = "Tuning")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=4096))]

@@ -188,6 +188,7 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
         index_memory_bytes: args.index_memory_bytes.unwrap_or(defaults.index_memory_bytes),
         backup_page_bytes: args.backup_page_bytes.unwrap_or(defaults.backup_page_bytes),
         column_memory_bytes: args.column_memory_bytes.unwrap_or(defaults.column_memory_bytes),
+        column_disk_bytes: args.column_disk_bytes.unwrap_or(defaults.column_disk_bytes),
         column_chunk_rows: args.column_chunk_rows.map_or(defaults.column_chunk_rows, usize::from),
         verify_indexes: args.verify_indexes,
         request_memory_bytes: args.request_memory_bytes.unwrap_or(defaults.request_memory_bytes),

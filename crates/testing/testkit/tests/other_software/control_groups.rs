@@ -24,10 +24,11 @@ fn limited(version: u8, limits: &[(&str, &str)]) -> Option<Machine> {
 
 /// Compares the sizes with which RocksDB has opened the data.
 #[track_caller]
-fn assert_sizes(machine: &Machine, cache_kib: u64, memtable_kib: u64) {
+fn assert_sizes(machine: &Machine, cache_bytes: u64, memtable_bytes: u64) {
     let log = machine.read("node/data/LOG");
-    for (name, kib) in [("capacity ", cache_kib), ("Options.write_buffer_size", memtable_kib)] {
-        assert!(log.contains(&format!("{name}: {}\n", kib << 10)), "{name} is not {kib} KiB");
+    for (name, bytes) in [("capacity ", cache_bytes), ("Options.write_buffer_size", memtable_bytes)]
+    {
+        assert!(log.contains(&format!("{name}: {bytes}\n")), "{name} is not {bytes}");
     }
 }
 
@@ -49,16 +50,16 @@ fn memory_limit_sizes_the_cache_and_the_memtables() {
         let Some(mut machine) = limited(version, &[(file, "805306368\n")]) else { return };
         machine.write(&format!("groups/pod/box/{file}"), "1073741824\n");
         machine.cluster("");
-        assert_sizes(&machine, 36 << 10, 7680);
+        assert_sizes(&machine, 36 << 20, (90 << 20) / 14);
     }
 }
 
 #[test]
 fn flags_take_precedence_over_the_memory_limit() {
     let Some(mut machine) = limited(2, &[("memory.max", "268435456\n")]) else { return };
-    for (name, mib) in [("ISOTHERM_MEMORY_BYTES", 1024_u64), ("ISOTHERM_MEMTABLE_BYTES", 36)] {
+    for (name, mib) in [("ISOTHERM_MEMORY_BYTES", 1024_u64), ("ISOTHERM_MEMTABLE_BYTES", 42)] {
         machine.env.insert(name.to_owned(), (mib << 20).to_string());
     }
     machine.cluster("");
-    assert_sizes(&machine, 64 << 10, 3 << 10);
+    assert_sizes(&machine, 64 << 20, 3 << 20);
 }
