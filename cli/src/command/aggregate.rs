@@ -260,6 +260,7 @@ fn json(
                 "why": work.why,
                 "rows_read": work.rows,
                 "rows_cached": columns.rows,
+                "rows_from_disk": columns.disk_rows,
                 "why_not_cached": columns.why_not,
                 "bytes": work.bytes,
                 "ms": work.took.as_secs_f64() * 1000.0,
@@ -348,11 +349,22 @@ fn table(
                 format!("{:.1}", work.took.as_secs_f64() * 1000.0),
                 columns.rows.to_string(),
                 columns.why_not.clone(),
+                columns.disk_rows.to_string(),
             ]
         };
         output::line("")?;
-        let header =
-            ["RANGE", "LEADER", "BY", "WHY", "ROWS", "READ", "MS", "CACHED", "WHY NOT CACHED"];
+        let header = [
+            "RANGE",
+            "LEADER",
+            "BY",
+            "WHY",
+            "ROWS",
+            "READ",
+            "MS",
+            "CACHED",
+            "WHY NOT CACHED",
+            "FROM DISK",
+        ];
         output::table(&header, done.work.iter().zip(columns).map(row).collect())?;
         let nodes: BTreeSet<_> = done.work.iter().map(|w| w.node).collect();
         output::line(&format!(

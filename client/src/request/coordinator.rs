@@ -261,7 +261,11 @@ impl Coordinator {
         let columns = self
             .work
             .values()
-            .map(|work| ColumnWork { rows: work.cached_rows, why_not: work.why_not_cached.clone() })
+            .map(|work| ColumnWork {
+                rows: work.cached_rows,
+                why_not: work.why_not_cached.clone(),
+                disk_rows: work.disk_rows,
+            })
             .collect();
         let work = self.work.into_iter().map(|((range, node), work)| RangeWork {
             range,
@@ -400,6 +404,7 @@ impl Coordinator {
             sum.micros += work.micros;
             sum.indexed |= work.indexed;
             sum.cached_rows += work.cached_rows;
+            sum.disk_rows += work.disk_rows;
             if !work.why_not_cached.is_empty() {
                 sum.why_not_cached = work.why_not_cached;
             }

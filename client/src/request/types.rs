@@ -203,4 +203,6 @@ pub struct ColumnWork {
     pub rows: u64,
     /// Why the others did not; empty without others, and from older nodes.
     pub why_not: String,
+    /// How many of `rows` came from columns on disk. The columns of the others were in memory.
+    pub disk_rows: u64,
 }

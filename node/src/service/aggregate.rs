@@ -202,6 +202,7 @@ fn next_message(
         micros: u64::try_from(work.took.as_micros()).unwrap_or(u64::MAX),
         indexed: work.indexed,
         cached_rows: work.cached_rows,
+        disk_rows: work.disk_rows,
         why_not_cached: work.miss.map_or("", |miss| miss.describe().1).to_owned(),
         why: work.why.unwrap_or_default().to_owned(),
     };

@@ -215,7 +215,7 @@ catalogue! {
         Counter COLUMN_ROWS = "isotherm_column_rows_total",
             "Rows that aggregates read from columns, in memory or on disk";
         Counter COLUMN_DISK_ROWS = "isotherm_column_disk_rows_total",
-            "Those of these rows that came from columns on disk";
+            "Rows that aggregates read from columns on disk";
         Gauge COLUMN_DISK_BYTES = "isotherm_column_disk_bytes",
             "Disk space of the stored columns of this node, by part: chunks or patches";
         Gauge COLUMN_REPLICAS = "isotherm_column_replicas",
@@ -224,8 +224,8 @@ catalogue! {
             "Written rows that were also kept as patches of stored columns";
         Counter COLUMN_BUILDS = "isotherm_column_builds_total",
             "Chunks of columns that were stored, by their source: rows or patches";
-        Counter COLUMN_BUILD_MICROSECONDS = "isotherm_column_build_microseconds_total",
-            "CPU time that building and checking stored columns took";
+        Histogram COLUMN_BUILD_SECONDS = "isotherm_column_build_seconds",
+            "CPU time of one step of building or checking stored columns";
         Counter COLUMN_DROPS = "isotherm_column_drops_total",
             "Stored chunks that were dropped, by the reason: unusable, behind, no_space, unused or removed";
         Counter COLUMN_DISK_SAMPLES = "isotherm_column_disk_samples_total",

@@ -11,6 +11,8 @@ pub(crate) struct WorkDone {
     pub ranges: BTreeSet<RangeId>,
     pub rows: u64,
     cached_rows: u64,
+    /// Those of them whose columns were on disk.
+    disk_rows: u64,
     /// The other rows, by the reason.
     uncached: BTreeMap<String, u64>,
     bytes: u64,
@@ -23,6 +25,7 @@ pub(crate) struct WorkDone {
 impl WorkDone {
     pub fn add(&mut self, (work, columns): (RangeWork, ColumnWork)) {
         self.cached_rows += columns.rows;
+        self.disk_rows += columns.disk_rows;
         if !columns.why_not.is_empty() {
             *self.uncached.entry(columns.why_not).or_default() +=
                 work.rows.saturating_sub(columns.rows);
@@ -47,6 +50,12 @@ impl WorkDone {
             self.scanned.iter().map(|(why, ranges)| ("scan", format!("{}: {why}", share(ranges)))),
         );
         lines.push(("columns", format!("{} of {} rows", self.cached_rows, self.rows)));
+        if self.disk_rows > 0 {
+            lines.push((
+                "from disk",
+                format!("{} of {} rows in columns", self.disk_rows, self.cached_rows),
+            ));
+        }
         lines.extend(
             self.uncached
                 .iter()

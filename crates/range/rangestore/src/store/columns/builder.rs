@@ -60,7 +60,7 @@ impl Builder {
         let cores = CPU_SHARE * self.ctx.scans.threads() as f64;
         self.paid_at = self.paid_at.max(Instant::now()) + took.div_f64(cores);
         self.ctx.column_build_micros.fetch_add(took.as_micros() as u64, Relaxed);
-        metrics::counter!(names::COLUMN_BUILD_MICROSECONDS).increment(took.as_micros() as u64);
+        metrics::histogram!(names::COLUMN_BUILD_SECONDS).record(took.as_secs_f64());
     }
 
     async fn wait_for_share(&self) {
