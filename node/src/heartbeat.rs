@@ -259,6 +259,7 @@ impl Heartbeat {
         // Recorded before it is used: a start without the meta service checks whether the software supports
         // this version.
         self.learn_peers(&response.nodes, version).await;
+        let version = self.start_record.prepare(version).await;
         // Nodes that are not in the list were removed for good: their connections are closed.
         let nodes = response.nodes.iter().map(|node| NodeId(node.id)).collect();
         self.peers.keep_only(&nodes);

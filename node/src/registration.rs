@@ -224,13 +224,37 @@ fn check_last_start(
 pub struct StartRecord {
     dir: Arc<DataDir>,
     written: Mutex<Option<LastStart>>,
+    allows_columns: AtomicBool,
 }
 
 impl StartRecord {
     /// The record in `dir`.
     pub fn new(dir: Arc<DataDir>) -> Result<Arc<Self>, NodeError> {
         let written = Mutex::new(dir.last_start()?);
-        Ok(Arc::new(Self { dir, written }))
+        Ok(Arc::new(Self { dir, written, allows_columns: AtomicBool::new(false) }))
+    }
+
+    /// Prepares the directory for `version`, and returns the version that the store may use.
+    ///
+    /// The record alone does not keep older software away from stored columns: a meta service that continues from an older
+    /// copy would admit it.
+    pub async fn prepare(&self, version: ClusterVersion) -> ClusterVersion {
+        if version < ClusterVersion::STORED_COLUMNS || self.allows_columns.load(Ordering::Acquire) {
+            return version;
+        }
+        let dir = self.dir.clone();
+        match isotherm_task::blocking(move || dir.allow_stored_columns()).await {
+            Ok(Ok(())) => {
+                self.allows_columns.store(true, Ordering::Release);
+                return version;
+            }
+            Ok(Err(error)) => {
+                tracing::warn!(%error, "cannot raise the format of the data directory, retrying");
+            }
+            // The runtime is shutting down.
+            Err(_) => {}
+        }
+        ClusterVersion(ClusterVersion::STORED_COLUMNS.0 - 1)
     }
 
     /// Records the incarnation that the meta service assigned to this start.
@@ -290,6 +314,28 @@ mod tests {
     fn last(cluster_version: u32) -> Option<LastStart> {
         let (incarnation, peers) = (Incarnation(7), Vec::new());
         Some(LastStart { incarnation, cluster_version, place: place(2), peers })
+    }
+
+    #[tokio::test]
+    async fn columns_wait_until_the_format_keeps_older_software_out() {
+        let (released, next) = (ClusterVersion(10), ClusterVersion::STORED_COLUMNS);
+        let tmp = tempfile::tempdir().unwrap();
+        let open =
+            || StartRecord::new(Arc::new(DataDir::open(tmp.path(), "node").unwrap())).unwrap();
+        let format = || std::fs::read_to_string(tmp.path().join("FORMAT")).unwrap();
+        let (record, obstacle) = (open(), tmp.path().join("FORMAT.tmp"));
+        assert_eq!(record.prepare(released).await, released);
+        std::fs::create_dir(&obstacle).unwrap();
+        assert_eq!(record.prepare(next).await, released);
+        assert_eq!(format(), "isotherm node format 1\n");
+
+        std::fs::remove_dir(&obstacle).unwrap();
+        assert_eq!(record.prepare(next).await, next);
+        drop(record);
+        // A later start writes nothing, so it works on a full disk.
+        std::fs::create_dir(&obstacle).unwrap();
+        assert_eq!(open().prepare(next).await, next);
+        assert_eq!(format(), "isotherm node format 2\n");
     }
 
     #[test]

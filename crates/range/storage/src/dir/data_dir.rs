@@ -19,7 +19,7 @@
 use super::damage::Damage;
 use super::identity::Identity;
 use super::last_start::{self, LastStart};
-use super::small_files::{self, FORMAT};
+use super::small_files::{self, FIRST_FORMAT, FORMAT};
 use crate::{Result, StorageError};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -123,6 +123,20 @@ impl DataDir {
         Ok(())
     }
 
+    /// Durably gives the directory of a node the format that may have stored columns. Older software, which would change rows
+    /// without patching them, cannot open it afterwards.
+    pub fn allow_stored_columns(&self) -> Result<()> {
+        let (path, text) =
+            (small_files::format_path(&self.path), format!("isotherm node format {FORMAT}\n"));
+        if fs::read(&path).is_ok_and(|found| found == text.as_bytes()) {
+            // An earlier attempt may have ended before its last sync.
+            return File::open(&self.path)
+                .and_then(|dir| dir.sync_all())
+                .map_err(StorageError::at(path));
+        }
+        self.replace(&path, text.as_bytes())
+    }
+
     /// The last stored start. `None` if there is none, or if it cannot be read.
     pub fn last_start(&self) -> Result<Option<LastStart>> {
         small_files::last_start(&self.path)
@@ -140,8 +154,10 @@ impl DataDir {
 
     /// Stores these settings durably.
     pub fn set_policy(&self, settings: &BTreeMap<String, String>) -> Result<()> {
-        let file =
-            small_files::PolicyFile { format: small_files::FORMAT, settings: settings.clone() };
+        let file = small_files::PolicyFile {
+            format: small_files::POLICY_FORMAT,
+            settings: settings.clone(),
+        };
         self.replace(
             &small_files::policy_path(&self.path),
             &serde_json::to_vec(&file).expect("texts are JSON"),
@@ -191,7 +207,7 @@ impl DataDir {
                 Err(StorageError::Incompatible { path: self.path.clone(), why })
             }
             None if is_unused(&self.path)? => {
-                let text = format!("isotherm {kind} format {FORMAT}\n");
+                let text = format!("isotherm {kind} format {FIRST_FORMAT}\n");
                 self.replace(&small_files::format_path(&self.path), text.as_bytes())
             }
             None => Err(foreign(&self.path)),
@@ -266,7 +282,7 @@ mod tests {
         let tmp = tempfile::tempdir().unwrap();
         drop(DataDir::open(tmp.path(), "meta").unwrap());
         assert!(why(DataDir::open(tmp.path(), "node")).contains("meta"));
-        fs::write(tmp.path().join("FORMAT"), "isotherm node format 2\n").unwrap();
+        fs::write(tmp.path().join("FORMAT"), "isotherm node format 3\n").unwrap();
         assert!(why(DataDir::open(tmp.path(), "node")).contains("newer"));
         fs::write(tmp.path().join("FORMAT"), "hello\n").unwrap();
         assert!(why(DataDir::open(tmp.path(), "node")).contains("not one of ours"));

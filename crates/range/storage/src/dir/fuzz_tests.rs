@@ -3,14 +3,15 @@
 use super::damage::Damage;
 use super::last_start::{self, KnownPeer, LastStart, Place};
 use super::small_files::{
-    self, FORMAT, PolicyFile, damage_path, format_path, identity_path, last_start_path, policy_path,
+    self, POLICY_FORMAT, PolicyFile, damage_path, format_path, identity_path, last_start_path,
+    policy_path,
 };
 use isotherm_fuzz::fuzz;
 use isotherm_types::{ClusterId, Incarnation, NodeId, RaftTiming};
 use std::collections::BTreeMap;
 
 fn policy_file(settings: BTreeMap<String, String>) -> Vec<u8> {
-    serde_json::to_vec(&PolicyFile { format: FORMAT, settings }).expect("texts are JSON")
+    serde_json::to_vec(&PolicyFile { format: POLICY_FORMAT, settings }).expect("texts are JSON")
 }
 
 #[test]

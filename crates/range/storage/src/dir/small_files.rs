@@ -14,8 +14,12 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-/// Format version that this software writes, and the newest that it reads.
-pub(super) const FORMAT: u32 = 1;
+/// The layout of a new directory, which every release can open.
+pub(super) const FIRST_FORMAT: u32 = 1;
+/// The newest layout: that of a node that may have stored columns.
+pub(super) const FORMAT: u32 = 2;
+/// The format of `policy.json`.
+pub(super) const POLICY_FORMAT: u32 = 1;
 
 pub(super) fn format_path(dir: &Path) -> PathBuf {
     dir.join("FORMAT")
@@ -64,7 +68,7 @@ pub(super) struct PolicyFile {
 pub(super) fn policy(dir: &Path) -> Result<Option<BTreeMap<String, String>>> {
     let Some(text) = read_bounded(&policy_path(dir), POLICY_BYTES_MAX)? else { return Ok(None) };
     match serde_json::from_slice(&text) {
-        Ok(PolicyFile { format: FORMAT, settings }) => Ok(Some(settings)),
+        Ok(PolicyFile { format: POLICY_FORMAT, settings }) => Ok(Some(settings)),
         Ok(PolicyFile { format, .. }) => {
             Err(StorageError::corrupt("policy.json", format!("unknown format {format}")))
         }
