@@ -5,14 +5,21 @@ use crate::common::sql_answer::answer;
 use crate::common::{client, eventually, metric};
 use isotherm_client::values::ValueOp;
 use isotherm_client::{Action, Client, KeyRange, Sql};
-use isotherm_testkit::Member;
+use isotherm_testkit::{ClusterOptions, Member};
 use std::time::Duration;
 
-const TOTAL: &str = "SELECT count(*), sum(price * qty) FROM orders";
+pub const TOTAL: &str = "SELECT count(*), sum(price * qty) FROM orders";
 
 async fn start(memory_bytes: usize) -> (Operated, Client) {
     let mut options = with_redis(1);
     options.env.insert("ISOTHERM_COLUMN_MEMORY_BYTES".into(), memory_bytes.to_string());
+    // Stored columns would replace the expected scans at some moment.
+    options.env.insert("ISOTHERM_COLUMN_DISK_BYTES".into(), "0".into());
+    start_with_orders(options).await
+}
+
+/// A cluster without a scheduler. Each of its 20,000 orders adds 1 to the [`TOTAL`].
+pub async fn start_with_orders(options: ClusterOptions) -> (Operated, Client) {
     let operator = Operated::start_empty(options).await;
     operator.ok("config set scheduler.enabled false");
     let file = tempfile::Builder::new().suffix(".csv").tempfile().unwrap();
@@ -24,7 +31,7 @@ async fn start(memory_bytes: usize) -> (Operated, Client) {
 }
 
 /// Checks what `EXPLAIN ANALYZE` says, and then the total with and without columns.
-async fn check(client: &Client, explained: &str, total: &str) {
+pub async fn check(client: &Client, explained: &str, total: &str) {
     let explanation = answer(client, Sql::new(format!("EXPLAIN ANALYZE {TOTAL}"))).await;
     assert!(explanation.contains(explained), "{explanation}");
     assert_eq!(answer(client, TOTAL).await, total);

@@ -1,10 +1,12 @@
 //! The upgrade from the released binary, under load from its commands (`make test-upgrade`).
 
+use crate::columns;
 use crate::common::eventually;
 use crate::common::operated::{Operated, with_redis};
 use crate::common::operator::{DENIED, DISCONNECTED, Operator};
-use crate::common::sql_answer::shown;
+use crate::common::sql_answer::{answer, shown};
 use crate::redis_spans::field;
+use crate::stored_columns::chunk_files;
 use crate::watch::{next, of_prefix};
 use isotherm_testkit::{ClusterOptions, LogAlarmKind, Member, ProcessCluster, isotherm_binary};
 use isotherm_types::ClusterVersion;
@@ -17,6 +19,8 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOTAL: &str = "aggregate --prefix count/ --fn sum";
 const FOLLOW: &str = "backup follow followed --prefix count/ --once";
+/// The total of a table that is large enough for stored columns.
+const ORDERS: &str = "4000 4000";
 /// Its keys are in two ranges, and one of them has a deadline.
 const TRANSFER: &str = "add asset 1 --ttl 1h\nadd debt -1\n";
 
@@ -123,6 +127,19 @@ impl Rollout {
         }
     }
 
+    /// Columns are stored only from here on, although every step has queried the orders.
+    async fn finalize(&self) {
+        let (nodes, client) = (self.cluster.nodes(), self.new.client());
+        let stores = |node: &Member| !chunk_files(&self.cluster, *node).is_empty();
+        assert!(!nodes.iter().any(stores), "the release could not keep these columns right");
+        self.new.finalize();
+        eventually(TIMEOUT, async || {
+            assert_eq!(answer(&client, columns::TOTAL).await, ORDERS);
+            nodes.iter().all(stores).then_some(()).ok_or("a node stores no columns".to_owned())
+        })
+        .await;
+    }
+
     /// Nodes of both versions run each other's plans, for the clients of both.
     async fn check_sql(&self) {
         const DOUBLED: &str = r#"SELECT sum(2 * _value) FROM "count/""#;
@@ -133,6 +150,7 @@ impl Rollout {
         assert_eq!(shown(&result), doubled.to_string());
         let released = self.old.run_args(&["sql", DOUBLED, "--at", &at, "-o", "json"]);
         assert_eq!(released.json()["rows"][0][0], doubled);
+        assert_eq!(answer(&self.new.client(), columns::TOTAL).await, ORDERS);
     }
 
     /// The first node coordinates through its Redis port, while a node of the other version leads the rows.
@@ -189,6 +207,23 @@ impl Rollout {
     }
 }
 
+/// The release refuses a directory with stored columns, and today's software answers from them.
+async fn restart_with_stored_columns(cluster: &mut ProcessCluster, root: &Operator) {
+    let node = Member::Node(0);
+    cluster.kill(&cluster.members()).unwrap();
+    cluster.process_mut(node).spec_mut().program = released_binary();
+    cluster.start_member(node).unwrap();
+    let ended = cluster.process_mut(node).wait_ended(TIMEOUT).await.unwrap();
+    assert!(ended.is_some_and(|status| !status.success()), "{ended:?}");
+    let log = std::fs::read_to_string(cluster.process(node).log()).unwrap();
+    assert!(log.contains("format 2"), "{:?}", log.lines().next_back());
+
+    cluster.process_mut(node).spec_mut().program.clone_from(&root.binary);
+    cluster.start_all().unwrap();
+    root.wait_ready(cluster);
+    columns::check(&root.client(), "from disk 4000 of 4000 rows", ORDERS).await;
+}
+
 /// Lists, changes and drops what was created before the upgrade.
 fn administer(root: &Operator, users: usize) {
     for (list, count) in [("user list", users), ("token list", users), ("index list", 1)] {
@@ -219,8 +254,11 @@ async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
     let (old, cluster) = Operator::start(released.clone(), dir.path().to_owned(), options);
     let mut new = old.clone();
     new.binary.clone_from(&current);
+    let orders: String = (1000..5000).map(|id| format!("{id},0.5,2\n")).collect();
+    std::fs::write(dir.path().join("orders.csv"), format!("id,price,qty\n{orders}")).unwrap();
     for line in [
         "range split count/b",
+        "import orders.csv --record --prefix orders/ --key id",
         "index create total --prefix count/ --fn sum",
         "cert create-client app --ca ca --out app",
         "user create shop",
@@ -260,11 +298,11 @@ async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
     rollout.roll(&nodes_first, &released).await;
     rollout.roll(&nodes_first, &current).await;
     assert_eq!(rollout.old.cluster_version(), version, "only `finalize` may raise the version");
-    rollout.new.finalize();
+    rollout.finalize().await;
     assert!(next(&mut rollout.new.client().watch(of_prefix("count/"))).await.resolved.is_some());
     rollout.roll(&metas_first, &current).await;
 
-    let Rollout { mut writers, cluster, old, new, users } = rollout;
+    let Rollout { mut writers, mut cluster, old, new, users } = rollout;
     let transfers = writers.pop().unwrap().finish();
     assert_eq!(old.ok("get debt").out, format!("-{transfers}\n"));
     assert_ne!(old.ok("ttl asset").out, "never\n");
@@ -280,6 +318,7 @@ async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
     assert_eq!(new.ok("aggregate --prefix latest/ --fn sum").json()["sum"], sum);
     administer(&old, users.len() + 1);
     assert_eq!(old.ok("aggregate --prefix copy/ --fn sum").json()["sum"], sum);
+    restart_with_stored_columns(&mut cluster, &new).await;
     old.wait_ready(&cluster);
     let mut alarms = cluster.log_alarms().unwrap();
     alarms.retain(|(_, alarm)| matches!(alarm.kind, LogAlarmKind::Panic));
