@@ -1,18 +1,13 @@
 //! Counts the reads that have shared a request or gone through a relay, by the metrics of the nodes.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use isotherm_testkit::http;
 use serde::Serialize;
-use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
+
+use crate::counters::{self, sum};
 
 /// Readers that each request of a crowd claims beyond its own. They do not exist, and are left out of the counts.
 pub(crate) const CROWD: u32 = 50_000;
-
-/// Interval and time limit of reading the metrics. A node that is killed loses what it has counted since.
-const SAMPLE_EVERY: Duration = Duration::from_secs(1);
 
 /// Numbers of reads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
@@ -26,13 +21,9 @@ pub struct HotReads {
 impl HotReads {
     /// The counts in `metrics`, which have the text format of Prometheus.
     pub fn of(metrics: &str) -> Self {
-        let count = |name: &str| -> u64 {
-            let lines = metrics.lines().filter(|line| line.starts_with(name));
-            lines.filter_map(|line| line.rsplit_once(' ')?.1.parse::<u64>().ok()).sum()
-        };
         Self {
-            shared: count("isotherm_reads_shared_total") % u64::from(CROWD),
-            relayed: count("isotherm_reads_relayed_total"),
+            shared: sum(metrics, "isotherm_reads_shared_total") % u64::from(CROWD),
+            relayed: sum(metrics, "isotherm_reads_relayed_total"),
         }
     }
 }
@@ -42,31 +33,12 @@ pub(crate) async fn count_during<T>(
     nodes: &[SocketAddr],
     work: impl Future<Output = T>,
 ) -> (T, HotReads) {
-    let (ended, mut total) = (CancellationToken::new(), HotReads::default());
-    let work = async {
-        let output = work.await;
-        ended.cancel();
-        output
+    let read = |metrics: &str| {
+        let HotReads { shared, relayed } = HotReads::of(metrics);
+        [shared, relayed]
     };
-    let (output, _) = tokio::join!(work, ended.run_until_cancelled(watch(nodes, &mut total)));
-    (output, total)
-}
-
-async fn watch(nodes: &[SocketAddr], total: &mut HotReads) {
-    let mut counted = vec![HotReads::default(); nodes.len()];
-    // A count that has fallen began again at 0.
-    let increase = |before: u64, now: u64| now.checked_sub(before).unwrap_or(now);
-    loop {
-        sleep(SAMPLE_EVERY).await;
-        for (node, before) in nodes.iter().zip(&mut counted) {
-            if let Ok((200, metrics)) = http::get(*node, "/metrics", SAMPLE_EVERY).await {
-                let now = HotReads::of(&metrics);
-                total.shared += increase(before.shared, now.shared);
-                total.relayed += increase(before.relayed, now.relayed);
-                *before = now;
-            }
-        }
-    }
+    let (output, [shared, relayed]) = counters::count_during(nodes, read, work).await;
+    (output, HotReads { shared, relayed })
 }
 
 #[cfg(test)]

@@ -129,18 +129,30 @@ impl RunOptions {
             disk_mib: self.needs_disks().then_some(DISK_MIB),
             binary: self.binary.clone(),
             env: self.env(),
-            member_env: (0..self.nodes()).map(|n| (Member::Node(n), self.env_of_nodes())).collect(),
+            member_env: (0..self.nodes()).map(|n| (Member::Node(n), self.env_of_node(n))).collect(),
             ..ClusterOptions::default()
         }
     }
 
-    fn env_of_nodes(&self) -> BTreeMap<String, String> {
+    /// Whether the workload has totals that no index answers.
+    pub(crate) fn reads_columns(&self) -> bool {
+        matches!(self.workload, Workload::Ledger | Workload::Expiry)
+    }
+
+    fn env_of_node(&self, number: usize) -> BTreeMap<String, String> {
         let switches = self.nemesis.iter().flat_map(|fault| fault.switches());
         let variables =
             switches.map(|(switch, value)| (switch.variable().to_owned(), value.to_string()));
         // The workloads have few rows, which chunks of the usual size would not cache.
-        let chunks = ("ISOTHERM_COLUMN_CHUNK_ROWS".to_owned(), "4".to_owned());
-        variables.chain([chunks]).chain(self.node_env.clone()).collect()
+        let mut columns = vec![("ISOTHERM_COLUMN_CHUNK_ROWS", "4")];
+        if self.reads_columns() && number < 2 {
+            // Only a flush lets stored chunks outlast a kill. The other nodes still replay long logs.
+            columns.push(("ISOTHERM_FLUSH_INTERVAL", "1s"));
+            // So every total reads the disk there.
+            columns.extend((number == 1).then_some(("ISOTHERM_COLUMN_MEMORY_BYTES", "1")));
+        }
+        let columns = columns.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
+        variables.chain(columns).chain(self.node_env.clone()).collect()
     }
 
     /// Data is written to tables soon if tables are to be damaged.

@@ -11,6 +11,7 @@ use crate::hot_reads::HotReads;
 use crate::nemesis::FaultRecord;
 use crate::operation::Counts;
 use crate::options::RunOptions;
+use crate::stored_columns::StoredColumns;
 
 /// The result of a run. The fields that readers need most come first in the JSON line.
 #[derive(Debug, Clone, Serialize)]
@@ -36,6 +37,9 @@ pub struct Report {
     /// The reads under faults that shared a request or went through a relay, if the workload has hot keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hot_reads: Option<HotReads>,
+    /// What the nodes have done with stored columns under faults, if the workload reads columns.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stored_columns: Option<StoredColumns>,
     /// What the watchers have compared, if there were any.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub watches: BTreeMap<String, u64>,
@@ -75,6 +79,7 @@ impl Report {
             fail: 0,
             info: 0,
             hot_reads: None,
+            stored_columns: None,
             watches: BTreeMap::new(),
             valid: false,
             undecided: false,

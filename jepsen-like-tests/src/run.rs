@@ -22,6 +22,7 @@ use crate::options::RunOptions;
 use crate::preparation::prepare;
 use crate::redis::Ports;
 use crate::report::Report;
+use crate::stored_columns;
 use crate::watches::{CHANGE, Plan, USUAL_RETENTION};
 use crate::workload::{Running, Workload};
 
@@ -40,6 +41,8 @@ const FINAL_READS_BROKEN_MAX: Duration = Duration::from_secs(10);
 const OK_PER_SECOND_MIN: u64 = 1;
 /// Least number of scans and sums per minute in the workloads about snapshots.
 const SNAPSHOTS_PER_MINUTE_MIN: u64 = 15;
+/// A run of so many seconds whose workload reads columns has to store some.
+const STORING_SECONDS: u64 = 20;
 /// Number of log lines that the reason of a failed run quotes.
 const ALARMS_LISTED: usize = 3;
 
@@ -143,16 +146,20 @@ async fn work(
         None
     };
     let has_hot_keys = options.workload == Workload::Register;
-    let watched = if has_hot_keys { cluster.nodes() } else { Vec::new() };
-    let watched: Vec<_> = watched.into_iter().map(|node| cluster.process(node).http()).collect();
+    let [hot, storing] = [has_hot_keys, options.reads_columns()].map(|is_watched| {
+        let watched = if is_watched { cluster.nodes() } else { Vec::new() };
+        Vec::from_iter(watched.into_iter().map(|node| cluster.process(node).http()))
+    });
     let end = Instant::now() + Duration::from_secs(options.seconds);
     let mut running = start_clients(options, &meta, redis.as_ref(), Arc::clone(recorder))?;
     let nemesis = Nemesis::new(cluster, last.client().clone(), options.seed, recorder)
         .splitting_under(options.workload.row_prefixes());
     let injected = Box::pin(nemesis.run(&options.nemesis, end));
-    let (injected, reads) = hot_reads::count_during(&watched, injected).await;
+    let injected = Box::pin(stored_columns::count_during(&storing, injected));
+    let ((injected, columns), reads) = hot_reads::count_during(&hot, injected).await;
     let injected = injected?;
     report.hot_reads = has_hot_keys.then_some(reads);
+    report.stored_columns = options.reads_columns().then_some(columns);
     running.stop();
     cluster.heal()?;
     let healed = Instant::now();
@@ -238,6 +245,13 @@ fn check_history(
     let required = SNAPSHOTS_PER_MINUTE_MIN * options.seconds / 60;
     if options.workload.is_of_snapshots() && required > snapshots {
         return Err(format!("only {snapshots} snapshots were taken: too few"));
+    }
+    // Another binary may be an older release.
+    let must_store = options.seconds >= STORING_SECONDS && options.binary.is_none();
+    if must_store && report.stored_columns.is_some_and(|columns| columns.samples == 0) {
+        return Err(
+            "no stored chunk was compared with the rows: is the disk nearly full?".to_owned()
+        );
     }
     available
 }

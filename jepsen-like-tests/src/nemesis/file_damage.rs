@@ -10,12 +10,13 @@ use fastrand::Rng;
 /// Most bits that are flipped in one file.
 const BITS_MAX: usize = 8;
 /// The kinds of files in a data directory: the folder, and how their names begin or end.
-const KINDS: [(&str, &str); 6] = [
+const KINDS: [(&str, &str); 7] = [
     ("raft", ".log"),
     ("raft", ".sst"),
     ("raft", "MANIFEST-"),
     ("data", ".sst"),
     ("data", "MANIFEST-"),
+    ("data", ".chunk"),
     ("snapshots", ".sst"),
 ];
 
@@ -88,10 +89,15 @@ mod tests {
     #[test]
     fn one_file_is_damaged_and_every_kind_is_chosen() {
         let dir = tempfile::tempdir().unwrap();
-        let files: Vec<PathBuf> =
-            ["raft/1.log", "data/2.sst", "data/MANIFEST-3", "snapshots/r1/4.sst"]
-                .map(|file| dir.path().join(file))
-                .to_vec();
+        let files: Vec<PathBuf> = [
+            "raft/1.log",
+            "data/2.sst",
+            "data/MANIFEST-3",
+            "snapshots/r1/4.sst",
+            "data/columns/5.chunk",
+        ]
+        .map(|file| dir.path().join(file))
+        .to_vec();
         let (mut rng, intact) = (Rng::with_seed(1), [7u8; 100]);
         let mut damaged = vec![0; files.len()];
         for _ in 0..100 {
