@@ -1,9 +1,11 @@
 //! The directory of a process that is killed, or whose power fails.
 #![allow(unsafe_code)]
 
-use crate::space;
+use crate::{space, system};
+use fastrand::Rng;
 use parking_lot::Mutex;
 use std::collections::HashMap;
+use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
 use std::os::unix::fs::MetadataExt;
@@ -21,7 +23,7 @@ static SYNCED: LazyLock<Mutex<HashMap<u64, u64>>> = LazyLock::new(Default::defau
 pub enum Crash {
     /// What was written to files remains.
     Process,
-    /// What was synced remains.
+    /// What was synced remains, and so do most files of stored columns, which are never synced.
     Power,
 }
 
@@ -95,6 +97,8 @@ fn move_entries(from: &Path, to: &Path) -> io::Result<()> {
 
 fn copy_files(from: &Path, to: &Path, files: &[(PathBuf, u64)], crash: Crash) -> io::Result<()> {
     std::fs::create_dir_all(to)?;
+    // Not the randomness of the life, because the number of attempts depends on the threads of RocksDB.
+    let mut rng = Rng::with_seed(system::now().as_millis() as u64);
     for (file, _) in files {
         let target = to.join(file);
         if let Some(parent) = target.parent() {
@@ -104,8 +108,21 @@ fn copy_files(from: &Path, to: &Path, files: &[(PathBuf, u64)], crash: Crash) ->
         let mut length = std::fs::copy(&source, &target)?;
         if crash == Crash::Power {
             let inode = std::fs::metadata(&source)?.ino();
-            length = length.min(SYNCED.lock().get(&inode).copied().unwrap_or(0));
-            std::fs::OpenOptions::new().write(true).open(&target)?.set_len(length)?;
+            let synced = length.min(SYNCED.lock().get(&inode).copied().unwrap_or(0));
+            let copy = File::options().write(true).open(&target)?;
+            let is_new_chunk = synced < length && file.starts_with("data/columns");
+            match is_new_chunk.then(|| rng.u8(..12)) {
+                None => length = synced,
+                Some(0) => {
+                    std::fs::remove_file(&target)?;
+                    continue;
+                }
+                Some(1) => length = rng.u64(..length),
+                // Its size has reached the disk, but it ends with zeros.
+                Some(2) => copy.set_len(rng.u64(..length))?,
+                Some(_) => {}
+            }
+            copy.set_len(length)?;
         }
         // What has survived one failure survives the next one.
         SYNCED.lock().insert(std::fs::metadata(&target)?.ino(), length);

@@ -1,6 +1,7 @@
 //! One simulated life of a cluster: clients, faults, repair, and the checks.
 
 use crate::changes::Changes;
+use crate::columns;
 use crate::event_limit::EventLimit;
 use crate::faults::Faults;
 use crate::hot_keys;
@@ -96,7 +97,7 @@ pub fn live(Life { seed, events, situation }: Life) -> anyhow::Result<Summary> {
         Size { metas: 3, nodes: 4, ranges, timers_every, work_max, first_work_max, keeps_log };
     let delay_max = Duration::from_millis(DELAY_MAX_MS[rng.usize(..DELAY_MAX_MS.len())]);
     network.set_delay_max(delay_max);
-    let world = World::new(network.clone(), size)?;
+    let world = World::new(network.clone(), size, seed)?;
     let is_node = |host: &HostId| *host > size.metas;
     let (nodes, metas) = world.processes().into_iter().partition(is_node);
     let scenario = Scenario {
@@ -189,7 +190,9 @@ impl Scenario {
         }
         let addresses = self.addresses.clone();
         let disturbed = async {
-            let counts = self.disturb(&client).await?;
+            // The other lives are those of a cluster without totals.
+            let reader = (self.seed % 4 < 3).then_some(&client);
+            let counts = columns::during(reader, self.disturb(&client).boxed_local()).await?;
             // What follows needs no slow network, which would only take longer.
             self.network.set_delay_max(Duration::ZERO);
             self.network.set_lossy(None);

@@ -44,6 +44,7 @@
 #![allow(clippy::print_stderr)]
 
 mod changes;
+mod columns;
 mod disk;
 mod error_count;
 mod event_limit;
@@ -309,6 +310,7 @@ fn main() -> ExitCode {
         Ok(thread) => thread.join().unwrap_or_else(|_| Err(anyhow::anyhow!("it panicked"))),
         Err(error) => Err(error.into()),
     };
+    let lived = lived.and_then(columns::check_and_count);
     // A mistake, a loss or a full disk needs an operator, so processes are right to log errors.
     let needs_operator =
         mistake.is_some() || loss.is_some() || shortage.is_some_and(Shortage::is_of_space);

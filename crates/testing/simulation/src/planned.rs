@@ -64,7 +64,7 @@ impl Planned {
             first_work_max: work_max,
             keeps_log: rng.bool(),
         };
-        let mut world = World::new(network.clone(), size)?;
+        let mut world = World::new(network.clone(), size, seed)?;
         let scenario = scenario(&mut world, rng)?;
         let scenario = watches::during(world.metas(), scenario.boxed_local());
         let operations = world.run(scenario, LIFE_MAX).with_context(|| name.clone())?;

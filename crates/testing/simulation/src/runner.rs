@@ -1,6 +1,7 @@
 //! Runs many lives, each in a process of its own.
 #![allow(clippy::print_stdout)]
 
+use crate::columns::ColumnCoverage;
 use crate::hot_keys::HotCoverage;
 use crate::life::Life;
 use crate::losses::Loss;
@@ -137,9 +138,14 @@ impl Runner {
             }
             record.map_or(Ok(()), |mut record| record.save(saved.elapsed()))
         })?;
-        if self.transactions && !self.has_kinds() && (failed == 0 || self.keeps_going) {
-            print!("{coverage}");
-            let thin = coverage.thin();
+        if failed == 0 || self.keeps_going {
+            let columns = ColumnCoverage(&coverage.counts);
+            let mut thin = columns.thin();
+            if self.transactions && !self.has_kinds() {
+                print!("{coverage}");
+                thin.extend(coverage.thin());
+            }
+            print!("{columns}");
             if failed == 0 && !thin.is_empty() {
                 println!("the seeds have covered too little: {}", thin.join(", "));
                 return Ok(ExitCode::FAILURE);

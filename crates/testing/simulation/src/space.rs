@@ -1,6 +1,6 @@
 //! Disks of finite size. A life fails if a process syncs more than fits: RocksDB would stop, and end the process.
 //!
-//! Of the two databases only the tables of the data count. The sizes of the other files, the Raft log among them, depend
+//! Of the two databases only the tables and the stored columns of the data count. The sizes of the other files, the Raft log among them, depend
 //! on the threads of RocksDB, and a life should depend only on its seed. These threads also delete replaced tables, so
 //! now and then a repetition still measures another size just after a compaction.
 
@@ -66,7 +66,8 @@ fn disk_of(path: &Path) -> Option<(PathBuf, u64)> {
 
 fn is_counted(file: &Path) -> bool {
     let is_in = |folder| file.parent().is_some_and(|parent| parent.ends_with(folder));
-    !is_in("raft") && (!is_in("data") || file.extension().is_some_and(|end| end == "sst"))
+    let has_rows = file.extension().is_some_and(|end| end == "sst") || file.ends_with("columns");
+    !is_in("raft") && (!is_in("data") || has_rows)
 }
 
 fn used_bytes(dir: &Path) -> u64 {

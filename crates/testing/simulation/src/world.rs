@@ -6,6 +6,7 @@ use crate::invariants::Invariants;
 use crate::network::{HostId, Quality, STRAY_NODE, SimulatedNetwork, address};
 use crate::{space, system};
 use anyhow::{Context, bail, ensure};
+use fastrand::Rng;
 use isotherm_meta::recovery::{MetaRecovery, RecoveryError, RecoveryOptions};
 use isotherm_meta::{BootstrapConfig, MetaConfig};
 use isotherm_node::{NodeConfig, NodeTuning};
@@ -33,6 +34,8 @@ pub const FLUSH_INTERVAL: Duration = Duration::from_secs(3);
 /// Free space below which a node refuses writes. It matters only after [`Event::LimitDisk`]. It has to be well
 /// above the blocks of 1 MiB by which each memtable grows.
 pub const DISK_RESERVE_BYTES: u64 = 16 << 20;
+/// Each node has one of these for columns: room for no chunk, so that every total reads the disk, for some, or for all.
+const COLUMN_MEMORY_BYTES: [usize; 4] = [1, 8 << 10, 64 << 20, 64 << 20];
 
 /// The addresses of the processes of `hosts`.
 pub fn addresses(hosts: impl IntoIterator<Item = HostId>) -> Vec<String> {
@@ -196,7 +199,7 @@ pub struct World {
 
 impl World {
     /// Creates a cluster, which does not run yet. Its files are in memory.
-    pub fn new(network: SimulatedNetwork, size: Size) -> anyhow::Result<Self> {
+    pub fn new(network: SimulatedNetwork, size: Size, seed: u64) -> anyhow::Result<Self> {
         // The random part of the name is the same in all lives. After three names that are taken, `tempfile` would read
         // the simulated randomness, and the life would depend on how many others are running.
         let prefix = format!("isotherm-simulation-{:010}-", std::process::id());
@@ -228,6 +231,7 @@ impl World {
                 (Host::new(id, size.timers_every, size.work_max), Program::Meta(config)),
             );
         }
+        let mut rng = Rng::with_seed(seed).fork();
         for number in 1..=size.nodes {
             let (id, usual) = (FIRST_NODE + number - 1, NodeTuning::default());
             let config = NodeConfig {
@@ -242,6 +246,9 @@ impl World {
                 tuning: NodeTuning {
                     block_cache_bytes: 4 << 20,
                     column_chunk_rows: 4,
+                    column_memory_bytes: COLUMN_MEMORY_BYTES
+                        [rng.usize(..COLUMN_MEMORY_BYTES.len())],
+                    verify_indexes: true,
                     flush_interval_ms: FLUSH_INTERVAL.as_millis() as u64,
                     log_retain_bytes: if size.keeps_log { usual.log_retain_bytes } else { 0 },
                     log_file_bytes: 1 << 20,

@@ -18,6 +18,7 @@ mod timeline;
 
 pub use kind::Loss;
 
+use crate::columns;
 use crate::operator::RECOVERY_MAX;
 use crate::planned::Planned;
 use anyhow::Context;
@@ -28,6 +29,7 @@ use futures::FutureExt;
 use futures::future::try_join;
 use isotherm_jepsen::aftermath;
 use isotherm_jepsen::lives::Summary;
+use isotherm_types::KeyRange;
 use ledger::Ledger;
 use std::time::{Duration, Instant};
 
@@ -49,11 +51,14 @@ async fn run(mut cluster: Cluster, mut rng: Rng) -> anyhow::Result<usize> {
     let client = cluster.operator.client.clone();
     cluster.operator.wait_until_healthy().await.context("at the start")?;
     index::create(&client).await?;
-    let count = if cluster.loss == Loss::Growth {
-        growth::run(&mut cluster, &mut rng).boxed_local().await?
+    let reader = cluster.new_client()?;
+    let steps = if cluster.loss == Loss::Growth {
+        growth::run(&mut cluster, &mut rng).boxed_local()
     } else {
-        lose_and_recover(&mut cluster, &mut rng).boxed_local().await?
+        lose_and_recover(&mut cluster, &mut rng).boxed_local()
     };
+    let count = columns::during(Some(&reader), steps).await?;
+    columns::compare(&client, KeyRange::all()).await?;
     index::check(&client).await?;
     aftermath::check(&client, Instant::now() + RECOVERY_MAX).await.map_err(anyhow::Error::msg)?;
     Ok(count)

@@ -1,6 +1,7 @@
 //! Rows expire or are deleted, and the disks have no room for a second copy of them. The space must return by itself.
 
 use super::kind::Shortage;
+use crate::columns;
 use crate::disk::Crash;
 use crate::network::HostId;
 use crate::operator::{Operator, wait_for};
@@ -10,7 +11,7 @@ use anyhow::{Context, ensure};
 use fastrand::Rng;
 use futures::future::try_join_all;
 use isotherm_client::{Action, Client, ScanOptions, Write};
-use isotherm_types::Timestamp;
+use isotherm_types::{KeyRange, Timestamp};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -41,6 +42,8 @@ pub async fn run(
     if shortage == Shortage::DiskGarbage {
         delete(client, &keys).await?;
     }
+    // Its stored chunk has to give way.
+    columns::compare(client, KeyRange::prefix(lasting[0].as_bytes())).await?;
     // What the nodes have accepted must be on their disks before these shrink.
     sleep(FLUSH_INTERVAL + Duration::from_secs(1)).await;
     for &host in hosts {

@@ -46,7 +46,7 @@ const LIVES_MIN: u64 = 5;
 pub struct Coverage {
     lives: u64,
     operations: u64,
-    counts: Counts,
+    pub counts: Counts,
 }
 
 impl Coverage {

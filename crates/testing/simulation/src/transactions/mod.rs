@@ -13,6 +13,7 @@ mod replay;
 pub use coverage::Coverage;
 
 use crate::changes::Changes;
+use crate::columns;
 use crate::event_limit::EventLimit;
 use crate::faults::Faults;
 use crate::journal;
@@ -31,10 +32,11 @@ use futures::FutureExt;
 use isotherm_client::Client;
 use isotherm_jepsen::aftermath;
 use isotherm_jepsen::cluster_target::{ClusterTarget, Timeouts};
+use isotherm_jepsen::counters;
 use isotherm_jepsen::lives::Summary;
 use isotherm_jepsen::workload::Workload;
 use isotherm_telemetry::MetricsHandle;
-use isotherm_types::Fault;
+use isotherm_types::{Fault, KeyRange};
 use mixed::Seen;
 use replay::{Replay, Snapshot};
 use std::time::{Duration, Instant};
@@ -85,9 +87,7 @@ pub fn live(seed: u64) -> anyhow::Result<Summary> {
         ("wake of a replica", "isotherm_replica_wakes_total"),
         ("row from cached columns", "isotherm_column_rows_total"),
     ] {
-        let lines = metrics.lines().filter(|line| line.starts_with(metric));
-        let counts = lines.filter_map(|line| line.rsplit_once(' ')?.1.parse::<u64>().ok());
-        summary.events.insert(name.to_owned(), counts.sum());
+        summary.events.insert(name.to_owned(), counters::sum(&metrics, metric));
     }
     Ok(summary)
 }
@@ -114,6 +114,7 @@ impl Scenario {
             self.disturb(&client).await?;
             wait_for("commits", async || has_enough_commits()).await
         };
+        let disturbed = columns::during(Some(&client), disturbed.boxed_local());
         watches::with_total(bank, disturbed.boxed_local()).await?;
         clients.stop();
         let mut seen = Vec::new();
@@ -136,6 +137,7 @@ impl Scenario {
         })
         .await?;
         seen.push(Seen::Rows(wait_for("a scan", async || Snapshot::read(&client).await).await?));
+        columns::compare(&client, KeyRange::all()).await?;
         if Fault::SlowSteps.value() == 0 {
             let freed = dead_coordinator::check(&client, &self.control, &mut self.rng).await;
             freed.context("a dead coordinator")?;
