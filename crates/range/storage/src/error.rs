@@ -136,15 +136,13 @@ impl StorageError {
 }
 
 fn is_damage(error: &rocksdb::Error) -> bool {
-    match error.kind() {
-        ErrorKind::Corruption => true,
-        // A sector that the disk cannot read.
-        ErrorKind::IOError => {
-            let text = error.to_string();
-            text.contains(EIO_TEXT) && !is_failed_write(&text)
-        }
-        _ => false,
-    }
+    tells_of_damage(error.as_ref())
+}
+
+/// Whether an error of RocksDB names changed bytes, or a sector that the disk cannot read. Its text begins with its kind.
+pub(crate) fn tells_of_damage(text: &str) -> bool {
+    text.starts_with("Corruption")
+        || (text.starts_with("IO error") && text.contains(EIO_TEXT) && !is_failed_write(text))
 }
 
 const ENOSPC_TEXT: &str = "No space left on device";

@@ -26,6 +26,9 @@ pub(crate) const LOAD_HISTORY_BYTES_MAX: usize = 16 << 20;
 /// `policy.json`: most of the catalog. Only in the lists of revoked names and audited prefixes can a byte take six.
 pub(crate) const POLICY_BYTES_MAX: usize = CATALOG_BYTES_MAX + 6 * CATALOG_VALUE_BYTES_MAX;
 
+/// A larger row has an empty patch, which refers to `live`. A lookup there costs less than a copy.
+pub(crate) const PATCH_BYTES_MAX: usize = 2048;
+
 /// An encoded key: each byte can take two, and two more end it.
 const ENCODED_KEY: usize = 2 * KEY_BYTES_MAX + 2;
 const ROW: usize = 23 + VALUE_BYTES_MAX;
@@ -38,6 +41,22 @@ pub const LAYOUTS: &[(&str, usize, &str)] = &[
     ("row in history", ROW, "14 bytes, 9 for a deadline, and a value"),
     ("key in lock", ENCODED_KEY + 17, "a key, and the kind and id of an `Intent` or a `TxnRecord`"),
     ("key in local", local_key_bytes(&LARGEST_LOCAL_KEY), "numbers: `LocalKey`"),
+    ("key in agg", ENCODED_KEY, "the key of a patch, or the number of a chunk"),
+    (
+        "patch in agg",
+        PATCH_BYTES_MAX,
+        "a row; a larger one has an empty patch (`data/chunks/directory.rs`)",
+    ),
+    (
+        "header in agg",
+        15 + 2 * (ENCODED_KEY + 2),
+        "numbers and two bounds, each a key or its successor (`data/chunks/chunk.rs`)",
+    ),
+    (
+        "file of a chunk",
+        u32::MAX as usize,
+        "255 sections; a larger one is not written (`data/chunks/file.rs`)",
+    ),
     ("key of a record in raft", 18, "numbers; a record of the node has a fixed name"),
     ("key of an entry in raft", 25, "numbers"),
     ("FORMAT", FORMAT_BYTES_MAX, "one line (`dir/data_dir.rs`)"),

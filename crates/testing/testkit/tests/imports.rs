@@ -215,6 +215,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 const EXCLUSIVE: &[(&str, &[&str])] = &[
     // A benchmark reads the files of a node directly, to compare.
     ("rocksdb", &["isotherm-storage", "isotherm-benches"]),
+    ("librocksdb-sys", &["isotherm-storage"]),
     ("openraft", &["isotherm-raft"]),
     ("mlua", &["isotherm-redis"]),
     // Encodes persisted data and the partial aggregates on the wire, both after a format byte.

@@ -93,7 +93,9 @@ impl ChunkView<'_> {
             });
             patches.next();
         }
-        patches.status()?;
+        patches.status().inspect_err(|error| {
+            snapshot.chunks.0.damage.note(error.as_ref());
+        })?;
         Ok(count)
     }
 

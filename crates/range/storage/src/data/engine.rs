@@ -1,6 +1,6 @@
 //! The data engine: opening, writing, flushing and compaction.
 
-use super::chunks::ChunkStore;
+use super::chunks::{ChunkStore, PatchDamage};
 use super::collector::{Collectors, Family, HookSlot};
 use super::database::{AGG, ALL, Database, HISTORY, LIVE, LOCAL, LOCK};
 use super::deleted_runs::DeletedRuns;
@@ -104,6 +104,24 @@ pub struct VerifyPosition {
     key: Vec<u8>,
 }
 
+/// What the engine shares with the threads of RocksDB.
+#[derive(Default)]
+struct Callbacks {
+    safe_point: Arc<AtomicU64>,
+    step_hook: HookSlot,
+    patch_damage: Arc<PatchDamage>,
+}
+
+/// What the database is opened for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    Write,
+    /// Without `agg`, whose damage thus does not matter.
+    Read,
+    /// Only to drop `agg`: damaged files are ignored, and nothing is compacted.
+    Repair,
+}
+
 fn cf_options(
     name: &str,
     options: &DataOptions,
@@ -157,28 +175,36 @@ impl DataEngine {
     /// Opens the engine in `dir`, creating it if it does not exist. The safe point is 0: nothing is dropped
     /// before [`DataEngine::raise_safe_point`] is called.
     pub fn open(dir: &Path, options: &DataOptions) -> Result<Self> {
-        let engine = Self::open_with(dir, options, |db, families| {
-            DB::open_cf_descriptors(db, dir, families)
-        })?;
+        match Self::open_with(dir, options, Access::Write) {
+            Ok(engine) => {
+                if engine.chunks.load()? {
+                    return Ok(engine);
+                }
+            }
+            Err(error) if error.is_damage() && Self::open_read_only(dir, options).is_ok() => {
+                tracing::warn!(%error, "stored columns are damaged: they are rebuilt from the rows");
+            }
+            Err(error) => return Err(error),
+        }
+        // Nothing else removes files of level 0 without reading them. The next open creates the family, and checks the others.
+        Self::open_database(dir, options, Access::Repair, &Callbacks::default())?.drop_cf(AGG)?;
+        let engine = Self::open_with(dir, options, Access::Write)?;
         engine.chunks.load()?;
         Ok(engine)
     }
 
-    /// Opens the files in `dir` without changing them. Writes and flushes fail.
+    /// Opens the files in `dir` without changing them. Only rows may be read.
     pub(super) fn open_read_only(dir: &Path, options: &DataOptions) -> Result<Self> {
-        Self::open_with(dir, options, |db, families| {
-            DB::open_cf_descriptors_read_only(db, dir, families, false)
-        })
+        Self::open_with(dir, options, Access::Read)
     }
 
-    fn open_with(
+    fn open_database(
         dir: &Path,
         options: &DataOptions,
-        open: impl FnOnce(
-            &Options,
-            [ColumnFamilyDescriptor; ALL.len()],
-        ) -> std::result::Result<DB, rocksdb::Error>,
-    ) -> Result<Self> {
+        access: Access,
+        callbacks: &Callbacks,
+    ) -> Result<DB> {
+        let Callbacks { safe_point, step_hook, patch_damage } = callbacks;
         let cache = tables::block_cache(options.block_cache_bytes);
         // A compaction would allocate a whole file in advance, even if it writes a single row.
         let mut db =
@@ -189,18 +215,32 @@ impl DataEngine {
         db.set_max_background_jobs(options.background_jobs);
         crate::files::limit_text_log(&mut db);
         db.set_max_open_files(crate::files::open_files_max(4096));
-        let (safe_point, step_hook) = (Arc::new(AtomicU64::new(0)), HookSlot::default());
-        let families = ALL.map(|name| {
-            let mut family = cf_options(name, options, &cache, &safe_point, &step_hook);
-            let is_paused = !options.compacts && matches!(name, LIVE | HISTORY);
+        db.set_paranoid_checks(access != Access::Repair);
+        patch_damage.listen(&mut db);
+        let opened = ALL.into_iter().filter(|name| access != Access::Read || *name != AGG);
+        let families = opened.map(|name| {
+            let mut family = cf_options(name, options, &cache, safe_point, step_hook);
+            let is_paused =
+                access == Access::Repair || (!options.compacts && matches!(name, LIVE | HISTORY));
             // When RocksDB's threads compact depends on real time, and so would the sizes that nodes report.
             family.set_disable_auto_compactions(is_paused || isotherm_task::is_simulated());
             ColumnFamilyDescriptor::new(name, family)
         });
-        let db = Database::new(open(&db, families)?);
+        Ok(match access {
+            Access::Read => DB::open_cf_descriptors_read_only(&db, dir, families, false)?,
+            Access::Write | Access::Repair => DB::open_cf_descriptors(&db, dir, families)?,
+        })
+    }
+
+    fn open_with(dir: &Path, options: &DataOptions, access: Access) -> Result<Self> {
+        let callbacks = Callbacks::default();
+        let db = Database::new(Self::open_database(dir, options, access, &callbacks)?);
+        let Callbacks { safe_point, step_hook, patch_damage } = callbacks;
+        let chunks =
+            ChunkStore::new(db.clone(), dir.join("columns"), patch_damage, options.chunk_fault);
         let row_memory = RowMemoryTotal::new(options.row_memory_bytes);
         Ok(Self {
-            chunks: ChunkStore::new(db.clone(), dir.join("columns"), options.chunk_fault).into(),
+            chunks: chunks.into(),
             db,
             safe_point,
             unflushed: Arc::default(),

@@ -1,7 +1,7 @@
 //! Whether RocksDB makes writers wait for its flushes and compactions.
 
 use super::DataEngine;
-use super::database::{ALL, LIVE};
+use super::database::{AGG, ALL, LIVE};
 use super::engine::STEP_FILES;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -37,9 +37,11 @@ impl DataEngine {
         let int = |family: &str, property: &str| {
             self.db.property_int_value_cf(self.cf(family), property).ok().flatten().unwrap_or(0)
         };
+        // Its files stay in level 0, where they stall nothing.
+        let is_given_up = |family: &str| family == AGG && self.chunks().is_damaged();
         int(LIVE, "rocksdb.is-write-stopped") > 0
             || int(LIVE, "rocksdb.actual-delayed-write-rate") > 0
-            || ALL.into_iter().any(|family| {
+            || ALL.into_iter().filter(|family| !is_given_up(family)).any(|family| {
                 int(family, "rocksdb.num-immutable-mem-table") >= FULL_MEMTABLES
                     || int(family, "rocksdb.num-files-at-level0") >= LEVEL_0_FILES
             })

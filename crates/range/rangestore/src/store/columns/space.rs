@@ -35,7 +35,9 @@ fn spare_bytes(ctx: &StoreContext) -> u64 {
 
 /// Whether further rows should get chunks. It ends before chunks are dropped, so that the two do not take turns. Blocking.
 pub(super) fn has_room(ctx: &StoreContext) -> bool {
-    fill(ctx) < 0.9 && spare_bytes(ctx) > ctx.tuning.disk_reserve_bytes
+    !ctx.data.chunks().is_damaged()
+        && fill(ctx) < 0.9
+        && spare_bytes(ctx) > ctx.tuning.disk_reserve_bytes
 }
 
 /// Drops all stored chunks if the disk is short, and otherwise those beyond their limits. Blocking.
@@ -74,6 +76,7 @@ pub async fn watch_column_space(ctx: Arc<StoreContext>) {
         loop {
             let own = ctx.clone();
             let check = move || {
+                own.data.chunks().drop_if_damaged();
                 drop_columns_if_short(&own);
                 own.data.chunks().patch_bytes()
             };

@@ -48,7 +48,7 @@ impl ChunkBuild {
     }
 
     /// Stores the chunks in place of all that they overlap, and returns them. There are none if their rows were replaced
-    /// meanwhile, or written too often.
+    /// meanwhile or written too often, and after damage.
     pub fn finish(mut self) -> Result<Vec<Arc<StoredChunk>>> {
         let (store, gate) = (&self.store, self.store.gate.write());
         let claim = store.directory.lock().claims.remove(&self.number);
@@ -59,6 +59,10 @@ impl ChunkBuild {
         };
         let keys = first.keys.start.clone()..last.keys.end.clone();
         let old: Vec<_> = store.directory.lock().overlapping(&keys).cloned().collect();
+        // They may be made of a chunk that has turned out to be wrong since.
+        if store.is_damaged() || old.iter().any(|chunk| chunk.is_unusable()) {
+            return Ok(Vec::new());
+        }
         let mut patches = Vec::new();
         for chunk in &self.chunks {
             for (key, (patch, count)) in claim.patches.range(chunk.keys.clone()) {

@@ -1,14 +1,12 @@
 //! The stored chunks of a node, and the spans whose chunks are being built.
 
 use super::chunk::{PatchCount, StoredChunk, UNLISTED};
+use crate::sizes::PATCH_BYTES_MAX;
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
-
-/// A larger row has an empty patch, which refers to `live`. A lookup there costs less than a copy.
-const COPIED_BYTES_MAX: usize = 2048;
 
 /// Encoded keys.
 pub(super) type Keys = Range<Vec<u8>>;
@@ -77,7 +75,7 @@ impl Directory {
         &mut self,
         rows: impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone,
     ) -> Patched<'a> {
-        let patch_of = |row: &'a [u8]| if row.len() <= COPIED_BYTES_MAX { row } else { &[] };
+        let patch_of = |row: &'a [u8]| if row.len() <= PATCH_BYTES_MAX { row } else { &[] };
         self.claims.retain(|_, Claim { keys, patches, written }| {
             for (key, row) in
                 rows.clone().filter(|(key, _)| *keys.start <= **key && **key < *keys.end)

@@ -1,6 +1,7 @@
 //! Keeps the directory of chunks, their headers, their patches and their files in step.
 
 use super::chunk::{HEADERS, StoredChunk};
+use super::damage::PatchDamage;
 use super::directory::{Directory, Keys};
 use super::file::ChunkFile;
 use crate::data::batch::DataBatch;
@@ -35,6 +36,8 @@ pub struct ChunkStore {
     retired: Mutex<Vec<u64>>,
     needs_flush: AtomicBool,
     has_garbage: AtomicBool,
+    pub(in crate::data) damage: Arc<PatchDamage>,
+    compacts: AtomicBool,
     /// Only for negative controls.
     pub(super) fault: Option<Fault>,
     skips_patches: AtomicBool,
@@ -87,7 +90,12 @@ impl ChunkStore {
     ];
 
     /// No row may be written before [`Self::load`].
-    pub(in crate::data) fn new(db: Database, dir: PathBuf, fault: Option<Fault>) -> Self {
+    pub(in crate::data) fn new(
+        db: Database,
+        dir: PathBuf,
+        damage: Arc<PatchDamage>,
+        fault: Option<Fault>,
+    ) -> Self {
         Self {
             db,
             dir,
@@ -98,28 +106,26 @@ impl ChunkStore {
             retired: Mutex::default(),
             needs_flush: false.into(),
             has_garbage: false.into(),
+            damage,
+            compacts: true.into(),
             fault,
             skips_patches: (fault == Some(Fault::ChunksLoadedLate)).into(),
         }
     }
 
     /// Reads the headers. It removes the files without a header and the headers without a file, which a crash can leave.
-    pub(crate) fn load(&self) -> Result<()> {
+    ///
+    /// Returns false if `agg` has to be created again, because its files serve no chunk. That is also how it recovers after
+    /// [`Self::drop_if_damaged`].
+    pub(crate) fn load(&self) -> Result<bool> {
         let names = std::fs::read_dir(&self.dir).into_iter().flatten().flatten();
         let mut files: BTreeSet<u64> = names
             .filter_map(|file| file.file_name().to_str()?.strip_suffix(".chunk")?.parse().ok())
             .collect();
         self.has_garbage.store(self.patch_bytes() > 0, SeqCst);
         let Some(directory) = self.read_headers() else {
-            tracing::warn!("the list of stored columns cannot be read: they are built again");
-            let mut batch = WriteBatch::default();
-            batch.delete_range_cf(
-                self.db.cf(AGG),
-                &HEADERS.start[..],
-                &bounds(&KeyRange::all()).end,
-            );
-            self.remove_files(files);
-            return self.db.write_unlogged(batch);
+            tracing::warn!("the list of stored columns cannot be read: they are rebuilt");
+            return Ok(false);
         };
         let mut lost: Vec<_> = directory.overlapping(&bounds(&KeyRange::all())).cloned().collect();
         let last = lost.iter().map(|chunk| chunk.id).max();
@@ -127,7 +133,30 @@ impl ChunkStore {
         *self.directory.lock() = directory;
         lost.retain(|chunk| !files.remove(&chunk.id));
         self.remove_files(files);
-        self.drop_chunks(&lost, DropReason::Unusable)
+        self.drop_chunks(&lost, DropReason::Unusable)?;
+        Ok(self.usage().memory_bytes > 0 || self.patch_bytes() == 0)
+    }
+
+    /// Whether a read or a compaction has met a damaged file of `agg`. No chunk is added then until the next start.
+    pub fn is_damaged(&self) -> bool {
+        self.damage.first().is_some()
+    }
+
+    /// After damage, drops all chunks and stops the compactions of `agg`, which RocksDB would repeat every second until writes
+    /// stall. To be called regularly, which also makes up for its errors. Blocking.
+    pub fn drop_if_damaged(&self) {
+        let Some(error) = self.damage.first() else { return };
+        // Before the gate is taken, because it also ends a stall.
+        if self.compacts.swap(false, SeqCst) {
+            tracing::warn!(
+                error,
+                "stored columns are damaged, but no row is lost: check the disk, and restart the node to store them again"
+            );
+            // It takes effect even if the file of options cannot be written.
+            let _ =
+                self.db.set_options_cf(self.db.cf(AGG), &[("disable_auto_compactions", "true")]);
+        }
+        let _ = self.drop_chunks(&self.list(&KeyRange::all()), DropReason::Unusable);
     }
 
     fn read_headers(&self) -> Option<Directory> {
@@ -226,7 +255,10 @@ impl ChunkStore {
 
     /// Drops the chunks and ends the builds that overlap `span`, whose rows change in another way than by a batch.
     pub fn drop_span(&self, span: &KeyRange) -> Result<()> {
-        self.clear(&self.gate.write(), &bounds(span))
+        self.clear(&self.gate.write(), &bounds(span))?;
+        // Such a change is durable at once, while a crash before the next flush would bring the headers back.
+        self.remove_files(self.take_retired());
+        Ok(())
     }
 
     fn clear(&self, gate: &RwLockWriteGuard<'_, ()>, keys: &Keys) -> Result<()> {
@@ -328,6 +360,9 @@ impl ChunkStore {
     /// Rewrites the files of the patches without the deleted ones. Blocks for a long time.
     pub fn collect_garbage(&self) {
         self.has_garbage.store(false, SeqCst);
+        if self.is_damaged() {
+            return;
+        }
         let mut options = CompactOptions::default();
         options.set_exclusive_manual_compaction(false);
         options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
