@@ -20,6 +20,10 @@ mod batch;
 mod changes;
 #[cfg(test)]
 mod changes_tests;
+#[cfg(test)]
+mod chunk_damage_tests;
+#[cfg(test)]
+mod chunk_tests;
 mod chunk_view;
 mod chunks;
 mod collector;
