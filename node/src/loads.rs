@@ -5,9 +5,9 @@ use crate::message_budget::MessageBudget;
 use isotherm_proto::internal as pb;
 use isotherm_rangestore::{LoadMeter, RangeLoadRates, Store};
 use isotherm_telemetry::{CpuMeter, PoolMeter, cpu_capacity};
-use isotherm_types::RangeId;
 use isotherm_types::limits::{LOADS_BYTES_MAX, SAMPLE_BYTES_MAX};
 use isotherm_types::load::{CpuPool, KeySample, RangeLoad};
+use isotherm_types::{NodeId, RangeId};
 use prost::Message;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ const MIDDLES_TIMEOUT: Duration = Duration::from_millis(100);
 /// One measurement, as it is reported in a heartbeat.
 #[derive(Debug, Clone, Default)]
 pub struct Measured {
-    /// CPU that the process uses, in cores.
+    /// CPU that the process uses, in cores, without the builds of stored columns.
     pub cores: f64,
     /// CPU that the process may use, in cores.
     pub capacity_cores: f64,
@@ -69,12 +69,14 @@ pub struct Loads {
 }
 
 /// The last acknowledged report of a range.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct Reported {
     term: u64,
     cores: f64,
     fast_cores: f64,
     has_columns: bool,
+    stored_on: Vec<NodeId>,
+    storing_on: Vec<NodeId>,
     has_hot_keys: bool,
     /// `None`: the meta service may have lost it.
     at: Option<Instant>,
@@ -114,7 +116,7 @@ impl Loads {
 
     /// Measures the load; the result has the changes since the last acknowledged report.
     pub async fn measure(&mut self, store: &Arc<Store>) -> Measured {
-        let cores = self.cpu.cores();
+        let cores = self.meter.without_builds(store, self.cpu.cores());
         let share = 1.0 - (-self.last.elapsed().as_secs_f64()).exp();
         self.last = Instant::now();
         self.cores += (cores - self.cores) * share;
@@ -202,6 +204,7 @@ impl Loads {
         known.has_hot_keys
             || !load.hot_keys.is_empty()
             || (known.term, known.has_columns) != (load.term, load.has_columns)
+            || (&known.stored_on, &known.storing_on) != (&load.stored_on, &load.storing_on)
             || change > CHANGE_CORES.max(CHANGE_SHARE * known.cores)
             // The end of a short burst hardly changes the slow average.
             || known.fast_cores - load.fast.cores > CHANGE_CORES.max(known.fast_cores / 2.0)
@@ -220,6 +223,8 @@ impl Loads {
                 cores: load.slow.map_or(0.0, |slow| slow.cores),
                 fast_cores: load.fast.map_or(0.0, |fast| fast.cores),
                 has_columns: load.has_columns,
+                stored_on: load.stored_on.into_iter().map(NodeId).collect(),
+                storing_on: load.storing_on.into_iter().map(NodeId).collect(),
                 has_hot_keys: !load.hot_keys.is_empty(),
                 at: Some(now),
                 measured: now,
@@ -298,6 +303,8 @@ fn report(
         middle,
         cost: Some(load.cost.into()),
         has_columns: load.has_columns,
+        stored_on: load.stored_on.iter().map(|node| node.get()).collect(),
+        storing_on: load.storing_on.iter().map(|node| node.get()).collect(),
         ..measured.into()
     }
 }
@@ -320,6 +327,8 @@ mod tests {
                 slow: Rates::default(),
                 cost: RangeCost::default(),
                 has_columns: false,
+                stored_on: Vec::new(),
+                storing_on: Vec::new(),
                 hot_keys: if is_marked { vec![hot] } else { Vec::new() },
             };
             let is_due = loads.has_changed(&load);
@@ -357,6 +366,7 @@ mod tests {
         };
         loads.acknowledge(sent(&load(0.005)), begun);
         assert_eq!([0.004, 0.001].map(|fast| loads.has_changed(&load(fast))), [false, true]);
+        assert!(loads.has_changed(&RangeLoadRates { stored_on: vec![NodeId(2)], ..load(0.005) }));
 
         assert_eq!(loads.idle_ranges(&[load(0.0)], begun + IDLE_AFTER), [], "it is still measured");
         // A heartbeat has failed, but the meta service has the load.

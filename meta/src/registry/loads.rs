@@ -1,7 +1,7 @@
 //! The load of ranges, as reported by their leaders.
 
 use isotherm_types::load::{HotKey, KeySample, RangeCost, RangeLoad};
-use isotherm_types::{Key, RangeId, limits};
+use isotherm_types::{Key, NodeId, RangeId, limits};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
@@ -19,8 +19,12 @@ const KEY_BYTES: usize = 64;
 pub struct Load {
     pub load: RangeLoad,
     pub cost: RangeCost,
-    /// Whether the leader has many rows as cached columns.
+    /// Whether queries use many of its rows as columns, in memory or on disk.
     pub has_columns: bool,
+    /// The nodes whose replica has all wanted columns on disk.
+    pub stored_on: Vec<NodeId>,
+    /// The nodes that are expected to have them soon.
+    pub storing_on: Vec<NodeId>,
     /// A key in the middle of the rows, if the range is large.
     pub middle: Option<Key>,
 }
@@ -56,6 +60,8 @@ impl Load {
             load,
             cost: RangeCost::default(),
             has_columns: false,
+            stored_on: Vec::new(),
+            storing_on: Vec::new(),
             middle: Some(middle).filter(fits).map(|key| Key::copy_from_slice(&key)),
         }
     }

@@ -2,8 +2,9 @@
 
 use crate::registry::Load;
 use isotherm_proto::internal as pb;
-use isotherm_types::RangeId;
+use isotherm_types::limits::REPLICAS_MAX;
 use isotherm_types::load::{CpuPool, RangeCost, RangeLoad};
+use isotherm_types::{NodeId, RangeId};
 
 /// The range, the term of its leader, and the load that the leader reported.
 pub(super) fn received(mut message: pb::RangeLoad) -> (RangeId, u64, Load) {
@@ -11,10 +12,17 @@ pub(super) fn received(mut message: pb::RangeLoad) -> (RangeId, u64, Load) {
     let middle = std::mem::take(&mut message.middle);
     let cost = RangeCost::from(message.cost.take().unwrap_or_default());
     let cost = cost.map(|figure| if figure.is_finite() { figure.max(0.0) } else { 0.0 });
+    let nodes = |ids: &[u64]| Vec::from_iter(ids.iter().take(REPLICAS_MAX).copied().map(NodeId));
     (
         range,
         term,
-        Load { cost, has_columns: message.has_columns, ..Load::received(message.into(), middle) },
+        Load {
+            cost,
+            has_columns: message.has_columns,
+            stored_on: nodes(&message.stored_on),
+            storing_on: nodes(&message.storing_on),
+            ..Load::received(message.into(), middle)
+        },
     )
 }
 

@@ -203,6 +203,10 @@ pub const WAKES_MAX: usize = 4096;
 pub const VOTE_CHECKS_MAX: usize = 1000;
 /// Most ranges of which one request between two nodes asks how far their logs are replicated.
 pub const REPLICATED_RANGES_MAX: usize = 1000;
+/// Most ranges in one request that tells a node which columns to store.
+pub const WANTED_RANGES_MAX: usize = 64;
+/// Most bytes of such a request. One range takes at most half of them.
+pub const WANTS_BYTES_MAX: usize = 128 * 1024;
 /// Most spans in one column of the load history.
 pub const LOAD_SPANS_MAX: usize = 192;
 /// Most events in the load history.

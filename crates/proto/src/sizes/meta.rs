@@ -53,6 +53,8 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Items(HOT_KEYS_MAX),
         "crates/range/rangestore/src/load/demand.rs, meta/src/registry/loads.rs",
     ),
+    ("isotherm.internal.v1.RangeLoad.stored_on", Items(REPLICAS_MAX), "meta/src/service/loads.rs"),
+    ("isotherm.internal.v1.RangeLoad.storing_on", Items(REPLICAS_MAX), "meta/src/service/loads.rs"),
     ("isotherm.internal.v1.RangeLoad.middle", Bytes(KEY_BYTES_MAX), "a key that was written"),
     (
         "isotherm.internal.v1.ExplainRangeResponse.decisions",

@@ -11,6 +11,7 @@ use isotherm_types::limits::{
     RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX, READ_KEYS_MAX, REPLICAS_MAX,
     REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX, ROUTES_MAX, SCAN_PAGE_KEYS_MAX, SETTING_BYTES_MAX,
     SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX, VALUE_BYTES_MAX, VOTE_CHECKS_MAX, WAKES_MAX,
+    WANTED_RANGES_MAX, WANTS_BYTES_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -279,6 +280,35 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "isotherm.internal.v1.ReplicatedIndexes.indexes",
         Items(REPLICATED_RANGES_MAX),
         "crates/range/rangestore/src/store/purge.rs",
+    ),
+    (
+        "isotherm.internal.v1.WantedColumns.ranges",
+        Within(WANTS_BYTES_MAX),
+        "crates/range/rangestore/src/store/columns/wire.rs",
+    ),
+    (
+        "isotherm.internal.v1.RangeWants.wants",
+        Within(WANTS_BYTES_MAX / 2),
+        "crates/range/rangestore/src/store/columns/wire.rs",
+    ),
+    (
+        "isotherm.internal.v1.ColumnWant.start",
+        Bytes(BOUND_BYTES_MAX),
+        "crates/range/rangestore/src/store/columns/wire.rs",
+    ),
+    (
+        "isotherm.internal.v1.ColumnWant.end",
+        Bytes(BOUND_BYTES_MAX),
+        "crates/range/rangestore/src/store/columns/wire.rs",
+    ),
+    ("isotherm.internal.v1.ColumnWant.fields", Items(30), "crates/logic/columns/src/demand.rs"),
+    ("isotherm.internal.v1.WantedField.path", Within(256), "crates/logic/columns/src/demand.rs"),
+    ("isotherm.internal.v1.WantedStep.exact", Bytes(240), "crates/logic/columns/src/demand.rs"),
+    ("isotherm.internal.v1.WantedStep.any_case", Bytes(240), "crates/logic/columns/src/demand.rs"),
+    (
+        "isotherm.internal.v1.ColumnStates.states",
+        Items(WANTED_RANGES_MAX),
+        "crates/range/rangestore/src/store/columns/wire.rs",
     ),
 ];
 

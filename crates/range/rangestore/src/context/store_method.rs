@@ -58,10 +58,12 @@ pub enum StoreMethod {
     /// Asks the leader for a snapshot of at most so many bytes, a big-endian `u64`. Nodes that do not know this request
     /// refuse it.
     SmallerSnapshot = 172,
+    /// Tells followers which columns to store (`store/columns/announce.rs`). From cluster version 11 on.
+    WantedColumns = 181,
 }
 
 impl StoreMethod {
-    const ALL: [Self; 20] = [
+    const ALL: [Self; 21] = [
         Self::Ready,
         Self::Campaign,
         Self::Create,
@@ -82,6 +84,7 @@ impl StoreMethod {
         Self::Replicated,
         Self::DiskRoom,
         Self::SmallerSnapshot,
+        Self::WantedColumns,
     ];
 
     /// The method with this number on the wire; `None` if it is not one of these.
@@ -117,7 +120,7 @@ mod tests {
             numbers,
             [
                 101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 131, 132, 133, 141,
-                161, 151, 171, 172
+                161, 151, 171, 172, 181
             ]
         );
         let found = numbers.map(StoreMethod::from_number);

@@ -2,10 +2,14 @@
 
 use super::{Instance, Replica, WakeReason};
 use crate::context::StoreMethod;
+use isotherm_proto::internal::ColumnState;
 use isotherm_raft::network::CampaignOrder;
 use isotherm_raft::types::CommittedLeaderId;
 use isotherm_types::{ReplicaDescriptor, ReplicaId, fault};
 use std::sync::Arc;
+
+/// A follower with stored columns is preferred if it is at most so many entries behind the best. Writes wait until it has them.
+const STORED_LAG_MAX: u64 = 8;
 
 impl Replica {
     /// The current consensus instance; `None` while the replica starts, or after it has ended.
@@ -30,8 +34,8 @@ impl Replica {
     }
 
     /// On the leader: the `eligible` replica that can take over the leadership soonest: the most up-to-date one of
-    /// those that respond.
-    pub(crate) fn successor(
+    /// those that respond. Stored columns only decide between equals.
+    pub(crate) fn quickest_successor(
         &self,
         instance: &Instance,
         is_eligible: impl Fn(&ReplicaDescriptor) -> bool,
@@ -48,9 +52,29 @@ impl Replica {
                     live.contains(&v.id),
                     !self.ctx.detector.suspects(v.node),
                     instance.matched_index(v.id),
+                    self.column_peers.is(v.id, ColumnState::Stored),
                 )
             })
             .copied()
+    }
+
+    /// The same, unless another one has stored columns, responds, and is nearly as quick.
+    pub(crate) fn successor(
+        &self,
+        instance: &Instance,
+        is_eligible: impl Fn(&ReplicaDescriptor) -> bool,
+    ) -> Option<ReplicaDescriptor> {
+        let quickest = self.quickest_successor(instance, &is_eligible)?;
+        let least = instance.matched_index(quickest.id).map(|at| at.saturating_sub(STORED_LAG_MAX));
+        let live = self.status().live_replicas;
+        let is_preferred = |voter: &ReplicaDescriptor| {
+            is_eligible(voter)
+                && self.column_peers.is(voter.id, ColumnState::Stored)
+                && live.contains(&voter.id)
+                && !self.ctx.detector.suspects(voter.node)
+                && instance.matched_index(voter.id) >= least
+        };
+        self.quickest_successor(instance, is_preferred).or(Some(quickest))
     }
 
     /// Starts an election in a range without a leader. Leases that this replica has granted in the meantime

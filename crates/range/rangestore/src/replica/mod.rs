@@ -34,6 +34,7 @@
 mod apply;
 mod background;
 mod catch_up;
+mod column_hints;
 mod column_source;
 mod columns;
 mod damage;
@@ -77,6 +78,7 @@ mod test_access;
 mod tombstone;
 mod write_cost;
 
+pub(crate) use column_hints::MANY_COLUMN_ROWS;
 pub(crate) use column_source::{OnDisk, Stored};
 pub use damage::{DAMAGED, LOG_LOSS, is_noted_lossy, note_lossy};
 pub use feed::{ChangePage, ChangeRead, Quiet};
@@ -175,6 +177,9 @@ pub struct Replica {
     /// The cached columns of the applied state.
     pub(crate) columns: Arc<isotherm_columns::ColumnCache>,
     disk_columns: columns::DiskColumns,
+    pub(crate) column_peers: column_hints::ColumnPeers,
+    pub(crate) covered_columns: column_hints::CoveredColumns,
+    pub(crate) disk_reads: column_hints::DiskReads,
     snapshots: Snapshots,
     damage: Damage,
     gate: SplitGate,
@@ -218,6 +223,9 @@ impl Replica {
             columns: state.columns.clone(),
             indexes: Indexes::new(state.indexes.clone()),
             disk_columns: columns::DiskColumns::default(),
+            column_peers: column_hints::ColumnPeers::default(),
+            covered_columns: column_hints::CoveredColumns::default(),
+            disk_reads: column_hints::DiskReads::default(),
             snapshots: Snapshots::default(),
             damage: Damage::default(),
             value_sizes: state.value_sizes.clone(),

@@ -48,6 +48,7 @@ impl Replica {
             self.report_wrong_columns();
         }
         self.disk_columns.note_slice(query, outcome.scanned_rows > outcome.cached_rows);
+        self.disk_reads.note_slice(at, outcome.disk_rows);
         outcome.chunk_starts.iter().for_each(|key| seen.see(key));
         self.load.note_scan(
             examined + outcome.cached_rows / CACHED_ROWS_PER_ROW,

@@ -6,9 +6,12 @@
 
 use super::Store;
 use crate::load::Counted;
-use isotherm_types::RangeId;
+use crate::replica::MANY_COLUMN_ROWS;
+use isotherm_proto::internal::ColumnState;
 use isotherm_types::load::{HotKey, RangeCost, Rates};
+use isotherm_types::{NodeId, RangeId};
 use std::collections::HashMap;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 /// Time constants of the two moving averages.
@@ -16,8 +19,6 @@ const FAST: Duration = Duration::from_secs(1);
 const SLOW: Duration = Duration::from_secs(10);
 /// A range with less CPU than this is idle.
 const IDLE_CORES: f64 = 1e-5;
-/// Fewer cached rows are scanned again in some tens of milliseconds.
-const MANY_CACHED_ROWS: usize = 20_000;
 /// Bounds of the CPU seconds of a read that comes alone on its connection. The measured figure can be far off, because it is a
 /// share of all that the process does.
 const READ_SECONDS: (f64, f64) = (25e-6, 100e-6);
@@ -58,8 +59,12 @@ pub struct RangeLoadRates {
     pub slow: Rates,
     /// What its CPU is spent on.
     pub cost: RangeCost,
-    /// Whether queries use many of its rows as cached columns.
+    /// Whether queries use many of its rows as columns, in memory or on disk.
     pub has_columns: bool,
+    /// The nodes whose replica has all wanted columns on disk.
+    pub stored_on: Vec<NodeId>,
+    /// The nodes that are expected to have them soon.
+    pub storing_on: Vec<NodeId>,
     /// The keys that clients read through all nodes, the one with the highest demand first.
     pub hot_keys: Vec<HotKey>,
 }
@@ -98,6 +103,8 @@ impl RangeAverages {
 #[derive(Debug)]
 pub struct LoadMeter {
     measured: Instant,
+    /// The CPU time of builds of columns that was left out so far.
+    build_micros: u64,
     averages: HashMap<RangeId, RangeAverages>,
     /// The CPU that the process may use, in cores.
     pub capacity_cores: f64,
@@ -105,11 +112,24 @@ pub struct LoadMeter {
 
 impl Default for LoadMeter {
     fn default() -> Self {
-        Self { measured: Instant::now(), averages: HashMap::new(), capacity_cores: 1.0 }
+        Self {
+            measured: Instant::now(),
+            build_micros: 0,
+            averages: HashMap::new(),
+            capacity_cores: 1.0,
+        }
     }
 }
 
 impl LoadMeter {
+    /// The `cores` of the process since the last measurement, without the builds of stored columns. A move causes such
+    /// builds, so they must not be the reason for the next one.
+    pub fn without_builds(&mut self, store: &Store, cores: f64) -> f64 {
+        let micros = store.ctx.column_build_micros.load(Relaxed);
+        let built = micros.saturating_sub(std::mem::replace(&mut self.build_micros, micros));
+        (cores - built as f64 / self.measured.elapsed().as_micros().max(1) as f64).max(0.0)
+    }
+
     /// Load of each range that this node leads and that is not idle. `cores` is the CPU that the process used
     /// since the last call.
     pub fn measure(&mut self, store: &Store, cores: f64) -> Vec<RangeLoadRates> {
@@ -178,8 +198,10 @@ impl LoadMeter {
             averages.cost =
                 averages.cost.zip(cost, |old, new| old + (new - old) * weight(elapsed, FAST));
             let cost = averages.cost.map(|average| average / weight(age, FAST).max(0.02));
-            let has_columns = replica.columns.has_used_rows(MANY_CACHED_ROWS);
+            let has_columns = replica.columns.has_used_rows(MANY_COLUMN_ROWS)
+                || replica.disk_reads.were_many_lately();
             averages.has_columns = has_columns;
+            let nodes = |state| replica.column_peers.nodes(&replica.descriptor(), state);
             loads.push(RangeLoadRates {
                 range: replica.range,
                 term,
@@ -187,6 +209,8 @@ impl LoadMeter {
                 slow,
                 cost,
                 has_columns,
+                stored_on: nodes(ColumnState::Stored),
+                storing_on: nodes(ColumnState::Storing),
                 hot_keys: replica.load().demand.hot_keys().to_vec(),
             });
         }

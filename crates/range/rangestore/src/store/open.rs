@@ -5,7 +5,9 @@ use super::admin::RangeAdmin;
 use super::admission::Admission;
 use super::campaign::Campaigner;
 use super::collect::Collector;
-use super::columns::{ColumnKeeper, drop_columns_if_short, trim_columns, watch_column_space};
+use super::columns::{
+    ColumnKeeper, announce_columns, drop_columns_if_short, trim_columns, watch_column_space,
+};
 use super::compaction_watch::watch_compactions;
 use super::expiry::{Refiller, Sweeper};
 use super::find_replicas::{Found, find_replicas};
@@ -149,6 +151,7 @@ impl Store {
         self.spawn_until_stop("verification of indexes", verifier);
         self.spawn_until_stop("cached columns", trim_columns(ctx.clone(), replicas.clone()));
         self.spawn_until_stop("stored columns", ColumnKeeper::new(ctx, replicas).run());
+        self.spawn_until_stop("wanted columns", announce_columns(ctx.clone(), replicas.clone()));
         self.spawn_until_stop("space of stored columns", watch_column_space(ctx.clone()));
         self.spawn_until_stop("stall watch", StallWatch::new(ctx, replicas).run());
         // In a simulation RocksDB starts no compactions.

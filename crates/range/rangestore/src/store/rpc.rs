@@ -2,6 +2,7 @@
 
 use super::Store;
 use super::admin::{disable_voting, enable_voting, take_log_loss_report};
+use super::columns::answer_wanted_columns;
 use super::purge::answer_replicated;
 use crate::context::{DiskRoom, StoreMethod, answer_vote_checks};
 use crate::replica::{Instance, Replica};
@@ -81,6 +82,9 @@ impl Store {
             }
             StoreMethod::Contention => Ok(self.admission.report()),
             StoreMethod::Replicated => answer_replicated(&self.replicas, payload),
+            StoreMethod::WantedColumns => {
+                answer_wanted_columns(&self.ctx, &self.replicas, payload).await
+            }
             StoreMethod::DiskRoom => self.admin.take_disk_room(from, payload).map(done),
             StoreMethod::SmallerSnapshot => {
                 let leader = self.named(header)?;

@@ -119,7 +119,8 @@ impl StallWatch {
     /// follower was ordered to take over.
     async fn transfer_to(&self, replica: Arc<Replica>, healthy: &BTreeSet<NodeId>) -> bool {
         let Some(instance) = replica.instance() else { return false };
-        let successor = replica.successor(&instance, |voter| healthy.contains(&voter.node));
+        let successor =
+            replica.quickest_successor(&instance, |voter| healthy.contains(&voter.node));
         let Some(target) = successor else { return false };
         // From here on the leader proposes nothing, so that a follower can catch up. It resumes if no
         // follower does.

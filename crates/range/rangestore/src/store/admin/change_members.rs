@@ -20,6 +20,9 @@ use isotherm_types::{NodeId, RangeDescriptor, RangeEpoch, RangeId, ReplicaId, Re
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The only voter waits for so many rounds at most until its successor has stored columns. It serves meanwhile.
+const STORING_ROUNDS_MAX: u32 = 15;
+
 /// Returns an error if `count` exceeds the limit of replicas per range.
 fn check_replicas(range: RangeId, count: usize) -> Result<(), RangeError> {
     if count <= REPLICAS_MAX {
@@ -138,6 +141,14 @@ impl RangeAdmin {
         self.wait_for_learner(&change, promote).await?;
         if drop == change.replica.id {
             if descriptor.voters().count() == 1 {
+                let patience = self.ctx.tuning.round_interval() * STORING_ROUNDS_MAX;
+                // A leader with a short disk has no columns, so it leaves at once.
+                if change.replica.has_stored_columns()
+                    && change.replica.column_peers.awaits(promote, patience)
+                {
+                    let why = format!("the learner {promote} is storing its columns");
+                    return Err(RangeError::condition(why));
+                }
                 // The range needs both nodes from here on, and the learner may have ended since it caught up.
                 if let Some(learner) = descriptor.replica(promote)
                     && !change.replica.can_hand_over_to(learner).await

@@ -199,6 +199,7 @@ impl ColumnKeeper {
             for (span, fields) in &wanted {
                 is_complete &= self.cover(&replica, span, fields).await.is_some();
             }
+            replica.covered_columns.set(if is_complete { wanted } else { Vec::new() });
             replica.set_has_stored_columns(is_complete);
             *(if is_complete { &mut stored } else { &mut incomplete }) += 1;
         }
