@@ -15,7 +15,7 @@ use tokio::sync::RwLock;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-type Rows = BTreeMap<String, String>;
+pub(super) type Rows = BTreeMap<String, String>;
 
 /// A caller that keeps all results.
 #[derive(Default)]
@@ -49,7 +49,7 @@ fn sum() -> isotherm_aggregate::Query {
 }
 
 /// Sets each of the `numbers` to its product with `factor`, in the cluster and in `rows`.
-async fn write(cluster: &Cluster, rows: &mut Rows, numbers: Range<u32>, factor: u32) {
+pub(super) async fn write(cluster: &Cluster, rows: &mut Rows, numbers: Range<u32>, factor: u32) {
     let new: Rows = numbers.map(|n| (format!("{n:05}"), (n * factor).to_string())).collect();
     cluster.write(new.iter().map(|(key, value)| put(key, value)).collect()).await;
     rows.extend(new);
@@ -57,18 +57,29 @@ async fn write(cluster: &Cluster, rows: &mut Rows, numbers: Range<u32>, factor: 
 
 /// Compares the total of `part` with that of `rows`. Returns the number of rows that came from cached columns.
 async fn compare(cluster: &Cluster, part: &Part, rows: &Rows) -> u64 {
+    compare_on(cluster, 1, part, rows).await.0
+}
+
+/// The same on `node`. It also returns how many of these rows came from disk.
+pub(super) async fn compare_on(
+    cluster: &Cluster,
+    node: u64,
+    part: &Part,
+    rows: &Rows,
+) -> (u64, u64) {
     let at = cluster.oracle.timestamp().await.unwrap();
     let aggregate = Arc::new(Job::Totals(Box::new(sum())));
     let query = Query { aggregate, at, no_index: false, parts: vec![part.clone()], share: None };
-    let executor = Executor::new(cluster.store(1).clone(), ByteBudget::new(1 << 30));
+    let executor = Executor::new(cluster.store(node).clone(), ByteBudget::new(1 << 30));
     let caller = Caller::default();
     let run = tokio::time::timeout(TIMEOUT, executor.run(query, &caller));
     run.await.expect("the total waits for no blocked thread");
 
-    let (sum, mut total, mut cached_rows) = (sum(), Partial::new(), 0);
+    let (sum, mut total, mut cached_rows, mut disk_rows) = (sum(), Partial::new(), 0, 0);
     for results in caller.0.into_inner() {
         assert!(results.refusals.is_empty(), "{:?}", results.refusals);
         cached_rows += results.work.values().map(|work| work.cached_rows).sum::<u64>();
+        disk_rows += results.work.values().map(|work| work.disk_rows).sum::<u64>();
         for partial in results.partial {
             total.merge(partial.into_totals(), &sum).unwrap();
         }
@@ -76,7 +87,7 @@ async fn compare(cluster: &Cluster, part: &Part, rows: &Rows) -> u64 {
     let mut expected = Fold::new(&sum);
     rows.iter().for_each(|(key, value)| expected.add(key.as_bytes(), value.as_bytes()).unwrap());
     assert_eq!(total.finish(&sum), expected.finish().finish(&sum));
-    cached_rows
+    (cached_rows, disk_rows)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -28,5 +28,6 @@ mod snapshot;
 mod space;
 mod stall;
 mod state_lock;
+mod stored_columns;
 mod transaction;
 mod version;
