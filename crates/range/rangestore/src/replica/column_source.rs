@@ -4,6 +4,7 @@ use crate::load::ScannedRows;
 use isotherm_columns::{DiskChunk, StoredRow, StoredRows, Version};
 use isotherm_storage::{ChunkFile, ChunkView, DataSnapshot, StorageError, Visited};
 use isotherm_types::{Key, KeyRange, Timestamp};
+use rustix::io::Errno;
 use std::cell::{OnceCell, RefCell};
 use std::ops::ControlFlow;
 
@@ -88,7 +89,15 @@ impl<'a> OnDisk<'a> {
     fn or_discard<T>(&self, result: Result<T, StorageError>) -> Option<T> {
         let discard = |error: &StorageError| {
             tracing::debug!(chunk = self.view.chunk().id, %error, "a stored chunk cannot be read");
-            self.discard();
+            let number = if let StorageError::Io(error) = error {
+                Errno::from_io_error(error)
+            } else {
+                None
+            };
+            // A shortage of the process passes.
+            if !matches!(number, Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM)) {
+                self.discard();
+            }
         };
         result.inspect_err(discard).ok()
     }

@@ -1,6 +1,7 @@
 //! Keeps chunks on disk for the rows that queries read, on leaders and followers alike.
 
 use super::builder::Builder;
+use super::space::{has_room, is_at_limit};
 use crate::context::StoreContext;
 use crate::metrics as names;
 use crate::replica::{OnDisk, Replica, Stored};
@@ -9,7 +10,7 @@ use foldhash::HashMap;
 use isotherm_columns::{Want, equals_rows, lacks_fields};
 use isotherm_plan::batch::Field;
 use isotherm_storage::{DataSnapshot, DropReason, PatchCount, StoredChunk};
-use isotherm_types::{ClusterVersion, KeyRange};
+use isotherm_types::{ClusterVersion, KeyRange, RangeId};
 use std::cmp::Reverse;
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -17,18 +18,24 @@ use std::time::{Duration, Instant};
 
 /// A round has at most so many merges and so many builds, so that neither holds up the other.
 const STEPS_MAX: usize = 64;
+/// So many looks at the fields of a chunk count as one build.
+const LOOKS_PER_STEP: usize = 16;
 /// A chunk is merged once it has patches for this part of a full chunk …
 const MERGED_PART: usize = 8;
 /// … and the first of them is so many rounds old. A busy chunk would otherwise be written all the time.
 const MERGE_ROUNDS_MIN: u32 = 10;
 /// After so many rounds, which are 50 minutes, one patch is enough. That removes deleted values.
 const MERGE_ROUNDS_MAX: u32 = 3000;
+/// The same for the chunks of an earlier process, whose patches have an unknown age.
+const INHERITED_ROUNDS_MAX: u32 = 600;
 /// A chunk whose merge is still missing after an hour is dropped.
 const PATCH_ROUNDS_MAX: u32 = 3600;
 /// One chunk is compared with its rows in so many rounds.
 const SAMPLE_ROUNDS: u32 = 10;
 /// Builds wait for running scans for so many rounds, because the query that has asked for them is one.
 const PATIENCE_ROUNDS: u32 = 10;
+/// A replica that has lost a few chunks is not reported as incomplete for so many rounds, and one whose build has failed waits as long.
+const GRACE_ROUNDS: u32 = 3;
 const HOUR: Duration = Duration::from_secs(3600);
 /// A start forgets what was wanted, so all chunks count as wanted for this long.
 const WANTED_AFTER_START: Duration = HOUR.saturating_mul(24);
@@ -40,8 +47,16 @@ struct Notes {
     chunk: Arc<StoredChunk>,
     wanted_until: Instant,
     patched_since: Option<Instant>,
-    /// The hash of the wanted fields that it was last found to have.
-    fields: Option<u64>,
+    is_inherited: bool,
+    /// The hashes of the sets of wanted fields that it was found to have.
+    fields: Vec<u64>,
+}
+
+/// A replica that lacks chunks.
+#[derive(Clone, Copy)]
+struct Lack {
+    since: Instant,
+    retry_at: Instant,
 }
 
 /// Builds, merges, checks and drops the stored chunks of a node.
@@ -52,10 +67,10 @@ pub struct ColumnKeeper {
     interval: Duration,
     /// By the id of their chunk.
     notes: HashMap<u64, Notes>,
-    /// The builds that this round may still do.
+    /// The work that this round may still do, in looks.
     steps: usize,
-    /// Since when some replica has lacked chunks.
-    lacking_since: Option<Instant>,
+    lacking: HashMap<RangeId, Lack>,
+    has_room: bool,
     sampled_at: Instant,
 }
 
@@ -69,7 +84,8 @@ impl ColumnKeeper {
             interval: ctx.tuning.round_interval(),
             notes: HashMap::default(),
             steps: 0,
-            lacking_since: None,
+            lacking: HashMap::default(),
+            has_room: true,
             sampled_at: Instant::now(),
         }
     }
@@ -82,6 +98,7 @@ impl ColumnKeeper {
             for chunk in self.ctx.data.chunks().list(&KeyRange::all()) {
                 self.remember(chunk, Instant::now() + WANTED_AFTER_START, None);
             }
+            self.notes.values_mut().for_each(|notes| notes.is_inherited = true);
             loop {
                 self.drop_useless().await;
                 let has_more = self.merge_patches().await | self.cover_replicas().await;
@@ -95,7 +112,16 @@ impl ColumnKeeper {
     }
 
     fn remember(&mut self, chunk: Arc<StoredChunk>, wanted_until: Instant, fields: Option<u64>) {
-        self.notes.insert(chunk.id, Notes { chunk, wanted_until, patched_since: None, fields });
+        self.notes.insert(
+            chunk.id,
+            Notes {
+                chunk,
+                wanted_until,
+                patched_since: None,
+                is_inherited: false,
+                fields: Vec::from_iter(fields),
+            },
+        );
     }
 
     /// The chunks whose notes are selected, in key order.
@@ -109,6 +135,7 @@ impl ColumnKeeper {
 
     async fn drop_useless(&mut self) {
         let (now, mut useless) = (Instant::now(), Vec::new());
+        let needs_room = !self.lacking.is_empty() && is_at_limit(&self.ctx);
         // A chunk is unlisted for a moment if dropping it fails, but the store still refers to it then.
         self.notes.retain(|_, notes| Arc::strong_count(&notes.chunk) > 1);
         for Notes { chunk, wanted_until, patched_since, .. } in self.notes.values_mut() {
@@ -122,6 +149,7 @@ impl ColumnKeeper {
                 since if now > *wanted_until + since.map_or(UNWANTED_MAX, |_| HOUR) => {
                     DropReason::Unused
                 }
+                _ if needs_room && now > *wanted_until + HOUR => DropReason::NoSpace,
                 _ => continue,
             };
             useless.push((why, chunk.clone()));
@@ -135,7 +163,7 @@ impl ColumnKeeper {
             if why == DropReason::Unusable && matches!(dropped, Ok(Ok(()))) {
                 tracing::warn!(
                     chunks = alike.len(),
-                    "stored columns are damaged or have another format: they are built again from the rows"
+                    "stored columns are damaged or have another format: they are rebuilt from the rows"
                 );
             }
         }
@@ -150,7 +178,7 @@ impl ColumnKeeper {
         rows > full as u64
             || bytes >= PatchCount::BYTES_MAX / 4
             || (rows >= full.div_ceil(MERGED_PART) as u64 && is_older(MERGE_ROUNDS_MIN))
-            || is_older(MERGE_ROUNDS_MAX)
+            || is_older(if notes.is_inherited { INHERITED_ROUNDS_MAX } else { MERGE_ROUNDS_MAX })
     }
 
     /// Merges the chunks with the most patches. Returns whether more of them wait.
@@ -191,24 +219,48 @@ impl ColumnKeeper {
             self.replicas.select(|of| of.has_stored_columns() || !of.wanted_columns().is_empty());
         // A complete replica lacks little, and should stay complete.
         replicas.sort_by_key(|replica| (!replica.has_stored_columns(), replica.range));
-        let (mut stored, mut incomplete) = (0, 0);
-        self.steps = STEPS_MAX;
-        for replica in replicas {
-            let wanted = Want::join(&replica.wanted_columns());
-            let mut is_complete = !wanted.is_empty() && replica.has_lasting_rows();
+        self.steps = STEPS_MAX * LOOKS_PER_STEP;
+        let earlier = std::mem::take(&mut self.lacking);
+        for replica in &replicas {
+            let (wanted, now) = (Want::join(&replica.wanted_columns()), Instant::now());
+            let lack =
+                earlier.get(&replica.range).copied().unwrap_or(Lack { since: now, retry_at: now });
+            self.lacking.insert(replica.range, lack);
+            let is_able = !wanted.is_empty() && replica.has_lasting_rows();
+            let mut is_complete = is_able;
             for (span, fields) in &wanted {
-                is_complete &= self.cover(&replica, span, fields).await.is_some();
+                is_complete &= self.cover(replica, span, fields).await.is_some();
+            }
+            if is_complete {
+                self.lacking.remove(&replica.range);
+            } else if is_able && lack.since.elapsed() < self.interval * GRACE_ROUNDS {
+                continue;
             }
             replica.covered_columns.set(if is_complete { wanted } else { Vec::new() });
             replica.set_has_stored_columns(is_complete);
-            *(if is_complete { &mut stored } else { &mut incomplete }) += 1;
         }
-        for (state, count) in [("stored", stored), ("incomplete", incomplete)] {
-            metrics::gauge!(names::COLUMN_REPLICAS, "state" => state).set(count);
+        self.report(replicas.len()).await;
+        self.steps == 0 && self.has_room
+    }
+
+    /// Says how many of the `queried` replicas lack chunks, and warns when that will last.
+    async fn report(&mut self, queried: usize) {
+        let (incomplete, ctx) = (self.lacking.len(), self.ctx.clone());
+        for (state, count) in [("stored", queried - incomplete), ("incomplete", incomplete)] {
+            metrics::gauge!(names::COLUMN_REPLICAS, "state" => state).set(count as f64);
         }
-        self.lacking_since =
-            (incomplete > 0).then(|| self.lacking_since.unwrap_or_else(Instant::now));
-        self.steps == 0
+        // Otherwise the operator knows.
+        let is_expected = ctx.tuning.column_disk_bytes > 0
+            && ctx.tuning.column_memory_bytes > 0
+            && !ctx.data.chunks().is_damaged();
+        let has_room = incomplete == 0
+            || isotherm_task::blocking(move || has_room(&ctx)).await.unwrap_or(true);
+        if std::mem::replace(&mut self.has_room, has_room) && !has_room && is_expected {
+            tracing::warn!(
+                replicas = incomplete,
+                "there is no room to store columns, so totals scan after a failover: free disk space, or raise --column-disk-bytes and --column-memory-bytes"
+            );
+        }
     }
 
     /// Sees to it that chunks with the `fields` cover `span`. `None` if they do not yet.
@@ -252,14 +304,18 @@ impl ColumnKeeper {
         hash: u64,
     ) -> Option<bool> {
         let notes = self.notes.get_mut(&chunk.id)?;
-        if notes.fields == Some(hash) {
+        if notes.fields.contains(&hash) {
             return Some(false);
         }
+        self.steps = self.steps.checked_sub(1)?;
         let (chunk, fields) = (chunk.clone(), fields.clone());
         let look =
             move |rows: &DataSnapshot| Some(lacks_fields(&OnDisk::new(rows.view(chunk)?), &fields));
         let lacks = self.builder.read(look).await?;
-        notes.fields = (!lacks).then_some(hash);
+        if !lacks {
+            notes.fields.truncate(Want::COUNT_MAX);
+            notes.fields.insert(0, hash);
+        }
         Some(lacks)
     }
 
@@ -270,13 +326,19 @@ impl ColumnKeeper {
         fields: &Arc<[Field]>,
         hash: u64,
     ) -> Option<()> {
-        let is_patient = !replica.has_stored_columns()
-            && self
-                .lacking_since
-                .is_none_or(|since| since.elapsed() < self.interval * PATIENCE_ROUNDS);
+        let lack = *self
+            .lacking
+            .get(&replica.range)
+            .filter(|lack| self.has_room && lack.retry_at <= Instant::now())?;
+        let is_patient =
+            !replica.has_stored_columns() && lack.since.elapsed() < self.interval * PATIENCE_ROUNDS;
         while self.steps > 0 && !(is_patient && self.ctx.scans.is_busy()) {
-            let chunk = self.builder.build(replica, &span, fields).await?;
-            self.steps -= 1;
+            let Some(chunk) = self.builder.build(replica, &span, fields).await else {
+                let retry_at = Instant::now() + self.interval * GRACE_ROUNDS;
+                self.lacking.insert(replica.range, Lack { retry_at, ..lack });
+                break;
+            };
+            self.steps = self.steps.saturating_sub(LOOKS_PER_STEP);
             let rest = span.beyond(&chunk.span);
             self.remember(chunk, Instant::now(), Some(hash));
             let Some(rest) = rest else { return Some(()) };
@@ -307,6 +369,12 @@ impl ColumnKeeper {
             let owners =
                 self.replicas.select(|replica| replica.descriptor().span.overlaps(&chunk.span));
             owners.iter().for_each(|replica| replica.report_wrong_columns());
+            if owners.is_empty() {
+                metrics::counter!(names::INDEX_MISMATCHES).increment(1);
+                tracing::error!(
+                    "stored columns of no replica differ from the rows: they are dropped; report this"
+                );
+            }
         }
     }
 }

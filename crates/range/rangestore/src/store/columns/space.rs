@@ -25,6 +25,11 @@ fn fill(ctx: &StoreContext) -> f64 {
         .max(usage.memory_bytes as f64 / list_max as f64)
 }
 
+/// Whether the rest of the limits is needed for the growth of the chunks that exist.
+pub(super) fn is_at_limit(ctx: &StoreContext) -> bool {
+    fill(ctx) >= 0.9
+}
+
 /// The free space that is left well above the reserve, even during a compaction of all patches.
 fn spare_bytes(ctx: &StoreContext) -> u64 {
     if ctx.disk_room() != DiskRoom::Enough {
@@ -36,7 +41,7 @@ fn spare_bytes(ctx: &StoreContext) -> u64 {
 /// Whether further rows should get chunks. It ends before chunks are dropped, so that the two do not take turns. Blocking.
 pub(super) fn has_room(ctx: &StoreContext) -> bool {
     !ctx.data.chunks().is_damaged()
-        && fill(ctx) < 0.9
+        && !is_at_limit(ctx)
         && spare_bytes(ctx) > ctx.tuning.disk_reserve_bytes
 }
 
@@ -89,17 +94,18 @@ pub async fn watch_column_space(ctx: Arc<StoreContext>) {
         }
     };
     let collect = async {
-        let mut collected_at = Instant::now();
+        // Soon after the merge of the patches that an earlier process has left.
+        let mut due_at = Instant::now() + interval * COLLECTION_ROUNDS / 3;
         loop {
             tokio::time::sleep(interval).await;
             // Without chunks it writes nothing, once the flush has come that it would otherwise force.
             let is_free = store.usage().disk_bytes == 0 && !store.needs_flush();
             let own = ctx.clone();
             if store.has_garbage()
-                && (is_free || collected_at.elapsed() >= interval * COLLECTION_ROUNDS)
+                && (is_free || Instant::now() >= due_at)
                 && isotherm_task::blocking(move || collect_patches(&own)).await.unwrap_or(false)
             {
-                collected_at = Instant::now();
+                due_at = Instant::now() + interval * COLLECTION_ROUNDS;
             }
         }
     };

@@ -66,7 +66,7 @@ pub struct StoredChunk {
     patches: Mutex<Patches>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Patches {
     /// The result of the last count; `None` before the first after a start.
     counted: Option<PatchCount>,
@@ -74,12 +74,13 @@ struct Patches {
     written: PatchCount,
     /// Never reset, because a count can miss a write that is under way.
     was_written: bool,
+    /// The hash of the key and the size of some large rows among the writes.
+    large: [(u32, u32); 8],
 }
 
 impl StoredChunk {
     /// A chunk without patches.
     pub(super) fn new(id: u64, span: &KeyRange, is_sparse: bool, fingerprint: Fingerprint) -> Self {
-        let none = PatchCount::default();
         // The bounds can be parts of a request.
         let [start, end] = [span.start(), span.end()].map(|key| Key::copy_from_slice(key));
         Self {
@@ -90,7 +91,10 @@ impl StoredChunk {
             fingerprint,
             since: UNLISTED.into(),
             is_unusable: false.into(),
-            patches: Mutex::new(Patches { counted: Some(none), written: none, was_written: false }),
+            patches: Mutex::new(Patches {
+                counted: Some(PatchCount::default()),
+                ..Patches::default()
+            }),
         }
     }
 
@@ -164,6 +168,19 @@ impl StoredChunk {
     pub fn may_have_patches(&self) -> bool {
         let patches = self.patches.lock();
         patches.was_written || patches.counted != Some(PatchCount::default())
+    }
+
+    /// What a large row of so many `bytes` adds. A few writes of one hot key would otherwise count as too many.
+    pub(super) fn growth_by(&self, key: &[u8], bytes: usize) -> PatchCount {
+        let (hash, large) = (crc32c::crc32c(key), &mut self.patches.lock().large);
+        if let Some((_, known)) = large.iter_mut().find(|(own, _)| *own == hash) {
+            let growth = (bytes as u32).saturating_sub(*known);
+            *known += growth;
+            return PatchCount::of_row(growth as usize);
+        }
+        large.rotate_right(1);
+        large[0] = (hash, bytes as u32);
+        PatchCount::of_row(bytes)
     }
 
     /// To be called before the patches are written. Returns whether they may be too many now.

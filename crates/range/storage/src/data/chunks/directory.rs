@@ -26,7 +26,8 @@ pub(super) struct Directory {
 pub(super) struct Claim {
     pub keys: Keys,
     pub patches: BTreeMap<Vec<u8>, (Vec<u8>, PatchCount)>,
-    pub written: PatchCount,
+    /// The sum of their counts.
+    pub bytes: u64,
 }
 
 /// What a batch has to do for the chunks of its rows.
@@ -76,15 +77,15 @@ impl Directory {
         rows: impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone,
     ) -> Patched<'a> {
         let patch_of = |row: &'a [u8]| if row.len() <= PATCH_BYTES_MAX { row } else { &[] };
-        self.claims.retain(|_, Claim { keys, patches, written }| {
+        self.claims.retain(|_, Claim { keys, patches, bytes }| {
             for (key, row) in
                 rows.clone().filter(|(key, _)| *keys.start <= **key && **key < *keys.end)
             {
                 let count = PatchCount::of_row(key.len() + row.len());
-                *written += count;
-                patches.insert(key.to_vec(), (patch_of(row).to_vec(), count));
+                let replaced = patches.insert(key.to_vec(), (patch_of(row).to_vec(), count));
+                *bytes = *bytes + count.bytes - replaced.map_or(0, |(_, old)| old.bytes);
             }
-            !written.is_too_much()
+            *bytes <= PatchCount::BYTES_MAX
         });
         let (mut patched, mut rows) = (Patched::default(), rows.peekable());
         while let Some(&(first, _)) = rows.peek().filter(|_| !self.chunks.is_empty()) {
@@ -100,7 +101,12 @@ impl Directory {
             while let Some((key, row)) =
                 rows.next_if(|(key, _)| first <= *key && **key < *chunk.keys.end)
             {
-                count += PatchCount::of_row(key.len() + row.len());
+                let bytes = key.len() + row.len();
+                count += if row.len() > COPIED_BYTES_MAX {
+                    chunk.growth_by(key, bytes)
+                } else {
+                    PatchCount::of_row(bytes)
+                };
                 patched.patches.push((key, patch_of(row)));
             }
             if chunk.note_written(count) {

@@ -122,7 +122,8 @@ impl ChunkStore {
         let mut files: BTreeSet<u64> = names
             .filter_map(|file| file.file_name().to_str()?.strip_suffix(".chunk")?.parse().ok())
             .collect();
-        self.has_garbage.store(self.patch_bytes() > 0, SeqCst);
+        // The size depends on RocksDB's threads, which a simulation must not.
+        self.has_garbage.store(!isotherm_task::is_simulated() && self.patch_bytes() > 0, SeqCst);
         let Some(directory) = self.read_headers() else {
             tracing::warn!("the list of stored columns cannot be read: they are rebuilt");
             return Ok(false);
