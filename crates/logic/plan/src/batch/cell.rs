@@ -1,6 +1,7 @@
 //! Fields as they are stored, and the values that SQL reads in them.
 
 use super::json;
+use super::layout::{Input, all_hold, put_all};
 use crate::value::{Exact, Value, is_hexadecimal};
 use bytes::Bytes;
 use std::borrow::Cow;
@@ -235,6 +236,24 @@ impl Cells {
         self.bytes.clear();
         self.ends.clear();
         self.traits.take();
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        put_all(out, &self.ends, u32::to_le_bytes);
+        out.extend_from_slice(&self.bytes);
+    }
+
+    pub(super) fn decode(input: &mut Input<'_>, rows: usize) -> Option<Self> {
+        let ends = input.items(rows, u32::from_le_bytes)?.into_vec();
+        let bytes = input.bytes(ends.last().map_or(0, |end| *end as usize >> 2))?;
+        let follows = |(before, end): (&u32, &u32)| {
+            let (start, variant) = (before & !3, end & 3);
+            (start == *end) | ((start < *end) & matches!(variant, 1 | 2))
+        };
+        let is_valid = ends.split_first().is_none_or(|(first, rest)| {
+            follows((&0, first)) && all_hold(ends.iter().zip(rest).map(follows))
+        });
+        is_valid.then(|| Self { bytes: bytes.to_vec(), ends, traits: OnceLock::new() })
     }
 
     /// Memory on the heap, in bytes.

@@ -2,7 +2,8 @@
 
 use super::cell::{Cell, Cells};
 use super::integers::write_number;
-use super::spellings::{self, QUOTED, Spellings};
+use super::layout::{Input, put_all};
+use super::spellings::{self, FIRST_NULL, QUOTED, Spellings};
 use crate::value::POWERS;
 use std::ops::Range;
 
@@ -89,7 +90,8 @@ impl DecimalColumn {
         Self::pack(&digits, &places, &spellings)
     }
 
-    fn pack(digits: &[i64], places: &[u8], spellings: &[u8]) -> Option<Self> {
+    /// The most places. `None` if a number is too large with so many.
+    fn scale(digits: &[i64], places: &[u8]) -> Option<u8> {
         let scale = *places.iter().max().filter(|scale| usize::from(**scale) < POWERS.len())?;
         for (digits, places) in digits.iter().zip(places) {
             let factor = POWERS[usize::from(scale - places)].unsigned_abs();
@@ -97,6 +99,11 @@ impl DecimalColumn {
                 .checked_mul(digits.unsigned_abs().into())
                 .filter(|units| *units < Self::UNITS_END)?;
         }
+        Some(scale)
+    }
+
+    fn pack(digits: &[i64], places: &[u8], spellings: &[u8]) -> Option<Self> {
+        let scale = Self::scale(digits, places)?;
         Some(Self {
             digits: digits.into(),
             places: places.into(),
@@ -145,6 +152,27 @@ impl DecimalColumn {
             text.extend((spelling & PADDED != 0).then_some(b'0' + (places - shown) / 10));
             text.push(b'0' + (places - shown) % 10);
         })
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        put_all(out, &self.digits, i64::to_le_bytes);
+        out.extend_from_slice(&self.places);
+        self.spellings.encode(out);
+    }
+
+    pub(super) fn decode(input: &mut Input<'_>, rows: usize) -> Option<Self> {
+        let (digits, places) = (input.items(rows, i64::from_le_bytes)?, input.bytes(rows)?);
+        let spellings = Spellings::decode(input, rows)?;
+        let can_be_spelled = |row: usize| {
+            spellings.get(row) & (FIRST_NULL | SCIENTIFIC) != SCIENTIFIC
+                || digits[row]
+                    .unsigned_abs()
+                    .checked_ilog10()
+                    .is_some_and(|shown| shown <= places[row].into())
+        };
+        let is_valid = !spellings.have(SCIENTIFIC) || (0..rows).all(can_be_spelled);
+        let scale = Self::scale(&digits, places).filter(|_| is_valid)?;
+        Some(Self { digits, places: places.into(), scale, spellings })
     }
 
     pub(super) fn heap_bytes(&self) -> usize {

@@ -1,6 +1,6 @@
-//! The pass over JSON against `serde_json`, and against itself.
+//! The pass over JSON against `serde_json`, and against itself; and stored columns.
 
-use super::{Cell, Extractor, Places, Records, Step, members};
+use super::{Cell, Column, Extractor, KeyColumn, Places, Records, Step, members};
 use isotherm_types::ValueKind;
 use serde::de::IgnoredAny;
 
@@ -65,6 +65,50 @@ fn known_shape_changes_no_result() {
         };
         for earlier in [input, samples[0].as_bytes(), samples[1].as_bytes()] {
             assert_eq!(after(&[earlier, earlier]), after(&[]));
+        }
+    });
+}
+
+#[test]
+fn any_decoded_column_can_be_read_and_spliced() {
+    let texts = [
+        "1.5,-300,null",
+        r#""7",12345678901"#,
+        r#""0001-01-01","9999-12-31""#,
+        r#""0001-01-01T00:00Z","9999-12-31 23:59:59.123456789+05:30","2026-01-01T00:00-05",null"#,
+        r#""2026-01-01T00:00:01Z""#,
+        "1.5e-07,0.30000000000000004,null",
+        r#""123e4567-e89b-12d3-a456-426614174000","""#,
+        "true,false,true,true",
+        r#""a\n",[],{}"#,
+    ];
+    let of_text =
+        |text: &str| Column::of(&text.split(',').map(|own| Cell::Json(own.as_bytes())).collect());
+    let keys = Vec::from_iter((0..20).map(|at| format!("a/rather/long/prefix/{at:02}")));
+    let keys = Column::Keys(KeyColumn::of(keys.iter().map(String::as_bytes)));
+    let samples = texts.map(of_text).into_iter().chain([keys]).map(|column| {
+        assert!(Column::decode(&column.encode(), column.count()).is_some(), "{column:?}");
+        [vec![column.count() as u8], column.encode()].concat()
+    });
+    isotherm_fuzz::fuzz("stored_column", samples, |input| {
+        let [rows, bytes @ ..] = input else { return };
+        let (rows, mut buffer) = (usize::from(*rows), Vec::new());
+        let Some(column) = Column::decode(bytes, rows) else { return };
+        let halves = [rows / 2..rows, 0..rows / 2];
+        let spliced = match &column {
+            Column::Keys(keys) => {
+                keys.cells(None)
+                    .iter()
+                    .filter_map(Cell::bytes)
+                    .for_each(|key| assert!(keys.rank(key) <= rows));
+                Column::Keys(KeyColumn::splice(&halves.map(|half| (keys, half))))
+            }
+            _ => Column::splice(&halves.map(|half| (&column, half)), usize::MAX).expect("no limit"),
+        };
+        for column in [column, spliced] {
+            assert_eq!(column.count(), rows);
+            column.traits();
+            (0..rows).for_each(|row| drop(column.cell(row, &mut buffer).value()));
         }
     });
 }

@@ -1,6 +1,7 @@
 //! Columns of numbers or dates, as integers of the smallest width. They keep the spelling of every cell.
 
 use super::cell::{Cell, Cells, NULLS};
+use super::layout::{Input, put_all};
 use super::packed::Packed;
 use super::spellings::{self, FIRST_NULL, QUOTED, Spellings};
 use crate::value::{DAY, Exact, Time, Value};
@@ -161,9 +162,14 @@ impl IntegerColumn {
         let (min, max) = present.fold((i64::MAX, i64::MIN), |(min, max), (integer, _)| {
             (min.min(*integer), max.max(*integer))
         });
+        // After a splice, a null could otherwise carry the value of a deleted row to the disk.
+        let integers = integers
+            .iter()
+            .zip(spellings)
+            .map(|(integer, spelling)| if *spelling < FIRST_NULL { *integer } else { 0 });
         let spellings = Spellings::of(spellings)?;
         // The integer of a null is any within the bounds, so that loops need not skip it.
-        let offsets = integers.iter().map(|integer| (*integer).max(min).min(max).abs_diff(min));
+        let offsets = integers.map(|integer| integer.max(min).min(max).abs_diff(min));
         Some(Self { meaning, min, max, offsets: Packed::of(offsets, max.abs_diff(min)), spellings })
     }
 
@@ -217,6 +223,37 @@ impl IntegerColumn {
             }
             _ => text.extend(date_text(integer)),
         })
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        out.extend(match self.meaning {
+            Meaning::Scaled(scale) => [0, scale as u8],
+            Meaning::DateText => [1, 0],
+            Meaning::Time { step, .. } => [2, step.ilog10() as u8],
+        });
+        put_all(out, &[self.min, self.max], i64::to_le_bytes);
+        self.offsets.encode(out);
+        self.spellings.encode(out);
+    }
+
+    pub(super) fn decode(input: &mut Input<'_>, rows: usize) -> Option<Self> {
+        let meaning = match input.array()? {
+            [0, scale] if usize::from(scale) <= DIGITS_MAX => Meaning::Scaled(scale.into()),
+            [1, 0] => Meaning::DateText,
+            [2, zeros @ (0 | 3 | 6)] => {
+                Meaning::Time { step: 10_i64.pow(zeros.into()), is_date: false }
+            }
+            _ => return None,
+        };
+        let (min, max) = (input.integer()?, input.integer()?);
+        let offsets = Packed::decode(input, rows, max.abs_diff(min))?;
+        let spellings = Spellings::decode(input, rows)?;
+        let time = |units: i64| Time::of_micros(units.checked_mul(meaning.time()?.0)?);
+        let is_valid = match meaning {
+            Meaning::Scaled(scale) => spellings.all(|own| own % QUOTED <= scale as u8),
+            _ => time(min).and(time(max)).is_some(),
+        };
+        (is_valid && min <= max).then_some(Self { meaning, min, max, offsets, spellings })
     }
 
     pub(super) fn heap_bytes(&self) -> usize {

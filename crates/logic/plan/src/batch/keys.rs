@@ -4,6 +4,7 @@
 //! The two numbers share one byte if they are small. The first entry of a block follows the empty key, so reading can start there.
 
 use super::cell::{Cell, Cells};
+use super::layout::{Input, put_all, put_count};
 use std::cmp::Ordering;
 use std::ops::Range;
 
@@ -136,6 +137,39 @@ impl KeyColumn {
         Err(rows.end)
     }
 
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        put_count(out, self.blocks.len());
+        put_all(out, &self.blocks, |block| block.offset.to_le_bytes());
+        put_count(out, self.entries.len());
+        out.extend_from_slice(&self.entries);
+    }
+
+    pub(super) fn decode(input: &mut Input<'_>, rows: usize) -> Option<Self> {
+        let block = |offset| Block { first_row: 0, offset: u32::from_le_bytes(offset) };
+        let mut blocks = input.count().and_then(|count| input.items(count, block))?;
+        let entries = input.count().and_then(|count| input.bytes(count))?;
+        let (mut before, mut row, mut longest, mut text_bytes) = (entries, rows, 0, 0_usize);
+        for block in blocks.iter_mut().rev() {
+            let mut own = Entries { rest: before.split_off(block.offset as usize..)?, length: 0 };
+            let mut count = 0;
+            while !own.rest.is_empty() {
+                own.next()?;
+                count += 1;
+                longest = longest.max(own.length);
+                text_bytes += own.length;
+            }
+            row = row.checked_sub(count).filter(|_| (1..=SPLICED_ROWS_MAX).contains(&count))?;
+            block.first_row = row as u32;
+        }
+        (row == 0 && before.is_empty() && text_bytes < 1 << 30).then(|| Self {
+            entries: entries.into(),
+            blocks,
+            count: rows as u32,
+            longest: longest as u32,
+            text_bytes: text_bytes as u32,
+        })
+    }
+
     fn block_of(&self, row: usize) -> usize {
         assert!(row < self.count(), "the column has that row");
         self.blocks.partition_point(|block| block.first_row as usize <= row) - 1
@@ -180,6 +214,7 @@ struct Entries<'a> {
 }
 
 impl Entries<'_> {
+    #[inline]
     fn number(&mut self) -> Option<usize> {
         let last = self.rest.iter().position(|byte| *byte < 0x80)?;
         let bytes = self.rest.split_off(..=last)?;
@@ -196,9 +231,9 @@ impl<'a> Iterator for Entries<'a> {
             LONG_HEADER => (self.number()?, self.number()?),
             both => (usize::from(both >> 4), usize::from(both & 15)),
         };
-        let shared = self.length - dropped;
-        self.length = shared + added;
-        Some(Entry { shared, added: self.rest.split_off(..added)? })
+        let (shared, added) = (self.length.checked_sub(dropped)?, self.rest.split_off(..added)?);
+        self.length = shared + added.len();
+        Some(Entry { shared, added })
     }
 }
 

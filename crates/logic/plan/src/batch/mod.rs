@@ -11,11 +11,13 @@ mod fuzz_tests;
 mod integers;
 mod json;
 mod keys;
+mod layout;
 mod packed;
 mod rows;
 mod shape;
 pub(crate) mod spellings;
 mod splice;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod times;

@@ -1,5 +1,6 @@
 //! Unsigned integers in the smallest width.
 
+use super::layout::{Input, all_hold, put_all};
 use crate::simd;
 use std::ops::Range;
 
@@ -81,6 +82,25 @@ impl Packed {
         each_width!(self, items => {
             simd::map(items, move |item| simd::choose(item.wrapping_sub(start as _) <= width as _, inside, outside))
         })
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        if !matches!(self.0, Width::Zeros(_)) {
+            each_width!(self, items => put_all(out, items, |item| item.to_le_bytes()));
+        }
+    }
+
+    /// `max` is the one that it was made [of](Self::of).
+    pub(super) fn decode(input: &mut Input<'_>, rows: usize, max: u64) -> Option<Self> {
+        let packed = Self(match max {
+            0 => return Some(Self(Width::Zeros(rows))),
+            1..=0xff => Width::U8(input.bytes(rows)?.into()),
+            0x100..=0xffff => Width::U16(input.items(rows, u16::from_le_bytes)?),
+            0x1_0000..=0xffff_ffff => Width::U32(input.items(rows, u32::from_le_bytes)?),
+            _ => Width::U64(input.items(rows, u64::from_le_bytes)?),
+        });
+        each_width!(packed, items => all_hold(items.iter().map(|item| *item <= max as _)))
+            .then_some(packed)
     }
 
     pub(super) fn heap_bytes(&self) -> usize {

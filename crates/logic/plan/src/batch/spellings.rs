@@ -1,6 +1,7 @@
 //! What a packed column keeps beside its values, so that it can write each cell as it was: one byte for each row.
 
 use super::cell::{Cell, NULLS};
+use super::layout::{Input, all_hold};
 use crate::simd;
 use std::ops::Range;
 
@@ -10,6 +11,8 @@ pub(crate) const FIRST_NULL: u8 = 0x80;
 pub(super) const PLAIN: u8 = 0x40;
 /// Set for a JSON string. Each kind of column has its own use for the bits below.
 pub(crate) const QUOTED: u8 = 0x20;
+/// Stored in place of the spelling of all rows, if one for each follows.
+const MIXED: u8 = u8::MAX;
 
 /// The text of a cell without its quotes, and the bits that tell how it was wrapped.
 #[inline]
@@ -68,10 +71,17 @@ impl Spellings {
                 has_empty_text: false,
             });
         }
-        let bits =
-            each.iter().copied().filter(|spelling| *spelling < FIRST_NULL).reduce(|a, b| a | b)?;
-        let last_null =
-            each.iter().max()?.checked_sub(FIRST_NULL).map(|null| NULLS[usize::from(null)]);
+        // Three passes that are vectorized are quicker than one that is not.
+        if all_hold(each.iter().map(|own| *own >= FIRST_NULL)) {
+            return None;
+        }
+        let bits = each.iter().fold(0, |bits, own| bits | simd::choose(*own < FIRST_NULL, *own, 0));
+        let last_null = each
+            .iter()
+            .copied()
+            .fold(0, u8::max)
+            .checked_sub(FIRST_NULL)
+            .map(|null| NULLS[usize::from(null)]);
         Some(Self {
             each: each.into(),
             bits,
@@ -94,6 +104,12 @@ impl Spellings {
         self.bits & bits != 0
     }
 
+    /// Whether a condition `holds` for all that are not null.
+    pub(super) fn all(&self, holds: impl Fn(u8) -> bool) -> bool {
+        let each = if self.are_equal() { &[self.bits] } else { &*self.each };
+        all_hold(each.iter().map(|own| (*own >= FIRST_NULL) | holds(*own)))
+    }
+
     /// Whether each of `rows`, or of all, is null. `None` if the column has no nulls.
     pub fn nulls(&self, rows: Option<&[u16]>) -> Option<Vec<bool>> {
         self.has_nulls.then(|| simd::select(&self.each, rows, |spelling| spelling >= FIRST_NULL))
@@ -104,6 +120,18 @@ impl Spellings {
             true => out.resize(out.len() + rows.len(), self.bits),
             false => out.extend_from_slice(&self.each[rows]),
         }
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        out.push(if self.are_equal() { self.bits } else { MIXED });
+        out.extend_from_slice(&self.each);
+    }
+
+    pub(super) fn decode(input: &mut Input<'_>, rows: usize) -> Option<Self> {
+        let first = [input.byte().filter(|_| rows > 0)?];
+        let each = if first == [MIXED] { input.bytes(rows)? } else { &first };
+        let are_known = all_hold(each.iter().map(|own| *own < FIRST_NULL + NULLS.len() as u8));
+        Self::of(are_known.then_some(each)?)
     }
 
     pub(super) fn heap_bytes(&self) -> usize {

@@ -1,7 +1,7 @@
 //! The rules for names, and columns against their cells.
 
 use super::cell::NULLS;
-use super::{Cell, Cells, Column, Extractor, Places, Records, Step};
+use super::{Cell, Cells, Column, Extractor, KeyColumn, Places, Records, Step};
 use isotherm_types::ValueKind;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -69,6 +69,37 @@ fn cells_of(texts: &[(String, u8)]) -> Cells {
     cells.collect()
 }
 
+fn assert_round_trip(column: &Column) {
+    let (bytes, rows) = (column.encode(), column.count());
+    assert!(bytes.len() <= column.size_bytes());
+    assert_eq!(format!("{:?}", Column::decode(&bytes, rows)), format!("{:?}", Some(column)));
+    assert!(Column::decode(&bytes[..bytes.len() - 1], rows).is_none());
+    assert!(Column::decode(&[&bytes[..], &[0]].concat(), rows).is_none());
+}
+
+#[test]
+fn null_does_not_keep_the_integer_of_a_deleted_row() {
+    let column = |texts: [&str; 2]| {
+        Column::of(&texts.map(|text| Cell::Json(text.as_bytes())).into_iter().collect())
+    };
+    let [a, b] = ["5", "6"].map(|deleted| {
+        let (old, new) = (column([deleted, "null"]), column(["1", "9"]));
+        Column::splice(&[(&old, 1..2), (&new, 0..2)], usize::MAX).expect("no limit").encode()
+    });
+    assert_eq!(a, b);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn stored_keys_come_back(keys in prop::collection::btree_set("[ab]{0,6}(c{130})?", 0..90), cut: prop::sample::Index) {
+        let (all, cut) = (KeyColumn::of(keys.iter().map(String::as_bytes)), cut.index(keys.len() + 1));
+        assert_round_trip(&Column::Keys(KeyColumn::splice(&[(&all, 0..cut / 2), (&all, cut..keys.len())])));
+        assert_round_trip(&Column::Keys(all));
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 3000, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
@@ -89,6 +120,7 @@ proptest! {
         for (row, cell) in expected.iter().enumerate() {
             prop_assert_eq!(spliced.cell(row, &mut buffer), *cell);
         }
+        assert_round_trip(&spliced);
         if let Column::Integers(integers) = spliced {
             let nulls = integers.nulls(None).unwrap_or(vec![false; expected.len()]);
             prop_assert!(nulls.into_iter().eq(expected.iter().map(|cell| NULLS.contains(cell))));
@@ -99,6 +131,7 @@ proptest! {
     fn columns_keep_every_spelling(texts in spellings()) {
         let cells = cells_of(&texts);
         let (column, mut buffer) = (Column::of(&cells), Vec::new());
+        assert_round_trip(&column);
         for (row, cell) in cells.iter().enumerate() {
             prop_assert_eq!(column.cell(row, &mut buffer), cell);
         }

@@ -2,6 +2,7 @@
 
 use super::cell::{Cell, Cells};
 use super::integers::{IntegerColumn, Meaning};
+use super::layout::{Input, put_count};
 use super::packed::Packed;
 use super::spellings::{self, FIRST_NULL};
 use crate::value::{DAY, HOUR, MINUTE, SECOND, Time};
@@ -153,6 +154,51 @@ impl TimeColumn {
             text.extend(&clock[..usize::from(layout.clock_end) - 11]);
             text.extend(layout.zone.iter().take_while(|byte| **byte != 0));
         })
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        self.instants.encode(out);
+        out.push(self.layouts.len() as u8);
+        for (Layout { wrapping, separator, clock_end, zone }, offset) in &self.layouts {
+            out.extend([wrapping, separator, clock_end]);
+            out.extend(zone);
+            out.extend(((offset / SECOND) as i32).to_le_bytes());
+        }
+        put_count(
+            out,
+            self.nanos.map(None, |nanos| nanos as u16).into_iter().fold(0, u16::max).into(),
+        );
+        self.nanos.encode(out);
+    }
+
+    pub(super) fn decode(input: &mut Input<'_>, rows: usize) -> Option<Self> {
+        let instants = IntegerColumn::decode(input, rows)?;
+        let Meaning::Time { step, .. } = instants.meaning() else { return None };
+        let count = input.byte().filter(|count| *count <= FIRST_NULL)?;
+        let layout = |_| {
+            let [wrapping @ ..FIRST_NULL, separator, clock_end @ 16..=29] = input.array()? else {
+                return None;
+            };
+            let layout = Layout { wrapping, separator, clock_end, zone: input.array()? };
+            Some((layout, i64::from(i32::from_le_bytes(input.array()?)) * SECOND))
+        };
+        let layouts = (0..count).map(layout).collect::<Option<_>>()?;
+        let nanos_max = input.count().filter(|max| *max < 1000)?;
+        let column =
+            Self { instants, layouts, nanos: Packed::decode(input, rows, nanos_max as u64)? };
+        let Self { instants, layouts, .. } = &column;
+        let fits = |units: i64, (_, offset): &(Layout, i64)| {
+            Time::of_micros(units * step + offset).is_some()
+        };
+        let row_fits = |row| {
+            let layout = layouts.get(usize::from(instants.spellings.get(row)));
+            layout.is_none_or(|layout| fits(instants.integer(row), layout))
+        };
+        // Only at the ends of the calendar does it matter which row has which zone.
+        let (min, max) = instants.bounds();
+        let all_fit = layouts.iter().all(|layout| fits(min, layout) && fits(max, layout))
+            || (0..rows).all(row_fits);
+        (all_fit && instants.spellings.all(|own| own < count)).then_some(column)
     }
 
     pub(super) fn heap_bytes(&self) -> usize {

@@ -1,6 +1,7 @@
 //! Columns of UUIDs, in 16 bytes each.
 
 use super::cell::{Cell, Cells};
+use super::layout::{Input, put_all};
 use super::spellings::{self, Spellings};
 use crate::value::uuid;
 use std::ops::Range;
@@ -37,6 +38,16 @@ impl UuidColumn {
         spellings::wrapped(self.spellings.get(row), buffer, |text| {
             text.extend(uuid::text(self.uuids[row]))
         })
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        put_all(out, &self.uuids, u128::to_le_bytes);
+        self.spellings.encode(out);
+    }
+
+    pub(super) fn decode(input: &mut Input<'_>, rows: usize) -> Option<Self> {
+        let uuids = input.items(rows, u128::from_le_bytes)?;
+        Some(Self { uuids, spellings: Spellings::decode(input, rows)? })
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
