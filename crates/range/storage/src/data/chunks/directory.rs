@@ -102,7 +102,7 @@ impl Directory {
                 rows.next_if(|(key, _)| first <= *key && **key < *chunk.keys.end)
             {
                 let bytes = key.len() + row.len();
-                count += if row.len() > COPIED_BYTES_MAX {
+                count += if row.len() > PATCH_BYTES_MAX {
                     chunk.growth_by(key, bytes)
                 } else {
                     PatchCount::of_row(bytes)
