@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// The first byte. It changes with the layout, and also if a row would be parsed into other cells. Chunks of any other format are
-/// built again, so that needs no migration.
+/// rebuilt, so that needs no migration.
 pub(crate) const FORMAT: u8 = 1;
 /// Memory of a decoded description.
 const MEMORY_MAX: usize = 1 << 20;
@@ -74,6 +74,7 @@ impl Description {
             && u32::try_from(row_bytes).is_ok()
             && fields.first() == Some(&Field::Key)
             && (1..fields.len()).all(|at| !fields[..at].contains(&fields[at]))
+            && deadlines.is_sorted()
             && deadlines.iter().all(|(_, row)| usize::from(*row) < rows);
         let (fields, columns) = (fields.into(), Vec::new());
         let outline = Segment { fields, columns, too_large, deadlines, mixture, row_bytes };

@@ -21,7 +21,7 @@ pub struct Image {
     pub sections: Vec<Vec<u8>>,
 }
 
-/// Whether a `chunk` has to be built again for some of the `fields`.
+/// Whether a `chunk` has to be rebuilt for some of the `fields`.
 pub fn lacks_fields(chunk: &dyn DiskChunk, fields: &[Field]) -> bool {
     Description::of(chunk).is_none_or(|Description { outline, .. }| {
         fields
@@ -63,7 +63,7 @@ impl Image {
             // The keys alone record that another attempt is useless.
             None => Segment::parse(rows, [])
                 .expect("no column is too large")
-                .without_large_columns(fields),
+                .without_large_columns(&[fields, too_large].concat()),
         };
         let is_sparse = is_last && segment.are_few(segment.rows(), budget.chunk_rows);
         Ok(Self { span, is_sparse, sections: format::encode(&segment, filling.valid_from) })
@@ -73,13 +73,17 @@ impl Image {
     pub fn of_patches(chunk: &dyn DiskChunk, budget: &Budget) -> Option<Vec<Self>> {
         let (whole, chunk_rows) = ((chunk.span(), Timestamp::MAX), budget.chunk_rows);
         let loaded = Loaded::of(chunk, Description::of(chunk)?, whole, chunk_rows, |_| true)?;
-        let image = |(span, segment): (KeyRange, Segment)| Self {
-            span,
-            is_sparse: segment.are_few(segment.rows(), chunk_rows),
-            sections: format::encode(
-                &segment.without_large_columns(&segment.too_large),
-                loaded.valid_from,
-            ),
+        let image = |(span, segment): (KeyRange, Segment)| {
+            // A column that has grown is left out but not refused, because only `of_rows` knows how large the rows are now.
+            let segment = Segment {
+                too_large: segment.too_large.clone(),
+                ..segment.without_large_columns(&[])
+            };
+            Self {
+                span,
+                is_sparse: segment.are_few(segment.rows(), chunk_rows),
+                sections: format::encode(&segment, loaded.valid_from),
+            }
         };
         Some(loaded.parts.into_iter().map(image).collect())
     }

@@ -12,7 +12,7 @@
 //! | `tail.rs`, `delta.rs`, `chunk.rs` | changes before and after parsing, and what a chunk shows at a timestamp |
 //! | `cache.rs` | the chunks of a replica; all that apply calls |
 //! | `read.rs`, `fill.rs` | reads a span from memory, from chunks on disk, and from stored rows |
-//! | `format.rs`, `load.rs`, `image.rs` | chunks on disk: their bytes, how they are read, and how they are made |
+//! | `format.rs`, `disk.rs`, `load.rs`, `image.rs` | chunks on disk: their bytes, how they are read, and how they are made |
 //! | `demand.rs` | the spans and fields that are worth storing |
 //! | `check.rs` | compares a chunk with the stored rows |
 //! | `budget.rs`, `usage.rs` | the memory of a node, and which columns deserve it |
@@ -23,8 +23,17 @@ mod check;
 mod chunk;
 mod delta;
 mod demand;
+#[cfg(test)]
+mod demand_tests;
+mod disk;
+#[cfg(test)]
+mod disk_tests;
 mod fill;
 mod format;
+#[cfg(test)]
+mod format_tests;
+#[cfg(test)]
+mod fuzz_tests;
 mod image;
 #[cfg(test)]
 mod keys_tests;
@@ -35,6 +44,8 @@ mod rows;
 mod segment;
 mod source;
 mod tail;
+#[cfg(test)]
+mod testing;
 #[cfg(test)]
 mod tests;
 mod usage;

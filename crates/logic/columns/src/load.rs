@@ -9,6 +9,10 @@ use isotherm_types::{Key, KeyRange, Timestamp};
 
 /// Memory for the versions that patches have replaced after the timestamp of a read.
 const OLDER_BYTES_MAX: usize = 4 << 20;
+/// Memory for the patches. That of a large row is small on disk, but has the whole value here.
+const NEWEST_BYTES_MAX: usize = 32 << 20;
+/// With the rows of the chunk they can be numbered in 16 bits.
+const PATCHES_MAX: usize = 1 << 15;
 
 /// The newest rows of a span in a snapshot, as a scan would have left them.
 pub(crate) struct Loaded {
@@ -32,13 +36,19 @@ impl Loaded {
     ) -> Option<Self> {
         let mut valid_from = Some(description.valid_from).filter(|from| *from <= at)?;
         let mut segment = description.read(chunk, is_wanted)?;
-        let too_large = std::mem::take(&mut segment.too_large);
+        let (too_large, stored_rows) = (std::mem::take(&mut segment.too_large), segment.rows());
         if part != chunk.span() {
             segment = segment.part(segment.rows_in(part))?;
         }
         let (mut keys, mut newest) = (Vec::new(), Rows::default());
         let (mut too_new, mut older, mut older_bytes) = (Vec::new(), Rows::default(), 0);
+        let (mut newest_bytes, mut are_too_many) = (0, false);
         chunk.patches(part, at, &mut |row| {
+            newest_bytes += row.key.len() + row.newest.map_or(0, |version| version.value.len());
+            are_too_many = keys.len() == PATCHES_MAX || newest_bytes > NEWEST_BYTES_MAX;
+            if are_too_many {
+                return;
+            }
             keys.push(row.key.to_vec());
             valid_from = valid_from.max(row.changed_at);
             if let Some(version) = row.newest {
@@ -52,12 +62,18 @@ impl Loaded {
                 }
             }
         })?;
+        if are_too_many || older_bytes > OLDER_BYTES_MAX {
+            return None;
+        }
         if !keys.is_empty() {
             segment = segment.updated(&Vec::from_iter(keys.iter().map(Vec::as_slice)), &newest)?;
         }
         let mut parts = segment.divided(part, chunk_rows)?;
-        parts.iter_mut().for_each(|(_, segment)| segment.too_large.clone_from(&too_large));
-        (older_bytes <= OLDER_BYTES_MAX).then_some(Self { parts, valid_from, at, too_new, older })
+        // Otherwise the last chunk of a growing table would refuse a field for all rows to come.
+        if parts.len() == 1 && keys.len() <= stored_rows / 2 {
+            parts[0].1.too_large = too_large;
+        }
+        Some(Self { parts, valid_from, at, too_new, older })
     }
 
     /// The rows that the read sees. `None` if a patch has a field that the chunk was known to lack.

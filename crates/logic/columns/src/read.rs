@@ -4,12 +4,12 @@
 use crate::cache::{Found, Ticket};
 use crate::check;
 use crate::chunk::{Base, Chunk};
+use crate::disk::{OnDisk, Request};
 use crate::fill::Filling;
-use crate::format::Description;
 use crate::load::Loaded;
 use crate::miss::Miss;
 use crate::segment::{Lookup, Segment};
-use crate::source::{Consumer, DiskChunk, StoredRow, StoredRows};
+use crate::source::{Consumer, StoredRow, StoredRows};
 use crate::usage::Usage;
 use isotherm_plan::batch::{Batch, Field, Step};
 use isotherm_types::{Key, KeyRange, Timestamp};
@@ -103,14 +103,6 @@ struct Former {
     too_large: Vec<Field>,
 }
 
-/// What the disk has for the first part of a span.
-enum OnDisk {
-    /// The consumer has got this part.
-    Read(KeyRange, Box<Loaded>),
-    /// The rows of this part have to be read.
-    Lacking(KeyRange),
-}
-
 impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
     /// Reads the beginning of `span` until the consumer breaks, and returns the rest.
     pub fn run(&mut self, span: KeyRange) -> Result<Option<KeyRange>, S::Error> {
@@ -159,51 +151,25 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
     /// Reads the beginning of `span`, and keeps nothing in memory.
     fn stream(&mut self, span: &KeyRange, why: Miss) -> Result<Reached, S::Error> {
         match self.read_disk(span, &[])? {
-            OnDisk::Read(part, _) => Ok(part.end().clone()),
+            OnDisk::Found(part, ..) => Ok(part.end().clone()),
             OnDisk::Lacking(part) => self.scan(&part, why),
         }
     }
 
     /// Gives the consumer the chunk on disk with which `span` begins. It loads the `further` fields too.
     fn read_disk(&mut self, span: &KeyRange, further: &[Field]) -> Result<OnDisk, S::Error> {
-        let stored = self.stored;
+        let Self { stored, at, fields, weight, .. } = *self;
         let Some(chunk) = stored.disk_chunk(span) else { return Ok(OnDisk::Lacking(span.clone())) };
-        let part = chunk.span().intersect(span).expect("it overlaps the span");
-        if part.start() > span.start() {
-            let before = KeyRange::new(span.start().clone(), part.start().clone());
-            return Ok(OnDisk::Lacking(before.expect("keys ascend")));
-        }
-        let Some(description) = Description::of(&*chunk) else { return Ok(OnDisk::Lacking(part)) };
-        let outline = &description.outline;
-        // The next chunks will hardly have the fields either, and one long scan is quicker than many short ones.
-        let Some(positions) = outline.positions(self.fields) else {
-            return Ok(OnDisk::Lacking(span.clone()));
-        };
-        let further =
-            further.iter().filter_map(|field| outline.positions(std::slice::from_ref(field))?[0]);
-        let wanted = Vec::from_iter(outline.used_by(&positions).chain(further));
-        let Some((loaded, batches)) = self.load(&*chunk, description, &part, &wanted) else {
-            return Ok(OnDisk::Lacking(part));
-        };
-        if !self.verify(&batches, &part)? {
-            return Ok(OnDisk::Lacking(part));
-        }
-        self.outcome.disk_rows += self.pass_on(&batches, &part);
-        Ok(OnDisk::Read(part, loaded.into()))
-    }
-
-    fn load(
-        &self,
-        chunk: &dyn DiskChunk,
-        description: Description,
-        part: &KeyRange,
-        wanted: &[usize],
-    ) -> Option<(Loaded, Vec<Batch>)> {
         let chunk_rows = self.ticket.budget.chunk_rows;
-        let loaded =
-            Loaded::of(chunk, description, (part, self.at), chunk_rows, |at| wanted.contains(&at))?;
-        let batches = loaded.batches(self.fields)?;
-        batches.iter().all(|batch| batch.suits(self.weight)).then_some((loaded, batches))
+        let on_disk = Request { span, at, fields, further, weight, chunk_rows }.load(&*chunk);
+        if let OnDisk::Found(part, _, batches) = &on_disk {
+            if !self.verify(batches, part)? {
+                chunk.discard();
+                return Ok(OnDisk::Lacking(part.clone()));
+            }
+            self.outcome.disk_rows += self.pass_on(batches, part);
+        }
+        Ok(on_disk)
     }
 
     /// Whether the `batches` of a chunk may be used for `part`.
@@ -321,7 +287,9 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
             return self.stream(part, Miss::OtherFields);
         }
         let mut rest = part.clone();
-        while let OnDisk::Read(read, loaded) = self.read_disk(&rest, &self.kept_fields(&former))? {
+        while let OnDisk::Found(read, loaded, _) =
+            self.read_disk(&rest, &self.kept_fields(&former))?
+        {
             if *part == whole {
                 if rest == whole {
                     self.ticket.remove(whole.start());
@@ -342,7 +310,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
     fn fill(&mut self, gap: &KeyRange, has_neighbour: bool) -> Result<Reached, S::Error> {
         let former = Former::default();
         match self.read_disk(gap, &[])? {
-            OnDisk::Read(part, loaded) => {
+            OnDisk::Found(part, loaded, _) => {
                 let (first, chunk_rows) = (&loaded.parts[0].1, self.ticket.budget.chunk_rows);
                 if has_neighbour || part != *gap || !first.are_few(first.rows(), chunk_rows) {
                     self.keep_loaded(*loaded, &former);

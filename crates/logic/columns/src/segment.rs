@@ -225,13 +225,19 @@ impl Segment {
     pub fn without_large_columns(&self, known: &[Field]) -> Self {
         let (rows, bytes_max) = (self.rows(), (self.row_bytes * 3 / 4).max(SHORT_BYTES));
         let is_large = |at: &usize| {
-            self.columns[*at].size_bytes() > size_of::<Column>() + rows.max(1) * bytes_max
+            // A packed column would look large beside a few rows, only because of its fixed part.
+            matches!(*self.columns[*at], Column::Cells(_) | Column::Dictionary { .. })
+                && self.columns[*at].size_bytes() > size_of::<Column>() + rows.max(1) * bytes_max
         };
         let large: Vec<usize> =
             (self.fixed_columns()..self.fields.len()).filter(is_large).collect();
         let fields = large.iter().map(|at| &self.fields[*at]).chain(known);
         Self {
-            too_large: fields.take(FIELDS_MAX).cloned().collect(),
+            too_large: IndexSet::<&Field>::from_iter(fields)
+                .into_iter()
+                .take(FIELDS_MAX)
+                .cloned()
+                .collect(),
             ..self.with_columns(|at| !large.contains(&at))
         }
     }

@@ -74,7 +74,7 @@ pub trait DiskChunk {
         see: &mut dyn FnMut(StoredRow<'_>),
     ) -> Option<()>;
 
-    /// Reports that its bytes have an unknown format.
+    /// Reports that its bytes have an unknown format, or differ from the rows.
     fn discard(&self);
 }
 
