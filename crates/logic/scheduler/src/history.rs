@@ -25,6 +25,8 @@ pub(crate) struct RangeHistory {
     is_frozen: bool,
     /// Set while another leader has a price.
     pub columns: Option<ColumnUse>,
+    /// Nodes that have begun to store those columns and have not finished, and since when.
+    pub storing_since: Vec<(NodeId, u64)>,
     /// Since when its one-second average is above the threshold.
     pub hot_since_ms: Option<u64>,
     /// Since when both load averages are cold.
@@ -81,6 +83,21 @@ impl RangeHistory {
 }
 
 impl RangeHistory {
+    /// Updates who stores columns. A node that stops and begins again keeps its time, or it could be awaited forever.
+    pub fn update_storing(&mut self, range: &RangeView, now_ms: u64) {
+        if self.columns.is_none() {
+            return self.storing_since.clear();
+        }
+        for &node in &range.storing_on {
+            if self.storing_since.iter().all(|&(known, _)| known != node) {
+                self.storing_since.push((node, now_ms));
+            }
+        }
+        self.storing_since.retain(|(node, _)| {
+            !range.stored_on.contains(node) && range.descriptor.replica_on(*node).is_some()
+        });
+    }
+
     /// Updates the load figures from a view. `elapsed_ms` is the time since the last one, if there was one.
     pub fn update_load(
         &mut self,

@@ -191,6 +191,7 @@ impl Memory {
             let has_other_leader = range.leader.is_some() && history.leader != range.leader;
             let is_changed = has_other_leader || history.version != version;
             history.columns = ColumnUse::next(history.columns, range, is_changed, now);
+            history.update_storing(range, now);
             if has_other_leader {
                 if history.leader.is_some() {
                     history.cooldown_until_ms = now.saturating_add(settings.cooldown_ms);

@@ -5,10 +5,20 @@ use crate::format::Seconds;
 use crate::node_state::NodeState;
 use crate::round::SchedulingRound;
 use crate::settings::SATURATED;
+use isotherm_types::NodeId;
 use std::fmt;
 
 /// New columns serve at least this long before balancing gives them up.
 const SERVE_MS: u64 = 30_000;
+/// The same if the next leader has stored them.
+const SERVE_STORED_MS: u64 = 10_000;
+/// So many loads of stored columns cost as much as one scan, roughly.
+const LOADS_PER_SCAN: u64 = 30;
+const LOAD_MIN_MS: u64 = 100;
+/// A node stores with a small share of its CPU. It is awaited for this time and so many scans, up to a limit.
+const WAIT_MS: u64 = 120_000;
+const WAIT_SCANS: u64 = 40;
+const WAIT_MAX_MS: u64 = 600_000;
 /// How long an uneven load is expected to last.
 const PAYBACK_MS: f64 = 300_000.0;
 /// Least relief of a node, as a share of the load of the range. With less, both nodes only swap their roles.
@@ -19,6 +29,17 @@ const CLEARLY_LESS: f64 = 0.6;
 const ABOUT_EQUAL: f64 = 0.7;
 /// Longest pause between two ranges of a node, so that large ones also spread within minutes.
 const PAUSE_MAX_MS: u64 = 8000;
+
+/// What a node has of the columns of a range, the best first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stock {
+    /// It would load them from its disk.
+    Stored,
+    /// It would scan now, but is worth waiting for.
+    Storing,
+    /// It would scan.
+    Nothing,
+}
 
 /// What a rule gains if a range gets another leader.
 #[derive(Debug, Clone, Copy)]
@@ -45,31 +66,76 @@ impl Benefit {
 /// A price that is not paid now, with the reason.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Unpaid {
-    scan_ms: u64,
+    price_ms: u64,
+    stock: Stock,
     why: &'static str,
 }
 
 impl fmt::Display for Unpaid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (scan, why) = (Seconds(self.scan_ms), self.why);
-        write!(
-            f,
-            "its leader has cached its columns, which cost another about {scan} of CPU: {why}"
-        )
+        let (price, why) = (Seconds(self.price_ms), self.why);
+        let who =
+            if self.stock == Stock::Stored { "a node that has stored them" } else { "another" };
+        write!(f, "queries use its columns, which cost {who} about {price} of CPU: {why}")
     }
 }
 
 impl SchedulingRound<'_> {
-    /// Weighs `benefit` against the price of another leader for range `i`. Without columns, that is free.
-    pub fn weigh(&self, i: usize, benefit: Benefit) -> Result<(), Unpaid> {
+    /// What `node` has of the columns of range `i`.
+    pub fn stock(&self, i: usize, node: NodeId) -> Stock {
+        let range = self.range(i);
+        let is_awaited = |&(storing, since_ms): &(NodeId, u64)| {
+            let wait_ms = (WAIT_MS + WAIT_SCANS * scan_ms(range)).min(WAIT_MAX_MS);
+            storing == node && self.view.now_ms.saturating_sub(since_ms) < wait_ms
+        };
+        if range.stored_on.contains(&node) {
+            Stock::Stored
+        } else if range.storing_on.contains(&node)
+            && self.history(i).is_some_and(|history| history.storing_since.iter().any(is_awaited))
+        {
+            Stock::Storing
+        } else {
+            Stock::Nothing
+        }
+    }
+
+    /// The best stock among the nodes that could lead range `i`. A leader whose replica moves prefers such a successor.
+    pub fn best_stock(&self, i: usize) -> Stock {
+        self.candidates(i).map(|n| self.stock(i, self.node_id(n))).min().unwrap_or(Stock::Nothing)
+    }
+
+    /// Orders targets by their load with range `i`. Loads are never exactly equal, so one that has stored the columns
+    /// comes before those that are about as loaded.
+    pub fn rank(&self, i: usize, to: &NodeState<'_>) -> f64 {
+        let load = (to.cores + self.cores[i]) / to.capacity();
+        if load < SATURATED && self.stock(i, to.id()) == Stock::Stored {
+            ABOUT_EQUAL * load - self.settings.noise
+        } else {
+            load
+        }
+    }
+
+    /// The CPU time in which a new leader with `stock` gets the columns of range `i`.
+    fn price_ms(&self, i: usize, stock: Stock) -> u64 {
+        let scan_ms = scan_ms(self.range(i));
+        match stock {
+            Stock::Stored => (scan_ms / LOADS_PER_SCAN).max(LOAD_MIN_MS),
+            Stock::Storing | Stock::Nothing => scan_ms,
+        }
+    }
+
+    /// Weighs `benefit` against the price of a new leader with `stock` for range `i`. Without columns, that is free.
+    pub fn weigh(&self, i: usize, stock: Stock, benefit: Benefit) -> Result<(), Unpaid> {
         let Some(columns) = self.history(i).and_then(|history| history.columns) else {
             return Ok(());
         };
-        let (now, scan_ms) = (self.view.now_ms, scan_ms(self.range(i)));
-        let price = scan_ms as f64;
+        let (now, price_ms) = (self.view.now_ms, self.price_ms(i, stock));
+        let price = price_ms as f64;
+        let serve_ms = if stock == Stock::Stored { SERVE_STORED_MS } else { SERVE_MS };
         let paused_until = self.memory.paused_until.get(&self.node_id(self.leaders[i]));
         let why = match benefit {
-            Benefit::Share if now.saturating_sub(columns.since_ms) < SERVE_MS => "they are too new",
+            _ if stock == Stock::Storing => "that node is still storing them",
+            Benefit::Share if now.saturating_sub(columns.since_ms) < serve_ms => "they are too new",
             Benefit::Relief(_) if !columns.is_load_known(now) => {
                 "they are too new to know its load"
             }
@@ -84,12 +150,17 @@ impl SchedulingRound<'_> {
             }
             _ => return Ok(()),
         };
-        Err(Unpaid { scan_ms, why })
+        Err(Unpaid { price_ms, stock, why })
     }
 
-    /// Weighs the most that the load of range `i` can relieve its node of, before a target is known.
+    /// Weighs the most that the load of range `i` can relieve its node of against the lowest price, before a target is known.
     pub fn weigh_load(&self, i: usize) -> Result<(), Unpaid> {
-        self.weigh(i, Benefit::Relief(self.cores[i]))
+        let stock = match self.best_stock(i) {
+            // A node that is awaited must not rule out the other targets.
+            Stock::Storing => Stock::Nothing,
+            stock => stock,
+        };
+        self.weigh(i, stock, Benefit::Relief(self.cores[i]))
     }
 
     /// Whether range `i` has a price, and its transfer leaves `to` no busier than `from`, as far as reports of queries can tell.
@@ -104,12 +175,13 @@ impl SchedulingRound<'_> {
         self.history(i).is_some_and(|history| history.columns.is_some())
     }
 
-    /// Records that range `i` loses its leader, whose node then pauses so that no query waits for many scans.
-    pub fn pay(&mut self, i: usize) {
+    /// Records that range `i` gets a leader with `stock`. The former node then pauses so that no query waits for many scans.
+    pub fn pay(&mut self, i: usize, stock: Stock) {
         if self.has_price(i) {
-            let until = self.view.now_ms.saturating_add(scan_ms(self.range(i)).min(PAUSE_MAX_MS));
+            let until = self.view.now_ms.saturating_add(self.price_ms(i, stock).min(PAUSE_MAX_MS));
             let node = self.node_id(self.leaders[i]);
-            self.memory.paused_until.insert(node, until);
+            let paused_until = self.memory.paused_until.entry(node).or_default();
+            *paused_until = until.max(*paused_until);
         }
     }
 }

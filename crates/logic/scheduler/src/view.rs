@@ -85,8 +85,12 @@ pub struct RangeView {
     pub load: RangeLoad,
     /// What the leader spends its CPU on.
     pub cost: RangeCost,
-    /// Whether the leader has many rows as cached columns, which another one would have to scan.
+    /// Whether queries read many rows as columns, which another leader would have to load or to scan.
     pub has_columns: bool,
+    /// Nodes whose replica has all wanted columns on disk. That of the leader may be among them.
+    pub stored_on: Vec<NodeId>,
+    /// Nodes that are expected to have them soon.
+    pub storing_on: Vec<NodeId>,
     /// Whether the cluster chose the first key of the range, and not an operator.
     pub is_automatic: bool,
     /// Approximate size on disk.

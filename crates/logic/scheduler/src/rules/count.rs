@@ -5,7 +5,7 @@
 
 use crate::destination::Spread;
 use crate::node_state::NodeState;
-use crate::price::Benefit;
+use crate::price::{Benefit, Stock};
 use crate::round::{NO_NODE, SchedulingRound};
 use crate::{Action, Rule};
 
@@ -127,12 +127,6 @@ fn transfer_leader(
     if history.is_some_and(|history| history.is_cooling_down(now)) {
         return;
     }
-    if let Err(unpaid) = round.weigh(i, Benefit::Share) {
-        return round.decline(i, Rule::Count, |round| {
-            format!("{} leads {has} ranges; {unpaid}", round.node_id(from))
-        });
-    }
-
     let source = &round.nodes[from as usize];
     let fits = |n: &u32| {
         let node_state = &round.nodes[*n as usize];
@@ -143,8 +137,15 @@ fn transfer_leader(
             && !history
                 .is_some_and(|history| history.left_recently(node_state.id(), now, round.settings))
     };
-    let to = round.candidates(i).filter(fits).min_by_key(|&n| (round.nodes[n as usize].leaders, n));
-    if let Some(to) = to {
+    let stock = |n: u32| round.stock(i, round.node_id(n));
+    let weigh = |n: u32| round.weigh(i, stock(n), Benefit::Share);
+    let key = |&n: &u32| (weigh(n).is_err(), round.nodes[n as usize].leaders, stock(n), n);
+    let to = round.candidates(i).filter(fits).min_by_key(key);
+    if let Some(Err(unpaid)) = to.map(weigh) {
+        round.decline(i, Rule::Count, |round| {
+            format!("{} leads {has} ranges; {unpaid}", round.node_id(from))
+        });
+    } else if let Some(to) = to {
         let (range, node) = (round.id(i), round.node_id(to));
         let reason = format!(
             "{} leads {has} ranges and {node} {}, the mean is {:.1}",
@@ -198,7 +199,9 @@ fn supply_stranded(round: &mut SchedulingRound<'_>) {
         return;
     }
     spare.retain(|&i| {
-        round.has_price(i) && may_move(round, i) && round.weigh(i, Benefit::Share).is_ok()
+        round.has_price(i)
+            && may_move(round, i)
+            && round.weigh(i, Stock::Nothing, Benefit::Share).is_ok()
     });
     spare.sort_by_key(|&i| round.range(i).size_bytes);
     let found = spare.into_iter().take(MISSES_MAX).find_map(|i| {
@@ -288,7 +291,9 @@ fn move_away(
     domain: Option<&Vec<u32>>,
     reports_why: bool,
 ) -> bool {
-    if !may_move(round, i) || (round.leaders[i] == from && round.weigh(i, Benefit::Share).is_err())
+    if !may_move(round, i)
+        || (round.leaders[i] == from
+            && round.weigh(i, round.best_stock(i), Benefit::Share).is_err())
     {
         return false;
     }

@@ -6,6 +6,7 @@
 
 use crate::destination::Spread;
 use crate::format::Percent;
+use crate::price::Stock;
 use crate::round::SchedulingRound;
 use crate::rules::repair::by_count;
 use crate::{Action, Intent, Liveness, Rule};
@@ -93,11 +94,7 @@ fn transfer_leader(round: &mut SchedulingRound<'_>, i: usize, is_free: bool) {
             )
         });
     }
-    let load = |n: &u32| {
-        round.node(*n).map_or(f64::MAX, |node_state| {
-            (node_state.cores + round.cores[i]) / node_state.capacity()
-        })
-    };
+    let load = |n: &u32| round.node(*n).map_or(f64::MAX, |node_state| round.rank(i, node_state));
     let severity = |n: &u32| match round.node(*n) {
         Some(node_state) if node_state.serves => Impairment::severity(node_state.view.impairment),
         _ => u8::MAX,
@@ -114,8 +111,10 @@ fn transfer_leader(round: &mut SchedulingRound<'_>, i: usize, is_free: bool) {
         Some(to) => {
             let (range, node) = (round.id(i), round.node_id(to));
             let uses = round.node(to).map_or(0.0, |node_state| node_state.load());
+            let is_stored = round.stock(i, node) == Stock::Stored;
+            let among = if is_stored { " that has stored its columns" } else { "" };
             let reason = format!(
-                "{}; {node} is the least loaded candidate, at {}",
+                "{}; {node} is the least loaded candidate{among}, at {}",
                 why(round, from),
                 Percent(uses)
             );

@@ -175,7 +175,7 @@ fn why_it_stays(
         return format!("{head}; its leader changed {age} ago, cooldown of {cooldown}");
     }
     let best = best_transfer(round, i, from);
-    if let Some(Err(unpaid)) = best.as_ref().map(|best| round.weigh(i, best.benefit)) {
+    if let Some(unpaid) = best.as_ref().and_then(|best| best.unpaid) {
         return format!("{head}; {unpaid}");
     }
     match best {

@@ -1,7 +1,7 @@
 //! Finds leadership transfers that would help an overloaded node.
 
 use crate::node_state::NodeState;
-use crate::price::Benefit;
+use crate::price::{Benefit, Unpaid};
 use crate::round::SchedulingRound;
 
 /// Number of ranges per node that are considered when none fits.
@@ -13,7 +13,8 @@ pub(super) struct PossibleTransfer {
     pub(super) to: u32,
     pub(super) source: f64,
     pub(super) target: f64,
-    pub(super) benefit: Benefit,
+    /// Set if it is not worth its price now.
+    pub(super) unpaid: Option<Unpaid>,
 }
 
 /// Load in cores that a range must have for its transfer to be worth the interruption of its writes: an
@@ -45,7 +46,7 @@ pub(super) fn min_cores(
 }
 
 /// The transfer of range `i` to the node that would be the coolest afterwards, if it may be transferred at
-/// all.
+/// all. Nodes that are worth their price come first.
 pub(super) fn best_transfer(
     round: &SchedulingRound<'_>,
     i: usize,
@@ -57,22 +58,29 @@ pub(super) fn best_transfer(
         return None;
     }
     let (cores, source) = (round.cores[i], &round.nodes[from as usize]);
-    let after =
-        |n: u32| (round.nodes[n as usize].cores + cores) / round.nodes[n as usize].capacity();
-    let to = round
+    let transfer = |to: u32| {
+        let target = &round.nodes[to as usize];
+        let benefit = Benefit::of_shift(cores, source, target);
+        PossibleTransfer {
+            i,
+            to,
+            source: (source.cores - cores) / source.capacity(),
+            target: (target.cores + cores) / target.capacity(),
+            unpaid: round.weigh(i, round.stock(i, target.id()), benefit).err(),
+        }
+    };
+    let rank = |n: u32| round.rank(i, &round.nodes[n as usize]);
+    round
         .candidates(i)
         .filter(|&n| !history.left_recently(round.nodes[n as usize].id(), now, round.settings))
-        .min_by(|&a, &b| after(a).total_cmp(&after(b)).then(a.cmp(&b)))?;
-    Some(PossibleTransfer {
-        i,
-        to,
-        source: (source.cores - cores) / source.capacity(),
-        target: after(to),
-        benefit: Benefit::of_shift(cores, source, &round.nodes[to as usize]),
-    })
+        .map(transfer)
+        .min_by(|a, b| {
+            let by_price = a.unpaid.is_some().cmp(&b.unpaid.is_some());
+            by_price.then(rank(a.to).total_cmp(&rank(b.to))).then(a.to.cmp(&b.to))
+        })
 }
 
 /// The same, if it is worth its price.
 pub(super) fn offer(round: &SchedulingRound<'_>, i: usize, from: u32) -> Option<PossibleTransfer> {
-    best_transfer(round, i, from).filter(|best| round.weigh(i, best.benefit).is_ok())
+    best_transfer(round, i, from).filter(|best| best.unpaid.is_none())
 }

@@ -5,15 +5,18 @@
 //! transfers may still be enough.
 //!
 //! Moves a follower from the hottest node to the coolest one, and leadership follows when it has arrived.
-//! The load is counted there from the start, so that no other range is sent to fill the same gap.
+//! The load is counted there from the start, so that no other range is sent to fill the same gap. For the same
+//! reason, a node gets no further queried range while a leader waits for it to store columns.
 
 use crate::destination::Spread;
 use crate::format::{Bytes, Percent};
 use crate::node_state::NodeState;
-use crate::price::Benefit;
+use crate::price::{Benefit, Stock};
 use crate::round::{NO_NODE, SchedulingRound};
 use crate::rules::leader_load::ranges_led_by;
 use crate::{Action, Rule};
+use isotherm_types::NodeId;
+use std::collections::BTreeSet;
 
 /// Number of ranges per node that are considered.
 const CONSIDERED_MAX: usize = 8;
@@ -33,6 +36,11 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
     }
     over.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
     let mut led = ranges_led_by(round, over.iter().map(|&(n, _)| n));
+    let mut awaited = BTreeSet::new();
+    for i in led.iter().flatten().map(|&i| i as usize) {
+        let storing = round.range(i).storing_on.iter().copied();
+        awaited.extend(storing.filter(|&node| round.stock(i, node) == Stock::Storing));
+    }
     for (from, _) in over {
         let is_target = |node_state: &NodeState<'_>| {
             node_state.may_receive
@@ -50,12 +58,19 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
             if load <= mean + band {
                 break;
             }
-            consider(round, i as usize, from, mean, band);
+            consider(round, i as usize, from, &awaited, mean, band);
         }
     }
 }
 
-fn consider(round: &mut SchedulingRound<'_>, i: usize, from: u32, mean: f64, band: f64) {
+fn consider(
+    round: &mut SchedulingRound<'_>,
+    i: usize,
+    from: u32,
+    awaited: &BTreeSet<NodeId>,
+    mean: f64,
+    band: f64,
+) {
     let (cores, now) = (round.cores[i], round.view.now_ms);
     let source = &round.nodes[from as usize];
     let (load, left) = (source.load(), (source.cores - cores) / source.capacity());
@@ -74,12 +89,17 @@ fn consider(round: &mut SchedulingRound<'_>, i: usize, from: u32, mean: f64, ban
     }
     let closes = |node_state: &NodeState<'_>| {
         let (is, then) = (node_state.load(), (node_state.cores + cores) / node_state.capacity());
+        // This rule looks ahead to a later transfer.
+        let stock = match round.stock(i, node_state.id()) {
+            Stock::Storing => Stock::Stored,
+            stock => stock,
+        };
         is < mean - band
             && (left - then).abs() <= 0.75 * (load - is)
-            && round.weigh(i, Benefit::of_shift(cores, source, node_state)).is_ok()
+            && round.weigh(i, stock, Benefit::of_shift(cores, source, node_state)).is_ok()
     };
     if round.candidates(i).any(|n| closes(&round.nodes[n as usize])) {
-        // A leadership transfer after the cooldown is enough.
+        // A leadership transfer after the cooldown, or once the columns are stored, is enough.
         return;
     }
     // Replaces a follower, the one on the hottest node first.
@@ -89,9 +109,12 @@ fn consider(round: &mut SchedulingRound<'_>, i: usize, from: u32, mean: f64, ban
         let load = |n: u32| round.node(n).map_or(0.0, NodeState::load);
         load(b).total_cmp(&load(a)).then(a.cmp(&b))
     });
+    let is_open = |node_state: &NodeState<'_>| {
+        closes(node_state) && !(round.has_price(i) && awaited.contains(&node_state.id()))
+    };
     let mut refused = None;
     for leaves in followers {
-        match round.destination(i, leaves, Spread::Kept, |node_state| node_state.load(), closes) {
+        match round.destination(i, leaves, Spread::Kept, |node_state| node_state.load(), is_open) {
             Ok(to) => {
                 let (range, gone, gets) = (round.id(i), round.node_id(leaves), round.node_id(to));
                 let reason = format!(

@@ -55,16 +55,16 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
         let lasted_ms = now.saturating_sub(since);
         let saved = Benefit::SavedMs((all_cores(&old) - all_cores(&new)) * lasted_ms as f64);
         let losers = [left, right].map(|i| (round.leaders[i] != new[0].leader).then_some(i));
-        let mut unpaid = losers
-            .into_iter()
-            .flatten()
-            .filter_map(|i| Some((round.id(i), round.weigh(i, saved).err()?)));
+        let survivor = round.node_id(new[0].leader);
+        let mut unpaid = losers.into_iter().flatten().filter_map(|i| {
+            Some((round.id(i), round.weigh(i, round.stock(i, survivor), saved).err()?))
+        });
         if lasted_ms < round.settings.hot_after_ms {
             round.decline(left, Rule::Merge, |_| format!("{summary}: they merge if that lasts"));
         } else if let Some((id, unpaid)) = unpaid.next() {
             round.decline(left, Rule::Merge, |_| format!("{summary}; {id} waits, {unpaid}"));
         } else if merge_if_free(round, left, right, summary) {
-            losers.into_iter().flatten().for_each(|i| round.pay(i));
+            losers.into_iter().flatten().for_each(|i| round.pay(i, round.stock(i, survivor)));
             model.replace(&old, &new);
         }
     }

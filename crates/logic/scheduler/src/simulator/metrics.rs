@@ -22,6 +22,8 @@ pub struct Metrics {
     pub useless_by: BTreeMap<Rule, usize>,
     /// Failed actions by reason.
     pub failed: BTreeMap<&'static str, usize>,
+    /// How often a query of the dashboard had to scan a range.
+    pub scans: usize,
     /// Number of scheduling rounds.
     pub rounds: u32,
     /// Total wall-clock time of all rounds.

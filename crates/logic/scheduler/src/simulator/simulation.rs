@@ -8,7 +8,7 @@ use super::world::{Setup, key, numbers};
 use crate::{
     Action, ClusterView, Decision, KeySample, Liveness, PendingMove, Rates, Rule, Scheduler,
 };
-use isotherm_types::{NodeId, RangeId};
+use isotherm_types::{NodeId, RangeId, ReplicaId};
 use std::collections::{BTreeMap, HashMap};
 
 /// Interval at which loads are measured.
@@ -70,6 +70,8 @@ pub struct Simulation {
     pub(super) actual: Vec<ActualLoad>,
     pub(super) index: HashMap<RangeId, usize>,
     pub(super) events: BTreeMap<(u64, u64), Event>,
+    /// How much of its range each replica has stored as columns.
+    pub(super) stored_bytes: HashMap<(RangeId, ReplicaId), u64>,
     serial: u64,
     pub(super) next_range: u64,
     start_ms: u64,
@@ -96,6 +98,7 @@ impl Simulation {
             metrics: Metrics::default(),
             log: Vec::new(),
             events: BTreeMap::new(),
+            stored_bytes: HashMap::new(),
             serial: 0,
             closed_loop: None,
             dashboard: None,
@@ -166,6 +169,7 @@ impl Simulation {
         if self.demand.changed(before, now) {
             self.reindex();
         }
+        self.store_columns();
         match self.closed_loop {
             Some(load) => self.serve(load),
             None => self.measure(),
@@ -231,7 +235,9 @@ impl Simulation {
                 actual.measured_by = Some(leader);
             }
             let noise = 0.98 + 0.04 * self.random.f64();
-            let wanted = self.dashboard.map_or(actual.demand.0, |d| d.serve(range, actual, now));
+            let wanted = self
+                .dashboard
+                .map_or(actual.demand.0, |d| d.serve(range, actual, now, &mut self.metrics.scans));
             let cores = wanted * served.get(&leader).copied().unwrap_or(0.0) * noise;
             actual.measured.0 += (cores - actual.measured.0) * fast;
             actual.measured.1 += (cores - actual.measured.1) * slow;

@@ -95,6 +95,8 @@ impl Setup {
                 load: RangeLoad::default(),
                 cost: RangeCost::default(),
                 has_columns: false,
+                stored_on: Vec::new(),
+                storing_on: Vec::new(),
                 is_automatic: true,
                 size_bytes: self.bytes,
                 history_bytes: 0,

@@ -1,7 +1,7 @@
 //! Balance of load, of numbers of leaders and replicas, and of disk usage.
 
 use super::world::{World, expect};
-use crate::{Action, Rule, Settings};
+use crate::{Action, Intent, Rule, Settings};
 use isotherm_types::{NodeId, RangeId};
 
 /// Three nodes that lead ranges with these loads in cores: the first slice for n1, and so on.
@@ -75,6 +75,66 @@ fn load_moves_cached_columns_only_if_the_relief_pays_for_the_scan() {
         let decided = world.decided_by(Rule::LeaderLoad);
         assert!(decided.contains(wanted), "{decided}");
     }
+}
+
+/// Makes all ranges queried, with their columns on these nodes.
+fn set_columns(world: &mut World, stored: &[u64], storing: &[u64]) {
+    for range in &mut world.view.ranges {
+        range.has_columns = true;
+        range.stored_on = stored.iter().copied().map(NodeId).collect();
+        range.storing_on = storing.iter().copied().map(NodeId).collect();
+    }
+}
+
+#[test]
+fn a_relief_that_pays_for_no_scan_pays_for_stored_columns() {
+    let mut world = led([&[0.1, 0.1], &[0.0, 0.0], &[0.02, 0.03]]);
+    world.view.ranges.iter_mut().for_each(|range| range.size_bytes = 4 << 30);
+    set_columns(&mut world, &[1, 3], &[]);
+    assert!(world.decided_by(Rule::LeaderLoad).contains("too new to know its load"));
+    world.wait(200_000);
+    let decided = world.decided_by(Rule::LeaderLoad);
+    assert!(decided.contains("hand r1 to n3"), "{decided}");
+}
+
+#[test]
+fn a_transfer_waits_for_a_node_that_is_storing_but_not_anew_after_a_break() {
+    let mut world = led([&[0.0; 9], &[], &[]]);
+    world.scheduler.set(Settings { cold_cores: 0.0, ..Settings::default() });
+    for (storing, ms) in [(&[2, 3][..], 20_000), (&[], 1000), (&[2, 3], 138_000)] {
+        set_columns(&mut world, &[1], storing);
+        assert_eq!(world.run(ms), []);
+    }
+    assert!(world.decided_by(Rule::Count).contains("that node is still storing them"));
+    assert_eq!(world.run(2000).len(), 1);
+}
+
+#[test]
+fn a_drain_prefers_stored_columns_among_equals_and_waits_for_none() {
+    for (cores, wanted) in
+        [(0.11, "n3 is the least loaded candidate that has stored"), (0.2, "hand r1 to n2")]
+    {
+        let mut world = led([&[0.01], &[0.1], &[cores]]);
+        set_columns(&mut world, &[1, 3], &[2]);
+        world.node(1).intent = Intent::Draining;
+        let decided = world.decided_by(Rule::Evacuate);
+        assert!(decided.contains(wanted), "{decided}");
+    }
+}
+
+#[test]
+fn load_sends_no_further_replica_while_a_leader_waits_for_stored_columns() {
+    let mut world = World::new(4);
+    let nodes = [[1, 2, 4], [1, 2, 3], [2, 3, 4], [3, 4, 1]];
+    for (id, (start, nodes)) in (1..).zip(["", "b", "c", "d"].into_iter().zip(nodes)) {
+        world.range(start, &nodes);
+        world.cores(id, 0.2);
+    }
+    set_columns(&mut world, &[1, 2, 3], &[]);
+    world.get(1).storing_on = vec![NodeId(4)];
+    assert_eq!(world.run(100_000), []);
+    world.get(1).stored_on.push(NodeId(4));
+    assert_eq!(world.run(1000), [Action::Transfer { range: RangeId(1), to: NodeId(4) }]);
 }
 
 #[test]

@@ -12,7 +12,7 @@ fn start(weights: &[f64], cores: f64, mebibytes: u64, every_ms: u64) -> Simulati
     let setup = Setup { seed: every_ms, ranges, bytes, capacity: 2.0, ..Setup::default() };
     let settings = Settings { ranges_min: weights.len(), hot_cores: 64.0, ..Settings::default() };
     let mut run = Simulation::new(setup, Demand::base(weights, cores), Scheduler::new(settings));
-    run.dashboard = Some(Dashboard { every_ms });
+    run.dashboard = Some(Dashboard { every_ms, stored_bytes_per_second: None });
     run
 }
 
@@ -93,4 +93,60 @@ fn uneven_load_of_queries_is_spread_below_saturation() {
     run.run(TWO_MINUTES_MS);
     assert!(run.unevenness() < 0.2, "{:?}", run.demanded());
     expect_rest(&mut run, "uneven");
+}
+
+fn store_columns(run: &mut Simulation, bytes_per_second: u64) {
+    run.dashboard.as_mut().expect("set").stored_bytes_per_second = Some(bytes_per_second);
+}
+
+fn store_all_columns(run: &mut Simulation) {
+    store_columns(run, 40 << 20);
+    let is_stored = |run: &Simulation| run.view.ranges.iter().all(|r| r.stored_on.len() == 3);
+    run.run_until(TWO_MINUTES_MS, is_stored).expect("stored");
+    run.metrics.scans = 0;
+}
+
+#[test]
+fn leaders_with_stored_columns_spread_without_scans_and_then_stay() {
+    for (ranges, cores, every_ms) in [(8, 0.8, 1000), (8, 0.01, 2000), (16, 0.8, 15_000)] {
+        let run = &mut start(&vec![1.0; ranges], cores, 200, every_ms);
+        let case = &format!("every {every_ms} ms");
+        run.run(60_000);
+        store_all_columns(run);
+        expect_rest(run, case);
+        restart_all(run);
+        expect_spread_for_good(run, case);
+        for _ in 0..3 {
+            run.join();
+        }
+        expect_spread_for_good(run, case);
+        assert_eq!(run.metrics.scans, 0, "{case}");
+    }
+}
+
+#[test]
+fn leaders_with_stored_columns_spread_sooner() {
+    let [stored_ms, scanned_ms] = [true, false].map(|is_stored| {
+        let mut run = start(&[1.0; 24], 0.8, 150, 1000);
+        run.run(60_000);
+        if is_stored {
+            store_all_columns(&mut run);
+        }
+        restart_all(&mut run);
+        let begun = run.now_ms();
+        run.run_until(TWO_MINUTES_MS, |run| run.unevenness() < 0.2).expect("spread") - begun
+    });
+    assert!(2 * stored_ms < scanned_ms, "{stored_ms} and {scanned_ms} ms");
+}
+
+#[test]
+fn a_node_that_never_finishes_storing_gets_its_share_later() {
+    let mut run = start(&[1.0; 12], 0.8, 50, 1000);
+    store_all_columns(&mut run);
+    store_columns(&mut run, 0);
+    let new = run.join();
+    run.run(TWO_MINUTES_MS);
+    assert!(run.view.ranges.iter().all(|range| range.leader != Some(new)));
+    expect_spread_for_good(&mut run, "never stored");
+    assert!(run.metrics.scans > 0);
 }

@@ -232,9 +232,24 @@ fn warm_merges_give_up_cached_columns_once_they_would_have_saved_the_scan() {
     run.view.ranges.iter_mut().for_each(|range| range.has_columns = true);
     run.run(4000);
     assert_eq!(run.view.ranges.len(), 8);
-    expect_explained(&run, &["has cached its columns", "would not have saved that yet"]);
+    expect_explained(&run, &["queries use its columns", "would not have saved that yet"]);
     run.run(40_000);
     assert_eq!(run.view.ranges.len(), 1, "{:?}", run.log);
+}
+
+#[test]
+fn warm_merges_are_cheap_if_the_surviving_leader_has_stored_the_columns() {
+    for is_on_survivor in [true, false] {
+        let mut run = start(shared(8, 1), writers(64));
+        for range in &mut run.view.ranges {
+            let nodes = run.view.nodes.keys().copied();
+            range.stored_on =
+                nodes.filter(|&n| is_on_survivor || Some(n) == range.leader).collect();
+            range.has_columns = true;
+        }
+        run.run(4000);
+        assert_eq!(run.view.ranges.len() < 8, is_on_survivor, "{:?}", run.log);
+    }
 }
 
 #[test]

@@ -96,6 +96,8 @@ impl World {
             load: RangeLoad::default(),
             cost: RangeCost::default(),
             has_columns: false,
+            stored_on: Vec::new(),
+            storing_on: Vec::new(),
             is_automatic: true,
             size_bytes: 1 << 20,
             history_bytes: 0,
