@@ -5,11 +5,13 @@
 | cli | the command line |
 | benchmarks | one module for each benchmark |
 | run | parameters, variants and alternated rounds |
+| stages | turns that measure several rows |
 | cluster, peers, quota, process | what a benchmark starts |
 | zones | clusters in three zones, with faults of links and disks |
 | temporary | clusters for the tests of SQL and of the client packages |
 | loads, mixed, players, rows | loads and rows that several benchmarks use |
 | peaks | the memory of a node |
+| stored | the columns on disk: waiting for them, and their counters |
 | resp | single Redis commands |
 | sql | rows, queries and sessions for the benchmarks of SQL |
 | origin | the binary and the machine of a result |

@@ -89,6 +89,9 @@ class Cluster:
         """The nodes, or with "meta" the members of the meta service."""
         return list(json.loads((self.dir / "cluster/cluster.json").read_text())[kind])
 
+    def running(self) -> list[Json]:
+        return [node for node in self.nodes() if not has_ended(node["pid"])]
+
     def cpu_seconds(self, kind: str = "nodes") -> float:
         return sum(cpu_seconds(node["pid"]) for node in self.nodes(kind))
 
@@ -140,6 +143,9 @@ def metric_lines(node: Json) -> list[str]:
 
 
 def metric(node: Json, name: str, label: str = "") -> float:
+    return metric_in(metric_lines(node), name, label)
+
+
+def metric_in(lines: Sequence[str], name: str, label: str = "") -> float:
     """The sum of the values of a metric whose labels contain `label`."""
-    lines = metric_lines(node)
     return sum(float(line.split()[-1]) for line in lines if line.startswith((name + " ", name + "{")) and label in line)

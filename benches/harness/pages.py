@@ -123,7 +123,8 @@ def table(rows: Iterable[Mapping[str, str]], transposed: bool = False) -> str:
 
 def row(result: Result, series: Series) -> dict[str, str]:
     first, *others = dict.fromkeys(name for figures in series.rounds for name in figures)
-    ratio = spread(ratios(series, result.find(series.reference, series.build) or result.find(series.reference)))
+    bases = (result.find(series.reference, build) for build in (series.build, CURRENT, BASELINE))
+    ratio = spread(ratios(series, next(filter(None, bases), None)))
     return {
         "variant": series.variant + (" (baseline)" if series.build == BASELINE else ""),
         first: spread(series.values()),

@@ -3,14 +3,14 @@
 Each cluster has one range. 64 clients put plain numbers, in bursts of a second. A total after each burst keeps the rows
 cached, as its share from columns shows; its CPU time is listed apart. The queries read TPC-H's `lineitem`, with a budget
 of 2 bytes per row, about a tenth of what its columns need. Memory is that of the node with the most, after a turn.
-Ratios are of times: lower is faster.
+No columns are stored on disk; `column-writes` and `tpch` measure those. Ratios are of times: lower is faster.
 """
 
 from collections.abc import Iterator
 from contextlib import ExitStack
 from functools import partial
 
-from harness import loads
+from harness import loads, stored
 from harness.cluster import Cluster, metric
 from harness.process import output, require, resident_mib
 from harness.results import CURRENT, Figures
@@ -24,7 +24,7 @@ TOTAL = "select count(*), sum(_value) from cached"
 
 
 def start(run: Run, stack: ExitStack, budget: str | None) -> Cluster:
-    env = {"ISOTHERM_COLUMN_MEMORY_BYTES": budget} if budget else {}
+    env = stored.SETTINGS[stored.OFF] | ({stored.MEMORY_BUDGET: budget} if budget else {})
     return stack.enter_context(run.new_cluster(run.binaries[CURRENT], ranges=1, env=env))
 
 

@@ -3,7 +3,8 @@
 The events are JSON records without an index, first under ascending keys and then under `customer/UUID`. Each node has
 1 GiB for columns. DuckDB has typed columns in the same order, one copy and no network. No client writes meanwhile. Ratios are
 of times: lower is faster. Only the rows of commands include the start of a process. A restart leaves the files in the page
-cache, and its base is DuckDB's repeated query. The [method](README.md#events) has the details.
+cache, and its base is DuckDB's repeated query. If the binary stores columns on disk, the rounds wait for that, and the query
+after the restart reads them. The [method](README.md#events) has the details.
 """
 
 import json
@@ -16,7 +17,7 @@ from decimal import Decimal
 from functools import partial
 from statistics import median
 
-from harness import pages
+from harness import pages, stored
 from harness.cluster import Cluster
 from harness.process import require
 from harness.results import CURRENT, Figures
@@ -59,6 +60,7 @@ class Comparison:
             self.queries[name] = Query(name, statement, expected, parameters=parameters, tolerance=TOLERANCE)
             with self.run.surviving(f"{self.layout}, {name}"):
                 self.ask(self.queries[name], 0)
+        stored.wait(self.run, self.cluster)
 
     def command(self, *args: object) -> Figures:
         """`aggregate` has no prompt, so it is compared with a whole command of `sql`."""

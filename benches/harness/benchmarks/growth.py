@@ -1,7 +1,8 @@
 """The same work on few and on many JSON records, with default settings and 2 GiB of memory for each node.
 
 The gets read 10,000 keys, which fit the caches. The total sums a field of all rows, without an index. Its first round
-is the slowest, and later ones use the cached columns as far as they fit (see `large-total`). A restart follows a
+is the slowest, and later ones use columns (see `large-total`). If the binary stores those on disk, each round waits for that,
+and the later parts include their cost. A restart follows a
 kill during puts, and a node is idle once all nodes use less than 0.2 cores. A replaced node begins with an empty disk.
 `double` imports as many rows again, while a node is killed and misses 10 seconds. Then all replicas must have equal
 checksums, both totals must be those of the files, and a backup must have the digest that the cluster computes.
@@ -12,7 +13,7 @@ import time
 from collections.abc import Iterator
 from functools import partial
 
-from harness import loads, rows
+from harness import loads, rows, stored
 from harness.benchmarks.failover import kill_a_leader
 from harness.cluster import Cluster, kill, result
 from harness.process import (
@@ -57,6 +58,12 @@ def total(cluster: Cluster, imported: rows.Rows, prefix: str = "row/") -> Figure
     found = cluster.run("aggregate", "--prefix", prefix, *TOTAL)
     imported.check(found["count"], found["sum"])
     return {"total, s": time.monotonic() - begun}
+
+
+def total_then_wait(run: Run, cluster: Cluster, imported: rows.Rows) -> Figures:
+    figures = total(cluster, imported)
+    stored.wait(run, cluster, limit_s=1800)
+    return figures
 
 
 def wait_for_health(cluster: Cluster) -> None:
@@ -144,7 +151,7 @@ def measure(run: Run) -> None:
                 "put": partial(put, cluster, seconds),
                 "get": partial(speed, cluster, seconds, "get", "--no-load", *KEYS),
                 "scan": partial(speed, cluster, seconds, "scan", "--no-load", *KEYS),
-                "total": partial(total, cluster, imported),
+                "total": partial(total_then_wait, run, cluster, imported),
                 "failover": partial(failover, cluster),
                 "restart": partial(restart, run, cluster),
                 "replace": partial(replace, cluster),

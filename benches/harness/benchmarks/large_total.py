@@ -1,7 +1,8 @@
 """The repeated total of `growth` on few and on many records, with 2 GiB of memory for each node.
 
-Only leaders cache columns, so by default a range has one replica, which shortens the import. The ranges have at most
+Only leaders answer totals, so by default a range has one replica, which shortens the import. The ranges have at most
 1.4 million rows, and each node leads a third of them. A scheduler can spread them less evenly, which `growth` measures.
+If the binary stores columns on disk, the rounds wait for that, and read from there what does not fit into memory.
 The time is taken inside the command, and includes connecting. Ratios are of times: lower is faster.
 """
 
@@ -11,13 +12,13 @@ import time
 from functools import partial
 from statistics import median
 
-from harness import rows
+from harness import rows, stored
 from harness.benchmarks.growth import MEMORY_BYTES, TOTAL
 from harness.cluster import Cluster, metric
 from harness.process import require
 from harness.results import CURRENT, Figures
 from harness.run import Run, Variant
-from harness.sql.isotherm import COLUMN_BYTES, COLUMN_ROWS, FROM_COLUMNS
+from harness.sql.isotherm import COLUMN_BYTES, COLUMN_ROWS, FROM_COLUMNS, FROM_DISK
 
 RANGE_ROWS, TURN_S = 1_400_000, 1
 
@@ -41,16 +42,19 @@ def filled(run: Run, count: int) -> tuple[Cluster, rows.Rows]:
 
 def turn(cluster: Cluster, imported: rows.Rows) -> Figures:
     times: list[float] = []
-    before, deadline = cluster.metric(COLUMN_ROWS), time.monotonic() + TURN_S
+    counts, deadline = stored.Counts(cluster), time.monotonic() + TURN_S
     while not times or time.monotonic() < deadline:
         found = cluster.run("aggregate", *rows.ALL, *TOTAL, "--trace")
         imported.check(found["count"], found["sum"])
         times.append(found["trace"]["ms"])
-    cached = (cluster.metric(COLUMN_ROWS) - before) / len(times)
+    counts.sample()
+    columns, disk = (counts.increase(name) / len(times) for name in (COLUMN_ROWS, stored.DISK_ROWS))
+    cached = columns - disk
     sizes = [metric(node, COLUMN_BYTES) for node in cluster.nodes()]
     return {
         "time, ms": median(times),
-        FROM_COLUMNS: 100 * cached / imported.count,
+        FROM_COLUMNS: 100 * columns / imported.count,
+        FROM_DISK: 100 * disk / imported.count,
         "columns of the fullest node, MiB": max(sizes) / (1 << 20),
     } | ({"bytes per cached row": sum(sizes) / cached} if cached else {})
 
@@ -63,5 +67,7 @@ def measure(run: Run) -> None:
     for _ in range(2):
         for variant in variants:
             print(f"warm-up, {variant.name}: {variant.measure()}", file=sys.stderr)
+        for cluster in run.clusters:
+            stored.wait(run, cluster, replicas=run.count("BENCH_REPLICAS", 1), limit_s=1800)
         run.wait_for_idle(300)
     run.take_turns({CURRENT: variants}, run.count("BENCH_ROUNDS", 5))

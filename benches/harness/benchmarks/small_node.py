@@ -2,7 +2,7 @@
 
 The node may refuse large requests as busy, which is counted. The run fails if the node is killed, if an answer is wrong,
 if a load never succeeds, or if one small request of a probe fails. Most loads pause between requests, so the counts
-are not the node's capacity.
+are not the node's capacity. No load waits for columns to be stored, so any such builds count towards the peak.
 """
 
 import random

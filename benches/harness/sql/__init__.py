@@ -8,5 +8,7 @@
 | session | an open connection, through a program that reads statements |
 | isotherm, postgres, duck | the session of each system |
 | duck_shell | the program around DuckDB |
+| cold | first queries after a restart, a kill and a transfer |
+| dashboard | a total per second through faults |
 | updates | a paced load that changes rows, but no answer |
 """

@@ -8,6 +8,7 @@ from contextlib import closing, contextmanager
 from decimal import Decimal
 from pathlib import Path
 
+from harness import stored
 from harness.cluster import Cluster
 from harness.process import output, require
 from harness.results import Figures
@@ -17,7 +18,7 @@ from harness.sql.session import ANSWER_MAX_S, Answer, Session
 from harness.sql.updates import Updates
 
 COLUMN_BYTES, COLUMN_ROWS = "isotherm_column_memory_bytes", "isotherm_column_rows_total"
-FROM_COLUMNS = "rows from columns, %"
+FROM_COLUMNS, FROM_DISK = "rows from columns, %", "from columns on disk, %"
 
 
 class Shell(Session):
@@ -55,22 +56,30 @@ def connect(cluster: Cluster, *flags: object, parameters: Sequence[str] = ()) ->
         yield shell
 
 
-def measure(cluster: Cluster, count: int, query: Query, seconds: float, updates: Updates | None = None) -> Figures:
+def measure(
+    cluster: Cluster, count: int, query: Query, seconds: float, updates: Updates | None = None, flags: Sequence[str] = ()
+) -> Figures:
     """Repeats a query over `count` rows. Each call has its own shell, because an error ends one."""
-    with connect(cluster, parameters=query.parameters) as shell:
-        before = cluster.metric(COLUMN_ROWS)
+    with connect(cluster, *flags, parameters=query.parameters) as shell:
+        counts = stored.Counts(cluster)
         if updates:
             answers, writers = updates.beside(lambda: shell.repeat(query, seconds))
         else:
             answers, writers = shell.repeat(query, seconds), {}
-        share = (cluster.metric(COLUMN_ROWS) - before) / (count * len(answers))
-        return shell.checked(query, answers) | {FROM_COLUMNS: 100 * share} | writers
+        counts.sample()
+        sources = {FROM_COLUMNS: COLUMN_ROWS, FROM_DISK: stored.DISK_ROWS}
+        shares = {name: 100 * counts.increase(source) / (count * len(answers)) for name, source in sources.items()}
+        return shell.checked(query, answers) | shares | {"chunks stored": counts.increase(stored.BUILDS)} | writers
 
 
 def restart(cluster: Cluster) -> None:
     """Returns when every range serves, so that no election counts as the time of a query."""
     cluster.down()
     cluster.up()
+    wait_for_ranges(cluster)
+
+
+def wait_for_ranges(cluster: Cluster) -> None:
     # A bound can have a zero byte, which no argument can.
     for part in cluster.run("range", "list", "--hex"):
         start = ["--hex", f"--from={part['start']}"] if part.get("start") else []

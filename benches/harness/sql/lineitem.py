@@ -50,6 +50,13 @@ class Lineitem:
         cluster.run("import", self.path, "--record", "--prefix", PREFIX, "--key-template", KEY, "--timeout", "300s")
         print(f"imported {self.count:,} rows in {time.monotonic() - started:.0f} s", file=sys.stderr)
 
+    def update(self, cluster: Cluster, count: int) -> None:
+        """Changes the end of `l_comment`, the last field, in so many scattered rows."""
+        path = self.path.with_name("updates.tsv")
+        path.write_text("".join(f'{PREFIX}{key}\t{row[:-9]}updated"}}\n' for key, row in sorted(self.sample(count))))
+        cluster.run("import", path, "--timeout", "300s")
+        path.unlink()
+
     def sample(self, count: int) -> list[tuple[str, str]]:
         """Keys without the prefix, and records, from all over the table and in random order."""
         rng = random.Random(7)

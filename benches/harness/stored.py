@@ -1,0 +1,98 @@
+"""The columns that nodes store on disk: waiting for them, and counting their work."""
+
+import sys
+import time
+from functools import cache
+from pathlib import Path
+
+from harness.cluster import REPLICAS, Cluster, metric_in, metric_lines
+from harness.process import output
+from harness.results import Figures
+from harness.run import Run
+
+DISK_BUDGET, MEMORY_BUDGET = "ISOTHERM_COLUMN_DISK_BYTES", "ISOTHERM_COLUMN_MEMORY_BYTES"
+ON, OFF = "storing on", "storing off"
+SETTINGS = {ON: {}, OFF: {DISK_BUDGET: "0"}}
+DISK_BYTES, STATES = "isotherm_column_disk_bytes", "isotherm_column_replicas"
+BUILDS, BUILD_MICROS = "isotherm_column_builds_total", "isotherm_column_build_microseconds_total"
+DISK_ROWS = "isotherm_column_disk_rows_total"
+# Each includes the next.
+ROWS = ("isotherm_scanned_rows_total", "isotherm_column_rows_total", DISK_ROWS)
+WORK = {
+    "patches": ("isotherm_column_patches_total", ""),
+    "chunks built": (BUILDS, '"rows"'),
+    "chunks merged": (BUILDS, '"patches"'),
+    "chunks dropped": ("isotherm_column_drops_total", ""),
+}
+# A kill loses the chunks since the last flush, which begins after 10 seconds.
+FLUSH_S = 12
+# The states are a second old, and followers learn of a query later than their leader.
+STABLE_S = 3
+
+
+@cache
+def is_supported(binary: Path) -> bool:
+    return "--column-disk-bytes" in output(binary, "node", "--help")
+
+
+def is_on(cluster: Cluster) -> bool:
+    return is_supported(cluster.binary) and "0" not in (cluster.env.get(DISK_BUDGET), cluster.env.get(MEMORY_BUDGET))
+
+
+def note_if_unsupported(run: Run, binary: Path) -> None:
+    if not is_supported(binary):
+        run.note("This binary stores no columns, so the ratios show only noise.")
+
+
+def is_complete(nodes: list[list[str]], replicas: int) -> bool:
+    """From the metrics of each node. A follower that has not heard of a query is in neither state."""
+    counts = [metric_in(lines, STATES, '"stored"') for lines in nodes]
+    has_all_copies = sum(counts) >= replicas * max(counts) > 0 and sum(counts) % replicas == 0
+    return has_all_copies and not any(metric_in(lines, STATES, '"incomplete"') for lines in nodes)
+
+
+def wait(run: Run, cluster: Cluster, stable_s: float = STABLE_S, replicas: int = REPLICAS, limit_s: float = 180) -> float:
+    """Waits until all replicas have had the columns of the earlier queries for `stable_s`. Returns since when they have.
+
+    The limit causes only a note, because the counts of the next turns then show what is missing.
+    """
+    begun = since = time.monotonic()
+    built = None
+    while is_on(cluster):
+        nodes, now = list(map(metric_lines, cluster.nodes())), time.monotonic()
+        earlier, built = built, sum(metric_in(lines, *WORK["chunks built"]) for lines in nodes)
+        if built != earlier or not is_complete(nodes, replicas):
+            since = now
+        elif now - since >= stable_s:
+            break
+        if since - begun > limit_s:
+            run.note(f"Some replicas had not stored their columns after {limit_s} s.")
+            print([[line for line in lines if line.startswith(STATES)] for lines in nodes], file=sys.stderr)
+            break
+        time.sleep(0.3)
+    return since
+
+
+class Counts:
+    """What the nodes have done since this was created. Call `sample` before a node stops, which resets its counters."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.latest: dict[int, list[str]] = {}
+        self.sample()
+        self.first = dict(self.latest)
+
+    def sample(self) -> None:
+        self.latest |= {node["pid"]: metric_lines(node) for node in self.cluster.running()}
+
+    def increase(self, name: str, label: str = "") -> float:
+        """Until the last sample."""
+        old, new = (sum(metric_in(lines, name, label) for lines in of.values()) for of in (self.first, self.latest))
+        return new - old
+
+    def rows(self) -> Figures:
+        read, columns, disk = map(self.increase, ROWS)
+        return {"rows from memory": columns - disk, "from disk": disk, "scanned": read - columns}
+
+    def work(self) -> Figures:
+        return {name: self.increase(*source) for name, source in WORK.items()}
