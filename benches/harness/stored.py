@@ -14,7 +14,7 @@ DISK_BUDGET, MEMORY_BUDGET = "ISOTHERM_COLUMN_DISK_BYTES", "ISOTHERM_COLUMN_MEMO
 ON, OFF = "storing on", "storing off"
 SETTINGS = {ON: {}, OFF: {DISK_BUDGET: "0"}}
 DISK_BYTES, STATES = "isotherm_column_disk_bytes", "isotherm_column_replicas"
-BUILDS, BUILD_MICROS = "isotherm_column_builds_total", "isotherm_column_build_microseconds_total"
+BUILDS, BUILD_SECONDS = "isotherm_column_builds_total", "isotherm_column_build_seconds_sum"
 DISK_ROWS = "isotherm_column_disk_rows_total"
 # Each includes the next.
 ROWS = ("isotherm_scanned_rows_total", "isotherm_column_rows_total", DISK_ROWS)

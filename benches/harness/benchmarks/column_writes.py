@@ -42,7 +42,7 @@ def observe(args: Sequence[object], bounds: Sequence[int], cluster: Cluster) -> 
         time.sleep(max(0, begun + second - time.monotonic()))
         cpu = cluster.cpu_seconds() * 1e6
         counts.sample()
-        samples.append({CPU: cpu, BUILDS: counts.increase(stored.BUILD_MICROS)} | counts.work() | counts.rows())
+        samples.append({CPU: cpu, BUILDS: counts.increase(stored.BUILD_SECONDS) * 1e6} | counts.work() | counts.rows())
     measured = loads.checked(result(load))
     if "dashboard" in measured:
         loads.checked(measured["dashboard"])

@@ -72,7 +72,7 @@ class Comparison:
         if stored.is_on(self.cluster):
             figures = {"until all replicas have stored, s": stored.wait(self.run, self.cluster, stored.FLUSH_S) - begun}
             counts.sample()
-            figures["CPU of the builds, s"] = counts.increase(stored.BUILD_MICROS) / 1e6
+            figures["CPU of the builds, s"] = counts.increase(stored.BUILD_SECONDS)
             figures["of the nodes, s"] = self.cluster.cpu_seconds() - cpu
             self.run.series.append(Series("columns: after the import", rounds=[self.disk() | figures | counts.work()]))
 

@@ -219,7 +219,7 @@ const EXCLUSIVE: &[(&str, &[&str])] = &[
     ("openraft", &["isotherm-raft"]),
     ("mlua", &["isotherm-redis"]),
     // Encodes persisted data and the partial aggregates on the wire, both after a format byte.
-    ("bincode", &["isotherm-codec", "isotherm-aggregate", "isotherm-plan"]),
+    ("bincode", &["isotherm-codec", "isotherm-aggregate", "isotherm-plan", "isotherm-columns"]),
 ];
 
 /// Functions that start or stop a thread or use the system's network and files, each with the only files that

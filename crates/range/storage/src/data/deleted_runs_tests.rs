@@ -1,7 +1,7 @@
 //! Scans that skip runs of tombstones find the same rows as a model.
 #![allow(clippy::unwrap_used)]
 
-use super::tests::{open, write};
+use super::tests::{apply, open, write};
 use super::{DataEngine, DataSnapshot, Overlay};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::collections::BTreeSet;
@@ -111,4 +111,36 @@ fn skipped_runs_hide_no_row_from_any_snapshot_or_timestamp() {
         }
     }
     assert!(skipped > 50_000, "{skipped}");
+}
+
+/// A stored chunk would lack that row for good.
+#[test]
+fn snapshot_between_writes_skips_no_row_of_a_running_write() {
+    let tmp = tempfile::tempdir().unwrap();
+    let engine = open(tmp.path());
+    for round in 0..10 {
+        let keys: Vec<_> = (0..300).map(|n| format!("{round}/{n:03}")).collect();
+        for (value, ts) in [(Some("old"), 1), (None, 2)] {
+            apply(&engine, &Vec::from_iter(keys.iter().map(|key| (&key[..], value, ts))));
+        }
+        let span = KeyRange::prefix(format!("{round}/").as_bytes());
+        let look = || {
+            let snapshot = engine.snapshot_between_writes();
+            let found = snapshot.visit(&span, Timestamp::MAX, false, |row| {
+                row.value.map_or(ControlFlow::Continue(()), |_| ControlFlow::Break(()))
+            });
+            let has_row = snapshot.get(keys[150].as_bytes(), None).unwrap().is_some();
+            assert_eq!(found.unwrap().is_some(), has_row, "round {round}");
+            has_row
+        };
+        assert!(!look() && !look());
+        // They delay the cut.
+        let others: Vec<_> = (0..10_000).map(|n| format!("other/{n}")).collect();
+        let rows =
+            Vec::from_iter(others.iter().chain([&keys[150]]).map(|key| (&key[..], Some("new"), 3)));
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| apply(&engine, &rows));
+            while !look() && !writer.is_finished() {}
+        });
+    }
 }

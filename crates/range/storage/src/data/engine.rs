@@ -273,8 +273,9 @@ impl DataEngine {
     pub fn write(&self, batch: DataBatch) -> Result<()> {
         metrics::counter!(names::DATA_WRITE_BYTES).increment(batch.size_bytes() as u64);
         self.unflushed.note(batch.user_rows());
-        let written = self.chunks.write(&batch);
-        self.deleted_runs.cut(batch.live_rows().map(|(key, _)| key));
+        let written = self
+            .chunks
+            .write(&batch, || self.deleted_runs.cut(batch.live_rows().map(|(key, _)| key)));
         let bytes =
             (batch.size_bytes() + written?) as u64 + batch.rows() as u64 * ROW_OVERHEAD_BYTES;
         self.written.fetch_add(bytes, Ordering::SeqCst);
@@ -293,6 +294,12 @@ impl DataEngine {
     /// A consistent snapshot of the current state.
     pub fn snapshot(&self) -> DataSnapshot {
         DataSnapshot::new(self.db.clone(), self.deleted_runs.clone(), self.chunks.clone())
+    }
+
+    /// The same for a caller that does not know which writes have returned: a scan can miss the row of one that is under way.
+    /// Blocks during a write stall.
+    pub fn snapshot_between_writes(&self) -> DataSnapshot {
+        self.chunks.between_writes(|| self.snapshot())
     }
 
     /// Makes earlier writes durable, atomically over all column families (an atomic flush covers only those that are

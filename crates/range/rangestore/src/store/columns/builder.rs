@@ -75,11 +75,18 @@ impl Builder {
         &mut self,
         work: impl FnOnce(&DataSnapshot) -> Option<T> + Send + 'static,
     ) -> Option<T> {
-        self.wait_for_share().await;
         let data = self.ctx.data.clone();
+        self.run(move || work(&data.snapshot())).await
+    }
+
+    pub async fn run<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce() -> Option<T> + Send + 'static,
+    ) -> Option<T> {
+        self.wait_for_share().await;
         let timed = self.ctx.scans.run(move |_| {
             let begun = thread_time();
-            (work(&data.snapshot()), thread_time() - begun)
+            (work(), thread_time() - begun)
         });
         let (result, took) = timed.await.ok()?;
         self.pay(took);

@@ -357,11 +357,15 @@ impl ColumnKeeper {
         let Some(chunk) = fastrand::choice(self.ctx.data.chunks().list(&KeyRange::all())) else {
             return;
         };
-        let own = chunk.clone();
-        let compare = move |rows: &DataSnapshot| {
-            equals_rows(&OnDisk::new(rows.view(own)?), &Stored::new(rows, &KeyRange::all())).ok()?
+        let (own, data) = (chunk.clone(), self.ctx.data.clone());
+        let Ok(rows) = isotherm_task::blocking(move || data.snapshot_between_writes()).await else {
+            return;
         };
-        let Some(is_equal) = self.builder.read(compare).await else { return };
+        let compare = move || {
+            equals_rows(&OnDisk::new(rows.view(own)?), &Stored::new(&rows, &KeyRange::all()))
+                .ok()?
+        };
+        let Some(is_equal) = self.builder.run(compare).await else { return };
         metrics::counter!(names::COLUMN_DISK_SAMPLES).increment(1);
         // The files of a removed replica can vanish even from a snapshot.
         if !is_equal && !chunk.is_gone() {

@@ -229,8 +229,8 @@ impl ChunkStore {
         size.ok().flatten().unwrap_or(0)
     }
 
-    /// Writes a batch with its patches, and returns their size in bytes.
-    pub(crate) fn write(&self, batch: &DataBatch) -> Result<usize> {
+    /// Writes a batch with its patches, and returns their size in bytes. No build begins before `reveal` has let scans find its rows.
+    pub(crate) fn write(&self, batch: &DataBatch, reveal: impl FnOnce()) -> Result<usize> {
         let mut encoded = batch.to_rocksdb(&self.db);
         let plain_bytes = encoded.size_in_bytes();
         // Held until the rows are gone, so that no build begins in between.
@@ -246,12 +246,20 @@ impl ChunkStore {
             metrics::counter!(names::COLUMN_PATCHES).increment(patched.patches.len() as u64);
         }
         let bytes = encoded.size_in_bytes() - plain_bytes;
+        let written = self.db.write_unlogged(encoded);
+        reveal();
         // After an error the claims have rows that the engine lacks.
-        self.db.write_unlogged(encoded).inspect_err(|_| self.directory.lock().claims.clear())?;
+        written.inspect_err(|_| self.directory.lock().claims.clear())?;
         drop((alone, shared));
         // The batch is written. After an error the chunks are still right, and the next write tries again.
         let _ = self.drop_chunks(&patched.behind, DropReason::Behind);
         Ok(bytes)
+    }
+
+    /// Runs `work` while no write is under way.
+    pub(crate) fn between_writes<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _gate = self.gate.write();
+        work()
     }
 
     /// Drops the chunks and ends the builds that overlap `span`, whose rows change in another way than by a batch.
@@ -275,14 +283,14 @@ impl ChunkStore {
 
     /// Drops those of the `chunks` that still exist. The next flush frees their space, unless it is needed at once.
     pub fn drop_chunks(&self, chunks: &[Arc<StoredChunk>], why: DropReason) -> Result<()> {
+        // First, because a full disk can stall the engine. A wrong chunk must not come back after a crash either.
+        if matches!(why, DropReason::NoSpace | DropReason::Unusable) && !chunks.is_empty() {
+            self.remove_files(chunks.iter().map(|chunk| chunk.id).chain(self.take_retired()));
+        }
         for page in chunks.chunks(PAGE) {
             let (gate, mut seen) = (self.gate.write(), BTreeSet::new());
             let listed = page.iter().filter(|chunk| !chunk.is_gone() && seen.insert(chunk.id));
             self.drop_listed(&gate, &Vec::from_iter(listed.cloned()), why)?;
-        }
-        // A wrong chunk must not come back after a crash either.
-        if matches!(why, DropReason::NoSpace | DropReason::Unusable) && !chunks.is_empty() {
-            self.remove_files(self.take_retired());
         }
         Ok(())
     }
