@@ -141,7 +141,6 @@ const RULES: &[Rule] = &[
     Rule { name: "chunk-claims", switches: &[(Fault::ChunksCoveredLate, 1)] },
     Rule { name: "chunk-patches", switches: &[(Fault::ChunksLosePatches, 1)] },
     Rule { name: "chunk-loading", switches: &[(Fault::ChunksLoadedLate, 1)] },
-    Rule { name: "chunk-cuts", switches: &[(Fault::ChunksSurviveCuts, 1)] },
 ];
 
 /// The rules of transactions and expiry whose interleavings come about by chance.

@@ -129,7 +129,10 @@ fn cf_options(
     safe_point: &Arc<AtomicU64>,
     step_hook: &HookSlot,
 ) -> Options {
-    let mut cf = Options::default();
+    // The rows of a batch ascend, so the search in the memtable should begin where the last one has ended.
+    let mut cf = Options::default()
+        .get_options_from_string("memtable_insert_with_hint_prefix_extractor=capped:0")
+        .expect("RocksDB knows this option");
     // One full memtable flushes all column families, so none that is in use may be much smaller than the others.
     cf.set_write_buffer_size(match name {
         LOCAL | LOCK | AGG => options.write_buffer_bytes / 2,
@@ -149,6 +152,10 @@ fn cf_options(
         DBCompressionType::Lz4,
         DBCompressionType::Lz4,
     ]);
+    if name == AGG {
+        // Most patches never leave level 0, and would take as much space as the columns.
+        cf.set_compression_per_level(&[DBCompressionType::Lz4]);
+    }
     cf.set_block_based_table_factory(&tables::cached(name, cache));
     if name == LIVE {
         // Each write reads the old row, which is hardly ever in a memtable if there are many keys.
