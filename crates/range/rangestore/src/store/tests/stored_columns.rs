@@ -132,7 +132,7 @@ async fn only_replica_moves_once_its_learner_has_stored_columns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_stored_below_the_version_and_then_a_dead_node_delays_nobody() {
+async fn nothing_is_stored_below_the_version_and_then_a_dead_node_delays_no_other() {
     let before = ClusterVersion(ClusterVersion::STORED_COLUMNS.0 - 1);
     let (mut cluster, _) = queried(3, ALL, tuning(), before).await;
     tokio::time::sleep(cluster.tuning.round_interval() * 6).await;

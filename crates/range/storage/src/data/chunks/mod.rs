@@ -5,7 +5,7 @@
 //!
 //! **In every snapshot of the engine, a chunk with its patches equals the `live` rows of its span.** The rule uses no log index,
 //! range or clock, so it holds through crashes, splits and merges. Only an ingest or a drop of files suspends it, for a span that
-//! nobody reads meanwhile, and that is deleted again after a crash.
+//! serves no reads meanwhile, and that is deleted again after a crash.
 //!
 //! | file | what |
 //! |---|---|
