@@ -26,7 +26,9 @@ pub(crate) fn queries(plan: &Plan) -> Vec<Query> {
 
 /// The query for a table whose rows are all of one kind.
 fn text(plan: &Plan, kind: ValueKind) -> Option<QueryText> {
-    let (Sink::Groups { keys, aggregates }, None) = (&plan.sink, plan.condition) else {
+    let (Sink::Groups { keys, aggregates }, None, []) =
+        (&plan.sink, plan.condition, &plan.joins[..])
+    else {
         return None;
     };
     let (mut functions, mut value) = (std::collections::BTreeSet::from(["count"]), None);

@@ -55,6 +55,11 @@ impl ByteSet {
         self.search(member).is_ok()
     }
 
+    #[inline]
+    pub fn number_of(&self, member: &[u8]) -> Option<u32> {
+        self.search(member).ok()
+    }
+
     /// Returns the number of the member, and whether it is new.
     #[inline]
     pub fn insert(&mut self, member: &[u8]) -> (u32, bool) {

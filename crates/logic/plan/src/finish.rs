@@ -2,16 +2,13 @@
 
 use crate::error::{PlanError, Result};
 use crate::expr::{Checks, Evaluation, Expr, ExprId, Input, Op, Program, Review, Role};
+use crate::fold::{BATCH_ROWS, BATCH_WORK};
 use crate::partial::{Findings, Page, Partial};
 use crate::plan::{Plan, Sink};
 use crate::remarks::{Remark, Topic};
 use crate::sink::{Aggregate, Best, Groups, Ranking};
 use crate::value::Value;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Groups are evaluated together until their bytes times the number of expressions reach this.
-const BATCH_WORK: usize = 4 << 20;
-const BATCH_GROUPS: usize = 1024;
 
 /// The part of a query that runs on its coordinator. Its columns are the keys of a group, and then the aggregates.
 #[derive(Debug, Clone)]
@@ -85,7 +82,7 @@ impl Finish {
             work +=
                 weight * (size_of::<Value>() + row.iter().map(Value::heap_bytes).sum::<usize>());
             batch.push(row);
-            if work >= BATCH_WORK || batch.len() == BATCH_GROUPS || group + 1 == groups.count() {
+            if work >= BATCH_WORK || batch.len() == BATCH_ROWS || group + 1 == groups.count() {
                 if !is_wanted() {
                     return Err(PlanError::Limit("the query was cancelled"));
                 }

@@ -1,23 +1,35 @@
 //! Folds batches into a partial.
 
-use crate::batch::{Batch, Cell, Column, Field};
-use crate::error::Result;
+use crate::batch::{Batch, BatchBuilder, Cell, Column, Field};
+use crate::error::{PlanError, Result};
 use crate::expr::{Evaluation, ExprId, Input, Review, Role};
+use crate::filter::Filter;
+use crate::join::{JoinKind, Probe};
 use crate::partial::{Page, Partial};
 use crate::plan::{Plan, Sink};
-use crate::remarks::Topic;
+use crate::remarks::{Remarks, Topic};
 use crate::sink::{GroupFinder, Outputs};
+use crate::value::Value;
 use isotherm_types::Key;
 use isotherm_types::limits::{SQL_NAME_BYTES_MAX, SQL_PAGE_BYTES};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+/// Computed rows are evaluated together until their bytes times the number of expressions reach this.
+pub(crate) const BATCH_WORK: usize = 4 << 20;
+pub(crate) const BATCH_ROWS: usize = 1024;
+
+/// Is told the memory of a fold, and the pairs of rows that it has tried since the last call. An error ends the fold.
+pub type Progress<'a> = dyn FnMut(usize, usize) -> Result<()> + 'a;
+
 /// Folds batches under one plan. Only for a [`Sink::Page`] they must come in key order.
 #[derive(Default)]
 pub struct Fold {
     partial: Partial,
-    /// The weight of the plan, and what its sink needs of each row.
-    needs: Option<(usize, BTreeMap<ExprId, Role>)>,
+    /// That of the plan.
+    weight: Option<usize>,
+    /// What its sink needs of each row.
+    roles: Option<BTreeMap<ExprId, Role>>,
     finder: GroupFinder,
     page: Page,
     page_bytes: usize,
@@ -44,50 +56,128 @@ impl Fold {
 
     /// Adds the visible rows of a batch.
     pub fn add(&mut self, plan: &Plan, batch: &Batch) -> Result<()> {
-        // Of several roles of an expression, the last includes the others.
-        let roles = || BTreeSet::from_iter(plan.deciding()).into_iter().collect();
-        let (weight, _) = *self.needs.get_or_insert_with(|| (plan.weight(), roles()));
-        batch.parts(weight).try_for_each(|part| self.add_part(plan, batch, part))
+        let mut parts = batch.parts(*self.weight.get_or_insert_with(|| plan.weight()));
+        parts
+            .try_for_each(|part| self.add_part(plan, Input::Batch(batch), part, &mut |_, _| Ok(())))
     }
 
-    fn add_part(&mut self, plan: &Plan, batch: &Batch, part: Range<usize>) -> Result<()> {
+    /// The partial of computed rows, which have a value for each field. It may grow to `bytes_max`.
+    pub fn of_rows(
+        plan: &Plan,
+        rows: &[Vec<Value>],
+        bytes_max: usize,
+        progress: &mut Progress<'_>,
+    ) -> Result<Partial> {
+        let (mut fold, weight, mut work) = (Self::default(), plan.program.weight(), 0);
+        fold.partial.allow(bytes_max);
+        let fills = |row: &Vec<Value>| {
+            let bytes = size_of::<Value>() + row.iter().map(Value::heap_bytes).sum::<usize>();
+            work = if work < BATCH_WORK { work } else { 0 }
+                + (weight * bytes).max(BATCH_WORK / BATCH_ROWS);
+            work >= BATCH_WORK
+        };
+        for batch in rows.split_inclusive(fills) {
+            fold.add_part(plan, Input::Rows(batch), 0..batch.len(), progress)?;
+        }
+        Ok(fold.finish())
+    }
+
+    /// What the rows without a partner add to a right join, given the `remarks` of all partials. `None` for other plans.
+    pub fn of_unmatched(
+        plan: &Plan,
+        remarks: &Remarks,
+        progress: &mut Progress<'_>,
+    ) -> Result<Option<Partial>> {
+        let Some(join) = plan.joins.first().filter(|join| join.kind == JoinKind::Right) else {
+            return Ok(None);
+        };
+        let (mut plan, mut fold) = (Plan { condition: None, ..plan.clone() }, Self::default());
+        plan.joins[0] = join.of_unmatched(remarks);
+        let columns = vec![BatchBuilder::missing_column(1).into(); plan.fields.len()];
+        let nulls = Batch { rows: 1, columns, hidden: Vec::new() };
+        fold.add_part(&plan, Input::Batch(&nulls), 0..1, progress)?;
+        fold.partial.findings.rows = 0;
+        Ok(Some(fold.finish()))
+    }
+
+    fn add_part(
+        &mut self,
+        plan: &Plan,
+        input: Input<'_>,
+        mut part: Range<usize>,
+        progress: &mut Progress<'_>,
+    ) -> Result<()> {
         if self.is_complete {
             return Ok(());
         }
-        let mut rows = Evaluation::new(&plan.program, Input::Batch(batch), part.clone());
-        let (mut review, mut remarks) =
-            (Review::new(plan.checks.as_ref(), &mut rows, self.partial.remarks()), Vec::new());
-        if let Some(condition) = plan.condition {
-            review.check(&mut rows, condition, Role::Condition, &mut |row, remark| {
-                remarks.push((row, remark.clone()))
-            })?;
+        let (checks, known) = (plan.checks.as_ref(), &mut self.partial.findings.remarks);
+        let mut rows = Evaluation::new(&plan.program, input, part.clone());
+        let mut filter = Filter::new(checks);
+        Review::new(checks, &mut rows, known).survey_bounded(&rows, known)?;
+        match plan.condition {
+            Some(condition) => filter.apply(&mut rows, condition, known)?,
+            None => drop(rows.filter(None)?),
         }
-        review.survey_bounded(&rows, &mut self.partial.findings.remarks)?;
-        let invalid = rows.filter(plan.condition)?;
-        let end = match &plan.sink {
-            Sink::Page { key, outputs, limit } => {
-                rows.retain((0..*limit.min(&(rows.rows() as u64)) as u16).collect());
-                let outputs = Outputs::of(outputs, &mut rows, &mut review)?;
-                self.fill_page(&batch.columns[*key], part.end, (&rows, &outputs), *limit)?
+        let Sink::Page { key, outputs, limit } = &plan.sink else {
+            if let Input::Batch(batch) = input {
+                self.note_fields(plan, batch, &rows, part);
             }
-            _ => part.end,
+            return self.join(plan, rows, &mut filter, progress);
         };
-        self.note_fields(plan, batch, &rows, part.start..end);
-        let Partial { findings, groups, best, .. } = &mut self.partial;
-        remarks
-            .iter()
-            .filter(|(row, _)| *row < end)
-            .for_each(|(_, remark)| findings.remarks.add(remark));
-        if let Some(condition) = plan.condition {
-            findings.add_invalid(
-                condition,
-                invalid.partition_point(|row| usize::from(*row) < end) as u64,
-            );
+        let Input::Batch(batch) = input else {
+            return Err(PlanError::malformed("computed rows have no keys"));
+        };
+        for join in &plan.joins {
+            rows = Probe::new(join, rows, &mut filter, known)?.last_round(&mut filter, known)?;
         }
+        rows.retain((0..*limit.min(&(rows.rows() as u64)) as u16).collect());
+        let mut review = Review::new(checks, &mut rows, known);
+        let outputs = Outputs::of(outputs, &mut rows, &mut review)?;
+        part.end = self.fill_page(&batch.columns[*key], part.end, (&rows, &outputs), *limit)?;
+        self.note_conditions(&mut filter, part.end);
+        self.note_fields(plan, batch, &rows, part);
+        Ok(())
+    }
+
+    /// Takes rows through the joins that they have not passed yet, and then to the sink.
+    fn join<'a>(
+        &mut self,
+        plan: &'a Plan,
+        rows: Evaluation<'a>,
+        filter: &mut Filter<'a>,
+        progress: &mut Progress<'_>,
+    ) -> Result<()> {
+        self.note_conditions(filter, usize::MAX);
+        progress(self.size_bytes(), std::mem::take(&mut filter.pairs))?;
         if rows.rows() == 0 {
             return Ok(());
         }
-        for (&id, &role) in self.needs.iter().flat_map(|(_, roles)| roles) {
+        let Some(join) = plan.joins.get(rows.partners.len()) else { return self.keep(plan, rows) };
+        let mut probe = Probe::new(join, rows, filter, self.partial.remarks())?;
+        while let Some(round) = probe.next_round(filter, &mut self.partial.findings.remarks)? {
+            self.join(plan, round, filter, progress)?;
+        }
+        let round = probe.last_round(filter, &mut self.partial.findings.remarks)?;
+        self.join(plan, round, filter, progress)
+    }
+
+    /// Notes what the conditions have shown of the rows before `end`.
+    fn note_conditions(&mut self, filter: &mut Filter<'_>, end: usize) {
+        let findings = &mut self.partial.findings;
+        for (_, remark) in filter.remarks.drain(..).filter(|(row, _)| *row < end) {
+            findings.remarks.add(&remark);
+        }
+        for (id, rows) in filter.invalid.drain(..) {
+            findings.add_invalid(id, rows.partition_point(|row| usize::from(*row) < end) as u64);
+        }
+    }
+
+    fn keep<'a>(&mut self, plan: &'a Plan, mut rows: Evaluation<'a>) -> Result<()> {
+        let Partial { findings, groups, best, .. } = &mut self.partial;
+        let mut review = Review::new(plan.checks.as_ref(), &mut rows, &findings.remarks);
+        // Of several roles of an expression, the last includes the others.
+        let roles = || BTreeSet::from_iter(plan.deciding()).into_iter().collect();
+        for (&id, &role) in self.roles.get_or_insert_with(roles).iter() {
             findings.add_invalid(id, rows.invalid(id)?);
             review.check(&mut rows, id, role, &mut |_, remark| findings.remarks.add(remark))?;
         }

@@ -5,6 +5,7 @@
 //! | [`value`] | exact numbers, times, and an encoding of values that keeps their order |
 //! | [`batch`] | finds the fields of rows in one pass, and stores them as columns |
 //! | [`expr`] | expressions: one scalar function defines each operation, and typed loops speed up the usual ones |
+//! | [`join`] | pairs rows with those of small tables |
 //! | [`remarks`] | what the rows show that can surprise the reader of a result |
 //! | [`sink`] | what is kept of the accepted rows: groups, the best rows, or a page |
 //!
@@ -15,8 +16,10 @@ pub mod batch;
 mod byte_set;
 mod error;
 pub mod expr;
+mod filter;
 mod finish;
 mod fold;
+pub mod join;
 mod partial;
 mod plan;
 pub mod remarks;
@@ -28,6 +31,6 @@ pub mod value;
 
 pub use error::{PlanError, Result};
 pub use finish::Finish;
-pub use fold::Fold;
+pub use fold::{Fold, Progress};
 pub use partial::{Findings, Page, Partial};
 pub use plan::{Plan, Sink};

@@ -84,9 +84,14 @@ pub struct Partial {
 }
 
 impl Partial {
-    /// Lets it grow to `bytes` when it is merged with partials that may do so too, and when it is finished.
+    /// Lets it grow to `bytes` when it is merged, and when it is finished.
     pub fn allow(&mut self, bytes: usize) {
         (self.groups.allowed_bytes, self.best.allowed_bytes) = (bytes, bytes);
+    }
+
+    /// What it knows about its rows, unless it has pages.
+    pub fn findings(&self) -> &Findings {
+        &self.findings
     }
 
     /// What its rows have shown, unless it has pages.
@@ -139,8 +144,11 @@ impl Partial {
     }
 
     /// Adds the partial of other rows.
-    pub fn merge(&mut self, other: Self, plan: &Plan) -> Result<()> {
+    pub fn merge(&mut self, mut other: Self, plan: &Plan) -> Result<()> {
         self.findings.merge(other.findings);
+        let allowed_bytes = self.groups.allowed_bytes.max(other.groups.allowed_bytes);
+        self.allow(allowed_bytes);
+        other.groups.allowed_bytes = allowed_bytes;
         match &plan.sink {
             Sink::Groups { aggregates, .. } => self.groups.merge(other.groups, aggregates),
             Sink::Best(ranking) => self.best.merge(other.best, ranking.limit),

@@ -2,7 +2,8 @@
 
 use crate::batch::{BatchBuilder, Extractor, Field};
 use crate::error::{PlanError, Result, require};
-use crate::expr::{Checks, ExprId, Program, Role, TextOrder};
+use crate::expr::{Checks, Expr, ExprId, Program, Role, TextOrder};
+use crate::join::{Join, JoinKind};
 use crate::remarks::Remarks;
 use crate::sink::{Aggregate, Function, MEMORY_MAX, Ranking};
 use isotherm_codec::decode_prefix;
@@ -12,8 +13,12 @@ use serde::{Deserialize, Serialize};
 
 /// The first byte of plans and their partials. Older nodes refuse a higher one.
 const FIRST_FORMAT: u8 = 1;
-/// It has further operations. A plan is followed by its checks, and a partial by its remarks.
+/// It has further operations. A plan is followed by its checks and joins, and a partial by its remarks.
 const SECOND_FORMAT: u8 = 2;
+/// A fold recurses through the joins.
+const JOINS_MAX: usize = 128;
+/// So many rounds of joins count as one for the size of a batch. Most of them end at a quick condition.
+const ROUNDS_PER_WEIGHT: usize = 32;
 
 /// The part of a query that runs beside the rows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,13 +27,16 @@ pub struct Plan {
     pub fields: Vec<Field>,
     /// All expressions.
     pub program: Program,
-    /// Only rows for which this is true go to the sink.
+    /// Only rows for which this is true go on, to the joins and then to the sink.
     pub condition: Option<ExprId>,
     /// What is kept of them.
     pub sink: Sink,
     /// `None` in the first format, whose partials have no remarks.
     #[serde(skip)]
     pub checks: Option<Checks>,
+    /// In the order in which a row passes them. The first format has none.
+    #[serde(skip)]
+    pub joins: Vec<Join>,
 }
 
 /// What is kept of the accepted rows.
@@ -80,30 +88,65 @@ pub(crate) fn decode<T: DeserializeOwned, A: DeserializeOwned>(
         .map(|()| (value, appendix))
 }
 
-fn check_size(encoded: &[u8]) -> Result<()> {
+fn check_size(encoded: &[u8], table_bytes: usize) -> Result<()> {
     let why =
         "the names and constants of the query take more than 1 MiB: use fewer or shorter ones";
-    if encoded.len() > PLAN_BYTES_MAX { Err(PlanError::Limit(why)) } else { Ok(()) }
+    if encoded.len() > PLAN_BYTES_MAX || table_bytes > MEMORY_MAX {
+        Err(PlanError::Limit(why))
+    } else {
+        Ok(())
+    }
 }
 
 impl Plan {
+    /// Largest [fan-out](Self::fan_out) that a node accepts, because it cannot pause a query within a batch.
+    pub const FAN_OUT_MAX: usize = 1000;
+
     /// The form in which it is sent.
     pub fn encode(&self) -> Result<Vec<u8>> {
-        let bytes = encode(self, self.checks.as_ref())?;
-        check_size(&bytes).map(|()| bytes)
+        let bytes =
+            encode(self, self.checks.as_ref().map(|checks| (checks, &self.joins)).as_ref())?;
+        check_size(&bytes, self.table_bytes()).map(|()| bytes)
     }
 
     /// Decodes and validates a plan.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
-        check_size(bytes)?;
-        let (plan, checks) = decode(bytes)?;
-        let plan = Self { checks, ..plan };
-        plan.validate().map(|()| plan)
+        check_size(bytes, 0)?;
+        let (plan, appendix) = decode(bytes)?;
+        let (checks, joins) = appendix.unzip();
+        let plan = Self { checks, joins: joins.unwrap_or_default(), ..plan };
+        plan.validate()?;
+        check_size(bytes, plan.table_bytes())?;
+        require(plan.fan_out() <= Self::FAN_OUT_MAX, "its joins are too large")?;
+        require(
+            plan.keeps_key_order() || !matches!(plan.sink, Sink::Page { .. }),
+            "an unusable sink",
+        )
+        .map(|()| plan)
+    }
+
+    /// Most rows that its joins make of one.
+    pub fn fan_out(&self) -> usize {
+        self.joins.iter().map(|join| join.index().fan_out()).fold(1, usize::saturating_mul)
+    }
+
+    /// Whether its joins allow a [`Sink::Page`].
+    fn keeps_key_order(&self) -> bool {
+        self.fan_out() == 1 && self.joins.iter().all(|join| join.kind != JoinKind::Right)
+    }
+
+    /// Memory of its joined tables and its sets, in bytes.
+    pub fn table_bytes(&self) -> usize {
+        let of_set =
+            |expr: &Expr| if let Expr::In(_, _, set) = expr { set.size_bytes() } else { 0 };
+        self.program.0.iter().map(of_set).chain(self.joins.iter().map(Join::size_bytes)).sum()
     }
 
     /// Checks its limits, and that everything exists that it refers to.
     pub fn validate(&self) -> Result<()> {
         self.program.validate(self.fields.len())?;
+        require(self.joins.len() <= JOINS_MAX, "too many joins")?;
+        self.joins.iter().try_for_each(|join| join.validate(&self.program))?;
         let is_too_deep = |field: &Field| matches!(field, Field::Path(steps, _) if steps.len() > Extractor::STEPS_MAX);
         let mut used = Vec::from_iter(self.deciding().into_iter().map(|(id, _)| id));
         used.dedup();
@@ -192,7 +235,11 @@ impl Plan {
 
     /// A measure of its work per row.
     pub fn weight(&self) -> usize {
-        self.program.weight().max(self.fields.len()).max(self.deciding().len())
+        self.program
+            .weight()
+            .max(self.fields.len())
+            .max(self.deciding().len())
+            .saturating_mul(self.fan_out().div_ceil(ROUNDS_PER_WEIGHT))
     }
 
     /// Makes batches for it.

@@ -76,6 +76,8 @@ pub struct Remarks {
     all: BTreeMap<(usize, Topic), Evidence>,
     /// Number of rows that are [`Topic::Broken`].
     pub broken_rows: u64,
+    /// A bit for each row of the table of a right join that has found a partner.
+    matched: Vec<u8>,
 }
 
 /// What one value shows.
@@ -102,8 +104,22 @@ impl Remarks {
         }
     }
 
+    #[inline]
+    pub(crate) fn note_match(&mut self, row: usize) {
+        if self.matched.len() <= row / 8 {
+            self.matched.resize(row / 8 + 1, 0);
+        }
+        self.matched[row / 8] |= 1 << (row % 8);
+    }
+
+    pub(crate) fn is_matched(&self, row: usize) -> bool {
+        self.matched.get(row / 8).is_some_and(|bits| bits >> (row % 8) & 1 == 1)
+    }
+
     /// Adds those of other rows.
     pub fn merge(&mut self, other: Self) {
+        self.matched.resize(self.matched.len().max(other.matched.len()), 0);
+        self.matched.iter_mut().zip(other.matched).for_each(|(own, bits)| *own |= bits);
         self.broken_rows = self.broken_rows.saturating_add(other.broken_rows);
         for (about, Evidence { rank, example }) in other.all {
             self.note_ranked(about, rank, &example);
@@ -130,10 +146,11 @@ impl Remarks {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.all.is_empty()
+        self.all.is_empty() && self.matched.is_empty()
     }
 
     pub(crate) fn size_bytes(&self) -> usize {
-        self.all.values().map(|evidence| 64 + evidence.example.len()).sum()
+        self.all.values().map(|evidence| 64 + evidence.example.len()).sum::<usize>()
+            + self.matched.len()
     }
 }

@@ -53,12 +53,19 @@ fn takes_text(op: Op) -> bool {
 /// Keeps two uses of `<` and `>` on text working: reading page after page, and `x >= '49' AND x < '50'` for a prefix.
 pub(crate) fn note_bounds(program: &mut Program, checks: &mut Checks) {
     let (mut starts, mut ends) = (Vec::new(), HashMap::new());
+    // The rows that fail a condition have no partners to look at.
+    let mut are_joined = Vec::new();
     for (id, expr) in program.0.iter().enumerate() {
+        are_joined.push(
+            matches!(expr, Expr::Joined { .. })
+                || expr.arguments().iter().any(|id| are_joined[*id]),
+        );
         if let Expr::Call(Op::CompareTyped(comparison), sides) = expr
             && !comparison.is_equality()
             && let Expr::Constant(Value::Text(text)) = &program.0[sides[1]]
         {
-            checks.bounded.extend(checks.sorted.contains_key(&sides[0]).then_some(sides[0]));
+            let is_bounded = checks.sorted.contains_key(&sides[0]) && !are_joined[id];
+            checks.bounded.extend(is_bounded.then_some(sides[0]));
             let digits = std::str::from_utf8(text).ok().and_then(|text| text.parse::<u64>().ok());
             match (comparison, digits, text.split_last()) {
                 (Comparison::GreaterOrEqual, Some(number), Some((last, first))) => {

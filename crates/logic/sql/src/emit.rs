@@ -1,8 +1,9 @@
 //! From the graph to the two programs: one over rows, and one over groups.
 
 use crate::error::{Result, refuse};
-use crate::graph::{Graph, Node, NodeId};
+use crate::graph::{Graph, Node, NodeId, SourceId};
 use indexmap::{IndexMap, IndexSet};
+use isotherm_plan::PlanError;
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Checks, Comparison, Expr, ExprId, Op, Program, Set, TextOrder};
 use isotherm_plan::sink::Function;
@@ -10,6 +11,15 @@ use std::collections::HashMap;
 
 /// How the statement spells expressions of a program.
 pub(crate) type Labels = HashMap<ExprId, String>;
+
+/// Where a program over rows finds a node that it does not compute.
+#[derive(Clone, Copy)]
+pub(crate) enum Place {
+    /// In this column of computed rows.
+    Column(usize),
+    /// In the table of this join.
+    Joined(usize),
+}
 
 /// Copies the nodes that a program needs.
 pub(crate) struct Emitter<'g> {
@@ -23,6 +33,13 @@ pub(crate) struct Emitter<'g> {
     pub labels: Labels,
     /// The columns of the program over rows. Those that the statement names have their spelling.
     pub fields: IndexMap<Field, Option<String>>,
+    /// The positions among those of the fields that each table should have.
+    pub expected: Vec<(SourceId, usize)>,
+    pub places: HashMap<NodeId, Place>,
+    /// The columns that are needed of the table of each join.
+    pub joined: Vec<IndexSet<NodeId>>,
+    /// The columns of a union, each with its expression for every table.
+    pub branches: Vec<(ExprId, Vec<ExprId>)>,
     /// The columns of the program over groups, after the keys.
     pub aggregates: IndexSet<(Function, NodeId)>,
 }
@@ -30,6 +47,7 @@ pub(crate) struct Emitter<'g> {
 impl<'g> Emitter<'g> {
     pub fn over_rows(graph: &'g Graph, namespace_bytes: usize) -> Self {
         let (emitted, program, checks, labels, fields, aggregates) = Default::default();
+        let (expected, places, joined, branches) = Default::default();
         Self {
             graph,
             keys: None,
@@ -39,6 +57,10 @@ impl<'g> Emitter<'g> {
             checks,
             labels,
             fields,
+            expected,
+            places,
+            joined,
+            branches,
             aggregates,
         }
     }
@@ -51,6 +73,10 @@ impl<'g> Emitter<'g> {
         self.fields
             .get_index_of(&field)
             .unwrap_or_else(|| self.fields.insert_full(field, name.cloned()).0)
+    }
+
+    pub fn joined(&mut self, join: usize, id: NodeId) -> usize {
+        self.joined[join].insert_full(id).0
     }
 
     pub fn all(&mut self, ids: &[NodeId]) -> Result<Vec<ExprId>> {
@@ -95,6 +121,7 @@ impl<'g> Emitter<'g> {
                 Node::Call(op, sides)
                     if op.comparison() == Some(Comparison::Equal)
                         && self.keys.is_none_or(|keys| graph.position(keys, *id).is_none())
+                        && !self.places.contains_key(id)
                         && let Some(constant) = graph.constant(sides[1]) =>
                 {
                     lists.entry((*op, sides[0])).or_default().extend([((at, *id), constant)]);
@@ -123,14 +150,35 @@ impl<'g> Emitter<'g> {
         if let Some(key) = self.keys.and_then(|keys| graph.position(keys, id)) {
             return Ok(Expr::Column(key));
         }
+        match self.places.get(&id) {
+            Some(&Place::Column(column)) => return Ok(Expr::Column(column)),
+            Some(&Place::Joined(join)) => {
+                return Ok(Expr::Joined { join, column: self.joined(join, id) });
+            }
+            None => {}
+        }
         Ok(match (graph.node(id), self.keys) {
             (Node::Constant(value), _) => Expr::Constant(value.clone()),
             (Node::Call(Op::Or, any), _) => self.any_of(any)?,
             (Node::Call(op, arguments), _) => Expr::Call(*op, self.all(arguments)?),
-            (Node::Key, None) => {
+            (Node::Among(op, left, set), _) => Expr::In(*op, self.emit(*left)?, set.clone()),
+            (Node::Branch(_, each), None) => {
+                let each = self.all(each)?;
+                let first = self.program.0[each[0]].clone();
+                self.branches.push((self.program.0.len(), each));
+                first
+            }
+            (Node::Scalar(..) | Node::In(..), _) | (Node::Column(..) | Node::Position(_), None) => {
+                return Err(PlanError::Malformed("a stage has not run".to_owned()).into());
+            }
+            (Node::Key(_), None) => {
                 Expr::Key { column: self.field(Field::Key, None), skipped: self.namespace_bytes }
             }
-            (Node::Field(field), None) => Expr::Column(self.field(field.clone(), label)),
+            (Node::Field(table, field), None) => {
+                let column = self.field(field.clone(), label);
+                self.expected.push((*table, column));
+                Expr::Column(column)
+            }
             (Node::Spelling(field), _) => match (self.translate(*field)?, self.keys) {
                 (Expr::Column(column), None) => Expr::Spelling(column),
                 _ => Expr::Call(Op::CastText, vec![self.emit(*field)?]),
@@ -143,7 +191,14 @@ impl<'g> Emitter<'g> {
                     "an aggregate cannot be in WHERE or GROUP BY: use HAVING for a condition on it",
                 );
             }
-            (Node::Key | Node::Field(_), Some(_)) => {
+            (
+                Node::Key(_)
+                | Node::Field(..)
+                | Node::Column(..)
+                | Node::Position(_)
+                | Node::Branch(..),
+                Some(_),
+            ) => {
                 let name = label.map_or("a column", String::as_str);
                 return refuse(format!(
                     "{name} can differ within a group: add it to GROUP BY, or use an aggregate such as min({name})"

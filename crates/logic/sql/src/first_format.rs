@@ -16,7 +16,10 @@ pub(crate) struct OlderPlan {
 impl OlderPlan {
     /// `None` if the statement uses something that older nodes lack.
     pub fn of(original: &Plan) -> Option<Self> {
-        original.checks.as_ref().filter(|checks| !checks.is_empty_text_a_value)?;
+        original
+            .checks
+            .as_ref()
+            .filter(|checks| !checks.is_empty_text_a_value && original.joins.is_empty())?;
         let (mut program, mut ids) = (Program::default(), Vec::new());
         for expr in &original.program.0 {
             let arguments = Vec::from_iter(expr.arguments().iter().map(|id| ids[*id]));
@@ -38,7 +41,10 @@ impl OlderPlan {
                     };
                     Expr::Call(Op::Or, set.values().iter().map(equals).collect())
                 }
-                leaf => leaf.clone(),
+                Expr::Constant(_) | Expr::Column(_) | Expr::Spelling(_) | Expr::Key { .. } => {
+                    expr.clone()
+                }
+                _ => return None,
             };
             ids.push(program.push(expr));
         }

@@ -1,7 +1,7 @@
 //! Statements of users, and plans and partials of other processes.
 
 use crate::tests::table::{Table, fold};
-use crate::{Context, Cursor, Sample, Statement};
+use crate::{Allowance, Context, Cursor, Samples, Statement};
 use isotherm_fuzz::fuzz;
 use isotherm_plan::{Partial, Plan};
 use isotherm_types::KeyRange;
@@ -32,7 +32,7 @@ fn cases() -> impl Iterator<Item = (&'static str, bool)> {
 
 fn prepare((sql, is_older): (&str, bool)) -> (Cursor, Plan) {
     let mut cursor = Statement::parse(sql, Context::default())
-        .and_then(|statement| statement.plan(&Sample::default()))
+        .and_then(|statement| Table::default().plan(&statement))
         .expect(sql);
     if is_older {
         cursor.fall_back();
@@ -80,7 +80,7 @@ fn damaged_partial_of_a_plan_causes_no_panic() {
             let Ok(mut partial) = Partial::decode(input, plan) else { continue };
             let (mut cursor, _) = prepare(*case);
             if partial.merge(partial_of(plan).expect("intact"), plan).is_ok()
-                && cursor.accept(&KeyRange::all(), partial, &|| true).is_ok()
+                && cursor.accept(&KeyRange::all(), partial, Allowance::default()).is_ok()
             {
                 assert!(
                     cursor
@@ -90,7 +90,7 @@ fn damaged_partial_of_a_plan_causes_no_panic() {
                         .all(|row| row.len() == cursor.columns().len())
                 );
                 assert!(
-                    cursor.warnings(&Sample::default()).len()
+                    cursor.warnings(&Samples::default()).len()
                         <= isotherm_types::limits::SQL_WARNINGS_MAX
                 );
             }

@@ -2,7 +2,7 @@
 
 use indexmap::IndexSet;
 use isotherm_plan::batch::{Field, Step};
-use isotherm_plan::expr::{Comparison, Op, TextOrder};
+use isotherm_plan::expr::{Comparison, Op, Set, TextOrder};
 use isotherm_plan::sink::Function;
 use isotherm_plan::value::{Interval, Value};
 use std::collections::{HashMap, HashSet};
@@ -11,21 +11,77 @@ use std::collections::{HashMap, HashSet};
 const FOLDING_MAX: usize = 256 << 10;
 
 pub(crate) type NodeId = usize;
+/// The position of something that `FROM` reads, among all of the statement.
+pub(crate) type SourceId = usize;
+/// A bit for each [`SourceId`].
+pub(crate) type Sources = u128;
+pub(crate) type StageId = usize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Node {
     Constant(Value),
-    Key,
-    Field(Field),
+    Key(SourceId),
+    Field(SourceId, Field),
     /// The stored text of a [`Node::Field`].
     Spelling(NodeId),
     Call(Op, Vec<NodeId>),
     Aggregate(Function, NodeId),
+    /// A column of the result of a stage.
+    Column(SourceId, usize, Origin),
+    /// The number of a row among those that the coordinator keeps of a source.
+    Position(SourceId),
+    /// A column of a union of stored tables, with its expression for each.
+    Branch(SourceId, Vec<NodeId>),
+    /// The value of a subquery, until that has run.
+    Scalar(StageId, Origin),
+    /// `IN` with a subquery, until that has run.
+    In(Op, NodeId, StageId),
+    Among(Op, NodeId, Set),
+}
+
+impl Node {
+    pub fn arguments(&self) -> &[NodeId] {
+        match self {
+            Self::Call(_, all) | Self::Branch(_, all) => all,
+            Self::Spelling(one)
+            | Self::Aggregate(_, one)
+            | Self::In(_, one, _)
+            | Self::Among(_, one, _) => std::slice::from_ref(one),
+            _ => &[],
+        }
+    }
+
+    fn arguments_mut(&mut self) -> &mut [NodeId] {
+        match self {
+            Self::Call(_, all) | Self::Branch(_, all) => all,
+            Self::Spelling(one)
+            | Self::Aggregate(_, one)
+            | Self::In(_, one, _)
+            | Self::Among(_, one, _) => std::slice::from_mut(one),
+            _ => &mut [],
+        }
+    }
+
+    fn source(&self) -> Option<SourceId> {
+        match self {
+            Self::Key(source)
+            | Self::Field(source, _)
+            | Self::Column(source, ..)
+            | Self::Position(source)
+            | Self::Branch(source, _) => Some(*source),
+            _ => None,
+        }
+    }
+
+    /// Whether only its source can compute it. It is null for a row that has no partner there.
+    pub fn is_leaf(&self) -> bool {
+        self.source().is_some() || matches!(self, Self::Spelling(_))
+    }
 }
 
 /// What is known about the values of a node before any row is read.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Origin {
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Origin {
     /// Some can be the unconverted values of a field.
     Field,
     /// All are times or null.
@@ -42,12 +98,21 @@ fn is_result(op: Op, arguments: &[NodeId], at: usize) -> bool {
     op == Op::Coalesce || at % 2 == 1 || at + 1 == arguments.len()
 }
 
+/// They are kept, because a walk would visit a shared node once for each path to it.
+struct Traits {
+    has_aggregate: bool,
+    /// Its position in [`Graph::shapes`].
+    shape: usize,
+    origin: Origin,
+    sources: Sources,
+    /// The number of its nodes if none were shared.
+    size: usize,
+}
+
 #[derive(Default)]
 pub(crate) struct Graph {
     nodes: IndexSet<Node>,
-    /// For each node, whether it contains an aggregate, its position in `shapes`, and its origin.
-    /// They are kept, because a walk would visit a shared node once for each path to it.
-    traits: Vec<(bool, usize, Origin)>,
+    traits: Vec<Traits>,
     /// The nodes with unquoted names in lower case, so that `GROUP BY region` covers `SELECT Region`.
     shapes: IndexSet<Node>,
     folding_cost: usize,
@@ -64,29 +129,31 @@ impl Graph {
             Step::AnyCase(name) => Step::Exact(name.to_ascii_lowercase()),
             other => other.clone(),
         };
-        let (has_aggregate, shape) = match &node {
-            Node::Field(Field::Path(steps, records)) => {
-                (false, Node::Field(Field::Path(steps.iter().map(folded).collect(), *records)))
-            }
-            Node::Spelling(field) => (false, Node::Spelling(self.shape(*field))),
-            Node::Call(op, all) => (
-                all.iter().any(|id| self.has_aggregate(*id)),
-                Node::Call(*op, all.iter().map(|id| self.shape(*id)).collect()),
-            ),
-            Node::Aggregate(function, argument) => {
-                (true, Node::Aggregate(*function, self.shape(*argument)))
-            }
-            other => (false, other.clone()),
+        let mut shape = node.clone();
+        shape.arguments_mut().iter_mut().for_each(|id| *id = self.shape(*id));
+        if let Node::Field(_, Field::Path(steps, _)) = &mut shape {
+            *steps = steps.iter().map(folded).collect();
+        }
+        let below = || node.arguments().iter().map(|id| &self.traits[*id]);
+        let sources = below().fold(0, |all, own| all | own.sources);
+        let traits = Traits {
+            has_aggregate: matches!(node, Node::Aggregate(..))
+                || below().any(|own| own.has_aggregate),
+            origin: self.origin_of(&node),
+            sources: node.source().map_or(sources, |source| 1 << source),
+            size: below().map(|own| own.size).fold(1, usize::saturating_add),
+            shape: self.shapes.insert_full(shape).0,
         };
-        let origin = self.origin(&node);
-        self.traits.push((has_aggregate, self.shapes.insert_full(shape).0, origin));
+        self.traits.push(traits);
         self.nodes.insert_full(node).0
     }
 
-    fn origin(&self, node: &Node) -> Origin {
+    fn origin_of(&self, node: &Node) -> Origin {
         match node {
-            Node::Field(_) => Origin::Field,
-            Node::Key | Node::Call(Op::CastText, _) => Origin::Bytes,
+            Node::Field(..) => Origin::Field,
+            Node::Column(.., origin) | Node::Scalar(_, origin) => *origin,
+            Node::Branch(_, all) => self.common_origin(all.iter().copied()),
+            Node::Key(_) | Node::Call(Op::CastText, _) => Origin::Bytes,
             Node::Call(Op::Concat | Op::Lower | Op::Upper | Op::Substring | Op::SplitPart, _) => {
                 Origin::Text
             }
@@ -100,25 +167,85 @@ impl Graph {
                 | Op::Truncate(_),
                 _,
             ) => Origin::Time,
-            Node::Aggregate(function, argument) if function.is_extreme() => {
-                self.traits[*argument].2
-            }
-            Node::Call(op @ (Op::Case | Op::Coalesce), all) => all
-                .iter()
-                .enumerate()
-                .filter(|&(at, id)| {
-                    is_result(*op, all, at) && self.constant(*id) != Some(&Value::Null)
-                })
-                .map(|(_, id)| self.traits[*id].2)
-                .reduce(|a, b| match (a, b) {
-                    (Origin::Field, _) | (_, Origin::Field) => Origin::Field,
-                    (Origin::Text, _) | (_, Origin::Text) => Origin::Text,
-                    _ if a == b => a,
-                    _ => Origin::Other,
-                })
-                .unwrap_or(Origin::Other),
+            Node::Aggregate(function, argument) if function.is_extreme() => self.origin(*argument),
+            Node::Call(op @ (Op::Case | Op::Coalesce), all) => self.common_origin(
+                (0..all.len()).filter(|at| is_result(*op, all, *at)).map(|at| all[at]),
+            ),
             _ => Origin::Other,
         }
+    }
+
+    pub fn origin(&self, id: NodeId) -> Origin {
+        self.traits[id].origin
+    }
+
+    /// That of a column whose values come from any of these nodes.
+    pub fn common_origin(&self, any: impl Iterator<Item = NodeId>) -> Origin {
+        any.filter(|id| self.constant(*id) != Some(&Value::Null))
+            .map(|id| self.origin(id))
+            .reduce(|a, b| match (a, b) {
+                (Origin::Field, _) | (_, Origin::Field) => Origin::Field,
+                (Origin::Text, _) | (_, Origin::Text) => Origin::Text,
+                _ if a == b => a,
+                _ => Origin::Other,
+            })
+            .unwrap_or(Origin::Other)
+    }
+
+    /// A node like `id`, with other arguments.
+    pub fn with_arguments(&mut self, id: NodeId, arguments: &[NodeId]) -> NodeId {
+        let new = match self.node(id).clone() {
+            node if node.arguments() == arguments => return id,
+            Node::Call(op, _) => self.call(op, arguments),
+            mut node => {
+                node.arguments_mut().copy_from_slice(arguments);
+                self.add(node)
+            }
+        };
+        self.label_like(new, id)
+    }
+
+    pub fn label_like(&mut self, new: NodeId, old: NodeId) -> NodeId {
+        if let Some(label) = self.labels.get(&old).cloned() {
+            self.labels.entry(new).or_insert(label);
+        }
+        new
+    }
+
+    /// An expression in which some nodes are `replaced`. All that it visits are added to those.
+    pub fn rewrite(&mut self, id: NodeId, replaced: &mut HashMap<NodeId, NodeId>) -> NodeId {
+        if let Some(known) = replaced.get(&id) {
+            return *known;
+        }
+        let mut arguments = self.node(id).arguments().to_vec();
+        arguments.iter_mut().for_each(|argument| *argument = self.rewrite(*argument, replaced));
+        *replaced.entry(id).or_insert(self.with_arguments(id, &arguments))
+    }
+
+    /// The outermost nodes of these expressions that are wanted.
+    pub fn find(&self, roots: &[NodeId], is_wanted: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
+        let (mut open, mut seen, mut found) =
+            (Vec::from_iter(roots.iter().rev()), HashSet::new(), Vec::new());
+        while let Some(&id) = open.pop() {
+            match seen.insert(id) {
+                true if is_wanted(id) => found.push(id),
+                true => open.extend(self.node(id).arguments().iter().rev()),
+                false => {}
+            }
+        }
+        found
+    }
+
+    pub fn leaves(&self, roots: &[NodeId]) -> Vec<NodeId> {
+        self.find(roots, |id| self.node(id).is_leaf())
+    }
+
+    pub fn sources(&self, id: NodeId) -> Sources {
+        self.traits[id].sources
+    }
+
+    pub fn size(&self, id: NodeId) -> usize {
+        self.traits[id].size
     }
 
     pub fn literal(&mut self, value: impl Into<Value>) -> NodeId {
@@ -136,8 +263,8 @@ impl Graph {
             (Op::Case | Op::Coalesce, _) => {
                 // Beside a time, a field is read as one. As text it would sort after all times.
                 let has_time = arguments.iter().any(|id| self.is_time(*id));
-                let typed = |(at, id): (usize, &NodeId)| match self.node(*id) {
-                    Node::Field(_) if has_time && is_result(op, arguments, at) => {
+                let typed = |(at, id): (usize, &NodeId)| match self.is_bare_field(*id) {
+                    true if has_time && is_result(op, arguments, at) => {
                         self.call(Op::Shift(Interval::default()), &[*id])
                     }
                     _ => *id,
@@ -164,7 +291,7 @@ impl Graph {
 
     /// The operation that compares two texts of these sides as their reader expects.
     pub fn comparison_of(&self, sides: [NodeId; 2]) -> fn(Comparison) -> Op {
-        match sides.map(|id| self.traits[id].2) {
+        match sides.map(|id| self.origin(id)) {
             origins if origins.contains(&Origin::Bytes) => Op::Compare,
             origins if origins.contains(&Origin::Field) => Op::CompareTyped,
             _ => Op::CompareChecked,
@@ -173,7 +300,7 @@ impl Graph {
 
     /// How the texts of a node are sorted at first; `None` if their order cannot surprise.
     pub fn text_order(&self, id: NodeId) -> Option<TextOrder> {
-        match self.traits[id].2 {
+        match self.origin(id) {
             Origin::Field => Some(TextOrder::Typed),
             Origin::Text => Some(TextOrder::Bytes),
             Origin::Time | Origin::Bytes | Origin::Other => None,
@@ -182,7 +309,7 @@ impl Graph {
 
     /// The node as the argument of a text function, which sees a field as it is stored.
     pub fn as_text(&mut self, id: NodeId) -> NodeId {
-        if let Node::Field(_) = self.node(id) { self.add(Node::Spelling(id)) } else { id }
+        if let Node::Field(..) = self.node(id) { self.add(Node::Spelling(id)) } else { id }
     }
 
     pub fn node(&self, id: NodeId) -> &Node {
@@ -195,19 +322,24 @@ impl Graph {
 
     /// Whether the node is a field, or can pass on the value of one unchanged.
     pub fn is_field(&self, id: NodeId) -> bool {
-        self.traits[id].2 == Origin::Field
+        self.origin(id) == Origin::Field
+    }
+
+    /// Whether the node is a field, or a column of a subquery that can have the values of one.
+    pub fn is_bare_field(&self, id: NodeId) -> bool {
+        self.is_field(id) && self.node(id).is_leaf()
     }
 
     pub fn is_time(&self, id: NodeId) -> bool {
-        self.traits[id].2 == Origin::Time
+        self.origin(id) == Origin::Time
     }
 
     pub fn has_aggregate(&self, id: NodeId) -> bool {
-        self.traits[id].0
+        self.traits[id].has_aggregate
     }
 
     fn shape(&self, id: NodeId) -> usize {
-        self.traits[id].1
+        self.traits[id].shape
     }
 
     /// The position of `id` in `list`, or else of an expression that differs only in the case of names.
@@ -215,27 +347,5 @@ impl Graph {
         list.iter()
             .position(|other| *other == id)
             .or_else(|| list.iter().position(|other| self.shape(*other) == self.shape(id)))
-    }
-
-    /// Whether an expression reads the column with this name.
-    pub fn reads(&self, id: NodeId, name: &str) -> bool {
-        let (mut open, mut seen) = (vec![id], HashSet::new());
-        while let Some(id) = open.pop() {
-            let (own, below): (Option<&[u8]>, &[NodeId]) = match self.node(id) {
-                Node::Key => (Some(b"_key"), &[]),
-                Node::Field(Field::Value) => (Some(b"_value"), &[]),
-                Node::Field(Field::Path(steps, _)) if steps.len() == 1 => (steps[0].name(), &[]),
-                Node::Spelling(inner) | Node::Aggregate(_, inner) => {
-                    (None, std::slice::from_ref(inner))
-                }
-                Node::Call(_, arguments) => (None, arguments),
-                Node::Field(_) | Node::Constant(_) => (None, &[]),
-            };
-            if own.is_some_and(|own| own.eq_ignore_ascii_case(name.as_bytes())) {
-                return true;
-            }
-            open.extend(below.iter().filter(|id| seen.insert(**id)));
-        }
-        false
     }
 }

@@ -1,37 +1,41 @@
-//! SQL over the rows of one key prefix (ADR 0040). No I/O, no clock.
+//! SQL over the rows of key prefixes (ADR 0040, ADR 0054). No I/O, no clock.
 //!
-//! 1. [`Statement::parse`] checks the text, and finds the span, which the caller authorizes.
-//! 2. [`Statement::plan`] makes a [`Cursor`]; for `*` and `DESCRIBE` it needs a [`Sample`] of the rows.
+//! 1. [`Statement::parse`] checks the text, and finds the spans, which the caller authorizes.
+//! 2. [`Statement::plan`] makes a [`Cursor`]; for `*`, `DESCRIBE` and ambiguous names it needs a [`Sample`] of the rows.
 //! 3. The cursor says which plan to run on which keys, takes the partial results, and returns rows and warnings.
 //!
 //! The parser accepts far more than is executed here. So its nodes are taken apart without `..`, and whatever is not used is
 //! refused: a new clause in the library is then an error of the compiler, and never ignored.
 
+mod bind;
 mod checks;
-mod cursor;
+mod condition;
 mod depth;
 mod emit;
 mod error;
+mod execute;
 mod first_format;
 #[cfg(test)]
 mod fuzz_tests;
 mod graph;
+mod layout;
 mod lower;
 mod parse;
 mod planner;
 mod remarks;
 mod sample;
-mod select;
 mod span;
+mod stages;
 mod statement;
+mod syntax;
 #[cfg(test)]
 mod tests;
 mod warning;
 
-pub use cursor::Cursor;
 pub use error::SqlError;
+pub use execute::{Allowance, Cursor};
 pub use lower::Context;
 pub use parse::Mode;
-pub use sample::Sample;
-pub use statement::Statement;
+pub use sample::{Sample, Samples};
+pub use statement::{Planning, Statement};
 pub use warning::Warning;

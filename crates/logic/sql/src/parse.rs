@@ -194,15 +194,20 @@ pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
             false => Mode::Rows,
         };
         if let Token::Word(word) = parser.peek_token().token
-            && !matches!(word.keyword, Keyword::SELECT | Keyword::NoKeyword)
+            && !matches!(
+                word.keyword,
+                Keyword::SELECT | Keyword::WITH | Keyword::VALUES | Keyword::NoKeyword
+            )
         {
             return refuse(format!(
-                "{} is not supported: a statement only reads, and begins with SELECT, EXPLAIN or DESCRIBE",
+                "{} is not supported: a statement only reads, and begins with SELECT, WITH, EXPLAIN or DESCRIBE; write with put, a transaction or an import",
                 word.value.to_uppercase()
             ));
         }
         checked?;
-        if !parser.peek_keyword(Keyword::SELECT) {
+        if parser.peek_one_of_keywords(&[Keyword::SELECT, Keyword::WITH, Keyword::VALUES]).is_none()
+            && parser.peek_token().token != Token::LParen
+        {
             return parser
                 .expected("SELECT, EXPLAIN or DESCRIBE", parser.peek_token())
                 .map_err(syntax);
@@ -251,12 +256,8 @@ fn check_tokens(tokens: &[TokenWithSpan], parameters: usize) -> Result<()> {
     check_brackets(tokens)?;
     let mut used = 0;
     for (at, token) in tokens.iter().enumerate() {
-        let is_keyword = |token: &TokenWithSpan, keyword| matches!(&token.token, Token::Word(word) if word.keyword == keyword);
         match (&token.token, tokens.get(at + 1)) {
             (Token::Placeholder(name), _) => used = used.max(parameter(name)? + 1),
-            (Token::LParen, Some(next)) if is_keyword(next, Keyword::SELECT) => {
-                return unsupported("a subquery");
-            }
             // The parser would take this word, and the rest of `2nd`, for an alias.
             (Token::Word(word), _)
                 if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("isnull") =>

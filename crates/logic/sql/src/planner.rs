@@ -1,24 +1,25 @@
-//! Resolves the clauses of a `SELECT`, and chooses its sink.
+//! Makes a plan of a block, and chooses its sink.
 
 use crate::checks::{note_bounds, text_fields};
-use crate::emit::{Emitter, Labels};
-use crate::error::{Result, excerpt, refuse};
-use crate::graph::{Node, NodeId};
-use crate::lower::{Alias, Lowering};
-use crate::sample::Sample;
-use crate::select::{Item, Select, Term};
+use crate::condition::Condition;
+use crate::emit::{Emitter, Labels, Place};
+use crate::error::Result;
+use crate::graph::{Graph, Node, NodeId, SourceId};
+use crate::layout::{Layout, Lookup, Probed};
+use crate::stages::{Block, Scan, Source, Stages};
 use crate::warning::Warning;
 use isotherm_plan::batch::Field;
-use isotherm_plan::expr::{Checks, Op};
+use isotherm_plan::expr::{Checks, Expr, ExprId};
+use isotherm_plan::join::{Join, JoinKey, JoinKind};
 use isotherm_plan::sink::{Aggregate, Function, Ranking};
+use isotherm_plan::value::Value;
 use isotherm_plan::value::tuple::Direction;
 use isotherm_plan::{Finish, Plan, Sink};
-use isotherm_types::limits::{SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX, cut_to};
-use sqlparser::ast::Expr;
+use isotherm_types::limits::SQL_COLUMNS_MAX;
+use std::collections::BTreeSet;
 
-/// A `SELECT` that is ready to run.
+/// A block that is ready to run.
 pub(crate) struct Planned {
-    pub columns: Vec<String>,
     /// The aliases that are not also a field of their own expression.
     pub aliases: Vec<String>,
     pub plan: Plan,
@@ -27,303 +28,202 @@ pub(crate) struct Planned {
     pub field_names: Vec<Option<String>>,
     pub finish: Option<(Finish, Labels)>,
     pub offset: u64,
-    pub warnings: Vec<Warning>,
+    /// One for each stored table that the plan runs on, or else one without keys.
+    pub passes: Vec<Pass>,
+    /// See [`Emitter::branches`].
+    branches: Vec<(ExprId, Vec<ExprId>)>,
+    notices_empty_text: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Pass {
+    pub scan: Scan,
+    /// The fields of the plan that the statement reads of this table.
+    pub expected: BTreeSet<usize>,
     /// Fields of the plan that a name was not taken for, each with the warning that is due if a row has it.
     pub hidden: Vec<(usize, Warning)>,
 }
 
-/// The clauses as nodes.
-#[derive(Default)]
-struct Resolved {
-    outputs: Vec<NodeId>,
-    condition: Option<NodeId>,
-    /// `None` if rows are not grouped.
-    keys: Option<Vec<NodeId>>,
-    having: Option<NodeId>,
-    order: Vec<(NodeId, Direction)>,
-    /// How many of these keys the statement names. The others only break ties.
-    named_keys: usize,
-    /// With the rows that `OFFSET` skips.
-    limit: u64,
+impl Planned {
+    /// Lets the plan read the table of a pass, and none after the last. Its expressions keep their positions, so the partials of all
+    /// passes can be merged.
+    pub fn turn_to(&mut self, pass: usize) {
+        let all = &mut self.plan.program.0;
+        for (id, each) in &self.branches {
+            all[*id] = each.get(pass).map_or(Expr::Constant(Value::Null), |own| all[*own].clone());
+        }
+        let texts = if self.notices_empty_text { text_fields(&self.plan) } else { Vec::new() };
+        self.plan.checks.get_or_insert_default().texts = texts;
+    }
+
+    pub fn is_of_union(&self) -> bool {
+        self.passes.len() > 1
+    }
 }
 
-pub(crate) fn plan(
-    select: &Select,
-    mut lowering: Lowering,
-    condition: Option<NodeId>,
-    sample: &Sample,
-) -> Result<Planned> {
-    let offset = select.offset.as_ref().map_or(Ok(0), |offset| lowering.count(offset, "OFFSET"))?;
-    let limit = select
-        .limit
-        .as_ref()
-        .map_or(Ok(u64::MAX), |limit| lowering.count(limit, "LIMIT"))?
-        .saturating_add(offset);
-    let star = if select.has_star() { sample.columns() } else { Vec::new() };
-    let (columns, outputs) = outputs(select, &mut lowering, &star)?.into_iter().unzip();
-    let mut resolved = Resolved { outputs, condition, limit, ..Resolved::default() };
-    resolved.resolve(select, &mut lowering)?;
+/// The conditions are taken from the `layout`, and not from the block.
+pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Result<Planned> {
+    let stored = if let Probed::Stored(source) = layout.probed { Some(source) } else { None };
+    let scans = stored.into_iter().flat_map(|source| stages.scans(source));
+    let mut scans = Vec::from_iter(scans.map(|(table, scan)| (table, scan.clone())));
+    if let [(_, scan)] = &mut scans[..] {
+        scan.keys.narrow(&stages.graph, &mut layout.conditions, &stages.namespace);
+    }
+    let condition = Condition::all(&layout.conditions, &mut stages.graph);
+    let in_key_order = stored.map(|source| (source, key_order(stages, source)));
+    let ties = ties(&mut stages.graph, block, in_key_order.as_ref());
+    let first = block.order.first().copied().unwrap_or((ties[0], Direction::default()));
+    let is_paged = in_key_order
+        .is_some_and(|(_, order)| first.0 == order[0] && !first.1.descending)
+        && (block.order.is_empty() || matches!(stages.graph.node(first.0), Node::Key(_)))
+        && layout.lookups.iter().all(|one| one.fan_out == 1 && one.kind != JoinKind::Right);
 
-    let mut rows = Emitter::over_rows(&lowering.graph, lowering.context.namespace.len());
+    let mut rows = emitter(stages, &layout);
     rows.fields.extend(
-        star.into_iter()
-            .map(|(_, field)| field)
-            .chain(select.has_star().then_some(Field::Unlisted))
-            .map(|field| (field, None)),
+        scans.iter().flat_map(|(_, scan)| &scan.starred).map(|field| (field.clone(), None)),
     );
-    let condition = resolved.condition.map(|id| rows.emit(id)).transpose()?;
-    let mut finish = None;
-    let sink = match (&resolved.keys, resolved.order[0]) {
-        (Some(keys), _) => {
-            let (emitted_keys, mut groups) =
-                (rows.all(keys)?, Emitter::over_groups(&lowering.graph, keys));
-            let (ranking, condition) = (
-                resolved.ranking(&mut groups)?,
-                resolved.having.map(|id| groups.emit(id)).transpose()?,
-            );
-            note_bounds(&mut groups.program, &mut groups.checks);
-            groups.program.validate(keys.len() + groups.aggregates.len())?;
-            finish = Some((
-                Finish { program: groups.program, condition, ranking, checks: groups.checks },
-                groups.labels,
-            ));
-            let aggregate = |(function, id): (Function, NodeId)| {
-                Ok(Aggregate {
-                    function,
-                    argument: if function.is_extreme() { rows.sorted(id)? } else { rows.emit(id)? },
-                })
-            };
-            Sink::Groups {
-                keys: emitted_keys,
-                aggregates: groups.aggregates.into_iter().map(aggregate).collect::<Result<_>>()?,
-            }
+    let has_star = !rows.fields.is_empty();
+    rows.fields.extend(has_star.then_some((Field::Unlisted, None)));
+    let condition = condition.map(|id| rows.emit(id)).transpose()?;
+    let (sink, finish) = match &block.keys {
+        Some(keys) => groups(&stages.graph, (block, keys, &ties), &mut rows)?,
+        None if is_paged => {
+            let key = rows.field(Field::Key, None);
+            (Sink::Page { key, outputs: rows.all(&block.outputs)?, limit: limit(block) }, None)
         }
-        (None, (first, direction))
-            if *lowering.graph.node(first) == Node::Key && !direction.descending =>
-        {
-            Sink::Page {
-                key: rows.field(Field::Key, None),
-                outputs: rows.all(&resolved.outputs)?,
-                limit,
-            }
-        }
-        (None, _) => Sink::Best(resolved.ranking(&mut rows)?),
+        None => (Sink::Best(ranking(block, &ties, &mut rows)?), None),
     };
+    let joins = joins(&layout.lookups, &mut rows)?;
     let reads_records = rows.fields.keys().any(|field| matches!(field, Field::Path(..)));
-    // The nodes report which fields they have seen, also those that no expression reads.
-    let room = SQL_COLUMNS_MAX.saturating_sub(rows.fields.len());
-    let hidden = std::mem::take(&mut lowering.names.hidden)
-        .into_iter()
-        .take(room)
-        .map(|(field, warning)| (rows.field(field, None), warning))
-        .collect();
+    let mut passes = Vec::from_iter(scans.into_iter().map(|scan| pass(scan, &mut rows)));
+    passes.resize_with(passes.len().max(1), Pass::default);
     rows.fields.extend(reads_records.then_some((Field::Broken, None)));
-    let (fields, field_names) = rows.fields.into_iter().unzip();
+    let (fields, field_names) = match &layout.probed {
+        Probed::Kept(columns) => {
+            (vec![Field::Value; columns.values().max().map_or(0, |last| last + 1)], Vec::new())
+        }
+        _ => rows.fields.into_iter().unzip(),
+    };
     note_bounds(&mut rows.program, &mut rows.checks);
-    let mut plan = Plan { fields, program: rows.program, condition, sink, checks: None };
-    plan.checks = Some(Checks {
-        texts: if lowering.empty_is_value == Some(false) { Vec::new() } else { text_fields(&plan) },
-        is_empty_text_a_value: lowering.empty_is_value == Some(true),
-        ..rows.checks
-    });
-    plan.validate()?;
-    let aliases = lowering
-        .aliases
-        .into_iter()
-        .filter(|alias| !alias.yields_to_field)
-        .map(|alias| alias.name)
-        .collect();
-    Ok(Planned {
-        columns,
-        aliases,
-        plan,
+    let checks =
+        Some(Checks { is_empty_text_a_value: stages.empty_is_value == Some(true), ..rows.checks });
+    let mut planned = Planned {
+        aliases: block.aliases.clone(),
+        plan: Plan { fields, program: rows.program, condition, sink, checks, joins },
         labels: rows.labels,
         field_names,
         finish,
-        offset,
-        warnings: lowering.warnings,
-        hidden,
-    })
-}
-
-/// Lets `WHERE` use the aliases that have a value for each row.
-pub(crate) fn offer_aliases(select: &Select, lowering: &mut Lowering) -> Result<()> {
-    outputs(select, lowering, &[])?;
-    lowering.aliases.retain(|alias| !lowering.graph.has_aggregate(alias.id));
-    Ok(())
-}
-
-/// Whether the rows decide what some name means. An error ends the search, and [`plan`] reports it.
-pub(crate) fn is_ambiguous(select: &Select, mut lowering: Lowering) -> bool {
-    let mut search = || -> Result<()> {
-        outputs(select, &mut lowering, &[])?;
-        let (totals, of_rows): (Vec<Alias>, Vec<Alias>) = std::mem::take(&mut lowering.aliases)
-            .into_iter()
-            .partition(|alias| lowering.graph.has_aggregate(alias.id));
-        lowering.aliases = of_rows;
-        if let Some(condition) = &select.condition {
-            lowering.labelled(condition)?;
-        }
-        lowering.aliases.extend(totals);
-        lowering.names.prefers_aliases = true;
-        for term in select.group_by.iter().chain(select.order_by.iter().map(|(term, _)| term)) {
-            if let Term::Expr(expr) = term {
-                lowering.labelled(expr)?;
-            }
-        }
-        select.having.iter().try_for_each(|having| lowering.labelled(having).map(drop))
+        offset: block.offset,
+        passes,
+        branches: rows.branches,
+        notices_empty_text: stages.empty_is_value != Some(false),
     };
-    let _reported_later = search();
-    lowering.names.needs_sample
+    for pass in (0..planned.passes.len()).rev() {
+        planned.turn_to(pass);
+        planned.plan.validate()?;
+    }
+    Ok(planned)
 }
 
-/// The columns of the result. Their aliases can be used from then on.
-fn outputs(
-    select: &Select,
-    lowering: &mut Lowering,
-    star: &[(String, Field)],
-) -> Result<Vec<(String, NodeId)>> {
-    let mut outputs = Vec::new();
-    lowering.aliases.clear();
-    lowering.names.expanded = 0;
-    for item in &select.items {
-        match item {
-            Item::Star if select.table.is_none() => return refuse("* needs a table: add FROM"),
-            Item::Star => outputs.extend(star.iter().map(|(name, field)| {
-                let id = lowering.graph.add(if *field == Field::Key {
-                    Node::Key
-                } else {
-                    Node::Field(field.clone())
-                });
-                (name.clone(), lowering.label(id, name))
-            })),
-            Item::Expr(expr, alias) => {
-                let before = lowering.names.expanded;
-                let id = lowering.labelled(expr)?;
-                let (graph, size) = (&lowering.graph, lowering.names.expanded - before);
-                lowering.aliases.extend(alias.as_ref().map(|alias| Alias {
-                    name: alias.value.clone(),
-                    id,
-                    yields_to_field: !graph.has_aggregate(id) && graph.reads(id, &alias.value),
-                    size,
-                }));
-                let name = match (alias, &**expr) {
-                    (Some(name), _) | (None, Expr::Identifier(name)) => name.value.clone(),
-                    _ => expr.to_string(),
-                };
-                outputs.push((name, id));
-            }
-        }
-        if outputs.len() > SQL_COLUMNS_MAX {
-            return refuse(format!(
-                "the result has more than {SQL_COLUMNS_MAX} columns: select fewer"
-            ));
-        }
+fn emitter<'g>(stages: &'g Stages, layout: &Layout) -> Emitter<'g> {
+    let mut rows = Emitter::over_rows(&stages.graph, stages.namespace.len());
+    if let Probed::Kept(columns) = &layout.probed {
+        rows.places.extend(columns.iter().map(|(id, at)| (*id, Place::Column(*at))));
     }
-    outputs.iter_mut().for_each(|(name, _)| cut_to(name, SQL_NAME_BYTES_MAX));
-    Ok(outputs)
+    for (at, lookup) in layout.lookups.iter().enumerate() {
+        rows.places.extend(lookup.columns.keys().map(|id| (*id, Place::Joined(at))));
+        rows.joined.push(Default::default());
+    }
+    rows
 }
 
-impl Resolved {
-    fn resolve(&mut self, select: &Select, lowering: &mut Lowering) -> Result<()> {
-        lowering.names.prefers_aliases = true;
-        self.having = select.having.as_ref().map(|having| lowering.labelled(having)).transpose()?;
-        let in_having = std::mem::take(&mut lowering.names.preferred);
-        for (term, direction) in &select.order_by {
-            let ids = self.term(term, lowering, "ORDER BY")?;
-            self.order.extend(ids.into_iter().map(|id| (id, *direction)));
-        }
-        // In `ORDER BY` the standard prefers the alias too.
-        lowering.names.preferred.clear();
-        // In `sum(x) AS x … GROUP BY x`, only the field can be meant.
-        lowering.aliases.retain(|alias| {
-            !(lowering.graph.has_aggregate(alias.id) && lowering.graph.reads(alias.id, &alias.name))
-        });
-        let mut keys = Vec::new();
-        for term in &select.group_by {
-            let ids = self.term(term, lowering, "GROUP BY")?;
-            let is_key = |id: &NodeId| {
-                !matches!(term, Term::All)
-                    || !(lowering.graph.has_aggregate(*id)
-                        || lowering.graph.constant(*id).is_some())
-            };
-            keys.extend(ids.into_iter().filter(is_key));
-        }
-        let mut ambiguous = std::mem::take(&mut lowering.names.preferred);
-        // `HAVING` could mean a field only if the rows are grouped by it.
-        ambiguous.extend(in_having.into_iter().filter(|name| lowering.is_field_among(name, &keys)));
-        for name in &ambiguous {
-            lowering.hide_field(name);
-        }
-        let graph = &mut lowering.graph;
-        let mut ordered = self.order.iter().map(|(id, _)| id);
-        let has_aggregate =
-            self.outputs.iter().chain(ordered.clone()).any(|id| graph.has_aggregate(*id));
-        if select.is_distinct && ordered.any(|id| graph.position(&self.outputs, *id).is_none()) {
-            return refuse("with DISTINCT, ORDER BY can only use columns of the result");
-        }
-        if select.table.is_none() {
-            // The one group of no rows is the one row of the result.
-            let conditions: Vec<NodeId> =
-                self.condition.take().into_iter().chain(self.having).collect();
-            (self.keys, self.having) = (Some(Vec::new()), Some(graph.call(Op::And, &conditions)));
-        } else if has_aggregate || self.having.is_some() || !keys.is_empty() {
-            self.keys = Some(keys);
-        } else if select.is_distinct || !select.group_by.is_empty() {
-            self.keys = Some(self.outputs.clone());
-        }
-        self.named_keys = self.order.len();
-        // Every result has one order, so that a client can resume it at another node.
-        let ties = match &self.keys {
-            None => vec![graph.add(Node::Key)],
-            Some(keys) if keys.is_empty() => vec![graph.literal(0)],
-            Some(_) if select.is_distinct => self.outputs.clone(),
-            Some(keys) => keys.clone(),
-        };
-        self.order.extend(ties.into_iter().map(|id| (id, Direction::default())));
-        Ok(())
-    }
+/// What sorts the rows of a stored source in the order in which they are read.
+fn key_order(Stages { graph, sources, .. }: &mut Stages, source: SourceId) -> Vec<NodeId> {
+    let Source::Union(tables) = &sources[source] else { return vec![graph.add(Node::Key(source))] };
+    let each =
+        (0..).zip(tables).map(|(at, table)| (graph.literal(at), graph.add(Node::Key(*table))));
+    let (numbers, keys) = each.unzip();
+    [numbers, keys].map(|each| graph.add(Node::Branch(source, each))).into()
+}
 
-    fn term(&self, term: &Term, lowering: &mut Lowering, clause: &str) -> Result<Vec<NodeId>> {
-        let Term::Expr(expr) = term else { return Ok(self.outputs.clone()) };
-        let mut expr = &**expr;
-        while let Expr::Nested(inner) = expr {
-            expr = inner;
-        }
-        if let Expr::Identifier(name) = expr
-            && let Some(&Alias { id, .. }) = lowering.alias(name)?
-        {
-            if !lowering.is_field_among(name, &[id]) {
-                lowering.names.preferred.push(name.clone());
-            }
-            return Ok(vec![id]);
-        }
-        let unsigned = if let Expr::UnaryOp { expr, .. } = expr { expr } else { expr };
-        if !matches!(unsigned, Expr::Value(_)) {
-            return Ok(vec![lowering.labelled(expr)?]);
-        }
-        let position = expr.to_string().parse::<usize>().ok();
-        match position.and_then(|position| self.outputs.get(position.checked_sub(1)?)) {
-            Some(id) => Ok(vec![*id]),
-            None => refuse(format!(
-                "{clause} {} names no column: write a name without single quotes, or a position from 1 to {}",
-                excerpt(expr),
-                self.outputs.len()
-            )),
-        }
+/// What breaks the ties of `ORDER BY`. Every result has one order, whichever input is probed, so that a client can resume it at
+/// another node.
+fn ties(graph: &mut Graph, block: &Block, stored: Option<&(SourceId, Vec<NodeId>)>) -> Vec<NodeId> {
+    match &block.keys {
+        Some(keys) if keys.is_empty() => vec![graph.literal(0)],
+        Some(_) if block.is_distinct => block.outputs.clone(),
+        Some(keys) => keys.clone(),
+        None => Vec::from_iter(block.inputs.iter().flat_map(|input| match stored {
+            Some((source, order)) if *source == input.source => order.clone(),
+            _ => vec![graph.add(Node::Position(input.source))],
+        })),
     }
+}
 
-    fn ranking(&self, emitter: &mut Emitter<'_>) -> Result<Ranking> {
-        let outputs = emitter.all(&self.outputs)?;
-        let mut order = Vec::new();
-        for (at, (id, direction)) in self.order.iter().enumerate() {
-            let keys = if at < self.named_keys {
-                emitter.sort_keys(*id)?
-            } else {
-                vec![emitter.emit(*id)?]
-            };
-            order.extend(keys.into_iter().map(|key| (key, *direction)));
-        }
-        Ok(Ranking { order, outputs, limit: self.limit })
+/// With the rows that `OFFSET` skips.
+fn limit(block: &Block) -> u64 {
+    block.limit.unwrap_or(u64::MAX).saturating_add(block.offset)
+}
+
+fn ranking(block: &Block, ties: &[NodeId], emitter: &mut Emitter<'_>) -> Result<Ranking> {
+    let (outputs, mut order) = (emitter.all(&block.outputs)?, Vec::new());
+    for (id, direction) in &block.order {
+        order.extend(emitter.sort_keys(*id)?.into_iter().map(|key| (key, *direction)));
     }
+    order.extend(emitter.all(ties)?.into_iter().map(|key| (key, Direction::default())));
+    Ok(Ranking { order, outputs, limit: limit(block) })
+}
+
+fn groups(
+    graph: &Graph,
+    (block, keys, ties): (&Block, &[NodeId], &[NodeId]),
+    rows: &mut Emitter<'_>,
+) -> Result<(Sink, Option<(Finish, Labels)>)> {
+    let (emitted_keys, mut groups) = (rows.all(keys)?, Emitter::over_groups(graph, keys));
+    let ranking = ranking(block, ties, &mut groups)?;
+    let condition = block.having.map(|id| groups.emit(id)).transpose()?;
+    note_bounds(&mut groups.program, &mut groups.checks);
+    groups.program.validate(keys.len() + groups.aggregates.len())?;
+    let aggregate = |(function, id): (Function, NodeId)| {
+        let argument = if function.is_extreme() { rows.sorted(id)? } else { rows.emit(id)? };
+        Ok(Aggregate { function, argument })
+    };
+    let aggregates = groups.aggregates.into_iter().map(aggregate).collect::<Result<_>>()?;
+    let finish = Finish { program: groups.program, condition, ranking, checks: groups.checks };
+    Ok((Sink::Groups { keys: emitted_keys, aggregates }, Some((finish, groups.labels))))
+}
+
+/// A table only gets the columns that are read. So this comes after the sink, and later joins come first.
+fn joins(lookups: &[Lookup], rows: &mut Emitter<'_>) -> Result<Vec<Join>> {
+    let mut joins = Vec::new();
+    for (at, lookup) in lookups.iter().enumerate().rev() {
+        let [on, filter] =
+            [lookup.on, lookup.filter].map(|id| id.map(|id| rows.emit(id)).transpose());
+        let (mut keys, mut columns) = (Vec::new(), lookup.columns.clone());
+        for key in &lookup.keys {
+            let column = rows.joined(at, key.own);
+            let sides =
+                vec![rows.emit(key.probe)?, rows.program.push(Expr::Joined { join: at, column })];
+            keys.push(JoinKey { equality: rows.program.push(Expr::Call(key.op, sides)), column });
+            columns.insert(key.own, key.values.clone());
+        }
+        let columns = rows.joined[at].iter().map(|id| columns[id].clone()).collect();
+        let mut join = Join::new(lookup.kind, keys, columns, lookup.rows);
+        (join.on, join.filter) = (on?, filter?);
+        joins.insert(0, join);
+    }
+    Ok(joins)
+}
+
+fn pass((table, mut scan): (SourceId, Scan), rows: &mut Emitter<'_>) -> Pass {
+    // The nodes report which fields they have seen, also those that no expression reads.
+    let room = SQL_COLUMNS_MAX.saturating_sub(rows.fields.len());
+    let hidden = scan
+        .hidden
+        .drain(..)
+        .take(room)
+        .map(|(field, warning)| (rows.field(field, None), warning))
+        .collect();
+    let expected = rows.expected.iter().filter(|own| own.0 == table).map(|own| own.1).collect();
+    Pass { scan, expected, hidden }
 }

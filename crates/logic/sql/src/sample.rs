@@ -6,13 +6,17 @@ use isotherm_plan::batch::{Cell, Field, Records, Step, members};
 use isotherm_plan::remarks::Need;
 use isotherm_plan::similar;
 use isotherm_plan::value::Value;
-use isotherm_types::ValueKind;
 use isotherm_types::limits::SQL_NAME_BYTES_MAX;
-use std::collections::BTreeSet;
+use isotherm_types::{KeyRange, ValueKind};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
 const BYTES_MAX: usize = 8 << 20;
 const FIELDS_MAX: usize = 1000;
 const DEPTH_MAX: usize = 4;
+
+/// The samples of a statement, by their spans.
+pub type Samples = HashMap<KeyRange, Arc<Sample>>;
 
 /// What the first rows of a span contain.
 #[derive(Default)]
@@ -147,9 +151,8 @@ impl Sample {
         self.is_full() || self.has_left_out
     }
 
-    /// The paths that can decide what a name means.
-    pub(crate) fn short_paths(&self) -> Vec<Vec<Vec<u8>>> {
-        self.fields.keys().filter(|path| path.len() <= 2).cloned().collect()
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &Vec<Vec<u8>>> {
+        self.fields.keys()
     }
 
     /// What it has of a field.

@@ -1,5 +1,6 @@
 //! Which keys a statement reads.
 
+use crate::condition::Condition;
 use crate::error::{Result, refuse};
 use crate::graph::{Graph, Node, NodeId};
 use isotherm_plan::expr::{Comparison, Op, Pattern};
@@ -35,31 +36,16 @@ impl Keys {
         })
     }
 
-    /// Narrows the span, and returns what is left of the condition. If nothing is, an index can answer.
-    pub fn narrow(
-        &mut self,
-        graph: &mut Graph,
-        condition: NodeId,
-        namespace: &[u8],
-    ) -> Option<NodeId> {
-        let (whole, mut open, mut rest) = (self.span.clone(), vec![condition], Vec::new());
-        while let Some(id) = open.pop() {
-            if let Node::Call(Op::And, all) = graph.node(id) {
-                open.extend(all.iter().rev());
-                continue;
-            }
+    /// Narrows the span by conditions on this table, and removes those that it then implies. If none is left, an index can answer.
+    pub fn narrow(&mut self, graph: &Graph, conditions: &mut Vec<Condition>, namespace: &[u8]) {
+        let (whole, table) = (self.span.clone(), self.table.as_deref().unwrap_or_default());
+        conditions.retain(|condition| {
             let (keys, is_exact) =
-                accepted(graph, id, namespace, self.table.as_deref().unwrap_or_default())
-                    .unwrap_or((KeyRange::all(), false));
+                accepted(graph, condition.id, namespace, table).unwrap_or((KeyRange::all(), false));
             self.span = self.span.take().and_then(|span| span.intersect(&keys));
-            rest.extend((!is_exact).then_some(id));
-        }
+            !is_exact
+        });
         self.is_narrowed |= self.span != whole;
-        match rest[..] {
-            [] => None,
-            [only] => Some(only),
-            _ => Some(graph.call(Op::And, &rest)),
-        }
     }
 }
 
@@ -83,7 +69,7 @@ fn accepted(
         ));
     }
     let [left, right] = arguments[..] else { return None };
-    let (Node::Key, Node::Constant(Value::Text(text))) = (graph.node(left), graph.node(right))
+    let (Node::Key(_), Node::Constant(Value::Text(text))) = (graph.node(left), graph.node(right))
     else {
         return None;
     };

@@ -1,50 +1,35 @@
-//! A statement whose span is known.
+//! A statement whose spans are known.
 
-use crate::cursor::Cursor;
+use crate::bind::{Binder, spans};
 use crate::depth::on_own_stack;
 use crate::error::{Result, refuse};
-use crate::graph::NodeId;
-use crate::lower::{Context, Lowering, Names};
+use crate::execute::Cursor;
+use crate::lower::{Context, Lowering};
 use crate::parse::{Mode, Parsed, parse};
-use crate::planner;
-use crate::sample::Sample;
-use crate::select::Select;
+use crate::sample::{Sample, Samples};
 use crate::span::Keys;
+use crate::syntax::Syntax;
+use crate::warning::Warning;
+use indexmap::IndexSet;
 use isotherm_plan::value::Value;
 use isotherm_types::KeyRange;
 use isotherm_types::limits::{SQL_PARAMETERS_BYTES_MAX, SQL_PARAMETERS_MAX};
+use sqlparser::ast::Query;
 
 /// A parsed statement.
 pub struct Statement {
-    mode: Mode,
-    keys: Keys,
-    /// `None` for `DESCRIBE`.
-    select: Option<Select>,
-    lowering: Lowering,
-    /// What the span leaves of `WHERE`.
-    condition: Option<NodeId>,
-    /// Whether the sample decides what some name means.
-    is_ambiguous: bool,
+    parsed: Parsed,
+    context: Context,
+    /// One for each mention of a table.
+    tables: Vec<Keys>,
 }
 
-fn lowering_of(select: &Select, context: Context) -> Lowering {
-    let qualifier_can_be_field =
-        select.table.as_ref().map(|table| &table.value) == select.qualifier.as_ref();
-    Lowering {
-        context,
-        qualifier: select.qualifier.clone(),
-        names: Names { qualifier_can_be_field, ..Names::default() },
-        empty_is_value: select.empty_is_value,
-        ..Lowering::default()
-    }
-}
-
-/// Narrows `keys` by `WHERE`, and returns what is left of that.
-fn narrow(select: &Select, lowering: &mut Lowering, keys: &mut Keys) -> Result<Option<NodeId>> {
-    let Some(expr) = &select.condition else { return Ok(None) };
-    let whole = lowering.labelled(expr)?;
-    let rest = keys.narrow(&mut lowering.graph, whole, &lowering.context.namespace);
-    Ok(rest.map(|rest| lowering.label(rest, expr)))
+/// How far [`Statement::plan`] has come.
+pub enum Planning {
+    /// It can run.
+    Ready(Box<Cursor>),
+    /// It has to be planned again, with the samples of these spans too.
+    NeedsSamples(Vec<KeyRange>),
 }
 
 impl Statement {
@@ -54,7 +39,7 @@ impl Statement {
     }
 
     fn of_text(text: &str, context: Context) -> Result<Self> {
-        let (parameters, namespace) = (&context.parameters, context.namespace.clone());
+        let parameters = &context.parameters;
         if parameters.len() > SQL_PARAMETERS_MAX
             || parameters.iter().map(Value::heap_bytes).sum::<usize>() > SQL_PARAMETERS_BYTES_MAX
         {
@@ -62,57 +47,60 @@ impl Statement {
                 "a statement takes at most {SQL_PARAMETERS_MAX} parameters with {SQL_PARAMETERS_BYTES_MAX} bytes together"
             ));
         }
-        let (mode, select) = match parse(text, parameters.len())? {
-            Parsed::Query(mode, query) => (mode, Select::of(*query)?),
-            Parsed::Describe(table) => {
-                return Ok(Self {
-                    mode: Mode::Rows,
-                    keys: Keys::of(&table, &namespace)?,
-                    select: None,
-                    lowering: Lowering::default(),
-                    condition: None,
-                    is_ambiguous: false,
-                });
+        let parsed = parse(text, parameters.len())?;
+        let tables = match &parsed {
+            Parsed::Query(_, query) => {
+                let mut syntax = Syntax::default();
+                syntax.query(query)?;
+                spans(&syntax, &context)?
             }
+            Parsed::Describe(table) => vec![Keys::of(table, &context.namespace)?],
         };
-        let mut keys = select
-            .table
-            .as_ref()
-            .map_or(Ok(Keys::default()), |table| Keys::of(table, &namespace))?;
-        let mut lowering = lowering_of(&select, context.clone());
-        let condition = narrow(&select, &mut lowering, &mut keys)?;
-        let is_ambiguous = planner::is_ambiguous(&select, lowering_of(&select, context));
-        Ok(Self { mode, keys, select: Some(select), lowering, condition, is_ambiguous })
+        Ok(Self { parsed, context, tables })
     }
 
     /// What is asked.
     pub fn mode(&self) -> Mode {
-        self.mode
+        if let Parsed::Query(mode, _) = self.parsed { mode } else { Mode::Rows }
     }
 
-    /// All keys that are read for it, samples included.
-    pub fn span(&self) -> Option<&KeyRange> {
-        self.keys.span.as_ref()
+    /// All keys that are read for it, samples included. The spans differ, but can overlap.
+    pub fn spans(&self) -> Vec<KeyRange> {
+        Vec::from_iter(IndexSet::<KeyRange>::from_iter(
+            self.tables.iter().filter_map(|keys| keys.span.clone()),
+        ))
     }
 
-    /// Whether [`Self::plan`] looks at its sample.
-    pub fn needs_sample(&self) -> bool {
-        self.is_ambiguous || self.select.as_ref().is_none_or(Select::has_star)
+    /// Plans the statement. Most need no sample.
+    pub fn plan(&self, samples: &Samples) -> Result<Planning> {
+        match &self.parsed {
+            Parsed::Query(_, query) => on_own_stack(|| self.plan_query(query, samples)),
+            Parsed::Describe(_) => Ok(describe(&self.tables[0], samples)),
+        }
     }
 
-    /// Plans the statement.
-    pub fn plan(self, sample: &Sample) -> Result<Cursor> {
-        on_own_stack(|| {
-            let Self { mut keys, select, mut lowering, mut condition, is_ambiguous, .. } = self;
-            let Some(select) = select else { return Ok(Cursor::of_description(keys, sample)) };
-            if is_ambiguous {
-                lowering = lowering_of(&select, lowering.context);
-                lowering.names.sampled = sample.short_paths();
-                planner::offer_aliases(&select, &mut lowering)?;
-                // This starts from the authorized span. That still holds, because `_key` has only one meaning.
-                condition = narrow(&select, &mut lowering, &mut keys)?;
-            }
-            Ok(Cursor::of_query(keys, planner::plan(&select, lowering, condition, sample)?))
-        })
+    fn plan_query(&self, query: &Query, samples: &Samples) -> Result<Planning> {
+        let mut syntax = Syntax::default();
+        let (select, empty_is_value) = (syntax.query(query)?, syntax.empty_is_value);
+        let (context, samples) = (self.context.clone(), samples.clone());
+        let mut binder = Binder::new(
+            Lowering { context, samples, empty_is_value, ..Lowering::default() },
+            &self.tables,
+        );
+        let stages = binder.statement(&select);
+        match Vec::from_iter(binder.lowering.missed) {
+            missed if missed.is_empty() => Ok(Planning::Ready(Cursor::of_stages(stages?)?.into())),
+            missed => Ok(Planning::NeedsSamples(missed)),
+        }
     }
+}
+
+fn describe(keys: &Keys, samples: &Samples) -> Planning {
+    let Some(sample) = keys.span.as_ref().and_then(|span| samples.get(span)) else {
+        return Planning::NeedsSamples(Vec::from_iter(keys.span.clone()));
+    };
+    let mut warnings = Vec::from_iter(Warning::empty(keys).filter(|_| sample.rows() == 0));
+    warnings.extend(sample.is_partial().then(|| Warning::sampled(sample.rows())));
+    let rows = sample.describe().map(Vec::from).collect();
+    Planning::Ready(Cursor::of_list(&Sample::DESCRIPTION, rows, warnings).into())
 }

@@ -92,6 +92,13 @@ impl Warning {
         )
     }
 
+    pub(crate) fn column_hidden_by_alias(name: &str) -> Self {
+        let message = format!(
+            "{name} was taken for the alias, but a subquery also has such a column: rename the alias, or write the name of the subquery before the column"
+        );
+        Self::new("ambiguous_name", 0, message)
+    }
+
     pub(crate) fn table_or_field(path: &str, is_field: bool) -> Self {
         let taken = if is_field { "a field" } else { "the table" };
         Self::new(

@@ -21,7 +21,7 @@ fn need_of(value: &Value) -> Need {
 }
 
 /// Why a reader may expect another result, and the argument that shows it.
-pub(super) fn doubt(op: Op, arguments: &[Value]) -> Option<(Topic, &Value)> {
+pub(crate) fn doubt(op: Op, arguments: &[Value]) -> Option<(Topic, &Value)> {
     match (op, arguments) {
         (Op::LengthChecked, [value @ Value::Text(text)]) => {
             array_length(text).map(|_| (Topic::ArrayLength, value))
@@ -95,7 +95,7 @@ fn is_word(value: &Value) -> bool {
 }
 
 /// Whether it equals only the same text, and leaves no doubt about any other value.
-pub(super) fn is_only_text(value: &Value) -> bool {
+pub(crate) fn is_only_text(value: &Value) -> bool {
     is_word(value) && value.to_number().is_none()
 }
 

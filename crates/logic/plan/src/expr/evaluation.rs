@@ -1,6 +1,7 @@
 //! The evaluator: computes expressions for some rows, each at most once.
 
 use super::doubts::doubt;
+use super::joined::Partners;
 use super::op::Op;
 use super::positions::{positions, without};
 use super::program::{Expr, ExprId, Program};
@@ -28,10 +29,22 @@ pub enum Input<'a> {
     Rows(&'a [Vec<Value>]),
 }
 
+impl Input<'_> {
+    pub(crate) fn rows(self) -> usize {
+        match self {
+            Self::Batch(batch) => batch.rows,
+            Self::Rows(rows) => rows.len(),
+        }
+    }
+}
+
 /// The values of a program for the selected rows of an input.
+#[derive(Clone)]
 pub struct Evaluation<'a> {
-    pub(super) program: &'a Program,
-    pub(super) input: Input<'a>,
+    pub(crate) program: &'a Program,
+    pub(crate) input: Input<'a>,
+    /// One for each join that the rows have passed.
+    pub(crate) partners: Vec<Rc<Partners<'a>>>,
     /// The columns whose empty text is a value, ascending.
     pub(crate) keeps_empty: &'a [usize],
     /// `None`: all rows.
@@ -49,6 +62,7 @@ impl<'a> Evaluation<'a> {
         let mut this = Self {
             program,
             input,
+            partners: Vec::new(),
             keeps_empty: &[],
             selection: None,
             known,
@@ -63,6 +77,7 @@ impl<'a> Evaluation<'a> {
     pub(super) fn keeping_empty(&self, keeps_empty: &'a [usize]) -> Self {
         Self {
             keeps_empty,
+            partners: self.partners.clone(),
             selection: self.selection.clone(),
             ..Self::new(self.program, self.input, 0..0)
         }
@@ -122,11 +137,7 @@ impl<'a> Evaluation<'a> {
 
     /// Number of selected rows.
     pub fn rows(&self) -> usize {
-        match (&self.selection, self.input) {
-            (Some(selection), _) => selection.len(),
-            (None, Input::Batch(batch)) => batch.rows,
-            (None, Input::Rows(rows)) => rows.len(),
-        }
+        self.selection.as_ref().map_or(self.input.rows(), Vec::len)
     }
 
     /// The selected rows; `None` for all.
@@ -322,6 +333,14 @@ impl<'a> Evaluation<'a> {
                         .map_or(Value::Null, Value::text)
                 };
                 Vector::of_cells(&batch.columns[*column], rows, key)
+            }
+            (Expr::Joined { join, column }, _) => {
+                let partners = self.partners.get(*join).filter(|own| *column < own.columns.len());
+                let partners = partners.ok_or_else(|| PlanError::malformed("an unknown column"))?;
+                partners.columns[*column].gather(&match rows {
+                    None => Cow::from(&partners.rows),
+                    Some(rows) => rows.iter().map(|row| partners.rows[usize::from(*row)]).collect(),
+                })
             }
             (Expr::External(function), Input::Batch(batch)) => function.0.evaluate(batch, rows),
             _ => return Err(PlanError::malformed("computed rows have no stored cells")),

@@ -2,8 +2,9 @@
 
 mod arithmetic;
 mod comparisons;
-mod doubts;
+pub(crate) mod doubts;
 mod evaluation;
+mod joined;
 mod loops;
 mod op;
 mod pattern;
@@ -19,6 +20,8 @@ pub(crate) mod vector;
 
 pub use comparisons::compare_column;
 pub use evaluation::{Evaluation, Input};
+pub use joined::Dictionary;
+pub(crate) use joined::{NO_ROW, Partners};
 pub use op::{Comparison, Op};
 pub use pattern::Pattern;
 pub use program::{Expr, ExprId, External, ExternalFunction, Program};

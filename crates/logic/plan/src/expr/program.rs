@@ -37,6 +37,13 @@ pub enum Expr {
     Call(Op, Vec<ExprId>),
     /// Whether an earlier expression equals one of the constants, by this comparison.
     In(Op, ExprId, Set),
+    /// The value in a column of a joined table; null for a row without a partner.
+    Joined {
+        /// The position of the join in its plan.
+        join: usize,
+        /// The column.
+        column: usize,
+    },
     /// Cannot be sent, and so stays the last variant.
     #[serde(skip)]
     External(External),
@@ -112,7 +119,7 @@ impl Program {
                         "a number is out of range",
                     )?;
                 }
-                Expr::Constant(_) | Expr::External(_) => {}
+                Expr::Constant(_) | Expr::Joined { .. } | Expr::External(_) => {}
                 Expr::Column(column) | Expr::Spelling(column) | Expr::Key { column, .. } => {
                     require(*column < columns, "an unknown column")?
                 }

@@ -92,6 +92,11 @@ impl Set {
         &self.0.values
     }
 
+    /// Upper bound of its memory, in bytes.
+    pub fn size_bytes(&self) -> usize {
+        self.values().iter().map(|value| 4 * size_of::<Value>() + 2 * value.heap_bytes()).sum()
+    }
+
     /// The only constant that `value` can equal, or else any. Comparing with it is like comparing with all.
     pub(super) fn nearest(&self, value: &Value) -> &Value {
         let at = self.0.kind.key(value).and_then(|key| self.0.positions.get(&key).copied());

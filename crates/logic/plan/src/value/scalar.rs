@@ -67,7 +67,7 @@ impl Value {
     }
 
     /// The nanoseconds of a text that its [ordinal](Self::ordinal) lacks.
-    pub(crate) fn dropped_nanos(&self) -> u16 {
+    pub fn dropped_nanos(&self) -> u16 {
         match self {
             Self::Text(text)
                 if let nanos @ 1.. = Time::dropped_nanos(text)

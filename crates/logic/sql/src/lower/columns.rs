@@ -1,36 +1,17 @@
 //! Names: fields, paths and aliases.
 
-use super::state::{Alias, Lowering};
+use super::scope::{field, is_built_in, is_named, step};
+use super::state::{Alias, Lowering, Relation};
 use crate::depth::TOKENS_MAX;
 use crate::error::{Result, excerpt, refuse, unsupported};
 use crate::graph::{Node, NodeId};
 use crate::warning::Warning;
-use isotherm_plan::batch::{Field, Records, Step};
+use isotherm_plan::batch::Step;
 use isotherm_plan::value::Value;
 use sqlparser::ast::{AccessExpr, Expr, Ident, Subscript};
 
 /// Each column can double the size of the one before it, by using its alias twice.
 const EXPANDED_MAX: usize = 8 * TOKENS_MAX;
-
-fn step(name: &Ident) -> Step {
-    let bytes = name.value.clone().into_bytes();
-    if name.quote_style.is_some() { Step::Exact(bytes) } else { Step::AnyCase(bytes) }
-}
-
-fn is_named(step: &Step, name: &str) -> bool {
-    match step {
-        Step::AnyCase(own) => own.eq_ignore_ascii_case(name.as_bytes()),
-        other => other.name() == Some(name.as_bytes()),
-    }
-}
-
-fn is_built_in(step: &Step) -> bool {
-    is_named(step, "_key") || is_named(step, "_value")
-}
-
-fn field(path: &[Step]) -> Field {
-    Field::Path(path.to_vec(), Records::All)
-}
 
 impl Lowering {
     /// The column of the result that has this name.
@@ -52,27 +33,34 @@ impl Lowering {
 
     /// Asks for a warning if a row has a field with the name of this alias.
     pub fn hide_field(&mut self, alias: &Ident) {
-        self.names
-            .hidden
-            .entry(field(&[step(alias)]))
-            .or_insert_with(|| Warning::hidden_by_alias(&excerpt(alias)));
+        let warning = || Warning::hidden_by_alias(&excerpt(alias));
+        for relation in self.names.relations.clone() {
+            if !relation.columns_named(&step(alias)).is_empty() {
+                self.warn(Warning::column_hidden_by_alias(&excerpt(alias)));
+            } else if let Some(table) = relation.table {
+                self.scan(table).hidden.entry(field(&[step(alias)])).or_insert_with(warning);
+            }
+        }
     }
 
-    /// Whether the field with this name is one of `keys`.
+    /// Whether a field or a column with this name is one of `keys`.
     pub fn is_field_among(&mut self, name: &Ident, keys: &[NodeId]) -> bool {
-        let id = self.graph.add(Node::Field(field(&[step(name)])));
-        self.graph.position(keys, id).is_some()
+        self.names.relations.iter().any(|relation| {
+            let own = relation
+                .table
+                .map(|table| self.graph.add(Node::Field(table, field(&[step(name)]))));
+            let mut all = relation.columns_named(&step(name)).into_iter().chain(own);
+            all.any(|id| self.graph.position(keys, id).is_some())
+        })
     }
 
-    fn is_sampled(&mut self, path: &[Step]) -> bool {
-        self.names.needs_sample = true;
-        self.names.sampled.iter().any(|names| {
-            names.len() == path.len()
-                && path
-                    .iter()
-                    .zip(names)
-                    .all(|(step, name)| is_named(step, &String::from_utf8_lossy(name)))
-        })
+    /// Counts the expressions that a name stands for.
+    pub fn expand(&mut self, size: usize) -> Result<()> {
+        self.names.expanded = self.names.expanded.saturating_add(size);
+        if self.names.expanded > EXPANDED_MAX {
+            return refuse("the statement is too long with its aliases written out: simplify it");
+        }
+        Ok(())
     }
 
     /// The column of the result that a name within an expression means, unless it means a field.
@@ -83,35 +71,35 @@ impl Lowering {
                 .aliases
                 .iter()
                 .any(|alias| is_named(&wanted, &alias.name) && !alias.yields_to_field);
-            if !is_alias || is_built_in(&wanted) || self.is_sampled(&[wanted]) {
+            if !is_alias
+                || is_built_in(&wanted)
+                || self.names.relations.clone().iter().any(|relation| self.has(relation, &wanted))
+            {
                 return Ok(None);
             }
         }
-        let Some(&Alias { id, size, yields_to_field: false, .. }) = self.alias(name)? else {
+        let Some(Alias { id, size, mentioned, yields_to_field: false, .. }) =
+            self.alias(name)?.cloned()
+        else {
             return Ok(None);
         };
+        self.names.mentioned.extend(mentioned);
         if self.names.prefers_aliases {
             self.names.preferred.push(name.clone());
         } else {
             self.hide_field(name);
-            self.names.expanded += size;
-            if self.names.expanded > EXPANDED_MAX {
-                return refuse(
-                    "the statement is too long with its aliases written out: simplify it",
-                );
-            }
+            self.expand(size)?;
         }
         Ok(Some(id))
     }
 
     /// The path that `table.name…` means. As in DuckDB, the column `name` precedes a part of the column `table`.
-    fn qualified<'s>(&mut self, steps: &'s [Step], expr: &Expr) -> &'s [Step] {
-        if !self.names.qualifier_can_be_field || steps[..2].iter().any(is_built_in) {
-            return &steps[1..];
-        }
+    fn qualified<'s>(&mut self, relation: &Relation, steps: &'s [Step], expr: &Expr) -> &'s [Step] {
+        let can_be_field = relation.name_can_be_field && !steps[..2].iter().any(is_built_in);
+        let Some(table) = relation.table.filter(|_| can_be_field) else { return &steps[1..] };
         let (nested, plain) = (&steps[..2], &steps[1..2]);
-        let is_nested = self.is_sampled(nested) && !self.is_sampled(plain);
-        self.names
+        let is_nested = self.is_sampled(table, nested) && !self.is_sampled(table, plain);
+        self.scan(table)
             .hidden
             .entry(field(if is_nested { plain } else { nested }))
             .or_insert_with(|| Warning::table_or_field(&excerpt(expr), is_nested));
@@ -126,27 +114,20 @@ impl Lowering {
         }
         let mut steps = Vec::new();
         self.collect_steps(expr, &mut steps)?;
-        let Some(qualifier) = &self.qualifier else {
-            return refuse(format!(
-                "the column {} needs a table: add FROM, or write text in single quotes",
-                excerpt(expr)
-            ));
-        };
-        let steps = match &steps[..] {
-            [first, rest @ ..]
-                if is_named(first, qualifier) && rest.first().and_then(Step::name).is_some() =>
-            {
-                self.qualified(&steps, expr)
+        let (steps, relation) =
+            match self.names.relations.iter().find(|one| one.qualifies(&steps)).cloned() {
+                Some(relation) => (self.qualified(&relation, &steps, expr), relation),
+                None => (&steps[..], self.owner(&steps, expr)?),
+            };
+        let id = self.read(&relation, steps, expr)?;
+        self.expand(self.graph.size(id) - 1)?;
+        match steps {
+            [first, _] if !is_named(first, "_value") => {}
+            [name] | [_, name] => {
+                self.names.mentioned.extend(name.name().map(<[u8]>::to_ascii_lowercase))
             }
-            all => all,
-        };
-        let node = match steps {
-            [only] if is_named(only, "_key") => Node::Key,
-            [only] if is_named(only, "_value") => Node::Field(Field::Value),
-            [first, path @ ..] if is_named(first, "_value") => Node::Field(field(path)),
-            path => Node::Field(field(path)),
-        };
-        let id = self.graph.add(node);
+            _ => {}
+        }
         Ok(self.label(id, expr))
     }
 

@@ -30,7 +30,7 @@ fn is_parameter(expr: &Expr) -> bool {
 }
 
 impl Lowering {
-    pub(super) fn equal(&mut self, sides: [NodeId; 2]) -> Result<NodeId> {
+    pub fn equal(&mut self, sides: [NodeId; 2]) -> Result<NodeId> {
         self.typed_comparison(Comparison::Equal, sides, false)
     }
 
@@ -57,7 +57,7 @@ impl Lowering {
         {
             self.warn(Warning::rounded_quotient());
         }
-        if *self.graph.node(other) == Node::Key
+        if matches!(self.graph.node(other), Node::Key(_))
             && matches!(self.graph.constant(sides[at]), Some(Value::Number(_)))
         {
             return refuse(
@@ -85,7 +85,7 @@ impl Lowering {
                 }
                 // A program must not fail because its user has typed nothing.
                 (_, Value::Null)
-                    if matches!(self.graph.node(other), Node::Field(_))
+                    if matches!(self.graph.node(other), Node::Field(..))
                         && comparison == Comparison::Equal
                         && self.empty_is_value != Some(true)
                         && !self.context.parameters.contains(&Value::text("")) =>

@@ -62,7 +62,9 @@ fn unknown<T>(name: &str) -> Result<T> {
 fn arguments<'a>(name: &str, arguments: &'a FunctionArguments) -> Result<(Vec<&'a Expr>, bool)> {
     let FunctionArgumentList { duplicate_treatment, args, clauses } = match arguments {
         FunctionArguments::None => return Ok((Vec::new(), false)),
-        FunctionArguments::Subquery(_) => return unsupported("a subquery"),
+        FunctionArguments::Subquery(_) => {
+            return unsupported("a subquery without its own parentheses");
+        }
         FunctionArguments::List(list) => list,
     };
     if let Some(clause) = clauses.first() {
@@ -157,7 +159,7 @@ impl Lowering {
         }
         self.aliases = aliases;
         refuse_present(&[
-            (self.qualifier.is_none(), "an aggregate without FROM"),
+            (self.names.relations.is_empty(), "an aggregate without FROM"),
             (self.graph.has_aggregate(id), "an aggregate within an aggregate"),
         ])?;
         Ok(self.label(id, label))
@@ -233,8 +235,8 @@ impl Lowering {
             ("upper", [text]) => (Op::Upper, vec![self.text(text)?]),
             ("length", [text]) => {
                 let id = self.expr(text)?;
-                let can_be_array =
-                    self.graph.is_field(id) && *self.graph.node(id) != Node::Field(Field::Value);
+                let can_be_array = self.graph.is_field(id)
+                    && !matches!(self.graph.node(id), Node::Field(_, Field::Value));
                 (
                     if can_be_array { Op::LengthChecked } else { Op::Length },
                     vec![self.graph.as_text(id)],

@@ -5,8 +5,11 @@ mod comparisons;
 mod functions;
 mod operators;
 mod patterns;
+mod scope;
 mod state;
+mod subqueries;
 mod types;
 
+pub(crate) use scope::is_called;
 pub use state::Context;
-pub(crate) use state::{Alias, Lowering, Names};
+pub(crate) use state::{Alias, Lowering, Relation};

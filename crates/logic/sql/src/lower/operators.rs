@@ -145,6 +145,7 @@ impl Lowering {
             Expr::Case { case_token: _, end_token: _, operand, conditions, else_result } => {
                 self.case(operand.as_deref(), conditions, else_result.as_deref())
             }
+            Expr::Subquery(query) => self.subquery(query),
             Expr::Function(function) => self.function(function),
             Expr::Extract { field, syntax: _, expr } => {
                 self.apply(Op::Extract(time_unit(&field.to_string())?), &[expr])
@@ -200,6 +201,13 @@ impl Lowering {
                     .map(|item| self.expr(item).and_then(|right| self.equal([left, right])));
                 let any: Vec<NodeId> = each.collect::<Result<_>>()?;
                 (self.graph.call(Op::Or, &any), *negated)
+            }
+            Expr::In { expr, target: InTarget::Subquery(query), negated, global: false } => {
+                (self.in_subquery(expr, query)?, *negated)
+            }
+            Expr::Exists { subquery, negated } => {
+                let any = self.subquery(subquery)?;
+                (self.graph.call(Op::IsNull, &[any]), !*negated)
             }
             Expr::Between { expr, negated, low, high } => {
                 let value = self.expr(expr)?;

@@ -1,14 +1,16 @@
 //! What expressions can refer to.
 
-use crate::graph::{Graph, NodeId};
+use crate::graph::{Graph, NodeId, Origin, SourceId, StageId};
+use crate::sample::Samples;
+use crate::stages::Source;
 use crate::warning::Warning;
-use indexmap::IndexMap;
-use isotherm_plan::batch::Field;
+use indexmap::IndexSet;
 use isotherm_plan::value::Value;
 use isotherm_types::limits::SQL_WARNINGS_MAX;
-use isotherm_types::{Key, Timestamp};
-use sqlparser::ast::Ident;
-use std::collections::HashMap;
+use isotherm_types::{Key, KeyRange, Timestamp};
+use sqlparser::ast::{Ident, Query};
+use std::collections::{HashMap, HashSet};
+use std::rc::Rc;
 
 /// What a statement depends on beside its text.
 #[derive(Debug, Clone, Default)]
@@ -22,30 +24,54 @@ pub struct Context {
 }
 
 /// The name of a column of the result.
+#[derive(Clone)]
 pub(crate) struct Alias {
     pub name: String,
     pub id: NodeId,
     /// Within an expression the name means a field, as the second `day` in `date_trunc('month', day) AS day` does.
     pub yields_to_field: bool,
+    /// What its expression has added to [`Names::mentioned`].
+    pub mentioned: HashSet<Vec<u8>>,
     /// What its expression has added to [`Names::expanded`].
     pub size: usize,
 }
 
-/// What is known about names that can have two meanings.
+impl Alias {
+    /// Whether its expression reads a column that has its name.
+    pub fn reads_own_name(&self) -> bool {
+        self.mentioned.contains(self.name.to_ascii_lowercase().as_bytes())
+    }
+}
+
+/// The names that an item of `FROM` offers.
+#[derive(Clone, Default)]
+pub(crate) struct Relation {
+    /// The name that may precede columns.
+    pub name: Option<String>,
+    /// That is no alias, so it was not chosen to differ from the fields.
+    pub name_can_be_field: bool,
+    /// Those of a subquery. A stored table has none.
+    pub columns: Vec<(String, NodeId)>,
+    /// Any other name is a field of this table.
+    pub table: Option<SourceId>,
+    /// The tables whose `*` is among the columns, as long as no stage lies between.
+    pub stars: Vec<SourceId>,
+    /// It has the `*` of a table without rows, so any other name is null.
+    pub is_blank: bool,
+    /// The columns of `USING`, which without its name mean those of an earlier table.
+    pub shared: Vec<Ident>,
+}
+
+/// What is known about the names of the current `SELECT`.
 #[derive(Default)]
 pub(crate) struct Names {
-    /// The paths of the sample.
-    pub sampled: Vec<Vec<Vec<u8>>>,
-    /// Whether a meaning was chosen by these paths.
-    pub needs_sample: bool,
-    /// The table has no alias, so the qualifier was not chosen to differ from the fields.
-    pub qualifier_can_be_field: bool,
+    pub relations: Vec<Rc<Relation>>,
+    /// The columns that were used, in lower case and without their tables.
+    pub mentioned: HashSet<Vec<u8>>,
     /// Set for `GROUP BY`, `HAVING` and `ORDER BY`.
     pub prefers_aliases: bool,
     /// The aliases that these clauses have used.
     pub preferred: Vec<Ident>,
-    /// The fields that a name was not taken for, each with the warning that is due if a row has it.
-    pub hidden: IndexMap<Field, Warning>,
     /// The number of expressions so far, if aliases were written out.
     pub expanded: usize,
 }
@@ -54,8 +80,14 @@ pub(crate) struct Names {
 pub(crate) struct Lowering {
     pub context: Context,
     pub graph: Graph,
-    /// The name that may precede columns; `None` without a table.
-    pub qualifier: Option<String>,
+    pub sources: Vec<Source>,
+    pub samples: Samples,
+    /// The samples that were missed. If there are any, nothing that was lowered counts.
+    pub missed: IndexSet<KeyRange>,
+    /// Those of the enclosing queries. They only serve to refuse a correlated subquery.
+    pub outer: Vec<Rc<Relation>>,
+    /// The stage of each subquery, by its place in the syntax tree.
+    pub subqueries: HashMap<*const Query, (StageId, Origin)>,
     /// The aliases that the current clause can use.
     pub aliases: Vec<Alias>,
     pub names: Names,

@@ -91,7 +91,7 @@ impl Lowering {
     }
 
     /// The precision in `INTERVAL '90' DAY (3)` only limits the digits of the literal, so it changes no result.
-    pub(super) fn interval(&mut self, interval: &ast::Interval, sign: i64) -> Result<Interval> {
+    pub fn interval(&mut self, interval: &ast::Interval, sign: i64) -> Result<Interval> {
         let ast::Interval {
             value,
             leading_field,

@@ -3,13 +3,13 @@
 #![allow(clippy::unwrap_used)]
 
 use super::table::{Table, WHOLE, fold, shown};
-use crate::cursor::Cursor;
-use crate::{Context, Sample, Statement};
+use crate::Cursor;
+use crate::{Allowance, Context, Samples, Statement};
 use isotherm_plan::batch::{BatchBuilder, ROWS_MAX};
 use isotherm_plan::{Fold, Partial, Plan};
 
 fn cursor_of(sql: &str) -> Cursor {
-    Statement::parse(sql, Context::default()).unwrap().plan(&Sample::default()).unwrap()
+    Table::default().plan(&Statement::parse(sql, Context::default()).unwrap()).unwrap()
 }
 
 fn fees() -> Table {
@@ -25,7 +25,7 @@ fn read(cursor: &mut Cursor, table: &Table, count: usize) -> u8 {
     rows.truncate(count);
     let partial = fold(&Plan::decode(&sent).unwrap(), &rows, usize::MAX).unwrap();
     let partial = Partial::decode(&partial.encode().unwrap(), plan).unwrap();
-    cursor.accept(&span, partial, &|| true).unwrap();
+    cursor.accept(&span, partial, Allowance::default()).unwrap();
     sent[0]
 }
 
@@ -34,7 +34,7 @@ fn result(cursor: &mut Cursor) -> String {
     assert!(cursor.next_read().is_none());
     let rows = cursor.take_rows().unwrap();
     let rows = rows.iter().map(|row| Vec::from_iter(row.iter().map(shown)).join(","));
-    let warnings = cursor.warnings(&Sample::default());
+    let warnings = cursor.warnings(&Samples::default());
     Vec::from_iter(rows.chain(warnings.iter().map(|warning| warning.code.to_owned()))).join("|")
 }
 
@@ -94,6 +94,6 @@ fn full_chunk_answers_heavy_expressions_as_its_rows_do() {
     let (chunk, span, mut totals) = (builder.take(), span.unwrap().clone(), Fold::default());
     assert!(chunk.rows == ROWS_MAX && chunk.suits(plan.weight()));
     totals.add(plan, &chunk).unwrap();
-    cursor.accept(&span, totals.finish(), &|| true).unwrap();
+    cursor.accept(&span, totals.finish(), Allowance::default()).unwrap();
     assert_eq!(result(&mut cursor), table.run(&sql, Context::default(), WHOLE).unwrap());
 }

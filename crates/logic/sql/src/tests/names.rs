@@ -1,7 +1,7 @@
 //! What the sample decides about names.
 
 use super::table::Table;
-use crate::{Context, Statement};
+use crate::{Context, Planning, Samples, Statement};
 
 #[test]
 fn only_ambiguous_statements_are_sampled() {
@@ -15,7 +15,8 @@ fn only_ambiguous_statements_are_sampled() {
         ("SELECT a AS b, b + 1 FROM t", true),
     ] {
         let statement = Statement::parse(sql, Context::default()).expect(sql);
-        assert_eq!(statement.needs_sample(), expected, "{sql}");
+        let planning = statement.plan(&Samples::default()).expect(sql);
+        assert_eq!(matches!(planning, Planning::NeedsSamples(_)), expected, "{sql}");
     }
 }
 

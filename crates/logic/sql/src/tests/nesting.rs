@@ -2,7 +2,7 @@
 
 use super::table::{Table, WHOLE, fold};
 use crate::depth::{DEPTH_MAX, PARSER_DEPTH_MAX, TOKENS_MAX, TOO_DEEP};
-use crate::{Context, Sample, Statement};
+use crate::{Context, Statement};
 use fastrand::Rng;
 use isotherm_fuzz::{nested, on_node_stack};
 use isotherm_plan::expr::{Expr, Op};
@@ -213,7 +213,7 @@ fn json_of_any_depth_is_read_by_the_longest_path() {
 fn deepest_plan_that_a_node_accepts_is_evaluated() {
     on_node_stack(|| {
         let cursor = Statement::parse("SELECT qty FROM t WHERE qty = 2", Context::default())
-            .and_then(|statement| statement.plan(&Sample::default()))
+            .and_then(|statement| Table::default().plan(&statement))
             .expect("valid");
         let ((plan, span), table) = (cursor.next_read().expect("a query"), Table::orders());
         let mut plan = plan.clone();

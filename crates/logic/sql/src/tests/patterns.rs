@@ -1,7 +1,7 @@
 //! `starts_with` and `LIKE … ESCAPE`, for names that contain wildcards.
 
 use super::table::Table;
-use crate::{Context, Sample, Statement};
+use crate::{Context, Statement};
 use isotherm_types::ValueKind;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -18,7 +18,7 @@ fn only_unusual_patterns_need_the_second_format() {
     ] {
         let sql = format!("SELECT sum(_value) FROM t WHERE {condition}");
         let mut cursor = Statement::parse(&sql, Context::default())
-            .and_then(|statement| statement.plan(&Sample::default()))
+            .and_then(|statement| Table::default().plan(&statement))
             .expect(condition);
         assert_eq!(cursor.fall_back(), format == 1, "{condition}");
         let (plan, _) = cursor.next_read().expect("a query");

@@ -1,7 +1,7 @@
 //! Runs statements as a gateway and its nodes do, with everything encoded in between.
 
 use crate::error::Result;
-use crate::{Context, Mode, Sample, Statement, Warning};
+use crate::{Allowance, Context, Cursor, Mode, Planning, Sample, Samples, Statement, Warning};
 use isotherm_plan::value::Value;
 use isotherm_plan::{Fold, Partial, Plan};
 use isotherm_types::{KeyRange, ValueKind};
@@ -87,21 +87,43 @@ impl Table {
         }
     }
 
+    fn add_samples(&self, spans: Vec<KeyRange>, statement: &Statement, samples: &mut Samples) {
+        for span in spans {
+            assert!(statement.spans().contains(&span), "a sample is not authorized");
+            let mut sample = Sample::default();
+            for (key, value, kind) in self.rows(Some(&span)) {
+                sample.add(key.as_bytes(), value, *kind);
+            }
+            samples.insert(span, sample.into());
+        }
+    }
+
+    pub fn plan(&self, statement: &Statement) -> Result<Cursor> {
+        let mut samples = Samples::default();
+        loop {
+            match statement.plan(&samples)? {
+                Planning::Ready(cursor) => return Ok(*cursor),
+                Planning::NeedsSamples(spans) => self.add_samples(spans, statement, &mut samples),
+            }
+        }
+    }
+
     pub fn answer(
         &self,
         sql: &str,
         context: Context,
         (part_rows, batch_rows, message_bytes): Division,
     ) -> Result<Answer> {
-        let (statement, mut sample) = (Statement::parse(sql, context)?, Sample::default());
-        self.rows(statement.span())
-            .iter()
-            .for_each(|(key, value, kind)| sample.add(key.as_bytes(), value, *kind));
-        let (mode, mut cursor) = (statement.mode(), statement.plan(&sample)?);
-        let explained = (mode != Mode::Rows).then(|| cursor.explain());
+        let statement = Statement::parse(sql, context)?;
+        let (mode, mut cursor) = (statement.mode(), self.plan(&statement)?);
+        if mode != Mode::Explain {
+            cursor.begin(Allowance::default())?;
+        }
         while mode != Mode::Explain
             && let Some((plan, span)) = cursor.next_read()
         {
+            let is_authorized = |span| statement.spans().iter().any(|own| own.covers(span));
+            assert!(span.is_none_or(is_authorized), "a read is not authorized");
             let (plan, mut merged) =
                 (Plan::decode(&plan.encode()?).expect("a valid plan"), Partial::default());
             for part in self.rows(span).chunks(part_rows).rev() {
@@ -112,18 +134,21 @@ impl Table {
                     )?;
                 }
             }
-            cursor.accept(&span.cloned().unwrap_or_default(), merged, &|| true)?;
+            cursor.accept(&span.cloned().unwrap_or_default(), merged, Allowance::default())?;
         }
         let (mut columns, mut rows) = (cursor.columns().len(), Vec::new());
         while cursor.has_rows() {
             rows.extend(cursor.take_rows()?);
         }
-        if let Some(lines) = explained {
+        if mode != Mode::Rows {
+            let lines = cursor.explain();
             let lines =
                 lines.iter().map(|(topic, text)| vec![Value::text(topic), Value::text(text)]);
             (columns, rows) = (2, lines.collect());
         }
-        Ok(Answer { columns, rows, warnings: cursor.warnings(&sample) })
+        let mut samples = Samples::default();
+        self.add_samples(cursor.sampled(), &statement, &mut samples);
+        Ok(Answer { columns, rows, warnings: cursor.warnings(&samples) })
     }
 
     /// The rows and then the warnings, separated by `|`.

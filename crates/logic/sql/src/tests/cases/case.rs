@@ -58,9 +58,10 @@ impl Case<'_> {
         let Some(expected) = self.span else { return Ok(()) };
         let statement =
             Statement::parse(&self.sql, self.context.clone()).map_err(|error| error.0)?;
-        let found = statement.span().map_or("none".to_owned(), |span| {
+        let found = statement.spans().into_iter().map(|span| {
             format!("\"{}\" \"{}\"", span.start().escape_ascii(), span.end().escape_ascii())
         });
+        let found = found.reduce(|all, next| format!("{all}, {next}")).unwrap_or("none".to_owned());
         if found == expected { Ok(()) } else { Err(format!("the span is {found}")) }
     }
 }

@@ -1,0 +1,10 @@
+//! Hash joins with small tables, which travel in the plan.
+
+mod classes;
+mod index;
+mod probe;
+mod table;
+
+pub use index::Index;
+pub(crate) use probe::Probe;
+pub use table::{Join, JoinKey, JoinKind};

@@ -1,0 +1,122 @@
+//! Pairs the rows of a batch with their partners.
+//!
+//! That happens in *rounds*, in each of which a row has at most one partner. So a round is a selection of the batch as any other, and no
+//! column is copied.
+
+use super::table::{Join, JoinKind};
+use crate::error::Result;
+use crate::expr::{Evaluation, Expr, ExprId, NO_ROW, Partners};
+use crate::filter::Filter;
+use crate::remarks::{Remark, Remarks};
+use std::ops::Range;
+use std::rc::Rc;
+
+pub(crate) struct Probe<'a> {
+    join: &'a Join,
+    input: Evaluation<'a>,
+    /// What a candidate has to meet.
+    conditions: Vec<ExprId>,
+    /// For each selected row, the places of the candidates that were not tried yet.
+    candidates: Vec<Range<u32>>,
+    /// The positions of the rows that have several.
+    crowded: Vec<u16>,
+    /// For each row of the input, whether an earlier round had a partner for it.
+    were_matched: Vec<bool>,
+}
+
+impl<'a> Probe<'a> {
+    pub fn new(
+        join: &'a Join,
+        mut input: Evaluation<'a>,
+        filter: &mut Filter<'a>,
+        known: &Remarks,
+    ) -> Result<Self> {
+        let (index, rows) = (join.index(), input.rows());
+        let (mut buckets, mut conditions) = (vec![0; rows], Vec::new());
+        for (at, key) in join.keys.iter().enumerate().filter(|_| rows > 0) {
+            let Expr::Call(op, sides) = &input.program.0[key.equality] else {
+                unreachable!("the plan is valid")
+            };
+            filter.review(&mut input, sides[0], known)?;
+            let found = index.keys[at].find(*op, &*input.vector(sides[0])?, rows);
+            conditions.extend(found.is_uncertain.then_some(key.equality));
+            filter.remarks.extend(found.doubts.into_iter().map(|(at, (topic, value))| {
+                (input.row(at), Remark { subject: key.equality, topic, value })
+            }));
+            index.narrow(at, &mut buckets, found.classes);
+        }
+        conditions.extend(join.on);
+        let candidates = Vec::from_iter(buckets.into_iter().map(|bucket| index.places(bucket)));
+        let crowded = if index.fan_out() > 1 { (0..rows as u16).collect() } else { Vec::new() };
+        let were_matched = vec![false; input.input.rows()];
+        Ok(Self { join, input, conditions, candidates, crowded, were_matched })
+    }
+
+    /// The rows of a round, or `None` if only the [last](Self::last_round) is left.
+    pub fn next_round(
+        &mut self,
+        filter: &mut Filter<'a>,
+        known: &mut Remarks,
+    ) -> Result<Option<Evaluation<'a>>> {
+        self.crowded.retain(|at| self.candidates[usize::from(*at)].len() > 1);
+        if self.crowded.is_empty() {
+            return Ok(None);
+        }
+        let mut round = self.pair(self.crowded.clone(), filter, known)?;
+        if self.join.kind == JoinKind::Left {
+            (0..round.rows()).for_each(|at| self.were_matched[round.row(at)] = true);
+        }
+        self.join.filter.iter().try_for_each(|id| filter.apply(&mut round, *id, known))?;
+        Ok(Some(round))
+    }
+
+    /// Of a left join, it also has the rows that have found no partner.
+    pub fn last_round(
+        mut self,
+        filter: &mut Filter<'a>,
+        known: &mut Remarks,
+    ) -> Result<Evaluation<'a>> {
+        let all = 0..self.input.rows() as u16;
+        let open = all.clone().filter(|at| !self.candidates[usize::from(*at)].is_empty());
+        let mut round = self.pair(open.collect(), filter, known)?;
+        if self.join.kind == JoinKind::Left && round.rows() < all.len() {
+            let tried = &round.partners[self.input.partners.len()].rows;
+            let mut rows = vec![NO_ROW; tried.len()];
+            (0..round.rows()).map(|at| round.row(at)).for_each(|row| rows[row] = tried[row]);
+            let stays = |row: usize| rows[row] != NO_ROW || !self.were_matched[row];
+            let kept = all.filter(|at| stays(self.input.row(usize::from(*at)))).collect();
+            round = self.with_partners(kept, rows);
+        }
+        self.join.filter.iter().try_for_each(|id| filter.apply(&mut round, *id, known))?;
+        Ok(round)
+    }
+
+    /// Those of the rows at `positions` whose next candidate is a partner.
+    fn pair(
+        &mut self,
+        positions: Vec<u16>,
+        filter: &mut Filter<'a>,
+        known: &mut Remarks,
+    ) -> Result<Evaluation<'a>> {
+        let (index, mut rows) = (self.join.index(), vec![NO_ROW; self.were_matched.len()]);
+        for at in positions.iter().map(|at| usize::from(*at)) {
+            rows[self.input.row(at)] =
+                self.candidates[at].next().map_or(NO_ROW, |own| index.row(own));
+        }
+        filter.pairs += positions.len();
+        let mut round = self.with_partners(positions, rows);
+        self.conditions.iter().try_for_each(|id| filter.apply(&mut round, *id, known))?;
+        if self.join.kind == JoinKind::Right {
+            let rows = &round.partners[self.input.partners.len()].rows;
+            (0..round.rows()).for_each(|at| known.note_match(rows[round.row(at)] as usize));
+        }
+        Ok(round)
+    }
+
+    fn with_partners(&self, positions: Vec<u16>, rows: Vec<u32>) -> Evaluation<'a> {
+        let mut round = self.input.clone();
+        round.retain(positions);
+        round.partners.push(Rc::new(Partners { columns: &self.join.columns, rows }));
+        round
+    }
+}

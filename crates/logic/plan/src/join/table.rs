@@ -1,0 +1,97 @@
+//! A join, as a plan describes it.
+
+use super::index::Index;
+use crate::error::{Result, require};
+use crate::expr::{Comparison, Dictionary, Expr, ExprId, NO_ROW, Program};
+use crate::remarks::Remarks;
+use serde::{Deserialize, Serialize};
+use std::sync::{Arc, OnceLock};
+
+/// What becomes of rows without a partner.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JoinKind {
+    /// They are left out.
+    Inner,
+    /// Those of the input are kept.
+    Left,
+    /// Those of the table are kept. Only the coordinator can [add them](crate::Fold::of_unmatched), after it has all partials.
+    Right,
+}
+
+/// An equality by which partners are found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinKey {
+    /// A comparison by `=`, whose first argument does not read the table.
+    pub equality: ExprId,
+    /// The column that is its second argument.
+    pub column: usize,
+}
+
+/// Pairs each row with its partners in a table.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Join {
+    /// Only the first join of a plan can be [`JoinKind::Right`].
+    pub kind: JoinKind,
+    /// What a partner has to meet beside the keys.
+    pub on: Option<ExprId>,
+    /// Only rows for which this is true go on, whether they have a partner or not.
+    pub filter: Option<ExprId>,
+    /// Without any, every row of the table is tried.
+    pub(super) keys: Vec<JoinKey>,
+    pub(super) columns: Vec<Dictionary>,
+    rows: usize,
+    #[serde(skip)]
+    index: Arc<OnceLock<Index>>,
+}
+
+impl Join {
+    /// A join with a table of so many `rows`.
+    pub fn new(kind: JoinKind, keys: Vec<JoinKey>, columns: Vec<Dictionary>, rows: usize) -> Self {
+        Self { kind, on: None, filter: None, keys, columns, rows, index: Arc::default() }
+    }
+
+    pub(crate) fn index(&self) -> &Index {
+        self.index.get_or_init(|| Index::of(self.key_columns(), self.rows))
+    }
+
+    fn key_columns(&self) -> impl Iterator<Item = &Dictionary> {
+        self.keys.iter().map(|key| &self.columns[key.column])
+    }
+
+    /// Memory in bytes, with the index.
+    pub fn size_bytes(&self) -> usize {
+        self.columns.iter().map(Dictionary::size_bytes).sum::<usize>()
+            + Index::size_bytes(self.key_columns(), self.rows)
+    }
+
+    /// The join that pairs any row with all rows that have not found a partner.
+    pub(crate) fn of_unmatched(&self, remarks: &Remarks) -> Self {
+        let rows = Vec::from_iter((0..self.rows).filter(|row| !remarks.is_matched(*row)));
+        let part = |column: &Dictionary| Dictionary::of(rows.iter().map(|row| column.get(*row)));
+        let columns = self.columns.iter().map(part).collect();
+        Self { filter: self.filter, ..Self::new(JoinKind::Inner, Vec::new(), columns, rows.len()) }
+    }
+
+    pub(crate) fn validate(&self, program: &Program) -> Result<()> {
+        let is_key = |key: &JoinKey| {
+            key.column < self.columns.len()
+                && matches!(program.0.get(key.equality), Some(Expr::Call(op, _)) if op.comparison() == Some(Comparison::Equal))
+        };
+        require(
+            self.keys.iter().all(is_key)
+                && self.rows < NO_ROW as usize
+                && self.columns.iter().all(|column| column.codes().len() == self.rows)
+                && self.on.iter().chain(&self.filter).all(|id| *id < program.0.len()),
+            "an unusable join",
+        )
+    }
+}
+
+impl PartialEq for Join {
+    fn eq(&self, other: &Self) -> bool {
+        (self.kind, self.on, self.filter, self.rows, &self.keys, &self.columns)
+            == (other.kind, other.on, other.filter, other.rows, &other.keys, &other.columns)
+    }
+}
+
+impl Eq for Join {}

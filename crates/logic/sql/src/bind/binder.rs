@@ -1,0 +1,156 @@
+//! Binds a query and its subqueries, and collects their stages.
+
+use crate::depth::{DEPTH_MAX, TOKENS_MAX, TOO_DEEP};
+use crate::error::{Result, excerpt, refuse};
+use crate::graph::{Node, NodeId, SourceId, Sources, StageId};
+use crate::lower::Lowering;
+use crate::span::Keys;
+use crate::stages::{Block, Source, Stage, Stages, Work};
+use crate::syntax::{Select, Subquery, Usage};
+use isotherm_plan::value::Value;
+use std::collections::HashMap;
+use std::mem::take;
+
+/// Each query of `WITH` can double the expressions of the one before it, by reading it twice.
+const EXPANDED_MAX: usize = 16 * TOKENS_MAX;
+
+#[derive(Default)]
+pub(crate) struct Binder<'a> {
+    pub lowering: Lowering,
+    pub(super) tables: &'a [Keys],
+    stages: Vec<Stage>,
+    /// The queries that have become stages, so that each runs once.
+    pub(super) known: HashMap<*const Select<'a>, (StageId, Bound)>,
+    pub(super) depth: usize,
+    expanded: usize,
+}
+
+/// A query whose names are resolved.
+#[derive(Clone, Default)]
+pub(super) struct Bound {
+    pub block: Block,
+    pub names: Vec<String>,
+    /// See [`Relation`](crate::lower::Relation) for these.
+    pub stars: Vec<SourceId>,
+    pub is_blank: bool,
+}
+
+impl<'a> Binder<'a> {
+    /// `tables` has the authorized keys of each mention of a table.
+    pub fn new(lowering: Lowering, tables: &'a [Keys]) -> Self {
+        Self { lowering, tables, ..Self::default() }
+    }
+
+    pub fn statement(&mut self, select: &Select<'a>) -> Result<Stages> {
+        let bound = self.select(select)?;
+        self.stage_of("the result", &bound);
+        let Lowering { graph, sources, context, empty_is_value, warnings, .. } = &mut self.lowering;
+        Ok(Stages {
+            graph: take(graph),
+            sources: take(sources),
+            list: take(&mut self.stages),
+            columns: bound.names,
+            namespace: context.namespace.clone(),
+            empty_is_value: *empty_is_value,
+            warnings: take(warnings),
+        })
+    }
+
+    pub(super) fn select(&mut self, select: &Select<'a>) -> Result<Bound> {
+        if self.depth > DEPTH_MAX {
+            return refuse(TOO_DEEP);
+        }
+        if self.expanded > EXPANDED_MAX {
+            return refuse("the statement is too long with WITH written out: simplify it");
+        }
+        let enclosing = (take(&mut self.lowering.names), take(&mut self.lowering.aliases));
+        self.depth += 1;
+        let bound = self.tables_of(select).and_then(|block| self.clauses(select, block))?;
+        self.depth -= 1;
+        self.expanded += self.lowering.names.expanded + bound.names.len();
+        (self.lowering.names, self.lowering.aliases) = enclosing;
+        Ok(bound)
+    }
+
+    pub(super) fn subqueries(&mut self, all: &[Subquery<'a>]) -> Result<()> {
+        for (at, Subquery { query, usage, select }) in all.iter().enumerate() {
+            // `GROUP BY` has to recognize an expression that it repeats.
+            let twin =
+                all[..=at].iter().find(|other| other.usage == *usage && other.query == *query);
+            let known =
+                twin.and_then(|twin| self.lowering.subqueries.get(&std::ptr::from_ref(twin.query)));
+            if let Some(&known) = known {
+                self.lowering.subqueries.insert(*query, known);
+                continue;
+            }
+            let mut bound = self.select(select)?;
+            let (name, block) = (format!("the subquery ({})", excerpt(query)), &mut bound.block);
+            match usage {
+                Usage::Exists => {
+                    // With `DISTINCT` and `OFFSET`, the other columns decide whether a row is left.
+                    block.outputs.retain(|_| block.is_distinct);
+                    block.outputs.insert(0, self.lowering.graph.literal(Value::Bool(true)));
+                    (block.limit, bound.stars) =
+                        (Some(block.limit.unwrap_or(1).min(1)), Vec::new());
+                }
+                _ if block.outputs.len() != 1 => {
+                    return refuse(format!(
+                        "{name} has {} columns: select one, or join it in FROM",
+                        block.outputs.len()
+                    ));
+                }
+                // The second row is an error.
+                Usage::Value => block.limit = Some(block.limit.unwrap_or(2).min(2)),
+                Usage::In if block.is_plain() => block.keys = Some(block.outputs.clone()),
+                Usage::In => {}
+            }
+            let origin = self.lowering.graph.origin(block.outputs[0]);
+            let stage = self.stage_of(&name, &bound);
+            self.lowering.subqueries.insert(*query, (stage, origin));
+        }
+        Ok(())
+    }
+
+    pub(super) fn source(&mut self, source: Source) -> Result<SourceId> {
+        if self.lowering.sources.len() == Sources::BITS as usize {
+            return refuse(format!(
+                "the statement reads more than {} tables and subqueries: divide it",
+                Sources::BITS
+            ));
+        }
+        self.lowering.sources.push(source);
+        Ok(self.lowering.sources.len() - 1)
+    }
+
+    pub(super) fn stage(&mut self, name: &str, work: Work) -> StageId {
+        self.stages.push(Stage { name: name.to_owned(), work });
+        self.stages.len() - 1
+    }
+
+    pub(super) fn stage_of(&mut self, name: &str, bound: &Bound) -> StageId {
+        for table in &bound.stars {
+            let columns = self.lowering.sample(*table).columns();
+            self.lowering.scan(*table).starred = columns.into_iter().map(|own| own.1).collect();
+        }
+        self.stage(name, Work::Select(bound.block.clone().into()))
+    }
+
+    /// All rows of a stage. Each was computed by one of these lists of `outputs`.
+    pub(super) fn rows_of(&mut self, stage: StageId, outputs: &[&[NodeId]]) -> Result<Block> {
+        let (source, graph) = (self.source(Source::Stage(stage))?, &mut self.lowering.graph);
+        let column = |at| {
+            let origin = graph.common_origin(outputs.iter().map(|all| all[at]));
+            graph.add(Node::Column(source, at, origin))
+        };
+        Ok(Block::of(source, (0..outputs[0].len()).map(column).collect()))
+    }
+
+    /// Reads the result of a query that has become a stage.
+    pub(super) fn result_of(&mut self, stage: StageId, query: Bound) -> Result<Bound> {
+        Ok(Bound {
+            block: self.rows_of(stage, &[&query.block.outputs])?,
+            stars: Vec::new(),
+            ..query
+        })
+    }
+}

@@ -1,0 +1,216 @@
+//! The clauses of a `SELECT` that use its tables.
+
+use super::binder::{Binder, Bound};
+use crate::error::{Result, excerpt, refuse, unsupported};
+use crate::graph::NodeId;
+use crate::lower::{Alias, Lowering, is_called};
+use crate::stages::Block;
+use crate::syntax::{FromItem, Item, Select, Table, Term};
+use isotherm_plan::expr::Op;
+use isotherm_types::limits::{SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX, cut_to};
+use sqlparser::ast::{Expr, Ident};
+use std::mem::take;
+
+impl<'a> Binder<'a> {
+    /// `block` has the tables.
+    pub(super) fn clauses(&mut self, select: &Select<'a>, mut block: Block) -> Result<Bound> {
+        let lowering = &mut self.lowering;
+        block.offset = select.offset.map_or(Ok(0), |offset| lowering.count(offset, "OFFSET"))?;
+        block.limit = select.limit.map(|limit| lowering.count(limit, "LIMIT")).transpose()?;
+        // Programs read such a result by names like `t.price`.
+        let keeps_paths = self.depth == 1
+            && matches!(select.from[..], [FromItem { table: Table::Stored(_), .. }]);
+        let mut bound = Bound { block, ..Bound::default() };
+        bound.add_outputs(select, lowering, keeps_paths)?;
+
+        // `WHERE` can use the aliases that have a value for each row.
+        let aliases = lowering.aliases.clone();
+        lowering.aliases.retain(|alias| !lowering.graph.has_aggregate(alias.id));
+        bound.block.conditions.extend(self.conditions(select.condition)?);
+        self.lowering.aliases = aliases;
+
+        bound.group_and_order(select, &mut self.lowering)?;
+        bound.drop_duplicates(select, &self.lowering)?;
+        Ok(bound)
+    }
+}
+
+impl Bound {
+    /// The columns of the result. Their aliases can be used from then on.
+    fn add_outputs(
+        &mut self,
+        select: &Select<'_>,
+        lowering: &mut Lowering,
+        keeps_paths: bool,
+    ) -> Result<()> {
+        for item in &select.items {
+            match *item {
+                Item::Star(table) => self.add_star(table, lowering)?,
+                Item::Expr(expr, alias) => {
+                    let before = lowering.names.expanded;
+                    lowering.names.mentioned.clear();
+                    let id = lowering.labelled(expr)?;
+                    let name = match (alias, expr) {
+                        (Some(name), _) | (None, Expr::Identifier(name)) => name.value.clone(),
+                        (None, Expr::CompoundIdentifier(path)) if !keeps_paths => {
+                            path[path.len() - 1].value.clone()
+                        }
+                        _ => expr.to_string(),
+                    };
+                    if alias.is_some() {
+                        let (size, mentioned) =
+                            (lowering.names.expanded - before, take(&mut lowering.names.mentioned));
+                        let mut alias = Alias {
+                            name: name.clone(),
+                            id,
+                            yields_to_field: false,
+                            mentioned,
+                            size,
+                        };
+                        alias.yields_to_field =
+                            !lowering.graph.has_aggregate(id) && alias.reads_own_name();
+                        lowering.aliases.push(alias);
+                    }
+                    self.names.push(name);
+                    self.block.outputs.push(id);
+                }
+            }
+            if self.names.len() > SQL_COLUMNS_MAX {
+                return refuse(format!(
+                    "the result has more than {SQL_COLUMNS_MAX} columns: select fewer"
+                ));
+            }
+        }
+        self.names.iter_mut().for_each(|name| cut_to(name, SQL_NAME_BYTES_MAX));
+        Ok(())
+    }
+
+    fn add_star(&mut self, table: Option<&Ident>, lowering: &mut Lowering) -> Result<()> {
+        let mut relations = lowering.names.relations.clone();
+        if let Some(table) = table {
+            relations.retain(|one| {
+                one.name.as_ref().is_some_and(|name| name.eq_ignore_ascii_case(&table.value))
+            });
+            if relations.is_empty() {
+                return unsupported(format_args!("{table}.*, which names no table of FROM,"));
+            }
+        } else if relations.is_empty() {
+            return refuse("* needs a table: add FROM");
+        }
+        for relation in relations {
+            for (name, id) in lowering.star(&relation) {
+                if table.is_some() || !relation.shared.iter().any(|own| is_called(own, &name)) {
+                    self.block.outputs.push(lowering.label(id, &name));
+                    self.names.push(name);
+                }
+            }
+            self.is_blank |= relation.is_blank
+                || relation.table.is_some_and(|table| lowering.sample(table).rows() == 0);
+            self.stars.extend(&relation.stars);
+        }
+        Ok(())
+    }
+
+    fn group_and_order(&mut self, select: &Select<'_>, lowering: &mut Lowering) -> Result<()> {
+        lowering.names.prefers_aliases = true;
+        self.block.having = select.having.map(|having| lowering.labelled(having)).transpose()?;
+        let in_having = take(&mut lowering.names.preferred);
+        for (term, direction) in &select.order_by {
+            let ids = self.term(term, lowering, "ORDER BY")?;
+            self.block.order.extend(ids.into_iter().map(|id| (id, *direction)));
+        }
+        // In `ORDER BY` the standard prefers the alias too.
+        lowering.names.preferred.clear();
+        // In `sum(x) AS x … GROUP BY x`, only the field can be meant.
+        lowering
+            .aliases
+            .retain(|alias| !(lowering.graph.has_aggregate(alias.id) && alias.reads_own_name()));
+        let mut keys = Vec::new();
+        for term in &select.group_by {
+            let ids = self.term(term, lowering, "GROUP BY")?;
+            let is_key = |id: &NodeId| {
+                !matches!(term, Term::All)
+                    || !(lowering.graph.has_aggregate(*id)
+                        || lowering.graph.constant(*id).is_some())
+            };
+            keys.extend(ids.into_iter().filter(is_key));
+        }
+        let mut ambiguous = take(&mut lowering.names.preferred);
+        // `HAVING` could mean a field only if the rows are grouped by it.
+        ambiguous.extend(in_having.into_iter().filter(|name| lowering.is_field_among(name, &keys)));
+        for name in &ambiguous {
+            lowering.hide_field(name);
+        }
+        let (block, graph) = (&mut self.block, &mut lowering.graph);
+        block.aliases.extend(
+            lowering
+                .aliases
+                .iter()
+                .filter(|alias| !alias.yields_to_field)
+                .map(|alias| alias.name.clone()),
+        );
+        let ordered = block.order.iter().map(|(id, _)| id);
+        let has_aggregate = block.outputs.iter().chain(ordered).any(|id| graph.has_aggregate(*id));
+        if block.inputs.is_empty() {
+            // The one group of no rows is the one row of the result.
+            let conditions =
+                Vec::from_iter(block.conditions.drain(..).map(|part| part.id).chain(block.having));
+            (block.keys, block.having) = (Some(Vec::new()), Some(graph.call(Op::And, &conditions)));
+        } else if has_aggregate || block.having.is_some() || !keys.is_empty() {
+            block.keys = Some(keys);
+        } else if !select.group_by.is_empty() {
+            block.keys = Some(block.outputs.clone());
+        }
+        Ok(())
+    }
+
+    fn drop_duplicates(&mut self, select: &Select<'_>, lowering: &Lowering) -> Result<()> {
+        let Block { outputs, order, keys, is_distinct, .. } = &mut self.block;
+        if select.is_distinct {
+            if order.iter().any(|(id, _)| lowering.graph.position(outputs, *id).is_none()) {
+                return refuse("with DISTINCT, ORDER BY can only use columns of the result");
+            }
+            *is_distinct = true;
+            keys.get_or_insert_with(|| outputs.clone());
+        }
+        Ok(())
+    }
+
+    fn term(&self, term: &Term<'_>, lowering: &mut Lowering, clause: &str) -> Result<Vec<NodeId>> {
+        let Term::Expr(expr) = term else { return Ok(self.block.outputs.clone()) };
+        let mut expr = &**expr;
+        while let Expr::Nested(inner) = expr {
+            expr = inner;
+        }
+        if let Expr::Identifier(name) = expr
+            && let Some(&Alias { id, .. }) = lowering.alias(name)?
+        {
+            if !lowering.is_field_among(name, &[id]) {
+                lowering.names.preferred.push(name.clone());
+            }
+            return Ok(vec![id]);
+        }
+        // Of several tables with such a column, the selected one is meant.
+        if let (Expr::Identifier(name), [_, _, ..]) = (expr, &lowering.names.relations[..])
+            && let [at] =
+                Vec::from_iter((0..self.names.len()).filter(|at| is_called(name, &self.names[*at])))
+                    [..]
+            && lowering.is_field_among(name, &self.block.outputs[at..=at])
+        {
+            return Ok(vec![self.block.outputs[at]]);
+        }
+        let unsigned = if let Expr::UnaryOp { expr, .. } = expr { expr } else { expr };
+        if !matches!(unsigned, Expr::Value(_)) {
+            return Ok(vec![lowering.labelled(expr)?]);
+        }
+        let position = expr.to_string().parse::<usize>().ok();
+        match position.and_then(|position| self.block.outputs.get(position.checked_sub(1)?)) {
+            Some(id) => Ok(vec![*id]),
+            None => refuse(format!(
+                "{clause} {} names no column: write a name without single quotes, or a position from 1 to {}",
+                excerpt(expr),
+                self.block.outputs.len()
+            )),
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! `VALUES` and `generate_series`.
+
+use super::binder::{Binder, Bound};
+use crate::error::{Result, refuse};
+use crate::graph::NodeId;
+use crate::stages::{Block, Work};
+use isotherm_plan::expr::Op;
+use sqlparser::ast::Expr;
+
+impl Binder<'_> {
+    pub(super) fn values(&mut self, rows: &[&[Expr]]) -> Result<Bound> {
+        let width = rows.first().map_or(0, |row| row.len());
+        if width == 0 || rows.iter().any(|row| row.len() != width) {
+            return refuse("all rows of VALUES need the same number of values, and at least one");
+        }
+        let lower = |row: &&[Expr]| row.iter().map(|expr| self.lowering.labelled(expr)).collect();
+        let rows: Vec<Vec<NodeId>> = rows.iter().map(lower).collect::<Result<_>>()?;
+        let stage = self.stage("VALUES", Work::Values(rows.clone()));
+        let block = self.rows_of(stage, &Vec::from_iter(rows.iter().map(Vec::as_slice)))?;
+        let names = (1..=width).map(|number| format!("column{number}")).collect();
+        Ok(Bound { block, names, ..Bound::default() })
+    }
+
+    pub(super) fn series(&mut self, written: &[&Expr]) -> Result<Block> {
+        let lowering = &mut self.lowering;
+        let mut arguments = vec![lowering.labelled(written[0])?, lowering.labelled(written[1])?];
+        let step = match written.get(2) {
+            Some(Expr::Interval(interval)) => Op::Shift(lowering.interval(interval, 1)?),
+            number => {
+                let one = lowering.graph.literal(1);
+                arguments.push(number.map_or(Ok(one), |number| lowering.labelled(number))?);
+                Op::Add
+            }
+        };
+        let second = lowering.graph.call(step, &[&arguments[..1], &arguments[2..]].concat());
+        let stage = self.stage("generate_series", Work::Series { arguments, step });
+        self.rows_of(stage, &[&[second]])
+    }
+}

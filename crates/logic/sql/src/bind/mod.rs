@@ -1,0 +1,14 @@
+//! From the syntax of queries to stages.
+//!
+//! A subquery that only selects, filters and joins is merged into the query that reads it, so that the leaders still aggregate. Any
+//! other becomes a stage.
+
+mod binder;
+mod clauses;
+mod from;
+mod generated;
+mod spans;
+mod union;
+
+pub(crate) use binder::Binder;
+pub(crate) use spans::spans;

@@ -1,0 +1,31 @@
+//! What a statement may take of its coordinator.
+
+use isotherm_plan::sink::MEMORY_MAX;
+use isotherm_plan::{PlanError, Result};
+
+/// Is asked at short intervals while a [`Cursor`](crate::Cursor) works.
+#[derive(Clone, Copy)]
+pub struct Allowance<'a> {
+    /// Most memory of the statement, in bytes.
+    pub bytes_max: usize,
+    /// Whether the statement may go on, and hold so many bytes in all. If not, the cursor fails, and is of no further use.
+    pub admits: &'a dyn Fn(usize) -> bool,
+}
+
+impl Default for Allowance<'_> {
+    fn default() -> Self {
+        Self { bytes_max: MEMORY_MAX, admits: &|_| true }
+    }
+}
+
+impl Allowance<'_> {
+    pub(super) fn check(&self, bytes: usize) -> Result<()> {
+        if bytes > self.bytes_max.max(MEMORY_MAX) {
+            return Err(PlanError::Limit(
+                "the rows of the subqueries, joins and windows take more memory than a query may on this node: group or filter them \
+                 first, select fewer columns, or give the nodes more memory",
+            ));
+        }
+        if (self.admits)(bytes) { Ok(()) } else { Err(PlanError::Limit("the query was cancelled")) }
+    }
+}

@@ -1,0 +1,260 @@
+//! A running statement.
+
+use super::allowance::Allowance;
+use super::explain;
+use super::gather::Gather;
+use super::run::Run;
+use super::workspace::{Rows, Workspace};
+use crate::depth::on_own_stack;
+use crate::error::Result;
+use crate::graph::Node;
+use crate::layout::{Layout, Probed};
+use crate::planner::plan;
+use crate::sample::Samples;
+use crate::stages::{Source, Stages, Work};
+use crate::warning::Warning;
+use indexmap::IndexSet;
+use isotherm_plan::join::Join;
+use isotherm_plan::value::Value;
+use isotherm_plan::{Partial, Plan};
+use isotherm_types::KeyRange;
+use isotherm_types::limits::{SQL_PAGE_BYTES, SQL_WARNINGS_MAX};
+
+/// The state of a statement. Until it [is done](Self::is_done), the caller [takes its rows](Self::take_rows), or else
+/// [answers](Self::accept) its [next read](Self::next_read), or else lets it [begin](Self::begin).
+pub struct Cursor {
+    space: Workspace,
+    state: State,
+}
+
+#[derive(Default)]
+enum State {
+    /// The next stage has not begun.
+    #[default]
+    Between,
+    Gathering(Box<Gather>),
+    /// With what it has given so far, unless it is the last stage.
+    Running(Box<Run>, Rows),
+    /// The rows of a statement that is no query.
+    Listing(Vec<Vec<Value>>),
+}
+
+impl Cursor {
+    pub(crate) fn of_stages(stages: Stages) -> Result<Self> {
+        let mut this =
+            Self { space: Workspace { stages, ..Workspace::default() }, state: State::Between };
+        if this.is_one_plan() { this.advance(Allowance::default()) } else { this.rehearse() }?;
+        Ok(this)
+    }
+
+    pub(crate) fn of_list(columns: &[&str], rows: Vec<Vec<Value>>, warnings: Vec<Warning>) -> Self {
+        let columns = columns.iter().map(|name| (*name).to_owned()).collect();
+        let stages = Stages { columns, warnings, ..Stages::default() };
+        Self { space: Workspace { stages, ..Workspace::default() }, state: State::Listing(rows) }
+    }
+
+    fn is_one_plan(&self) -> bool {
+        self.space.stages.list.len() == 1
+            && matches!(self.space.stages.sources[..], [] | [Source::Table(_)])
+    }
+
+    /// Plans all stages over no rows, so that a mistake in the last is reported before the first reads anything.
+    fn rehearse(&mut self) -> Result<()> {
+        for stage in 0..self.space.stages.list.len() {
+            let Work::Select(block) = self.space.work_of(stage, Allowance::default())? else {
+                continue;
+            };
+            let graph = &mut self.space.stages.graph;
+            let (mut leaves, mut conditions) =
+                (graph.leaves(&block.roots()), block.conditions.clone());
+            for input in &block.inputs {
+                leaves.push(graph.add(Node::Position(input.source)));
+                conditions.extend(input.on.iter().flatten().cloned());
+            }
+            let probed = Probed::Kept(leaves.into_iter().map(|id| (id, 0)).collect());
+            plan(
+                &mut self.space.stages,
+                &block,
+                Layout { probed, conditions, lookups: Vec::new() },
+            )?;
+        }
+        Ok(())
+    }
+
+    /// The names of the columns.
+    pub fn columns(&self) -> &[String] {
+        &self.space.stages.columns
+    }
+
+    fn run(&self) -> Option<&Run> {
+        match &self.state {
+            State::Gathering(gather) => gather.reading(),
+            State::Running(run, _) => Some(run),
+            State::Between | State::Listing(_) => None,
+        }
+    }
+
+    fn run_mut(&mut self) -> Option<&mut Run> {
+        match &mut self.state {
+            State::Gathering(gather) => gather.reading_mut(),
+            State::Running(run, _) => Some(run),
+            State::Between | State::Listing(_) => None,
+        }
+    }
+
+    /// Whether the rows of its current plan are those of the result.
+    fn is_returning(&self) -> bool {
+        matches!(self.state, State::Running(..))
+            && self.space.results.len() + 1 == self.space.stages.list.len()
+    }
+
+    /// Whether all rows were taken.
+    pub fn is_done(&self) -> bool {
+        !matches!(self.state, State::Between) && self.next_read().is_none() && !self.has_rows()
+    }
+
+    /// Does the work before the first read or the first rows, unless that was done. It can take long.
+    pub fn begin(&mut self, allowance: Allowance<'_>) -> Result<()> {
+        match self.state {
+            State::Between => on_own_stack(|| self.advance(allowance)),
+            _ => Ok(()),
+        }
+    }
+
+    /// The plan to run next, and its keys, if there are any. For a [page](isotherm_plan::Sink::Page), any beginning of them is enough.
+    pub fn next_read(&self) -> Option<(&Plan, Option<&KeyRange>)> {
+        self.run()?.next_read()
+    }
+
+    /// After a node has refused the plan as too new, goes on with one for older nodes. Returns whether there is one.
+    pub fn fall_back(&mut self) -> bool {
+        self.run_mut().is_some_and(Run::fall_back)
+    }
+
+    /// How often the result of the next read exists while [`Self::accept`] makes rows of it.
+    pub fn copies(&self) -> usize {
+        self.run().map_or(1, Run::copies)
+    }
+
+    /// Takes the result of that plan over the keys `read`, and goes on to the next read or the next rows. It can take long.
+    pub fn accept(
+        &mut self,
+        read: &KeyRange,
+        partial: Partial,
+        allowance: Allowance<'_>,
+    ) -> Result<()> {
+        let bytes = self.size_bytes() + self.copies() * partial.size_bytes();
+        let Some(run) = self.run_mut() else { return Ok(()) };
+        run.accept(read, partial, &|| (allowance.admits)(bytes))?;
+        if self.is_returning() { Ok(()) } else { on_own_stack(|| self.advance(allowance)) }
+    }
+
+    fn advance(&mut self, allowance: Allowance<'_>) -> Result<()> {
+        while !self.is_returning() {
+            match &mut self.state {
+                State::Between => self.state = self.begin_stage(allowance)?,
+                State::Gathering(gather) => match gather.advance(&mut self.space, allowance)? {
+                    Some(run) => self.state = State::Running(run.into(), Rows::default()),
+                    None => break,
+                },
+                State::Running(run, rows) => {
+                    self.space.collect(run, rows, allowance)?;
+                    if run.next_read().is_some() {
+                        break;
+                    }
+                    if let State::Running(run, rows) = std::mem::take(&mut self.state) {
+                        self.space.retire(*run);
+                        self.space.end_stage(rows);
+                    }
+                }
+                State::Listing(_) => break,
+            }
+        }
+        // The last plan has a copy of all that it needs.
+        if let Some(run) = self.run().filter(|_| self.is_returning()) {
+            self.space.bytes = run.planned.plan.joins.iter().map(Join::size_bytes).sum();
+            self.space.results.fill(Default::default());
+        }
+        Ok(())
+    }
+
+    fn begin_stage(&mut self, allowance: Allowance<'_>) -> Result<State> {
+        let space = &mut self.space;
+        let rows = match space.work_of(space.results.len(), allowance)? {
+            Work::Select(block) if block.inputs.is_empty() => {
+                let run = Run::new(plan(&mut space.stages, &block, Layout::default())?);
+                return Ok(State::Running(run.into(), Rows::default()));
+            }
+            Work::Select(block) => return Ok(State::Gathering(Gather::new(*block, space).into())),
+            Work::UnionAll(stages) => space.union_all(&stages, allowance)?,
+            Work::Values(rows) => space.values(rows, allowance)?,
+            Work::Series { arguments, step } => space.series(arguments, step, allowance)?,
+        };
+        space.end_stage(rows);
+        Ok(State::Between)
+    }
+
+    /// Memory of what it keeps of earlier reads, in bytes.
+    pub fn size_bytes(&self) -> usize {
+        self.space.size_bytes() + self.run().map_or(0, Run::size_bytes)
+    }
+
+    /// Whether [`Self::take_rows`] has any.
+    pub fn has_rows(&self) -> bool {
+        match &self.state {
+            State::Listing(rows) => !rows.is_empty(),
+            _ => self.is_returning() && self.run().is_some_and(Run::has_rows),
+        }
+    }
+
+    /// As many of the next rows as fit into a message. No value in them is [`Value::Invalid`].
+    pub fn take_rows(&mut self) -> Result<Vec<Vec<Value>>> {
+        match (self.is_returning(), &mut self.state) {
+            (true, State::Running(run, _)) => run.take_rows(),
+            (_, State::Listing(rows)) => {
+                let mut bytes = 0;
+                let fills = |row: &Vec<Value>| {
+                    bytes +=
+                        size_of_val(&row[..]) + row.iter().map(Value::heap_bytes).sum::<usize>();
+                    bytes >= SQL_PAGE_BYTES
+                };
+                let end = rows.iter().position(fills).map_or(rows.len(), |last| last + 1);
+                Ok(rows.drain(..end).collect())
+            }
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    fn runs(&self) -> impl Iterator<Item = &Run> {
+        self.space.ended.iter().chain(self.run())
+    }
+
+    /// The spans whose samples [`Self::warnings`] looks at.
+    pub fn sampled(&self) -> Vec<KeyRange> {
+        IndexSet::<&KeyRange>::from_iter(self.runs().flat_map(Run::sampled))
+            .into_iter()
+            .cloned()
+            .collect()
+    }
+
+    /// The warnings, after the last row was taken.
+    pub fn warnings(&self, samples: &Samples) -> Vec<Warning> {
+        let absences = self.runs().flat_map(|run| run.absences(samples));
+        let of_values = self.runs().flat_map(|run| run.warnings(samples));
+        let mut warnings = Vec::new();
+        for new in absences.chain(self.space.stages.warnings.clone()).chain(of_values) {
+            if warnings.len() < SQL_WARNINGS_MAX && !warnings.contains(&new) {
+                warnings.push(new);
+            }
+        }
+        warnings
+    }
+
+    /// The plan or the stages, as pairs of a topic and a text. After the last row they also say where each stage has run.
+    pub fn explain(&self) -> Vec<(String, String)> {
+        match self.run() {
+            Some(run) if self.is_one_plan() => explain::of_plan(&run.planned),
+            _ => explain::of_stages(&self.space),
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! Finds out which inputs of a block are small, by reading them.
+//!
+//! The table of which the fewest rows were read gets the next page, until only one is left. The leaders read that one, so it costs
+//! about as many rows here as the largest of the others has.
+
+use super::allowance::Allowance;
+use super::joins::Joiner;
+use super::run::Run;
+use super::workspace::{Rows, Side, Workspace};
+use crate::condition::Condition;
+use crate::error::{Result, excerpt, refuse};
+use crate::graph::{Graph, Node, NodeId, Sources};
+use crate::layout::{Layout, Lookup, Probed};
+use crate::planner::plan;
+use crate::stages::Block;
+use crate::warning::counted;
+use isotherm_plan::Plan;
+use isotherm_types::limits::PLAN_BYTES_MAX;
+
+/// Most rows of a stored table that the coordinator fetches for a join.
+const FETCHED_ROWS_MAX: usize = 200_000;
+
+pub(super) struct Gather {
+    /// Without the conditions on single inputs.
+    block: Block,
+    /// For each input, its own conditions and what is known of it.
+    inputs: Vec<(Vec<Condition>, State)>,
+    /// Why the leaders cannot run the block.
+    obstacle: Option<String>,
+}
+
+enum State {
+    Unread,
+    Reading(Box<Run>, Rows),
+    Kept(Side),
+    Large,
+}
+
+/// The values and the memory of the sets in these expressions.
+fn sets(graph: &Graph, roots: &[NodeId]) -> (usize, usize) {
+    let set = |id| if let Node::Among(_, _, set) = graph.node(id) { Some(set) } else { None };
+    let all = graph.find(roots, |id| set(id).is_some()).into_iter().filter_map(set);
+    all.fold((0, 0), |(values, bytes), set| (values + set.values().len(), bytes + set.size_bytes()))
+}
+
+fn sized(name: &str, rows: usize) -> String {
+    format!("{name} ({})", counted(rows as u64, "row"))
+}
+
+impl Gather {
+    pub fn new(mut block: Block, space: &mut Workspace) -> Self {
+        let (graph, is_join, mut inputs) =
+            (&space.stages.graph, block.inputs.len() > 1, Vec::new());
+        let lists = block.inputs.iter_mut().filter_map(|input| input.on.as_mut());
+        for all in lists.chain([&mut block.conditions]).filter(|_| is_join) {
+            all.extend(Vec::from_iter(all.iter().flat_map(|condition| condition.implied(graph))));
+        }
+        for input in &mut block.inputs {
+            let others: Sources = !(1 << input.source);
+            // A large set might not fit into the plan that fetches the rows.
+            let is_own = |condition: &mut Condition| {
+                graph.sources(condition.id) & others == 0
+                    && sets(graph, &[condition.id]).1 <= PLAN_BYTES_MAX
+            };
+            let all = input.on.as_mut().unwrap_or(&mut block.conditions);
+            inputs.push((all.extract_if(.., is_own).collect(), State::Unread));
+        }
+        let mut this = Self { block, inputs, obstacle: None };
+        (0..this.inputs.len()).for_each(|at| this.take_result(at, space));
+        this
+    }
+
+    /// What the block and these further conditions read of an input.
+    fn leaves(&self, at: usize, conditions: &[Condition], graph: &Graph) -> Vec<NodeId> {
+        let mut roots = self.block.roots();
+        roots.extend(conditions.iter().map(|condition| condition.id));
+        let mut leaves = graph.leaves(&roots);
+        leaves.retain(|id| graph.sources(*id) == 1 << self.block.inputs[at].source);
+        leaves
+    }
+
+    fn take_result(&mut self, at: usize, space: &mut Workspace) {
+        let (input, graph) = (&self.block.inputs[at], &space.stages.graph);
+        let Some(stage) = space.stages.stage_of(input.source) else { return };
+        let conditions = self.inputs[at].0.clone();
+        let column =
+            |id| if let Node::Column(_, at, _) = graph.node(id) { Some((id, *at)) } else { None };
+        let columns = self.leaves(at, &conditions, graph).into_iter().filter_map(column).collect();
+        let side = space.side(input, space.results[stage].clone(), columns);
+        self.inputs[at].1 = State::Kept(Side { conditions, ..side });
+    }
+
+    /// The input that is read next. Of equals it is the last, because most people write the large table first.
+    fn next_input(&self) -> Option<usize> {
+        let rows_read = |at: usize| match &self.inputs[at].1 {
+            State::Unread => Some((0, at)),
+            State::Reading(run, _) => Some((run.of_rows.rows, at)),
+            State::Kept(_) | State::Large => None,
+        };
+        (0..self.inputs.len()).rev().filter_map(rows_read).min_by_key(|own| own.0).map(|own| own.1)
+    }
+
+    pub fn reading(&self) -> Option<&Run> {
+        if let State::Reading(run, _) = &self.inputs[self.next_input()?].1 {
+            Some(run)
+        } else {
+            None
+        }
+    }
+
+    pub fn reading_mut(&mut self) -> Option<&mut Run> {
+        let at = self.next_input()?;
+        if let State::Reading(run, _) = &mut self.inputs[at].1 { Some(run) } else { None }
+    }
+
+    /// The run of the block, or `None` if a [read](Self::reading) is needed first.
+    pub fn advance(
+        &mut self,
+        space: &mut Workspace,
+        allowance: Allowance<'_>,
+    ) -> Result<Option<Run>> {
+        (0..self.inputs.len()).try_for_each(|at| self.take_rows(at, space, allowance))?;
+        let (mut sides, mut stored, mut large) = (Vec::new(), Vec::new(), Vec::new());
+        for (at, (_, state)) in self.inputs.iter().enumerate() {
+            match state {
+                State::Kept(side) => sides.push(side.clone()),
+                _ => stored.push(at),
+            }
+            large.extend(
+                matches!(state, State::Large)
+                    .then(|| space.stages.name(self.block.inputs[at].source)),
+            );
+        }
+        match (&stored[..], self.obstacle.is_some()) {
+            ([], _) => {
+                let names =
+                    Vec::from_iter(sides.iter().map(|side| sized(&side.name, side.rows.all.len())));
+                space.note(format!("the coordinator read {}", names.join(", ")));
+                let joiner = Joiner::new(space, self.block.conditions.clone(), allowance);
+                return joiner.on_coordinator(&self.block, sides).map(Some);
+            }
+            ([at], false) if let Some(run) = self.at_leaders(*at, sides, space, allowance)? => {
+                return Ok(Some(run));
+            }
+            _ => {}
+        }
+        match (&large[..], &self.obstacle) {
+            ([first, second, ..], _) => refuse(format!(
+                "a join of two large tables is not supported, and both {first} and {second} have more than {FETCHED_ROWS_MAX} rows that meet their conditions: narrow one, or group it in a subquery and join that"
+            )),
+            ([only], Some(obstacle)) => refuse(format!(
+                "{only} has more than {FETCHED_ROWS_MAX} rows, so its leaders have to do the join, but {obstacle}, or group {only} in a subquery first"
+            )),
+            _ => self
+                .next_input()
+                .into_iter()
+                .try_for_each(|at| self.fetch(at, space))
+                .map(|()| None),
+        }
+    }
+
+    fn fetch(&mut self, at: usize, space: &mut Workspace) -> Result<()> {
+        if let (conditions, State::Unread) = &self.inputs[at] {
+            let source = self.block.inputs[at].source;
+            let block = Block::of(source, self.leaves(at, &[], &space.stages.graph));
+            let layout = Layout {
+                probed: Probed::Stored(source),
+                conditions: conditions.clone(),
+                lookups: Vec::new(),
+            };
+            let run = Run::new(plan(&mut space.stages, &block, layout)?);
+            self.inputs[at].1 = State::Reading(run.into(), Rows::default());
+        }
+        Ok(())
+    }
+
+    fn take_rows(
+        &mut self,
+        at: usize,
+        space: &mut Workspace,
+        allowance: Allowance<'_>,
+    ) -> Result<()> {
+        let State::Reading(run, rows) = &mut self.inputs[at].1 else { return Ok(()) };
+        space.collect(run, rows, allowance)?;
+        if rows.all.len() > FETCHED_ROWS_MAX {
+            space.bytes -= rows.bytes;
+            self.inputs[at].1 = State::Large;
+        } else if run.next_read().is_none()
+            && let State::Reading(run, rows) =
+                std::mem::replace(&mut self.inputs[at].1, State::Unread)
+        {
+            space.retire(*run);
+            let columns = self.leaves(at, &[], &space.stages.graph).into_iter().zip(0..).collect();
+            self.inputs[at].1 =
+                State::Kept(space.side(&self.block.inputs[at], rows.into(), columns));
+        }
+        Ok(())
+    }
+
+    /// `None` after it has noted an obstacle.
+    fn at_leaders(
+        &mut self,
+        at: usize,
+        sides: Vec<Side>,
+        space: &mut Workspace,
+        allowance: Allowance<'_>,
+    ) -> Result<Option<Run>> {
+        let before = (space.bytes, space.ended.len());
+        let joiner = Joiner::new(space, self.block.conditions.clone(), allowance);
+        let layout = joiner.for_leaders(&self.block, (at, self.inputs[at].0.clone()), sides)?;
+        let fan_out = layout.lookups.iter().map(|one| one.fan_out).fold(1, usize::saturating_mul);
+        let mut sent = Vec::from_iter(
+            layout.lookups.iter().map(|Lookup { name, rows, .. }| sized(name, *rows)),
+        );
+        let mut roots = self.block.roots();
+        roots.extend(layout.conditions.iter().map(|condition| condition.id));
+        let (values, _) = sets(&space.stages.graph, &roots);
+        sent.extend((values > 0).then(|| sized("the subqueries of IN", values)));
+        let (planned, sent) = (plan(&mut space.stages, &self.block, layout)?, sent.join(", "));
+        self.obstacle = Some(if fan_out > Plan::FAN_OUT_MAX {
+            format!(
+                "they would try one row with up to {fan_out} of {}, and at most {} are allowed: join by = on columns with fewer duplicates",
+                excerpt(sent),
+                Plan::FAN_OUT_MAX
+            )
+        } else if !sent.is_empty() && planned.plan.encode().is_err() {
+            format!(
+                "they can only be sent 1 MiB, which is too little for {}: use fewer of those rows or columns",
+                excerpt(sent)
+            )
+        } else {
+            let name = space.stages.name(self.block.inputs[at].source);
+            let lookups = if sent.is_empty() { sent } else { format!(", and looked up {sent}") };
+            space.note(format!("the leaders read {name}{lookups}"));
+            return Ok(Some(Run::new(planned)));
+        });
+        space.bytes = before.0;
+        space.ended.truncate(before.1);
+        Ok(None)
+    }
+}

@@ -1,0 +1,88 @@
+//! The rows of stages that need no plan of their own.
+
+use super::allowance::Allowance;
+use super::workspace::{Rows, Workspace};
+use crate::error::{Result, refuse};
+use crate::graph::{NodeId, StageId};
+use crate::layout::Layout;
+use crate::stages::Block;
+use isotherm_plan::expr::Op;
+use isotherm_plan::value::{Interval, Time, Value};
+
+const SERIES_ROWS_MAX: usize = 1_000_000;
+
+impl Workspace {
+    pub fn union_all(&mut self, stages: &[StageId], allowance: Allowance<'_>) -> Result<Rows> {
+        let mut rows = Rows::default();
+        for stage in stages {
+            for row in &self.results[*stage].clone().all {
+                self.push(&mut rows, row[..row.len() - 1].to_vec(), allowance)?;
+            }
+        }
+        Ok(rows)
+    }
+
+    pub fn values(&mut self, written: Vec<Vec<NodeId>>, allowance: Allowance<'_>) -> Result<Rows> {
+        let mut rows = Rows::default();
+        for outputs in written {
+            let row = self.row_of(outputs, allowance)?;
+            self.push(&mut rows, row, allowance)?;
+        }
+        Ok(rows)
+    }
+
+    /// The values of expressions that read no table.
+    fn row_of(&mut self, outputs: Vec<NodeId>, allowance: Allowance<'_>) -> Result<Vec<Value>> {
+        let valid = |id: &NodeId| {
+            self.stages.graph.constant(*id).filter(|own| **own != Value::Invalid).cloned()
+        };
+        if let Some(row) = outputs.iter().map(valid).collect() {
+            return Ok(row);
+        }
+        let block = Block { outputs, keys: Some(Vec::new()), ..Block::default() };
+        let mut run = self.run(&block, Layout::default(), &Rows::default(), allowance)?;
+        let row = run.take_rows()?.swap_remove(0);
+        self.retire(run);
+        Ok(row)
+    }
+
+    pub fn series(
+        &mut self,
+        arguments: Vec<NodeId>,
+        step: Op,
+        allowance: Allowance<'_>,
+    ) -> Result<Rows> {
+        let conversion =
+            if step == Op::Add { Op::ToNumber } else { Op::Shift(Interval::default()) };
+        let arguments =
+            self.row_of(arguments, allowance)?.into_iter().map(|own| conversion.apply(&[own]));
+        let (arguments, mut rows) = (Vec::from_iter(arguments), Rows::default());
+        if arguments.contains(&Value::Invalid) {
+            return refuse(
+                "generate_series takes numbers, or two times and a step such as INTERVAL '1 hour'",
+            );
+        }
+        if arguments.contains(&Value::Null) {
+            return Ok(rows);
+        }
+        let after =
+            |value: &Value| step.apply(&[std::slice::from_ref(value), &arguments[2..]].concat());
+        let (mut value, last) = (arguments[0].clone(), &arguments[1]);
+        if after(&value).to_time().map(Time::is_date) == Some(false) {
+            value = Op::CastTimestamp.apply(&[value]);
+        }
+        let Some(onward) = after(&value).compare(&value).filter(|order| order.is_ne()) else {
+            return refuse("the step of generate_series is zero or out of range: change it");
+        };
+        while value.compare(last).is_some_and(|order| order != onward) {
+            if rows.all.len() == SERIES_ROWS_MAX {
+                return refuse(format!(
+                    "generate_series has more than {SERIES_ROWS_MAX} rows: take a longer step, or a shorter span"
+                ));
+            }
+            let next = after(&value);
+            self.push(&mut rows, vec![std::mem::replace(&mut value, next)], allowance)?;
+        }
+        Ok(rows)
+    }
+}

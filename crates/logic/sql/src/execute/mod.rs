@@ -1,0 +1,15 @@
+//! Runs the stages of a statement, one after another.
+
+mod allowance;
+mod cursor;
+mod explain;
+mod gather;
+mod generated;
+mod joins;
+mod report;
+mod run;
+mod subqueries;
+mod workspace;
+
+pub use allowance::Allowance;
+pub use cursor::Cursor;

@@ -1,0 +1,224 @@
+//! A running plan: which reads it needs, and the rows that they give.
+
+use crate::error::Result;
+use crate::first_format::OlderPlan;
+use crate::planner::Planned;
+use isotherm_plan::expr::ExprId;
+use isotherm_plan::sink::decode_row;
+use isotherm_plan::value::Value;
+use isotherm_plan::{Findings, Fold, Page, Partial, Plan, PlanError, Sink};
+use isotherm_types::KeyRange;
+use isotherm_types::limits::SQL_PAGE_BYTES;
+use std::collections::{BTreeSet, VecDeque};
+
+/// Upper bound of what a value takes in a message beside its text.
+const VALUE_BYTES: usize = 16;
+/// If more groups can become rows, those count too: sorted rows take up to twice the memory of their groups.
+const SORTED_GROUPS_FEW: u64 = 10_000;
+
+pub(super) struct Run {
+    pub planned: Planned,
+    /// What runs in place of its plan.
+    pub older: Option<OlderPlan>,
+    /// One for each pass so far.
+    pub passed: Vec<Passed>,
+    /// The partials of the earlier passes.
+    merged: Option<Partial>,
+    is_done: bool,
+    rows: VecDeque<Box<[u8]>>,
+    columns: usize,
+    pub of_rows: Findings,
+    pub of_groups: Findings,
+    /// The columns whose invalid values are counted in the returned rows, because no other part has done it.
+    unchecked: Vec<(usize, ExprId)>,
+}
+
+/// What was read of one table.
+pub(super) struct Passed {
+    /// The keys that were not read yet.
+    pub left: Option<KeyRange>,
+    pub rows: u64,
+    /// The fields that one of them has.
+    pub seen: BTreeSet<usize>,
+}
+
+impl Run {
+    pub fn new(planned: Planned) -> Self {
+        let (outputs, order): (_, Vec<_>) = match (&planned.finish, &planned.plan.sink) {
+            (Some((finish, _)), _) => {
+                (&finish.ranking.outputs, finish.ranking.sorted(&finish.program).collect())
+            }
+            (None, Sink::Best(ranking)) => {
+                (&ranking.outputs, ranking.sorted(&planned.plan.program).collect())
+            }
+            (None, Sink::Page { outputs, .. }) => (outputs, Vec::new()),
+            (None, Sink::Groups { .. }) => unreachable!("groups are finished"),
+        };
+        let is_unchecked =
+            |(at, id): &(usize, ExprId)| !outputs[..*at].contains(id) && !order.contains(id);
+        let unchecked = outputs.iter().copied().enumerate().filter(is_unchecked).collect();
+        let (columns, is_done) =
+            (outputs.len(), matches!(planned.plan.sink, Sink::Page { limit: 0, .. }));
+        let (older, passed, merged, rows, of_rows, of_groups) = Default::default();
+        let mut run = Self {
+            planned,
+            older,
+            passed,
+            merged,
+            is_done,
+            rows,
+            columns,
+            of_rows,
+            of_groups,
+            unchecked,
+        };
+        run.begin_pass();
+        run
+    }
+
+    /// Returns whether there is another.
+    fn begin_pass(&mut self) -> bool {
+        let Some(pass) = self.planned.passes.get(self.passed.len()) else { return false };
+        self.passed.push(Passed {
+            left: pass.scan.keys.span.clone(),
+            rows: 0,
+            seen: BTreeSet::new(),
+        });
+        self.planned.turn_to(self.passed.len() - 1);
+        true
+    }
+
+    pub fn next_read(&self) -> Option<(&Plan, Option<&KeyRange>)> {
+        let plan = self.older.as_ref().map_or(&self.planned.plan, |older| &older.plan);
+        self.passed.last().filter(|_| !self.is_done).map(|passed| (plan, passed.left.as_ref()))
+    }
+
+    pub fn fall_back(&mut self) -> bool {
+        let planned = Some(&self.planned).filter(|own| self.older.is_none() && !own.is_of_union());
+        let older = planned.and_then(|planned| OlderPlan::of(&planned.plan));
+        older.map(|older| self.older = Some(older)).is_some()
+    }
+
+    pub fn accept(
+        &mut self,
+        read: &KeyRange,
+        partial: Partial,
+        is_wanted: &dyn Fn() -> bool,
+    ) -> Result<()> {
+        let mut page = match self.planned.plan.sink {
+            Sink::Page { .. } => self.accept_page(read, partial.into_page()),
+            _ => self.accept_table(partial, is_wanted)?,
+        };
+        let skipped = self.planned.offset.min(page.rows.len() as u64);
+        self.planned.offset -= skipped;
+        self.rows.extend(page.rows.drain(skipped as usize..));
+        self.older.iter().for_each(|older| older.translate(&mut page.findings));
+        self.of_rows.merge(page.findings);
+        Ok(())
+    }
+
+    fn note(&mut self, findings: &Findings) -> &mut Passed {
+        let passed = self.passed.last_mut().expect("a pass has begun");
+        passed.rows = passed.rows.saturating_add(findings.rows);
+        passed.seen.extend(&findings.seen);
+        passed
+    }
+
+    fn accept_page(&mut self, read: &KeyRange, mut page: Page) -> Page {
+        let passed = self.note(&page.findings);
+        passed.left = passed.left.take().and_then(|left| match &page.last_key {
+            Some(last) => left.after(last),
+            None if read.end() == left.end() => None,
+            None => KeyRange::new(read.end().clone(), left.end().clone()).ok(),
+        });
+        self.is_done = passed.left.is_none() && !self.begin_pass();
+        let plan = self.older.as_mut().map_or(&mut self.planned.plan, |older| &mut older.plan);
+        if let Sink::Page { limit, .. } = &mut plan.sink {
+            page.rows.truncate(usize::try_from(*limit).unwrap_or(usize::MAX));
+            *limit -= page.rows.len() as u64;
+            self.is_done |= *limit == 0;
+        }
+        page
+    }
+
+    /// The page is empty until the last table was read.
+    fn accept_table(&mut self, mut partial: Partial, is_wanted: &dyn Fn() -> bool) -> Result<Page> {
+        self.note(partial.findings()).left = None;
+        if let Some(mut earlier) = self.merged.take() {
+            earlier.merge(partial, &self.planned.plan)?;
+            partial = earlier;
+        }
+        if self.begin_pass() {
+            self.merged = Some(partial);
+            return Ok(Page::default());
+        }
+        self.planned.turn_to(self.passed.len());
+        let mut progress =
+            |_, _| is_wanted().then_some(()).ok_or(PlanError::Limit("the query was cancelled"));
+        if let Some(rest) =
+            Fold::of_unmatched(&self.planned.plan, partial.remarks(), &mut progress)?
+        {
+            partial.merge(rest, &self.planned.plan)?;
+        }
+        self.planned.turn_to(0);
+        let plan = self.older.as_mut().map_or(&mut self.planned.plan, |older| &mut older.plan);
+        if plan.revise(partial.remarks()) {
+            self.passed.clear();
+            self.begin_pass();
+            return Ok(Page::default());
+        }
+        self.is_done = true;
+        let Some((finish, _)) = &mut self.planned.finish else { return Ok(partial.into_page()) };
+        let page;
+        (page, self.of_groups) = finish.run(plan, partial, is_wanted)?;
+        Ok(page)
+    }
+
+    /// Memory of what was read and not taken yet, in bytes.
+    pub fn size_bytes(&self) -> usize {
+        let rows: usize = self.rows.iter().map(|row| row.len() + size_of_val(row)).sum();
+        rows + self.merged.as_ref().map_or(0, Partial::size_bytes)
+    }
+
+    pub fn copies(&self) -> usize {
+        let sorted = self.planned.finish.as_ref().map_or(0, |(finish, _)| finish.ranking.limit);
+        if sorted > SORTED_GROUPS_FEW { 3 } else { 1 }
+    }
+
+    /// Only what its warnings need.
+    pub fn without_rows(mut self) -> Self {
+        self.planned.plan.joins.clear();
+        Self { rows: VecDeque::new(), ..self }
+    }
+
+    pub fn has_rows(&self) -> bool {
+        !self.rows.is_empty()
+    }
+
+    pub fn take_rows(&mut self) -> Result<Vec<Vec<Value>>> {
+        let is_grouped = self.planned.finish.is_some();
+        let findings = if is_grouped { &mut self.of_groups } else { &mut self.of_rows };
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        while bytes < SQL_PAGE_BYTES
+            && let Some(encoded) = self.rows.pop_front()
+        {
+            let mut row = decode_row(&encoded, self.columns, &mut findings.remarks)?;
+            for (at, id) in &self.unchecked {
+                findings.add_invalid(*id, (row[*at] == Value::Invalid).into());
+            }
+            row.iter_mut().filter(|value| value.is_null()).for_each(|value| *value = Value::Null);
+            // The zeros of a number and the digits of a time take more room as text.
+            bytes += encoded.len()
+                + row
+                    .iter()
+                    .map(
+                        |value| {
+                            if let Value::Text(_) = value { VALUE_BYTES } else { 3 * VALUE_BYTES }
+                        },
+                    )
+                    .sum::<usize>();
+            rows.push(row);
+        }
+        Ok(rows)
+    }
+}

@@ -1,0 +1,194 @@
+//! What the coordinator keeps between the stages of a statement, and how it computes over that.
+
+use super::allowance::Allowance;
+use super::run::Run;
+use crate::condition::Condition;
+use crate::error::Result;
+use crate::graph::{Node, NodeId, Sources, StageId};
+use crate::layout::{Layout, Probed};
+use crate::planner::plan;
+use crate::stages::{Block, Input, Stages};
+use crate::warning::counted;
+use indexmap::IndexMap;
+use isotherm_plan::value::Value;
+use isotherm_plan::{Fold, PlanError};
+use isotherm_types::KeyRange;
+use std::sync::Arc;
+
+/// Most pairs of rows that the joins on the coordinator may try.
+pub(super) const PAIRS_MAX: usize = 100_000_000;
+/// A round of a join costs as much as so many pairs.
+const ROUND_PAIRS: usize = 16;
+
+/// Computed rows. The last value of each is its position.
+#[derive(Default)]
+pub(super) struct Rows {
+    pub all: Vec<Vec<Value>>,
+    pub bytes: usize,
+}
+
+/// Inputs of a block whose rows the coordinator has. There are several if they were joined already.
+#[derive(Clone)]
+pub(super) struct Side {
+    pub name: String,
+    pub sources: Sources,
+    /// Their positions order its rows.
+    pub inputs: Vec<Input>,
+    pub rows: Arc<Rows>,
+    /// The column of each leaf.
+    pub columns: IndexMap<NodeId, usize>,
+    /// What its rows still have to meet.
+    pub conditions: Vec<Condition>,
+    /// Set for the right side of a left join.
+    pub on: Option<Vec<Condition>>,
+}
+
+#[derive(Default)]
+pub(super) struct Workspace {
+    pub stages: Stages,
+    /// One for each stage that has ended.
+    pub results: Vec<Arc<Rows>>,
+    /// They are kept for their warnings.
+    pub ended: Vec<Run>,
+    /// How stages have run, for `EXPLAIN ANALYZE`.
+    pub notes: Vec<(StageId, String)>,
+    /// Memory of the sets of `IN`, which stay in the graph.
+    pub set_bytes: usize,
+    /// Memory of the results, and of all that the current stage has computed.
+    pub bytes: usize,
+    pub pairs: usize,
+}
+
+impl Side {
+    pub fn layout(&self) -> Layout {
+        Layout {
+            probed: Probed::Kept(self.columns.clone()),
+            conditions: self.conditions.clone(),
+            lookups: Vec::new(),
+        }
+    }
+}
+
+impl Workspace {
+    pub fn size_bytes(&self) -> usize {
+        self.bytes + self.set_bytes
+    }
+
+    pub fn hold(&mut self, bytes: usize, allowance: Allowance<'_>) -> Result<()> {
+        self.bytes += bytes;
+        Ok(allowance.check(self.size_bytes())?)
+    }
+
+    pub fn note(&mut self, text: String) {
+        self.notes.push((self.results.len(), text));
+    }
+
+    pub fn push(
+        &mut self,
+        rows: &mut Rows,
+        mut row: Vec<Value>,
+        allowance: Allowance<'_>,
+    ) -> Result<()> {
+        row.reserve_exact(1);
+        row.push((rows.all.len() as u64).into());
+        let bytes = 2 * size_of_val(&row)
+            + size_of_val(&row[..])
+            + row.iter().map(Value::heap_bytes).sum::<usize>();
+        rows.all.push(row);
+        rows.bytes += bytes;
+        self.hold(bytes, allowance)
+    }
+
+    /// Moves what a run has so far to `rows`.
+    pub fn collect(
+        &mut self,
+        run: &mut Run,
+        rows: &mut Rows,
+        allowance: Allowance<'_>,
+    ) -> Result<()> {
+        while run.has_rows() {
+            run.take_rows()?.into_iter().try_for_each(|row| self.push(rows, row, allowance))?;
+        }
+        Ok(())
+    }
+
+    pub fn retire(&mut self, run: Run) {
+        self.ended.push(run.without_rows());
+    }
+
+    /// Keeps the result of the current stage, and drops those that no later one reads.
+    pub fn end_stage(&mut self, rows: Rows) {
+        let stage = self.results.len();
+        self.note(format!("it gave {}", counted(rows.all.len() as u64, "row")));
+        self.results.push(rows.into());
+        for read in self.stages.read_by(stage) {
+            if !(stage + 1..self.stages.list.len())
+                .any(|later| self.stages.read_by(later).contains(&read))
+            {
+                self.results[read] = Arc::default();
+            }
+        }
+        self.bytes = self.results.iter().map(|rows| rows.bytes).sum();
+    }
+
+    /// An input with these rows and `columns`, to which its position is added.
+    pub fn side(
+        &mut self,
+        input: &Input,
+        rows: Arc<Rows>,
+        mut columns: IndexMap<NodeId, usize>,
+    ) -> Side {
+        let last = rows.all.first().map_or(0, |row| row.len() - 1);
+        columns.insert(self.stages.graph.add(Node::Position(input.source)), last);
+        let (name, on) = (self.stages.name(input.source), input.on.clone());
+        Side {
+            name,
+            sources: 1 << input.source,
+            inputs: vec![input.clone()],
+            rows,
+            columns,
+            conditions: Vec::new(),
+            on,
+        }
+    }
+
+    /// Runs a block to its end, over the `rows` of its probed input.
+    pub fn run(
+        &mut self,
+        block: &Block,
+        layout: Layout,
+        rows: &Rows,
+        allowance: Allowance<'_>,
+    ) -> Result<Run> {
+        let (mut run, held) = (Run::new(plan(&mut self.stages, block, layout)?), self.size_bytes());
+        let copies = run.copies();
+        while let Some((plan, _)) = run.next_read() {
+            let mut progress = |bytes, pairs| {
+                self.pairs += pairs + ROUND_PAIRS;
+                if self.pairs > PAIRS_MAX {
+                    return Err(PlanError::Limit(
+                        "the joins try more than 100 million pairs of rows: join by = on columns with few duplicates, or group or filter the tables first",
+                    ));
+                }
+                allowance.check(held + bytes)
+            };
+            let partial = Fold::of_rows(plan, &rows.all, allowance.bytes_max, &mut progress)?;
+            let bytes = held + copies * partial.size_bytes();
+            run.accept(&KeyRange::all(), partial, &|| (allowance.admits)(bytes))?;
+        }
+        Ok(run)
+    }
+
+    /// Some expressions of the rows of one side that meet its conditions.
+    pub fn project(
+        &mut self,
+        side: &Side,
+        outputs: Vec<NodeId>,
+        allowance: Allowance<'_>,
+    ) -> Result<(Rows, Run)> {
+        let (block, mut rows) =
+            (Block { inputs: side.inputs.clone(), outputs, ..Block::default() }, Rows::default());
+        let mut run = self.run(&block, side.layout(), &side.rows, allowance)?;
+        self.collect(&mut run, &mut rows, allowance).map(|()| (rows, run))
+    }
+}

@@ -1,0 +1,207 @@
+//! Finds the table that a name belongs to. Rows have no schema, so where a name can belong to several, their samples decide.
+
+use super::state::{Lowering, Relation};
+use crate::error::{Result, excerpt, refuse};
+use crate::graph::{Node, NodeId, SourceId};
+use crate::sample::Sample;
+use crate::stages::{Scan, Source};
+use isotherm_plan::batch::{Field, Records, Step};
+use isotherm_plan::similar;
+use isotherm_plan::value::Value;
+use sqlparser::ast::Ident;
+use std::fmt::Display;
+use std::rc::Rc;
+use std::sync::Arc;
+
+pub(super) fn step(name: &Ident) -> Step {
+    let bytes = name.value.clone().into_bytes();
+    if name.quote_style.is_some() { Step::Exact(bytes) } else { Step::AnyCase(bytes) }
+}
+
+pub(super) fn is_named(step: &Step, name: &str) -> bool {
+    match step {
+        Step::AnyCase(own) => own.eq_ignore_ascii_case(name.as_bytes()),
+        other => other.name() == Some(name.as_bytes()),
+    }
+}
+
+pub(super) fn is_built_in(step: &Step) -> bool {
+    is_named(step, "_key") || is_named(step, "_value")
+}
+
+pub(super) fn field(path: &[Step]) -> Field {
+    Field::Path(path.to_vec(), Records::All)
+}
+
+pub(crate) fn is_called(written: &Ident, name: &str) -> bool {
+    is_named(&step(written), name)
+}
+
+impl Relation {
+    /// Whether a path begins with its name.
+    pub(super) fn qualifies(&self, steps: &[Step]) -> bool {
+        steps.get(1).and_then(Step::name).is_some()
+            && self.name.as_ref().is_some_and(|name| is_named(&steps[0], name))
+    }
+
+    /// The columns with exactly this name, or else those with another letter case.
+    pub(super) fn columns_named(&self, wanted: &Step) -> Vec<NodeId> {
+        let is_exact = |name: &str| wanted.name() == Some(name.as_bytes());
+        let has_exact = self.columns.iter().any(|(name, _)| is_exact(name));
+        let fits = |name: &str| if has_exact { is_exact(name) } else { is_named(wanted, name) };
+        self.columns.iter().filter(|(name, _)| fits(name)).map(|(_, id)| *id).collect()
+    }
+
+    fn shown(&self) -> String {
+        excerpt(self.name.as_deref().unwrap_or("the subquery"))
+    }
+}
+
+impl Lowering {
+    pub fn scan(&mut self, table: SourceId) -> &mut Scan {
+        let Source::Table(scan) = &mut self.sources[table] else { unreachable!("it is stored") };
+        scan
+    }
+
+    /// It is empty if it was [missed](Self::missed).
+    pub fn sample(&mut self, table: SourceId) -> Arc<Sample> {
+        let Some(span) = self.scan(table).authorized.clone() else { return Arc::default() };
+        self.samples.get(&span).cloned().unwrap_or_else(|| {
+            self.missed.insert(span);
+            Arc::default()
+        })
+    }
+
+    pub(super) fn is_sampled(&mut self, table: SourceId, path: &[Step]) -> bool {
+        let fits = |(step, name): (&Step, &Vec<u8>)| is_named(step, &String::from_utf8_lossy(name));
+        self.sample(table)
+            .paths()
+            .any(|own| own.len() == path.len() && path.iter().zip(own).all(fits))
+    }
+
+    pub(super) fn has(&mut self, relation: &Relation, name: &Step) -> bool {
+        !relation.columns_named(name).is_empty()
+            || relation.table.is_some_and(|table| {
+                is_built_in(name) || self.is_sampled(table, std::slice::from_ref(name))
+            })
+    }
+
+    /// The table of a path that does not begin with the name of one.
+    pub(super) fn owner(&mut self, steps: &[Step], written: &dyn Display) -> Result<Rc<Relation>> {
+        let (mut own, outer) = (self.names.relations.clone(), self.outer.clone());
+        own.retain(|one| !one.shared.iter().any(|name| is_named(&steps[0], &name.value)));
+        let names_outer = outer.iter().any(|one| one.qualifies(steps));
+        if own.len() == 1
+            && !names_outer
+            && outer.iter().all(|one| one.table.is_none() && one.columns.is_empty())
+        {
+            return Ok(own.remove(0));
+        }
+        let written = excerpt(written);
+        match &Vec::from_iter(own.iter().filter(|one| self.has(one, &steps[0])))[..] {
+            [] => {}
+            [only] => return Ok(Rc::clone(only)),
+            [first, second, ..] => {
+                let (first, second) = (first.shown(), second.shown());
+                return refuse(format!(
+                    "{written} is ambiguous, because both {first} and {second} have it: write the name of its table and a point before it"
+                ));
+            }
+        }
+        let empty = own.iter().find(|one| {
+            one.is_blank || one.table.is_some_and(|table| self.sample(table).rows() == 0)
+        });
+        if names_outer || (empty.is_none() && outer.iter().any(|one| self.has(one, &steps[0]))) {
+            return refuse(format!(
+                "{written} belongs to a table outside of its subquery, and a correlated subquery is not supported: group the subquery by the columns that it compares and join it, or write IN or a window"
+            ));
+        }
+        match (empty, &own[..]) {
+            (Some(only), _) | (None, [only]) => Ok(only.clone()),
+            (None, []) => refuse(format!(
+                "the column {written} needs a table: add FROM, or write text in single quotes"
+            )),
+            _ => {
+                let names =
+                    Vec::from_iter(own.iter().flat_map(|one| self.star(one)).map(|own| own.0));
+                refuse(format!(
+                    "no table that can be used here has the column {written} (if only rows after the sample have it, write the name of its table before it); {}",
+                    advice(&written, &names)
+                ))
+            }
+        }
+    }
+
+    /// What `*` stands for.
+    pub fn star(&mut self, relation: &Relation) -> Vec<(String, NodeId)> {
+        let (Some(table), []) = (relation.table, &relation.columns[..]) else {
+            return relation.columns.clone();
+        };
+        let columns = self.sample(table).columns();
+        let node = |own| if own == Field::Key { Node::Key(table) } else { Node::Field(table, own) };
+        columns.into_iter().map(|(name, own)| (name, self.graph.add(node(own)))).collect()
+    }
+
+    /// The node of a path within a table.
+    pub(super) fn read(
+        &mut self,
+        relation: &Relation,
+        steps: &[Step],
+        written: &dyn Display,
+    ) -> Result<NodeId> {
+        let (named, rest) = (relation.columns_named(&steps[0]), &steps[1..]);
+        let node = match (named.first(), relation.table) {
+            (Some(id), _) if named.iter().any(|other| other != id) => {
+                return refuse(format!(
+                    "{} has several columns for {}: rename them with AS",
+                    relation.shown(),
+                    excerpt(written)
+                ));
+            }
+            (Some(id), _) if rest.is_empty() => return Ok(*id),
+            (Some(id), _) => match self.graph.node(*id) {
+                Node::Field(table, Field::Value) => Node::Field(*table, field(rest)),
+                Node::Field(table, Field::Path(own, _)) => {
+                    Node::Field(*table, field(&[own, rest].concat()))
+                }
+                _ => {
+                    return refuse(format!(
+                        "{} is a path into a computed column: select it within the subquery",
+                        excerpt(written)
+                    ));
+                }
+            },
+            (None, Some(table)) => match steps {
+                [only] if is_named(only, "_key") => Node::Key(table),
+                [only] if is_named(only, "_value") => Node::Field(table, Field::Value),
+                [first, ..] if is_named(first, "_value") => Node::Field(table, field(rest)),
+                _ => Node::Field(table, field(steps)),
+            },
+            (None, None) if relation.is_blank => Node::Constant(Value::Null),
+            (None, None) => {
+                let name = excerpt(String::from_utf8_lossy(steps[0].name().unwrap_or_default()));
+                let names = Vec::from_iter(relation.columns.iter().map(|own| own.0.clone()));
+                return refuse(format!(
+                    "{} has no column {name}; {}",
+                    relation.shown(),
+                    advice(&name, &names)
+                ));
+            }
+        };
+        Ok(self.graph.add(node))
+    }
+
+    /// The condition that `USING` stands for, between the tables so far and the `next`.
+    pub fn shared_column(&mut self, next: &Relation, name: &Ident) -> Result<NodeId> {
+        let steps = [step(name)];
+        let earlier = self.owner(&steps, name)?;
+        let sides = [self.read(&earlier, &steps, name)?, self.read(next, &steps, name)?];
+        let sides = sides.map(|id| self.label(id, name));
+        self.equal(sides)
+    }
+}
+
+fn advice(typed: &str, names: &[String]) -> String {
+    let names = Vec::from_iter(names.iter().map(excerpt));
+    similar::advice(typed, &Vec::from_iter(names.iter().map(String::as_str)), |name| name)
+}

@@ -1,0 +1,163 @@
+//! A statement whose names are resolved: a list of stages, each of which can read stored tables and the results of earlier ones.
+
+use crate::condition::Condition;
+use crate::error::excerpt;
+use crate::graph::{Graph, NodeId, SourceId, StageId};
+use crate::span::Keys;
+use crate::warning::Warning;
+use indexmap::IndexMap;
+use isotherm_plan::batch::Field;
+use isotherm_plan::expr::Op;
+use isotherm_plan::value::tuple::Direction;
+use isotherm_types::{Key, KeyRange};
+
+#[derive(Default)]
+pub(crate) struct Stages {
+    pub graph: Graph,
+    pub sources: Vec<Source>,
+    /// The last is a [`Work::Select`], and gives the result.
+    pub list: Vec<Stage>,
+    pub columns: Vec<String>,
+    pub namespace: Key,
+    /// What `SETTINGS empty_text` says.
+    pub empty_is_value: Option<bool>,
+    /// About the statement itself, whatever the rows are.
+    pub warnings: Vec<Warning>,
+}
+
+pub(crate) enum Source {
+    Table(Box<Scan>),
+    /// The rows of these tables, one after another.
+    Union(Vec<SourceId>),
+    Stage(StageId),
+}
+
+/// A read of a stored table.
+#[derive(Clone, Default)]
+pub(crate) struct Scan {
+    /// They lie within `authorized`.
+    pub keys: Keys,
+    /// Also the keys of its sample.
+    pub authorized: Option<KeyRange>,
+    /// What `*` stands for, if that is a part of a result.
+    pub starred: Vec<Field>,
+    /// The fields that a name was not taken for, each with the warning that is due if a row has it.
+    pub hidden: IndexMap<Field, Warning>,
+}
+
+pub(crate) struct Stage {
+    /// For messages.
+    pub name: String,
+    pub work: Work,
+}
+
+#[derive(Clone)]
+pub(crate) enum Work {
+    Select(Box<Block>),
+    UnionAll(Vec<StageId>),
+    Values(Vec<Vec<NodeId>>),
+    /// `step` makes each value of the one before it, and of the `arguments` after the first and the last value.
+    Series {
+        arguments: Vec<NodeId>,
+        step: Op,
+    },
+}
+
+/// The clauses of a `SELECT`, and of the subqueries that were merged into it.
+#[derive(Clone, Default)]
+pub(crate) struct Block {
+    pub inputs: Vec<Input>,
+    /// `WHERE`, and the `ON` of inner joins.
+    pub conditions: Vec<Condition>,
+    /// `None` if rows are not grouped.
+    pub keys: Option<Vec<NodeId>>,
+    pub having: Option<NodeId>,
+    pub outputs: Vec<NodeId>,
+    /// Only with `keys`.
+    pub is_distinct: bool,
+    pub order: Vec<(NodeId, Direction)>,
+    pub offset: u64,
+    pub limit: Option<u64>,
+    /// The aliases that are not also a field of their own expression.
+    pub aliases: Vec<String>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Input {
+    pub source: SourceId,
+    /// Set for the right side of a left join.
+    pub on: Option<Vec<Condition>>,
+}
+
+impl Block {
+    /// All rows of one source.
+    pub fn of(source: SourceId, outputs: Vec<NodeId>) -> Self {
+        Self { inputs: vec![Input { source, on: None }], outputs, ..Self::default() }
+    }
+
+    /// Whether it only selects, filters and joins, so that it can be merged into the query that reads it.
+    pub fn is_plain(&self) -> bool {
+        self.keys.is_none() && self.order.is_empty() && self.limit.is_none() && self.offset == 0
+    }
+
+    pub fn roots_mut(&mut self) -> Vec<&mut NodeId> {
+        let on = self.inputs.iter_mut().flat_map(|input| input.on.iter_mut().flatten());
+        let mut all = Vec::from_iter(on.chain(&mut self.conditions).map(|part| &mut part.id));
+        all.extend(self.keys.iter_mut().flatten().chain(&mut self.having).chain(&mut self.outputs));
+        all.extend(self.order.iter_mut().map(|(id, _)| id));
+        all
+    }
+
+    /// All its expressions.
+    pub fn roots(&self) -> Vec<NodeId> {
+        self.clone().roots_mut().into_iter().map(|id| *id).collect()
+    }
+}
+
+impl Work {
+    pub fn roots_mut(&mut self) -> Vec<&mut NodeId> {
+        match self {
+            Self::Select(block) => block.roots_mut(),
+            Self::UnionAll(_) => Vec::new(),
+            Self::Values(rows) => rows.iter_mut().flatten().collect(),
+            Self::Series { arguments, .. } => arguments.iter_mut().collect(),
+        }
+    }
+}
+
+impl Stages {
+    /// The stored tables of a source.
+    pub fn scans(&self, source: SourceId) -> Vec<(SourceId, &Scan)> {
+        match &self.sources[source] {
+            Source::Table(scan) => vec![(source, scan)],
+            Source::Union(all) => all.iter().flat_map(|source| self.scans(*source)).collect(),
+            Source::Stage(_) => Vec::new(),
+        }
+    }
+
+    pub fn stage_of(&self, source: SourceId) -> Option<StageId> {
+        if let Source::Stage(stage) = self.sources[source] { Some(stage) } else { None }
+    }
+
+    /// The stages whose rows a stage reads, apart from the subqueries in its expressions.
+    pub fn read_by(&self, stage: StageId) -> Vec<StageId> {
+        match &self.list[stage].work {
+            Work::Select(block) => {
+                block.inputs.iter().filter_map(|input| self.stage_of(input.source)).collect()
+            }
+            Work::UnionAll(all) => all.clone(),
+            Work::Values(_) | Work::Series { .. } => Vec::new(),
+        }
+    }
+
+    /// For messages.
+    pub fn name(&self, source: SourceId) -> String {
+        let table = |(_, scan): (SourceId, &Scan)| {
+            format!("\"{}\"", scan.keys.table.as_deref().unwrap_or_default())
+        };
+        excerpt(match self.stage_of(source) {
+            Some(stage) => self.list[stage].name.clone(),
+            None => Vec::from_iter(self.scans(source).into_iter().map(table)).join(" with "),
+        })
+    }
+}

@@ -1,0 +1,187 @@
+//! The tables of `FROM`, and their joins.
+
+use super::tree::{FromItem, Syntax, Table};
+use crate::error::{Result, excerpt, refuse, refuse_present, unsupported};
+use sqlparser::ast::{
+    FunctionArg, FunctionArgExpr, Ident, Join, JoinConstraint, JoinOperator, ObjectName,
+    ObjectNamePart, TableAlias, TableFactor, TableFunctionArgs, TableWithJoins,
+};
+
+/// Each can need a sample, and a watch for a live total.
+const TABLES_MAX: usize = 64;
+
+pub(super) fn single(name: &ObjectName) -> Option<&Ident> {
+    if let [ObjectNamePart::Identifier(name)] = &name.0[..] { Some(name) } else { None }
+}
+
+impl<'a> FromItem<'a> {
+    pub(super) fn renamed(mut self, alias: Option<&'a TableAlias>) -> Result<Self> {
+        let Some(TableAlias { explicit: _, name, columns, at }) = alias else { return Ok(self) };
+        refuse_present(&[
+            (at.is_some(), "AT after an alias"),
+            (columns.iter().any(|column| column.data_type.is_some()), "a type in an alias"),
+            (
+                !columns.is_empty() && matches!(self.table, Table::Stored(_)),
+                "renaming columns of a stored table in FROM",
+            ),
+        ])?;
+        let replaced = ..columns.len().min(self.columns.len());
+        self.columns.splice(replaced, columns.iter().map(|column| &column.name));
+        let has_alias = self.name.is_none_or(|own| own.value != name.value);
+        Ok(Self { name: Some(name), has_alias, ..self })
+    }
+}
+
+impl<'a> Syntax<'a> {
+    pub(super) fn tables_of(&mut self, from: &'a [TableWithJoins]) -> Result<Vec<FromItem<'a>>> {
+        let mut items = Vec::new();
+        for TableWithJoins { relation, joins } in from {
+            match relation {
+                // Joins lean to the left anyway.
+                TableFactor::NestedJoin { table_with_joins, alias: None } => {
+                    items.extend(self.tables_of(std::slice::from_ref(table_with_joins))?)
+                }
+                _ => items.push(self.table(relation)?),
+            }
+            for join in joins {
+                items.push(self.join(join)?);
+            }
+        }
+        let names = Vec::from_iter(items.iter().filter_map(|item| item.name));
+        for (at, name) in names.iter().enumerate() {
+            if names[..at].iter().any(|other| other.value.eq_ignore_ascii_case(&name.value)) {
+                return refuse(format!(
+                    "FROM has two tables called {}: give each its own name with AS",
+                    excerpt(name)
+                ));
+            }
+        }
+        Ok(items)
+    }
+
+    fn join(&mut self, Join { relation, global, join_operator }: &'a Join) -> Result<FromItem<'a>> {
+        use JoinOperator as J;
+        refuse_present(&[(*global, "GLOBAL")])?;
+        let mut item = self.table(relation)?;
+        item.is_left = matches!(join_operator, J::Left(_) | J::LeftOuter(_));
+        let constraint = match join_operator {
+            J::CrossJoin(JoinConstraint::None) => return Ok(item),
+            J::Join(own) | J::Inner(own) | J::Left(own) | J::LeftOuter(own) => own,
+            J::Right(_) | J::RightOuter(_) => {
+                return refuse(
+                    "RIGHT JOIN is not supported: exchange the tables, and write LEFT JOIN",
+                );
+            }
+            J::FullOuter(_) => {
+                return refuse(
+                    "FULL JOIN is not supported: take the UNION of the keys of both tables, and LEFT JOIN each table to that",
+                );
+            }
+            _ => {
+                return refuse(
+                    "this kind of JOIN is not supported: there are JOIN, LEFT JOIN and CROSS JOIN",
+                );
+            }
+        };
+        match constraint {
+            JoinConstraint::On(condition) => item.on = Some(condition),
+            JoinConstraint::Using(names)
+                if let Some(names) = names.iter().map(single).collect() =>
+            {
+                item.using = names
+            }
+            _ => {
+                return refuse(
+                    "a JOIN needs ON with a condition, or USING with names of columns; CROSS JOIN gives all pairs of rows",
+                );
+            }
+        }
+        Ok(item)
+    }
+
+    fn table(&mut self, relation: &'a TableFactor) -> Result<FromItem<'a>> {
+        match relation {
+            TableFactor::Derived { lateral: false, subquery, alias, sample: None } => {
+                FromItem::of(Table::Query(self.query(subquery)?)).renamed(alias.as_ref())
+            }
+            TableFactor::Derived { lateral: true, .. }
+            | TableFactor::Function { lateral: true, .. } => refuse(
+                "LATERAL is not supported: group the subquery by the columns that it compares, and join it",
+            ),
+            TableFactor::NestedJoin { .. } => {
+                refuse("this join in parentheses is not supported: make it a subquery with SELECT")
+            }
+            _ => self.named_table(relation),
+        }
+    }
+
+    fn named_table(&mut self, relation: &'a TableFactor) -> Result<FromItem<'a>> {
+        let TableFactor::Table {
+            name,
+            alias,
+            args,
+            with_hints,
+            version,
+            with_ordinality,
+            partitions,
+            json_path,
+            sample,
+            index_directives,
+            inheritance,
+        } = relation
+        else {
+            return unsupported(format_args!("FROM {relation}"));
+        };
+        refuse_present(&[
+            (!with_hints.is_empty() || !index_directives.is_empty(), "a hint for a table"),
+            (version.is_some(), "AS OF"),
+            (*with_ordinality, "WITH ORDINALITY"),
+            (!partitions.is_empty(), "PARTITION"),
+            (json_path.is_some(), "a path in FROM"),
+            (sample.is_some(), "TABLESAMPLE"),
+            (inheritance.is_some(), "inheritance of tables"),
+        ])?;
+        let Some(name) = single(name) else {
+            return refuse(
+                r#"there are no schemas: a table is a prefix of keys, as in FROM orders or FROM "shop/orders/""#,
+            );
+        };
+
+        // Keys have a letter case, so a name in quotes finds a stored table beside a query that is spelled otherwise.
+        let is_meant = |own: &Ident| {
+            own.value == name.value
+                || (name.quote_style.is_none() && own.value.eq_ignore_ascii_case(&name.value))
+        };
+        let item = match (args, self.common.iter().rfind(|item| item.name.is_some_and(is_meant))) {
+            (Some(arguments), _) => FromItem::of(self.series(name, arguments)?),
+            (None, Some(common)) => common.clone(),
+            (None, None) if self.tables.len() == TABLES_MAX => {
+                return refuse(format!(
+                    "the statement names more than {TABLES_MAX} tables: divide it"
+                ));
+            }
+            (None, None) => {
+                self.tables.push(name);
+                FromItem::of(Table::Stored(self.tables.len() - 1))
+            }
+        };
+        FromItem { name: Some(name), ..item }.renamed(alias.as_ref())
+    }
+
+    fn series(
+        &mut self,
+        name: &Ident,
+        TableFunctionArgs { args, settings }: &'a TableFunctionArgs,
+    ) -> Result<Table<'a>> {
+        let expr = |argument: &'a FunctionArg| match argument {
+            FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
+            _ => None,
+        };
+        match (args.iter().map(expr).collect::<Option<Vec<_>>>(), args.len(), settings) {
+            (Some(all), 2 | 3, None) if name.value.eq_ignore_ascii_case("generate_series") => {
+                Ok(Table::Series(all.clone(), self.subqueries(all)?))
+            }
+            _ => refuse("the only function in FROM is generate_series(first, last [, step])"),
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! The clauses of a query that are executed. All others are refused here.
+
+mod from;
+mod query;
+mod select;
+mod subqueries;
+mod tree;
+
+pub(crate) use subqueries::conjuncts;
+pub(crate) use tree::{FromItem, Item, Select, Subquery, Syntax, Table, Term, Usage};

@@ -1,0 +1,117 @@
+//! A query as a tree of `SELECT`s. Its expressions stay those of the parser.
+
+use isotherm_plan::value::tuple::Direction;
+use sqlparser::ast::{Expr, Ident, Query};
+use std::rc::Rc;
+
+/// What all queries of a statement have in common.
+#[derive(Default)]
+pub(crate) struct Syntax<'a> {
+    /// Each mention of a stored table.
+    pub tables: Vec<&'a Ident>,
+    /// All that can name one.
+    pub selects: Vec<Rc<Select<'a>>>,
+    /// What `SETTINGS empty_text` says.
+    pub empty_is_value: Option<bool>,
+    /// The queries of `WITH` that can be named here, innermost last.
+    pub(super) common: Vec<FromItem<'a>>,
+    /// Number of enclosing queries.
+    pub(super) depth: usize,
+}
+
+/// Any other query, such as a `UNION`, is the table of a `SELECT *`.
+#[derive(Default)]
+pub(crate) struct Select<'a> {
+    pub is_distinct: bool,
+    pub items: Vec<Item<'a>>,
+    pub from: Vec<FromItem<'a>>,
+    pub condition: Option<&'a Expr>,
+    pub group_by: Vec<Term<'a>>,
+    pub having: Option<&'a Expr>,
+    pub order_by: Vec<(Term<'a>, Direction)>,
+    pub limit: Option<&'a Expr>,
+    pub offset: Option<&'a Expr>,
+    /// Those within the expressions above.
+    pub subqueries: Vec<Subquery<'a>>,
+}
+
+pub(crate) enum Item<'a> {
+    /// Of one table, or of all.
+    Star(Option<&'a Ident>),
+    Expr(&'a Expr, Option<&'a Ident>),
+}
+
+/// An entry of `GROUP BY` or `ORDER BY`.
+pub(crate) enum Term<'a> {
+    All,
+    Expr(&'a Expr),
+}
+
+/// A table, and how it is joined with those before it.
+#[derive(Clone)]
+pub(crate) struct FromItem<'a> {
+    pub table: Table<'a>,
+    /// The name that may precede columns: the alias of the table, or else its name.
+    pub name: Option<&'a Ident>,
+    pub has_alias: bool,
+    /// New names for its first columns.
+    pub columns: Vec<&'a Ident>,
+    pub is_left: bool,
+    pub on: Option<&'a Expr>,
+    pub using: Vec<&'a Ident>,
+}
+
+#[derive(Clone)]
+pub(crate) enum Table<'a> {
+    /// A position in [`Syntax::tables`].
+    Stored(usize),
+    Query(Rc<Select<'a>>),
+    /// A query of the outermost `WITH`, with its name. It sees no table of the query that uses it.
+    Common(Rc<Select<'a>>, &'a Ident),
+    UnionAll(Vec<Rc<Select<'a>>>),
+    Values(Vec<&'a [Expr]>, Vec<Subquery<'a>>),
+    Series(Vec<&'a Expr>, Vec<Subquery<'a>>),
+}
+
+/// A query within an expression.
+#[derive(Clone)]
+pub(crate) struct Subquery<'a> {
+    pub query: &'a Query,
+    pub usage: Usage,
+    pub select: Rc<Select<'a>>,
+}
+
+/// What an expression takes of a subquery.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Usage {
+    Value,
+    In,
+    Exists,
+}
+
+impl<'a> FromItem<'a> {
+    pub(super) fn of(table: Table<'a>) -> Self {
+        let (name, has_alias, columns, is_left, on, using) = Default::default();
+        Self { table, name, has_alias, columns, is_left, on, using }
+    }
+}
+
+impl<'a> Select<'a> {
+    pub(super) fn all_of(table: Table<'a>) -> Self {
+        Self { items: vec![Item::Star(None)], from: vec![FromItem::of(table)], ..Self::default() }
+    }
+
+    /// The expressions that can read its tables or its result.
+    pub(super) fn expressions(&self) -> Vec<&'a Expr> {
+        let mut all = Vec::new();
+        for item in &self.items {
+            all.extend(if let Item::Expr(expr, _) = item { Some(*expr) } else { None });
+        }
+        all.extend(self.from.iter().filter_map(|item| item.on));
+        all.extend([self.condition, self.having, self.limit, self.offset].into_iter().flatten());
+        for term in self.group_by.iter().chain(self.order_by.iter().map(|(term, _)| term)) {
+            all.extend(if let Term::Expr(expr) = term { Some(*expr) } else { None });
+        }
+        all
+    }
+}
