@@ -4,10 +4,11 @@ import json
 import runpy
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 from decimal import Decimal
 
 import pytest
-from isotherm_client import GuardFailedError, op
+from isotherm_client import GuardFailedError, IsothermError, op
 from isotherm_client._stubs import kv_pb2 as pb
 
 from faults import forward, lose
@@ -140,6 +141,27 @@ def test_event_id_has_one_outcome_and_one_content(metering, direct):
     assert direct.get("used/mill/2026-05") == b"60"
 
 
+def test_invoices_follow_the_local_month_and_hide_no_missing_rate(recipe, direct):
+    invoices = recipe("recipes-a-monthly-invoice-with-graduated-prices")["invoices"]
+    # October begins in summer time in Berlin, and ends in winter time.
+    edges = ["09-30T21:59:59.999", "09-30T22:00:00", "10-31T22:59:59.999", "10-31T23:00:00"]
+    for sent, units in zip(edges, [1, 20, 300, 4000], strict=True):
+        for feature in ("export", "search"):
+            event = {"customer": "acme", "feature": feature, "units": units, "sent": f"2026-{sent}Z"}
+            direct.put(f"events/{feature}/{units}", event)
+    assert invoices(2026, 10) == [("acme", "export", 320, None), ("acme", "search", 320, Decimal("9.4"))]
+    assert invoices(2026, 12) == []
+    direct.put("customers/acme", {"id": "acme", "plan": "pro", "zone": "Europe/Berlim"})
+    with pytest.raises(IsothermError, match="Europe/Berlim"):
+        invoices(2026, 10)
+
+
+def test_chart_has_every_hour_from_any_start(recipe):
+    chart = recipe("recipes-an-hourly-chart-with-zeros-for-gaps")["chart"]
+    assert [row[1:] for row in chart(datetime(2026, 5, 4, 8, 30, tzinfo=UTC), 3)] == [(4, 4), (5, 9), (0, 9)]
+    assert [row[1:] for row in chart(datetime(2026, 6, 1, tzinfo=UTC), 720)] == [(0, 0)] * 720
+
+
 def test_payment_id_has_one_outcome_and_one_content(recipe, direct):
     pay = recipe("recipes-a-wallet")["pay"]
     assert not pay("early", "dock", "mill", 50)
@@ -182,7 +204,7 @@ def test_other_recipes_keep_similar_names_apart(recipe, direct):
         assert sessions["user_of"](sessions["sign_in"](name)) == name
         board["submit"](name, 1000 - at)
         assert board["rank"](name) == at + 1
-    assert [player for player, _ in board["top"](len(NAMES))] == NAMES
+    assert [player for _, player, _ in board["top"](len(NAMES))] == NAMES
     with pytest.raises(ValueError, match="whole number"):
         board["submit"]("new", "most")
 
@@ -200,7 +222,7 @@ def test_wallet_neither_makes_nor_loses_money(recipe, direct):
 def test_leaderboard_keeps_the_best_score(recipe):
     names = recipe("recipes-a-leaderboard-with-ranks")
     at_once(lambda points: names["submit"]("busy", points), [1000, 1007, 1003, 1001, 1006, 1002])
-    assert names["top"](1) == [("busy", Decimal(1007))]
+    assert names["top"](1) == [(1, "busy", Decimal(1007))]
     assert (names["rank"]("busy"), names["rank"]("absent")) == (1, None)
 
 

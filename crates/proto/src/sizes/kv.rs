@@ -206,7 +206,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Texts(SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX),
         "crates/logic/sql/src/planner.rs",
     ),
-    ("isotherm.v1.QueryRows.rows", Cut(SQL_PAGE_BYTES), "crates/logic/sql/src/cursor.rs"),
+    ("isotherm.v1.QueryRows.rows", Cut(SQL_PAGE_BYTES), "crates/logic/sql/src/execute/cursor.rs"),
     (
         "isotherm.v1.QueryRow.values",
         Within(SQL_ROW_BYTES_MAX + SQL_COLUMNS_MAX * 2 * WORD),
@@ -215,7 +215,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.v1.QuerySummary.warnings",
         Items(SQL_WARNINGS_MAX),
-        "crates/logic/sql/src/cursor.rs",
+        "crates/logic/sql/src/execute/cursor.rs",
     ),
     ("isotherm.v1.QueryWarning.code", Bytes(WORD), "crates/logic/sql/src/warning.rs"),
     ("isotherm.v1.QueryWarning.message", Bytes(TEXT_BYTES_MAX), "crates/logic/sql/src/warning.rs"),
