@@ -1,11 +1,10 @@
 //! From the merged groups to the rows of the result.
 
 use crate::error::{PlanError, Result};
-use crate::expr::{Checks, Evaluation, Expr, ExprId, Input, Op, Program, Review, Role};
+use crate::expr::{Checks, Evaluation, ExprId, Input, Program, Review, Role};
 use crate::fold::{BATCH_ROWS, BATCH_WORK};
 use crate::partial::{Findings, Page, Partial};
 use crate::plan::{Plan, Sink};
-use crate::remarks::{Remark, Topic};
 use crate::sink::{Aggregate, Best, Groups, Ranking};
 use crate::value::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,10 +37,14 @@ impl Finish {
         if keys.is_empty() {
             groups.find(&[], aggregates.len())?;
         }
-        // `min` and `max` of one expression leave out the same values.
-        let left_out =
-            aggregates.iter().enumerate().map(|(at, one)| (one.argument, groups.left_out(at)));
-        for (id, count) in BTreeMap::from_iter(left_out.filter(|(_, count)| *count > 0)) {
+        // `min` and `max` of one expression leave out the same values, and `arg_max` some of them, so the largest count stays.
+        let left_out = aggregates
+            .iter()
+            .enumerate()
+            .map(|(at, one)| (one.operands(&plan.program)[0], groups.left_out(at)));
+        for (id, count) in
+            BTreeMap::from_iter(BTreeSet::from_iter(left_out.filter(|(_, count)| *count > 0)))
+        {
             findings.add_invalid(id, count);
         }
         let counted =
@@ -49,15 +52,7 @@ impl Finish {
         for (subject, twin) in
             keys.iter().copied().zip(groups.key_twins(keys.len(), is_wanted)?).chain(counted)
         {
-            // A cast to text asks for the spellings.
-            let is_checked = plan.checks.is_some()
-                && !matches!(
-                    plan.program.0[subject],
-                    Expr::Call(Op::CastText, _) | Expr::Key { .. }
-                );
-            if let Some(value) = twin.filter(|_| is_checked) {
-                findings.remarks.add(&Remark { subject, topic: Topic::Spellings, value });
-            }
+            plan.twin_remark(subject, twin).iter().for_each(|remark| findings.remarks.add(remark));
         }
         loop {
             let (best, own) = self.sort(&groups, (keys, aggregates), is_wanted)?;

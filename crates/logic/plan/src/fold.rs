@@ -8,7 +8,7 @@ use crate::join::{JoinKind, Probe};
 use crate::partial::{Page, Partial};
 use crate::plan::{Plan, Sink};
 use crate::remarks::{Remarks, Topic};
-use crate::sink::{GroupFinder, Outputs};
+use crate::sink::{Function, GroupFinder, Outputs};
 use crate::value::Value;
 use isotherm_types::Key;
 use isotherm_types::limits::{SQL_NAME_BYTES_MAX, SQL_PAGE_BYTES};
@@ -192,9 +192,19 @@ impl Fold {
                 )?;
                 let found = groups.assign(found);
                 let mut each = aggregates.iter().enumerate();
-                each.try_for_each(|(at, one)| {
-                    groups.add(at, one.function, &found, &*rows.vector(one.argument)?)
+                each.try_for_each(|(at, one)| match (one.function, one.operands(&plan.program)) {
+                    (Function::Choice(choice), &[by, value]) => groups.choose(
+                        at,
+                        choice,
+                        &found,
+                        [&*rows.vector(by)?, &*rows.vector(value)?],
+                    ),
+                    _ => groups.add(at, one.function, &found, &*rows.vector(one.argument)?),
                 })
+            }
+            Sink::Firsts { keys, ranking } => {
+                let found = self.finder.find(groups, 1, &rows.vectors(keys)?, rows.rows())?;
+                groups.keep_firsts((keys, ranking), &groups.assign(found), &mut rows, &mut review)
             }
             Sink::Best(ranking) => best.add(ranking, &mut rows, &mut review),
             Sink::Page { .. } => Ok(()),

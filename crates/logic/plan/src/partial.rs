@@ -1,7 +1,7 @@
 //! The result of a plan over some rows.
 
 use crate::batch::Cell;
-use crate::error::{Result, require};
+use crate::error::{PlanError, Result, require};
 use crate::expr::{Expr, ExprId};
 use crate::plan::{self, Plan, Sink};
 use crate::remarks::{Remarks, Topic};
@@ -150,7 +150,9 @@ impl Partial {
         self.allow(allowed_bytes);
         other.groups.allowed_bytes = allowed_bytes;
         match &plan.sink {
-            Sink::Groups { aggregates, .. } => self.groups.merge(other.groups, aggregates),
+            Sink::Groups { .. } | Sink::Firsts { .. } => {
+                self.groups.merge(other.groups, plan.aggregates())
+            }
             Sink::Best(ranking) => self.best.merge(other.best, ranking.limit),
             Sink::Page { .. } => {
                 self.pages.extend(other.pages);
@@ -201,7 +203,7 @@ impl Partial {
             findings.remarks.merge(remarks);
         }
         let foreign = match plan.sink {
-            Sink::Groups { .. } => partial.best.count() + partial.pages.len(),
+            Sink::Groups { .. } | Sink::Firsts { .. } => partial.best.count() + partial.pages.len(),
             Sink::Best(_) => partial.groups.count() + partial.pages.len(),
             Sink::Page { .. } => partial.groups.count() + partial.best.count(),
         };
@@ -220,5 +222,18 @@ impl Partial {
             all.last_key = page.last_key;
         }
         all
+    }
+
+    /// The rows of a [`Sink::Best`] or a [`Sink::Firsts`], once all partials are merged.
+    pub fn into_sorted(self, plan: &Plan, is_wanted: &dyn Fn() -> bool) -> Result<Page> {
+        let Sink::Firsts { keys, ranking } = &plan.sink else { return Ok(self.into_page()) };
+        let Self { mut findings, groups, .. } = self;
+        for (key, twin) in keys.iter().zip(groups.key_twins(keys.len(), is_wanted)?) {
+            plan.twin_remark(*key, twin).iter().for_each(|remark| findings.remarks.add(remark));
+        }
+        if !is_wanted() {
+            return Err(PlanError::Limit("the query was cancelled"));
+        }
+        Ok(Page { rows: groups.into_firsts(ranking.limit), last_key: None, findings })
     }
 }

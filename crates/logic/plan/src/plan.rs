@@ -2,10 +2,11 @@
 
 use crate::batch::{BatchBuilder, Extractor, Field};
 use crate::error::{PlanError, Result, require};
-use crate::expr::{Checks, Expr, ExprId, Program, Role, TextOrder};
+use crate::expr::{Checks, Expr, ExprId, Op, Program, Role, TextOrder};
 use crate::join::{Join, JoinKind};
-use crate::remarks::Remarks;
+use crate::remarks::{Remark, Remarks, Topic};
 use crate::sink::{Aggregate, Function, MEMORY_MAX, Ranking};
+use crate::value::Value;
 use isotherm_codec::decode_prefix;
 use isotherm_types::limits::{PLAN_BYTES_MAX, SQL_COLUMNS_MAX};
 use serde::de::DeserializeOwned;
@@ -59,6 +60,13 @@ pub enum Sink {
         outputs: Vec<ExprId>,
         /// Most rows.
         limit: u64,
+    },
+    /// `DISTINCT ON`: the first row for each combination of keys. Those rows are kept as groups, and are sorted at the end.
+    Firsts {
+        /// What tells the groups apart.
+        keys: Vec<ExprId>,
+        /// The order within a group, and also that of the result.
+        ranking: Ranking,
     },
 }
 
@@ -166,11 +174,16 @@ impl Plan {
         let (outputs, is_valid) = match &self.sink {
             Sink::Groups { aggregates, .. } => (
                 &[][..],
-                !aggregates
-                    .iter()
-                    .any(|one| matches!(one.function, Function::ApproxQuantile(1_000_001..))),
+                !aggregates.iter().any(|one| {
+                    matches!(
+                        one.function,
+                        Function::ApproxQuantile(1_000_001..) | Function::FirstRow
+                    ) || one.function.keeper().is_some_and(|at| at >= aggregates.len())
+                }),
             ),
-            Sink::Best(ranking) => (&ranking.outputs[..], !ranking.order.is_empty()),
+            Sink::Best(ranking) | Sink::Firsts { ranking, .. } => {
+                (&ranking.outputs[..], !ranking.order.is_empty())
+            }
             Sink::Page { key, outputs, .. } => {
                 (&outputs[..], self.fields.get(*key) == Some(&Field::Key))
             }
@@ -198,13 +211,16 @@ impl Plan {
         let has_changed = checks.revise(remarks, &mut self.program);
         match &mut self.sink {
             Sink::Groups { aggregates, .. } => {
-                for one in aggregates.iter_mut().filter(|one| one.function.is_extreme()) {
-                    if checks.sorted.get(&one.argument) == Some(&TextOrder::Bytes) {
-                        one.function = one.function.in_first_format();
+                for one in aggregates {
+                    if checks.sorted.get(&one.operands(&self.program)[0]) == Some(&TextOrder::Bytes)
+                    {
+                        one.function = one.function.by_bytes();
                     }
                 }
             }
-            Sink::Best(ranking) => ranking.follow(checks, &self.program),
+            Sink::Best(ranking) | Sink::Firsts { ranking, .. } => {
+                ranking.follow(checks, &self.program)
+            }
             Sink::Page { .. } => {}
         }
         has_changed
@@ -219,18 +235,36 @@ impl Plan {
                 };
                 keys.iter()
                     .map(|id| (*id, Role::Identity))
-                    .chain(aggregates.iter().map(|one| (one.argument, role(one))))
+                    .chain(aggregates.iter().flat_map(|one| {
+                        one.operands(&self.program).iter().copied().zip([role(one), Role::Identity])
+                    }))
                     .collect()
             }
             Sink::Best(ranking) => {
                 ranking.sorted(&self.program).map(|id| (id, Role::Operand)).collect()
+            }
+            Sink::Firsts { keys, ranking } => {
+                let sorted = ranking.sorted(&self.program).map(|id| (id, Role::Operand));
+                keys.iter().map(|id| (*id, Role::Identity)).chain(sorted).collect()
             }
             Sink::Page { .. } => Vec::new(),
         }
     }
 
     pub(crate) fn aggregates(&self) -> &[Aggregate] {
-        if let Sink::Groups { aggregates, .. } = &self.sink { aggregates } else { &[] }
+        match &self.sink {
+            Sink::Groups { aggregates, .. } => aggregates,
+            Sink::Firsts { .. } => &[Aggregate { function: Function::FirstRow, argument: 0 }],
+            Sink::Best(_) | Sink::Page { .. } => &[],
+        }
+    }
+
+    /// The remark on a key or a counted expression that has this value in several spellings.
+    pub(crate) fn twin_remark(&self, subject: ExprId, twin: Option<Value>) -> Option<Remark> {
+        // A cast to text asks for the spellings.
+        let is_checked = self.checks.is_some()
+            && !matches!(self.program.0[subject], Expr::Call(Op::CastText, _) | Expr::Key { .. });
+        twin.filter(|_| is_checked).map(|value| Remark { subject, topic: Topic::Spellings, value })
     }
 
     /// A measure of its work per row.

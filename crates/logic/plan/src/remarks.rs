@@ -20,6 +20,7 @@ pub enum Need {
     Divisor,
     /// It or the result is too large.
     Range,
+    Uuid,
 }
 
 /// What a remark says. Partials contain the position of a variant, so new ones go to the end.

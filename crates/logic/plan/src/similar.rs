@@ -11,6 +11,15 @@ pub fn advice(typed: &str, names: &[&str], stem: fn(&str) -> &str) -> String {
     if names.is_empty() {
         return "the values are neither JSON objects nor hashes".to_owned();
     }
+    if let Some(suggestion) = suggestion(typed, names, stem) {
+        return suggestion;
+    }
+    let more = if names.len() > LISTED_MAX { ", …" } else { "" };
+    format!("the fields are {}{more}", names[..names.len().min(LISTED_MAX)].join(", "))
+}
+
+/// The question of [`advice`], if any of the `names` resembles `typed`.
+pub fn suggestion(typed: &str, names: &[&str], stem: fn(&str) -> &str) -> Option<String> {
     let folded = |name: &str| -> String {
         let chars = stem(name).chars().filter(|c| c.is_alphanumeric());
         chars.take(COMPARED_CHARS_MAX).flat_map(char::to_lowercase).collect()
@@ -26,9 +35,5 @@ pub fn advice(typed: &str, names: &[&str], stem: fn(&str) -> &str) -> String {
     similar.retain(|(similarity, _)| *similarity >= SIMILARITY_MIN);
     similar.sort_by(|a, b| b.0.total_cmp(&a.0));
     let best: Vec<_> = similar.iter().take(SIMILAR_MAX).map(|(_, name)| *name).collect();
-    if !best.is_empty() {
-        return format!("did you mean {}?", best.join(" or "));
-    }
-    let more = if names.len() > LISTED_MAX { ", …" } else { "" };
-    format!("the fields are {}{more}", names[..names.len().min(LISTED_MAX)].join(", "))
+    (!best.is_empty()).then(|| format!("did you mean {}?", best.join(" or ")))
 }

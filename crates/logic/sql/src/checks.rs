@@ -15,6 +15,10 @@ pub(crate) fn text_fields(plan: &Plan) -> Vec<usize> {
         Sink::Best(ranking) => {
             ranking.sorted(&plan.program).chain(ranking.outputs.iter().copied()).collect()
         }
+        Sink::Firsts { keys, ranking } => ranking
+            .sorted(&plan.program)
+            .chain(ranking.outputs.iter().chain(keys).copied())
+            .collect(),
         Sink::Page { outputs, .. } => outputs.clone(),
     };
     let converts = |expr: &&Expr| match expr {
@@ -22,6 +26,9 @@ pub(crate) fn text_fields(plan: &Plan) -> Vec<usize> {
             all[sides[1]],
             Expr::Constant(Value::Bool(_) | Value::Number(_) | Value::Time(_))
         ),
+        Expr::Call(Op::Extreme(_), any) => any
+            .iter()
+            .any(|id| matches!(all[*id], Expr::Constant(Value::Number(_) | Value::Time(_)))),
         Expr::In(_, _, set) => !matches!(set.values()[0], Value::Text(_)),
         Expr::Call(op, _) => !takes_text(*op),
         _ => false,
@@ -36,6 +43,9 @@ fn takes_text(op: Op) -> bool {
         Op::IsNull
             | Op::Case
             | Op::Coalesce
+            | Op::Extreme(_)
+            | Op::Pair
+            | Op::Trim { .. }
             | Op::CastText
             | Op::Like
             | Op::LikeEscaped(_)

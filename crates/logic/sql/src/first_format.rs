@@ -56,7 +56,10 @@ impl OlderPlan {
         plan.fields.truncate(read.max(own).map_or(0, |last| last + 1));
         let used: Vec<&mut ExprId> = match &mut plan.sink {
             Sink::Groups { keys, aggregates } => {
-                aggregates.iter_mut().for_each(|one| one.function = one.function.in_first_format());
+                for one in aggregates.iter_mut() {
+                    one.function = Some(one.function.in_first_format())
+                        .filter(|own| own.is_in_first_format())?;
+                }
                 aggregates.iter_mut().map(|one| &mut one.argument).chain(keys).collect()
             }
             Sink::Best(ranking) => {
@@ -65,6 +68,7 @@ impl OlderPlan {
                 });
                 ranking.order.iter_mut().map(|(id, _)| id).chain(&mut ranking.outputs).collect()
             }
+            Sink::Firsts { .. } => return None,
             Sink::Page { outputs, .. } => outputs.iter_mut().collect(),
         };
         used.into_iter().chain(&mut plan.condition).for_each(|id| *id = ids[*id]);

@@ -2,7 +2,7 @@
 
 use indexmap::IndexSet;
 use isotherm_plan::batch::{Field, Step};
-use isotherm_plan::expr::{Comparison, Op, Set, TextOrder};
+use isotherm_plan::expr::{Comparison, Extreme, Op, Set, TextOrder, Texts};
 use isotherm_plan::sink::Function;
 use isotherm_plan::value::{Interval, Value};
 use std::collections::{HashMap, HashSet};
@@ -167,7 +167,15 @@ impl Graph {
                 | Op::Truncate(_),
                 _,
             ) => Origin::Time,
-            Node::Aggregate(function, argument) if function.is_extreme() => self.origin(*argument),
+            Node::Aggregate(function, argument) if function.sorts() => match self.node(*argument) {
+                Node::Call(Op::Pair, pair) => self.origin(pair[1]),
+                _ => self.origin(*argument),
+            },
+            Node::Call(Op::CastUuid | Op::Extreme(Extreme { texts: Texts::Bytes, .. }), _) => {
+                Origin::Bytes
+            }
+            Node::Call(Op::Extreme(_), all) => self.common_origin(all.iter().copied()),
+            Node::Call(Op::Trim { .. }, _) => Origin::Text,
             Node::Call(op @ (Op::Case | Op::Coalesce), all) => self.common_origin(
                 (0..all.len()).filter(|at| is_result(*op, all, *at)).map(|at| all[at]),
             ),

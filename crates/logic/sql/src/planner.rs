@@ -9,7 +9,7 @@ use crate::layout::{Layout, Lookup, Probed};
 use crate::stages::{Block, Scan, Source, Stages};
 use crate::warning::Warning;
 use isotherm_plan::batch::Field;
-use isotherm_plan::expr::{Checks, Expr, ExprId};
+use isotherm_plan::expr::{Checks, Expr, ExprId, Op};
 use isotherm_plan::join::{Join, JoinKey, JoinKind};
 use isotherm_plan::sink::{Aggregate, Function, Ranking};
 use isotherm_plan::value::Value;
@@ -87,6 +87,10 @@ pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Re
     let condition = condition.map(|id| rows.emit(id)).transpose()?;
     let (sink, finish) = match &block.keys {
         Some(keys) => groups(&stages.graph, (block, keys, &ties), &mut rows)?,
+        None if !block.distinct_on.is_empty() => {
+            let keys = rows.all(&block.distinct_on)?;
+            (Sink::Firsts { keys, ranking: ranking(block, &ties, &mut rows)? }, None)
+        }
         None if is_paged => {
             let key = rows.field(Field::Key, None);
             (Sink::Page { key, outputs: rows.all(&block.outputs)?, limit: limit(block) }, None)
@@ -185,10 +189,18 @@ fn groups(
     note_bounds(&mut groups.program, &mut groups.checks);
     groups.program.validate(keys.len() + groups.aggregates.len())?;
     let aggregate = |(function, id): (Function, NodeId)| {
-        let argument = if function.is_extreme() { rows.sorted(id)? } else { rows.emit(id)? };
-        Ok(Aggregate { function, argument })
+        if function.sorts() {
+            rows.sorted(if let Node::Call(Op::Pair, pair) = graph.node(id) {
+                pair[0]
+            } else {
+                id
+            })?;
+        }
+        Ok(Aggregate { function, argument: rows.emit(id)? })
     };
-    let aggregates = groups.aggregates.into_iter().map(aggregate).collect::<Result<_>>()?;
+    let mut aggregates: Vec<_> =
+        groups.aggregates.into_iter().map(aggregate).collect::<Result<_>>()?;
+    Aggregate::share_values(&mut aggregates);
     let finish = Finish { program: groups.program, condition, ranking, checks: groups.checks };
     Ok((Sink::Groups { keys: emitted_keys, aggregates }, Some((finish, groups.labels))))
 }

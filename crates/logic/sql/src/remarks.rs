@@ -8,7 +8,7 @@ use crate::warning::{Warning, counted};
 use isotherm_plan::batch::{Cell, Field};
 use isotherm_plan::expr::{Comparison, Expr, ExprId, Program};
 use isotherm_plan::remarks::{Need, Topic};
-use isotherm_plan::sink::Ranking;
+use isotherm_plan::sink::Function;
 use isotherm_plan::value::{Value, is_hexadecimal};
 use isotherm_plan::{Findings, Sink};
 use isotherm_types::limits::SQL_WARNINGS_MAX;
@@ -17,7 +17,8 @@ use isotherm_types::limits::SQL_WARNINGS_MAX;
 pub(crate) struct Reviewed<'a> {
     program: &'a Program,
     labels: &'a Labels,
-    ranking: Option<&'a Ranking>,
+    /// The expressions in whose order text follows numbers.
+    sorted: Vec<ExprId>,
     /// Groups have none.
     fields: &'a [Field],
     field_names: &'a [Option<String>],
@@ -48,6 +49,7 @@ fn advice(need: Need, example: &[u8]) -> &'static str {
             "is no ISO time: read text as in strptime(…, '%m/%d/%Y'), and seconds with to_timestamp(…)"
         }
         Need::Bool => "is no boolean: compare it with the values that mean true",
+        Need::Uuid => "is no UUID: correct it, or leave such values out with TRY_CAST(… AS UUID)",
         Need::Array => "is no JSON array: correct it, or leave its row out",
         Need::Format => {
             "does not fit the format: change that, or leave such values out with try_strptime"
@@ -64,11 +66,23 @@ impl<'a> Reviewed<'a> {
         of_groups: &'a Findings,
     ) -> impl Iterator<Item = Self> {
         let Planned { plan, labels, field_names, finish, .. } = planned;
-        let ranking = if let Sink::Best(ranking) = &plan.sink { Some(ranking) } else { None };
+        let sorted = match &plan.sink {
+            Sink::Best(ranking) | Sink::Firsts { ranking, .. } => {
+                ranking.sorted(&plan.program).collect()
+            }
+            Sink::Groups { aggregates, .. } => aggregates
+                .iter()
+                .filter(|one| {
+                    one.function.sorts() && matches!(one.function, Function::Statistic(_))
+                })
+                .map(|one| one.argument)
+                .collect(),
+            Sink::Page { .. } => Vec::new(),
+        };
         let rows = Self {
             program: &plan.program,
             labels,
-            ranking,
+            sorted,
             fields: &plan.fields,
             field_names,
             findings: of_rows,
@@ -76,7 +90,7 @@ impl<'a> Reviewed<'a> {
         let groups = finish.as_ref().map(|(finish, labels)| Self {
             program: &finish.program,
             labels,
-            ranking: Some(&finish.ranking),
+            sorted: finish.ranking.sorted(&finish.program).collect(),
             fields: &[],
             field_names: &[],
             findings: of_groups,
@@ -309,7 +323,7 @@ impl<'a> Reviewed<'a> {
             }
             Topic::Word
                 if remarks.example(subject, Topic::Typed).is_some()
-                    && self.ranking?.sorted(self.program).any(|id| id == subject) =>
+                    && self.sorted.contains(&subject) =>
             {
                 (
                     "text_order",

@@ -75,6 +75,8 @@ pub(crate) struct Block {
     pub outputs: Vec<NodeId>,
     /// Only with `keys`.
     pub is_distinct: bool,
+    /// Only without `keys`.
+    pub distinct_on: Vec<NodeId>,
     pub order: Vec<(NodeId, Direction)>,
     pub offset: u64,
     pub limit: Option<u64>,
@@ -97,14 +99,18 @@ impl Block {
 
     /// Whether it only selects, filters and joins, so that it can be merged into the query that reads it.
     pub fn is_plain(&self) -> bool {
-        self.keys.is_none() && self.order.is_empty() && self.limit.is_none() && self.offset == 0
+        self.keys.is_none()
+            && self.distinct_on.is_empty()
+            && self.order.is_empty()
+            && self.limit.is_none()
+            && self.offset == 0
     }
 
     pub fn roots_mut(&mut self) -> Vec<&mut NodeId> {
         let on = self.inputs.iter_mut().flat_map(|input| input.on.iter_mut().flatten());
         let mut all = Vec::from_iter(on.chain(&mut self.conditions).map(|part| &mut part.id));
         all.extend(self.keys.iter_mut().flatten().chain(&mut self.having).chain(&mut self.outputs));
-        all.extend(self.order.iter_mut().map(|(id, _)| id));
+        all.extend(self.order.iter_mut().map(|(id, _)| id).chain(&mut self.distinct_on));
         all
     }
 

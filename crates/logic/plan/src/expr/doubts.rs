@@ -1,5 +1,6 @@
 //! Where the result of an operation can surprise a reader, and which argument has made one invalid.
 
+use super::extreme::{Texts, model};
 use super::op::{Comparison, Op};
 use crate::batch::array_length;
 use crate::remarks::{Need, Topic};
@@ -25,6 +26,21 @@ pub(crate) fn doubt(op: Op, arguments: &[Value]) -> Option<(Topic, &Value)> {
     match (op, arguments) {
         (Op::LengthChecked, [value @ Value::Text(text)]) => {
             array_length(text).map(|_| (Topic::ArrayLength, value))
+        }
+        (Op::Extreme(extreme), _)
+            if extreme.texts != Texts::Bytes && model(arguments).is_none() =>
+        {
+            // A result that is still text was chosen by its bytes.
+            let best = extreme.apply(arguments);
+            let best = arguments.iter().find(|value| **value == best)?;
+            let mut pairs = arguments
+                .iter()
+                .filter(|other| *other != best)
+                .flat_map(|other| [(best, other), (other, best)]);
+            pairs.find_map(|(a, b)| {
+                let (Value::Text(left), Value::Text(right)) = (a, b) else { return None };
+                of_texts(Op::Compare(Comparison::Less), Comparison::Less, (a, left), (b, right))
+            })
         }
         (Op::Upper, [value @ Value::Text(text)]) if !text.is_ascii() => {
             String::from_utf8_lossy(text)
@@ -124,6 +140,11 @@ pub(super) fn culprit(op: Op, arguments: &[Value]) -> (Need, &Value) {
         Op::ArrayLength => Some((Need::Array, first)),
         Op::ParseTime => Some((Need::Format, first)),
         Op::Concat | Op::Like | Op::LikeEscaped(_) => None,
+        Op::CastUuid => Some((Need::Uuid, first)),
+        Op::Extreme(_) => model(arguments).and_then(|model| {
+            let differs = |value: &&Value| !value.is_null() && model.compare(value).is_none();
+            Some((need_of(model), arguments.iter().find(differs)?))
+        }),
         Op::Substring => no_number(1),
         Op::SplitPart => no_number(2),
         Op::Divide | Op::Remainder

@@ -2,7 +2,7 @@
 
 use super::op::Op;
 use super::vector::{Integers, Vector, truth};
-use super::{arithmetic, comparisons, time_loops};
+use super::{arithmetic, comparisons, extreme_loops, time_loops};
 use crate::batch::{Column, Meaning};
 use crate::simd::{self, pairwise};
 use std::borrow::Cow;
@@ -19,7 +19,7 @@ pub(super) fn passes_on(op: Op, first: &Vector) -> bool {
         (Op::Coalesce, Vector::Stored(stored)) => {
             stored.column.spellings().is_some_and(|all| !all.has_nulls)
         }
-        (Op::CastText | Op::Ordinal, Vector::Stored(stored))
+        (Op::CastText | Op::CastUuid | Op::Ordinal, Vector::Stored(stored))
             if matches!(*stored.column, Column::Uuids(_)) =>
         {
             true
@@ -33,6 +33,10 @@ pub(super) fn apply(op: Op, arguments: &[&Vector], rows: usize) -> Option<Vector
     match (op, arguments) {
         (Op::And, _) => Some(connect(arguments, rows, truth::FALSE, truth::TRUE)),
         (Op::Or, _) => Some(connect(arguments, rows, truth::TRUE, truth::FALSE)),
+        (Op::Extreme(extreme), _) => extreme_loops::apply(extreme, arguments, rows),
+        (Op::Nanoseconds, [all]) if all.has_whole_micros() && all.nulls(rows).is_none() => {
+            Some(Vector::Constant(0.into()))
+        }
         (Op::Not, [argument]) => {
             let negated = |bits: &u8| {
                 (bits & truth::INVALID) | (bits & truth::TRUE) << 1 | (bits & truth::FALSE) >> 1

@@ -4,6 +4,8 @@ mod arithmetic;
 mod comparisons;
 pub(crate) mod doubts;
 mod evaluation;
+mod extreme;
+mod extreme_loops;
 mod joined;
 mod loops;
 mod op;
@@ -20,6 +22,7 @@ pub(crate) mod vector;
 
 pub use comparisons::compare_column;
 pub use evaluation::{Evaluation, Input};
+pub use extreme::{Extreme, Texts};
 pub use joined::Dictionary;
 pub(crate) use joined::{NO_ROW, Partners};
 pub use op::{Comparison, Op};

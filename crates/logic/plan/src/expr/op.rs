@@ -1,9 +1,12 @@
 //! Operations. [`Op::apply`] defines what each one means; the typed loops must agree with it.
 
+use super::extreme::Extreme;
 use super::pattern::Pattern;
 use super::text;
 use crate::batch::array_length;
-use crate::value::{Exact, Interval, Rounding, TextKind, Time, TimeFormat, TimeUnit, Value};
+use crate::value::{
+    Exact, Interval, Rounding, TextKind, Time, TimeFormat, TimeUnit, Value, tuple, uuid,
+};
 use isotherm_types::limits::VALUE_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -112,6 +115,16 @@ pub enum Op {
     ParseTime,
     /// What orders the texts of times with one ordinal; 0 for other values.
     Nanoseconds,
+    Extreme(Extreme),
+    /// Removes spaces, or the characters of a second argument, from these ends of a text.
+    Trim {
+        start: bool,
+        end: bool,
+    },
+    /// To the usual spelling, in lower case.
+    CastUuid,
+    /// Two values as one [tuple](mod@tuple), because an aggregate has one argument.
+    Pair,
 }
 
 impl Op {
@@ -125,6 +138,10 @@ impl Op {
                 | Self::CompareTyped(_)
                 | Self::Ordinal
                 | Self::Nanoseconds
+                | Self::Extreme(_)
+                | Self::Trim { .. }
+                | Self::CastUuid
+                | Self::Pair
                 | Self::LengthChecked
                 | Self::ArrayLength
                 | Self::ParseTime
@@ -171,7 +188,8 @@ impl Op {
     /// Whether it takes so many arguments.
     pub fn takes(self, count: usize) -> bool {
         match self {
-            Self::And | Self::Or | Self::Coalesce => count > 0,
+            Self::And | Self::Or | Self::Coalesce | Self::Extreme(_) => count > 0,
+            Self::Trim { .. } => matches!(count, 1 | 2),
             Self::Case => count % 2 == 1,
             Self::Compare(_)
             | Self::CompareChecked(_)
@@ -186,6 +204,7 @@ impl Op {
             | Self::Like
             | Self::LikeEscaped(_)
             | Self::StartsWith
+            | Self::Pair
             | Self::Concat => count == 2,
             Self::Substring => matches!(count, 2 | 3),
             Self::Within | Self::SplitPart => count == 3,
@@ -221,6 +240,7 @@ impl Op {
             Self::Coalesce => {
                 arguments.iter().find(|value| !value.is_null()).cloned().unwrap_or_else(null)
             }
+            Self::Extreme(extreme) => extreme.apply(arguments),
             _ if arguments.iter().any(Value::is_null) => null(),
             _ => self.apply_to_values(arguments).unwrap_or(Value::Invalid),
         }
@@ -249,9 +269,12 @@ impl Op {
         let time = || arguments[0].to_time();
         let computed = |number: Exact| number.in_range().map(Value::Number);
         match self {
-            Self::And | Self::Or | Self::IsNull | Self::Case | Self::Coalesce => {
-                Some(self.apply(arguments))
-            }
+            Self::And
+            | Self::Or
+            | Self::IsNull
+            | Self::Case
+            | Self::Coalesce
+            | Self::Extreme(_) => Some(self.apply(arguments)),
             Self::Not => Some(Value::Bool(!arguments[0].to_bool()?)),
             Self::Compare(comparison)
             | Self::CompareChecked(comparison)
@@ -317,6 +340,16 @@ impl Op {
             }
             Self::Lower | Self::Upper => {
                 Some(Value::Text(text::with_case(&text(0)?, self == Self::Upper).into()))
+            }
+            Self::Trim { start, end } => {
+                let unwanted = arguments.get(1).and_then(Value::to_text);
+                Some(Value::text(text::trimmed(&text(0)?, unwanted.as_deref(), [start, end])))
+            }
+            Self::CastUuid => Some(Value::text(uuid::text(uuid::parse_any(&text(0)?)?))),
+            Self::Pair => {
+                let mut pair = Vec::new();
+                arguments.iter().for_each(|value| tuple::push(value, &mut pair));
+                Some(Value::Text(pair.into()))
             }
             Self::Substring => {
                 let (whole, length) =

@@ -1,7 +1,7 @@
 //! The evaluation of batches against the scalar functions.
 
 use super::doubts::doubt;
-use super::{Comparison, Evaluation, Expr, Input, Op, Pattern, Program, Set};
+use super::{Comparison, Evaluation, Expr, Extreme, Input, Op, Pattern, Program, Set, Texts};
 use crate::batch::{Batch, Cell, Cells, Column, UuidColumn};
 use crate::value::{Interval, Rounding, TimeUnit, Value};
 use proptest::prelude::*;
@@ -93,6 +93,10 @@ fn ops() -> Vec<Op> {
         Op::Ordinal,
         Op::Extract(Epoch),
     ]);
+    ops.extend([Op::Nanoseconds, Op::CastUuid]);
+    for texts in [Texts::Checked, Texts::Typed] {
+        ops.extend([false, true].map(|is_least| Op::Extreme(Extreme { is_least, texts })));
+    }
     ops.extend(ROUNDINGS.map(Op::Round));
     ops.extend(ops.clone());
     for unit in [Month, Week, Day, Hour, Minute, Second] {

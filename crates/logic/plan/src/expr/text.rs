@@ -1,6 +1,7 @@
 //! Functions of text. They count characters of UTF-8, and pass other bytes through.
 
 use memchr::memmem;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// The position of the first byte of each character.
@@ -42,4 +43,30 @@ pub(super) fn with_case(text: &[u8], is_upper: bool) -> Vec<u8> {
         out.extend(chunk.invalid());
     }
     out
+}
+
+fn characters(text: &[u8]) -> impl DoubleEndedIterator<Item = &[u8]> {
+    text.chunk_by(|_, next| next & 0xc0 == 0x80)
+}
+
+/// The space separators of Unicode. A tab and a line break are none.
+fn is_space(character: &[u8]) -> bool {
+    let is_space =
+        |c: char| c.is_whitespace() && !c.is_control() && !matches!(c, '\u{2028}' | '\u{2029}');
+    std::str::from_utf8(character).is_ok_and(|character| character.starts_with(is_space))
+}
+
+/// Without any of the `unwanted` characters, or else without spaces, at the chosen ends.
+pub(super) fn trimmed<'t>(
+    text: &'t [u8],
+    unwanted: Option<&[u8]>,
+    [start, end]: [bool; 2],
+) -> &'t [u8] {
+    let unwanted = unwanted.map(|all| BTreeSet::from_iter(characters(all)));
+    let goes =
+        |own: &[u8]| unwanted.as_ref().map_or_else(|| is_space(own), |all| all.contains(own));
+    let leading = characters(text).take_while(|own| start && goes(own));
+    let rest = &text[leading.map(<[u8]>::len).sum::<usize>()..];
+    let trailing = characters(rest).rev().take_while(|own| end && goes(own));
+    &rest[..rest.len() - trailing.map(<[u8]>::len).sum::<usize>()]
 }

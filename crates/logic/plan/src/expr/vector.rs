@@ -244,6 +244,17 @@ impl Vector {
         }
     }
 
+    /// Whether its form rules out [nanoseconds](Value::dropped_nanos).
+    pub(crate) fn has_whole_micros(&self) -> bool {
+        match self {
+            Self::Stored(stored) if let Column::Times(times) = &*stored.column => {
+                !times.has_nanos()
+            }
+            Self::Stored(stored) => stored.column.spellings().is_some(),
+            _ => matches!(self, Self::Integers(_) | Self::Wide(_)),
+        }
+    }
+
     /// Appends the value of a row to the key of a group.
     #[inline]
     pub(crate) fn push_key(&self, row: usize, out: &mut Vec<u8>) {

@@ -1,68 +1,14 @@
-//! Aggregate functions, and their state for one group.
+//! The state of an aggregate function for one group.
 
+use super::function::Function;
 use super::limits::COUNT_MAX;
+use super::occurrences::{ENTRY_BYTES, Occurrences};
 use super::sketches::{Distinct, Quantiles, Reach};
 use super::value_set::ValueSet;
+use super::winners::{Choice, Chosen, FirstRow, Rank};
 use crate::error::{PlanError, Result};
-use crate::expr::ExprId;
 use crate::value::{Exact, Value, tuple};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-
-/// Memory of an entry of a map beside its bytes.
-const ENTRY_BYTES: usize = 48;
-
-/// An aggregate function. All leave out nulls. Plans contain the position of a variant, so new ones go to the end.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[allow(missing_docs)]
-pub enum Function {
-    Count,
-    Sum,
-    /// Of the group's numbers if it has any; its other values are then invalid.
-    Min,
-    Max,
-    /// Of a sample.
-    Stddev,
-    CountDistinct,
-    Median,
-    ApproxCountDistinct,
-    /// In millionths.
-    ApproxQuantile(u32),
-    /// Like `Min`, but values are compared by their [ordinals](Value::ordinal) first.
-    MinTyped,
-    MaxTyped,
-    /// Like `CountDistinct`, with a smaller and quicker state.
-    CountSet,
-}
-
-impl Function {
-    /// What stands for it in the first format of plans.
-    pub fn in_first_format(self) -> Self {
-        match self {
-            Self::MinTyped => Self::Min,
-            Self::MaxTyped => Self::Max,
-            Self::CountSet => Self::CountDistinct,
-            other => other,
-        }
-    }
-
-    /// Whether it returns the least or the greatest value.
-    pub fn is_extreme(self) -> bool {
-        matches!(self.in_first_format(), Self::Min | Self::Max)
-    }
-
-    pub(super) fn is_min(self) -> bool {
-        self.in_first_format() == Self::Min
-    }
-}
-
-/// A function of an expression.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[allow(missing_docs)]
-pub struct Aggregate {
-    pub function: Function,
-    pub argument: ExprId,
-}
 
 /// What an index knows about a group in which every row has a number.
 #[derive(Debug, Default)]
@@ -91,6 +37,8 @@ pub(super) enum Accumulator {
     Quantiles(Box<Quantiles>),
     Ranked(Box<Ranked>),
     Set(Box<ValueSet>),
+    Chosen(Box<Chosen>),
+    First(Box<FirstRow>),
 }
 
 /// The value with the best ordinal.
@@ -123,39 +71,6 @@ impl Ranked {
                 (self.ordinal, self.value) = (ordinal, value);
             }
         }
-    }
-}
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Occurrences {
-    counts: BTreeMap<Box<[u8]>, u64>,
-    bytes: usize,
-}
-
-impl Occurrences {
-    fn add(&mut self, value: &[u8], count: u64) {
-        match self.counts.get_mut(value) {
-            Some(known) => *known = known.saturating_add(count),
-            None => {
-                self.bytes += value.len() + ENTRY_BYTES;
-                self.counts.insert(value.into(), count);
-            }
-        }
-    }
-
-    fn median(&self) -> Option<Exact> {
-        let total: u128 = self.counts.values().map(|count| u128::from(*count)).sum();
-        let at_rank = |rank: u128| {
-            let mut passed = 0;
-            let (value, _) = self.counts.iter().find(|(_, count)| {
-                passed += u128::from(**count);
-                passed > rank
-            })?;
-            tuple::decode(value, 1).ok()?[0].to_number()
-        };
-        Some(
-            at_rank(total.checked_sub(1)? / 2)?.plus(&at_rank(total / 2)?).times(&Exact::new(5, 1)),
-        )
     }
 }
 
@@ -196,6 +111,22 @@ impl Accumulator {
         }
     }
 
+    /// Adds the best of so many rows whose ranks have one type. Its value is only read if it can win.
+    #[inline]
+    pub(super) fn choose(
+        &mut self,
+        choice: Choice,
+        rank: Rank,
+        count: u64,
+        value: impl FnOnce() -> Value,
+    ) {
+        let others = count * u64::from(!matches!(rank.0, Value::Number(_)));
+        match self {
+            Self::Chosen(chosen) => chosen.offer(choice, rank, others, value),
+            _ => *self = Self::Chosen(Box::new(Chosen { rank, value: value(), others })),
+        }
+    }
+
     /// The state of [`Function::CountSet`].
     #[inline]
     pub fn set(&mut self) -> &mut ValueSet {
@@ -226,6 +157,11 @@ impl Accumulator {
 
     /// Adds a value that is not null. Functions of numbers get nothing else, because the planner converts their argument.
     pub fn add(&mut self, function: Function, value: &Value, buffer: &mut Vec<u8>) {
+        if let (Function::Choice(choice), Value::Text(pair)) = (function, value)
+            && let Ok([by, value]) = tuple::decode(pair, 2).as_deref()
+        {
+            return self.choose(choice, choice.rank(by), 1, || value.clone());
+        }
         if let Self::Empty = self {
             *self = match function {
                 Function::Count => Self::Count(0),
@@ -233,9 +169,12 @@ impl Accumulator {
                 Function::Min | Function::Max | Function::MinTyped | Function::MaxTyped => {
                     Self::of_extreme(function, value.clone(), 0)
                 }
+                Function::Choice(_) | Function::FirstRow => return,
                 Function::CountSet => Self::Set(Box::default()),
                 Function::Stddev => Self::Moments(Box::new((0, Exact::ZERO, Exact::ZERO))),
-                Function::CountDistinct | Function::Median => Self::Values(Box::default()),
+                Function::CountDistinct | Function::Median | Function::Statistic(_) => {
+                    Self::Values(Box::default())
+                }
                 Function::ApproxCountDistinct => Self::Distinct(Box::default()),
                 Function::ApproxQuantile(_) => {
                     Self::Quantiles(Box::new(Quantiles::new(Reach::AllDoubles)))
@@ -289,6 +228,15 @@ impl Accumulator {
                 let Ranked { ordinal, value, others } = *other;
                 own.offer(function, ordinal, others, || value);
             }
+            (Self::Chosen(own), Self::Chosen(other)) if let Function::Choice(choice) = function => {
+                let Chosen { rank, value, others } = *other;
+                own.offer(choice, rank, others, || value);
+            }
+            (Self::First(own), Self::First(other)) => {
+                if other.key < own.key {
+                    *own = other;
+                }
+            }
             (Self::Set(own), Self::Set(other)) => own.merge(*other),
             (Self::Distinct(own), Self::Distinct(other)) => own.merge(&other),
             (Self::Quantiles(own), Self::Quantiles(other)) => {
@@ -304,6 +252,7 @@ impl Accumulator {
         match (self, function) {
             (Self::Empty, _)
             | (Self::Sum(_), Function::Sum)
+            | (Self::First(_), Function::FirstRow)
             | (Self::Set(_), Function::CountSet)
             | (Self::Distinct(_), Function::ApproxCountDistinct) => true,
             (Self::Count(count), Function::Count) => *count <= COUNT_MAX,
@@ -311,8 +260,12 @@ impl Accumulator {
             (Self::Ranked(ranked), Function::MinTyped | Function::MaxTyped) => {
                 ranked.others <= COUNT_MAX
             }
+            (Self::Chosen(chosen), Function::Choice(_)) => chosen.others <= COUNT_MAX,
             (Self::Moments(sums), Function::Stddev) => sums.0 <= COUNT_MAX,
-            (Self::Values(values), Function::CountDistinct | Function::Median) => {
+            (
+                Self::Values(values),
+                Function::CountDistinct | Function::Median | Function::Statistic(_),
+            ) => {
                 values.bytes
                     == values.counts.keys().map(|value| value.len() + ENTRY_BYTES).sum::<usize>()
             }
@@ -349,6 +302,8 @@ impl Accumulator {
             Self::Ranked(ranked) => {
                 size_of::<Ranked>() + ranked.ordinal.heap_bytes() + ranked.value.heap_bytes()
             }
+            Self::Chosen(chosen) => chosen.size_bytes(),
+            Self::First(first) => first.size_bytes(),
             Self::Set(set) => set.size_bytes(),
             // The first node of the tree is allocated as a whole.
             Self::Values(values) => 6 * ENTRY_BYTES + values.bytes,
@@ -362,6 +317,7 @@ impl Accumulator {
         match self {
             Self::Extreme(extreme) if matches!(extreme.0, Value::Number(_)) => extreme.1,
             Self::Ranked(ranked) if matches!(ranked.ordinal, Value::Number(_)) => ranked.others,
+            Self::Chosen(chosen) => chosen.left_out(),
             _ => 0,
         }
     }
@@ -387,6 +343,10 @@ impl Accumulator {
             (Self::Values(values), Function::Median) => {
                 values.median().map_or(Value::Invalid, Value::Number)
             }
+            (Self::Values(values), Function::Statistic(own)) => {
+                values.result(own).unwrap_or(Value::Invalid)
+            }
+            (Self::Chosen(chosen), _) => chosen.value.clone(),
             (Self::Values(values), _) => (values.counts.len() as u64).into(),
             (Self::Distinct(sketch), _) => sketch.estimate().into(),
             (Self::Quantiles(sketch), Function::ApproxQuantile(millionths)) => {
@@ -395,7 +355,7 @@ impl Accumulator {
                 text.and_then(|text| Exact::parse(text.as_bytes()))
                     .map_or(Value::Invalid, Value::Number)
             }
-            (Self::Empty | Self::Quantiles(_), _) => Value::Null,
+            (Self::Empty | Self::First(_) | Self::Quantiles(_), _) => Value::Null,
         }
     }
 }

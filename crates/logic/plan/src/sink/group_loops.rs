@@ -1,6 +1,7 @@
 //! Adds the values of a batch to the accumulators of their groups.
 
-use super::accumulator::{Accumulator, Function};
+use super::accumulator::Accumulator;
+use super::function::Function;
 use super::groups::Groups;
 use super::value_set::ValueSet;
 use crate::batch::Meaning;
@@ -14,11 +15,40 @@ const FEW: usize = 64;
 
 /// The groups of the rows of a batch.
 pub(crate) struct Assignment {
-    of_rows: Vec<u32>,
+    pub(super) of_rows: Vec<u32>,
     /// Contains them all. Rows in the order of time have only the latest groups.
     range: Range<u32>,
     /// The number of rows in each group by its remainder, if the range has [`FEW`].
     sizes: Option<[i64; FEW]>,
+}
+
+impl Assignment {
+    /// The rows that can have the best rank of their group, ascending, each with the number of ranked rows that it stands for.
+    pub(super) fn candidates(
+        &self,
+        is_min: bool,
+        rank_of: impl Fn(usize) -> Option<i64>,
+    ) -> Vec<(usize, u64)> {
+        // The complement reverses the order.
+        let (Self { of_rows: groups, range, .. }, flip) = (self, -i64::from(is_min));
+        let ranks = || {
+            groups.iter().enumerate().filter_map(|(row, group)| {
+                Some((row, (group - range.start) as usize, rank_of(row)? ^ flip))
+            })
+        };
+        if range.len() > 4 * groups.len() {
+            return ranks().map(|(row, ..)| (row, 1)).collect();
+        }
+        let (mut best, mut found) = (vec![(i64::MIN, 0_u64); range.len()], Vec::new());
+        ranks().for_each(|(_, group, rank)| best[group].0 = rank.max(best[group].0));
+        ranks().for_each(|(row, group, rank)| {
+            if rank == best[group].0 { found.push((row, group)) } else { best[group].1 += 1 }
+        });
+        found
+            .into_iter()
+            .map(|(row, group)| (row, 1 + std::mem::take(&mut best[group].1)))
+            .collect()
+    }
 }
 
 /// The sum of each of [`FEW`] groups, which must not overflow. Neighbours go to different lanes, so that an addition need not
@@ -61,6 +91,7 @@ impl Groups {
     ) -> Result<()> {
         let groups = &rows.of_rows[..];
         match (function, values) {
+            _ if function.keeper().is_some() => Ok(()),
             (Function::Count, _) => match values.nulls(groups.len()) {
                 None => self.count_rows(aggregate, rows),
                 Some(nulls) => {
@@ -262,34 +293,12 @@ impl Groups {
         &mut self,
         aggregate: usize,
         function: Function,
-        Assignment { of_rows: groups, range, .. }: &Assignment,
+        rows: &Assignment,
         [ordinals, values]: [&Vector; 2],
     ) -> Result<()> {
+        let groups = &rows.of_rows;
         let candidates = match ordinals {
-            Vector::Integers(all) if range.len() <= 4 * groups.len() => {
-                // The complement reverses the order.
-                let (flip, mut best) =
-                    (-i64::from(function.is_min()), vec![(i64::MIN, 0_u64); range.len()]);
-                let ranks = || {
-                    groups.iter().enumerate().filter_map(|(row, group)| {
-                        Some((row, (group - range.start) as usize, all.get(row)? ^ flip))
-                    })
-                };
-                ranks().for_each(|(_, group, rank)| best[group].0 = rank.max(best[group].0));
-                let mut candidates = Vec::new();
-                ranks().for_each(|(row, group, rank)| {
-                    if rank == best[group].0 {
-                        candidates.push((row, group))
-                    } else {
-                        best[group].1 += 1
-                    }
-                });
-                Vec::from_iter(
-                    candidates
-                        .into_iter()
-                        .map(|(row, group)| (row, 1 + std::mem::take(&mut best[group].1))),
-                )
-            }
+            Vector::Integers(all) => rows.candidates(function.is_min(), |row| all.get(row)),
             _ => (0..groups.len()).map(|row| (row, 1)).collect(),
         };
         for (row, count) in candidates {

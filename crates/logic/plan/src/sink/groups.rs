@@ -1,6 +1,7 @@
 //! Groups and their accumulators. Nodes never drop a group, because the overall winner may lead on none of them.
 
-use super::accumulator::{Accumulator, Aggregate, Function, Summary};
+use super::accumulator::{Accumulator, Summary};
+use super::function::{Aggregate, Function};
 use super::limits::MEMORY_MAX;
 use super::twins::{Twins, of_flags};
 use crate::byte_set::ByteSet;
@@ -33,7 +34,7 @@ impl Groups {
         if self.bytes > MEMORY_MAX && self.bytes > self.allowed_bytes {
             return Err(PlanError::Limit(
                 "the groups take more memory than a query may on this node: narrow the condition, group by less, use \
-                 approx_count_distinct and approx_quantile in place of count(DISTINCT …) and median if groups have many values, or \
+                 approx_count_distinct and approx_quantile in place of count(DISTINCT …) and percentiles if groups have many values, or \
                  give the nodes more memory",
             ));
         }
@@ -214,12 +215,9 @@ impl Groups {
     /// The values of a group's key, and then its results.
     pub fn row(&self, group: usize, keys: usize, aggregates: &[Aggregate]) -> Result<Vec<Value>> {
         let mut row = tuple::decode(self.keys.get(group), keys)?;
-        row.extend(
-            self.states
-                .iter()
-                .zip(aggregates)
-                .map(|(states, aggregate)| states[group].result(aggregate.function)),
-        );
+        row.extend(aggregates.iter().enumerate().map(|(at, Aggregate { function, .. })| {
+            self.states[function.keeper().unwrap_or(at)][group].result(*function)
+        }));
         Ok(row)
     }
 }

@@ -2,22 +2,29 @@
 
 mod accumulator;
 mod best;
+mod function;
 pub(crate) mod group_finder;
 mod group_loops;
 mod groups;
 mod limits;
+mod occurrences;
 mod outputs;
 mod sketch_fields;
 mod sketches;
 mod twins;
 mod value_set;
+mod winner_loops;
+mod winners;
 
-pub use accumulator::{Aggregate, Function, Summary};
+pub use accumulator::Summary;
 pub(crate) use best::Best;
 pub use best::Ranking;
+pub use function::{Aggregate, Function};
 pub(crate) use group_finder::GroupFinder;
 pub(crate) use groups::Groups;
 pub use limits::{COUNT_MAX, MEMORY_MAX};
+pub use occurrences::{Fraction, Measure, Statistic};
 pub(crate) use outputs::Outputs;
 pub use outputs::decode_row;
 pub use sketches::{Distinct, Quantiles, Reach};
+pub use winners::Choice;

@@ -32,3 +32,11 @@ pub(crate) fn text(uuid: u128) -> [u8; 36] {
     }
     text
 }
+
+/// What a cast takes: also capitals, braces, and hyphens in other places or none.
+pub(crate) fn parse_any(text: &[u8]) -> Option<u128> {
+    let text = if let [b'{', inner @ .., b'}'] = text { inner } else { text };
+    let mut digits = text.iter().filter(|byte| **byte != b'-');
+    (digits.clone().count() == 32).then_some(())?;
+    digits.try_fold(0, |uuid, digit| Some(uuid << 4 | u128::from(char::from(*digit).to_digit(16)?)))
+}

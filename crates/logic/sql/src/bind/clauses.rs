@@ -31,7 +31,7 @@ impl<'a> Binder<'a> {
 
         bound.group_and_order(select, &mut self.lowering)?;
         bound.drop_duplicates(select, &self.lowering)?;
-        Ok(bound)
+        self.distinct_on(select.distinct_on.len(), bound)
     }
 }
 
@@ -115,6 +115,10 @@ impl Bound {
         lowering.names.prefers_aliases = true;
         self.block.having = select.having.map(|having| lowering.labelled(having)).transpose()?;
         let in_having = take(&mut lowering.names.preferred);
+        for key in select.distinct_on {
+            let ids = self.term(&Term::Expr(key), lowering, "DISTINCT ON")?;
+            self.block.order.push((ids[0], Default::default()));
+        }
         for (term, direction) in &select.order_by {
             let ids = self.term(term, lowering, "ORDER BY")?;
             self.block.order.extend(ids.into_iter().map(|id| (id, *direction)));

@@ -5,6 +5,7 @@
 
 mod binder;
 mod clauses;
+mod distinct_on;
 mod from;
 mod generated;
 mod spans;

@@ -33,6 +33,10 @@ pub(super) fn of_plan(
         }
         Sink::Best(ranking) if ranking.limit == u64::MAX => "all rows, sorted".to_owned(),
         Sink::Best(ranking) => format!("their best {} rows", ranking.limit),
+        Sink::Firsts { keys, .. } => {
+            let keys = list(keys.iter().filter_map(|key| labels.get(key)).collect());
+            format!("their first row for each {}", keys.as_deref().unwrap_or("key"))
+        }
         Sink::Page { .. } => "pages of rows in key order".to_owned(),
     };
     let condition = plan.condition.and_then(|id| labels.get(&id)).cloned();
@@ -98,6 +102,7 @@ fn of_block(stages: &Stages, block: &Block) -> Vec<(&'static str, String)> {
         )
     }));
     lines.push(("having", list(block.having.as_slice())));
+    lines.push(("distinct on", list(&block.distinct_on)));
     lines.push(("order", list(&Vec::from_iter(block.order.iter().map(|(id, _)| *id)))));
     lines.extend(block.limit.map(|limit| ("limit", limit.to_string())));
     lines.retain(|(_, text)| !text.is_empty());

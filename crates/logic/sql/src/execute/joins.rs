@@ -252,6 +252,8 @@ impl<'a> Joiner<'a> {
         let is_own = |id| match graph.node(id) {
             // The checks for several spellings have to see this cast.
             Node::Call(Op::CastText, _) => false,
+            // The order of its first part has to be checked.
+            Node::Call(Op::Pair, _) => false,
             _ => {
                 graph.sources(id) != 0
                     && graph.sources(id) & !side.sources == 0

@@ -44,16 +44,19 @@ pub(super) struct Passed {
 
 impl Run {
     pub fn new(planned: Planned) -> Self {
-        let (outputs, order): (_, Vec<_>) = match (&planned.finish, &planned.plan.sink) {
+        let (outputs, mut order): (_, Vec<_>) = match (&planned.finish, &planned.plan.sink) {
             (Some((finish, _)), _) => {
                 (&finish.ranking.outputs, finish.ranking.sorted(&finish.program).collect())
             }
-            (None, Sink::Best(ranking)) => {
+            (None, Sink::Best(ranking) | Sink::Firsts { ranking, .. }) => {
                 (&ranking.outputs, ranking.sorted(&planned.plan.program).collect())
             }
             (None, Sink::Page { outputs, .. }) => (outputs, Vec::new()),
             (None, Sink::Groups { .. }) => unreachable!("groups are finished"),
         };
+        if let Sink::Firsts { keys, .. } = &planned.plan.sink {
+            order.extend(keys);
+        }
         let is_unchecked =
             |(at, id): &(usize, ExprId)| !outputs[..*at].contains(id) && !order.contains(id);
         let unchecked = outputs.iter().copied().enumerate().filter(is_unchecked).collect();
@@ -168,7 +171,9 @@ impl Run {
             return Ok(Page::default());
         }
         self.is_done = true;
-        let Some((finish, _)) = &mut self.planned.finish else { return Ok(partial.into_page()) };
+        let Some((finish, _)) = &mut self.planned.finish else {
+            return Ok(partial.into_sorted(plan, is_wanted)?);
+        };
         let page;
         (page, self.of_groups) = finish.run(plan, partial, is_wanted)?;
         Ok(page)

@@ -1,16 +1,17 @@
-//! Calls of functions and aggregates.
+//! Calls of functions.
 
+use super::aggregates::Modifiers;
 use super::state::Lowering;
 use super::types::time_unit;
 use crate::error::{Result, excerpt, refuse, refuse_present, unsupported};
-use crate::graph::{Node, NodeId};
+use crate::graph::{Node, NodeId, Origin};
 use isotherm_plan::batch::Field;
-use isotherm_plan::expr::{Comparison, Op};
-use isotherm_plan::sink::Function;
-use isotherm_plan::value::{Exact, Interval, Rounding, Time, TimeFormat, TimeUnit, Value};
+use isotherm_plan::expr::{Comparison, Extreme, Op, Texts};
+use isotherm_plan::similar::suggestion;
+use isotherm_plan::value::{Interval, Rounding, Time, TimeFormat, TimeUnit, Value};
 use sqlparser::ast::{
     self, DuplicateTreatment, Expr, FunctionArg, FunctionArgExpr, FunctionArgumentList,
-    FunctionArguments,
+    FunctionArguments, TrimWhereField,
 };
 
 /// How each function is called, for error messages.
@@ -21,17 +22,31 @@ const USAGE: &[&str] = &[
     "min(x)",
     "max(x)",
     "median(x)",
+    "arg_min(x, by)",
+    "arg_max(x, by)",
+    "min_by(x, by)",
+    "max_by(x, by)",
+    "percentile_cont(fraction) WITHIN GROUP (ORDER BY x)",
+    "percentile_disc(fraction) WITHIN GROUP (ORDER BY x)",
+    "quantile_cont(x, fraction)",
+    "quantile_disc(x, fraction)",
     "stddev(x)",
     "approx_count_distinct(x)",
     "approx_quantile(x, fraction)",
     "coalesce(x, …)",
     "nullif(x, y)",
+    "greatest(x, …)",
+    "least(x, …)",
     "round(x [, places])",
     "floor(x)",
     "ceil(x)",
     "abs(x)",
     "lower(text)",
     "upper(text)",
+    "trim(text [, characters])",
+    "ltrim(text [, characters])",
+    "rtrim(text [, characters])",
+    "btrim(text [, characters])",
     "length(text)",
     "array_length(array)",
     "substr(text, start [, length])",
@@ -51,9 +66,11 @@ fn unknown<T>(name: &str) -> Result<T> {
     refuse(match names.iter().position(|known| *known == name) {
         Some(at) => format!("the arguments of {name} are wrong: write {}", USAGE[at]),
         None => format!(
-            "the function {} is not supported: there are {}",
+            "the function {} is not supported: {}",
             excerpt(name),
-            names.join(", ")
+            suggestion(name, &names, |name| name)
+                .as_deref()
+                .unwrap_or("the SQL reference lists all functions")
         ),
     })
 }
@@ -79,7 +96,6 @@ fn arguments<'a>(name: &str, arguments: &'a FunctionArguments) -> Result<(Vec<&'
         ("count", [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)]) => {
             Ok((Vec::new(), is_distinct))
         }
-        _ if is_distinct && name != "count" => unsupported(format_args!("DISTINCT within {name}")),
         _ => Ok((args.iter().map(expr).collect::<Result<_>>()?, is_distinct)),
     }
 }
@@ -99,80 +115,50 @@ impl Lowering {
         refuse_present(&[
             (over.is_some(), "a window function (OVER)"),
             (!matches!(parameters, FunctionArguments::None), "a second list of arguments"),
-            (!within_group.is_empty(), "WITHIN GROUP"),
             (null_treatment.is_some(), "IGNORE NULLS or RESPECT NULLS"),
         ])?;
         let name = name.to_string().to_lowercase();
         let (arguments, is_distinct) = arguments(&name, args)?;
-        let function = match (name.as_str(), &arguments[..]) {
-            ("count", [] | [_]) if !is_distinct => Function::Count,
-            ("count", [_]) => Function::CountSet,
-            ("sum" | "avg", [_]) => Function::Sum,
-            ("min", [_]) => Function::Min,
-            ("max", [_]) => Function::Max,
-            ("median", [_]) => Function::Median,
-            ("stddev" | "stddev_samp", [_]) => Function::Stddev,
-            ("approx_count_distinct", [_]) => Function::ApproxCountDistinct,
-            ("approx_quantile", [_, fraction]) => {
-                Function::ApproxQuantile(self.millionths(fraction)?)
-            }
-            _ => {
-                let result = self.scalar(&name, &arguments)?;
-                return refuse_present(&[(filter.is_some(), "FILTER without an aggregate")])
-                    .map(|()| result);
-            }
-        };
-        let argument = self.aggregated(function, arguments.first().copied(), filter.as_deref())?;
-        let function = match function {
-            Function::Min if self.graph.is_field(argument) => Function::MinTyped,
-            Function::Max if self.graph.is_field(argument) => Function::MaxTyped,
-            other => other,
-        };
-        let result = self.graph.add(Node::Aggregate(function, argument));
-        if name == "avg" {
-            let count = self.graph.add(Node::Aggregate(Function::Count, argument));
-            return Ok(self.graph.call(Op::Divide, &[result, count]));
+        let modifiers = Modifiers { is_distinct, within_group, filter: filter.as_deref() };
+        if let Some(result) = self.aggregate(&name, &arguments, modifiers)? {
+            return Ok(result);
         }
+        let result = self.scalar(&name, &arguments)?;
+        refuse_present(&[
+            (filter.is_some(), "FILTER without an aggregate"),
+            (is_distinct, "DISTINCT without an aggregate"),
+            (!within_group.is_empty(), "WITHIN GROUP without a percentile"),
+        ])?;
         Ok(result)
     }
 
-    /// What an aggregate gets of each row.
-    fn aggregated(
+    /// `TRIM`, whose characters can stand before `FROM` or after a comma.
+    pub(super) fn trim(
         &mut self,
-        function: Function,
-        argument: Option<&Expr>,
-        filter: Option<&Expr>,
+        side: Option<&TrimWhereField>,
+        text: &Expr,
+        before: Option<&Expr>,
+        after: Option<&[Expr]>,
     ) -> Result<NodeId> {
-        let (aliases, any_row) =
-            (std::mem::take(&mut self.aliases), self.graph.literal(Value::Bool(true)));
-        let mut id = argument.map_or(Ok(any_row), |argument| self.expr(argument))?;
-        if let Function::Sum | Function::Median | Function::Stddev | Function::ApproxQuantile(_) =
-            function
-        {
-            id = self.graph.call(Op::ToNumber, &[id]);
-        }
-        let mut label = argument.map_or_else(|| "*".to_owned(), ToString::to_string);
-        if let Some(filter) = filter {
-            let cases = [self.expr(filter)?, id, self.graph.literal(Value::Null)];
-            id = self.graph.call(Op::Case, &cases);
-            label = format!("{label} FILTER (WHERE {filter})");
-        }
-        self.aliases = aliases;
-        refuse_present(&[
-            (self.names.relations.is_empty(), "an aggregate without FROM"),
-            (self.graph.has_aggregate(id), "an aggregate within an aggregate"),
-        ])?;
-        Ok(self.label(id, label))
+        let name = match side {
+            Some(TrimWhereField::Leading) => "ltrim",
+            Some(TrimWhereField::Trailing) => "rtrim",
+            Some(TrimWhereField::Both) | None => "trim",
+        };
+        let arguments = [text].into_iter().chain(before).chain(after.unwrap_or_default());
+        self.scalar(name, &Vec::from_iter(arguments))
     }
 
-    fn millionths(&mut self, fraction: &Expr) -> Result<u32> {
-        let fraction = self.constant(fraction, "the fraction of approx_quantile")?.to_number();
-        match fraction.and_then(|fraction| fraction.times(&Exact::new(1_000_000, 0)).to_i64()) {
-            Some(millionths @ 0..=1_000_000) => Ok(millionths as u32),
-            _ => refuse(
-                "the fraction of approx_quantile is between 0 and 1, with at most six places",
-            ),
-        }
+    /// Texts compare as they do beside `<`.
+    fn extreme(&mut self, is_least: bool, arguments: &[&Expr]) -> Result<NodeId> {
+        let all: Vec<NodeId> = arguments.iter().map(|one| self.expr(one)).collect::<Result<_>>()?;
+        let has = |origin| all.iter().any(|id| self.graph.origin(*id) == origin);
+        let texts = match (has(Origin::Bytes), has(Origin::Field) || has(Origin::Time)) {
+            (true, _) => Texts::Bytes,
+            (false, true) => Texts::Typed,
+            (false, false) => Texts::Checked,
+        };
+        Ok(self.graph.call(Op::Extreme(Extreme { is_least, texts }), &all))
     }
 
     pub(super) fn whole(&mut self, number: &Expr, rounding: Rounding) -> Result<NodeId> {
@@ -230,6 +216,11 @@ impl Lowering {
                     ],
                 )
             }
+            ("greatest" | "least", [_, ..]) => return self.extreme(name == "least", arguments),
+            ("trim" | "btrim" | "ltrim" | "rtrim", [_] | [_, _]) => (
+                Op::Trim { start: name != "rtrim", end: name != "ltrim" },
+                arguments.iter().map(|text| self.text(text)).collect::<Result<_>>()?,
+            ),
             ("abs", [number]) => (Op::Abs, vec![self.expr(number)?]),
             ("lower", [text]) => (Op::Lower, vec![self.text(text)?]),
             ("upper", [text]) => (Op::Upper, vec![self.text(text)?]),

@@ -1,5 +1,6 @@
 //! From the syntax of expressions to the graph.
 
+mod aggregates;
 mod columns;
 mod comparisons;
 mod functions;

@@ -152,6 +152,12 @@ impl Lowering {
             }
             Expr::Floor { expr, field } if *field == WHOLE => self.whole(expr, Rounding::Floor),
             Expr::Ceil { expr, field } if *field == WHOLE => self.whole(expr, Rounding::Ceiling),
+            Expr::Trim { expr, trim_where, trim_what, trim_characters } => self.trim(
+                trim_where.as_ref(),
+                expr,
+                trim_what.as_deref(),
+                trim_characters.as_deref(),
+            ),
             Expr::Substring { expr, substring_from, substring_for, special: _, shorthand: _ } => {
                 let first = self.graph.literal(1);
                 let mut arguments = vec![

@@ -39,16 +39,41 @@ impl Lowering {
     pub(super) fn cast(&mut self, id: NodeId, target: &DataType) -> Result<NodeId> {
         use DataType as T;
         let op = match target {
-            T::Text | T::Varchar(None) | T::String(None) => {
+            // As in DuckDB, a length neither cuts nor pads.
+            T::Text
+            | T::Varchar(_)
+            | T::Nvarchar(_)
+            | T::Char(_)
+            | T::Character(_)
+            | T::CharVarying(_)
+            | T::CharacterVarying(_)
+            | T::String(None) => {
                 let text = self.graph.as_text(id);
                 return Ok(self.graph.call(Op::CastText, &[text]));
+            }
+            T::Uuid => {
+                let text = self.graph.as_text(id);
+                return Ok(self.graph.call(Op::CastUuid, &[text]));
             }
             T::Bool | T::Boolean => Op::CastBool,
             T::Date => Op::CastDate,
             T::Timestamp(None, _) | T::Datetime(None) => Op::CastTimestamp,
-            T::SmallInt(None) => return Ok(self.cast_integer(id, 16)),
-            T::Int(None) | T::Integer(None) => return Ok(self.cast_integer(id, 32)),
-            T::BigInt(None) => return Ok(self.cast_integer(id, 64)),
+            T::SmallInt(None) | T::Int2(None) => return Ok(self.cast_integer(id, 16)),
+            T::Int(None) | T::Integer(None) | T::Int4(None) => return Ok(self.cast_integer(id, 32)),
+            T::BigInt(None) | T::Int8(None) => return Ok(self.cast_integer(id, 64)),
+            T::TinyInt(None) => return Ok(self.cast_integer(id, 8)),
+            T::HugeInt => return Ok(self.cast_integer(id, 128)),
+            // Such a cast usually asks for a quotient with places, which every quotient has here.
+            T::Real
+            | T::Float4
+            | T::Float8
+            | T::Float(ExactNumberInfo::None | ExactNumberInfo::Precision(_))
+            | T::Double(ExactNumberInfo::None)
+            | T::DoublePrecision => Op::CastNumber,
+            T::Timestamp(Some(places), zone) => {
+                let time = self.cast(id, &T::Timestamp(None, *zone))?;
+                return self.round_seconds(time, *places);
+            }
             T::Decimal(digits) | T::Numeric(digits) | T::Dec(digits) => match *digits {
                 ExactNumberInfo::None => Op::CastNumber,
                 ExactNumberInfo::Precision(precision) => {
@@ -60,7 +85,7 @@ impl Lowering {
             },
             _ => {
                 return refuse(format!(
-                    "the type {} is not supported: use DECIMAL, which is exact, or INTEGER, BIGINT, TEXT, BOOLEAN, DATE or TIMESTAMP",
+                    "the type {} is not supported: use DECIMAL, which is exact, or INTEGER, BIGINT, TEXT, UUID, BOOLEAN, DATE or TIMESTAMP",
                     excerpt(target)
                 ));
             }
@@ -69,8 +94,23 @@ impl Lowering {
     }
 
     fn cast_integer(&mut self, id: NodeId, bits: u32) -> NodeId {
-        let end = 1_i128 << (bits - 1);
-        self.cast_number(id, 0, [Exact::new(-end - 1, 0), Exact::new(end, 0)])
+        let (last, one) = (Exact::new(i128::MAX >> (128 - bits), 0), Exact::new(1, 0));
+        let end = last.plus(&one);
+        self.cast_number(id, 0, [end.plus(&one).negated(), end])
+    }
+
+    /// PostgreSQL and DuckDB agree only about these places.
+    fn round_seconds(&mut self, time: NodeId, places: u64) -> Result<NodeId> {
+        match places {
+            6 => Ok(time),
+            0 | 3 => {
+                let seconds = self.graph.call(Op::Extract(TimeUnit::Epoch), &[time]);
+                let arguments = [seconds, self.graph.literal(places)];
+                let rounded = self.graph.call(Op::Round(Rounding::Nearest), &arguments);
+                Ok(self.graph.call(Op::FromEpoch, &[rounded]))
+            }
+            _ => refuse("a TIMESTAMP has a precision of 0, 3 or 6"),
+        }
     }
 
     fn cast_decimal(&mut self, id: NodeId, precision: u64, scale: i64) -> Result<NodeId> {

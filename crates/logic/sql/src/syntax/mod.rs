@@ -6,5 +6,6 @@ mod select;
 mod subqueries;
 mod tree;
 
+pub(crate) use query::sort_key;
 pub(crate) use subqueries::conjuncts;
 pub(crate) use tree::{FromItem, Item, Select, Subquery, Syntax, Table, Term, Usage};

@@ -43,7 +43,7 @@ impl<'a> Syntax<'a> {
             }
         };
         refuse_present(&[
-            (matches!(distinct, Some(Distinct::On(_))), "DISTINCT ON"),
+            (matches!(distinct, Some(Distinct::On(all)) if all.is_empty()), "an empty DISTINCT ON"),
             (select_modifiers.is_some(), "a modifier of SELECT"),
             (top.is_some(), "TOP, unlike LIMIT,"),
             (projection.is_empty(), "SELECT without a column"),
@@ -63,6 +63,10 @@ impl<'a> Syntax<'a> {
         ])?;
         Ok(Select {
             is_distinct: *distinct == Some(Distinct::Distinct),
+            distinct_on: match distinct {
+                Some(Distinct::On(all)) => all,
+                _ => &[],
+            },
             from: self.tables_of(from)?,
             items: projection.iter().map(item).collect::<Result<_>>()?,
             condition: selection.as_ref(),

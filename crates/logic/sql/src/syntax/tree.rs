@@ -23,6 +23,7 @@ pub(crate) struct Syntax<'a> {
 #[derive(Default)]
 pub(crate) struct Select<'a> {
     pub is_distinct: bool,
+    pub distinct_on: &'a [Expr],
     pub items: Vec<Item<'a>>,
     pub from: Vec<FromItem<'a>>,
     pub condition: Option<&'a Expr>,
@@ -103,7 +104,7 @@ impl<'a> Select<'a> {
 
     /// The expressions that can read its tables or its result.
     pub(super) fn expressions(&self) -> Vec<&'a Expr> {
-        let mut all = Vec::new();
+        let mut all = Vec::from_iter(self.distinct_on);
         for item in &self.items {
             all.extend(if let Item::Expr(expr, _) = item { Some(*expr) } else { None });
         }

@@ -58,6 +58,12 @@ fn new_features_have_no_plan_for_older_nodes() {
     for sql in [
         "SELECT strptime(fee, '%Y') FROM t",
         "SELECT array_length(fee) FROM t",
+        "SELECT arg_max(n, fee) FROM t",
+        "SELECT sum(DISTINCT n) FROM t",
+        "SELECT greatest(n, 1) FROM t",
+        "SELECT trim(fee, '0') FROM t",
+        "SELECT fee::UUID FROM t",
+        "SELECT DISTINCT ON (n) fee FROM t",
         "SELECT fee FROM t SETTINGS empty_text = 'value'",
     ] {
         assert!(!cursor_of(sql).fall_back(), "{sql}");

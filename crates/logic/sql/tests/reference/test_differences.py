@@ -54,7 +54,7 @@ CASES = [
     Case("max(n * 2147483647) FROM t", "4294967294", REFUSED),
     Case("CAST(1.23456 AS DECIMAL)", "1.23456", "1.235", is_cut=True),
     Case("CAST(1.50 * 2 AS TEXT)", "3", "3.00"),
-    Case("CAST(1 AS DOUBLE)", REFUSED, "1.0"),
+    Case("0.1::DOUBLE + 0.2::DOUBLE", "0.3", "0.30000000000000004"),
     # An operation that fails is null in a row, and an error in a constant.
     Case("n / (n - 1) FROM t", "None, 2", "inf, 2.0", "invalid_values"),
     Case("n % (n - 1) FROM t", "None, 0", REFUSED, "invalid_values"),

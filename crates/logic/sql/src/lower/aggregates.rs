@@ -1,0 +1,133 @@
+//! Calls of aggregates.
+
+use super::state::Lowering;
+use crate::error::{Result, refuse, refuse_present};
+use crate::graph::{Node, NodeId};
+use crate::syntax::sort_key;
+use isotherm_plan::expr::Op;
+use isotherm_plan::sink::{Choice, Fraction, Function, Measure, Statistic};
+use isotherm_plan::value::{Exact, Value};
+use sqlparser::ast::{Expr, OrderByExpr};
+
+/// What a call has beside its name and its arguments.
+#[derive(Clone, Copy)]
+pub(super) struct Modifiers<'a> {
+    pub is_distinct: bool,
+    pub within_group: &'a [OrderByExpr],
+    pub filter: Option<&'a Expr>,
+}
+
+impl Lowering {
+    /// `None` if no aggregate has this name and takes these arguments.
+    pub(super) fn aggregate(
+        &mut self,
+        name: &str,
+        arguments: &[&Expr],
+        Modifiers { is_distinct, within_group, filter }: Modifiers<'_>,
+    ) -> Result<Option<NodeId>> {
+        let (arguments, descending) = match (name, arguments, within_group) {
+            ("percentile_cont" | "percentile_disc", [fraction], [key]) => {
+                sort_key(key).map(|(value, order)| (vec![value, *fraction], order.descending))?
+            }
+            ("percentile_cont" | "percentile_disc", ..) | (_, _, [_, ..]) => return Ok(None),
+            _ => (arguments.to_vec(), false),
+        };
+        let of_all =
+            |measure| Function::Statistic(Statistic { measure, is_distinct, keeper: None });
+        let value = |this: &mut Self| this.aggregated(arguments.first().copied(), false, filter);
+        let number = |this: &mut Self| this.aggregated(arguments.first().copied(), true, filter);
+        // Where `DISTINCT` is not looked at, it cannot change the result.
+        let (function, argument) = match (name, &arguments[..], is_distinct) {
+            ("count", [] | [_], false) => (Function::Count, value(self)?),
+            ("count", [_], true) => (Function::CountSet, value(self)?),
+            ("sum", [_], false) => (Function::Sum, number(self)?),
+            ("sum", [_], true) => (of_all(Measure::Sum), number(self)?),
+            ("avg", [_], false) => {
+                let id = number(self)?;
+                let sides = [Function::Sum, Function::Count]
+                    .map(|function| self.graph.add(Node::Aggregate(function, id)));
+                return Ok(Some(self.graph.call(Op::Divide, &sides)));
+            }
+            ("avg", [_], true) => (of_all(Measure::Mean), number(self)?),
+            ("min", [_], _) => (Function::MinTyped, value(self)?),
+            ("max", [_], _) => (Function::MaxTyped, value(self)?),
+            ("median", [_], false) => (Function::Median, number(self)?),
+            ("median", [_], true) => (of_all(Measure::Continuous(Fraction::HALF)), number(self)?),
+            ("stddev" | "stddev_samp", [_], false) => (Function::Stddev, number(self)?),
+            ("stddev" | "stddev_samp", [_], true) => (of_all(Measure::Stddev), number(self)?),
+            ("approx_count_distinct", [_], _) => (Function::ApproxCountDistinct, value(self)?),
+            ("approx_quantile", [_, at], false) => {
+                (Function::ApproxQuantile(self.millionths(at)?), number(self)?)
+            }
+            // All values have to be kept, so an estimate would save nothing.
+            ("approx_quantile", [_, at], true) => {
+                (of_all(Measure::Discrete(self.fraction(name, at, false)?)), number(self)?)
+            }
+            ("percentile_cont" | "quantile_cont", [_, at], _) => {
+                (of_all(Measure::Continuous(self.fraction(name, at, descending)?)), number(self)?)
+            }
+            ("percentile_disc" | "quantile_disc" | "quantile", [_, at], _) => {
+                (of_all(Measure::DiscreteTyped(self.fraction(name, at, descending)?)), value(self)?)
+            }
+            ("arg_min" | "argmin" | "min_by" | "arg_max" | "argmax" | "max_by", [_, by], _) => {
+                let (value, by) = (value(self)?, self.aggregated(Some(by), false, filter)?);
+                let choice =
+                    Choice { is_min: name.contains("min"), is_typed: self.graph.is_field(by) };
+                let pair = self.graph.add(Node::Call(Op::Pair, vec![by, value]));
+                return Ok(Some(self.graph.add(Node::Aggregate(Function::Choice(choice), pair))));
+            }
+            _ => return Ok(None),
+        };
+        let function = if self.graph.is_field(argument) { function } else { function.by_bytes() };
+        Ok(Some(self.graph.add(Node::Aggregate(function, argument))))
+    }
+
+    fn fraction(&mut self, name: &str, fraction: &Expr, descending: bool) -> Result<Fraction> {
+        if let Expr::Array(_) = fraction {
+            return refuse(format!("{name} takes no list: call it once for each fraction"));
+        }
+        let what = format!("the fraction of {name}");
+        let number = self.constant(fraction, &what)?.to_number();
+        match number.and_then(|number| Fraction::new(&number, descending)) {
+            Some(fraction) => Ok(fraction),
+            None => refuse(format!("{what} is between 0 and 1, with at most 18 places")),
+        }
+    }
+
+    /// What an aggregate gets of each row.
+    fn aggregated(
+        &mut self,
+        argument: Option<&Expr>,
+        is_number: bool,
+        filter: Option<&Expr>,
+    ) -> Result<NodeId> {
+        let (aliases, any_row) =
+            (std::mem::take(&mut self.aliases), self.graph.literal(Value::Bool(true)));
+        let mut id = argument.map_or(Ok(any_row), |argument| self.expr(argument))?;
+        if is_number {
+            id = self.graph.call(Op::ToNumber, &[id]);
+        }
+        let mut label = argument.map_or_else(|| "*".to_owned(), ToString::to_string);
+        if let Some(filter) = filter {
+            let cases = [self.expr(filter)?, id, self.graph.literal(Value::Null)];
+            id = self.graph.call(Op::Case, &cases);
+            label = format!("{label} FILTER (WHERE {filter})");
+        }
+        self.aliases = aliases;
+        refuse_present(&[
+            (self.names.relations.is_empty(), "an aggregate without FROM"),
+            (self.graph.has_aggregate(id), "an aggregate within an aggregate"),
+        ])?;
+        Ok(self.label(id, label))
+    }
+
+    fn millionths(&mut self, fraction: &Expr) -> Result<u32> {
+        let fraction = self.constant(fraction, "the fraction of approx_quantile")?.to_number();
+        match fraction.and_then(|fraction| fraction.times(&Exact::new(1_000_000, 0)).to_i64()) {
+            Some(millionths @ 0..=1_000_000) => Ok(millionths as u32),
+            _ => refuse(
+                "the fraction of approx_quantile is between 0 and 1, with at most six places",
+            ),
+        }
+    }
+}
