@@ -124,6 +124,9 @@ impl Plan {
         let (checks, joins) = appendix.unzip();
         let plan = Self { checks, joins: joins.unwrap_or_default(), ..plan };
         plan.validate()?;
+        let has_rules =
+            plan.program.zone_names().next().is_none() || plan.program.zones().is_some();
+        require(has_rules, "it lacks the rules of its time zones")?;
         check_size(bytes, plan.table_bytes())?;
         require(plan.fan_out() <= Self::FAN_OUT_MAX, "its joins are too large")?;
         require(
@@ -143,11 +146,14 @@ impl Plan {
         self.fan_out() == 1 && self.joins.iter().all(|join| join.kind != JoinKind::Right)
     }
 
-    /// Memory of its joined tables and its sets, in bytes.
+    /// Memory of its joined tables, its sets and its zones, in bytes.
     pub fn table_bytes(&self) -> usize {
-        let of_set =
-            |expr: &Expr| if let Expr::In(_, _, set) = expr { set.size_bytes() } else { 0 };
-        self.program.0.iter().map(of_set).chain(self.joins.iter().map(Join::size_bytes)).sum()
+        let own = |expr: &Expr| match expr {
+            Expr::In(_, _, set) => set.size_bytes(),
+            Expr::Zones(zones) => zones.size_bytes(),
+            _ => 0,
+        };
+        self.program.0.iter().map(own).chain(self.joins.iter().map(Join::size_bytes)).sum()
     }
 
     /// Checks its limits, and that everything exists that it refers to.

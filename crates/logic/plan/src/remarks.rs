@@ -21,6 +21,10 @@ pub enum Need {
     /// It or the result is too large.
     Range,
     Uuid,
+    /// It names no time zone.
+    Zone,
+    /// A difference of timestamps has none.
+    Unit,
 }
 
 /// What a remark says. Partials contain the position of a variant, so new ones go to the end.

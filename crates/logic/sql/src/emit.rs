@@ -87,8 +87,10 @@ impl<'g> Emitter<'g> {
         if let Some(known) = self.emitted.get(&id) {
             return Ok(*known);
         }
-        let expr = self.translate(id)?;
-        let emitted = self.program.push(expr);
+        let emitted = match self.graph.node(id) {
+            Node::Clocked(inner, _) if !self.places.contains_key(&id) => self.emit(*inner)?,
+            _ => self.translate(id).map(|expr| self.program.push(expr))?,
+        };
         self.emitted.insert(id, emitted);
         self.labels.extend(self.graph.labels.get(&id).map(|label| (emitted, label.clone())));
         Ok(emitted)
@@ -159,6 +161,7 @@ impl<'g> Emitter<'g> {
         }
         Ok(match (graph.node(id), self.keys) {
             (Node::Constant(value), _) => Expr::Constant(value.clone()),
+            (Node::Clocked(inner, _), _) => self.translate(*inner)?,
             (Node::Call(Op::Or, any), _) => self.any_of(any)?,
             (Node::Call(op, arguments), _) => Expr::Call(*op, self.all(arguments)?),
             (Node::Among(op, left, set), _) => Expr::In(*op, self.emit(*left)?, set.clone()),

@@ -1,8 +1,8 @@
 //! Expresses a plan by the operations and rules of the first format, so that it also runs during an upgrade.
 
 use isotherm_plan::batch::Field;
-use isotherm_plan::expr::{Comparison, Expr, ExprId, Op, Program};
-use isotherm_plan::value::Value;
+use isotherm_plan::expr::{Comparison, Expr, ExprId, Op, Program, TimeOp};
+use isotherm_plan::value::{TimeUnit, Value};
 use isotherm_plan::{Findings, Plan, Sink};
 use isotherm_types::KeyRange;
 
@@ -27,6 +27,9 @@ impl OlderPlan {
                 Expr::Call(Op::Ordinal | Op::Nanoseconds, _) => {
                     ids.push(arguments[0]);
                     continue;
+                }
+                Expr::Call(Op::Time(TimeOp::EpochOfDifference), _) => {
+                    epoch_of_difference(&mut program, &arguments)
                 }
                 Expr::Call(Op::LengthChecked, _) => Expr::Call(Op::Length, arguments),
                 Expr::Call(op, _) if let Some(comparison) = op.comparison() => {
@@ -84,6 +87,15 @@ impl OlderPlan {
             );
         }
     }
+}
+
+fn epoch_of_difference(program: &mut Program, sides: &[ExprId]) -> Expr {
+    let date = program.push(Expr::Call(Op::Subtract, sides.to_vec()));
+    let [end, start, of_date] = [sides[0], sides[1], date]
+        .map(|id| program.push(Expr::Call(Op::Extract(TimeUnit::Epoch), vec![id])));
+    let seconds = program.push(Expr::Call(Op::Subtract, vec![end, start]));
+    let is_missing = program.push(Expr::Call(Op::IsNull, vec![seconds]));
+    Expr::Call(Op::Case, vec![is_missing, of_date, seconds])
 }
 
 /// The usual uses of `ESCAPE` and `starts_with`.

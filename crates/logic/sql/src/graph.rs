@@ -1,10 +1,11 @@
 //! All expressions of a statement. Equal ones are one node, and constant ones are computed at once.
 
+use crate::clock::Clock;
 use indexmap::IndexSet;
 use isotherm_plan::batch::{Field, Step};
-use isotherm_plan::expr::{Comparison, Extreme, Op, Set, TextOrder, Texts};
+use isotherm_plan::expr::{Comparison, Extreme, Op, Set, TextOrder, Texts, TimeOp};
 use isotherm_plan::sink::Function;
-use isotherm_plan::value::{Interval, Value};
+use isotherm_plan::value::{Conversion, Interval, Value};
 use std::collections::{HashMap, HashSet};
 
 /// Most [cost](Op::cost) of computing constants. The rest is left to the evaluator, which has a limit and can be cancelled.
@@ -24,6 +25,8 @@ pub(crate) enum Node {
     Field(SourceId, Field),
     /// The stored text of a [`Node::Field`].
     Spelling(NodeId),
+    /// The times of a node, with another meaning. It computes nothing.
+    Clocked(NodeId, Clock),
     Call(Op, Vec<NodeId>),
     Aggregate(Function, NodeId),
     /// A column of the result of a stage.
@@ -44,6 +47,7 @@ impl Node {
         match self {
             Self::Call(_, all) | Self::Branch(_, all) => all,
             Self::Spelling(one)
+            | Self::Clocked(one, _)
             | Self::Aggregate(_, one)
             | Self::In(_, one, _)
             | Self::Among(_, one, _) => std::slice::from_ref(one),
@@ -55,6 +59,7 @@ impl Node {
         match self {
             Self::Call(_, all) | Self::Branch(_, all) => all,
             Self::Spelling(one)
+            | Self::Clocked(one, _)
             | Self::Aggregate(_, one)
             | Self::In(_, one, _)
             | Self::Among(_, one, _) => std::slice::from_mut(one),
@@ -85,7 +90,7 @@ pub(crate) enum Origin {
     /// Some can be the unconverted values of a field.
     Field,
     /// All are times or null.
-    Time,
+    Time(Clock),
     /// Some are the results of text functions.
     Text,
     /// All are keys, or were cast to text, so their reader expects the order of bytes.
@@ -142,7 +147,10 @@ impl Graph {
             origin: self.origin_of(&node),
             sources: node.source().map_or(sources, |source| 1 << source),
             size: below().map(|own| own.size).fold(1, usize::saturating_add),
-            shape: self.shapes.insert_full(shape).0,
+            shape: match shape {
+                Node::Clocked(inner, _) => inner,
+                _ => self.shapes.insert_full(shape).0,
+            },
         };
         self.traits.push(traits);
         self.nodes.insert_full(node).0
@@ -157,16 +165,10 @@ impl Graph {
             Node::Call(Op::Concat | Op::Lower | Op::Upper | Op::Substring | Op::SplitPart, _) => {
                 Origin::Text
             }
-            Node::Constant(Value::Time(_))
-            | Node::Call(
-                Op::ParseTime
-                | Op::CastDate
-                | Op::CastTimestamp
-                | Op::FromEpoch
-                | Op::Shift(_)
-                | Op::Truncate(_),
-                _,
-            ) => Origin::Time,
+            Node::Constant(time @ Value::Time(_)) => Origin::Time(Clock::of(time)),
+            Node::Clocked(_, clock) => Origin::Time(*clock),
+            Node::Call(op, all) if let Some(clock) = self.clock_of(*op, all) => Origin::Time(clock),
+            Node::Call(Op::Time(TimeOp::Format), _) => Origin::Bytes,
             Node::Aggregate(function, argument) if function.sorts() => match self.node(*argument) {
                 Node::Call(Op::Pair, pair) => self.origin(pair[1]),
                 _ => self.origin(*argument),
@@ -183,6 +185,59 @@ impl Graph {
         }
     }
 
+    /// That of the results of an operation, if they are times.
+    fn clock_of(&self, op: Op, arguments: &[NodeId]) -> Option<Clock> {
+        let (first, last) = (*arguments.first()?, *arguments.last()?);
+        let own = || self.clock(first).or_else(|| self.constant(first).map(Clock::of));
+        let is_local = self.clock(first) == Some(Clock::Local);
+        Some(match op {
+            Op::Time(TimeOp::Zoned(Conversion::ToLocal)) => Clock::Local,
+            Op::Time(TimeOp::Zoned(Conversion::ToInstant)) | Op::FromEpoch => Clock::Instant,
+            Op::CastDate | Op::Add if is_local => Clock::Local,
+            Op::Subtract
+                if is_local && self.constant(last).and_then(Value::to_number).is_some() =>
+            {
+                Clock::Local
+            }
+            Op::CastDate | Op::ParseTime => Clock::Plain,
+            Op::CastTimestamp => match own() {
+                Some(Clock::Instant) if self.is_time(first) => Clock::Plain,
+                None if self.origin(first) == Origin::Other => Clock::Plain,
+                Some(Clock::Instant) | None => Clock::Cast,
+                Some(clock) => clock,
+            },
+            Op::Shift(_) | Op::Truncate(_) | Op::Time(TimeOp::Bucket(_) | TimeOp::ShiftBy(_)) => {
+                own().unwrap_or(match self.node(first) {
+                    Node::Call(Op::Add | Op::Subtract, _) => Clock::Plain,
+                    _ => Clock::Instant,
+                })
+            }
+            _ => return None,
+        })
+    }
+
+    pub fn clock(&self, id: NodeId) -> Option<Clock> {
+        if let Origin::Time(clock) = self.origin(id) { Some(clock) } else { None }
+    }
+
+    /// The node with this meaning, if it has times.
+    pub fn with_clock(&mut self, id: NodeId, clock: Clock) -> NodeId {
+        match *self.node(id) {
+            Node::Clocked(inner, _) => self.with_clock(inner, clock),
+            _ if self.clock(id).is_none_or(|own| own == clock) => id,
+            _ => self.add(Node::Clocked(id, clock)),
+        }
+    }
+
+    /// The node as a reader gets it. With a `Z`, a local time would pass for an instant.
+    pub fn shown(&mut self, id: NodeId) -> NodeId {
+        if self.clock(id) != Some(Clock::Local) {
+            return id;
+        }
+        let text = self.call(Op::Time(TimeOp::LocalText), &[id]);
+        self.label_like(text, id)
+    }
+
     pub fn origin(&self, id: NodeId) -> Origin {
         self.traits[id].origin
     }
@@ -194,6 +249,9 @@ impl Graph {
             .reduce(|a, b| match (a, b) {
                 (Origin::Field, _) | (_, Origin::Field) => Origin::Field,
                 (Origin::Text, _) | (_, Origin::Text) => Origin::Text,
+                (Origin::Time(a), Origin::Time(b)) => Origin::Time(a.max(b)),
+                (local @ Origin::Time(Clock::Local), _)
+                | (_, local @ Origin::Time(Clock::Local)) => local,
                 _ if a == b => a,
                 _ => Origin::Other,
             })
@@ -205,6 +263,7 @@ impl Graph {
         let new = match self.node(id).clone() {
             node if node.arguments() == arguments => return id,
             Node::Call(op, _) => self.call(op, arguments),
+            Node::Clocked(_, clock) => self.with_clock(arguments[0], clock),
             mut node => {
                 node.arguments_mut().copy_from_slice(arguments);
                 self.add(node)
@@ -266,7 +325,11 @@ impl Graph {
         match (op, constants) {
             (_, Some(all)) if self.folding_cost + op.cost(&all) <= FOLDING_MAX => {
                 self.folding_cost += op.cost(&all);
-                self.literal(op.apply(&all))
+                let id = self.literal(op.apply(&all));
+                match self.origin_of(&Node::Call(op, arguments.to_vec())) {
+                    Origin::Time(clock) => self.with_clock(id, clock),
+                    _ => id,
+                }
             }
             (Op::Case | Op::Coalesce, _) => {
                 // Beside a time, a field is read as one. As text it would sort after all times.
@@ -311,13 +374,17 @@ impl Graph {
         match self.origin(id) {
             Origin::Field => Some(TextOrder::Typed),
             Origin::Text => Some(TextOrder::Bytes),
-            Origin::Time | Origin::Bytes | Origin::Other => None,
+            Origin::Time(_) | Origin::Bytes | Origin::Other => None,
         }
     }
 
     /// The node as the argument of a text function, which sees a field as it is stored.
     pub fn as_text(&mut self, id: NodeId) -> NodeId {
-        if let Node::Field(..) = self.node(id) { self.add(Node::Spelling(id)) } else { id }
+        if let Node::Field(..) = self.node(id) {
+            self.add(Node::Spelling(id))
+        } else {
+            self.shown(id)
+        }
     }
 
     pub fn node(&self, id: NodeId) -> &Node {
@@ -325,7 +392,11 @@ impl Graph {
     }
 
     pub fn constant(&self, id: NodeId) -> Option<&Value> {
-        if let Node::Constant(value) = self.node(id) { Some(value) } else { None }
+        match self.node(id) {
+            Node::Constant(value) => Some(value),
+            Node::Clocked(inner, _) => self.constant(*inner),
+            _ => None,
+        }
     }
 
     /// Whether the node is a field, or can pass on the value of one unchanged.
@@ -339,7 +410,7 @@ impl Graph {
     }
 
     pub fn is_time(&self, id: NodeId) -> bool {
-        self.origin(id) == Origin::Time
+        self.clock(id).is_some()
     }
 
     pub fn has_aggregate(&self, id: NodeId) -> bool {

@@ -9,6 +9,7 @@
 
 mod bind;
 mod checks;
+mod clock;
 mod condition;
 mod depth;
 mod emit;
@@ -31,6 +32,7 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 mod warning;
+mod zones;
 
 pub use error::SqlError;
 pub use execute::{Allowance, Cursor};

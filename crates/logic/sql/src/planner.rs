@@ -8,6 +8,7 @@ use crate::graph::{Graph, Node, NodeId, SourceId};
 use crate::layout::{Layout, Lookup, Probed};
 use crate::stages::{Block, Scan, Source, Stages};
 use crate::warning::Warning;
+use crate::zones;
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Checks, Expr, ExprId, Op};
 use isotherm_plan::join::{Join, JoinKey, JoinKind};
@@ -122,6 +123,9 @@ pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Re
         branches: rows.branches,
         notices_empty_text: stages.empty_is_value != Some(false),
     };
+    if stored.is_some() {
+        zones::attach(&mut planned.plan, &planned.branches);
+    }
     for pass in (0..planned.passes.len()).rev() {
         planned.turn_to(pass);
         planned.plan.validate()?;

@@ -48,6 +48,13 @@ fn advice(need: Need, example: &[u8]) -> &'static str {
         Need::Time => {
             "is no ISO time: read text as in strptime(…, '%m/%d/%Y'), and seconds with to_timestamp(…)"
         }
+        Need::Zone if value.to_time().is_some() => {
+            "is no time zone: cast an origin of buckets to TIMESTAMP"
+        }
+        Need::Zone => "is no time zone: store a name such as 'Europe/Berlin' or 'UTC'",
+        Need::Unit => {
+            "is in a difference of timestamps, which needs a unit: write epoch(b - a) for seconds, or date_diff('day', a, b)"
+        }
         Need::Bool => "is no boolean: compare it with the values that mean true",
         Need::Uuid => "is no UUID: correct it, or leave such values out with TRY_CAST(… AS UUID)",
         Need::Array => "is no JSON array: correct it, or leave its row out",

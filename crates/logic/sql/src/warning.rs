@@ -61,6 +61,18 @@ impl Warning {
         Self::new("rounded_quotient", 0, message.to_owned())
     }
 
+    pub(crate) fn local_and_instant() -> Self {
+        let message = "a local time from AT TIME ZONE counted as UTC beside an instant or a field: convert one of them with AT TIME ZONE, or cast the other to DATE or TIMESTAMP if it is local too";
+        Self::new("type_mismatch", 0, message.to_owned())
+    }
+
+    pub(crate) fn taken_for_local(time: &str) -> Self {
+        let message = format!(
+            "{time} was taken for a local time, and AT TIME ZONE made an instant of it: for the local time of a stored instant write just field AT TIME ZONE zone, and read stored local times with strptime"
+        );
+        Self::new("type_mismatch", 0, message)
+    }
+
     pub(crate) fn unlisted(name: &str) -> Self {
         Self::new(
             "omitted_columns",

@@ -232,7 +232,7 @@ fn calculate(op: Op, a: &Integers, b: &Integers) -> Option<Integers> {
 }
 
 /// `op` has its extremes at the bounds, so if it does not overflow there, it does nowhere.
-fn combine(
+pub(super) fn combine(
     a: &Integers,
     b: &Integers,
     meaning: Meaning,

@@ -137,6 +137,10 @@ pub(super) fn culprit(op: Op, arguments: &[Value]) -> (Need, &Value) {
         Op::CastDate | Op::CastTimestamp | Op::Shift(_) | Op::Extract(_) | Op::Truncate(_) => {
             first.to_time().is_none().then_some((Need::Time, first))
         }
+        Op::Time(op) => op.culprit(arguments),
+        Op::Subtract if arguments.iter().all(|value| value.to_time().is_some()) => {
+            Some((Need::Unit, first))
+        }
         Op::ArrayLength => Some((Need::Array, first)),
         Op::ParseTime => Some((Need::Format, first)),
         Op::Concat | Op::Like | Op::LikeEscaped(_) => None,

@@ -7,7 +7,7 @@ use super::positions::{positions, without};
 use super::program::{Expr, ExprId, Program};
 use super::set::Set;
 use super::vector::{Vector, truth, truth_of};
-use super::{arithmetic, comparisons, loops};
+use super::{arithmetic, comparisons, loops, time_op_loops};
 use crate::batch::{Batch, Cell, Column, IntegerColumn, Meaning};
 use crate::error::{PlanError, Result};
 use crate::remarks::Remark;
@@ -396,7 +396,11 @@ impl<'a> Evaluation<'a> {
         }
         let vectors: Vec<&Vector> = vectors.iter().map(Rc::as_ref).collect();
         let varies = vectors.iter().any(|vector| !matches!(vector, Vector::Constant(_)));
-        let result = if varies { loops::apply(op, &vectors, self.rows()) } else { None };
+        let result = match op {
+            _ if !varies => None,
+            Op::Time(op) => time_op_loops::apply(op, &vectors, self.rows(), self.program.zones()),
+            _ => loops::apply(op, &vectors, self.rows()),
+        };
         result.map_or_else(|| self.apply_scalar(id, op, &vectors, None), Ok).map(Rc::new)
     }
 
@@ -434,6 +438,7 @@ impl<'a> Evaluation<'a> {
             rows
         };
         let (mut results, mut doubts) = (Vec::with_capacity(count), Vec::new());
+        let zones = if let Op::Time(_) = op { self.program.zones() } else { None };
         for at in 0..count {
             for (position, vector) in &varying {
                 arguments[*position] =
@@ -443,7 +448,12 @@ impl<'a> Evaluation<'a> {
                 arguments[1] = set.nearest(&arguments[0]).clone();
             }
             self.charge(op.cost(&arguments))?;
-            results.push(op.apply(&arguments));
+            results.push(match op {
+                Op::Time(op) if !arguments.iter().any(Value::is_null) => {
+                    op.apply(&arguments, zones).unwrap_or(Value::Invalid)
+                }
+                _ => op.apply(&arguments),
+            });
             if let Some((topic, value)) = doubt(op, &arguments) {
                 doubts.resize(count, None);
                 doubts[at] = Some(Rc::new(Remark { subject: id, topic, value: value.clone() }));

@@ -18,6 +18,8 @@ mod set;
 mod tests;
 mod text;
 mod time_loops;
+mod time_op;
+mod time_op_loops;
 pub(crate) mod vector;
 
 pub use comparisons::compare_column;
@@ -31,4 +33,5 @@ pub use program::{Expr, ExprId, External, ExternalFunction, Program};
 pub use review::{Checks, TextOrder};
 pub(crate) use review::{Review, Role};
 pub use set::Set;
+pub use time_op::TimeOp;
 pub use vector::{Integers, Stored, Vector, Wide};

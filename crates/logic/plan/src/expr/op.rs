@@ -3,6 +3,7 @@
 use super::extreme::Extreme;
 use super::pattern::Pattern;
 use super::text;
+use super::time_op::TimeOp;
 use crate::batch::array_length;
 use crate::value::{
     Exact, Interval, Rounding, TextKind, Time, TimeFormat, TimeUnit, Value, tuple, uuid,
@@ -125,6 +126,7 @@ pub enum Op {
     CastUuid,
     /// Two values as one [tuple](mod@tuple), because an aggregate has one argument.
     Pair,
+    Time(TimeOp),
 }
 
 impl Op {
@@ -136,6 +138,7 @@ impl Op {
                 | Self::StartsWith
                 | Self::CompareChecked(_)
                 | Self::CompareTyped(_)
+                | Self::Time(_)
                 | Self::Ordinal
                 | Self::Nanoseconds
                 | Self::Extreme(_)
@@ -191,6 +194,7 @@ impl Op {
             Self::And | Self::Or | Self::Coalesce | Self::Extreme(_) => count > 0,
             Self::Trim { .. } => matches!(count, 1 | 2),
             Self::Case => count % 2 == 1,
+            Self::Time(op) => op.takes(count),
             Self::Compare(_)
             | Self::CompareChecked(_)
             | Self::CompareTyped(_)
@@ -253,6 +257,10 @@ impl Op {
                 if pattern.contains(&b'_') =>
             {
                 (text.heap_bytes() + 16) * pattern.len().div_ceil(2)
+            }
+            // Two bytes of a format make up to 19.
+            (Self::Time(TimeOp::Format), [time, format]) => {
+                time.heap_bytes() + 10 * format.heap_bytes()
             }
             (_, [Value::Text(a), Value::Text(b)]) if self.comparison().is_some() => {
                 a.len().min(b.len())
@@ -317,6 +325,7 @@ impl Op {
                     number(0)?.times(&Exact::new(1_000_000, 0)).rounded(0, Rounding::Nearest);
                 Time::of_micros(micros.to_i64()?).map(Value::Time)
             }
+            Self::Time(op) => op.apply(arguments, None),
             Self::Shift(interval) => time()?.shifted(interval).map(Value::Time),
             Self::Extract(unit) => Some(Value::Number(time()?.part(unit))),
             Self::Truncate(unit) => time()?.truncated(unit).map(Value::Time),

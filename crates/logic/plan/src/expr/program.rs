@@ -2,10 +2,11 @@
 
 use super::op::{Comparison, Op};
 use super::set::Set;
+use super::time_op::TimeOp;
 use super::vector::Vector;
 use crate::batch::Batch;
 use crate::error::{PlanError, Result, require};
-use crate::value::Value;
+use crate::value::{Value, Zones};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -44,6 +45,8 @@ pub enum Expr {
         /// The column.
         column: usize,
     },
+    /// The rules for all conversions between zones in its program. It has no value.
+    Zones(Zones),
     /// Cannot be sent, and so stays the last variant.
     #[serde(skip)]
     External(External),
@@ -98,6 +101,22 @@ impl Program {
         self.0.len() - 1
     }
 
+    /// The expressions that name time zones.
+    pub fn zone_names(&self) -> impl Iterator<Item = ExprId> {
+        self.0.iter().filter_map(|expr| match expr {
+            Expr::Call(Op::Time(TimeOp::Zoned(_)), arguments) => arguments.last().copied(),
+            _ => None,
+        })
+    }
+
+    /// Its rules of zones. A program that stays on the coordinator needs none.
+    pub(crate) fn zones(&self) -> Option<&Zones> {
+        self.0
+            .iter()
+            .rev()
+            .find_map(|expr| if let Expr::Zones(own) = expr { Some(own) } else { None })
+    }
+
     /// A measure of its work per row: one for each expression, and for each argument beyond the second.
     pub fn weight(&self) -> usize {
         let weight = |expr: &Expr| {
@@ -119,7 +138,7 @@ impl Program {
                         "a number is out of range",
                     )?;
                 }
-                Expr::Constant(_) | Expr::Joined { .. } | Expr::External(_) => {}
+                Expr::Constant(_) | Expr::Joined { .. } | Expr::Zones(_) | Expr::External(_) => {}
                 Expr::Column(column) | Expr::Spelling(column) | Expr::Key { column, .. } => {
                     require(*column < columns, "an unknown column")?
                 }

@@ -1,9 +1,9 @@
 //! The evaluation of batches against the scalar functions.
 
 use super::doubts::doubt;
-use super::{Comparison, Evaluation, Expr, Extreme, Input, Op, Pattern, Program, Set, Texts};
+use super::{Comparison, Evaluation, Expr, Extreme, Input, Op, Pattern, Program, Set, Texts, TimeOp};
 use crate::batch::{Batch, Cell, Cells, Column, UuidColumn};
-use crate::value::{Interval, Rounding, TimeUnit, Value};
+use crate::value::{Conversion, Interval, Rounding, TimeUnit, Value};
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
@@ -109,6 +109,49 @@ fn ops() -> Vec<Op> {
     for comparison in [Equal, NotEqual, Less, LessOrEqual, Greater, GreaterOrEqual] {
         ops.extend([Op::Compare, Op::CompareChecked, Op::CompareTyped].map(|op| op(comparison)));
     }
+    ops.extend(time_ops().into_iter().map(|(op, _)| Op::Time(op)));
+    ops
+}
+
+/// Around the changes of the clocks in Berlin, as instants and as local times.
+const CHANGES: &[&str] = &[
+    r#""2026-03-29T00:59:59.999Z""#,
+    r#""2026-03-29T01:00:00Z""#,
+    r#""2026-03-29T02:30:00Z""#,
+    r#""2026-03-29T03:00:00Z""#,
+    r#""2026-10-25T01:00:00Z""#,
+    r#""2026-10-25T02:00:00Z""#,
+    "null",
+];
+
+/// Each with cells for its second argument.
+fn time_ops() -> Vec<(TimeOp, &'static [&'static str])> {
+    const ZONES: &[&str] = &[
+        r#""Europe/Berlin""#,
+        r#""europe/dublin""#,
+        r#""America/St_Johns""#,
+        r#""Asia/Kathmandu""#,
+        r#""Mars""#,
+        "null",
+    ];
+    let mut ops = vec![
+        (TimeOp::EpochOfDifference, CHANGES),
+        (TimeOp::EpochOfDifference, CELLS),
+        (TimeOp::Format, &[r#""%x""#, r#""%-I""#, r#""%M""#, r#""%c""#, r#""%g""#]),
+    ];
+    for conversion in [Conversion::ToLocal, Conversion::ToInstant].repeat(4) {
+        ops.push((TimeOp::Zoned(conversion), ZONES));
+    }
+    for (count, unit) in
+        [(5, TimeUnit::Month), (1, TimeUnit::Week), (7, TimeUnit::Minute), (-1, TimeUnit::Hour)]
+    {
+        let length = Interval::default().plus(count, unit).expect("a length");
+        ops.extend([
+            (TimeOp::Bucket(length), CHANGES),
+            (TimeOp::Bucket(length), FAMILIES[5]),
+            (TimeOp::ShiftBy(length), FAMILIES[1]),
+        ]);
+    }
     ops
 }
 
@@ -203,6 +246,24 @@ proptest! {
             }
             let visible = batch.visible().filter(|row| usize::from(*row) >= first).map(|row| expected[usize::from(row)].clone());
             prop_assert_eq!(found, Vec::from_iter(visible.filter(|row| condition.is_none_or(|id| row[id].to_bool() == Some(true)))));
+        }
+    }
+
+    #[test]
+    fn typed_loops_of_times_agree_with_the_scalar_functions(
+        times in select(vec![CHANGES, CHANGES, FAMILIES[4], FAMILIES[5]]).prop_flat_map(column),
+        (op, others) in select(time_ops()).prop_flat_map(|(op, family)| (Just(Op::Time(op)), column(family))),
+        [before, after] in prop::array::uniform2(select(vec![Op::Coalesce, Op::Coalesce, Op::CastDate, Op::Truncate(TimeUnit::Month), Op::Extract(TimeUnit::Epoch)])),
+        is_constant: bool,
+    ) {
+        let second = if is_constant { Expr::Constant(others[0].value()) } else { Expr::Column(1) };
+        let program = Program(vec![Expr::Column(0), second, Expr::Call(before, vec![0]), Expr::Call(op, vec![2, 1]), Expr::Call(after, vec![3])]);
+        let batch = batch_of(&[times.clone(), others.clone()], Vec::new());
+        let found = Evaluation::new(&program, Input::Batch(&batch), 0..ROWS).vectors(&[3, 4])?;
+        for (row, time) in times.iter().enumerate() {
+            let expected = op.apply(&[before.apply(&[time.value()]), others[if is_constant { 0 } else { row }].value()]);
+            prop_assert_eq!(&*found[0].get(row), &expected);
+            prop_assert_eq!(&*found[1].get(row), &after.apply(&[expected]));
         }
     }
 

@@ -4,6 +4,7 @@ use super::index::Index;
 use crate::error::{Result, require};
 use crate::expr::{Comparison, Dictionary, Expr, ExprId, NO_ROW, Program};
 use crate::remarks::Remarks;
+use crate::value::Value;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, OnceLock};
 
@@ -52,6 +53,11 @@ impl Join {
 
     pub(crate) fn index(&self) -> &Index {
         self.index.get_or_init(|| Index::of(self.key_columns(), self.rows))
+    }
+
+    /// The different values of a column of its table.
+    pub fn entries(&self, column: usize) -> &[Value] {
+        self.columns[column].entries()
     }
 
     fn key_columns(&self) -> impl Iterator<Item = &Dictionary> {

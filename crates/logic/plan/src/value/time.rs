@@ -1,13 +1,15 @@
-//! Dates and times, in UTC. There are no named zones, whose tables could differ between nodes.
+//! Dates and times. A local time has the value of the instant at which the clocks of UTC show it.
 
-use super::exact::Exact;
+use super::exact::{Exact, Rounding};
 use chrono::{Datelike, Months, NaiveDate};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-pub(crate) const SECOND: i64 = 1_000_000;
+/// In microseconds.
+pub const SECOND: i64 = 1_000_000;
 pub(crate) const MINUTE: i64 = 60 * SECOND;
-pub(crate) const HOUR: i64 = 60 * MINUTE;
+/// In microseconds.
+pub const HOUR: i64 = 60 * MINUTE;
 pub(crate) const DAY: i64 = 24 * HOUR;
 /// The years 1 to 9999, in days since 1970.
 const DAYS: std::ops::RangeInclusive<i64> = -719_162..=2_932_896;
@@ -50,8 +52,39 @@ pub struct Interval {
 }
 
 impl Interval {
+    /// So many microseconds.
+    pub fn of_micros(micros: i64) -> Self {
+        Self { months: 0, micros }
+    }
+
+    /// Its months, without the shorter units.
+    pub fn months(self) -> i64 {
+        self.months
+    }
+
+    /// Whether it leads from a date to a date.
+    pub fn has_whole_days(self) -> bool {
+        self.micros % DAY == 0
+    }
+
+    /// The sum of both. `None` after an overflow.
+    pub fn and(self, other: Self) -> Option<Self> {
+        Some(Self {
+            months: self.months.checked_add(other.months)?,
+            micros: self.micros.checked_add(other.micros)?,
+        })
+    }
+
+    /// A multiple, to the nearest microsecond. `None` after an overflow, or for a fraction of a month.
+    pub fn times(self, factor: &Exact) -> Option<Self> {
+        Some(Self {
+            months: factor.times(&self.months.into()).to_i64()?,
+            micros: factor.times(&self.micros.into()).rounded(0, Rounding::Nearest).to_i64()?,
+        })
+    }
+
     /// Its length, unless it has months.
-    pub(crate) fn micros(self) -> Option<i64> {
+    pub fn micros(self) -> Option<i64> {
         (self.months == 0).then_some(self.micros)
     }
 
@@ -68,10 +101,7 @@ impl Interval {
             TimeUnit::Second => (0, SECOND),
             _ => return None,
         };
-        Some(Self {
-            months: self.months.checked_add(count.checked_mul(months)?)?,
-            micros: self.micros.checked_add(count.checked_mul(micros)?)?,
-        })
+        self.and(Self { months: count.checked_mul(months)?, micros: count.checked_mul(micros)? })
     }
 }
 
@@ -146,7 +176,7 @@ impl Time {
         self.micros % DAY == 0
     }
 
-    fn date(self) -> NaiveDate {
+    pub(super) fn date(self) -> NaiveDate {
         NaiveDate::from_epoch_days(self.days() as i32).expect("within the years 1 to 9999")
     }
 
@@ -191,6 +221,24 @@ impl Time {
             TimeUnit::Hour => multiple_of(HOUR),
             TimeUnit::Minute => multiple_of(MINUTE),
             TimeUnit::Second => multiple_of(SECOND),
+            _ => None,
+        }
+    }
+
+    /// The start of its bucket, as a date if all buckets start at midnight. Buckets of months need the start of one as `origin`.
+    pub(crate) fn bucket(self, width: Interval, origin: Self) -> Option<Self> {
+        match (width.months, width.micros) {
+            (0, length @ 1..) => {
+                let start =
+                    self.micros.checked_sub((self.micros - origin.micros).rem_euclid(length))?;
+                (start, width.has_whole_days() && origin.is_midnight()).try_into().ok()
+            }
+            (length @ 1.., 0) if origin.is_midnight() && origin.date().day() == 1 => {
+                let [own, first] = [self.date(), origin.date()]
+                    .map(|date| i64::from(date.year()) * 12 + i64::from(date.month()));
+                let months = -(own - first).rem_euclid(length);
+                self.truncated(TimeUnit::Month)?.shifted(Interval { months, micros: 0 })
+            }
             _ => None,
         }
     }

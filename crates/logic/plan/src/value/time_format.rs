@@ -126,7 +126,7 @@ impl Parts {
             b'f' => self.micros = fraction(text, 6)?,
             b'n' => self.micros = fraction(text, 9)?,
             b'z' => self.offset_minutes = offset_minutes(text)?,
-            // Other zones need tables, which could differ between nodes.
+            // Other abbreviations are ambiguous.
             _ => _ = one_of(word(text, 3)?, &["UTC", "GMT", "Z"])?,
         }
         Some(())

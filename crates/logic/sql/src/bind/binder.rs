@@ -42,7 +42,8 @@ impl<'a> Binder<'a> {
     }
 
     pub fn statement(&mut self, select: &Select<'a>) -> Result<Stages> {
-        let bound = self.select(select)?;
+        let mut bound = self.select(select)?;
+        bound.block.outputs.iter_mut().for_each(|id| *id = self.lowering.graph.shown(*id));
         self.stage_of("the result", &bound);
         let Lowering { graph, sources, context, empty_is_value, warnings, .. } = &mut self.lowering;
         Ok(Stages {

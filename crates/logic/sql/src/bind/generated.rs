@@ -25,7 +25,7 @@ impl Binder<'_> {
         let lowering = &mut self.lowering;
         let mut arguments = vec![lowering.labelled(written[0])?, lowering.labelled(written[1])?];
         let step = match written.get(2) {
-            Some(Expr::Interval(interval)) => Op::Shift(lowering.interval(interval, 1)?),
+            Some(step) if lowering.spells_interval(step) => Op::Shift(lowering.interval(step)?),
             number => {
                 let one = lowering.graph.literal(1);
                 arguments.push(number.map_or(Ok(one), |number| lowering.labelled(number))?);
@@ -33,7 +33,9 @@ impl Binder<'_> {
             }
         };
         let second = lowering.graph.call(step, &[&arguments[..1], &arguments[2..]].concat());
+        // Either end can make the times local, or instants.
+        let last = if lowering.graph.is_time(arguments[1]) { arguments[1] } else { second };
         let stage = self.stage("generate_series", Work::Series { arguments, step });
-        self.rows_of(stage, &[&[second]])
+        self.rows_of(stage, &[&[second], &[last]])
     }
 }

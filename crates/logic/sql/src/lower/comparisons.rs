@@ -51,6 +51,8 @@ impl Lowering {
         mut sides: [NodeId; 2],
         has_parameter: bool,
     ) -> Result<NodeId> {
+        self.check_clocks(sides);
+        sides = self.comparable_lengths(sides)?;
         let at = usize::from(self.graph.constant(sides[1]).is_some());
         let (other, mut op) = (sides[1 - at], self.graph.comparison_of(sides));
         if comparison.is_equality() && sides.iter().any(|id| self.quotients.get(id) == Some(&true))

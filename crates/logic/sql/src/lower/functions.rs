@@ -2,13 +2,12 @@
 
 use super::aggregates::Modifiers;
 use super::state::Lowering;
-use super::types::time_unit;
 use crate::error::{Result, excerpt, refuse, refuse_present, unsupported};
 use crate::graph::{Node, NodeId, Origin};
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Comparison, Extreme, Op, Texts};
 use isotherm_plan::similar::suggestion;
-use isotherm_plan::value::{Interval, Rounding, Time, TimeFormat, TimeUnit, Value};
+use isotherm_plan::value::{Rounding, Time, Value};
 use sqlparser::ast::{
     self, DuplicateTreatment, Expr, FunctionArg, FunctionArgExpr, FunctionArgumentList,
     FunctionArguments, TrimWhereField,
@@ -52,10 +51,18 @@ const USAGE: &[&str] = &[
     "substr(text, start [, length])",
     "split_part(text, separator, number)",
     "starts_with(text, prefix)",
-    "date_trunc('unit', time)",
+    "date_trunc('unit', time [, zone])",
+    "time_bucket(width, time [, origin | offset | zone])",
+    "date_bin(width, time, origin)",
+    "date_diff('unit', start, end)",
+    "timezone(zone, time)",
+    "epoch(time | end - start)",
+    "strftime(time, 'format')",
+    "to_char(time, 'pattern')",
+    "to_date(text, 'pattern')",
     "date_part('unit', time)",
     "extract(unit FROM time)",
-    "to_timestamp(seconds)",
+    "to_timestamp(seconds) or to_timestamp(text, 'pattern')",
     "strptime(text, 'format')",
     "try_strptime(text, 'format')",
     "now()",
@@ -166,19 +173,6 @@ impl Lowering {
         Ok(self.graph.call(Op::Round(rounding), &arguments))
     }
 
-    fn unit(&mut self, name: &Expr) -> Result<TimeUnit> {
-        time_unit(&String::from_utf8_lossy(
-            &self.constant(name, "the unit, such as 'month',")?.to_text().unwrap_or_default(),
-        ))
-    }
-
-    fn parsed_time(&mut self, text: &Expr, format: &Expr) -> Result<NodeId> {
-        let format = self.constant(format, "the format of strptime")?;
-        TimeFormat::new(&format.to_text().unwrap_or_default()).or_else(refuse)?;
-        let arguments = [self.text(text)?, self.graph.literal(format)];
-        Ok(self.graph.call(Op::ParseTime, &arguments))
-    }
-
     /// Null without a warning where the node is invalid.
     pub(super) fn quietly(&mut self, id: NodeId) -> NodeId {
         let cases = [self.graph.call(Op::IsNull, &[id]), self.graph.literal(Value::Null), id];
@@ -191,6 +185,9 @@ impl Lowering {
     }
 
     fn scalar(&mut self, name: &str, arguments: &[&Expr]) -> Result<NodeId> {
+        if let Some(id) = self.time_function(name, arguments)? {
+            return Ok(id);
+        }
         let (op, arguments) = match (name, arguments) {
             ("coalesce", [_, ..]) | ("ifnull", [_, _]) => {
                 return self.apply(Op::Coalesce, arguments);
@@ -236,23 +233,12 @@ impl Lowering {
             ("array_length" | "json_array_length", [array]) => {
                 (Op::ArrayLength, vec![self.text(array)?])
             }
-            ("strptime", [text, format]) => return self.parsed_time(text, format),
-            ("try_strptime", [text, format]) => {
-                return self.parsed_time(text, format).map(|time| self.quietly(time));
-            }
             ("split_part", [text, separator, number]) => {
                 (Op::SplitPart, vec![self.text(text)?, self.text(separator)?, self.expr(number)?])
             }
             ("starts_with", [text, prefix]) => {
                 (Op::StartsWith, vec![self.text(text)?, self.text(prefix)?])
             }
-            ("date_trunc", [unit, time]) => match self.unit(unit)? {
-                unit if Interval::default().plus(1, unit).is_some() => {
-                    (Op::Truncate(unit), vec![self.expr(time)?])
-                }
-                _ => return unsupported(format_args!("date_trunc to {unit}")),
-            },
-            ("date_part", [unit, time]) => (Op::Extract(self.unit(unit)?), vec![self.expr(time)?]),
             ("to_timestamp", [seconds]) => (Op::FromEpoch, vec![self.expr(seconds)?]),
             ("now" | "current_timestamp", []) => return Ok(self.now()),
             ("current_date", []) => (Op::CastDate, vec![self.now()]),

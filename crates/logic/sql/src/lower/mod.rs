@@ -3,12 +3,16 @@
 mod aggregates;
 mod columns;
 mod comparisons;
+mod differences;
 mod functions;
+mod intervals;
 mod operators;
 mod patterns;
 mod scope;
 mod state;
 mod subqueries;
+mod time_formats;
+mod times;
 mod types;
 
 pub(crate) use scope::is_called;

@@ -77,7 +77,10 @@ impl Lowering {
         check_chain(expr)?;
         self.names.expanded += 1;
         self.depth += 1;
-        let id = self.any_form(expr)?;
+        let id = match self.with_interval(expr)? {
+            Some(id) => id,
+            None => self.any_form(expr)?,
+        };
         self.depth -= 1;
         if self.graph.constant(id) == Some(&Value::Invalid) {
             return refuse(format!(
@@ -148,7 +151,7 @@ impl Lowering {
             Expr::Subquery(query) => self.subquery(query),
             Expr::Function(function) => self.function(function),
             Expr::Extract { field, syntax: _, expr } => {
-                self.apply(Op::Extract(time_unit(&field.to_string())?), &[expr])
+                self.extract(time_unit(&field.to_string())?, expr)
             }
             Expr::Floor { expr, field } if *field == WHOLE => self.whole(expr, Rounding::Floor),
             Expr::Ceil { expr, field } if *field == WHOLE => self.whole(expr, Rounding::Ceiling),
@@ -168,12 +171,7 @@ impl Lowering {
                     .extend(substring_for.as_ref().map(|length| self.expr(length)).transpose()?);
                 Ok(self.graph.call(Op::Substring, &arguments))
             }
-            Expr::Interval(_) => {
-                refuse("an interval can only be added to a date or time, or subtracted from it")
-            }
-            Expr::AtTimeZone { .. } => {
-                refuse("AT TIME ZONE is not supported: all times are in UTC, so add an interval")
-            }
+            Expr::AtTimeZone { timestamp, time_zone } => self.at_time_zone(timestamp, time_zone),
             _ => self.predicate(expr).map(|(id, is_negated)| {
                 if is_negated { self.graph.call(Op::Not, &[id]) } else { id }
             }),
@@ -276,12 +274,6 @@ impl Lowering {
                 operands.reverse();
                 return self.apply(if *operator == B::And { Op::And } else { Op::Or }, &operands);
             }
-            (time, B::Plus | B::Minus, Expr::Interval(interval))
-            | (Expr::Interval(interval), B::Plus, time) => {
-                let interval =
-                    self.interval(interval, if *operator == B::Plus { 1 } else { -1 })?;
-                return self.apply(Op::Shift(interval), &[time]);
-            }
             (_, B::StringConcat, _) => {
                 let sides = [self.text(left)?, self.text(right)?];
                 return Ok(self.graph.call(Op::Concat, &sides));
@@ -328,7 +320,8 @@ impl Lowering {
             _ => return unsupported(format_args!("the operator {operator}")),
         };
         let sides = [self.expr(left)?, self.expr(right)?];
-        let id = self.graph.call(op, &sides);
+        let id =
+            if op == Op::Subtract { self.subtract(sides) } else { self.graph.call(op, &sides) };
         let ends = |divisor: &Value| {
             Op::Multiply.apply(&[Op::Divide.apply(&[1.into(), divisor.clone()]), divisor.clone()])
                 == 1.into()

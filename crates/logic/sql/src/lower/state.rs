@@ -93,6 +93,8 @@ pub(crate) struct Lowering {
     pub names: Names,
     /// What `SETTINGS empty_text` says.
     pub empty_is_value: Option<bool>,
+    /// Set within `epoch`, and in what is compared with an interval.
+    pub wants_seconds: bool,
     /// The quotients that may be rounded, and with `true` their multiples.
     pub quotients: HashMap<NodeId, bool>,
     pub depth: usize,

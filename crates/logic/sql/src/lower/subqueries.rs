@@ -20,6 +20,7 @@ impl Lowering {
 
     pub(super) fn in_subquery(&mut self, left: &Expr, query: &Query) -> Result<NodeId> {
         let (left, (stage, member)) = (self.expr(left)?, self.stage_and_value(query)?);
+        self.check_clocks([left, member]);
         let op = self.graph.comparison_of([left, member])(Comparison::Equal);
         Ok(self.graph.add(Node::In(op, left, stage)))
     }

@@ -1,11 +1,12 @@
-//! Casts, units of time and intervals.
+//! Casts and units of time.
 
 use super::state::Lowering;
-use crate::error::{Result, SqlError, excerpt, refuse, refuse_present};
+use crate::clock::Clock;
+use crate::error::{Result, excerpt, refuse};
 use crate::graph::NodeId;
 use isotherm_plan::expr::Op;
-use isotherm_plan::value::{Exact, Interval, Rounding, TimeUnit, Value};
-use sqlparser::ast::{self, DataType, ExactNumberInfo};
+use isotherm_plan::value::{Exact, Rounding, TimeUnit, Value};
+use sqlparser::ast::{DataType, ExactNumberInfo, TimezoneInfo};
 
 /// Largest precision of a `DECIMAL`.
 const PRECISION_MAX: u64 = 300;
@@ -57,7 +58,11 @@ impl Lowering {
             }
             T::Bool | T::Boolean => Op::CastBool,
             T::Date => Op::CastDate,
-            T::Timestamp(None, _) | T::Datetime(None) => Op::CastTimestamp,
+            T::Timestamp(None | Some(6), TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) => {
+                let time = self.graph.call(Op::CastTimestamp, &[id]);
+                return Ok(self.graph.with_clock(time, Clock::Instant));
+            }
+            T::Timestamp(None | Some(6), _) | T::Datetime(None) => Op::CastTimestamp,
             T::SmallInt(None) | T::Int2(None) => return Ok(self.cast_integer(id, 16)),
             T::Int(None) | T::Integer(None) | T::Int4(None) => return Ok(self.cast_integer(id, 32)),
             T::BigInt(None) | T::Int8(None) => return Ok(self.cast_integer(id, 64)),
@@ -128,42 +133,5 @@ impl Lowering {
         let rounded = self.graph.call(Op::Round(Rounding::Nearest), &arguments);
         let [low, high] = excluded_bounds.map(|bound| self.graph.literal(Value::Number(bound)));
         self.graph.call(Op::Within, &[rounded, low, high])
-    }
-
-    /// The precision in `INTERVAL '90' DAY (3)` only limits the digits of the literal, so it changes no result.
-    pub fn interval(&mut self, interval: &ast::Interval, sign: i64) -> Result<Interval> {
-        let ast::Interval {
-            value,
-            leading_field,
-            leading_precision: _,
-            last_field,
-            fractional_seconds_precision,
-        } = interval;
-        refuse_present(&[
-            (last_field.is_some(), "an INTERVAL with TO"),
-            (fractional_seconds_precision.is_some(), "a precision of seconds"),
-        ])?;
-        let amounts = self.constant(value, "an interval")?.to_text().unwrap_or_default();
-        let text = format!(
-            "{} {}",
-            String::from_utf8_lossy(&amounts),
-            leading_field.as_ref().map(ToString::to_string).unwrap_or_default()
-        );
-        let malformed = || {
-            SqlError(format!(
-                "{} is not understood: write whole numbers with units, as in INTERVAL '1 month 2 days'",
-                excerpt(interval)
-            ))
-        };
-        let words: Vec<&str> = text.split_whitespace().collect();
-        let (pairs @ [_, ..], []) = words.as_chunks() else { return Err(malformed()) };
-        pairs.iter().try_fold(Interval::default(), |sum, [count, unit]| {
-            let count = count
-                .parse::<i64>()
-                .ok()
-                .and_then(|count| count.checked_mul(sign))
-                .ok_or_else(malformed)?;
-            sum.plus(count, time_unit(unit)?).ok_or_else(malformed)
-        })
     }
 }

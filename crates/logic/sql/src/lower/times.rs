@@ -1,0 +1,245 @@
+//! The functions and operators of times, with zones and buckets.
+
+use super::intervals::is_interval;
+use super::state::Lowering;
+use super::types::time_unit;
+use crate::clock::Clock;
+use crate::error::{Result, excerpt, refuse, unsupported};
+use crate::graph::{Node, NodeId, Origin};
+use crate::warning::Warning;
+use isotherm_plan::expr::{Comparison, Op, TimeOp};
+use isotherm_plan::value::{Conversion, HOUR, Interval, SECOND, TimeUnit, Value, Zones};
+use sqlparser::ast::{BinaryOperator as B, Expr};
+
+const TO_LOCAL: Op = Op::Time(TimeOp::Zoned(Conversion::ToLocal));
+const TO_INSTANT: Op = Op::Time(TimeOp::Zoned(Conversion::ToInstant));
+
+fn comparison(operator: &B) -> Option<Comparison> {
+    Some(match operator {
+        B::Eq => Comparison::Equal,
+        B::NotEq => Comparison::NotEqual,
+        B::Lt => Comparison::Less,
+        B::LtEq => Comparison::LessOrEqual,
+        B::Gt => Comparison::Greater,
+        B::GtEq => Comparison::GreaterOrEqual,
+        _ => return None,
+    })
+}
+
+impl Lowering {
+    /// `None` if the expression is no operator with an interval.
+    pub(super) fn with_interval(&mut self, expr: &Expr) -> Result<Option<NodeId>> {
+        Ok(Some(match expr {
+            Expr::BinaryOp { left, op: op @ (B::Plus | B::Minus), right }
+                if self.spells_interval(right) =>
+            {
+                let time = self.expr(left)?;
+                self.shift(time, right, if *op == B::Plus { 1 } else { -1 })?
+            }
+            Expr::BinaryOp { left, op: B::Plus, right } if self.spells_interval(left) => {
+                self.expr(right).and_then(|time| self.shift(time, left, 1))?
+            }
+            Expr::BinaryOp { left, op, right }
+                if let Some(comparison) = comparison(op)
+                    && (is_interval(left) || is_interval(right)) =>
+            {
+                let sides = [self.seconds(left)?, self.seconds(right)?];
+                self.graph.compare(Op::Compare, comparison, sides)
+            }
+            Expr::Between { expr, negated, low, high } if is_interval(low) || is_interval(high) => {
+                let (low, own, high) =
+                    (self.seconds(low)?, self.seconds(expr)?, self.seconds(high)?);
+                let both = [[low, own], [own, high]]
+                    .map(|sides| self.graph.compare(Op::Compare, Comparison::LessOrEqual, sides));
+                let holds = self.graph.call(Op::And, &both);
+                if *negated { self.graph.call(Op::Not, &[holds]) } else { holds }
+            }
+            _ if is_interval(expr) => {
+                return refuse(
+                    "an interval can only be added to a date or time, subtracted from it, or compared with a difference of times: write epoch(…) for its seconds",
+                );
+            }
+            _ => return Ok(None),
+        }))
+    }
+
+    /// `None` if no function of times has this name and so many arguments.
+    pub(super) fn time_function(
+        &mut self,
+        name: &str,
+        arguments: &[&Expr],
+    ) -> Result<Option<NodeId>> {
+        match (name, arguments) {
+            ("timezone", [zone, time]) => self.at_time_zone(time, zone),
+            ("date_trunc", [unit, time]) => self.date_trunc(unit, time, None),
+            ("date_trunc", [unit, time, zone]) => self.date_trunc(unit, time, Some(zone)),
+            ("time_bucket", [width, time]) => self.bucket(width, time, None),
+            ("time_bucket" | "date_bin", [width, time, third]) => {
+                self.bucket(width, time, Some((third, name == "time_bucket")))
+            }
+            ("date_part", [unit, time]) => {
+                self.unit(unit).and_then(|unit| self.extract(unit, time))
+            }
+            ("epoch", [time]) => self.extract(TimeUnit::Epoch, time),
+            ("date_diff" | "datediff", [unit, start, end]) => self.date_diff(unit, start, end),
+            // SQLite has this order.
+            ("strftime", [format @ Expr::Value(_), time]) if !matches!(time, Expr::Value(_)) => {
+                self.formatted(time, format, name)
+            }
+            ("strftime" | "to_char", [time, format]) => self.formatted(time, format, name),
+            ("strptime" | "to_timestamp", [text, format]) => self.parsed_time(text, format, name),
+            ("try_strptime", [text, format]) => {
+                self.parsed_time(text, format, "strptime").map(|time| self.quietly(time))
+            }
+            ("to_date", [text, format]) => {
+                self.parsed_time(text, format, name).map(|id| self.graph.call(Op::CastDate, &[id]))
+            }
+            _ => return Ok(None),
+        }
+        .map(Some)
+    }
+
+    fn unit(&mut self, name: &Expr) -> Result<TimeUnit> {
+        time_unit(&String::from_utf8_lossy(
+            &self.constant(name, "the unit, such as 'month',")?.to_text().unwrap_or_default(),
+        ))
+    }
+
+    fn check_zone(&self, zone: NodeId) -> Result<()> {
+        let name = self.graph.constant(zone).and_then(Value::to_text);
+        let Some(name) = name.filter(|name| !Zones::bundled().has(name)) else { return Ok(()) };
+        let offsets = match name.iter().any(u8::is_ascii_digit) {
+            true => ", or add an interval for a fixed offset, about whose sign databases disagree",
+            false => "",
+        };
+        refuse(format!(
+            "the time zone '{}' is unknown: write a name such as 'Europe/Berlin' or 'UTC'{offsets}",
+            excerpt(String::from_utf8_lossy(&name))
+        ))
+    }
+
+    pub(super) fn at_time_zone(&mut self, written: &Expr, zone: &Expr) -> Result<NodeId> {
+        let (time, zone) = (self.expr(written)?, self.expr(zone)?);
+        self.check_zone(zone)?;
+        let graph = &self.graph;
+        let op = match (graph.origin(time), graph.constant(time)) {
+            (Origin::Time(Clock::Plain | Clock::Cast | Clock::Local), _) => TO_INSTANT,
+            (_, Some(value)) if value.is_null() || Clock::of(value) == Clock::Instant => TO_LOCAL,
+            (Origin::Other, _) => {
+                return refuse(format!(
+                    "{} has no type for AT TIME ZONE: cast it to TIMESTAMP if it is a local time, or to TIMESTAMPTZ if it is an instant",
+                    excerpt(written)
+                ));
+            }
+            _ => TO_LOCAL,
+        };
+        let is_utc = |id| matches!(graph.constant(id), Some(Value::Text(name)) if name.eq_ignore_ascii_case(b"UTC"));
+        // These habits from other databases would move a stored instant in the wrong direction.
+        let may_be_instant = graph.clock(time) == Some(Clock::Cast)
+            || matches!(graph.node(time), Node::Call(TO_LOCAL, own) if graph.is_field(own[0]) && is_utc(own[1]));
+        if may_be_instant && !is_utc(zone) {
+            self.warn(Warning::taken_for_local(&excerpt(written)));
+        }
+        Ok(self.graph.call(op, &[time, zone]))
+    }
+
+    /// Warns if a local time meets an instant.
+    pub(super) fn check_clocks(&mut self, [a, b]: [NodeId; 2]) {
+        let graph = &self.graph;
+        let is_mixed = |(local, other): (NodeId, NodeId)| {
+            graph.clock(local) == Some(Clock::Local)
+                && match graph.origin(other) {
+                    Origin::Time(clock) => clock == Clock::Instant,
+                    // A field beside the date of a row usually has dates too.
+                    Origin::Field => !matches!(graph.node(local), Node::Call(Op::CastDate, _)),
+                    _ => graph.constant(other).map(Clock::of) == Some(Clock::Instant),
+                }
+        };
+        if [(a, b), (b, a)].into_iter().any(is_mixed) {
+            self.warn(Warning::local_and_instant());
+        }
+    }
+
+    fn date_trunc(&mut self, name: &Expr, time: &Expr, zone: Option<&Expr>) -> Result<NodeId> {
+        let unit = self.unit(name)?;
+        let Some(width) = Interval::default().plus(1, unit) else {
+            return unsupported(format_args!("date_trunc to {name}"));
+        };
+        let (op, time) = (Op::Truncate(unit), self.expr(time)?);
+        match zone.map(|zone| self.expr(zone)).transpose()? {
+            Some(zone) => self.start_in_zone(op, vec![time], width, zone),
+            None => Ok(self.graph.call(op, &[time])),
+        }
+    }
+
+    /// The instant at which a local bucket starts. `op` rounds the first of its `arguments` down to the `width`.
+    fn start_in_zone(
+        &mut self,
+        op: Op,
+        mut arguments: Vec<NodeId>,
+        width: Interval,
+        zone: NodeId,
+    ) -> Result<NodeId> {
+        let time = arguments[0];
+        self.check_zone(zone)?;
+        if self.graph.clock(time) == Some(Clock::Local) {
+            return refuse("the time is local already: leave out AT TIME ZONE, or the other zone");
+        }
+        arguments[0] = self.graph.call(TO_LOCAL, &[time, zone]);
+        let start = self.graph.call(op, &arguments);
+        if width.has_whole_days() {
+            return Ok(self.graph.call(TO_INSTANT, &[start, zone]));
+        }
+        if width.micros().is_none_or(|width| HOUR % width != 0) {
+            return refuse(
+                "with a zone, a bucket has whole days or divides an hour: for other widths write time_bucket(width, time AT TIME ZONE zone)",
+            );
+        }
+        // This keeps the two hours apart that have the same local time.
+        let back = self.seconds_between(start, arguments[0]);
+        let start =
+            self.graph.call(Op::Time(TimeOp::ShiftBy(Interval::of_micros(SECOND))), &[time, back]);
+        Ok(self.graph.with_clock(start, Clock::Instant))
+    }
+
+    /// The `third` argument is an offset, an origin, or with `true` perhaps a zone.
+    fn bucket(
+        &mut self,
+        width: &Expr,
+        time: &Expr,
+        third: Option<(&Expr, bool)>,
+    ) -> Result<NodeId> {
+        let (width, time) = (self.interval(width)?, self.expr(time)?);
+        // Weeks start on Monday.
+        let usual = Value::text(if width.months() == 0 { "2000-01-03" } else { "2000-01-01" });
+        let op = Op::Time(TimeOp::Bucket(width));
+        let is_origin = |time: &Value| !op.apply(&[time.clone(), time.clone()]).is_null();
+        if !is_origin(&usual) {
+            return refuse(
+                "the width of a bucket is positive, and has either months or shorter units, as in INTERVAL '15 minutes'",
+            );
+        }
+        let usual = self.graph.literal(usual.ordinal());
+        let Some((third, may_be_zone)) = third else {
+            return Ok(self.graph.call(op, &[time, usual]));
+        };
+        if self.spells_interval(third) {
+            let moved = self.shift(time, third, -1)?;
+            let start = self.graph.call(op, &[moved, usual]);
+            return self.shift(start, third, 1);
+        }
+        let third = self.expr(third)?;
+        match self.graph.constant(third).filter(|own| own.to_time().is_some()) {
+            None if may_be_zone && !self.graph.is_time(third) => {
+                self.start_in_zone(op, vec![time, usual], width, third)
+            }
+            Some(origin) if !is_origin(origin) => refuse(
+                "buckets of months have the start of a month as their origin: to move them, give an offset such as INTERVAL '14 days' instead",
+            ),
+            _ => {
+                self.check_clocks([time, third]);
+                Ok(self.graph.call(op, &[time, third]))
+            }
+        }
+    }
+}
