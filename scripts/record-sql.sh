@@ -69,7 +69,11 @@ SELECT customer, sum(units) FROM events WHERE ts >= '2026-03-15T00:00:00Z' AND t
 SELECT count(DISTINCT user_id) FROM events;
 SELECT count(*), sum(units) FROM events WHERE user_id IN ($LIST);
 SELECT sum(amount), sum(cost) FROM events;
-SELECT customer, sum(amount), sum(cost), max(ts) FROM events WHERE paid GROUP BY 1 ORDER BY 1;"
+SELECT customer, sum(amount), sum(cost), max(ts) FROM events WHERE paid GROUP BY 1 ORDER BY 1;
+SELECT (ts AT TIME ZONE 'Europe/Berlin')::DATE, customer, sum(units), arg_max(amount, ts) FROM events GROUP BY ALL LIMIT 100;
+SELECT user_id, rank() OVER (ORDER BY sum(units) DESC) FROM events GROUP BY 1 ORDER BY 2;
+WITH c AS (SELECT customer, min(units) AS price, min(ts)::TIMESTAMP AS since FROM events GROUP BY 1)
+SELECT c.customer, e.paid, sum(greatest(e.units - 9, 0) * c.price) FROM events e JOIN c USING (customer) WHERE e.ts > c.since GROUP BY ALL;"
 
 totals=(aggregate --prefix events/ --fn "count,sum" --value json:units)
 for step in 1 997; do

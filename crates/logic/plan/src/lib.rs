@@ -7,7 +7,7 @@
 //! | [`expr`] | expressions: one scalar function defines each operation, and typed loops speed up the usual ones |
 //! | [`join`] | pairs rows with those of small tables |
 //! | [`remarks`] | what the rows show that can surprise the reader of a result |
-//! | [`sink`] | what is kept of the accepted rows: groups, the best rows, or a page |
+//! | [`sink`] | what is kept of the accepted rows: groups, the best rows, or a page; and windows over such rows |
 //!
 //! A node folds batches under a [`Plan`] into a [`Partial`]. Partials of disjoint spans merge in any order, and
 //! [`Finish`] makes rows of their groups. No result depends on how the rows were divided into spans and batches.

@@ -174,6 +174,11 @@ impl<'g> Emitter<'g> {
             (Node::Scalar(..) | Node::In(..), _) | (Node::Column(..) | Node::Position(_), None) => {
                 return Err(PlanError::Malformed("a stage has not run".to_owned()).into());
             }
+            (Node::Window(..), _) => {
+                return refuse(
+                    "a window function cannot be in WHERE, ON, GROUP BY, HAVING, VALUES, an aggregate or another window: use QUALIFY for a condition on it, or compute it in a subquery",
+                );
+            }
             (Node::Key(_), None) => {
                 Expr::Key { column: self.field(Field::Key, None), skipped: self.namespace_bytes }
             }

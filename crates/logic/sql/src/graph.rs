@@ -5,6 +5,7 @@ use indexmap::IndexSet;
 use isotherm_plan::batch::{Field, Step};
 use isotherm_plan::expr::{Comparison, Extreme, Op, Set, TextOrder, Texts, TimeOp};
 use isotherm_plan::sink::Function;
+use isotherm_plan::sink::window::Window;
 use isotherm_plan::value::{Conversion, Interval, Value};
 use std::collections::{HashMap, HashSet};
 
@@ -40,12 +41,14 @@ pub(crate) enum Node {
     /// `IN` with a subquery, until that has run.
     In(Op, NodeId, StageId),
     Among(Op, NodeId, Set),
+    /// A call with `OVER` and its operands, until it has become a column of a stage.
+    Window(Box<Window>, Vec<NodeId>),
 }
 
 impl Node {
     pub fn arguments(&self) -> &[NodeId] {
         match self {
-            Self::Call(_, all) | Self::Branch(_, all) => all,
+            Self::Call(_, all) | Self::Branch(_, all) | Self::Window(_, all) => all,
             Self::Spelling(one)
             | Self::Clocked(one, _)
             | Self::Aggregate(_, one)
@@ -57,7 +60,7 @@ impl Node {
 
     fn arguments_mut(&mut self) -> &mut [NodeId] {
         match self {
-            Self::Call(_, all) | Self::Branch(_, all) => all,
+            Self::Call(_, all) | Self::Branch(_, all) | Self::Window(_, all) => all,
             Self::Spelling(one)
             | Self::Clocked(one, _)
             | Self::Aggregate(_, one)
@@ -106,6 +109,7 @@ fn is_result(op: Op, arguments: &[NodeId], at: usize) -> bool {
 /// They are kept, because a walk would visit a shared node once for each path to it.
 struct Traits {
     has_aggregate: bool,
+    has_window: bool,
     /// Its position in [`Graph::shapes`].
     shape: usize,
     origin: Origin,
@@ -144,6 +148,7 @@ impl Graph {
         let traits = Traits {
             has_aggregate: matches!(node, Node::Aggregate(..))
                 || below().any(|own| own.has_aggregate),
+            has_window: matches!(node, Node::Window(..)) || below().any(|own| own.has_window),
             origin: self.origin_of(&node),
             sources: node.source().map_or(sources, |source| 1 << source),
             size: below().map(|own| own.size).fold(1, usize::saturating_add),
@@ -159,6 +164,9 @@ impl Graph {
     fn origin_of(&self, node: &Node) -> Origin {
         match node {
             Node::Field(..) => Origin::Field,
+            Node::Window(window, operands) if window.function.passes_values_on() => {
+                self.common_origin(window.split(operands)[0].iter().copied())
+            }
             Node::Column(.., origin) | Node::Scalar(_, origin) => *origin,
             Node::Branch(_, all) => self.common_origin(all.iter().copied()),
             Node::Key(_) | Node::Call(Op::CastText, _) => Origin::Bytes,
@@ -415,6 +423,10 @@ impl Graph {
 
     pub fn has_aggregate(&self, id: NodeId) -> bool {
         self.traits[id].has_aggregate
+    }
+
+    pub fn has_window(&self, id: NodeId) -> bool {
+        self.traits[id].has_window
     }
 
     fn shape(&self, id: NodeId) -> usize {

@@ -9,6 +9,7 @@ use isotherm_plan::batch::{Cell, Field};
 use isotherm_plan::expr::{Comparison, Expr, ExprId, Program};
 use isotherm_plan::remarks::{Need, Topic};
 use isotherm_plan::sink::Function;
+use isotherm_plan::sink::Ranking;
 use isotherm_plan::value::{Value, is_hexadecimal};
 use isotherm_plan::{Findings, Sink};
 use isotherm_types::limits::SQL_WARNINGS_MAX;
@@ -94,15 +95,27 @@ impl<'a> Reviewed<'a> {
             field_names,
             findings: of_rows,
         };
-        let groups = finish.as_ref().map(|(finish, labels)| Self {
-            program: &finish.program,
-            labels,
-            sorted: finish.ranking.sorted(&finish.program).collect(),
-            fields: &[],
-            field_names: &[],
-            findings: of_groups,
+        let groups = finish.as_ref().map(|(finish, labels)| {
+            Self::of_computed(&finish.program, &finish.ranking, labels, of_groups)
         });
         [rows].into_iter().chain(groups)
+    }
+
+    /// A program that reads no stored fields.
+    pub fn of_computed(
+        program: &'a Program,
+        ranking: &'a Ranking,
+        labels: &'a Labels,
+        findings: &'a Findings,
+    ) -> Self {
+        Self {
+            program,
+            labels,
+            sorted: ranking.sorted(program).collect(),
+            fields: &[],
+            field_names: &[],
+            findings,
+        }
     }
 
     /// Whether a warning depends on what else a column has.

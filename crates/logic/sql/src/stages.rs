@@ -5,7 +5,7 @@ use crate::error::excerpt;
 use crate::graph::{Graph, NodeId, SourceId, StageId};
 use crate::span::Keys;
 use crate::warning::Warning;
-use indexmap::IndexMap;
+use indexmap::{IndexMap, IndexSet};
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::Op;
 use isotherm_plan::value::tuple::Direction;
@@ -60,6 +60,12 @@ pub(crate) enum Work {
     Series {
         arguments: Vec<NodeId>,
         step: Op,
+    },
+    /// Appends the results of `calls` to the rows of a stage that no other reads. Their operands are among its `columns`.
+    Windows {
+        input: StageId,
+        columns: IndexSet<NodeId>,
+        calls: Vec<NodeId>,
     },
 }
 
@@ -124,7 +130,7 @@ impl Work {
     pub fn roots_mut(&mut self) -> Vec<&mut NodeId> {
         match self {
             Self::Select(block) => block.roots_mut(),
-            Self::UnionAll(_) => Vec::new(),
+            Self::UnionAll(_) | Self::Windows { .. } => Vec::new(),
             Self::Values(rows) => rows.iter_mut().flatten().collect(),
             Self::Series { arguments, .. } => arguments.iter_mut().collect(),
         }
@@ -152,6 +158,7 @@ impl Stages {
                 block.inputs.iter().filter_map(|input| self.stage_of(input.source)).collect()
             }
             Work::UnionAll(all) => all.clone(),
+            Work::Windows { input, .. } => vec![*input],
             Work::Values(_) | Work::Series { .. } => Vec::new(),
         }
     }

@@ -1,7 +1,9 @@
 //! The evaluation of batches against the scalar functions.
 
 use super::doubts::doubt;
-use super::{Comparison, Evaluation, Expr, Extreme, Input, Op, Pattern, Program, Set, Texts, TimeOp};
+use super::{
+    Comparison, Evaluation, Expr, Extreme, Input, Op, Pattern, Program, Set, Texts, TimeOp,
+};
 use crate::batch::{Batch, Cell, Cells, Column, UuidColumn};
 use crate::value::{Conversion, Interval, Rounding, TimeUnit, Value};
 use proptest::prelude::*;

@@ -13,6 +13,7 @@ mod sketch_fields;
 mod sketches;
 mod twins;
 mod value_set;
+pub mod window;
 mod winner_loops;
 mod winners;
 

@@ -19,7 +19,7 @@ const NULL: u8 = 255;
 const BIAS: i64 = 1 << 15;
 
 /// The direction of a sort key. The default is ascending, with nulls last.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Direction {
     /// Larger values come first.
     pub descending: bool,

@@ -15,6 +15,7 @@ impl<'a> Binder<'a> {
     /// `block` has the tables.
     pub(super) fn clauses(&mut self, select: &Select<'a>, mut block: Block) -> Result<Bound> {
         let lowering = &mut self.lowering;
+        lowering.names.windows = select.windows.into();
         block.offset = select.offset.map_or(Ok(0), |offset| lowering.count(offset, "OFFSET"))?;
         block.limit = select.limit.map(|limit| lowering.count(limit, "LIMIT")).transpose()?;
         // Programs read such a result by names like `t.price`.
@@ -23,13 +24,17 @@ impl<'a> Binder<'a> {
         let mut bound = Bound { block, ..Bound::default() };
         bound.add_outputs(select, lowering, keeps_paths)?;
 
-        // `WHERE` can use the aliases that have a value for each row.
+        // `WHERE` can use the aliases that have a value for each row. That of a window is refused later.
         let aliases = lowering.aliases.clone();
-        lowering.aliases.retain(|alias| !lowering.graph.has_aggregate(alias.id));
+        lowering.aliases.retain(|alias| {
+            !lowering.graph.has_aggregate(alias.id)
+                || (lowering.graph.has_window(alias.id) && !alias.reads_own_name())
+        });
         bound.block.conditions.extend(self.conditions(select.condition)?);
         self.lowering.aliases = aliases;
 
         bound.group_and_order(select, &mut self.lowering)?;
+        self.windows(select, &mut bound)?;
         bound.drop_duplicates(select, &self.lowering)?;
         self.distinct_on(select.distinct_on.len(), bound)
     }
@@ -135,6 +140,7 @@ impl Bound {
             let is_key = |id: &NodeId| {
                 !matches!(term, Term::All)
                     || !(lowering.graph.has_aggregate(*id)
+                        || lowering.graph.has_window(*id)
                         || lowering.graph.constant(*id).is_some())
             };
             keys.extend(ids.into_iter().filter(is_key));

@@ -10,6 +10,7 @@ mod from;
 mod generated;
 mod spans;
 mod union;
+mod windows;
 
 pub(crate) use binder::Binder;
 pub(crate) use spans::spans;

@@ -187,6 +187,9 @@ impl Cursor {
             }
             Work::Select(block) => return Ok(State::Gathering(Gather::new(*block, space).into())),
             Work::UnionAll(stages) => space.union_all(&stages, allowance)?,
+            Work::Windows { input, columns, calls } => {
+                space.windows(input, &columns, &calls, allowance)?
+            }
             Work::Values(rows) => space.values(rows, allowance)?,
             Work::Series { arguments, step } => space.series(arguments, step, allowance)?,
         };

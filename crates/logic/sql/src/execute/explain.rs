@@ -61,6 +61,12 @@ pub(super) fn of_stages(Workspace { stages, notes, .. }: &Workspace) -> Vec<(Str
                 .map(|read| ("from", format!("stage {}", read + 1)))
                 .collect(),
         };
+        if let Work::Windows { calls, .. } = &stage.work {
+            let labels = calls.iter().filter_map(|id| stages.graph.labels.get(id));
+            own.extend(labels.map(|label| ("window", label.clone())));
+            // `avg` consists of two calls.
+            own.dedup();
+        }
         own.extend(notes.iter().filter(|note| note.0 == at).map(|note| ("ran", note.1.clone())));
         lines.push((format!("stage {}", at + 1), stage.name.clone()));
         lines.extend(own.into_iter().map(|(topic, text)| (topic.to_owned(), text)));

@@ -9,6 +9,7 @@ mod joins;
 mod report;
 mod run;
 mod subqueries;
+mod windows;
 mod workspace;
 
 pub use allowance::Allowance;

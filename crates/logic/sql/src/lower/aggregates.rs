@@ -103,6 +103,9 @@ impl Lowering {
     ) -> Result<NodeId> {
         let (aliases, any_row) =
             (std::mem::take(&mut self.aliases), self.graph.literal(Value::Bool(true)));
+        if self.is_windowed() {
+            self.aliases.clone_from(&aliases);
+        }
         let mut id = argument.map_or(Ok(any_row), |argument| self.expr(argument))?;
         if is_number {
             id = self.graph.call(Op::ToNumber, &[id]);
@@ -116,7 +119,10 @@ impl Lowering {
         self.aliases = aliases;
         refuse_present(&[
             (self.names.relations.is_empty(), "an aggregate without FROM"),
-            (self.graph.has_aggregate(id), "an aggregate within an aggregate"),
+            (
+                self.graph.has_aggregate(id) && !self.is_windowed(),
+                "an aggregate within an aggregate",
+            ),
         ])?;
         Ok(self.label(id, label))
     }

@@ -97,7 +97,7 @@ impl Lowering {
     /// The expression with its differences in seconds, if it is made of differences. With `may_be_date`, it can also turn out to be a
     /// date less a field with days.
     fn in_seconds(&mut self, id: NodeId, may_be_date: bool) -> Option<NodeId> {
-        use Function::{ApproxQuantile, Count, Max, Median, Min, Stddev, Sum};
+        use Function::{ApproxQuantile, Count, Max, Median, Min, Statistic, Stddev, Sum};
         let node = (self.graph.size(id) <= SIZE_MAX).then(|| self.graph.node(id).clone())?;
         let mut all = node.arguments().to_vec();
         match node {
@@ -111,7 +111,7 @@ impl Lowering {
                 return Some(self.graph.label_like(seconds, id));
             }
             Node::Call(Op::Add | Op::Subtract | Op::Abs | Op::ToNumber, _)
-            | Node::Aggregate(Sum | Median | Stddev | ApproxQuantile(_), _) => {
+            | Node::Aggregate(Sum | Median | Stddev | ApproxQuantile(_) | Statistic(_), _) => {
                 all = all.iter().map(|id| self.in_seconds(*id, false)).collect::<Option<_>>()?;
             }
             Node::Call(Op::Coalesce, _) | Node::Aggregate(Min | Max, _) | Node::Branch(..) => {

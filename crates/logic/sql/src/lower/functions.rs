@@ -109,6 +109,9 @@ fn arguments<'a>(name: &str, arguments: &'a FunctionArguments) -> Result<(Vec<&'
 
 impl Lowering {
     pub(super) fn function(&mut self, call: &ast::Function) -> Result<NodeId> {
+        if let Some(id) = self.window(call)? {
+            return Ok(id);
+        }
         let ast::Function {
             name,
             uses_odbc_syntax: _,
@@ -117,10 +120,9 @@ impl Lowering {
             within_group,
             filter,
             null_treatment,
-            over,
+            over: _,
         } = call;
         refuse_present(&[
-            (over.is_some(), "a window function (OVER)"),
             (!matches!(parameters, FunctionArguments::None), "a second list of arguments"),
             (null_treatment.is_some(), "IGNORE NULLS or RESPECT NULLS"),
         ])?;
@@ -160,7 +162,10 @@ impl Lowering {
     fn extreme(&mut self, is_least: bool, arguments: &[&Expr]) -> Result<NodeId> {
         let all: Vec<NodeId> = arguments.iter().map(|one| self.expr(one)).collect::<Result<_>>()?;
         let has = |origin| all.iter().any(|id| self.graph.origin(*id) == origin);
-        let texts = match (has(Origin::Bytes), has(Origin::Field) || has(Origin::Time)) {
+        let texts = match (
+            has(Origin::Bytes),
+            has(Origin::Field) || all.iter().any(|id| self.graph.is_time(*id)),
+        ) {
             (true, _) => Texts::Bytes,
             (false, true) => Texts::Typed,
             (false, false) => Texts::Checked,

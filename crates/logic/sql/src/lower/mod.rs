@@ -4,6 +4,7 @@ mod aggregates;
 mod columns;
 mod comparisons;
 mod differences;
+mod frames;
 mod functions;
 mod intervals;
 mod operators;
@@ -14,6 +15,7 @@ mod subqueries;
 mod time_formats;
 mod times;
 mod types;
+mod windows;
 
 pub(crate) use scope::is_called;
 pub use state::Context;

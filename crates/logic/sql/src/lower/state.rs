@@ -8,7 +8,7 @@ use indexmap::IndexSet;
 use isotherm_plan::value::Value;
 use isotherm_types::limits::SQL_WARNINGS_MAX;
 use isotherm_types::{Key, KeyRange, Timestamp};
-use sqlparser::ast::{Ident, Query};
+use sqlparser::ast::{Ident, NamedWindowDefinition, Query};
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
@@ -74,6 +74,10 @@ pub(crate) struct Names {
     pub preferred: Vec<Ident>,
     /// The number of expressions so far, if aliases were written out.
     pub expanded: usize,
+    /// Its `WINDOW` clause.
+    pub windows: Rc<[NamedWindowDefinition]>,
+    /// While a call with `OVER` is lowered, its [depth](Lowering::depth).
+    pub window_depth: Option<usize>,
 }
 
 #[derive(Default)]

@@ -3,7 +3,7 @@
 use super::state::Lowering;
 use crate::clock::Clock;
 use crate::error::{Result, excerpt, refuse};
-use crate::graph::NodeId;
+use crate::graph::{NodeId, Origin};
 use isotherm_plan::expr::Op;
 use isotherm_plan::value::{Exact, Rounding, TimeUnit, Value};
 use sqlparser::ast::{DataType, ExactNumberInfo, TimezoneInfo};
@@ -112,7 +112,9 @@ impl Lowering {
                 let seconds = self.graph.call(Op::Extract(TimeUnit::Epoch), &[time]);
                 let arguments = [seconds, self.graph.literal(places)];
                 let rounded = self.graph.call(Op::Round(Rounding::Nearest), &arguments);
-                Ok(self.graph.call(Op::FromEpoch, &[rounded]))
+                let rounded = self.graph.call(Op::FromEpoch, &[rounded]);
+                let Origin::Time(clock) = self.graph.origin(time) else { return Ok(rounded) };
+                Ok(self.graph.with_clock(rounded, clock))
             }
             _ => refuse("a TIMESTAMP has a precision of 0, 3 or 6"),
         }

@@ -1,4 +1,4 @@
-//! The clauses from `SELECT` to `HAVING`.
+//! The clauses from `SELECT` to `QUALIFY`.
 
 use super::from::single;
 use super::tree::{Item, Select, Syntax, Term};
@@ -56,8 +56,6 @@ impl<'a> Syntax<'a> {
             (!cluster_by.is_empty(), "CLUSTER BY"),
             (!distribute_by.is_empty(), "DISTRIBUTE BY"),
             (!sort_by.is_empty(), "SORT BY"),
-            (!named_window.is_empty(), "WINDOW"),
-            (qualify.is_some(), "QUALIFY"),
             (value_table_mode.is_some(), "SELECT AS"),
             (*flavor != SelectFlavor::Standard, "FROM before SELECT"),
         ])?;
@@ -72,6 +70,8 @@ impl<'a> Syntax<'a> {
             condition: selection.as_ref(),
             group_by,
             having: having.as_ref(),
+            windows: named_window,
+            qualify: qualify.as_ref(),
             ..Select::default()
         })
     }

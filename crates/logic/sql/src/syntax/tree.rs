@@ -1,7 +1,7 @@
 //! A query as a tree of `SELECT`s. Its expressions stay those of the parser.
 
 use isotherm_plan::value::tuple::Direction;
-use sqlparser::ast::{Expr, Ident, Query};
+use sqlparser::ast::{Expr, Ident, NamedWindowDefinition, Query};
 use std::rc::Rc;
 
 /// What all queries of a statement have in common.
@@ -29,6 +29,8 @@ pub(crate) struct Select<'a> {
     pub condition: Option<&'a Expr>,
     pub group_by: Vec<Term<'a>>,
     pub having: Option<&'a Expr>,
+    pub windows: &'a [NamedWindowDefinition],
+    pub qualify: Option<&'a Expr>,
     pub order_by: Vec<(Term<'a>, Direction)>,
     pub limit: Option<&'a Expr>,
     pub offset: Option<&'a Expr>,
@@ -108,7 +110,7 @@ impl<'a> Select<'a> {
         for item in &self.items {
             all.extend(if let Item::Expr(expr, _) = item { Some(*expr) } else { None });
         }
-        all.extend(self.from.iter().filter_map(|item| item.on));
+        all.extend(self.from.iter().filter_map(|item| item.on).chain(self.qualify));
         all.extend([self.condition, self.having, self.limit, self.offset].into_iter().flatten());
         for term in self.group_by.iter().chain(self.order_by.iter().map(|(term, _)| term)) {
             all.extend(if let Term::Expr(expr) = term { Some(*expr) } else { None });

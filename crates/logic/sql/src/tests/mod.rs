@@ -8,3 +8,4 @@ mod patterns;
 mod refusals;
 mod results;
 pub(crate) mod table;
+mod windows;
