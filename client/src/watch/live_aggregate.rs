@@ -4,23 +4,25 @@ use super::hints::Hints;
 use super::quiet::Quiet;
 use crate::client::Client;
 use crate::{AggregateOptions, Aggregated, ClientError, ErrorKind};
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, select_all};
 use isotherm_aggregate::AggregateResult;
 use isotherm_types::{KeyRange, Timestamp};
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// The pause after a total is at least this long …
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 /// … and so many times as long as the total took, which bounds the load of one that has no index.
 const PAUSE_FACTOR: u32 = 9;
+/// The pause between the results of a statement that reads no keys.
+const KEYLESS_PAUSE: Duration = Duration::from_secs(10);
 
 /// Decides when a total is computed again. For the client inside of a node; not a stable API.
 #[doc(hidden)]
 pub struct Refresh {
     client: Client,
-    /// The hints about the last total, its timestamp, and the end of its pause.
-    last: Option<(Hints, Timestamp, Instant)>,
+    /// The hints about each span of the last total, its timestamp, and the end of its pause.
+    last: Option<(Vec<Hints>, Timestamp, Instant)>,
     /// How long the last total took.
     took: Duration,
 }
@@ -31,13 +33,17 @@ impl Refresh {
         Self { client, last: None, took: Duration::ZERO }
     }
 
-    /// Notes a total over `span` at the new timestamp `at`, which has just ended and `took` so long.
-    pub fn note(&mut self, span: &KeyRange, at: Timestamp, took: Duration) {
-        let kept = self.last.take().map(|(hints, ..)| hints).filter(|hints| hints.span == *span);
-        let mut hints =
-            kept.unwrap_or_else(|| Hints::new(self.client.connection.clone(), span.clone()));
+    /// Notes a total over `spans` at the new timestamp `at`, which has just ended and `took` so long.
+    pub fn note(&mut self, spans: &[KeyRange], at: Timestamp, took: Duration) {
+        let mut hints = self.last.take().map(|(hints, ..)| hints).unwrap_or_default();
+        hints.retain(|kept| spans.contains(&kept.span));
+        for span in spans {
+            if !hints.iter().any(|kept| kept.span.covers(span)) {
+                hints.push(Hints::new(self.client.connection.clone(), span.clone()));
+            }
+        }
         let now = Instant::now();
-        hints.set_clock(at, now.checked_sub(took).unwrap_or(now));
+        hints.iter_mut().for_each(|one| one.set_clock(at, now.checked_sub(took).unwrap_or(now)));
         // One slow total says little: it may have waited for a write, or have filled a cache.
         let usual = took.min(std::mem::replace(&mut self.took, took));
         self.last = Some((hints, at, now + PAUSE_MIN.max(usual * PAUSE_FACTOR)));
@@ -48,7 +54,11 @@ impl Refresh {
         Box::pin(async move {
             if let Some((hints, at, not_before)) = &mut self.last {
                 sleep_until(*not_before).await;
-                hints.wait(&Quiet::default(), *at, None).await;
+                if hints.is_empty() {
+                    return sleep(KEYLESS_PAUSE).await;
+                }
+                let quiet = Quiet::default();
+                select_all(hints.iter_mut().map(|one| Box::pin(one.wait(&quiet, *at, None)))).await;
             }
         })
     }
@@ -91,7 +101,11 @@ impl LiveAggregate {
                 // The caller may have shown an error in place of the last result.
                 let result =
                     result.inspect_err(|_| (self.last, self.refresh.last) = (None, None))?;
-                self.refresh.note(&self.options.span, result.at, began.elapsed());
+                self.refresh.note(
+                    std::slice::from_ref(&self.options.span),
+                    result.at,
+                    began.elapsed(),
+                );
                 if self.last.as_ref() != Some(&result.response) {
                     self.last = Some(result.response.clone());
                     return Ok(result);

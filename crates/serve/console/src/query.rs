@@ -24,7 +24,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 /// Most statements at a time.
 const STATEMENTS_MAX: usize = 16;
@@ -37,8 +37,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Warnings follow the last row. For their sake, rows that are not shown are read for so long.
 const REST_TIMEOUT: Duration = Duration::from_secs(1);
 const KEEP_ALIVE_EVERY: Duration = Duration::from_millis(500);
-/// The pause between the results of a live statement that reads no keys.
-const KEYLESS_PAUSE: Duration = Duration::from_secs(10);
 
 pub struct Queries {
     client: Client,
@@ -97,14 +95,8 @@ pub async fn run(State(queries): State<Arc<Queries>>, request: Request) -> Respo
     };
     let user = viewer.peer().map(|peer| peer.name.clone());
     let (client, sql) = (queries.client.for_user(user), sql.to_owned());
-    let statement = Statement {
-        refresh: Refresh::new(client.clone()),
-        client,
-        sql,
-        viewer,
-        has_keys: true,
-        last: None,
-    };
+    let statement =
+        Statement { refresh: Refresh::new(client.clone()), client, sql, viewer, last: None };
     let lines = lines(statement, is_live).map(move |line| {
         let _counted = &place;
         Ok::<_, Infallible>(line)
@@ -178,14 +170,13 @@ struct Statement {
     sql: String,
     viewer: Principal,
     refresh: Refresh,
-    has_keys: bool,
     last: Option<Shown>,
 }
 
 impl Statement {
     async fn run(&mut self) -> Result<Shown, GatewayError> {
         let (began, at) = (Instant::now(), self.client.timestamp().await?);
-        let span = authorize_statement(self.sql.clone(), at, &self.viewer).await?;
+        let spans = authorize_statement(self.sql.clone(), at, &self.viewer).await?;
         let mut result = self.client.query_stream(Sql::new(&self.sql).at(at)).await?;
         let mut shown = Shown { at, columns: result.columns().to_vec(), ..Shown::default() };
         while !shown.is_cut
@@ -202,18 +193,14 @@ impl Statement {
         shown.is_unchecked = result.summary().is_none();
         shown.warnings =
             result.summary().map(|summary| summary.warnings.clone()).unwrap_or_default();
-        self.has_keys = span.inspect(|span| self.refresh.note(span, at, began.elapsed())).is_some();
+        self.refresh.note(&spans, at, began.elapsed());
         Ok(shown)
     }
 
     /// The line of the first result, or of the next one that is different.
     async fn next_line(&mut self) -> Result<String, GatewayError> {
         loop {
-            if self.has_keys {
-                self.refresh.wait().await
-            } else {
-                sleep(KEYLESS_PAUSE).await
-            }
+            self.refresh.wait().await;
             let shown = self.run().await?;
             if !self.last.as_ref().is_some_and(|last| last.says_the_same(&shown)) {
                 return Ok(self.last.insert(shown).line());

@@ -16,13 +16,11 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 /// Largest result of a live total.
 const RESULT_BYTES_MAX: usize = 8 << 20;
 const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(1);
-/// The pause between the results of a statement that reads no keys.
-const KEYLESS_PAUSE: Duration = Duration::from_secs(10);
 
 /// The messages of a result that say nothing about its timestamp or its work.
 pub(crate) struct Body<M> {
@@ -50,8 +48,8 @@ impl<M: StreamMessage> Body<M> {
 /// One result of a live total.
 pub(crate) struct Total<M> {
     pub at: Timestamp,
-    /// The keys that it depends on, if any.
-    pub span: Option<KeyRange>,
+    /// The keys that it depends on.
+    pub spans: Vec<KeyRange>,
     pub first: M,
     pub body: Arc<Body<M>>,
     pub last: M,
@@ -157,13 +155,8 @@ async fn repeat<M: PartialEq>(
     results: watch::Sender<Latest<M>>,
 ) {
     loop {
-        match &last.span {
-            Some(span) => {
-                refresh.note(span, last.at, took);
-                refresh.wait().await;
-            }
-            None => sleep(KEYLESS_PAUSE).await,
-        }
+        refresh.note(&last.spans, last.at, took);
+        refresh.wait().await;
         let (began, computing) = (Instant::now(), compute());
         let mut total = match computing.await {
             Ok(total) => total,

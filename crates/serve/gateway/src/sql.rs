@@ -10,7 +10,9 @@ use crate::running::Running;
 use isotherm_client::{ErrorKind, PlanReader, PlanResult, QueryTag, ScanOptions};
 use isotherm_memory::{BytesHeld, Charge, Pool};
 use isotherm_plan::value::Value;
-use isotherm_sql::{Context, Cursor, Mode, Sample, SqlError, Statement, Warning};
+use isotherm_sql::{
+    Allowance, Context, Cursor, Mode, Planning, Sample, Samples, SqlError, Statement, Warning,
+};
 use isotherm_transport::Principal;
 use isotherm_types::limits::{QUERY_TAG_BYTES_MAX, SQL_BYTES_MAX};
 use isotherm_types::{Key, KeyRange, Timestamp};
@@ -24,8 +26,6 @@ const TREE_BYTES_PER_CHARACTER: usize = 256;
 const PLAN_BYTES_PER_CHARACTER: usize = 32;
 /// The text of a short statement.
 const SHORT_BYTES: usize = 1 << 10;
-/// If more groups can become rows, those count too: sorted rows take up to twice the memory of their groups.
-const SORTED_GROUPS_FEW: u64 = 10_000;
 
 /// A statement. Its keys are known only after it is parsed, so [`Gateway::query`] authorizes it.
 #[derive(Debug, Default)]
@@ -57,7 +57,7 @@ pub struct SqlSummary {
 
 impl UsesData for Statement {
     fn uses(&self) -> Vec<(Access, KeyRange)> {
-        Vec::from_iter(self.span().map(|span| (Access::Read, span.clone())))
+        Vec::from_iter(self.spans().into_iter().map(|span| (Access::Read, span)))
     }
 }
 
@@ -67,14 +67,14 @@ pub struct SqlRun {
     reader: PlanReader,
     pub(crate) running: Arc<Running>,
     /// The authorized keys.
-    span: Option<KeyRange>,
+    spans: Vec<KeyRange>,
     namespace_bytes: usize,
     mode: Mode,
     is_explained: bool,
     columns: Vec<String>,
     /// `None` while another thread has it.
     cursor: Option<Cursor>,
-    sample: Option<Arc<Sample>>,
+    samples: Samples,
     work: WorkDone,
     memory: BytesHeld,
     rows_memory: Option<Charge>,
@@ -100,11 +100,11 @@ pub async fn authorize_statement(
     sql: String,
     at: Timestamp,
     sender: &Principal,
-) -> Result<Option<KeyRange>, GatewayError> {
+) -> Result<Vec<KeyRange>, GatewayError> {
     Authorized::precheck(&Now, sender)?;
     let context = Context { parameters: Vec::new(), at, namespace: Key::new() };
     let statement = off_thread(move || Statement::parse(&sql, context)).await?;
-    Ok(Authorized::new(statement, sender)?.into_inner().span().cloned())
+    Ok(Authorized::new(statement, sender)?.into_inner().spans())
 }
 
 impl Gateway {
@@ -160,19 +160,29 @@ impl Gateway {
             gateway: self.clone(),
             reader,
             running,
-            span: statement.span().cloned(),
+            spans: statement.spans(),
             namespace_bytes,
             mode: statement.mode(),
             is_explained: false,
             columns: vec!["topic".to_owned(), "detail".to_owned()],
             cursor: None,
-            sample: None,
+            samples: Samples::default(),
             work: WorkDone::default(),
             memory,
             rows_memory: None,
         };
-        let sample = run.sample(statement.needs_sample()).await?;
-        let cursor = run.cursor.insert(off_thread(move || statement.plan(&sample)).await?);
+        let statement = Arc::new(statement);
+        let cursor = loop {
+            let (statement, samples) = (statement.clone(), run.samples.clone());
+            match off_thread(move || statement.plan(&samples)).await? {
+                Planning::Ready(cursor) => break run.cursor.insert(*cursor),
+                Planning::NeedsSamples(spans) => {
+                    for span in spans {
+                        run.sample(span).await?;
+                    }
+                }
+            }
+        };
         if run.mode == Mode::Rows {
             run.columns = cursor.columns().to_vec();
         }
@@ -187,9 +197,9 @@ impl SqlRun {
         self.reader.at()
     }
 
-    /// The keys that it reads, if any.
-    pub(crate) fn span(&self) -> Option<&KeyRange> {
-        self.span.as_ref()
+    /// The keys that it reads.
+    pub(crate) fn spans(&self) -> Vec<KeyRange> {
+        self.spans.clone()
     }
 
     /// Whether it keeps more than a few rows for its client.
@@ -228,14 +238,16 @@ impl SqlRun {
         if self.is_explained {
             return Ok(None);
         }
-        let mut lines = self.cursor.as_ref().ok_or_else(interrupted)?.explain();
+        let mut work = Vec::new();
         if self.mode == Mode::Analyze {
             let (started, mut returned) = (Instant::now(), 0);
             while let Some(more) = self.rows(|rows| rows.len()).await? {
                 returned += more;
             }
-            lines.extend(self.work.explain(returned, started.elapsed()));
+            work.extend(self.work.explain(returned, started.elapsed()));
         }
+        let mut lines = self.cursor.as_ref().ok_or_else(interrupted)?.explain();
+        lines.extend(work.into_iter().map(|(topic, text)| (topic.to_owned(), text)));
         self.is_explained = true;
         Ok(Some(convert(
             lines
@@ -251,7 +263,7 @@ impl SqlRun {
     ) -> Result<Option<T>, GatewayError> {
         loop {
             let cursor = self.cursor.as_ref().ok_or_else(interrupted)?;
-            let copies = if cursor.sorted_groups_max() > SORTED_GROUPS_FEW { 3 } else { 1 };
+            let copies = cursor.copies();
             let mut read = match cursor.next_read() {
                 _ if cursor.has_rows() => None,
                 Some((plan, Some(span))) => {
@@ -264,7 +276,8 @@ impl SqlRun {
                     Some(read?)
                 }
                 Some((_, None)) => Some(PlanResult::default()),
-                None => return Ok(None),
+                None if cursor.is_done() => return Ok(None),
+                None => None,
             };
             read.iter_mut()
                 .flat_map(|read| read.work.drain(..))
@@ -274,9 +287,12 @@ impl SqlRun {
             let caller = Arc::downgrade(&waiting);
             let mut held = self.rows_memory.take();
             let step = move || {
+                let allowance =
+                    Allowance { admits: &|_| caller.strong_count() > 0, ..Allowance::default() };
+                cursor.begin(allowance)?;
                 if let Some(PlanResult { span, partial, memory, .. }) = read {
                     held = memory;
-                    cursor.accept(&span, partial, &|| caller.strong_count() > 0)?;
+                    cursor.accept(&span, partial, allowance)?;
                     held.iter_mut().for_each(|held| held.set(cursor.size_bytes()));
                 }
                 let rows = cursor.take_rows()?;
@@ -295,11 +311,11 @@ impl SqlRun {
     /// Ends the statement, after its last rows.
     pub async fn summary(mut self) -> Result<SqlSummary, GatewayError> {
         let cursor = self.cursor.take().ok_or_else(interrupted)?;
-        let sample = self.sample(cursor.needs_sample()).await?;
-        let warnings = match cursor.needs_sample() {
-            true => off_thread(move || Ok(cursor.warnings(&sample))).await?,
-            false => cursor.warnings(&sample),
-        };
+        for span in cursor.sampled() {
+            self.sample(span).await?;
+        }
+        let samples = self.samples.clone();
+        let warnings = off_thread(move || Ok(cursor.warnings(&samples))).await?;
         Ok(SqlSummary {
             warnings,
             rows_read: self.work.rows,
@@ -307,12 +323,12 @@ impl SqlRun {
         })
     }
 
-    async fn sample(&mut self, is_needed: bool) -> Result<Arc<Sample>, GatewayError> {
-        let Some(span) = self.span.clone().filter(|_| is_needed && self.sample.is_none()) else {
-            return Ok(self.sample.clone().unwrap_or_default());
-        };
+    async fn sample(&mut self, span: KeyRange) -> Result<(), GatewayError> {
+        if self.samples.contains_key(&span) {
+            return Ok(());
+        }
         let options = ScanOptions {
-            span,
+            span: span.clone(),
             limit: Some(Sample::ROWS_MAX),
             at: Some(self.at()),
             ..ScanOptions::default()
@@ -332,6 +348,7 @@ impl SqlRun {
             };
             sample = off_thread(add).await?;
         }
-        Ok(self.sample.insert(Arc::new(sample)).clone())
+        self.samples.insert(span, sample.into());
+        Ok(())
     }
 }

@@ -84,7 +84,7 @@ async fn aggregate(
     gateway: Gateway,
     options: AggregateOptions,
 ) -> Result<Total<pb::AggregateResponse>, GatewayError> {
-    let span = Some(options.span.clone());
+    let spans = vec![options.span.clone()];
     let mut groups =
         gateway.client.aggregate_in_pool(options, &gateway.pools.queries, |_| ()).await?;
     let (at, outline) = (groups.at, format!("{} {}", groups.rows, groups.skipped));
@@ -96,7 +96,7 @@ async fn aggregate(
                 groups = rest;
             }
             (last, None) => {
-                return Ok(Total { at, span, first, body: Arc::new(body), last, outline });
+                return Ok(Total { at, spans, first, body: Arc::new(body), last, outline });
             }
         }
     }
@@ -107,7 +107,7 @@ async fn result_of(
     mut run: SqlRun,
 ) -> Result<Total<pb::QueryResponse>, GatewayError> {
     let message = |part| pb::QueryResponse { part: Some(part) };
-    let (at, span, first) = (run.at(), run.span().cloned(), message(header(&run)));
+    let (at, spans, first) = (run.at(), run.spans(), message(header(&run)));
     let (columns, mut body) = (format!("{:?}", run.columns()), Body::new(&gateway));
     while let Some(part) = run.next_rows(rows).await? {
         body.push(message(part)).await?;
@@ -117,5 +117,5 @@ async fn result_of(
         "{columns} {:?}",
         ended.warnings.iter().map(|warning| warning.code).collect::<Vec<_>>()
     );
-    Ok(Total { at, span, first, body: Arc::new(body), last: message(summary(ended)), outline })
+    Ok(Total { at, spans, first, body: Arc::new(body), last: message(summary(ended)), outline })
 }
