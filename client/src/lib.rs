@@ -118,7 +118,9 @@ pub use request::{
     TransactOutcome, Transacted, Transaction, Ttl, WriteResult,
 };
 #[doc(hidden)]
-pub use request::{DeleteKind, DeleteProgress, PlanReader, PlanResult, QueryPool, RowReader};
+pub use request::{
+    DeleteKind, DeleteProgress, PlanReader, PlanResult, QueryPool, RowReader, StatementMemory,
+};
 pub use size_limit::SizeLimit;
 pub use tracer::{Trace, TracePart, Tracer};
 #[doc(hidden)]

@@ -168,7 +168,7 @@ impl Client {
         pool: &QueryPool,
         mut progress: impl FnMut(AggregateProgress) + Send,
     ) -> Result<AggregatedGroups, ClientError> {
-        self.groups_within(options, Memory::of(pool, 1), &mut progress).await
+        self.groups_within(options, Memory::of(pool), &mut progress).await
     }
 
     fn groups_within<'a>(

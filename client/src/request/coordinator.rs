@@ -42,6 +42,8 @@ pub(super) enum Outcome {
     /// A node of an older version returned a partial by older rules than requested. All partials of one
     /// result must be computed by the same rules, so the whole aggregate must be repeated by the older ones.
     OlderRules,
+    /// Another query needs the memory that the earlier stages of this statement hold.
+    GaveWay,
 }
 
 /// The merged partials of the whole span.
@@ -139,6 +141,9 @@ impl Coordinator {
             if let Some(outcome) = outcome {
                 memory.end_turn();
                 return Ok(outcome);
+            }
+            if memory.keeps_stages() {
+                return Ok(Outcome::GaveWay);
             }
             let until = *queued_until.get_or_insert_with(|| Instant::now() + timeout);
             keeper.keep_now(Timestamp(template.at)).await?;

@@ -14,6 +14,8 @@ mod partials;
 mod plans;
 mod protected_timestamp;
 mod query_memory;
+#[cfg(test)]
+mod query_memory_tests;
 mod read;
 mod read_many;
 mod results;
@@ -41,7 +43,7 @@ pub use delete_span::{DeleteKind, DeleteProgress};
 pub use expiry::Ttl;
 pub use plans::{PlanReader, PlanResult};
 pub use protected_timestamp::{Holding, ProtectedTimestamp};
-pub use query_memory::QueryPool;
+pub use query_memory::{QueryPool, StatementMemory};
 pub use read_many::RowReader;
 pub use scan::Scan;
 pub use sql::{QueryResult, QueryStream, QuerySummary, QueryWarning, Sql};

@@ -2,8 +2,9 @@
 
 use super::coordinator::{Coordinator, Outcome};
 use super::leader::Target;
+use super::partials::off_thread;
 use super::protected_timestamp::Keeper;
-use super::query_memory::{Memory, QueryPool};
+use super::query_memory::StatementMemory;
 use super::read::{check_at, unexpected_response};
 use super::types::{ColumnWork, RangeWork};
 use crate::client::Client;
@@ -11,7 +12,6 @@ use crate::query_tag::QueryTag;
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
 use isotherm_aggregate::Job;
-use isotherm_memory::Charge;
 use isotherm_plan::{Partial, Plan, PlanError};
 use isotherm_proto::internal::AggregateRequest;
 use isotherm_types::{KeyRange, Timestamp};
@@ -19,6 +19,8 @@ use std::time::Duration;
 
 /// How nodes from before plans refuse one.
 const OLDER_NODE: &str = "an aggregate without a query";
+/// A plan with larger tables takes too long to encode for the async threads.
+const INLINE_TABLE_BYTES_MAX: usize = 512 << 10;
 
 /// Reads at one timestamp, whose history it protects until it is dropped.
 #[doc(hidden)]
@@ -28,7 +30,6 @@ pub struct PlanReader {
     at: Timestamp,
     no_index: bool,
     timeout: Duration,
-    memory: QueryPool,
 }
 
 /// The result of a plan over `span`.
@@ -38,8 +39,6 @@ pub struct PlanResult {
     pub span: KeyRange,
     pub partial: Partial,
     pub work: Vec<(RangeWork, ColumnWork)>,
-    /// That of `partial`.
-    pub memory: Option<Charge>,
 }
 
 #[doc(hidden)]
@@ -49,7 +48,6 @@ impl PlanReader {
         at: Option<Timestamp>,
         no_index: bool,
         timeout: Option<Duration>,
-        memory: QueryPool,
     ) -> Result<Self, ClientError> {
         check_at(at)?;
         let keeper = Keeper::new(client.clone(), at.is_some());
@@ -58,7 +56,7 @@ impl PlanReader {
             None => client.timestamp().await?,
         };
         let timeout = timeout.unwrap_or(Duration::MAX).min(client.timeout());
-        Ok(Self { client, keeper, at, no_index, timeout, memory })
+        Ok(Self { client, keeper, at, no_index, timeout })
     }
 
     /// Whether a node has refused a plan because of its format. It says so only in its message.
@@ -70,18 +68,35 @@ impl PlanReader {
         self.at
     }
 
+    /// Waits for `work`, after which more may be read.
+    pub async fn protect_during<T>(
+        &mut self,
+        work: impl Future<Output = T>,
+    ) -> Result<T, ClientError> {
+        self.keeper.keep_during(self.at, work).await
+    }
+
+    /// Waits until a statement that has given way, and has dropped its stages, may begin again.
+    pub async fn queue(&mut self, memory: &mut StatementMemory) -> Result<(), ClientError> {
+        self.keeper.keep_during(self.at, memory.queue(self.timeout)).await?
+    }
+
     /// Runs a plan over `span`. A page is read only from its first range. The caller will hold so many `copies` of the result.
+    /// `None`: the statement has to drop its stages, and [`Self::queue`].
     pub fn read<'a>(
         &'a mut self,
         plan: &'a Plan,
         span: &'a KeyRange,
         copies: usize,
+        memory: &'a mut StatementMemory,
         tag: QueryTag,
-    ) -> BoxFuture<'a, Result<PlanResult, ClientError>> {
+    ) -> BoxFuture<'a, Result<Option<PlanResult>, ClientError>> {
         Box::pin(async move {
-            let encoded = plan
-                .encode()
-                .map_err(|error| ClientError::from_source(ErrorKind::Invalid, error))?;
+            let (is_small, plan) = (plan.table_bytes() <= INLINE_TABLE_BYTES_MAX, plan.clone());
+            let encode = move || (plan.encode(), plan);
+            let (encoded, plan) = if is_small { encode() } else { off_thread(encode).await? };
+            let encoded =
+                encoded.map_err(|error| ClientError::from_source(ErrorKind::Invalid, error))?;
             let request = AggregateRequest {
                 plan: encoded.into(),
                 at: self.at.get(),
@@ -89,27 +104,26 @@ impl PlanReader {
                 tag: Some(tag.into()),
                 ..AggregateRequest::default()
             };
-            let job = Job::Select(plan.clone().into(), Vec::new());
+            let job = Job::Select(plan.into(), Vec::new());
             let span =
                 if job.is_paged() { self.within_first_range(span).await? } else { span.clone() };
-            let mut memory = Memory::of(&self.memory, copies);
             match Coordinator::compute(
                 &self.client,
                 (job, request),
                 span.clone(),
                 self.timeout,
-                &mut memory,
+                memory.for_read(copies),
                 &mut self.keeper,
                 &mut |_| (),
             )
             .await
             {
-                Ok(Outcome::Done(sum)) => Ok(PlanResult {
+                Ok(Outcome::Done(sum)) => Ok(Some(PlanResult {
                     span,
                     partial: sum.partial.into_select(),
                     work: sum.work.into_iter().zip(sum.columns).collect(),
-                    memory: memory.into_charge(),
-                }),
+                })),
+                Ok(Outcome::GaveWay) => Ok(None),
                 Ok(Outcome::OlderRules) => Err(unexpected_response()),
                 Err(error) if error.message.contains(OLDER_NODE) => {
                     Err(ClientError::from_source(ErrorKind::Invalid, PlanError::TooNew))

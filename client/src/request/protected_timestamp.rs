@@ -194,6 +194,20 @@ impl Keeper {
         self.keep(at).await
     }
 
+    /// Waits for `work` between two steps, and registers the timestamp `at` if that becomes due meanwhile.
+    pub async fn keep_during<T>(
+        &mut self,
+        at: Timestamp,
+        work: impl Future<Output = T>,
+    ) -> Result<T, ClientError> {
+        let mut work = std::pin::pin!(work);
+        if let Ok(done) = tokio::time::timeout_at(self.register_at.into(), &mut work).await {
+            return Ok(done);
+        }
+        let (kept, done) = tokio::join!(self.keep(at), work);
+        kept.map(|()| done)
+    }
+
     /// Ends the registration after the read.
     pub async fn release(&mut self) {
         if let Some(hold) = self.hold.take() {

@@ -3,8 +3,11 @@
 //! No query knows its size in advance, so each takes memory as its groups arrive. When the pool is full, one query at a time has the
 //! *turn*, and waits for more. The other large ones drop what they have, and begin again when it is their turn. So they cannot wait for
 //! each other, and one always advances.
+//!
+//! A statement with stages also drops the rows of its earlier stages, and keeps the turn until it has rows for its client.
 
 use crate::{ClientError, ErrorKind};
+use futures::FutureExt;
 use isotherm_memory::{ByteBudget, BytesHeld, Charge, Pool, Tiers};
 use std::future::pending;
 use std::sync::Arc;
@@ -18,6 +21,8 @@ const SMALL_BYTES: usize = 2 << 20;
 const FREE_BYTES: usize = 16 << 10;
 /// A query passes its turn on if it gets no result for this time after a request has failed.
 const STALL_MAX: Duration = Duration::from_secs(2);
+/// Work on the coordinator looks for waiting queries at one in so many checks, because that takes a lock.
+const LOOK_EVERY: u32 = 256;
 
 /// The pool that the queries of a node share. For the client inside of a node; not a stable API.
 #[doc(hidden)]
@@ -54,6 +59,50 @@ pub(super) struct Pooled {
     turn: Option<BytesHeld>,
     /// How often the groups exist while the query is finished.
     copies: usize,
+    phase: Phase,
+    /// What its stages hold beside the current read.
+    kept: usize,
+    /// What it has taken in advance, after its stages have lacked memory.
+    reserved: usize,
+    /// The size that its stages were refused.
+    lacked: Option<usize>,
+    checks: u32,
+}
+
+/// How a query can give way.
+#[derive(Clone, Copy, PartialEq)]
+enum Phase {
+    /// It repeats the current read.
+    OnePlan,
+    /// It repeats all its stages.
+    Stages,
+    /// Not at all, because its last stage has returned rows. It does not wait either: each page takes the place of the one before.
+    Returning,
+}
+
+impl Pooled {
+    fn release(&mut self) {
+        (self.charge, self.kept, self.reserved) = (self.pool.tiers.charge(), 0, 0);
+    }
+
+    fn admits(&mut self, bytes: usize) -> bool {
+        self.checks = self.checks.wrapping_add(1);
+        let is_in_the_way = self.checks.is_multiple_of(LOOK_EVERY)
+            && self.charge.is_large()
+            && self.pool.budget().wanted().now_or_never().is_some();
+        // It takes a little more than it needs, so that most rows take no lock.
+        let ahead = bytes + bytes / 16;
+        if self.reserved >= self.pool.budget().bytes_max() && bytes > self.charge.bytes() {
+            // It has the whole pool, so another beginning would gain nothing.
+            self.charge.set(ahead);
+        }
+        if is_in_the_way
+            || (bytes > self.charge.bytes().max(FREE_BYTES) && !self.charge.try_grow_to(ahead))
+        {
+            self.lacked = Some(bytes);
+        }
+        self.lacked.is_none()
+    }
 }
 
 fn busy() -> ClientError {
@@ -63,8 +112,18 @@ fn busy() -> ClientError {
 }
 
 impl Memory {
-    pub fn of(pool: &QueryPool, copies: usize) -> Self {
-        Self::Pooled(Pooled { pool: pool.clone(), charge: pool.tiers.charge(), turn: None, copies })
+    pub fn of(pool: &QueryPool) -> Self {
+        Self::Pooled(Pooled {
+            pool: pool.clone(),
+            charge: pool.tiers.charge(),
+            turn: None,
+            copies: 1,
+            phase: Phase::OnePlan,
+            kept: 0,
+            reserved: 0,
+            lacked: None,
+            checks: 0,
+        })
     }
 
     /// The size that a result may reach, if that is above the usual limit.
@@ -85,13 +144,16 @@ impl Memory {
                     None => *taken = Some(more),
                 }
             }
-            Self::Pooled(Pooled { pool, charge, turn, copies }) => {
-                if bytes > FREE_BYTES && !charge.try_grow_to(bytes * *copies) {
+            Self::Pooled(Pooled { pool, charge, turn, copies, phase, kept, .. }) => {
+                let all = *kept + bytes * *copies;
+                if *phase == Phase::Returning {
+                    charge.set(all.max(charge.bytes()));
+                } else if bytes > FREE_BYTES && !charge.try_grow_to(all) {
                     *turn = turn.take().or_else(|| pool.turn.try_take(1));
                     if turn.is_none() {
                         return Ok(false);
                     }
-                    timeout(limit, charge.grow_to(bytes * *copies)).await.map_err(|_| busy())?;
+                    timeout(limit, charge.grow_to(all)).await.map_err(|_| busy())?;
                 }
             }
         }
@@ -100,21 +162,39 @@ impl Memory {
 
     /// Waits until the query is in the way of another. `failing_since`: its first failure after its last result.
     pub async fn wanted(&self, failing_since: Option<Instant>) {
+        let stalled = async {
+            let Some(since) = failing_since else { return pending().await };
+            sleep_until(since + STALL_MAX).await;
+        };
         match self {
             Self::Pooled(own) if own.turn.is_some() => {
-                let Some(since) = failing_since else { return pending().await };
-                sleep_until(since + STALL_MAX).await;
+                stalled.await;
                 own.pool.turn.wanted().await;
             }
-            Self::Pooled(own) if own.charge.is_large() => own.pool.budget().wanted().await,
+            Self::Pooled(own) if own.charge.is_large() => {
+                if own.phase == Phase::Returning {
+                    stalled.await;
+                }
+                own.pool.budget().wanted().await;
+            }
             _ => pending().await,
         }
     }
 
+    /// Whether it has to drop more than the current read before it can [`Self::queue`].
+    pub fn keeps_stages(&self) -> bool {
+        matches!(self, Self::Pooled(own) if own.kept > FREE_BYTES)
+    }
+
     /// Releases everything, and waits for the turn.
     pub async fn queue(&mut self, until: Instant) -> Result<(), ClientError> {
-        if let Self::Pooled(own) = self {
-            (own.charge, own.turn) = (own.pool.tiers.charge(), None);
+        let Self::Pooled(own) = self else { return Ok(()) };
+        own.release();
+        if own.phase == Phase::Returning {
+            return Err(busy());
+        }
+        if own.lacked.is_none() || own.turn.is_none() {
+            own.turn = None;
             let turn = timeout_at(until, own.pool.turn.acquire(1)).await;
             own.turn = Some(turn.ok().filter(|_| Instant::now() < until).ok_or_else(busy)?);
         }
@@ -123,7 +203,9 @@ impl Memory {
 
     /// Passes the turn on, when the query has all its results.
     pub fn end_turn(&mut self) {
-        if let Self::Pooled(own) = self {
+        if let Self::Pooled(own) = self
+            && own.phase == Phase::OnePlan
+        {
             own.turn = None;
         }
     }
@@ -131,8 +213,96 @@ impl Memory {
     pub fn is_large(&self) -> bool {
         matches!(self, Self::Pooled(own) if own.charge.is_large())
     }
+}
 
-    pub fn into_charge(self) -> Option<Charge> {
-        if let Self::Pooled(own) = self { Some(own.charge) } else { None }
+/// What a SQL statement has taken, for all its reads and stages. For the client inside of a node; not a stable API.
+#[doc(hidden)]
+pub struct StatementMemory {
+    memory: Memory,
+    queued_until: Option<Instant>,
+}
+
+#[doc(hidden)]
+impl StatementMemory {
+    pub fn new(pool: &QueryPool, has_stages: bool) -> Self {
+        let mut memory = Memory::of(pool);
+        if let Memory::Pooled(own) = &mut memory
+            && has_stages
+        {
+            own.phase = Phase::Stages;
+        }
+        Self { memory, queued_until: None }
+    }
+
+    /// The size that it may reach, if that is above the usual limit.
+    pub fn allowed_bytes(&self) -> usize {
+        self.memory.allowed_bytes()
+    }
+
+    /// Whether it holds more than `bytes`, or memory for which others can wait.
+    pub fn exceeds(&self, bytes: usize) -> bool {
+        matches!(&self.memory, Memory::Pooled(own) if own.charge.is_large() || own.charge.bytes() > bytes)
+    }
+
+    /// Whether its stages may hold so many `bytes`. It is quick, and never waits.
+    pub fn admits(&mut self, bytes: usize) -> bool {
+        match &mut self.memory {
+            Memory::Pooled(own) if own.phase == Phase::Stages => own.admits(bytes),
+            // The read has taken the memory of its rows.
+            _ => true,
+        }
+    }
+
+    /// Whether it has to begin again, because something was not admitted.
+    pub fn has_lacked(&self) -> bool {
+        matches!(&self.memory, Memory::Pooled(own) if own.lacked.is_some())
+    }
+
+    /// Notes that a step has left so many `bytes`, and whether rows for the client are among them.
+    pub fn settle(&mut self, bytes: usize, has_rows: bool) {
+        let Memory::Pooled(own) = &mut self.memory else { return };
+        if has_rows && own.phase == Phase::Stages {
+            // A slow client must not keep the turn.
+            (own.phase, own.turn, own.reserved) = (Phase::Returning, None, 0);
+        }
+        own.charge.set(bytes.max(own.reserved));
+    }
+
+    /// Notes that its rows were taken, and that it keeps so many `bytes` for its next read.
+    pub fn keep(&mut self, bytes: usize) {
+        let Memory::Pooled(own) = &mut self.memory else { return };
+        if own.phase == Phase::OnePlan || (own.phase == Phase::Returning && bytes <= FREE_BYTES) {
+            own.phase = Phase::OnePlan;
+            own.release();
+        } else {
+            own.kept = bytes;
+        }
+    }
+
+    /// Releases everything after the last row.
+    pub fn end(&mut self) {
+        self.memory = Memory::Unlimited;
+    }
+
+    pub(super) fn for_read(&mut self, copies: usize) -> &mut Memory {
+        if let Memory::Pooled(own) = &mut self.memory {
+            own.copies = copies;
+        }
+        &mut self.memory
+    }
+
+    /// Waits until a statement that has dropped its stages may begin again.
+    pub(super) async fn queue(&mut self, limit: Duration) -> Result<(), ClientError> {
+        let until = *self.queued_until.get_or_insert_with(|| Instant::now() + limit);
+        self.memory.queue(until).await?;
+        if let Memory::Pooled(own) = &mut self.memory
+            && let Some(lacked) = own.lacked.take()
+        {
+            // Its stages cannot wait on their thread, so it waits here. At the third time it has the whole pool.
+            let whole = own.pool.budget().bytes_max();
+            own.reserved = (2 * lacked).clamp(whole / 4, whole);
+            timeout(limit, own.charge.grow_to(own.reserved)).await.map_err(|_| busy())?;
+        }
+        Ok(())
     }
 }

@@ -7,7 +7,9 @@ use isotherm_aggregate::{AggregateError, Job, JobPartial, QueryText, Rules};
 use isotherm_gateway::Authorized;
 use isotherm_gateway::grpc::ResponseSender;
 use isotherm_proto::internal as pb;
-use isotherm_query::{Part, Query, QueryError, ResultSink, Results, Work};
+use isotherm_query::{
+    Executor, Part, PlanMemory, Query, QueryError, ResultSink, Results, RowSource, Work,
+};
 use isotherm_rangestore::RangeError;
 use isotherm_transport::Principal;
 use isotherm_types::{RangeId, Timestamp};
@@ -32,9 +34,26 @@ fn job(query: Option<pb::AggregateQuery>, plan: &[u8], rules: Rules) -> Result<J
     job.map_err(|e| invalid(e.to_string()))
 }
 
-/// Validates a request.
-pub(super) fn query(request: Authorized<pb::AggregateRequest>) -> Result<Query, RangeError> {
+/// Validates a request, and takes the memory of its plan, which all its parts share.
+pub(super) async fn admit(
+    request: Authorized<pb::AggregateRequest>,
+    executor: &Executor<impl RowSource<Error = RangeError>>,
+) -> Result<(Query, PlanMemory), RangeError> {
     let request = request.into_inner();
+    let mut memory = executor.admit_plan(request.plan.len()).await.map_err(range_error)?;
+    let is_small = memory.is_small();
+    let decode = move || {
+        let query = query(request)?;
+        memory.settle(&query.aggregate);
+        Ok((query, memory))
+    };
+    if is_small {
+        return decode();
+    }
+    isotherm_task::blocking(decode).await.map_err(|e| RangeError::Internal(e.to_string()))?
+}
+
+fn query(request: pb::AggregateRequest) -> Result<Query, RangeError> {
     let aggregate = Arc::new(job(request.query, &request.plan, Rules::agreed(request.rules))?);
     if request.at == 0 {
         return Err(invalid("an aggregate without a timestamp"));

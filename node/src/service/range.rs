@@ -106,7 +106,8 @@ impl RangeService for RangeRpc {
         let (tag, is_logged) = aggregate::take_tag(&mut request);
         let request =
             Authorized::new(request, &sender).map_err(|e| RangeError::Condition(e.to_string()));
-        let mut query = request.and_then(aggregate::query).map_err(status)?;
+        let (mut query, plan_memory) =
+            aggregate::admit(request.map_err(status)?, &ready.queries).await.map_err(status)?;
         let running = ready.running.register(tag.into(), &sender, is_logged);
         query.share = running.share().map(|(user, share)| UserShare { user, share });
         let limits = ready.stream_limits(PARTIALS_WAITING_MAX, ready.queries.unread_bytes_max());
@@ -126,6 +127,7 @@ impl RangeService for RangeRpc {
                 Some(error) => sink.fail(QueryError::Read(error)).await,
                 None => sink.note_end(),
             }
+            drop(plan_memory);
         });
         Ok(Response::new(responses))
     }

@@ -14,6 +14,8 @@ use std::sync::Arc;
 const BYTES_MAX: usize = 8 << 20;
 const FIELDS_MAX: usize = 1000;
 const DEPTH_MAX: usize = 4;
+/// Memory of what is known of a field, beside its name.
+const FIELD_BYTES: usize = 640;
 
 /// The samples of a statement, by their spans.
 pub type Samples = HashMap<KeyRange, Arc<Sample>>;
@@ -106,6 +108,11 @@ impl Sample {
     /// Whether further rows would be ignored.
     pub fn is_full(&self) -> bool {
         self.rows >= Self::ROWS_MAX || self.bytes >= BYTES_MAX
+    }
+
+    /// Approximate memory in bytes.
+    pub fn size_bytes(&self) -> usize {
+        self.fields.len() * FIELD_BYTES + self.paths().flatten().map(Vec::len).sum::<usize>()
     }
 
     /// Adds the next row. Its key lacks the namespace.

@@ -3,6 +3,7 @@
 use crate::admission::{Admission, Turn};
 use crate::gather::send_all;
 use crate::limits::{ACTIVE_MAX, BUSY_PAUSE, PIECES_BYTES_MAX, PIECES_WAITING_MAX, SEND_EVERY};
+use crate::plan_memory::{PlanBudget, PlanMemory};
 use crate::reader::Reader;
 use crate::{Query, QueryError, ResultSink, RowSource};
 use isotherm_memory::ByteBudget;
@@ -13,18 +14,27 @@ use tokio::sync::mpsc;
 pub struct Executor<S> {
     source: Arc<S>,
     admission: Admission,
+    plans: PlanBudget,
     memory: ByteBudget,
 }
 
 impl<S: RowSource> Executor<S> {
     /// An executor over the rows of `source`, with `memory` for partial results.
     pub fn new(source: Arc<S>, memory: ByteBudget) -> Self {
-        Self { source, admission: Admission::new(), memory }
+        Self { source, admission: Admission::new(), plans: PlanBudget::new(memory.clone()), memory }
     }
 
     /// How many bytes of one query may wait for its caller, after a sink has taken them.
     pub fn unread_bytes_max(&self) -> usize {
         (self.memory.bytes_max() / ACTIVE_MAX / 4).min(PIECES_BYTES_MAX)
+    }
+
+    /// Waits briefly for the memory of a plan, before it is decoded. Fails with [`QueryError::Busy`].
+    pub async fn admit_plan(
+        &self,
+        encoded_bytes: usize,
+    ) -> Result<PlanMemory, QueryError<S::Error>> {
+        self.plans.admit(encoded_bytes).await
     }
 
     /// Runs a query until all results are sent or the caller is gone. Fails with [`QueryError::Busy`] if too

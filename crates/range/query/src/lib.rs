@@ -4,6 +4,7 @@
 //! | file | what |
 //! |---|---|
 //! | `executor.rs`, `admission.rs` | [`Executor`]: how many queries run, and how many wait |
+//! | `plan_memory.rs` | [`PlanMemory`]: limits the tables that plans bring along |
 //! | `reader.rs` | reads the parts of a [`Query`] slice by slice, large ones in parallel |
 //! | `slice.rs`, `slice_budget.rs` | [`Slice`]: folds rows until a time budget is spent |
 //! | `lane.rs` | the fold that one thread continues until it is sent |
@@ -29,6 +30,7 @@ mod executor_tests;
 mod gather;
 mod lane;
 mod limits;
+mod plan_memory;
 mod query;
 mod reader;
 mod result_sink;
@@ -41,6 +43,7 @@ use isotherm_types::metrics;
 
 pub use error::QueryError;
 pub use executor::Executor;
+pub use plan_memory::PlanMemory;
 pub use query::{Part, Query, UserShare};
 pub use result_sink::ResultSink;
 pub use results::{Results, ScanReason, Work};

@@ -14,6 +14,15 @@ pub const BRIEF_TIME: Duration = Duration::from_millis(100);
 /// The suggested pause before a retry when too many queries wait.
 pub const BUSY_PAUSE: Duration = Duration::from_millis(200);
 
+/// An encoded plan up to this size never waits for memory, …
+pub const SMALL_PLAN_BYTES: usize = 8 << 10;
+/// … and one up to this size not for that of larger ones.
+pub const LARGE_PLAN_BYTES: usize = 128 << 10;
+/// Until it is decoded, a plan counts so many times its encoded size.
+pub const DECODED_FACTOR: usize = 32;
+/// Time limit for getting the memory of a plan. The caller gets no keep-alive message meanwhile.
+pub const PLAN_WAIT_MAX: Duration = Duration::from_secs(1);
+
 /// Number of parts that are read from indexes at the same time. Each mostly waits for a check of the leadership.
 pub const INDEX_READS: usize = 512;
 /// With groups, only so many parts that they have at most this number of groups together.

@@ -21,6 +21,7 @@ mod responses;
 mod running;
 mod spans;
 mod sql;
+mod sql_step;
 mod statement_costs;
 mod streams;
 mod watches;

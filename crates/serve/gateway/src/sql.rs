@@ -7,11 +7,12 @@ use crate::explain::WorkDone;
 use crate::pools::{SMALL_BYTES, wait_for};
 use crate::request::{Access, Now, UsesData};
 use crate::running::Running;
-use isotherm_client::{ErrorKind, PlanReader, PlanResult, QueryTag, ScanOptions};
-use isotherm_memory::{BytesHeld, Charge, Pool};
+use crate::sql_step::{Execution, Step};
+use isotherm_client::{ErrorKind, PlanReader, PlanResult, QueryTag, ScanOptions, StatementMemory};
+use isotherm_memory::{BytesHeld, Pool};
 use isotherm_plan::value::Value;
 use isotherm_sql::{
-    Allowance, Context, Cursor, Mode, Planning, Sample, Samples, SqlError, Statement, Warning,
+    Context, Cursor, Mode, Planning, Sample, Samples, SqlError, Statement, Warning,
 };
 use isotherm_transport::Principal;
 use isotherm_types::limits::{QUERY_TAG_BYTES_MAX, SQL_BYTES_MAX};
@@ -61,6 +62,26 @@ impl UsesData for Statement {
     }
 }
 
+/// What a statement is parsed from, again after it has given way. Keeping its syntax tree would take far more memory.
+struct Text {
+    sql: String,
+    context: Context,
+}
+
+impl Text {
+    fn bytes(&self, per_character: usize) -> usize {
+        let parameters: usize = self.context.parameters.iter().map(Value::heap_bytes).sum();
+        STATEMENT_BYTES + parameters + per_character * self.sql.len().min(SQL_BYTES_MAX)
+    }
+
+    async fn parse(
+        self: Arc<Self>,
+        memory: BytesHeld,
+    ) -> Result<(Statement, BytesHeld), GatewayError> {
+        off_thread(move || Ok((Statement::parse(&self.sql, self.context.clone())?, memory))).await
+    }
+}
+
 /// A running statement. Dropping it, or one of its futures, ends the statement on all nodes.
 pub struct SqlRun {
     gateway: Gateway,
@@ -68,16 +89,16 @@ pub struct SqlRun {
     pub(crate) running: Arc<Running>,
     /// The authorized keys.
     spans: Vec<KeyRange>,
-    namespace_bytes: usize,
+    text: Arc<Text>,
     mode: Mode,
     is_explained: bool,
     columns: Vec<String>,
     /// `None` while another thread has it.
-    cursor: Option<Cursor>,
+    execution: Option<Box<Execution>>,
     samples: Samples,
     work: WorkDone,
     memory: BytesHeld,
-    rows_memory: Option<Charge>,
+    samples_memory: Vec<BytesHeld>,
 }
 
 /// Parsing, sorting and formatting take too long for the async threads.
@@ -141,57 +162,74 @@ impl Gateway {
     ) -> Result<SqlRun, GatewayError> {
         let SqlRequest { sql, parameters, at, no_index, timeout, namespace } = request;
         Authorized::precheck(&Now, sender)?;
-        let own_bytes = STATEMENT_BYTES + parameters.iter().map(Value::heap_bytes).sum::<usize>();
-        let [tree_bytes, plan_bytes] = [TREE_BYTES_PER_CHARACTER, PLAN_BYTES_PER_CHARACTER]
-            .map(|each| own_bytes + each * sql.len().min(SQL_BYTES_MAX));
         let pool = &self.pools.statements[usize::from(sql.len() > SHORT_BYTES)];
+        let mut text =
+            Text { sql, context: Context { parameters, at: Timestamp::ZERO, namespace } };
         // Otherwise a long statement would wait until a small node runs no other.
-        let memory = pool.acquire(tree_bytes.min(pool.bytes_max() / 2));
+        let memory = pool.acquire(text.bytes(TREE_BYTES_PER_CHARACTER).min(pool.bytes_max() / 2));
         let memory = wait_for(Pool::Queries, memory).await?;
-        let reader =
-            PlanReader::new(self.client.clone(), at, no_index, timeout, self.pools.queries.clone())
-                .await?;
-        let (namespace_bytes, context) =
-            (namespace.len(), Context { parameters, at: reader.at(), namespace });
-        let (statement, memory) =
-            off_thread(move || Ok((Statement::parse(&sql, context)?, memory))).await?;
+        let reader = PlanReader::new(self.client.clone(), at, no_index, timeout).await?;
+        text.context.at = reader.at();
+        let text = Arc::new(text);
+        let (statement, memory) = text.clone().parse(memory).await?;
         let statement = Authorized::new(statement, sender)?.into_inner();
         let mut run = SqlRun {
             gateway: self.clone(),
             reader,
             running,
             spans: statement.spans(),
-            namespace_bytes,
+            text,
             mode: statement.mode(),
             is_explained: false,
             columns: vec!["topic".to_owned(), "detail".to_owned()],
-            cursor: None,
+            execution: None,
             samples: Samples::default(),
             work: WorkDone::default(),
             memory,
-            rows_memory: None,
+            samples_memory: Vec::new(),
         };
-        let statement = Arc::new(statement);
-        let cursor = loop {
-            let (statement, samples) = (statement.clone(), run.samples.clone());
-            match off_thread(move || statement.plan(&samples)).await? {
-                Planning::Ready(cursor) => break run.cursor.insert(*cursor),
-                Planning::NeedsSamples(spans) => {
-                    for span in spans {
-                        run.sample(span).await?;
-                    }
-                }
-            }
-        };
+        let cursor = run.plan(statement).await?;
         if run.mode == Mode::Rows {
             run.columns = cursor.columns().to_vec();
         }
-        run.memory.set(plan_bytes);
+        run.memory.set(run.text.bytes(PLAN_BYTES_PER_CHARACTER));
+        let memory = StatementMemory::new(&self.pools.queries, cursor.has_stages());
+        run.execution = Some(Execution { cursor, memory }.into());
         Ok(run)
     }
 }
 
 impl SqlRun {
+    async fn plan(&mut self, statement: Statement) -> Result<Cursor, GatewayError> {
+        let mut unplanned = Some(statement);
+        loop {
+            let (statement, samples) = (unplanned.ok_or_else(interrupted)?, self.samples.clone());
+            let plan = move || {
+                let planning = statement.plan(&samples)?;
+                // The syntax tree is freed on this thread too.
+                Ok(((!matches!(planning, Planning::Ready(_))).then_some(statement), planning))
+            };
+            let planning;
+            (unplanned, planning) = off_thread(plan).await?;
+            match planning {
+                Planning::Ready(cursor) => return Ok(*cursor),
+                Planning::NeedsSamples(spans) => self.sample(spans).await?,
+            }
+        }
+    }
+
+    /// The text, the timestamp and the samples are the same, and so are the authorized keys and the columns.
+    async fn begin_again(&mut self, mut memory: StatementMemory) -> Result<(), GatewayError> {
+        self.reader.queue(&mut memory).await?;
+        // Only the statement with the turn gets here, and it must not wait for those that wait for the turn.
+        let tree = self.memory.budget().take(self.text.bytes(TREE_BYTES_PER_CHARACTER));
+        let (statement, _tree) = self.text.clone().parse(tree).await?;
+        let cursor = self.plan(statement).await?;
+        self.execution = Some(Execution { cursor, memory }.into());
+        self.work = WorkDone::default();
+        Ok(())
+    }
+
     /// The timestamp of all rows.
     pub fn at(&self) -> Timestamp {
         self.reader.at()
@@ -204,9 +242,7 @@ impl SqlRun {
 
     /// Whether it keeps more than a few rows for its client.
     pub(crate) fn holds_rows(&self) -> bool {
-        self.rows_memory
-            .as_ref()
-            .is_some_and(|memory| memory.is_large() || memory.bytes() > SMALL_BYTES)
+        self.execution.as_ref().is_some_and(|own| own.memory.exceeds(SMALL_BYTES))
     }
 
     /// The names of the columns.
@@ -244,10 +280,10 @@ impl SqlRun {
             while let Some(more) = self.rows(|rows| rows.len()).await? {
                 returned += more;
             }
-            work.extend(self.work.explain(returned, started.elapsed()));
+            work = self.work.explain(returned, started.elapsed());
         }
-        let mut lines = self.cursor.as_ref().ok_or_else(interrupted)?.explain();
-        lines.extend(work.into_iter().map(|(topic, text)| (topic.to_owned(), text)));
+        let mut lines = self.execution.as_ref().ok_or_else(interrupted)?.cursor.explain();
+        lines.extend(work);
         self.is_explained = true;
         Ok(Some(convert(
             lines
@@ -261,61 +297,63 @@ impl SqlRun {
         &mut self,
         convert: fn(Vec<Vec<Value>>) -> T,
     ) -> Result<Option<T>, GatewayError> {
-        loop {
-            let cursor = self.cursor.as_ref().ok_or_else(interrupted)?;
-            let copies = cursor.copies();
-            let mut read = match cursor.next_read() {
-                _ if cursor.has_rows() => None,
-                Some((plan, Some(span))) => {
-                    let read = self.reader.read(plan, span, copies, self.running.tag()).await;
-                    if read.as_ref().is_err_and(PlanReader::is_too_new)
-                        && self.cursor.as_mut().is_some_and(Cursor::fall_back)
-                    {
-                        continue;
+        while !self.execution.as_ref().ok_or_else(interrupted)?.cursor.is_done() {
+            match self.step(convert).await? {
+                Step::Advanced(execution, rows) => {
+                    self.execution = Some(execution);
+                    if rows.is_some() {
+                        return Ok(rows);
                     }
-                    Some(read?)
                 }
-                Some((_, None)) => Some(PlanResult::default()),
-                None if cursor.is_done() => return Ok(None),
-                None => None,
-            };
-            read.iter_mut()
-                .flat_map(|read| read.work.drain(..))
-                .for_each(|work| self.work.add(work));
-            self.running.note_rows_read(self.work.rows);
-            let (mut cursor, waiting) = (self.cursor.take().ok_or_else(interrupted)?, Arc::new(()));
-            let caller = Arc::downgrade(&waiting);
-            let mut held = self.rows_memory.take();
-            let step = move || {
-                let allowance =
-                    Allowance { admits: &|_| caller.strong_count() > 0, ..Allowance::default() };
-                cursor.begin(allowance)?;
-                if let Some(PlanResult { span, partial, memory, .. }) = read {
-                    held = memory;
-                    cursor.accept(&span, partial, allowance)?;
-                    held.iter_mut().for_each(|held| held.set(cursor.size_bytes()));
-                }
-                let rows = cursor.take_rows()?;
-                let held = held.filter(|_| cursor.has_rows());
-                Ok((cursor, held, (!rows.is_empty()).then(|| convert(rows))))
-            };
-            let (cursor, held, rows) = off_thread(step).await?;
-            self.rows_memory = held;
-            self.cursor = Some(cursor);
-            if rows.is_some() {
-                return Ok(rows);
+                Step::GaveWay(memory) => Box::pin(self.begin_again(*memory)).await?,
             }
         }
+        Ok(None)
+    }
+
+    /// Reads what the cursor asks for, if anything, and lets it work.
+    async fn step<T: Send + 'static>(
+        &mut self,
+        convert: fn(Vec<Vec<Value>>) -> T,
+    ) -> Result<Step<T>, GatewayError> {
+        let mut execution = self.execution.take().ok_or_else(interrupted)?;
+        let Execution { cursor, memory } = &mut *execution;
+        let mut read = match cursor.next_read().filter(|_| !cursor.has_rows()) {
+            Some((plan, Some(span))) => {
+                let read =
+                    self.reader.read(plan, span, cursor.copies(), memory, self.running.tag()).await;
+                if read.as_ref().is_err_and(PlanReader::is_too_new) && cursor.fall_back() {
+                    return Ok(Step::Advanced(execution, None));
+                }
+                let Some(read) = read? else {
+                    return off_thread(move || Ok(execution.give_way())).await;
+                };
+                Some(read)
+            }
+            Some((_, None)) => Some(PlanResult::default()),
+            None => None,
+        };
+        read.iter_mut().flat_map(|read| read.work.drain(..)).for_each(|work| self.work.add(work));
+        self.running.note_rows_read(self.work.rows);
+        let may_read_later = cursor.has_stages() && !self.spans.is_empty();
+        // A cancel and the time limit drop this future, as a client that leaves does.
+        let waiting = Arc::new(());
+        let caller = Arc::downgrade(&waiting);
+        let step = off_thread(move || execution.step(read, &caller, convert));
+        if may_read_later { self.reader.protect_during(step).await? } else { step.await }
     }
 
     /// Ends the statement, after its last rows.
     pub async fn summary(mut self) -> Result<SqlSummary, GatewayError> {
-        let cursor = self.cursor.take().ok_or_else(interrupted)?;
-        for span in cursor.sampled() {
-            self.sample(span).await?;
-        }
-        let samples = self.samples.clone();
-        let warnings = off_thread(move || Ok(cursor.warnings(&samples))).await?;
+        let cursor = self.execution.take().ok_or_else(interrupted)?.cursor;
+        let sampled = cursor.sampled();
+        let is_quick = sampled.is_empty() && !cursor.has_stages();
+        self.sample(sampled).await?;
+        let samples = std::mem::take(&mut self.samples);
+        let warnings = match is_quick {
+            true => cursor.warnings(&samples),
+            false => off_thread(move || Ok(cursor.warnings(&samples))).await?,
+        };
         Ok(SqlSummary {
             warnings,
             rows_read: self.work.rows,
@@ -323,32 +361,47 @@ impl SqlRun {
         })
     }
 
-    async fn sample(&mut self, span: KeyRange) -> Result<(), GatewayError> {
-        if self.samples.contains_key(&span) {
-            return Ok(());
+    /// Reads those samples that it does not have yet.
+    async fn sample(&mut self, spans: Vec<KeyRange>) -> Result<(), GatewayError> {
+        for span in spans {
+            if self.samples.contains_key(&span) {
+                continue;
+            }
+            let reading = Box::pin(read_sample(&self.gateway, span.clone(), &self.text.context));
+            let sample = self.reader.protect_during(reading).await??;
+            let before = self.samples_memory.iter().map(BytesHeld::bytes).sum();
+            self.samples_memory.push(self.gateway.try_reserve(sample.size_bytes(), before)?);
+            self.samples.insert(span, sample.into());
         }
-        let options = ScanOptions {
-            span: span.clone(),
-            limit: Some(Sample::ROWS_MAX),
-            at: Some(self.at()),
-            ..ScanOptions::default()
-        };
-        let (mut scan, mut sample, skipped) =
-            (self.gateway.client.scan(options), Sample::default(), self.namespace_bytes);
-        while !sample.is_full()
-            && let Some(page) = scan.next_entries().await?
-        {
-            let bytes = page.entries.iter().map(|(key, row)| key.len() + row.value.len());
-            let _memory = self.gateway.try_reserve(bytes.sum(), 0)?;
-            let add = move || {
-                page.entries
-                    .iter()
-                    .for_each(|(key, row)| sample.add(&key[skipped..], &row.value, row.kind));
-                Ok(sample)
-            };
-            sample = off_thread(add).await?;
-        }
-        self.samples.insert(span, sample.into());
         Ok(())
     }
+}
+
+async fn read_sample(
+    gateway: &Gateway,
+    span: KeyRange,
+    context: &Context,
+) -> Result<Sample, GatewayError> {
+    let options = ScanOptions {
+        span,
+        limit: Some(Sample::ROWS_MAX),
+        at: Some(context.at),
+        ..ScanOptions::default()
+    };
+    let (mut scan, mut sample, skipped) =
+        (gateway.client.scan(options), Sample::default(), context.namespace.len());
+    while !sample.is_full()
+        && let Some(page) = scan.next_entries().await?
+    {
+        let bytes = page.entries.iter().map(|(key, row)| key.len() + row.value.len());
+        let _memory = gateway.try_reserve(bytes.sum(), 0)?;
+        let add = move || {
+            page.entries
+                .iter()
+                .for_each(|(key, row)| sample.add(&key[skipped..], &row.value, row.kind));
+            Ok(sample)
+        };
+        sample = off_thread(add).await?;
+    }
+    Ok(sample)
 }

@@ -92,6 +92,7 @@ mod sql_failures;
 mod sql_features;
 mod sql_redis;
 mod sql_rights;
+mod sql_stages;
 mod stored_columns;
 mod surface;
 mod tables;

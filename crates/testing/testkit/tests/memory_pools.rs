@@ -264,6 +264,57 @@ async fn large_queries_take_turns_within_the_memory_of_a_small_node() {
     assert_released(&operator, &[Pool::Queries, Pool::Scans]).await;
 }
 
+/// Keeps more than half of the pool of a node with 512 MiB while it counts the rows of `table`.
+fn staged(table: &str) -> String {
+    format!(
+        "WITH kept AS (SELECT i || '{:0500}' AS name FROM generate_series(1, 18000) g(i) LIMIT 18000), \
+         counted AS (SELECT count(*) AS n FROM {table}) SELECT count(kept.name), max(counted.n) FROM kept, counted",
+        0
+    )
+}
+
+async fn until_queries_hold(operator: &Operated, bytes: usize) {
+    eventually(PATIENCE, async || match pool(operator, Pool::Queries).await {
+        [used, _] if used >= bytes => Ok(()),
+        [used, _] => Err(format!("only {used} bytes")),
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sql_stages_take_turns_and_return_their_memory_also_after_a_cancel() {
+    let (operator, client) = start(1, 512).await;
+    fill(&client, 100).await;
+    let sql = staged("t");
+    assert_eq!(join_all((0..16).map(|_| answer(&client, &sql[..]))).await, ["18000 100"; 16]);
+    let looked_up = "SELECT count(*) FROM t JOIN generate_series(1, 20000) g(i) ON g.i = t.n";
+    assert_eq!(join_all((0..4).map(|_| answer(&client, looked_up))).await, ["99"; 4]);
+    assert_released(&operator, &[Pool::Queries, Pool::Scans, Pool::Reads]).await;
+
+    let slow = "SELECT count(*) FROM generate_series(1, 9000) a(i), generate_series(1, 9000) b(j) WHERE upper(i || '-' || j) LIKE '%1_2_3%'";
+    let mut stream = client.query_stream(slow).await.unwrap();
+    until_queries_hold(&operator, MIB).await;
+    let listed = operator.ok("query list -o json").json();
+    operator.ok(&format!("query cancel {}", listed["queries"][0]["id"].as_str().unwrap()));
+    let error = stream.next_rows().await.unwrap_err();
+    assert!(error.message.contains("cancelled"), "{error:?}");
+    // The thread of the join has the memory until it ends.
+    timeout(SOON / 2, assert_released(&operator, &[Pool::Queries])).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sql_stages_that_wait_for_a_dead_range_leave_the_memory_to_others() {
+    let (operator, _, node, _) = with_dead_range().await;
+    let request = |table| pb::QueryRequest { sql: staged(table), ..Default::default() };
+    let mut grpc = grpc(&operator, node).await;
+    let _stuck = grpc.query(request("z")).await.unwrap();
+    for _ in 0..2 {
+        sleep(Duration::from_millis(500)).await;
+        let messages = grpc.query(request("a")).await.unwrap().into_inner();
+        timeout(SOON, messages.try_collect::<Vec<_>>()).await.unwrap().unwrap();
+    }
+}
+
 async fn console_query(
     operator: &Operated,
     sql: &str,

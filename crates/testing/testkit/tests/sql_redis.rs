@@ -74,7 +74,7 @@ async fn refusals_leave_the_connection_usable(redis: &mut RedisClient) {
     }
     for (sql, why) in [
         ("SELECT 1,\n(2 3)", "ERR syntax error at line 2"),
-        ("SELECT * FROM a JOIN b ON true", "JOIN is not supported"),
+        ("SELECT * FROM a FULL JOIN b ON true", "FULL JOIN is not supported"),
         (r#"SELECT _value FROM "large:""#, "would exceed 4 MiB"),
     ] {
         let reply = query(redis, &[sql]).await;

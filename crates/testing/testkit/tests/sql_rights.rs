@@ -1,10 +1,12 @@
-//! SQL for two users who each may read a part of one table.
+//! SQL for users who may read only some tables, or a part of one.
 
 use crate::common::operated::with_redis;
 use crate::common::operator::Operator;
-use crate::common::sql_answer::answer;
+use crate::common::sql_answer::{answer, shown};
 use isotherm_client::Sql;
 use isotherm_testkit::isotherm_binary;
+use std::time::Duration;
+use tokio::time::timeout;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sql_shows_a_limited_user_neither_rows_nor_field_names_of_another() {
@@ -45,5 +47,47 @@ async fn sql_shows_a_limited_user_neither_rows_nor_field_names_of_another() {
             assert!(refused.message.contains("do not allow"), "{sql:?}: {refused:?}");
             assert_eq!(refused.kind, isotherm_client::ErrorKind::Condition, "{sql:?}");
         }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sql_needs_and_watches_each_table_but_not_the_keys_between_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let (root, _cluster) =
+        Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), with_redis(1));
+    root.ok("cert create-client ann --read a/ --read z/ --ca ca --out ann");
+    let put = |table: &str, n: u32| root.ok(&format!(r#"put {table}/1 {{"id":1,"n":{n}}}"#));
+    for table in ["a", "m", "z"] {
+        put(table, 1);
+    }
+    let client = root.acting_as("ann").client();
+    for sql in [
+        "SELECT * FROM a JOIN # USING (id)",
+        "SELECT count(*) FROM a, #",
+        "SELECT * FROM (SELECT n FROM #)",
+        "WITH w AS (SELECT * FROM #) SELECT n FROM w",
+        "SELECT n FROM a UNION ALL SELECT n FROM #",
+        "SELECT coalesce((SELECT max(n) FROM #), 0)",
+        "SELECT n FROM a WHERE n IN (SELECT n FROM #)",
+        "SELECT n FROM a WHERE EXISTS (SELECT 1 FROM #)",
+        "SELECT sum(n) FROM a HAVING sum(n) > (SELECT count(*) FROM #)",
+        "SELECT n FROM a ORDER BY n + (SELECT count(*) FROM #)",
+        "SELECT a.n FROM a LEFT JOIN a b ON b.n = (SELECT count(*) FROM #)",
+        "VALUES ((SELECT count(*) FROM #))",
+        "SELECT * FROM generate_series(1, (SELECT count(*) FROM #))",
+        "EXPLAIN SELECT * FROM a, #",
+    ] {
+        answer(&client, Sql::new(sql.replace('#', "z"))).await;
+        let refused = client.query(Sql::new(sql.replace('#', "m"))).await.unwrap_err();
+        assert!(refused.message.contains("do not allow"), "{sql}: {refused:?}");
+    }
+
+    let mut live = client.watch_query("SELECT sum(a.n * z.n) FROM a JOIN z USING (id)");
+    assert_eq!(shown(&live.next().await.unwrap()), "1");
+    for (table, n, total) in [("a", 2, "2"), ("z", 3, "6"), ("a", 5, "15")] {
+        put(table, n);
+        // Without a hint the statement would run after ten seconds.
+        let result = timeout(Duration::from_secs(7), live.next()).await.expect(table);
+        assert_eq!(shown(&result.unwrap()), total);
     }
 }

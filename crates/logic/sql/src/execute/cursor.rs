@@ -81,6 +81,11 @@ impl Cursor {
         Ok(())
     }
 
+    /// Whether it can keep rows from one read to the next, or compute rows that no read has given.
+    pub fn has_stages(&self) -> bool {
+        !self.space.stages.list.is_empty() && !self.is_one_plan()
+    }
+
     /// The names of the columns.
     pub fn columns(&self) -> &[String] {
         &self.space.stages.columns

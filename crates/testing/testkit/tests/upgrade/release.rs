@@ -156,19 +156,25 @@ impl Rollout {
     /// The first node coordinates through its Redis port, while a node of the other version leads the rows.
     async fn check_sql_across_versions(&self, is_first_new: bool) {
         const SHOW: &str = "range show --key redis/0/fees/1";
+        const JOIN: &str = "SELECT sum(f.n) FROM fees f JOIN (VALUES (1), (3)) v(n) ON v.n = f.n";
         let list = Vec::from_iter((2..300).map(|n| n.to_string())).join(", ");
         let listed = format!("SELECT sum(n) FROM fees WHERE n IN ({list})");
         let identity = self.cluster.process(Member::Node(1)).spec().data_dir.join("identity.json");
         let identity: serde_json::Value =
             serde_json::from_slice(&std::fs::read(identity).unwrap()).unwrap();
         let leader = identity["node"].as_u64().unwrap();
+        // Only a new node plans a join, and the released leader cannot run it.
+        let join = is_first_new.then_some((JOIN, "finish the upgrade"));
         for (sql, rows) in [
             ("SELECT n FROM fees ORDER BY fee DESC LIMIT 2", "[[1], [3]]"),
             ("SELECT min(n), max(n), max(fee) FROM fees", "[[1, 3, 8.5]]"),
             ("SELECT count(DISTINCT fee) FROM fees", "[[2]]"),
             (listed.as_str(), "[[5]]"),
             ("SELECT * FROM fees LIMIT 1 OFFSET 1", "[[fees/2, 2, 100.5]]"),
-        ] {
+        ]
+        .into_iter()
+        .chain(join)
+        {
             // The scheduler may move the leader at any time.
             eventually(TIMEOUT, async || {
                 let range = self.old.until_ok(SHOW).json();
@@ -178,6 +184,9 @@ impl Rollout {
                 }
                 let mut redis = self.old.redis(&self.cluster).await;
                 let reply = redis.call(&["ISO.QUERY", sql]).await.unwrap();
+                if sql == JOIN {
+                    return reply.is_error(rows).then_some(()).ok_or_else(|| reply.text());
+                }
                 let has_warned = field(&reply, "warnings").text().contains("older_node");
                 if field(&reply, "rows").text() == rows && has_warned == is_first_new {
                     Ok(())

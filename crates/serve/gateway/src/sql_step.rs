@@ -1,0 +1,63 @@
+//! The work of a statement between its reads, within its memory.
+
+use isotherm_client::{PlanResult, StatementMemory};
+use isotherm_plan::value::Value;
+use isotherm_sql::{Allowance, Cursor, SqlError};
+use std::cell::RefCell;
+use std::sync::Weak;
+
+/// A cursor and its memory. They change threads together, so that the rows of a cancelled statement count until they are freed.
+pub(crate) struct Execution {
+    pub cursor: Cursor,
+    pub memory: StatementMemory,
+}
+
+/// What has become of an [`Execution`].
+pub(crate) enum Step<T> {
+    /// With its next rows, if it has any yet.
+    Advanced(Box<Execution>, Option<T>),
+    /// It has dropped its cursor, and has to queue.
+    GaveWay(Box<StatementMemory>),
+}
+
+impl Execution {
+    /// Accepts a `read`, works until the next one, and takes rows. It blocks, but ends soon after the `caller` is gone.
+    pub fn step<T>(
+        mut self: Box<Self>,
+        read: Option<PlanResult>,
+        caller: &Weak<()>,
+        convert: fn(Vec<Vec<Value>>) -> T,
+    ) -> Result<Step<T>, SqlError> {
+        let Self { cursor, memory } = &mut *self;
+        if !cursor.has_rows() {
+            let (bytes_max, shared) = (memory.allowed_bytes(), RefCell::new(&mut *memory));
+            let admits = |bytes| caller.strong_count() > 0 && shared.borrow_mut().admits(bytes);
+            let allowance = Allowance { bytes_max, admits: &admits };
+            let advanced = match read {
+                Some(read) => cursor.accept(&read.span, read.partial, allowance),
+                None => cursor.begin(allowance),
+            };
+            if memory.has_lacked() {
+                return Ok(self.give_way());
+            }
+            advanced?;
+            let bytes = cursor.size_bytes();
+            if !memory.admits(bytes) {
+                return Ok(self.give_way());
+            }
+            memory.settle(bytes, cursor.has_rows());
+        }
+        let rows = cursor.take_rows()?;
+        if cursor.is_done() {
+            memory.end();
+        } else if !cursor.has_rows() {
+            memory.keep(cursor.size_bytes());
+        }
+        Ok(Step::Advanced(self, (!rows.is_empty()).then(|| convert(rows))))
+    }
+
+    /// Frees its rows, which can take long.
+    pub fn give_way<T>(self) -> Step<T> {
+        Step::GaveWay(self.memory.into())
+    }
+}
