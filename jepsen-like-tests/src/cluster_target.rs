@@ -8,12 +8,13 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use isotherm_client::aggregate::{Figure, Function, GroupResult, QueryText};
 use isotherm_client::{
-    AggregateOptions, Client, ClientError, ClientOptions, ErrorKind, ScanOptions, Write,
-    WriteResult,
+    AggregateOptions, Client, ClientError, ClientOptions, ErrorKind, QueryResult, ScanOptions, Sql,
+    Write, WriteResult,
 };
 use isotherm_types::{KeyRange, Timestamp};
 
 use crate::hot_reads::CROWD;
+use crate::sql_joins::{self, JoinForm};
 use crate::sql_totals;
 use crate::target::{CasResult, OpError, Target, Totals};
 
@@ -75,6 +76,14 @@ impl ClusterTarget {
     /// The underlying client.
     pub fn client(&self) -> &Client {
         &self.client
+    }
+
+    async fn query(&self, sql: Sql) -> Result<QueryResult, OpError> {
+        // A node waits for missing replicas by its own time limit, which can be longer than that of this client.
+        match tokio::time::timeout(self.options.timeout, self.client.query(sql)).await {
+            Ok(result) => result.map_err(op_error),
+            Err(_) => Err(OpError::Unknown("the query did not end in time".to_owned())),
+        }
     }
 
     /// The parts of `span` that are read at one timestamp each.
@@ -210,17 +219,19 @@ impl Target for ClusterTarget {
         if self.reading != Reading::Snapshot {
             return self.totals(span, group_bytes).await;
         }
-        // A node waits for missing replicas by its own time limit, which can be longer than that of this client.
-        let query = self.client.query(sql_totals::statement(span, group_bytes));
-        match tokio::time::timeout(self.options.timeout, query).await {
-            Ok(Ok(result)) => sql_totals::read(&result.rows, group_bytes.is_some())
+        match self.query(sql_totals::statement(span, group_bytes)).await {
+            Ok(result) => sql_totals::read(&result.rows, group_bytes.is_some())
                 .ok_or_else(|| OpError::Unknown(format!("not sums of whole numbers: {result:?}"))),
-            Ok(Err(error)) if error.message.contains("a node is too old") => {
+            Err(error) if error.to_string().contains("a node is too old") => {
                 self.totals(span, group_bytes).await
             }
-            Ok(Err(error)) => Err(op_error(error)),
-            Err(_) => Err(OpError::Unknown("the query did not end in time".to_owned())),
+            Err(error) => Err(error),
         }
+    }
+
+    async fn join(&self, branch: &str, form: JoinForm) -> Result<Vec<Vec<String>>, OpError> {
+        let result = self.query(Sql::new(sql_joins::statement(branch, form))).await?;
+        Ok(result.rows.iter().map(|row| row.iter().map(ToString::to_string).collect()).collect())
     }
 
     async fn totals(&self, span: &KeyRange, group_bytes: Option<usize>) -> Result<Totals, OpError> {

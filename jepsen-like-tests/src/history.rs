@@ -57,6 +57,8 @@ pub enum Function {
     Scan,
     /// Counts and sums the rows of a span at one timestamp.
     Sum,
+    /// Joins the two tables of accounts of a branch at one timestamp.
+    Join,
     /// Several increments that take effect together.
     Txn,
     /// A transaction in one request.
@@ -86,6 +88,7 @@ impl Function {
             Function::Incr => "incr",
             Function::Scan => "scan",
             Function::Sum => "sum",
+            Function::Join => "join",
             Function::Txn => "txn",
             Function::Transact => "transact",
             Function::Execute => "execute",
@@ -99,7 +102,7 @@ impl Function {
 
     /// Whether the operation changes nothing.
     pub fn is_read(self) -> bool {
-        matches!(self, Function::Read | Function::Scan | Function::Sum)
+        matches!(self, Function::Read | Function::Scan | Function::Sum | Function::Join)
             || matches!(self, Function::View | Function::Entry | Function::Snapshot)
     }
 }

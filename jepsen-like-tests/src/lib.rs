@@ -35,6 +35,7 @@ mod redis;
 pub mod report;
 pub mod run;
 mod runs;
+pub mod sql_joins;
 mod sql_totals;
 pub mod stored_columns;
 pub mod target;

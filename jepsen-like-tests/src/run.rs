@@ -241,12 +241,17 @@ fn check_history(
     if (report.ok as u64) < OK_PER_SECOND_MIN * options.seconds {
         return Err(format!("only {} operations were acknowledged: too few", report.ok));
     }
-    let snapshots = ["scan", "sum"].iter().filter_map(|f| report.ok_by_function.get(f)).sum();
+    let snapshots =
+        ["scan", "sum", "join"].iter().filter_map(|f| report.ok_by_function.get(f)).sum();
     let required = SNAPSHOTS_PER_MINUTE_MIN * options.seconds / 60;
     if options.workload.is_of_snapshots() && required > snapshots {
         return Err(format!("only {snapshots} snapshots were taken: too few"));
     }
     // Another binary may be an older release.
+    let must_join = options.workload == Workload::Bank && options.binary.is_none();
+    if must_join && !report.ok_by_function.contains_key("join") {
+        return Err("no join was checked".to_owned());
+    }
     let must_store = options.seconds >= STORING_SECONDS && options.binary.is_none();
     if must_store && report.stored_columns.is_some_and(|columns| columns.samples == 0) {
         return Err(

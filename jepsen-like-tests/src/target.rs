@@ -7,6 +7,7 @@ use std::future::Future;
 use futures::future::BoxFuture;
 use isotherm_types::KeyRange;
 
+use crate::sql_joins::{self, JoinForm};
 use crate::transaction::{Change, Decision, Method, Row, Sending, Snapshot, Step};
 
 /// Error of an operation.
@@ -147,6 +148,18 @@ pub trait Target: TransactionTarget + Clone + Send + Sync + 'static {
         group_bytes: Option<usize>,
     ) -> impl Future<Output = Result<Totals, OpError>> + Send {
         self.totals(span, group_bytes)
+    }
+
+    /// All pairs of accounts from the two tables of `branch`, as keys and balances; through SQL if the store has it.
+    fn join(
+        &self,
+        branch: &str,
+        _form: JoinForm,
+    ) -> impl Future<Output = Result<Vec<Vec<String>>, OpError>> + Send {
+        Box::pin(async move {
+            let rows = self.scan(&KeyRange::prefix(branch.as_bytes())).await;
+            rows.map(|rows| sql_joins::pairs(branch, &rows))
+        })
     }
 
     /// The keys and values of `span`, in the order in which the store returns them.

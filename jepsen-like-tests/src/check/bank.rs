@@ -3,6 +3,7 @@
 //! * The balances of a scan add up to zero: no transfer is visible in part.
 //! * Each balance passes [`super::balances`]: no transfer is lost, doubled or made to another account.
 //! * A sum, which is of all accounts, is zero and counts each of them once.
+//! * The joins pass [`super::joins`].
 //!
 //! One scan of all keys must have started after the end of the last transfer.
 
@@ -23,6 +24,7 @@ fn check_all(operations: &[Operation]) -> Result<(), Verdict> {
     }
     transfers().try_for_each(|o| transfer(o).map(drop))?;
     let balances = Balances::of(operations)?;
+    super::joins::check(operations, &balances)?;
     let mut is_finished = false;
     for scan in operations.iter().filter(|o| o.f == Function::Scan && o.outcome == Outcome::Ok) {
         let at = |reason: String| format!("scan started at {} ns: {reason}", scan.invoked);

@@ -9,6 +9,7 @@ mod commits;
 mod counter;
 mod dependencies;
 mod expiry;
+mod joins;
 mod ledger;
 mod lists;
 mod pipeline;

@@ -255,6 +255,7 @@ fn action(operation: &Operation, known: bool, numbers: &mut Numbers) -> Option<A
         Function::Incr
         | Function::Scan
         | Function::Sum
+        | Function::Join
         | Function::Txn
         | Function::Transact
         | Function::Execute

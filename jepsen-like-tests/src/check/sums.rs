@@ -6,6 +6,7 @@
 //! * Each group has one tally, so [`super::tallies`] knows which increments a snapshot has. A snapshot
 //!   with an increment must have every one that was acknowledged before that increment started.
 //! * The rows of the final scan pass [`super::balances`]: a lost or doubled transfer changes no total.
+//! * The joins pass [`super::joins`].
 //!
 //! One sum and one scan of all keys must have started after the end of the last write.
 
@@ -48,6 +49,7 @@ fn check_all(operations: &[Operation]) -> Result<(), Verdict> {
         }
     }
     let balances = Balances::of(operations)?;
+    super::joins::check(operations, &balances)?;
     let is_scan = |o: &&Operation| o.f == Function::Scan && o.outcome == Outcome::Ok;
     for scan in operations.iter().filter(is_scan) {
         let at = |reason| format!("scan started at {} ns: {reason}", scan.invoked);

@@ -167,6 +167,9 @@ fn say_result(cell: &Cell, report: &Report) {
         "{workload} under {fault}: {verdict:?}, {operations} operations, {faults} faults, \
          longest gap {longest_gap_ms} ms"
     ));
+    if let Some(joins) = report.ok_by_function.get("join") {
+        say(&format!("  {joins} joins were checked"));
+    }
     for record in &report.faults {
         if let Some(probed) = &record.probed {
             say(&format!("  {}: interrupted until {} ms", record.target, probed.served_after_ms));

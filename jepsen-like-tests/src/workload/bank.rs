@@ -1,4 +1,4 @@
-//! Transfers between the accounts of one range, scans of the accounts, and their total through SQL.
+//! Transfers between the accounts of one range, scans of the accounts, and their total and joins through SQL.
 //!
 //! The balances begin at zero and may be negative, so that they always add up to zero.
 
@@ -9,8 +9,10 @@ use serde_json::json;
 
 use super::client::{Completion, WorkloadClient};
 use super::generations::Generations;
+use super::joins;
 use super::keys::spread;
 use crate::history::Function;
+use crate::sql_joins::account;
 use crate::target::Target;
 
 /// Number of accounts of a branch. All transfers are inside of a branch, and one branch is in use at a time.
@@ -35,6 +37,8 @@ impl Bank {
         if client.is_reader() {
             if client.rng.u8(0..4) == 0 {
                 client.sql_sum(&KeyRange::all(), None).await;
+            } else if client.rng.bool() {
+                joins::step(client, &branch(number)).await;
             } else {
                 client.scan(&KeyRange::prefix(branch(number).as_bytes())).await;
             }
@@ -42,7 +46,7 @@ impl Bank {
         }
         let from = client.rng.u64(0..ACCOUNTS);
         let to = (from + client.rng.u64(1..ACCOUNTS)) % ACCOUNTS;
-        let [from, to] = [from, to].map(|account| format!("{}{account}", branch(number)));
+        let [from, to] = [from, to].map(|own| account(&branch(number), own));
         let by = client.rng.i64(1..=BY_MAX);
         let target = client.target.clone();
         let work = async { target.transfer(&from, &to, by).await.map(|()| Completion::default()) };
@@ -59,6 +63,7 @@ impl Bank {
         deadline: Instant,
     ) -> Result<(), String> {
         client.sql_sum_until(None, deadline).await?;
+        joins::finish(client, &branch(0), deadline).await?;
         client.scan_until(deadline).await
     }
 }

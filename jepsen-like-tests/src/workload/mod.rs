@@ -10,6 +10,7 @@ mod counter;
 mod expiry;
 mod generations;
 mod hot_register;
+mod joins;
 mod keys;
 mod ledger;
 mod lists;
@@ -232,7 +233,7 @@ impl Plan {
                 Plan::Counter(counter::Counter::default())
             }
             Workload::Comments => Plan::Comments(comments::Comments::default()),
-            Workload::Sums => Plan::Sums(sums::Sums),
+            Workload::Sums => Plan::Sums(sums::Sums::default()),
             Workload::Bank => Plan::Bank(bank::Bank::default()),
             Workload::Append => Plan::Append(append::Append::default()),
             Workload::Reinsert => Plan::Reinsert(reinsert::Reinsert::default()),
@@ -284,11 +285,7 @@ impl Plan {
             Plan::Set(_) | Plan::Skew | Plan::Lists(_) => client.scan_until(deadline).await,
             Plan::Counter(counter) => counter.finish(client, deadline).await,
             Plan::Comments(comments) => comments.finish(client, deadline).await,
-            Plan::Sums(_) => {
-                client.sum_until(sums::SUM_GROUP_BYTES, deadline).await?;
-                client.sql_sum_until(Some(sums::SUM_GROUP_BYTES), deadline).await?;
-                client.scan_until(deadline).await
-            }
+            Plan::Sums(sums) => sums.finish(client, deadline).await,
             Plan::Bank(bank) => bank.finish(client, deadline).await,
             Plan::Append(append) => append.finish(client, deadline).await,
             Plan::Reinsert(reinsert) => reinsert.finish(client, deadline).await,

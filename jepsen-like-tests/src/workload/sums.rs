@@ -1,15 +1,20 @@
-//! Transfers inside a range, increments of tallies in all ranges, and totals at one timestamp.
+//! Transfers inside a range, increments of tallies in all ranges, and totals and joins at one timestamp.
 //!
 //! A transfer does not change any total, and its amount is less than [`TALLY_UNIT`]; increments of
 //! tallies are multiples of that. So a total shows both: the remainder of the division by the unit comes
 //! from partly visible transfers, the quotient from the increments.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+
 use isotherm_types::KeyRange;
 use serde_json::json;
 
 use super::client::{Completion, WorkloadClient};
+use super::joins;
 use super::keys::spread;
 use crate::history::Function;
+use crate::sql_joins;
 use crate::target::Target;
 
 /// Increments of tallies are multiples of this. It is large, so that the parts of several partly visible
@@ -27,12 +32,17 @@ const ACCOUNTS: u64 = 3;
 /// Number of tallies: enough for every range, and few enough that clients conflict.
 const TALLIES: u64 = 64;
 
-#[derive(Debug)]
-pub(super) struct Sums;
+#[derive(Debug, Default)]
+pub(super) struct Sums {
+    /// The group of the latest transfer. A join of any other would hardly ever see a change between its stages.
+    changing: AtomicU64,
+}
 
 impl Sums {
     pub(super) async fn step<T: Target>(&self, client: &mut WorkloadClient<T>) {
-        if client.is_reader() {
+        if client.is_reader() && client.rng.u8(0..8) == 0 {
+            joins::step(client, &branch(self.changing.load(Ordering::Relaxed))).await;
+        } else if client.is_reader() {
             let span = span(client);
             let group_bytes = client.rng.bool().then_some(SUM_GROUP_BYTES);
             if client.rng.u8(0..4) == 0 {
@@ -41,10 +51,23 @@ impl Sums {
                 client.sum(&span, group_bytes).await;
             }
         } else if client.rng.bool() {
-            transfer(client).await;
+            let group = client.rng.u64(0..GROUPS);
+            self.changing.store(group, Ordering::Relaxed);
+            transfer(client, group).await;
         } else {
             increment(client).await;
         }
+    }
+
+    pub(super) async fn finish<T: Target>(
+        &self,
+        client: &mut WorkloadClient<T>,
+        deadline: Instant,
+    ) -> Result<(), String> {
+        client.sum_until(SUM_GROUP_BYTES, deadline).await?;
+        client.sql_sum_until(Some(SUM_GROUP_BYTES), deadline).await?;
+        joins::finish(client, &branch(self.changing.load(Ordering::Relaxed)), deadline).await?;
+        client.scan_until(deadline).await
     }
 }
 
@@ -63,8 +86,7 @@ fn span<T>(client: &mut WorkloadClient<T>) -> KeyRange {
     }
 }
 
-async fn transfer<T: Target>(client: &mut WorkloadClient<T>) {
-    let group = client.rng.u64(0..GROUPS);
+async fn transfer<T: Target>(client: &mut WorkloadClient<T>, group: u64) {
     let number = client.rng.u64(0..ACCOUNTS);
     let from = account(group, number);
     let to = account(group, (number + client.rng.u64(1..ACCOUNTS)) % ACCOUNTS);
@@ -90,7 +112,12 @@ async fn increment<T: Target>(client: &mut WorkloadClient<T>) {
 /// split only at keys of two characters, so a transfer is always a batch on one range. With splits at other
 /// keys, transfers could rightly be visible in part.
 fn account(group: u64, number: u64) -> String {
-    format!("{}-{number}", spread("account", group))
+    sql_joins::account(&branch(group), number)
+}
+
+/// First part of the keys of the accounts of a group.
+fn branch(group: u64) -> String {
+    format!("{}/", spread("account", group))
 }
 
 /// The first two characters of the keys of a group.
