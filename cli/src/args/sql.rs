@@ -6,7 +6,7 @@ use isotherm_client::QueryId;
 
 #[derive(Debug, ClapArgs)]
 pub struct Sql {
-    /// SELECT, EXPLAIN or DESCRIBE. Without it, statements that end with ; are read from a prompt or from stdin
+    /// SELECT, EXPLAIN, DESCRIBE or SHOW TABLES. Without it, statements that end with ; are read from a prompt or from stdin
     pub query: Option<String>,
     /// Value of $1; repeat it for $2 and so on. It converts where a number, a boolean or a time is needed
     #[arg(long = "param", value_name = "TEXT", allow_hyphen_values = true)]

@@ -66,6 +66,7 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "sql 'SELECT region, sum(amount) AS total FROM orders GROUP BY 1 ORDER BY 2 DESC'",
             "sql 'SELECT * FROM orders WHERE amount > $1' --param 10 --output csv > report.csv",
+            "sql 'SHOW TABLES'",
             "sql 'DESCRIBE orders'",
             "sql 'SELECT region, count(*) FROM orders GROUP BY 1' --watch",
         ],

@@ -46,6 +46,12 @@ impl Scan {
         self.left.as_ref().filter(|_| is_below_limit)
     }
 
+    /// Continues with up to `limit` rows of another span. A new scan would register the timestamp at the meta service again.
+    #[doc(hidden)]
+    pub fn seek(&mut self, span: KeyRange, limit: u64) {
+        (self.left, self.options.limit, self.returned) = (Some(span), Some(limit), 0);
+    }
+
     /// The next page; `None` after the last. A page can be empty.
     pub fn next_page(&mut self) -> BoxFuture<'_, Result<Option<ScanPage>, ClientError>> {
         Box::pin(async move {

@@ -36,7 +36,7 @@ pub(crate) const COLLECTED_BYTES_MAX: usize = 256 << 20;
 pub struct Sql(pub(crate) v1::QueryRequest);
 
 impl Sql {
-    /// `SELECT`, `EXPLAIN [ANALYZE] SELECT`, or `DESCRIBE`.
+    /// `SELECT`, `EXPLAIN [ANALYZE] SELECT`, `DESCRIBE`, or `SHOW TABLES`.
     pub fn new(text: impl Into<String>) -> Self {
         Self(v1::QueryRequest { sql: text.into(), ..v1::QueryRequest::default() })
     }

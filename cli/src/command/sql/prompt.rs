@@ -14,7 +14,8 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Number of statements that are kept. With the limit on their length, it bounds the file.
 const HISTORY_MAX: usize = 1000;
-const HELP: &str = "End each statement with a semicolon. Ctrl-C cancels it, and Ctrl-D leaves.";
+const HELP: &str = "SHOW TABLES lists the tables, and DESCRIBE the fields of one. \
+                    End each statement with a semicolon. Ctrl-C cancels it, and Ctrl-D leaves.";
 
 /// Runs statements until the user leaves.
 pub async fn run(runner: &Runner<'_>) -> Result<(), Failure> {

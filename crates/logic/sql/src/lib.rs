@@ -29,6 +29,8 @@ mod span;
 mod stages;
 mod statement;
 mod syntax;
+mod table_name;
+mod table_search;
 #[cfg(test)]
 mod tests;
 mod warning;
@@ -40,4 +42,5 @@ pub use lower::Context;
 pub use parse::Mode;
 pub use sample::{Sample, Samples};
 pub use statement::{Planning, Statement};
+pub use table_search::TableSearch;
 pub use warning::Warning;

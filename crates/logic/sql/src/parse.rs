@@ -2,6 +2,7 @@
 
 use crate::depth::{PARSER_DEPTH_MAX, TOKENS_MAX, TOO_DEEP, check_brackets};
 use crate::error::{Result, SqlError, excerpt, refuse, unsupported};
+use crate::table_name::{admit_hexadecimal, is_hexadecimal};
 use isotherm_types::limits::SQL_BYTES_MAX;
 use sqlparser::ast::{Expr, Ident, Query};
 use sqlparser::dialect::{Dialect, DuckDbDialect, Precedence};
@@ -51,6 +52,8 @@ pub enum Mode {
 pub(crate) enum Parsed {
     Query(Mode, Box<Query>),
     Describe(Ident),
+    /// Those within this table.
+    ShowTables(Ident),
 }
 
 /// The part of DuckDB's dialect that is used here. Unlike PostgreSQL's, it lets a column be called `user`.
@@ -151,6 +154,10 @@ impl Dialect for Bounded {
         if self.is_delegating.take() {
             return None;
         }
+        // `FROM` also precedes values, as in `IS DISTINCT FROM`.
+        if is_hexadecimal(&parser.peek_token_ref().token) {
+            return Some(parser.expected("a value that is not hexadecimal", parser.peek_token()));
+        }
         self.attempts.update(|attempts| attempts + 1);
         if self.attempts.get() > ATTEMPTS_MAX {
             return Some(Err(ParserError::RecursionLimitExceeded));
@@ -183,6 +190,7 @@ pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
         );
     }
     tokens.retain(|token| !matches!(token.token, Token::Whitespace(_)));
+    admit_hexadecimal(&mut tokens);
     // A wrong first word is reported before this, because it explains the rest.
     let checked = check_tokens(&tokens, parameters);
     let mut parser = Parser::new(&dialect)
@@ -191,12 +199,26 @@ pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
     let parsed = if parser.parse_one_of_keywords(&[Keyword::DESCRIBE, Keyword::DESC]).is_some() {
         checked?;
         parser.parse_identifier().map(Parsed::Describe)
+    } else if parser.parse_keyword(Keyword::SHOW) {
+        if !parser.parse_keyword(Keyword::TABLES) {
+            return refuse(
+                "this SHOW is not supported: SHOW TABLES lists the tables, and DESCRIBE the fields of one",
+            );
+        }
+        checked?;
+        match parser.parse_keyword(Keyword::FROM) {
+            true => parser.parse_identifier().map(Parsed::ShowTables),
+            false => Ok(Parsed::ShowTables(Ident::with_quote('"', ""))),
+        }
     } else {
         let mode = match parser.parse_keyword(Keyword::EXPLAIN) {
             true if parser.parse_keyword(Keyword::ANALYZE) => Mode::Analyze,
             true => Mode::Explain,
             false => Mode::Rows,
         };
+        if parser.peek_keyword(Keyword::SHOW) {
+            return unsupported("EXPLAIN of SHOW");
+        }
         if let Token::Word(word) = parser.peek_token().token
             && !matches!(
                 word.keyword,
@@ -204,7 +226,7 @@ pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
             )
         {
             return refuse(format!(
-                "{} is not supported: a statement only reads, and begins with SELECT, WITH, EXPLAIN or DESCRIBE; write with put, a transaction or an import",
+                "{} is not supported: a statement only reads, and begins with SELECT, WITH, EXPLAIN, DESCRIBE or SHOW TABLES; write with put, a transaction or an import",
                 word.value.to_uppercase()
             ));
         }
@@ -213,7 +235,7 @@ pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
             && parser.peek_token().token != Token::LParen
         {
             return parser
-                .expected("SELECT, EXPLAIN or DESCRIBE", parser.peek_token())
+                .expected("SELECT, EXPLAIN, DESCRIBE or SHOW TABLES", parser.peek_token())
                 .map_err(syntax);
         }
         parser.parse_query().map(|query| Parsed::Query(mode, query))

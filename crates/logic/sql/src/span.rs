@@ -3,6 +3,7 @@
 use crate::condition::Condition;
 use crate::error::{Result, refuse};
 use crate::graph::{Graph, Node, NodeId};
+use crate::table_name::prefix_of;
 use isotherm_plan::expr::{Comparison, Op, Pattern};
 use isotherm_plan::value::Value;
 use isotherm_types::KeyRange;
@@ -20,18 +21,16 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    /// A slash is added unless the name is quoted and ends with a separator, so that `"orders"` never includes `orders2/`.
     pub fn of(table: &Ident, namespace: &[u8]) -> Result<Self> {
-        let is_name = table.quote_style.is_none() || table.value.ends_with(char::is_alphanumeric);
-        let prefix = format!("{}{}", table.value, if is_name { "/" } else { "" });
+        let prefix = prefix_of(table);
         if namespace.len() + prefix.len() > KEY_BYTES_MAX {
             return refuse(format!(
                 "the name of the table is longer than a key, which has at most {KEY_BYTES_MAX} bytes"
             ));
         }
         Ok(Self {
-            span: Some(KeyRange::prefix(&[namespace, prefix.as_bytes()].concat())),
-            table: Some(prefix),
+            span: Some(KeyRange::prefix(&[namespace, &prefix].concat())),
+            table: Some(String::from_utf8_lossy(&prefix).into_owned()),
             is_narrowed: false,
         })
     }

@@ -9,6 +9,8 @@ use crate::parse::{Mode, Parsed, parse};
 use crate::sample::{Sample, Samples};
 use crate::span::Keys;
 use crate::syntax::Syntax;
+use crate::table_name::prefix_of;
+use crate::table_search::TableSearch;
 use crate::warning::Warning;
 use indexmap::IndexSet;
 use isotherm_plan::value::Value;
@@ -22,6 +24,7 @@ pub struct Statement {
     context: Context,
     /// One for each mention of a table.
     tables: Vec<Keys>,
+    search: Option<Box<TableSearch>>,
 }
 
 /// How far [`Statement::plan`] has come.
@@ -54,9 +57,22 @@ impl Statement {
                 syntax.query(query)?;
                 spans(&syntax, &context)?
             }
-            Parsed::Describe(table) => vec![Keys::of(table, &context.namespace)?],
+            Parsed::Describe(table) | Parsed::ShowTables(table) => {
+                vec![Keys::of(table, &context.namespace)?]
+            }
         };
-        Ok(Self { parsed, context, tables })
+        let search = match &parsed {
+            Parsed::ShowTables(parent) => {
+                Some(TableSearch::new(&context.namespace, &prefix_of(parent)).into())
+            }
+            _ => None,
+        };
+        Ok(Self { parsed, context, tables, search })
+    }
+
+    /// The search of `SHOW TABLES`, which the caller completes before [`Self::plan`].
+    pub fn table_search(&mut self) -> Option<&mut TableSearch> {
+        self.search.as_deref_mut()
     }
 
     /// What is asked.
@@ -76,6 +92,14 @@ impl Statement {
         match &self.parsed {
             Parsed::Query(_, query) => on_own_stack(|| self.plan_query(query, samples)),
             Parsed::Describe(_) => Ok(describe(&self.tables[0], samples)),
+            Parsed::ShowTables(_) => match &self.search {
+                Some(search) if search.next_read().is_none() => {
+                    let warnings = Vec::from_iter(search.warning());
+                    let cursor = Cursor::of_list(&TableSearch::COLUMNS, search.rows(), warnings);
+                    Ok(Planning::Ready(cursor.into()))
+                }
+                _ => refuse("the search for tables has not ended"),
+            },
         }
     }
 

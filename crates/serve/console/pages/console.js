@@ -13,10 +13,11 @@ import { ranges } from "./ranges.js";
 import { running } from "./running.js";
 import { settings } from "./settings.js";
 import { statements } from "./statements.js";
+import { tables } from "./tables.js";
 import { totals } from "./totals.js";
 
 // Each page gets its element, and returns what to call with every new state, and when it is closed.
-const PAGES = { overview, charts, load, ranges, nodes, operations, totals, query, running, statements, backups, settings };
+const PAGES = { overview, charts, load, ranges, nodes, operations, totals, query, tables, running, statements, backups, settings };
 const OVERDUE_MS = 6000;
 const RETRY_MS = 3000;
 
@@ -81,7 +82,7 @@ function showAge() {
 function admit(asAdministrator) {
     if (isAdministrator === asAdministrator) return;
     isAdministrator = asAdministrator;
-    pages = isAdministrator ? PAGES : { query, running, statements };
+    pages = isAdministrator ? PAGES : { query, tables, running, statements };
     const titles = Object.keys(pages).map((name) => element("a", { href: `#${name}` }, name[0].toUpperCase() + name.slice(1)));
     document.getElementById("pages").replaceChildren(...titles);
     if (!isAdministrator) {

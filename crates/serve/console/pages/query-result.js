@@ -11,7 +11,7 @@ import { COLORS, UPlot, axis, line, plot, rough, timeAxis, timeSeries } from "./
 const LABEL_CHARACTERS_MAX = 14;
 
 /** @param {Cell} cell */
-function cellText(cell) {
+export function cellText(cell) {
     if (cell === null) return "null";
     return cell.binary === undefined ? String(Object.values(cell)[0]) : keyText(cell.binary);
 }

@@ -23,7 +23,7 @@ class Refusal extends Error {}
  * @param {AbortSignal} signal
  * @returns {AsyncGenerator<Result>}
  */
-async function* results(sql, live, signal) {
+export async function* results(sql, live, signal) {
     const headers = { "content-type": "application/json" };
     const response = await fetch("api/query", { method: "POST", headers, body: JSON.stringify({ sql, live }), signal });
     if (!response.ok) {
@@ -40,8 +40,24 @@ async function* results(sql, live, signal) {
     throw new Error("the response ended early");
 }
 
-/** @param {HTMLElement} root */
-export function query(root) {
+/** The statement of the link that was just clicked. Any site can link here, so an address alone only fills in the form. */
+let clicked = "";
+
+/**
+ * A link that runs a statement on this page.
+ * @param {string} label
+ * @param {string} sql
+ */
+export function queryLink(label, sql) {
+    return element("a", { href: `#query/${encodeURIComponent(sql)}`, click: () => (clicked = sql) }, label);
+}
+
+/**
+ * @param {HTMLElement} root
+ * @param {string} linked the statement in the address, or empty
+ */
+export function query(root, linked) {
+    if (linked) Object.assign(draft, { sql: linked, isLive: false, view: "table" });
     /** @type {AbortController | undefined} */
     let running;
     /** @type {Result | undefined} */
@@ -146,6 +162,8 @@ export function query(root) {
     });
     stopButton.addEventListener("click", () => stop("The query was stopped."));
     view.addEventListener("change", draw);
+    if (linked && linked === clicked) run();
+    clicked = "";
     const timer = setInterval(summarize, 1000);
     return {
         close() {

@@ -42,6 +42,7 @@ const FILES: &[PageFile] = files! {
     "running.js": SCRIPT,
     "settings.js": SCRIPT,
     "statements.js": SCRIPT,
+    "tables.js": SCRIPT,
     "totals.js": SCRIPT,
     "vendor/uPlot.iife.min.js": SCRIPT,
     "vendor/uPlot.min.css": STYLE,

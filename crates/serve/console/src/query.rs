@@ -1,7 +1,8 @@
 //! Runs a SQL statement with the rights of the viewer.
 //!
 //! The client of the console has the rights of its process. So a statement is first authorized and audited as one of the viewer.
-//! Then a node runs it, within its memory: this process may be a member of the meta service.
+//! Then a node runs it, within its memory: this process may be a member of the meta service. Only `SHOW TABLES` runs here,
+//! because its result depends on the rights.
 //!
 //! The request is `{"sql": "…", "live": true}`. The response has a line of JSON for each result, and ends after an error.
 //! Empty lines show that the statement is still running.
@@ -12,8 +13,8 @@ use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt, stream};
-use isotherm_client::{Client, ErrorKind, QueryWarning, Refresh, Sql, SqlValue};
-use isotherm_gateway::{GatewayError, authorize_statement};
+use isotherm_client::{Client, ErrorKind, Refresh, Sql, SqlValue};
+use isotherm_gateway::{GatewayError, TableSearch, authorize_statement};
 use isotherm_net::Peer;
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
@@ -114,10 +115,23 @@ struct Shown {
     is_cut: bool,
     /// The statement was not read to its end, so its warnings are unknown.
     is_unchecked: bool,
-    warnings: Vec<QueryWarning>,
+    /// Codes and messages.
+    warnings: Vec<(String, String)>,
 }
 
 impl Shown {
+    fn of_tables(search: &TableSearch, at: Timestamp) -> Self {
+        let columns = TableSearch::COLUMNS.map(str::to_owned).into();
+        let mut shown = Self { at, columns, ..Self::default() };
+        for (name, prefix) in search.tables() {
+            let prefix =
+                str::from_utf8(prefix).map_or(SqlValue::Binary(prefix.clone()), SqlValue::from);
+            shown.add(&[SqlValue::Text(name), prefix]);
+        }
+        shown.warnings.extend(search.warning().map(|one| (one.code.to_owned(), one.message)));
+        shown
+    }
+
     fn add(&mut self, row: &[SqlValue]) {
         self.is_cut |= self.rows.len() == ROWS_MAX || self.bytes > ROWS_BYTES_MAX;
         if !self.is_cut {
@@ -128,8 +142,7 @@ impl Shown {
     }
 
     fn says_the_same(&self, other: &Self) -> bool {
-        let [codes, others] =
-            [self, other].map(|of| of.warnings.iter().map(|warning| &warning.code));
+        let [codes, others] = [self, other].map(|of| of.warnings.iter().map(|(code, _)| code));
         (&self.columns, &self.rows, self.is_cut) == (&other.columns, &other.rows, other.is_cut)
             && self.is_unchecked == other.is_unchecked
             && codes.eq(others)
@@ -137,9 +150,8 @@ impl Shown {
 
     fn line(&self) -> String {
         let warnings = self.warnings.iter();
-        let warnings: Value = warnings
-            .map(|warning| json!({"code": warning.code, "message": warning.message}))
-            .collect();
+        let warnings: Value =
+            warnings.map(|(code, message)| json!({"code": code, "message": message})).collect();
         format!(
             "{{\"at\":{},\"at_ms\":{},\"columns\":{},\"rows\":[{}],\"is_cut\":{},\"is_unchecked\":{},\"warnings\":{warnings}}}\n",
             json::digits(self.at.get()),
@@ -176,7 +188,20 @@ struct Statement {
 impl Statement {
     async fn run(&mut self) -> Result<Shown, GatewayError> {
         let (began, at) = (Instant::now(), self.client.timestamp().await?);
-        let spans = authorize_statement(self.sql.clone(), at, &self.viewer).await?;
+        let mut parsed =
+            authorize_statement(&self.client, self.sql.clone(), at, &self.viewer).await?;
+        let (spans, tables) =
+            (parsed.spans(), parsed.table_search().map(|all| Shown::of_tables(all, at)));
+        drop(parsed);
+        let shown = match tables {
+            Some(tables) => tables,
+            None => self.ask_a_node(at).await?,
+        };
+        self.refresh.note(&spans, at, began.elapsed());
+        Ok(shown)
+    }
+
+    async fn ask_a_node(&mut self, at: Timestamp) -> Result<Shown, GatewayError> {
         let mut result = self.client.query_stream(Sql::new(&self.sql).at(at)).await?;
         let mut shown = Shown { at, columns: result.columns().to_vec(), ..Shown::default() };
         while !shown.is_cut
@@ -191,9 +216,8 @@ impl Statement {
             let _ = timeout(REST_TIMEOUT, rest).await;
         }
         shown.is_unchecked = result.summary().is_none();
-        shown.warnings =
-            result.summary().map(|summary| summary.warnings.clone()).unwrap_or_default();
-        self.refresh.note(&spans, at, began.elapsed());
+        let warnings = result.summary().into_iter().flat_map(|summary| summary.warnings.clone());
+        shown.warnings = warnings.map(|one| (one.code, one.message)).collect();
         Ok(shown)
     }
 

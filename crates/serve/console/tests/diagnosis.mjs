@@ -1,4 +1,4 @@
-// Causes faults and reads their diagnosis in Chromium; uses the pages Charts, Query and Totals.
+// Causes faults and reads their diagnosis in Chromium; uses the pages Charts, Query, Tables and Totals.
 // scripts/test-pages.sh calls this with the environment that is read here. Each test has a cluster of its own.
 
 import assert from "node:assert/strict";
@@ -14,7 +14,7 @@ import { chromium } from "playwright-core";
 const { BIN = "", CHROMIUM, DIAGNOSIS_PORT = "", PAGES_DIR } = process.env;
 const QUIET = ["quic", "background-networking", "component-update", "sync"].map((what) => `--disable-${what}`);
 const PAGES = ["overview", "charts", "charts/1", "load", "ranges", "ranges/1", "nodes", "operations", "totals", "query", "running",
-    "statements", "backups", "settings"];
+    "tables", "statements", "backups", "settings"];
 const META = ["--meta", `127.0.0.1:${DIAGNOSIS_PORT}`];
 /** The time from a fault to its sentence on the page. */
 const NOTICED_MS = 15_000;
@@ -285,7 +285,26 @@ test("a live query waits for a range without a quorum, but ends with a wrong sta
     assert.ok(await page.isDisabled("button:text('Stop')"));
 });
 
-test("a user who is no administrator gets only the pages Query, Running and Statements", async (t) => {
+test("the page Tables leads to the fields and rows of a table, whose name stays text", async (t) => {
+    const { page, open, sees, errors } = await start(t, "--nodes 1 --replicas 1 --ranges 1");
+    const odd = `<img src=x onerror=alert(1)> "5%" #?`;
+    run("put", `shop/${odd}/1`, `{"price":700}`);
+    await open("tables");
+    await page.click("#tables a:text('Tables inside')");
+    for (const [link, cell] of [["Fields", "price"], ["Rows", "700"]]) {
+        await sees("#tables td", `shop/${odd}/`);
+        assert.equal(await page.locator("main img").count(), 0);
+        await page.click(`#tables a:text('${link}')`);
+        await sees("#result td", cell);
+        await page.goBack();
+    }
+    await open("query/SELECT 42");
+    await sees("textarea", "SELECT 42");
+    assert.equal((await page.textContent("#query-state"))?.trim(), "", "an address alone runs nothing");
+    assert.deepEqual(errors, []);
+});
+
+test("a user who is no administrator gets only the pages Query, Tables, Running and Statements", async (t) => {
     const { page, open, ask, sees } = await start(t, "--nodes 1 --replicas 1 --ranges 1");
     let refused = 0;
     // What a cluster with certificates answers to such a user.
@@ -300,7 +319,7 @@ test("a user who is no administrator gets only the pages Query, Running and Stat
     await sees("#result td", "700");
     await open("ranges");
     await sleep(4000);
-    assert.deepEqual(await page.locator("nav a").allTextContents(), ["Query", "Running", "Statements"]);
+    assert.deepEqual(await page.locator("nav a").allTextContents(), ["Query", "Tables", "Running", "Statements"]);
     assert.equal(await page.locator("[role=alert]").count(), 0);
     assert.equal(refused, 1);
 });

@@ -75,10 +75,11 @@ test("`isotherm heatmap -o html` writes a page that shows the same without a clu
 test("Tab and Enter reach every page", async () => {
     await page.goto("about:blank");
     await open("overview");
-    for (const name of ["load", "charts", "ranges", "nodes", "operations", "totals", "query", "running", "statements", "backups", "settings", "overview"]) {
+    for (const name of ["load", "charts", "ranges", "nodes", "operations", "totals", "query", "tables", "running", "statements", "backups",
+        "settings", "overview"]) {
         const isFocused = () => page.evaluate((hash) => document.activeElement.hash === hash, `#${name}`);
         for (let keys = 0; !(await isFocused()); keys += 1) {
-            assert.ok(keys < 14, `the link to ${name} does not get the focus`);
+            assert.ok(keys < 15, `the link to ${name} does not get the focus`);
             // After a change of the page the focus is behind the links.
             await page.keyboard.press(name === "load" ? "Tab" : "Shift+Tab");
         }
@@ -131,7 +132,7 @@ test("the totals of an index follow the writes", async () => {
 test("every page fits on a telephone, also when it is dark", async () => {
     await page.emulateMedia({ colorScheme: "dark" });
     await page.setViewportSize({ width: 400, height: 800 });
-    for (const name of ["overview", "charts", "load", "ranges", "nodes", "operations", "totals", "query", "running", "statements", "backups",
+    for (const name of ["overview", "charts", "load", "ranges", "nodes", "operations", "totals", "query", "tables", "running", "statements", "backups",
         "settings", "ranges/1"]) {
         await open(name);
         await page.waitForTimeout(700);

@@ -24,6 +24,7 @@ mod sql;
 mod sql_step;
 mod statement_costs;
 mod streams;
+mod tables;
 mod watches;
 mod write_kind;
 
@@ -33,6 +34,7 @@ pub use authorize::Authorized;
 pub use error::GatewayError;
 pub use execute::{Gateway, ReadMemory, TtlSet};
 pub use isotherm_plan::value::Value as SqlValue;
+pub use isotherm_sql::TableSearch;
 pub use memory::{BUSY_PAUSE, CallMemory, RequestMemory};
 pub use responses::{ResponseSender, ResponseStream, StreamLimits, response_channel};
 pub use running::{Running, RunningQueries};

@@ -8,7 +8,10 @@ use crate::pools::{SMALL_BYTES, wait_for};
 use crate::request::{Access, Now, UsesData};
 use crate::running::Running;
 use crate::sql_step::{Execution, Step};
-use isotherm_client::{ErrorKind, PlanReader, PlanResult, QueryTag, ScanOptions, StatementMemory};
+use crate::tables::find_tables;
+use isotherm_client::{
+    Client, ErrorKind, PlanReader, PlanResult, QueryTag, ScanOptions, StatementMemory,
+};
 use isotherm_memory::{BytesHeld, Pool};
 use isotherm_plan::value::Value;
 use isotherm_sql::{
@@ -116,16 +119,20 @@ fn interrupted() -> GatewayError {
 }
 
 /// Authorizes a statement without parameters that another process will run for `sender`. It must run at `at`, because its keys can
-/// depend on the time. Returns these keys.
+/// depend on the time. That process would list tables by its own rights, so the search of `SHOW TABLES` is completed here.
 pub async fn authorize_statement(
+    client: &Client,
     sql: String,
     at: Timestamp,
     sender: &Principal,
-) -> Result<Vec<KeyRange>, GatewayError> {
+) -> Result<Statement, GatewayError> {
     Authorized::precheck(&Now, sender)?;
     let context = Context { parameters: Vec::new(), at, namespace: Key::new() };
-    let statement = off_thread(move || Statement::parse(&sql, context)).await?;
-    Ok(Authorized::new(statement, sender)?.into_inner().spans())
+    let mut statement = off_thread(move || Statement::parse(&sql, context)).await?;
+    match statement.table_search() {
+        Some(search) => find_tables(client, search, at, sender).await.map(|()| statement),
+        None => Ok(Authorized::new(statement, sender)?.into_inner()),
+    }
 }
 
 impl Gateway {
@@ -171,8 +178,11 @@ impl Gateway {
         let reader = PlanReader::new(self.client.clone(), at, no_index, timeout).await?;
         text.context.at = reader.at();
         let text = Arc::new(text);
-        let (statement, memory) = text.clone().parse(memory).await?;
-        let statement = Authorized::new(statement, sender)?.into_inner();
+        let (mut statement, memory) = text.clone().parse(memory).await?;
+        match statement.table_search() {
+            Some(search) => self.find_tables(search, reader.at(), sender).await?,
+            None => statement = Authorized::new(statement, sender)?.into_inner(),
+        }
         let mut run = SqlRun {
             gateway: self.clone(),
             reader,

@@ -254,6 +254,16 @@ async fn open_blocks_of_one_user_leave_room_for_those_of_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn list_of_tables_follows_the_grants_and_is_audited() {
+    let shop = Shop::start().await;
+    shop.root.ok("put redis/0/payroll/1 7");
+    let reply = shop.log_in().await.call(&["ISO.QUERY", "SHOW TABLES"]).await.unwrap().text();
+    assert!(reply.contains("[seen, seen/]") && !reply.contains("payroll"), "{reply}");
+    // The end of the audited grant.
+    shop.audited("data", "redis/0/own0").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn audit_log_covers_the_last_key_of_a_large_read() {
     let shop = Shop::start().await;
     let key = format!(" own/{}", "a".repeat(100));

@@ -61,6 +61,7 @@ async fn other_databases_are_out_of_reach(redis: &mut RedisClient) {
     ] {
         assert_eq!(rows(redis, &[&format!("SELECT * FROM {keys}")]).await, expected, "{keys}");
     }
+    assert_eq!(rows(redis, &["SHOW TABLES"]).await, r#"[["user:", user:]]"#);
     assert_eq!(
         rows(redis, &[r#"DESCRIBE """#]).await,
         "[[_key, text, 0, user:cat], [_value, number, 0, 2]]"

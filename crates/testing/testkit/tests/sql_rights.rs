@@ -9,6 +9,36 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 #[tokio::test(flavor = "multi_thread")]
+async fn show_tables_lists_what_a_user_may_query_at_its_timestamp() {
+    let dir = tempfile::tempdir().unwrap();
+    let (root, _cluster) =
+        Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), with_redis(1));
+    root.ok("cert create-client ann --read orders/ann/ --ca ca --out ann");
+    let all = root.client();
+    for key in [&b"flat"[..], b"orders/ann/1", b"orders/bob/1", b"select/1", b"\xff:1"] {
+        all.put(key, "1").await.unwrap();
+    }
+    let before = all.timestamp().await.unwrap();
+    all.put("later/1", "1").await.unwrap();
+    let listed = all.query(Sql::new("SHOW TABLES").at(before)).await.unwrap();
+    let names = Vec::from_iter(listed.rows.iter().map(|row| row[0].to_string()));
+    assert_eq!(names, ["orders", r#""select/""#, "X'ff3a'"]);
+    assert_eq!(listed.summary.warnings, []);
+    for (name, rows) in names.iter().zip(["2", "1", "1"]) {
+        assert_eq!(answer(&all, Sql::new(format!("SELECT count(*) FROM {name}"))).await, rows);
+    }
+
+    let ann = root.acting_as("ann").client();
+    for sql in ["SHOW TABLES", "SHOW TABLES FROM orders"] {
+        assert_eq!(answer(&ann, Sql::new(sql)).await, r#""orders/ann/" orders/ann/"#);
+    }
+    for table in ["later", "absent"] {
+        let refused = ann.query(Sql::new(format!("SHOW TABLES FROM {table}"))).await.unwrap_err();
+        assert!(refused.message.contains("do not allow"), "{refused:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn sql_shows_a_limited_user_neither_rows_nor_field_names_of_another() {
     let dir = tempfile::tempdir().unwrap();
     let (root, _cluster) =

@@ -7,5 +7,6 @@ mod nesting;
 mod patterns;
 mod refusals;
 mod results;
+mod show_tables;
 pub(crate) mod table;
 mod windows;

@@ -38,10 +38,15 @@ pub async fn assert_shows_only_the_cart(secured: &Secured, bearer: &str) {
         let refused = page(secured, &format!("/api/{path}"), bearer).await;
         assert!(refused.starts_with("HTTP/1.0 403"), "{path}: {refused}");
     }
+    secured.admin("put payroll/2026/1 7");
     // The processes themselves may read everything.
     for port in [secured.port + 1000, secured.port + 1010] {
         let own = query(port, bearer, "SELECT _key FROM cart", false).await;
         assert!(own.contains(r#"[{"text":"cart/1"}]"#), "{own}");
+        let tables = query(port, bearer, "SHOW TABLES", false).await;
+        assert!(tables.contains(r#""rows":[[{"text":"cart"},{"text":"cart/"}]]"#), "{tables}");
+        let inside = query(port, bearer, "SHOW TABLES FROM payroll", true).await;
+        assert!(inside.contains("do not allow") && !inside.contains("rows"), "{inside}");
         for is_live in [false, true] {
             let refused = query(port, bearer, r#"SELECT count(*) FROM """#, is_live).await;
             assert!(refused.contains("do not allow") && !refused.contains("rows"), "{refused}");

@@ -1,0 +1,162 @@
+//! Finds tables by skipping: it cuts a key after its first `/` or `:`, and continues behind that prefix.
+//!
+//! A key without a separator is *flat*. A table can lie between any two flat keys, so they are read one by one, until there are too
+//! many. All limits count keys and not pages, so that a client that resumes a result gets the same list.
+
+use crate::table_name::name_of;
+use crate::warning::Warning;
+use isotherm_plan::value::Value;
+use isotherm_types::{Key, KeyRange};
+
+/// Most tables in a list, and about the most bytes of their prefixes.
+const TABLES_MAX: usize = 1000;
+const PREFIX_BYTES_MAX: usize = 128 << 10;
+/// After so many flat keys, …
+const FLAT_KEYS_FEW: usize = 100_000;
+/// … a run of this length makes the search leap over similar keys, …
+const RUN_MAX: usize = 1000;
+/// … and after so many it ends.
+const FLAT_KEYS_MAX: usize = 1_000_000;
+/// A flat key counts once more for each so many bytes.
+const FLAT_KEY_BYTES: usize = 128;
+
+/// A search for the tables below a prefix. The caller [answers](Self::accept) each [next read](Self::next_read).
+#[derive(Debug, Default)]
+pub struct TableSearch {
+    namespace_bytes: usize,
+    parent_bytes: usize,
+    /// The keys that are left, from last to first, each with the length of the prefix that they were at the start.
+    left: Vec<(KeyRange, usize)>,
+    /// Without the namespace.
+    found: Vec<Key>,
+    found_bytes: usize,
+    flat_keys: usize,
+    /// The flat keys since the last table or leap.
+    run: usize,
+    /// The first byte after the parent in the key of the last leap, and the number of leaps from such keys.
+    leaps: Option<(u8, usize)>,
+    is_cut: bool,
+}
+
+impl TableSearch {
+    /// The names of the columns of `SHOW TABLES`.
+    pub const COLUMNS: [&str; 2] = ["name", "prefix"];
+
+    /// For the keys that begin with `namespace` and then `parent`.
+    pub fn new(namespace: &[u8], parent: &[u8]) -> Self {
+        let parent = [namespace, parent].concat();
+        Self {
+            namespace_bytes: namespace.len(),
+            parent_bytes: parent.len(),
+            left: vec![(KeyRange::prefix(&parent), parent.len())],
+            ..Self::default()
+        }
+    }
+
+    /// Before the first read, leaves only the keys with these prefixes. A prefix within a table is listed in its place.
+    pub fn restrict<'a>(&mut self, prefixes: impl Iterator<Item = &'a [u8]>) {
+        let mut spans = Vec::new();
+        for allowed in prefixes.map(KeyRange::prefix) {
+            spans.extend(self.left.iter().filter_map(|(span, _)| span.intersect(&allowed)));
+        }
+        spans.sort_by(|a, b| a.start().cmp(b.start()));
+        spans.dedup_by(|later, earlier| earlier.covers(later));
+        self.left = spans.iter().rev().map(|span| (span.clone(), span.start().len())).collect();
+    }
+
+    /// All keys that it may still read.
+    pub fn spans(&self) -> Vec<KeyRange> {
+        self.left.iter().rev().map(|(span, _)| span.clone()).collect()
+    }
+
+    /// The span whose first keys it needs next, and how many are worth reading.
+    pub fn next_read(&self) -> Option<(KeyRange, usize)> {
+        Some((self.left.last()?.0.clone(), (8 * self.run).clamp(4, RUN_MAX)))
+    }
+
+    /// Takes some first keys of that span, in order. Without any, the span is empty.
+    pub fn accept(&mut self, keys: &[Key]) {
+        let Some((mut span, root_bytes)) = self.left.pop().filter(|_| !keys.is_empty()) else {
+            return;
+        };
+        for key in keys {
+            if !span.contains(key) {
+                continue;
+            }
+            let separator = key[self.parent_bytes..].iter().position(|byte| b"/:".contains(byte));
+            let passed = match separator {
+                Some(at) => self.pass_table(&key[..root_bytes.max(self.parent_bytes + at + 1)]),
+                None => self.pass_flat(key),
+            };
+            let Some(passed) = passed else {
+                self.is_cut = true;
+                return self.left.clear();
+            };
+            let Some(rest) = span.beyond(&passed) else { return };
+            span = rest;
+        }
+        self.left.push((span, root_bytes));
+    }
+
+    /// The keys behind which the search continues; `None` at a limit.
+    fn pass_table(&mut self, prefix: &[u8]) -> Option<KeyRange> {
+        (self.found.len() < TABLES_MAX && self.found_bytes < PREFIX_BYTES_MAX).then(|| {
+            self.found.push(Key::copy_from_slice(&prefix[self.namespace_bytes..]));
+            self.found_bytes += prefix.len();
+            self.run = 0;
+            KeyRange::prefix(prefix)
+        })
+    }
+
+    /// The same for a flat key.
+    fn pass_flat(&mut self, key: &[u8]) -> Option<KeyRange> {
+        let weight = 1 + key.len() / FLAT_KEY_BYTES;
+        self.flat_keys += weight;
+        self.run += weight;
+        let is_due = self.flat_keys > FLAT_KEYS_FEW && self.run >= RUN_MAX;
+        (self.flat_keys <= FLAT_KEYS_MAX).then(|| match key.get(self.parent_bytes) {
+            Some(first) if is_due => self.leap(key, *first),
+            _ => KeyRange::point(key),
+        })
+    }
+
+    /// Most flat keys are a word and a number, so a leap from `user17` passes `user9…`, but neither `user:` nor `users/`.
+    /// Among random keys that gains little. Then it passes all with the same two bytes, and at last all with the same first one.
+    fn leap(&mut self, key: &[u8], first: u8) -> KeyRange {
+        let before = self.leaps.filter(|(byte, _)| *byte == first).map_or(0, |(_, count)| count);
+        (self.leaps, self.run) = (Some((first, before + 1)), 0);
+        let kept = match before {
+            0..3 => key.len(),
+            3..12 => key.len().min(self.parent_bytes + 2),
+            _ => self.parent_bytes + 1,
+        };
+        match key[self.parent_bytes..kept].iter().position(u8::is_ascii_digit) {
+            Some(at) => KeyRange::prefix(&[&key[..self.parent_bytes + at], b"9"].concat()),
+            None => KeyRange::prefix(&key[..kept]),
+        }
+    }
+
+    /// For each table in the order of the keys, what to write after `FROM`, and its prefix within the namespace.
+    pub fn tables(&self) -> impl Iterator<Item = (String, &Key)> {
+        self.found.iter().map(|prefix| (name_of(prefix), prefix))
+    }
+
+    /// The same as the result of `SHOW TABLES`.
+    pub(crate) fn rows(&self) -> Vec<Vec<Value>> {
+        self.tables().map(|(name, prefix)| vec![Value::text(name), Value::text(prefix)]).collect()
+    }
+
+    /// Why tables may be missing.
+    pub fn warning(&self) -> Option<Warning> {
+        let why = if self.is_cut && self.flat_keys <= FLAT_KEYS_MAX {
+            format!("only the first {} tables are listed", self.found.len())
+        } else if self.is_cut || self.leaps.is_some() {
+            "too many keys have no further / or : to read them all, so tables may be missing"
+                .to_owned()
+        } else {
+            return None;
+        };
+        let advice = r#"a table can be queried without being listed, and SHOW TABLES FROM "prefix/" searches fewer keys"#;
+        Some(Warning::new("omitted_tables", 0, format!("{why}; {advice}")))
+    }
+}
