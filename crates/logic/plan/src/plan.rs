@@ -127,6 +127,7 @@ impl Plan {
         let has_rules =
             plan.program.zone_names().next().is_none() || plan.program.zones().is_some();
         require(has_rules, "it lacks the rules of its time zones")?;
+        Join::check_received(&plan.joins, &plan.program)?;
         check_size(bytes, plan.table_bytes())?;
         require(plan.fan_out() <= Self::FAN_OUT_MAX, "its joins are too large")?;
         require(

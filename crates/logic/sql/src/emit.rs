@@ -147,6 +147,13 @@ impl<'g> Emitter<'g> {
         Ok(Expr::Call(Op::Or, arguments))
     }
 
+    /// The next expression of the program, which is one of these for each table of a union.
+    fn branch(&mut self, each: Vec<ExprId>) -> Expr {
+        let first = self.program.0[each[0]].clone();
+        self.branches.push((self.program.0.len(), each));
+        first
+    }
+
     fn translate(&mut self, id: NodeId) -> Result<Expr> {
         let (graph, label) = (self.graph, self.graph.labels.get(&id));
         if let Some(key) = self.keys.and_then(|keys| graph.position(keys, id)) {
@@ -167,9 +174,16 @@ impl<'g> Emitter<'g> {
             (Node::Among(op, left, set), _) => Expr::In(*op, self.emit(*left)?, set.clone()),
             (Node::Branch(_, each), None) => {
                 let each = self.all(each)?;
-                let first = self.program.0[each[0]].clone();
-                self.branches.push((self.program.0.len(), each));
-                first
+                self.branch(each)
+            }
+            (Node::Spelling(column), None) if let Node::Branch(_, each) = graph.node(*column) => {
+                let mut each = self.all(each)?;
+                for own in &mut each {
+                    if let Expr::Column(field) = self.program.0[*own] {
+                        *own = self.program.push(Expr::Spelling(field));
+                    }
+                }
+                self.branch(each)
             }
             (Node::Scalar(..) | Node::In(..), _) | (Node::Column(..) | Node::Position(_), None) => {
                 return Err(PlanError::Malformed("a stage has not run".to_owned()).into());
@@ -196,7 +210,7 @@ impl<'g> Emitter<'g> {
             }
             (Node::Aggregate(..), None) => {
                 return refuse(
-                    "an aggregate cannot be in WHERE or GROUP BY: use HAVING for a condition on it",
+                    "an aggregate cannot be in WHERE or GROUP BY, nor in ON: use HAVING for a condition on it",
                 );
             }
             (

@@ -1,10 +1,12 @@
 //! Statements of users, and plans and partials of other processes.
 
-use crate::tests::table::{Table, fold};
+use crate::tests::table::{Table, WHOLE, fold};
 use crate::{Allowance, Context, Cursor, Samples, Statement};
 use isotherm_fuzz::fuzz;
+use isotherm_plan::join::JoinKind;
 use isotherm_plan::{Partial, Plan};
 use isotherm_types::KeyRange;
+use std::cell::Cell;
 
 /// Together they use every operation, function and sink.
 const STATEMENTS: [&str; 6] = [
@@ -22,18 +24,30 @@ const NEWER: [&str; 2] = [
     "SELECT zip, max(price), count(DISTINCT qty * 0) FROM t WHERE lower(zip) < '9' GROUP BY 1 SETTINGS empty_text = 'value'",
 ];
 
+/// Statements with stages. Only the plan of the first read is damaged, so most join rows that need no read.
+const STAGED: &[&str] = &[
+    "SELECT v.n, sum(t.qty * v.p), max(v.d) FROM t JOIN (VALUES ('north', 1.5, DATE '2026-01-01'), ('north', 2, NULL), ('x', 1e50, NULL)) v(n, p, d) ON t.region = v.n AND t.qty < v.p GROUP BY 1",
+    "SELECT t.zip, upper(v.n), g FROM t LEFT JOIN (VALUES (2, 'a'), ('4.0', 'b'), (TRUE, NULL)) v(qty, n) USING (qty), generate_series(0, 4, 2) g WHERE g = t.qty LIMIT 4",
+    "SELECT d, t.price FROM generate_series(DATE '2026-01-30', DATE '2026-02-01', INTERVAL '1 day') d LEFT JOIN t ON t.day::date = d AND t.qty = extract(day FROM d) - 29 WHERE t.zip IS NULL OR t.qty > 0 ORDER BY 2",
+    "WITH u AS (SELECT qty x FROM t WHERE qty IN (VALUES (0), (1), (2), (4)) UNION ALL SELECT _value FROM t2) SELECT x::text, count(*) FROM u GROUP BY 1",
+    "WITH g AS (SELECT region, sum(qty) s FROM t GROUP BY 1) SELECT a.region, b.s FROM g a LEFT JOIN g b ON a.s < b.s WHERE EXISTS (SELECT * FROM g) UNION SELECT 'all', (SELECT max(s) FROM g)",
+    "SELECT a.*, b.zip FROM t a JOIN (SELECT * FROM t WHERE _key > 't/0') b USING (region) CROSS JOIN t2 WHERE a.qty NOT IN (SELECT -qty FROM t)",
+];
+
 /// Each statement, and whether it is planned for older nodes if it can be.
 fn cases() -> impl Iterator<Item = (&'static str, bool)> {
     STATEMENTS
         .map(|sql| (sql, true))
         .into_iter()
         .chain(STATEMENTS.into_iter().chain(NEWER).map(|sql| (sql, false)))
+        .chain(STAGED.iter().map(|sql| (*sql, false)))
 }
 
 fn prepare((sql, is_older): (&str, bool)) -> (Cursor, Plan) {
     let mut cursor = Statement::parse(sql, Context::default())
         .and_then(|statement| Table::default().plan(&statement))
         .expect(sql);
+    cursor.begin(Allowance::default()).expect(sql);
     if is_older {
         cursor.fall_back();
     }
@@ -52,10 +66,27 @@ fn encoded(case: (&str, bool)) -> [Vec<u8>; 2] {
 }
 
 #[test]
+fn staged_samples_are_answered_and_have_every_kind_of_join() {
+    let mut kinds = Vec::new();
+    for sql in STAGED {
+        Table::orders().ask(sql).expect(sql);
+        kinds.extend(prepare((sql, false)).1.joins.iter().map(|join| join.kind));
+    }
+    assert!(
+        [JoinKind::Inner, JoinKind::Left, JoinKind::Right].iter().all(|own| kinds.contains(own))
+    );
+}
+
+#[test]
 fn any_statement_is_refused_or_has_one_result() {
     let table = Table::orders();
-    fuzz("statement", STATEMENTS.into_iter().chain(NEWER), |input| {
-        if let Err(error) = table.ask(&String::from_utf8_lossy(input)) {
+    fuzz("statement", cases().map(|(sql, _)| sql), |input| {
+        // A short statement can rightly ask for a long series or a large join.
+        let (sql, steps) = (String::from_utf8_lossy(input), Cell::new(0));
+        let admits = |bytes| bytes < 256 << 10 && steps.replace(steps.get() + 1) < 500;
+        let allowance = Allowance { admits: &admits, ..Allowance::default() };
+        let small = table.answer_within(&sql, Context::default(), WHOLE, allowance);
+        if let Err(error) = small.and_then(|_| table.ask(&sql)) {
             assert!(!error.0.starts_with("a plan or"), "{error}");
         }
     });

@@ -24,7 +24,7 @@ pub(crate) enum Node {
     Constant(Value),
     Key(SourceId),
     Field(SourceId, Field),
-    /// The stored text of a [`Node::Field`].
+    /// The stored text of a [`Node::Field`], or of those in a [`Node::Branch`].
     Spelling(NodeId),
     /// The times of a node, with another meaning. It computes nothing.
     Clocked(NodeId, Clock),
@@ -388,10 +388,9 @@ impl Graph {
 
     /// The node as the argument of a text function, which sees a field as it is stored.
     pub fn as_text(&mut self, id: NodeId) -> NodeId {
-        if let Node::Field(..) = self.node(id) {
-            self.add(Node::Spelling(id))
-        } else {
-            self.shown(id)
+        match self.node(id) {
+            Node::Field(..) | Node::Branch(..) if self.is_field(id) => self.add(Node::Spelling(id)),
+            _ => self.shown(id),
         }
     }
 

@@ -3,7 +3,7 @@
 use crate::checks::{note_bounds, text_fields};
 use crate::condition::Condition;
 use crate::emit::{Emitter, Labels, Place};
-use crate::error::Result;
+use crate::error::{Result, refuse};
 use crate::graph::{Graph, Node, NodeId, SourceId};
 use crate::layout::{Layout, Lookup, Probed};
 use crate::stages::{Block, Scan, Source, Stages};
@@ -64,6 +64,9 @@ impl Planned {
 
 /// The conditions are taken from the `layout`, and not from the block.
 pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Result<Planned> {
+    if block.outputs.len() > SQL_COLUMNS_MAX {
+        return refuse("a join or a subquery has too many columns: select fewer");
+    }
     let stored = if let Probed::Stored(source) = layout.probed { Some(source) } else { None };
     let scans = stored.into_iter().flat_map(|source| stages.scans(source));
     let mut scans = Vec::from_iter(scans.map(|(table, scan)| (table, scan.clone())));

@@ -13,6 +13,7 @@ use isotherm_plan::sink::Ranking;
 use isotherm_plan::value::{Value, is_hexadecimal};
 use isotherm_plan::{Findings, Sink};
 use isotherm_types::limits::SQL_WARNINGS_MAX;
+use std::sync::Arc;
 
 /// The program over rows or over groups, with what it has found.
 pub(crate) struct Reviewed<'a> {
@@ -126,12 +127,13 @@ impl<'a> Reviewed<'a> {
         }) || self.compared_versions().next().is_some()
     }
 
-    pub fn warnings(&self, sample: &Sample) -> Vec<Warning> {
+    /// Of the `samples`, the first that has a field tells what else is in it.
+    pub fn warnings(&self, samples: &[Arc<Sample>]) -> Vec<Warning> {
         let mut warnings = Vec::from_iter(
             self.findings.invalid.iter().map(|(id, count)| self.invalid(*id, *count)),
         );
         let is_sampled_id = |(field, text): &(usize, &[u8])| {
-            self.seen(*field, sample).is_some_and(|seen| {
+            self.seen(*field, samples).is_some_and(|seen| {
                 !seen.places.is_empty() && (seen.has_ids || Cell::Plain(text).may_be_id())
             })
         };
@@ -142,7 +144,7 @@ impl<'a> Reviewed<'a> {
         for (subject, topic, example) in self.findings.remarks.iter().chain(versions) {
             if warnings.len() < SQL_WARNINGS_MAX
                 && let Some(new) = self
-                    .warning(subject, topic, example, sample)
+                    .warning(subject, topic, example, samples)
                     .filter(|new| !warnings.contains(new))
             {
                 warnings.push(new);
@@ -180,8 +182,8 @@ impl<'a> Reviewed<'a> {
         })
     }
 
-    fn seen<'s>(&self, field: usize, sample: &'s Sample) -> Option<&'s Seen> {
-        sample.seen(self.fields.get(field)?)
+    fn seen<'s>(&self, field: usize, samples: &'s [Arc<Sample>]) -> Option<&'s Seen> {
+        samples.iter().find_map(|sample| sample.seen(self.fields.get(field)?))
     }
 
     fn field_name(&self, field: usize) -> &str {
@@ -233,7 +235,7 @@ impl<'a> Reviewed<'a> {
         subject: usize,
         topic: Topic,
         example: &[u8],
-        sample: &Sample,
+        samples: &[Arc<Sample>],
     ) -> Option<Warning> {
         const CASTS: &str = "write TRY_CAST(… AS DECIMAL) or TRY_CAST(… AS TIMESTAMP), or …::TEXT if bytes are meant";
         let (remarks, value, name, field) = (
@@ -242,7 +244,7 @@ impl<'a> Reviewed<'a> {
             self.label(subject),
             self.field_name(subject),
         );
-        let seen = self.seen(subject, sample);
+        let seen = self.seen(subject, samples);
         let (code, message) = match topic {
             Topic::Broken => {
                 let message = format!(
@@ -282,7 +284,7 @@ impl<'a> Reviewed<'a> {
             Topic::UnequalWord(need)
                 if self
                     .compared_field(subject)
-                    .and_then(|field| self.seen(field, sample))
+                    .and_then(|field| self.seen(field, samples))
                     .is_some_and(|seen| seen.readings.contains(&Some(need))) =>
             {
                 return None;

@@ -111,6 +111,13 @@ impl Warning {
         Self::new("ambiguous_name", 0, message)
     }
 
+    pub(crate) fn taken_for_empty_table(name: &str, table: &str) -> Self {
+        let message = format!(
+            "{name} was taken for a column of {table}, which has no rows, but rows of another table have such a field: write the name of its table before it"
+        );
+        Self::new("ambiguous_name", 0, message)
+    }
+
     pub(crate) fn table_or_field(path: &str, is_field: bool) -> Self {
         let taken = if is_field { "a field" } else { "the table" };
         Self::new(

@@ -125,20 +125,21 @@ impl Program {
         self.0.iter().map(weight).sum()
     }
 
+    /// Checks that the operations can take a value.
+    pub(crate) fn validate_value(value: &Value) -> Result<()> {
+        let Value::Number(number) = value else { return Ok(()) };
+        let kept = number.clone().in_range();
+        require(kept.is_some_and(|kept| kept.small() == number.small()), "a number is out of range")
+    }
+
     /// Checks that it can be evaluated over so many columns.
     pub fn validate(&self, columns: usize) -> Result<()> {
         let mut depths: Vec<usize> = Vec::with_capacity(self.0.len());
         for expr in &self.0 {
             let mut depth = 0;
             match expr {
-                Expr::Constant(Value::Number(number)) => {
-                    let kept = number.clone().in_range();
-                    require(
-                        kept.is_some_and(|kept| kept.small() == number.small()),
-                        "a number is out of range",
-                    )?;
-                }
-                Expr::Constant(_) | Expr::Joined { .. } | Expr::Zones(_) | Expr::External(_) => {}
+                Expr::Constant(value) => Self::validate_value(value)?,
+                Expr::Joined { .. } | Expr::Zones(_) | Expr::External(_) => {}
                 Expr::Column(column) | Expr::Spelling(column) | Expr::Key { column, .. } => {
                     require(*column < columns, "an unknown column")?
                 }

@@ -45,6 +45,18 @@ fn converted(value: &Value) -> Option<Value> {
     number.map(Value::Number).or_else(|| Some(Value::Time(value.to_time()?.instant())))
 }
 
+/// A word on the right passes for a constant that means what it says, but either side of a join can come to be there.
+fn doubted(op: Op, mut sides: [Value; 2]) -> Option<(Topic, Value)> {
+    if let [Value::Number(_) | Value::Time(_), Value::Text(_)] = sides {
+        sides.reverse();
+        return doubt(op, &sides).map(|(topic, of)| match topic {
+            Topic::UnequalWord(need) => (Topic::Mismatch(need), of.clone()),
+            _ => (topic, of.clone()),
+        });
+    }
+    doubt(op, &sides).map(|(topic, of)| (topic, of.clone()))
+}
+
 impl Classes {
     pub fn of(column: &Dictionary) -> Self {
         let (entries, mut this) = (column.entries(), Self::default());
@@ -127,8 +139,7 @@ impl Classes {
             };
             let sides = |own: &Value| [value.clone(), own.clone()];
             let Some(class) = class else {
-                let doubted = |own| doubt(op, &sides(own)).map(|(topic, of)| (topic, of.clone()));
-                return (NO_CLASS, self.witness.as_ref().and_then(doubted));
+                return (NO_CLASS, self.witness.as_ref().and_then(|own| doubted(op, sides(own))));
             };
             let equals = |own: &Value| own == value || op.apply(&sides(own)) == Value::Bool(true);
             is_uncertain |= !self.sole[class as usize].as_ref().is_some_and(equals);

@@ -4,6 +4,7 @@ use super::index::Index;
 use crate::error::{Result, require};
 use crate::expr::{Comparison, Dictionary, Expr, ExprId, NO_ROW, Program};
 use crate::remarks::Remarks;
+use crate::sink::MEMORY_MAX;
 use crate::value::Value;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, OnceLock};
@@ -90,6 +91,19 @@ impl Join {
                 && self.on.iter().chain(&self.filter).all(|id| *id < program.0.len()),
             "an unusable join",
         )
+    }
+
+    /// Checks the valid joins of another process, before anything takes time for each entry of each key.
+    pub(crate) fn check_received(all: &[Self], program: &Program) -> Result<()> {
+        // Each has an expression of its own, by which it counts for the weight of the plan.
+        let parts: usize = all.iter().map(|join| join.keys.len() + join.columns.len()).sum();
+        let indexed = all.iter().flat_map(Self::key_columns).map(|own| size_of_val(own.entries()));
+        require(
+            parts <= program.0.len() && indexed.sum::<usize>() <= MEMORY_MAX,
+            "its joins are too large",
+        )?;
+        let columns = all.iter().flat_map(|join| &join.columns);
+        columns.flat_map(Dictionary::entries).try_for_each(Program::validate_value)
     }
 }
 

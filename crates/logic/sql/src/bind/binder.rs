@@ -19,7 +19,7 @@ pub(crate) struct Binder<'a> {
     pub lowering: Lowering,
     pub(super) tables: &'a [Keys],
     stages: Vec<Stage>,
-    /// The queries that have become stages, so that each runs once.
+    /// The queries that have become stages, so that each runs once. A union is known by its first part.
     pub(super) known: HashMap<*const Select<'a>, (StageId, Bound)>,
     pub(super) depth: usize,
     expanded: usize,
@@ -33,6 +33,9 @@ pub(super) struct Bound {
     /// See [`Relation`](crate::lower::Relation) for these.
     pub stars: Vec<SourceId>,
     pub is_blank: bool,
+    pub is_sampled: bool,
+    /// The outputs that name a column. They can be constants of a merged subquery.
+    pub of_columns: Vec<NodeId>,
 }
 
 impl<'a> Binder<'a> {

@@ -55,6 +55,7 @@ impl Bound {
                     let before = lowering.names.expanded;
                     lowering.names.mentioned.clear();
                     let id = lowering.labelled(expr)?;
+                    self.of_columns.extend((!lowering.names.mentioned.is_empty()).then_some(id));
                     let name = match (alias, expr) {
                         (Some(name), _) | (None, Expr::Identifier(name)) => name.value.clone(),
                         (None, Expr::CompoundIdentifier(path)) if !keeps_paths => {
@@ -106,11 +107,13 @@ impl Bound {
             for (name, id) in lowering.star(&relation) {
                 if table.is_some() || !relation.shared.iter().any(|own| is_called(own, &name)) {
                     self.block.outputs.push(lowering.label(id, &name));
+                    self.of_columns.push(id);
                     self.names.push(name);
                 }
             }
             self.is_blank |= relation.is_blank
                 || relation.table.is_some_and(|table| lowering.sample(table).rows() == 0);
+            self.is_sampled |= relation.is_sampled;
             self.stars.extend(&relation.stars);
         }
         Ok(())
@@ -141,7 +144,7 @@ impl Bound {
                 !matches!(term, Term::All)
                     || !(lowering.graph.has_aggregate(*id)
                         || lowering.graph.has_window(*id)
-                        || lowering.graph.constant(*id).is_some())
+                        || (lowering.graph.sources(*id) == 0 && !self.of_columns.contains(id)))
             };
             keys.extend(ids.into_iter().filter(is_key));
         }

@@ -6,6 +6,7 @@ use crate::error::{Result, excerpt, refuse};
 use crate::lower::Relation;
 use crate::stages::{Block, Scan, Source};
 use crate::syntax::{FromItem, Select, Table, conjuncts};
+use crate::warning::counted;
 use sqlparser::ast::Expr;
 use std::rc::Rc;
 
@@ -59,14 +60,16 @@ impl<'a> Binder<'a> {
         let name = item.name.map(|name| name.value.clone());
         let shown = excerpt(name.as_deref().unwrap_or("a subquery"));
         let shared = item.using.iter().map(|name| (*name).clone()).collect();
-        let mut relation = Relation { name, shared, ..Relation::default() };
-        let Bound { block, mut names, stars, is_blank } = match &item.table {
+        let mut relation =
+            Relation { name, shared, is_optional: item.is_left, ..Relation::default() };
+        let Bound { block, mut names, stars, is_blank, is_sampled, .. } = match &item.table {
             Table::Stored(table) => {
                 let keys = self.tables[*table].clone();
                 let scan = Scan { authorized: keys.span.clone(), keys, ..Scan::default() };
                 let source = self.source(Source::Table(scan.into()))?;
                 (relation.table, relation.stars) = (Some(source), vec![source]);
                 relation.name_can_be_field = !item.has_alias;
+                relation.is_sampled = true;
                 return Ok((Block::of(source, Vec::new()), relation));
             }
             Table::Query(select) => self.derived(select, &shown, item.is_left)?,
@@ -91,8 +94,8 @@ impl<'a> Binder<'a> {
         };
         if item.columns.len() > names.len() {
             return refuse(format!(
-                "{shown} has {} columns, but gets {} names: give it fewer",
-                names.len(),
+                "{shown} has {}, but gets {} names: give it fewer",
+                counted(names.len() as u64, "column"),
                 item.columns.len()
             ));
         }
@@ -102,7 +105,7 @@ impl<'a> Binder<'a> {
             relation.table = block.inputs.iter().map(|input| input.source).find(|own| own == table);
         }
         relation.columns = names.into_iter().zip(block.outputs.iter().copied()).collect();
-        Ok((block, Relation { stars, is_blank, ..relation }))
+        Ok((block, Relation { stars, is_blank, is_sampled, ..relation }))
     }
 
     fn derived(&mut self, select: &Rc<Select<'a>>, name: &str, is_left: bool) -> Result<Bound> {

@@ -11,18 +11,22 @@ use std::rc::Rc;
 
 impl<'a> Binder<'a> {
     pub(super) fn union_all(&mut self, branches: &[Rc<Select<'a>>]) -> Result<Bound> {
+        let first = Rc::as_ptr(&branches[0]);
+        if let Some((stage, bound)) = self.known.get(&first).cloned() {
+            return self.result_of(stage, bound);
+        }
         let mut all: Vec<Bound> =
             branches.iter().map(|one| self.select(one)).collect::<Result<_>>()?;
         // The `*` of a table without rows fits any columns.
         let has_no_rows =
             |one: &Bound| one.is_blank && !one.stars.is_empty() && one.block.inputs.len() == 1;
         let names = all.iter().find(|one| !has_no_rows(one)).unwrap_or(&all[0]).names.clone();
-        let has_star = all.iter().any(|one| !one.stars.is_empty());
+        let is_sampled = all.iter().any(|one| one.is_sampled);
         let is_blank = all.iter().all(|one| one.is_blank);
         for one in &mut all {
             if has_no_rows(one) {
                 one.block.outputs = vec![self.lowering.graph.literal(Value::Null); names.len()];
-            } else if has_star && one.names != names {
+            } else if is_sampled && one.names != names {
                 return refuse(
                     "UNION pairs columns by their position, and * gives its parts different ones: name the columns",
                 );
@@ -35,12 +39,15 @@ impl<'a> Binder<'a> {
             }
         }
         if all.iter().all(|one| self.scans_one_table(&one.block)) {
-            return Ok(Bound { names, is_blank, ..self.union_of_tables(all)? });
+            return Ok(Bound { names, is_blank, is_sampled, ..self.union_of_tables(all)? });
         }
         let stages = all.iter().map(|one| self.stage_of("a part of a UNION", one)).collect();
         let stage = self.stage("a UNION", Work::UnionAll(stages));
         let outputs = Vec::from_iter(all.iter().map(|one| &one.block.outputs[..]));
-        Ok(Bound { block: self.rows_of(stage, &outputs)?, names, stars: Vec::new(), is_blank })
+        let block = self.rows_of(stage, &outputs)?;
+        let bound = Bound { block, names, is_blank, is_sampled, ..Bound::default() };
+        self.known.insert(first, (stage, bound.clone()));
+        Ok(bound)
     }
 
     pub(super) fn scans_one_table(&self, block: &Block) -> bool {

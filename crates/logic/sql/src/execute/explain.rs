@@ -107,7 +107,8 @@ fn of_block(stages: &Stages, block: &Block) -> Vec<(&'static str, String)> {
             if keys.is_empty() { "of all rows".to_owned() } else { format!("by {}", list(keys)) },
         )
     }));
-    lines.push(("having", list(block.having.as_slice())));
+    // Without `FROM` it is a constant, whose label can come from anywhere.
+    lines.push(("having", list(block.having.filter(|_| !block.inputs.is_empty()).as_slice())));
     lines.push(("distinct on", list(&block.distinct_on)));
     lines.push(("order", list(&Vec::from_iter(block.order.iter().map(|(id, _)| *id)))));
     lines.extend(block.limit.map(|limit| ("limit", limit.to_string())));

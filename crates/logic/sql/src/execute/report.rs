@@ -62,6 +62,7 @@ impl Run {
     /// The other warnings. Some can be there twice.
     pub fn warnings(&self, samples: &Samples) -> Vec<Warning> {
         let mut warnings = Vec::from_iter(self.older.as_ref().map(|_| Warning::older_node()));
+        let mut samples = Vec::from_iter(self.passes().map(|(pass, _)| sample_of(pass, samples)));
         for (pass, passed) in self.passes() {
             // The index of an older node reports all fields as seen.
             let hidden = pass
@@ -69,8 +70,9 @@ impl Run {
                 .iter()
                 .filter(|(at, _)| self.older.is_none() && passed.seen.contains(at));
             warnings.extend(hidden.take(SQL_WARNINGS_MAX / 8).map(|(_, warning)| warning.clone()));
-            warnings
-                .extend(self.reviewed().flat_map(|part| part.warnings(&sample_of(pass, samples))));
+            warnings.extend(self.reviewed().flat_map(|part| part.warnings(&samples)));
+            // A remark does not say which table of a union it is about, so each gets its turn.
+            samples.rotate_left(1);
         }
         warnings
     }

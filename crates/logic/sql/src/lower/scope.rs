@@ -5,6 +5,7 @@ use crate::error::{Result, excerpt, refuse};
 use crate::graph::{Node, NodeId, SourceId};
 use crate::sample::Sample;
 use crate::stages::{Scan, Source};
+use crate::warning::Warning;
 use isotherm_plan::batch::{Field, Records, Step};
 use isotherm_plan::similar;
 use isotherm_plan::value::Value;
@@ -111,13 +112,22 @@ impl Lowering {
         let empty = own.iter().find(|one| {
             one.is_blank || one.table.is_some_and(|table| self.sample(table).rows() == 0)
         });
-        if names_outer || (empty.is_none() && outer.iter().any(|one| self.has(one, &steps[0]))) {
+        // Whatever the name means, an inner join with an empty table has no rows.
+        let can_have_rows = empty.is_none_or(|one| one.is_optional);
+        if names_outer || (can_have_rows && outer.iter().any(|one| self.has(one, &steps[0]))) {
             return refuse(format!(
-                "{written} belongs to a table outside of its subquery, and a correlated subquery is not supported: group the subquery by the columns that it compares and join it, or write IN or a window"
+                "{written} belongs to a table outside of its subquery, and a correlated subquery is not supported: group the subquery by the columns that it compares and join it, or write IN or a window; if a table of the subquery is meant, write its name before the column"
             ));
         }
         match (empty, &own[..]) {
-            (Some(only), _) | (None, [only]) => Ok(only.clone()),
+            (_, [only]) => Ok(only.clone()),
+            (Some(empty), _) => {
+                for table in own.iter().filter_map(|one| one.table) {
+                    let warning = Warning::taken_for_empty_table(&written, &empty.shown());
+                    self.scan(table).hidden.entry(field(&steps[..1])).or_insert(warning);
+                }
+                Ok(empty.clone())
+            }
             (None, []) => refuse(format!(
                 "the column {written} needs a table: add FROM, or write text in single quotes"
             )),
@@ -142,6 +152,17 @@ impl Lowering {
         columns.into_iter().map(|(name, own)| (name, self.graph.add(node(own)))).collect()
     }
 
+    /// Whether all columns with this name only pass on the fields of its table that they are named after.
+    fn are_own_fields(&self, relation: &Relation, wanted: &Step) -> bool {
+        let mut named = relation.columns.iter().filter(|(name, _)| is_named(wanted, name));
+        relation.table.is_some_and(|table| {
+            named.all(|(name, id)| {
+                *self.graph.node(*id)
+                    == Node::Field(table, field(&[Step::Exact(name.clone().into())]))
+            })
+        })
+    }
+
     /// The node of a path within a table.
     pub(super) fn read(
         &mut self,
@@ -149,11 +170,18 @@ impl Lowering {
         steps: &[Step],
         written: &dyn Display,
     ) -> Result<NodeId> {
-        let (named, rest) = (relation.columns_named(&steps[0]), &steps[1..]);
+        let (mut named, rest) = (relation.columns_named(&steps[0]), &steps[1..]);
+        // `*` has a column for each letter case of a field, and a name without quotes means them all.
+        if !is_built_in(&steps[0]) && self.are_own_fields(relation, &steps[0]) {
+            named.clear();
+        } else if relation.is_sampled && relation.table.is_none() {
+            let all = relation.columns.iter().filter(|(name, _)| is_named(&steps[0], name));
+            named = all.map(|(_, id)| *id).collect();
+        }
         let node = match (named.first(), relation.table) {
             (Some(id), _) if named.iter().any(|other| other != id) => {
                 return refuse(format!(
-                    "{} has several columns for {}: rename them with AS",
+                    "{} has several columns for {}: rename them with AS, or use double quotes if their letter case differs",
                     relation.shown(),
                     excerpt(written)
                 ));

@@ -58,6 +58,10 @@ pub(crate) struct Relation {
     pub stars: Vec<SourceId>,
     /// It has the `*` of a table without rows, so any other name is null.
     pub is_blank: bool,
+    /// A sample has decided the order of its columns.
+    pub is_sampled: bool,
+    /// It is the right side of a left join.
+    pub is_optional: bool,
     /// The columns of `USING`, which without its name mean those of an earlier table.
     pub shared: Vec<Ident>,
 }

@@ -49,6 +49,15 @@ impl<'a> Syntax<'a> {
         }
         let names = Vec::from_iter(items.iter().filter_map(|item| item.name));
         for (at, name) in names.iter().enumerate() {
+            // The parser takes the word for an alias, and the join would keep all partners.
+            if items.len() > 1
+                && name.quote_style.is_none()
+                && name.value.eq_ignore_ascii_case("any")
+            {
+                return refuse(
+                    "ANY JOIN is not supported: group the table by its key in a subquery, and join that",
+                );
+            }
             if names[..at].iter().any(|other| other.value.eq_ignore_ascii_case(&name.value)) {
                 return refuse(format!(
                     "FROM has two tables called {}: give each its own name with AS",

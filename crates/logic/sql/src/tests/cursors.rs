@@ -103,3 +103,37 @@ fn full_chunk_answers_heavy_expressions_as_its_rows_do() {
     cursor.accept(&span, totals.finish(), Allowance::default()).unwrap();
     assert_eq!(result(&mut cursor), table.run(&sql, Context::default(), WHOLE).unwrap());
 }
+
+fn begun(sql: &str) -> Cursor {
+    let mut cursor = cursor_of(sql);
+    cursor.begin(Allowance::default()).unwrap();
+    cursor
+}
+
+#[test]
+fn older_nodes_answer_stages_that_need_nothing_new_of_them() {
+    for (sql, expected) in [
+        ("SELECT count(*) FROM t WHERE n > (SELECT avg(n) FROM t)", "3"),
+        ("SELECT sum(n) FROM t WHERE n IN (SELECT n + 2 FROM t)", "14"),
+        (
+            "WITH g AS (SELECT fee, count(*) c FROM t GROUP BY 1) SELECT count(*) FROM g JOIN g h USING (c)",
+            "17",
+        ),
+    ] {
+        let mut cursor = begun(sql);
+        while cursor.next_read().is_some() {
+            assert!(cursor.fall_back(), "{sql}");
+            assert_eq!(read(&mut cursor, &fees(), usize::MAX), 1, "{sql}");
+        }
+        assert_eq!(result(&mut cursor), format!("{expected}|older_node"), "{sql}");
+    }
+}
+
+/// The first format would drop the join, or read all tables with the expressions of the first.
+#[test]
+fn joins_and_unions_at_the_leaders_have_no_plan_for_older_nodes() {
+    for from in ["t, generate_series(1, 2)", "(SELECT n FROM t UNION ALL SELECT -n FROM t)"] {
+        let mut cursor = begun(&format!("SELECT sum(n) FROM {from}"));
+        assert!(cursor.next_read().is_some() && !cursor.fall_back(), "{from}");
+    }
+}

@@ -2,11 +2,13 @@
 
 mod cases;
 mod cursors;
+mod join_keys;
 mod names;
 mod nesting;
 mod patterns;
 mod refusals;
 mod results;
 mod show_tables;
+mod sizes;
 pub(crate) mod table;
 mod windows;

@@ -19,7 +19,7 @@ struct Grammar {
     leaf: &'static str,
 }
 
-const GRAMMARS: [Grammar; 5] = [
+const GRAMMARS: [Grammar; 6] = [
     Grammar {
         places: &["SELECT # FROM t", "SELECT 1 FROM t WHERE #", "SELECT 1 FROM t ORDER BY (1,#)"],
         forms: &[
@@ -88,6 +88,25 @@ const GRAMMARS: [Grammar; 5] = [
         places: &["SELECT 1 FROM t MATCH_RECOGNIZE(PATTERN(#) DEFINE a AS 1)"],
         forms: &["(#)", "a|#", "#*"],
         leaf: "a",
+    },
+    Grammar {
+        places: &["#"],
+        forms: &[
+            "(#)",
+            "SELECT(#)",
+            "SELECT EXISTS(#)",
+            "SELECT 1 IN(#)",
+            "VALUES((#))",
+            "SELECT*FROM(#)",
+            "SELECT*FROM(#)LIMIT 1",
+            "SELECT 1 FROM t LEFT JOIN(#)ON FALSE",
+            "SELECT*FROM generate_series(1,(#))",
+            "WITH u AS(#)SELECT*FROM u",
+            "SELECT 1 UNION(#)",
+            "# UNION ALL SELECT 1",
+            "# UNION SELECT 1 UNION ALL SELECT 1",
+        ],
+        leaf: "SELECT max(qty) FROM t",
     },
 ];
 
@@ -229,5 +248,23 @@ fn deepest_plan_that_a_node_accepts_is_evaluated() {
             }
         };
         assert!(matches!(refusal, PlanError::Limit(why) if why.contains("too deeply")));
+    });
+}
+
+#[test]
+fn longest_chains_of_joins_and_of_with_fit_the_stack() {
+    on_node_stack(|| {
+        let joins = String::from_iter((0..126).map(|n| format!(" LEFT JOIN u u{n} USING (qty)")));
+        let sql = format!("WITH u AS (SELECT 2 qty) SELECT count(u125.qty) FROM t{joins}");
+        assert_eq!(Table::orders().run(&sql, Context::default(), WHOLE).as_deref(), Ok("1"));
+        // Merged queries nest their expressions far deeper than one can be written.
+        for (count, casts) in [(25, 60), (DEPTH_MAX - 2, 20), (300, 0)] {
+            let cast = repeated("#::INT", "x", casts);
+            let with = (0..count).map(|n| format!(",q{} AS (SELECT {cast} x FROM q{n})", n + 1));
+            let with = String::from_iter(with);
+            check(&format!(
+                "WITH q0 AS (SELECT qty x FROM t){with} SELECT x, (SELECT 1) FROM q{count}"
+            ));
+        }
     });
 }

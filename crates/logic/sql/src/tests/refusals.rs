@@ -22,7 +22,7 @@ fn length_depth_and_digits_are_limited() {
         (nested("a.", "", 1000), "128 steps"),
         (nested("1e999999999+", "", 1), "digits"),
         (format!("SELECT (1, {}1)", "1+".repeat(2000)), "not supported"),
-        (format!("SELECT 1{}", " UNION SELECT 1 UNION ALL SELECT 1".repeat(500)), "too deeply"),
+        (format!("SELECT 1{}", " EXCEPT SELECT 1".repeat(1000)), "EXCEPT is not supported"),
     ] {
         check(&Table::orders(), &sql, expected);
     }

@@ -108,16 +108,21 @@ impl Table {
         }
     }
 
-    pub fn answer(
+    pub fn answer(&self, sql: &str, context: Context, division: Division) -> Result<Answer> {
+        self.answer_within(sql, context, division, Allowance::default())
+    }
+
+    pub fn answer_within(
         &self,
         sql: &str,
         context: Context,
         (part_rows, batch_rows, message_bytes): Division,
+        allowance: Allowance<'_>,
     ) -> Result<Answer> {
         let statement = Statement::parse(sql, context)?;
         let (mode, mut cursor) = (statement.mode(), self.plan(&statement)?);
         if mode != Mode::Explain {
-            cursor.begin(Allowance::default())?;
+            cursor.begin(allowance)?;
         }
         while mode != Mode::Explain
             && let Some((plan, span)) = cursor.next_read()
@@ -134,7 +139,7 @@ impl Table {
                     )?;
                 }
             }
-            cursor.accept(&span.cloned().unwrap_or_default(), merged, Allowance::default())?;
+            cursor.accept(&span.cloned().unwrap_or_default(), merged, allowance)?;
         }
         let (mut columns, mut rows) = (cursor.columns().len(), Vec::new());
         while cursor.has_rows() {

@@ -1,0 +1,144 @@
+//! Stages and joins at the limits of their sizes.
+
+#![allow(clippy::unwrap_used)]
+
+use super::table::{Table, WHOLE};
+use crate::{Allowance, Context, Statement};
+use isotherm_plan::Plan;
+use isotherm_plan::expr::{Comparison, Dictionary, Expr, Op};
+use isotherm_plan::join::{Join, JoinKey, JoinKind};
+use isotherm_plan::value::{Exact, Value};
+use std::cell::Cell;
+
+/// The result or the error.
+fn ask(table: &Table, sql: &str) -> String {
+    table.run(sql, Context::default(), WHOLE).unwrap_or_else(|error| error.0)
+}
+
+#[track_caller]
+fn assert_says(table: &Table, sql: &str, part: &str) {
+    let found = ask(table, sql);
+    assert!(found.contains(part), "{sql:.200}: {found:.500}");
+}
+
+fn listed(count: usize, separator: &str, each: impl Fn(usize) -> String) -> String {
+    Vec::from_iter((0..count).map(each)).join(separator)
+}
+
+#[test]
+fn coordinator_joins_what_the_leaders_cannot_be_sent() {
+    // A dozen of these values exceed a plan.
+    let table = Table::of((0..12).map(|n| format!("{n}{}", "x".repeat(100_000))));
+    for (from, count, place) in [
+        ("t, generate_series(1, 1000)", "12000", "leaders"),
+        ("t, generate_series(1, 1001)", "12012", "coordinator"),
+        ("t, generate_series(1, 40) a, generate_series(1, 40) b", "19200", "coordinator"),
+        ("t JOIN (SELECT _value v FROM t LIMIT 9) ON _value = v", "9", "leaders"),
+        ("t JOIN (SELECT _value v FROM t LIMIT 11) ON _value = v", "11", "coordinator"),
+        ("t WHERE _value IN (SELECT _value FROM t LIMIT 11)", "11", "coordinator"),
+    ] {
+        let sql = format!("SELECT count(*) FROM {from}");
+        assert_eq!(ask(&table, &sql), count, "{sql}");
+        let lines = ask(&table, &format!("EXPLAIN ANALYZE {sql}"));
+        assert!(lines.rsplit('|').next().unwrap().contains(place), "{lines}");
+    }
+}
+
+#[test]
+fn large_table_is_joined_only_at_its_leaders() {
+    let table = Table::of(vec!["1"; 200_001]);
+    for (from, part) in [
+        ("t a, t b", r#"both "t/" and "t/" have more than 200000 rows"#),
+        ("t, generate_series(1, 1001)", "up to 1001 of generate_series (1001 rows)"),
+        ("t a, t b WHERE a._key = 't/7'", "200001"),
+    ] {
+        assert_says(&table, &format!("SELECT count(*) FROM {from}"), part);
+    }
+}
+
+#[test]
+fn rows_and_pairs_on_the_coordinator_are_bounded() {
+    let table = Table::of(["x".repeat(1_000_000)]);
+    let pairs = "SELECT count(*) FROM generate_series(1, 10001) a, generate_series(1, 10000) b";
+    assert_says(&table, pairs, "each of the 10001 rows");
+    let copies = listed(70, " UNION ALL ", |_| "SELECT v FROM one".to_owned());
+    let sql =
+        format!("WITH one AS (SELECT _value v FROM t LIMIT 1) SELECT count(v) FROM ({copies})");
+    assert_says(&table, &sql, "more memory than a query may");
+}
+
+#[test]
+fn join_on_the_coordinator_ends_when_it_is_cancelled() {
+    let sql = "SELECT count(*) FROM generate_series(1, 99) a, generate_series(1, 99) b, generate_series(1, 99) c";
+    let statement = Statement::parse(sql, Context::default()).unwrap();
+    let (mut cursor, asked) = (Table::default().plan(&statement).unwrap(), Cell::new(0));
+    let admits = |_| asked.replace(asked.get() + 1) < 1000;
+    let error = cursor.begin(Allowance { admits: &admits, ..Allowance::default() }).unwrap_err();
+    assert!(error.0.contains("cancelled"), "{error}");
+    assert_eq!(asked.get(), 1001);
+}
+
+#[test]
+fn with_cannot_double_a_statement_without_end() {
+    for (next, part) in [
+        ("SELECT x + x AS x FROM #", "too long"),
+        ("SELECT a.x FROM # a, # b", "more than 128 tables"),
+        ("SELECT a.x FROM # a, # b UNION ALL SELECT a.x FROM # a, # b", "100 million pairs"),
+        // A stage runs once, however often it is read.
+        ("SELECT sum(a.x + b.x) AS x FROM # a, # b", "1073741824"),
+        ("SELECT (SELECT x FROM #) + (SELECT max(x) FROM #) AS x FROM t", "1073741824"),
+    ] {
+        let with = |n| format!("q{} AS ({})", n + 1, next.replace('#', &format!("q{n}")));
+        let with = listed(30, ", ", with);
+        let sql = format!("WITH q0 AS (SELECT _value x FROM t), {with} SELECT x FROM q30");
+        assert_says(&Table::of(["1"]), &sql, part);
+    }
+}
+
+#[test]
+fn too_many_tables_and_columns_are_named() {
+    let table = Table::of([format!("{{{}}}", listed(600, ",", |n| format!(r#""f{n}":1"#)))]);
+    let tables =
+        |count| format!("SELECT count(*) FROM {}", listed(count, ",", |n| format!("t t{n}")));
+    assert_eq!(ask(&table, &tables(64)), "1");
+    assert_says(&table, &tables(65), "more than 64 tables");
+    assert_says(&table, "SELECT * FROM t a, t b", "more than 1024 columns");
+    // A field is fetched once as a value, and once as it is spelled.
+    let texts = listed(500, ",", |n| format!(r#""f{n}"::TEXT"#));
+    let sql = format!("SELECT b.*, coalesce({texts}) FROM t b, generate_series(1, 1001) LIMIT 1");
+    assert_says(&table, &sql, "too many columns");
+}
+
+/// What a node makes of a plan that joins a table of one value, with so many keys and columns.
+fn received(value: Value, keys: usize, columns: usize) -> isotherm_plan::Result<Plan> {
+    let statement = Statement::parse("SELECT sum(x) FROM t", Context::default()).unwrap();
+    let mut plan = Table::default().plan(&statement).unwrap().next_read().unwrap().0.clone();
+    let sides = vec![0, plan.program.push(Expr::Joined { join: 0, column: 0 })];
+    let equality = plan.program.push(Expr::Call(Op::Compare(Comparison::Equal), sides));
+    let (key, column) = (JoinKey { equality, column: 0 }, Dictionary::of([value].iter()));
+    plan.joins.push(Join::new(JoinKind::Inner, vec![key; keys], vec![column; columns], 1));
+    Plan::decode(&plan.encode().unwrap())
+}
+
+#[test]
+fn node_refuses_a_joined_number_that_is_out_of_range() {
+    assert!(received(Value::Number(Exact::new(1, 50)), 1, 1).is_ok());
+    assert!(received(Value::Number(Exact::of_big(1.into(), 1500)), 1, 1).is_err());
+}
+
+#[test]
+fn node_refuses_a_join_that_outweighs_its_program() {
+    assert!(received(1.into(), 1, 1).is_ok());
+    assert!(received(1.into(), 1000, 1).is_err());
+    assert!(received(1.into(), 1, 1000).is_err());
+}
+
+#[test]
+fn field_after_the_sample_is_not_silently_taken_for_one_of_an_empty_table() {
+    // The key `t/999` is the last.
+    let table = Table::of((0..1001).map(|n| if n == 999 { r#"{"late":1}"# } else { "{}" }));
+    let sql = |name| format!("SELECT sum({name}) FROM t LEFT JOIN u ON u._key = 'u/1'");
+    assert_eq!(ask(&table, &sql("late")), "NULL|ambiguous_name 0");
+    assert_eq!(ask(&table, &sql("t.late")), "1");
+    assert_eq!(ask(&table, &sql("other")), "NULL");
+}
