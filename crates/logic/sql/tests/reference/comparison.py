@@ -55,6 +55,8 @@ def is_equal(actual: Value, expected: object, column: Term) -> bool:
     if column.tolerance and isinstance(expected, float) and isinstance(actual, Decimal):
         return math.isclose(actual, expected, rel_tol=column.tolerance)
     expected = as_printed(expected, column.kind)
+    if column.is_local and isinstance(expected, str):
+        expected = expected.removesuffix("Z")
     return type(actual) is type(expected) and actual == expected
 
 

@@ -48,6 +48,14 @@ class Expressions(ABC):
     def leaf(self, kind: Kind) -> Term:
         """What expressions of this scope are made of."""
 
+    def stored(self, kind: Kind) -> Term:
+        """A leaf without a cast."""
+        return self.leaf(kind)
+
+    def value(self, kind: Kind, depth: int) -> Term:
+        """For outputs, groups and orders."""
+        return self.of(kind, depth)
+
     def chance(self, share: float) -> bool:
         return self.random.random() < share
 

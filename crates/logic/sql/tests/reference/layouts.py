@@ -11,10 +11,21 @@ from harness import resp
 from harness.cluster import Cluster
 from harness.process import require, wait_until
 from local import spread_leaders
-from tables import DENSE, INDEXES, LARGE, ORDERS, TABLES, Cell
+from tables import (
+    CUSTOMERS,
+    DENSE,
+    INDEXES,
+    JOINED,
+    LARGE,
+    ORDERS,
+    TABLES,
+    USAGE,
+    VISITS,
+    Cell,
+)
 from terms import listed
 
-CACHED = [LARGE, *EVENT_TABLES]
+CACHED = [LARGE, USAGE, *EVENT_TABLES]
 
 
 def spelling(cell: Cell, random: Random) -> str:
@@ -69,7 +80,7 @@ def store_hashes(cluster: Cluster, hashes: Mapping[str, Mapping[str, str]]) -> N
 
 def in_one_range(cluster: Cluster) -> None:
     random, values = Random(0), dict[str, str]()
-    for table in TABLES:
+    for table in [*TABLES, *JOINED]:
         # The nearest keys that are not part of the table.
         values |= {table.name + end: '{"qty":1,"price":1}' for end in ["", ".", "0"]}
         match table.form:
@@ -89,7 +100,8 @@ def in_one_range(cluster: Cluster) -> None:
 def with_columns(cluster: Cluster) -> None:
     """Caches every field, so that a query that is repeated alone reads columns too."""
     fields = {table.name: list(TYPES) for table in EVENT_TABLES}
-    fields[LARGE.name] = [f'"{column.name}"' if " " in column.name else column.name for column in LARGE.columns]
+    for one in (LARGE, USAGE):
+        fields[one.name] = [f'"{column.name}"' if " " in column.name else column.name for column in one.columns]
     for table, names in fields.items():
         counts = listed(*(f"count({name})" for name in names))
         cluster.run("sql", f'SELECT {counts} FROM "{table}"')
@@ -99,6 +111,7 @@ def in_many_ranges(cluster: Cluster) -> None:
     """Among them are an empty range, one with a single row, and those that two tables share."""
     bounds = [table.keys[len(table.keys) * share // 100] for table in TABLES for share in (10, 60)]
     bounds += [EVENTS.keys[1500], EVENTS.keys[3000], DAMAGED.keys[500], EVENT_HASHES.keys[40]]
+    bounds += [USAGE.keys[50], VISITS.keys[40], CUSTOMERS.keys[8]]
     for key in [*bounds, DENSE.keys[1], ORDERS.keys[150], ORDERS.keys[150] + "!", ORDERS.keys[151], "large/京/"]:
         cluster.run("range", "split", key)
     spread_leaders(cluster, [DENSE.keys[-1], LARGE.keys[-1], ORDERS.keys[-1]])

@@ -27,6 +27,7 @@ class Query:
     isotherm: str
     duckdb: str
     columns: list[Term]
+    # The largest that it reads.
     table: Table | Events
     # No limit ends its scan early, so only an index lets it read fewer rows.
     reads_all: bool

@@ -72,7 +72,7 @@ class Rows(Expressions):
         return super().cast_argument(depth)
 
     def value(self, kind: Kind, depth: int) -> Term:
-        """For outputs, groups and orders. The text of a date prints and sorts like the date."""
+        """The text of a date prints and sorts like the date."""
         return self.stored(kind) if kind is Kind.DATE and depth <= 0 else self.of(kind, depth)
 
     def position(self) -> str:
@@ -115,7 +115,7 @@ class Rows(Expressions):
 
 
 class Groups(Expressions):
-    def __init__(self, rows: Rows, keys: list[Term]) -> None:
+    def __init__(self, rows: Expressions, keys: list[Term]) -> None:
         super().__init__(rows.random)
         # A date among the keys may be text.
         self.rows, self.keys = rows, [key for key in keys if key.kind is not Kind.DATE]

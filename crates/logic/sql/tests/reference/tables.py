@@ -16,6 +16,15 @@ SYLLABLES = ["a", "b", "ab", "Z", "é", "É", "e\u0301", "Σ", "ς", "İ", "я",
 # Text that resembles another type, and must stay text.
 LOOKALIKES = ["007", "null", "true", "2024-02-29", "2023-02-29", " "]
 EDGE_DAYS = ["2024-02-29", "2024-01-31", "2023-12-31", "2024-12-30", "2021-01-03", "1969-12-31", "1900-03-01"]
+# Two changes of each zone's offset, in UTC. Lord Howe moves by half an hour, Santiago at midnight, and Apia lost a day.
+CHANGES = {
+    "Europe/Zurich": ["2024-03-31 01:00", "2024-10-27 01:00"],
+    "America/New_York": ["2024-03-10 07:00", "2024-11-03 06:00"],
+    "Australia/Lord_Howe": ["2024-04-06 15:00", "2024-10-05 15:30"],
+    "America/Santiago": ["2024-04-07 03:00", "2024-09-08 04:00"],
+    "Pacific/Apia": ["2011-12-30 10:00", "2012-03-31 14:00"],
+}
+ZONES = [*CHANGES, "Asia/Kathmandu", "UTC"]
 FOLDERS = ["a", "ab", "b", "b_c", "é", "京"]
 
 
@@ -51,6 +60,15 @@ def instant(random: Random) -> datetime:
     seconds = random.randrange(86_400) * 10**6
     micros = random.choice([0, 86_400 * 10**6 - 1, seconds, seconds + 500_000, seconds + random.randrange(10**6)])
     return datetime.combine(day(random), datetime.min.time(), UTC) + timedelta(microseconds=micros)
+
+
+def change(random: Random) -> datetime:
+    return datetime.fromisoformat(random.choice(random.choice(list(CHANGES.values())))).replace(tzinfo=UTC)
+
+
+def near_change(random: Random) -> datetime:
+    minutes = random.choice([0, 30 * random.randint(-4, 4), random.randint(-150, 150), random.randint(-1800, 1800)])
+    return change(random) + timedelta(minutes=minutes, microseconds=random.choice([0, 0, -1, 250_000]))
 
 
 def untidy(random: Random) -> Cell:
@@ -124,6 +142,21 @@ LARGE = Table("large", "json", RECORD, 5200, FOLDERS[-1:])
 HASHES = Table("redis/0/cart", "hash", FLAT, 60, FOLDERS[-2:])
 SCORES = Table("scores", "plain", [Column("_value", Kind.NUMBER, any_scale, 4, 5)], 200, FOLDERS[:1])
 TABLES = [ORDERS, DENSE, LARGE, HASHES, SCORES]
+
+# For joins. `qty` and `region` are the keys: each has duplicates, nulls, and values that other tables lack.
+SHARED = [
+    *(column for column in RECORD if column.name in ("qty", "price", "region", "due", "paid")),
+    Column("seen", Kind.TIMESTAMP, near_change),
+]
+ZONE = Column("tz", Kind.TEXT, lambda random: random.choice(ZONES))
+TITLE = Column("title", Kind.TEXT, lambda random: random.choice([" north", "east  ", " a b ", "south", "ééZé", "--n-"]))
+TIER = Column("tier", Kind.NUMBER, lambda random: Decimal(random.choice(["0", "1", "1.0", "2.00", "2.5", "7"])), 1, 2)
+USAGE = Table("usage", "json", SHARED, 1100, FOLDERS[-1:])
+VISITS = Table("visits", "json", [*SHARED, TITLE], 90, FOLDERS[2:])
+CUSTOMERS = Table("customers", "json", [*SHARED, ZONE, TITLE], 20, FOLDERS)
+RATES = Table("rates", "json", [*SHARED, TIER], 9, FOLDERS)
+VACANT = Table("vacant", "json", SHARED, 0, [])
+JOINED = [USAGE, VISITS, CUSTOMERS, RATES, VACANT]
 
 # The table, the column with the number, and that of the group. `_key` stands for the folder in the key.
 INDEXES = [

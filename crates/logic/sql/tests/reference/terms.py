@@ -36,6 +36,8 @@ class Term:
     tolerance: float = 0
     # Isotherm returns a field as it is stored, so any spelling of DuckDB's value is right.
     is_stored: bool = False
+    # The time on the clocks of a zone, which is printed without Z.
+    is_local: bool = False
 
     def __str__(self) -> str:
         return self.text

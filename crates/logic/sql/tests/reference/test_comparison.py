@@ -46,6 +46,13 @@ class Comparison(unittest.TestCase):
         self.assertFalse(is_equal("2024-02-29", midnight.replace(microsecond=1), date))
         self.assertFalse(is_equal("2024-02-29", midnight, Term("x", Kind.TIMESTAMP)))
 
+    def test_only_a_local_time_has_no_z(self) -> None:
+        noon = datetime.fromisoformat("2024-02-29 12:00")
+        for is_local in (False, True):
+            column = Term("x", Kind.TIMESTAMP, is_local=is_local)
+            self.assertEqual(is_equal("2024-02-29T12:00:00", noon, column), is_local)
+            self.assertEqual(is_equal("2024-02-29T12:00:00Z", noon, column), not is_local)
+
     def test_order_and_number_of_rows_and_columns_count(self) -> None:
         rows = [["a"], ["b"]]
         self.assertIsNone(difference(rows, rows, [EXACT]))

@@ -6,6 +6,7 @@ import shlex
 import sys
 import unittest
 from collections import Counter
+from collections.abc import Callable
 from contextlib import closing
 from dataclasses import replace
 
@@ -17,7 +18,8 @@ from events import DAMAGED, EVENT_TABLES, EVENTS, TYPES, US_DATE, Events
 from local import Answer, Refused, Shell, Warned, new_cluster
 from oracle import Oracle, Unanswered
 from queries import Excuse, Query, query
-from tables import DENSE, TABLES
+from staged_queries import staged_query
+from tables import DENSE, JOINED, TABLES
 from terms import Term, for_duckdb, for_isotherm
 
 FIRST = int(os.environ.get("ISOTHERM_SQL_FROM", "1"))
@@ -27,14 +29,19 @@ FAILURES_SHOWN = 20
 LEAST_SHARES = {
     "return a value": 0.7,
     "return different rows": 0.45,
-    "report invalid values": 0.005,
+    "report invalid values": 0.0025,
+    "have stages and return rows": 0.3,
     "read several ranges": 0.6,
-    "use an index": 0.015,
-    "are about events and agree without a warning": 0.2,
+    "use an index": 0.0075,
+    "are about events and agree without a warning": 0.1,
 }
 LEAST_QUERIES = 100
 # Of the queries about events, and of the rows that queries read from the large tables.
 MOST_EXCUSED, LEAST_CACHED = 0.3, 0.6
+
+
+def generator(seed: int) -> Callable[[int], Query]:
+    return query if seed % 4 == 1 else event_query if seed % 4 == 0 else staged_query
 
 
 def digest(answer: Answer) -> bytes:
@@ -123,6 +130,7 @@ class Run:
             "return different rows": any(row != answer.rows[0] for row in answer.rows),
             "report invalid values": "invalid_values" in answer.codes,
             "are about events and agree without a warning": query.table in EVENT_TABLES and not answer.warnings,
+            "have stages and return rows": generator(query.seed) is staged_query and bool(answer.rows),
             "read several ranges": answer.ranges > 1,
             "use an index": query.reads_all
             and answer.rows_read < self.rows_read.setdefault(query.seed, answer.rows_read),
@@ -133,8 +141,8 @@ class Run:
 class Differential(unittest.TestCase):
     def test_random_queries_agree_with_duckdb_in_every_layout(self) -> None:
         self.assertGreater(COUNT, 0, "QUERIES is a number from 1 on")
-        queries = [query(seed) if seed % 2 else event_query(seed) for seed in range(FIRST, FIRST + COUNT)]
-        run = Run(Oracle([*TABLES, *EVENT_TABLES]))
+        queries = [generator(seed)(seed) for seed in range(FIRST, FIRST + COUNT)]
+        run = Run(Oracle([*TABLES, *JOINED, *EVENT_TABLES]))
         self.spellings_mean_the_typed_values(run.oracle)
         with new_cluster() as cluster, closing(Shell(cluster)) as shell, closing(Shell(cluster, "--no-index")) as scans:
             layouts.in_one_range(cluster)
@@ -144,7 +152,8 @@ class Differential(unittest.TestCase):
             layouts.in_many_ranges(cluster)
             run.check_all(shell, queries, "in many ranges")
             layouts.with_indexes(cluster)
-            run.check_all(shell, [one for one in queries if one.table in TABLES and one.reads_all], "with indexes")
+            whole = [one for one in queries if one.reads_all or generator(one.seed) is staged_query]
+            run.check_all(shell, [one for one in whole if one.table in TABLES], "with indexes")
             counts = Counter(fact for _, fact in run.facts)
             excused = len(run.excused) / max(1, sum(one.table in EVENT_TABLES for one in queries))
             excuses = Counter(code for codes in run.excused.values() for code in codes)

@@ -1,4 +1,4 @@
-"""TPC-H queries 1 and 6 at scale factor 0.01, against the definition of their results in exact arithmetic."""
+"""Queries derived from TPC-H at scale factor 0.01, against DuckDB, and 1 and 6 also against exact arithmetic."""
 
 import csv
 import sys
@@ -10,12 +10,29 @@ from contextlib import closing
 from decimal import ROUND_HALF_UP, Decimal, localcontext
 from pathlib import Path
 
+from comparison import difference
+from expressions import QUOTIENT_TOLERANCE
 from harness.cluster import Cluster, kill
 from harness.process import output, wait_until
-from local import Shell, Value, new_cluster, spread_leaders
+from local import Refused, Shell, Value, new_cluster, spread_leaders
 from oracle import Oracle
+from terms import Term
 
-QUERIES = {name: (Path(__file__).parents[1] / f"tpch/{name}.sql").read_text() for name in ("q1", "q6")}
+ALL_QUERIES = {f"q{n}": (Path(__file__).parents[1] / f"tpch/q{n}.sql").read_text() for n in range(1, 23)}
+QUERIES = {name: ALL_QUERIES[name] for name in ("q1", "q6")}
+# At this scale, the market share of Brazil is zero.
+ALL_QUERIES["q8 for Peru"] = ALL_QUERIES["q8"].replace("BRAZIL", "PERU")
+CORRELATED = ["q2", "q4", "q17", "q20", "q21", "q22"]
+KEYS = {
+    "lineitem": "{l_orderkey}/{l_linenumber}",
+    "orders": "{o_orderkey}",
+    "partsupp": "{ps_partkey}/{ps_suppkey}",
+    "part": "{p_partkey}",
+    "customer": "{c_custkey}",
+    "supplier": "{s_suppkey}",
+    "nation": "{n_nationkey}",
+    "region": "{r_regionkey}",
+}
 NUMBERS = ["l_quantity", "l_extendedprice", "l_discount", "l_tax"]
 ROWS = 60_175
 Result = list[list[Value]]
@@ -49,24 +66,53 @@ def exact_results(file: Path) -> dict[str, Result]:
     return {"q1": report, "q6": [[revenue]]}
 
 
-class Tpch(unittest.TestCase):
-    def test_results_stay_exact_while_ranges_split_and_a_node_is_killed(self) -> None:
-        with new_cluster() as cluster:
-            generator, file = (Path(sys.executable).with_name("tpchgen-cli"), cluster.dir / "lineitem.csv")
-            output(generator, "csv", "--scale-factor", "0.01", "--tables", "lineitem", "--output-dir", cluster.dir)
-            expected = exact_results(file)
-            self.duckdb_confirms(file, expected)
-            cluster.run(
-                "import", file, "--record", "--prefix", "lineitem/", "--key-template", "{l_orderkey}/{l_linenumber}"
-            )
-            self.query_during_faults(cluster, expected)
+def generate(folder: Path) -> Oracle:
+    """Writes a CSV file for each table, and loads it into DuckDB with decimals in the place of doubles."""
+    output(Path(sys.executable).with_name("tpchgen-cli"), "csv", "--scale-factor", "0.01", "--output-dir", folder)
+    oracle = Oracle()
+    for table in KEYS:
+        file = folder / f"{table}.csv"
+        columns = oracle.ask(f"DESCRIBE FROM read_csv('{file}')")
+        types = {name: "DECIMAL(19, 2)" if guessed == "DOUBLE" else guessed for name, guessed, *_ in columns}
+        oracle.ask(f"CREATE TABLE {table} AS FROM read_csv('{file}', types = {types})")
+    return oracle
 
-    def duckdb_confirms(self, file: Path, expected: dict[str, Result]) -> None:
-        oracle, types = Oracle(), dict.fromkeys(NUMBERS, "DECIMAL(19, 2)")
-        oracle.ask(f"CREATE TABLE lineitem AS FROM read_csv('{file}', types = {types})")
-        for name, text in QUERIES.items():
-            # DuckDB refuses the precision of an interval. Its means, which follow the sums, are doubles.
-            rows = oracle.ask(text.replace("day (3)", "day"))
+
+def in_duckdb(oracle: Oracle, name: str) -> list[tuple[object, ...]]:
+    """It refuses the precision of an interval."""
+    return oracle.ask(ALL_QUERIES[name].replace("day (3)", "day"))
+
+
+class Tpch(unittest.TestCase):
+    def test_results_equal_those_of_duckdb_and_stay_exact_during_faults(self) -> None:
+        """The parts share the cluster, which takes longer to fill than to query."""
+        with new_cluster() as cluster, closing(Shell(cluster)) as shell:
+            oracle = generate(cluster.dir)
+            expected = exact_results(cluster.dir / "lineitem.csv")
+            self.duckdb_confirms(oracle, expected)
+            for table, key in KEYS.items():
+                file = cluster.dir / f"{table}.csv"
+                cluster.run("import", file, "--record", "--prefix", f"{table}/", "--key-template", key)
+            self.query_during_faults(cluster, expected)
+            for name in ALL_QUERIES:
+                with self.subTest(name):
+                    self.equals_duckdb_or_is_correlated(shell, oracle, name)
+
+    def equals_duckdb_or_is_correlated(self, shell: Shell, oracle: Oracle, name: str) -> None:
+        if name in CORRELATED:
+            self.assertRaisesRegex(Refused, "correlated subquery", shell.ask, ALL_QUERIES[name])
+            return
+        answer, expected = shell.ask(ALL_QUERIES[name]), in_duckdb(oracle, name)
+        self.assertTrue(any(map(any, expected)), "the result has only nulls and zeros")
+        # The tolerance only applies to DuckDB's doubles, which are its quotients and means.
+        columns = [Term("", tolerance=QUOTIENT_TOLERANCE)] * len(expected[0])
+        self.assertIsNone(difference(answer.rows, expected, columns))
+        self.assertEqual(answer.warnings, [])
+
+    def duckdb_confirms(self, oracle: Oracle, expected: dict[str, Result]) -> None:
+        for name in QUERIES:
+            # Its means, which follow the sums, are doubles.
+            rows = in_duckdb(oracle, name)
             self.assertEqual([[*row[:6], row[-1]] for row in rows], [[*row[:6], row[-1]] for row in expected[name]])
 
     def query_during_faults(self, cluster: Cluster, expected: dict[str, Result]) -> None:
