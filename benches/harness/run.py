@@ -66,8 +66,8 @@ class Run:
         require(0 < value < math.inf, f"{name} takes a number above 0, such as {default}")
         return value
 
-    def choices(self, name: str, known: Sequence[str]) -> list[str]:
-        words = self.text(name, ",".join(known)).replace(",", " ").split()
+    def choices(self, name: str, known: Sequence[str], default: str = "") -> list[str]:
+        words = self.text(name, default or ",".join(known)).replace(",", " ").split()
         require(words and set(words) <= set(known), f"{name} takes some of {','.join(known)}")
         return [word for word in known if word in words]
 

@@ -8,59 +8,37 @@ after the restart reads them. The [method](README.md#events) has the details.
 """
 
 import json
-import os
-import sys
 import time
-from collections.abc import Iterator
-from contextlib import closing
+from collections.abc import Callable, Iterator
 from decimal import Decimal
 from functools import partial
+from pathlib import Path
 from statistics import median
 
-from harness import pages, stored
-from harness.cluster import Cluster
 from harness.process import require
 from harness.results import CURRENT, Figures
 from harness.run import Run, Variant
-from harness.sql import duck, events, isotherm
-from harness.sql.duck import Duck
+from harness.sql import events, isotherm
+from harness.sql.comparison import Comparison
 from harness.sql.queries import Query
 from harness.sql.session import ANSWER_MAX_S
 
-ENV = {"ISOTHERM_COLUMN_MEMORY_BYTES": str(1 << 30)}
-TURN_S, COMMANDS_PER_TURN = 0.2, 3
+COMMANDS_PER_TURN = 3
 # DuckDB rounds after each addition of a double. One missing event of 6 million would still be 10,000 times as much.
 TOLERANCE = 1e-11
 
 
-class Comparison:
-    """Both systems with the events in one layout."""
-
-    def __init__(self, run: Run, layout: str, cluster: Cluster, peer: Duck) -> None:
-        self.run, self.layout, self.cluster, self.peer = run, layout, cluster, peer
-        self.count = run.count("BENCH_ROWS", 6_000_000)
-        self.ask = partial(isotherm.measure, cluster, self.count)
-        self.queries: dict[str, Query] = {}
-
-    def load(self) -> None:
-        path = self.cluster.dir / "events.tsv"
+class Events(Comparison):
+    def generate(self, path: Path) -> None:
         events.create(self.peer, self.count, self.layout)
         events.write(self.peer, self.layout, path)
-        # The writeback of that file would stall the logs of the nodes.
-        os.sync()
-        self.cluster.run("import", path, "--timeout", "300s")
-        path.unlink()
-        self.run.wait_for_idle(60)
 
-    def warm_up(self) -> None:
+    def statements(self) -> Iterator[tuple[Query, str]]:
         for name, text in events.QUERIES.items():
-            expected = self.peer.rows(self.peer.ask(events.with_literals(name)))
             parameters = events.LISTED if name == events.LIST else []
             statement = text.format(isotherm.placeholders(parameters))
-            self.queries[name] = Query(name, statement, expected, parameters=parameters, tolerance=TOLERANCE)
-            with self.run.surviving(f"{self.layout}, {name}"):
-                self.ask(self.queries[name], 0)
-        stored.wait(self.run, self.cluster)
+            # Parameters would add their conversion from Python to DuckDB's time.
+            yield Query(name, statement, [], parameters=parameters, tolerance=TOLERANCE), events.with_literals(name)
 
     def command(self, *args: object) -> Figures:
         """`aggregate` has no prompt, so it is compared with a whole command of `sql`."""
@@ -78,25 +56,13 @@ class Comparison:
         return {"time, ms": median(times), isotherm.FROM_COLUMNS: 100 * share}
 
     def variants(self) -> Iterator[Variant]:
-        for name, query in self.queries.items():
-            row = f"{self.layout}, {name}"
-            # Parameters would add their conversion from Python to DuckDB's time.
-            literal = Query(name, events.with_literals(name), query.expected, tolerance=TOLERANCE)
-            yield Variant(f"{row}: repeated", partial(self.ask, query, TURN_S), f"{row}: DuckDB")
-            yield Variant(f"{row}: DuckDB", partial(self.peer.measure, literal, TURN_S))
+        yield from super().variants()
         row = f"{self.layout}, {events.BY_CUSTOMER}: the command"
         yield Variant(f"{row} `aggregate`", partial(self.command, "aggregate", *events.AGGREGATE), f"{row} `sql`")
         yield Variant(f"{row} `sql`", partial(self.command, "sql", events.QUERIES[events.BY_CUSTOMER]))
 
-    def size(self) -> Figures:
-        return {
-            "columns, bytes per row": self.cluster.metric(isotherm.COLUMN_BYTES) / self.count,
-            "ranges": len(self.cluster.run("range", "list")),
-        }
-
-    def repeat(self) -> None:
-        self.run.take_turns({CURRENT: self.variants()}, self.run.count("BENCH_ROUNDS", 5))
-        self.run.take_turns({CURRENT: [Variant(f"{self.layout}, after all queries", self.size)]}, 1)
+    def steps(self) -> list[Callable[[], None]]:
+        return [*super().steps(), self.restart]
 
     def restart(self) -> None:
         row = f"{self.layout}, {events.HOURLY}"
@@ -106,16 +72,4 @@ class Comparison:
 
 
 def measure(run: Run) -> None:
-    run.keeps_going = True
-    for layout in run.choices("BENCH_LAYOUTS", list(events.LAYOUTS)):
-        with (
-            run.surviving(layout),
-            closing(duck.empty(run)) as peer,
-            run.new_cluster(run.binaries[CURRENT], ranges=None, env=ENV) as cluster,
-        ):
-            comparison = Comparison(run, layout, cluster, peer)
-            for step in (comparison.load, comparison.warm_up, comparison.repeat, comparison.restart):
-                started = time.monotonic()
-                step()
-                print(f"{layout}: {step.__name__} took {time.monotonic() - started:.0f} s", file=sys.stderr)
-            print(pages.so_far(run.series), file=sys.stderr)
+    Events.measure(run, run.choices("BENCH_LAYOUTS", list(events.LAYOUTS)))

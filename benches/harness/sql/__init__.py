@@ -4,6 +4,8 @@
 |---|---|
 | lineitem | the rows of TPC-H's largest table |
 | events | usage events, and the queries over them |
+| billing | events with customers and rates, and the queries over them |
+| comparison | the steps of a benchmark over events |
 | queries | the queries, and the checks of their answers |
 | session | an open connection, through a program that reads statements |
 | isotherm, postgres, duck | the session of each system |

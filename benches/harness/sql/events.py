@@ -35,11 +35,15 @@ def with_literals(name: str) -> str:
     return QUERIES[name].format(", ".join(f"'{user}'" for user in LISTED))
 
 
-def create(duck: Session, count: int, layout: str) -> None:
-    """Makes the table `events`, in the order of the keys. Both layouts have the same events."""
+def define_macros(duck: Session) -> None:
     # Unlike `random`, a hash does not depend on how the threads share the rows.
     duck.ask("create macro pick(n, salt, choices) as (hash(n * 8 + salt) % choices::ubigint)::bigint")
     duck.ask("create macro named(kind, n) as sha256(kind || ' ' || n)[:32]::uuid")
+
+
+def create(duck: Session, count: int, layout: str) -> None:
+    """Makes the table `events`, in the order of the keys. Both layouts have the same events."""
+    define_macros(duck)
     for kind, size in (("customer", CUSTOMERS), ("user", USERS)):
         duck.ask(f"create temp table {kind}s as select i, named('{kind}', i) as name from range({size}) as t(i)")
     ms = DAYS * 86_400_000
@@ -64,13 +68,15 @@ def create(duck: Session, count: int, layout: str) -> None:
 
 
 def write(duck: Session, layout: str, path: Path) -> None:
-    """Each line has a key, a tab and a JSON record. DuckDB keeps the order of the table."""
-    statement = f"""
-        copy (
-            select '{PREFIX}' || {LAYOUTS[layout][0]}, concat(
-                '{{"ts":"', strftime(ts, '%Y-%m-%dT%H:%M:%S.%gZ'), '","customer":"', customer, '","user_id":"', user_id,
-                '","units":', units, ',"amount":"', amount, '","cost":', cost, ',"paid":', paid, '}}')
-            from events
-        ) to '{path}' (format csv, header false, delimiter '\\t', quote '')
+    rows = f"""
+        select '{PREFIX}' || {LAYOUTS[layout][0]}, concat(
+            '{{"ts":"', strftime(ts, '%Y-%m-%dT%H:%M:%S.%gZ'), '","customer":"', customer, '","user_id":"', user_id,
+            '","units":', units, ',"amount":"', amount, '","cost":', cost, ',"paid":', paid, '}}')
+        from events
     """
-    duck.ask(" ".join(statement.split()))
+    export(duck, rows, path)
+
+
+def export(duck: Session, rows: str, path: Path) -> None:
+    """Each line has a key, a tab and a JSON record. DuckDB keeps the order of the tables."""
+    duck.ask(f"copy ({' '.join(rows.split())}) to '{path}' (format csv, header false, delimiter '\\t', quote '')")
