@@ -53,7 +53,7 @@ impl Lane {
     pub fn is_due(&self) -> bool {
         self.since.elapsed() >= SEND_EVERY
             || self.fold.size_bytes()
-                >= (self.memory.budget().spare() / 8).clamp(PIECE_BYTES, LARGE_PIECE_BYTES)
+                >= self.memory.budget().spare().clamp(PIECE_BYTES, LARGE_PIECE_BYTES)
             || self.covered_bytes >= PIECE_SPANS_BYTES
             || self.is_in_the_way()
     }

@@ -36,12 +36,14 @@ pub const PARALLEL_BYTES: u64 = 8 << 20;
 pub const SEND_EVERY: Duration = Duration::from_millis(500);
 /// … when its groups take this much memory, …
 pub const PIECE_BYTES: usize = 4 << 20;
-/// … or up to this much while the node has plenty, because many distinct values would be sent again and again, …
-pub const LARGE_PIECE_BYTES: usize = 16 << 20;
+/// … or up to this much while the node has as much again to spare, because many groups would be sent again and again, …
+pub const LARGE_PIECE_BYTES: usize = 32 << 20;
 /// … when its spans take this much of a message, …
 pub const PIECE_SPANS_BYTES: usize = 8 << 10;
 /// … and at this size while the memory of the node is short. Smaller pieces cost time, because groups are created again.
 pub const SMALL_PIECE_BYTES: usize = 128 << 10;
+/// Most that one slice adds to a piece. With the pieces that it is merged with, it must stay within the limit of a result.
+pub const GROWTH_BYTES_MAX: usize = 16 << 20;
 /// Most pieces that wait to be sent; reading stops at this limit.
 pub const PIECES_WAITING_MAX: usize = 4;
 

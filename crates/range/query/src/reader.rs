@@ -4,8 +4,8 @@ use crate::admission::{Pass, Turn};
 use crate::gather::blocking;
 use crate::lane::Lane;
 use crate::limits::{
-    ACTIVE_MAX, BRIEF_TIME, INDEX_GROUPS, INDEX_READS, PARALLEL_BYTES, PIECE_BYTES,
-    PIECES_WAITING_MAX, SEND_EVERY, SLICE_TIMEOUT, SMALL_PIECE_BYTES,
+    ACTIVE_MAX, BRIEF_TIME, GROWTH_BYTES_MAX, INDEX_GROUPS, INDEX_READS, PARALLEL_BYTES,
+    PIECE_BYTES, PIECES_WAITING_MAX, SEND_EVERY, SLICE_TIMEOUT, SMALL_PIECE_BYTES,
 };
 use crate::metrics as names;
 use crate::results::{Covered, Piece, Work};
@@ -245,7 +245,8 @@ impl<S: RowSource> Reader<S> {
             no_index: self.no_index,
             aggregate: self.aggregate.clone(),
             fold: lent.clone(),
-            growth_max: (self.memory.spare() / ACTIVE_MAX).max(SMALL_PIECE_BYTES),
+            growth_max: (self.memory.spare() / ACTIVE_MAX)
+                .clamp(SMALL_PIECE_BYTES, GROWTH_BYTES_MAX),
         };
         let mut reading = pin!(self.source.read_slice(slice, SLICE_TIMEOUT));
         // Other brief slices must wait neither for a range that hangs, nor for a caller that reads slowly.
