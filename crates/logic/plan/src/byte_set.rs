@@ -21,6 +21,21 @@ fn widened(hash: u32) -> u64 {
 }
 
 impl ByteSet {
+    /// With room for so many members, which have so many `bytes` together.
+    pub fn with_capacity(members: usize, bytes: usize) -> Self {
+        Self {
+            bytes: Vec::with_capacity(bytes),
+            ends: Vec::with_capacity(members),
+            table: HashTable::with_capacity(members),
+            ..Self::default()
+        }
+    }
+
+    /// Memory in bytes.
+    pub fn size_bytes(&self) -> usize {
+        self.text_bytes() + 32 * self.count()
+    }
+
     pub fn count(&self) -> usize {
         self.ends.len()
     }
@@ -45,8 +60,9 @@ impl ByteSet {
         let mut hasher = self.hasher.build_hasher();
         hasher.write(member);
         let hash = (hasher.finish().wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as u32;
-        let found =
-            self.table.find(widened(hash), |(number, _)| self.get(*number as usize) == member);
+        let found = self.table.find(widened(hash), |(number, own)| {
+            *own == hash && self.get(*number as usize) == member
+        });
         found.map(|(number, _)| *number).ok_or(hash)
     }
 
@@ -91,7 +107,7 @@ impl Serialize for ByteSet {
 impl<'de> Deserialize<'de> for ByteSet {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let members = Vec::<&[u8]>::deserialize(deserializer)?;
-        let mut set = Self { table: HashTable::with_capacity(members.len()), ..Self::default() };
+        let mut set = Self::with_capacity(members.len(), members.iter().map(|own| own.len()).sum());
         let are_different = members.into_iter().all(|member| set.insert(member).1);
         if are_different { Ok(set) } else { Err(de::Error::custom("a set has a member twice")) }
     }

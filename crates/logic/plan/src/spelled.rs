@@ -5,7 +5,7 @@ use crate::batch::{Cell, Column, Meaning, decimals::SCIENTIFIC};
 use crate::byte_set::ByteSet;
 use crate::error::Result;
 use crate::expr::{Comparison, Integers, Vector, vector::truth};
-use crate::sink::group_finder::{GroupFinder, Tokens, UNKNOWN, offsets, resolve};
+use crate::sink::key_finder::{KeyFinder, Tokens, UNKNOWN, offsets, resolve};
 use std::cmp::Ordering;
 
 /// The groups of longer cells are not remembered, …
@@ -20,7 +20,7 @@ fn row_at(rows: Option<&[u16]>, at: usize) -> usize {
 /// Remembers the groups of the cells of one field, which are either all JSON or all plain.
 #[derive(Default)]
 pub struct CellGroups {
-    finder: GroupFinder,
+    finder: KeyFinder,
     /// That of the integers which the finder knows without their spelling.
     spelling: Option<u8>,
     cells: ByteSet,
@@ -30,7 +30,7 @@ pub struct CellGroups {
 impl CellGroups {
     /// Its memory that grows with the groups, in bytes.
     pub fn size_bytes(&self) -> usize {
-        self.finder.size_bytes() + self.cells.text_bytes() + 32 * self.cells.count()
+        self.finder.size_bytes() + self.cells.size_bytes()
     }
 
     /// The groups of ascending `rows`, or of all. `group_of` gets new cells in order, and must treat a missing one like `null`.

@@ -62,7 +62,7 @@ pub(crate) struct Spellings {
 
 impl Spellings {
     /// `None` if all are null.
-    pub(super) fn of(each: &[u8]) -> Option<Self> {
+    pub(crate) fn of(each: &[u8]) -> Option<Self> {
         if *each.first()? < FIRST_NULL && each[1..] == each[..each.len() - 1] {
             return Some(Self {
                 each: Box::default(),

@@ -218,12 +218,25 @@ pub fn compare_column(
 }
 
 fn compare(comparison: Comparison, a: &Integers, b: &Integers) -> Option<Vector> {
+    // Most batches of events lie wholly within the billing periods of all customers, or outside of them.
+    if let (Some((own, _)), Some((others, _)), None, None) =
+        (a.meaning.time(), b.meaning.time(), &a.nulls, &b.nulls)
+    {
+        let order = |a: i64, b: i64| a.saturating_mul(own).cmp(&b.saturating_mul(others));
+        let least = order(a.bounds.0, b.bounds.1);
+        if least == order(a.bounds.1, b.bounds.0) {
+            return Some(Vector::Constant(Value::Bool(comparison.holds(least))));
+        }
+    }
     let [a, b] = match a.meaning.time().zip(b.meaning.time()) {
         _ if a.meaning == b.meaning => [a, b].map(Cow::Borrowed),
-        Some(((own, _), (others, _))) => {
-            [in_steps(a, own.min(others), false)?, in_steps(b, own.min(others), false)?]
-                .map(Cow::Owned)
+        Some(((own, _), (others, _))) if own % others == 0 => {
+            [Cow::Owned(in_steps(a, others, false)?), Cow::Borrowed(b)]
         }
+        Some(((own, _), (others, _))) if others % own == 0 => {
+            [Cow::Borrowed(a), Cow::Owned(in_steps(b, own, false)?)]
+        }
+        Some(_) => return None,
         None => aligned(a, b)?,
     };
     let [less, equal, greater] = outcomes(comparison);

@@ -6,7 +6,7 @@ use super::op::Op;
 use super::positions::{positions, without};
 use super::program::{Expr, ExprId, Program};
 use super::set::Set;
-use super::vector::{Vector, truth, truth_of};
+use super::vector::{Integers, Vector, truth, truth_of};
 use super::{arithmetic, comparisons, loops, time_op_loops};
 use crate::batch::{Batch, Cell, Column, IntegerColumn, Meaning};
 use crate::error::{PlanError, Result};
@@ -303,9 +303,11 @@ impl<'a> Evaluation<'a> {
         let rows = self.selection();
         Ok(match (leaf, self.input) {
             (Expr::Constant(value), _) => Vector::Constant(value.clone()),
-            (Expr::Column(column), Input::Rows(all)) => Vector::Values(
-                (0..self.rows()).map(|at| all[self.row(at)][*column].clone()).collect(),
-            ),
+            (Expr::Column(column), Input::Rows(all)) => {
+                let values = (0..self.rows()).map(|at| &all[self.row(at)][*column]);
+                Integers::of_values(values.clone())
+                    .map_or_else(|| Vector::Values(values.cloned().collect()), Vector::Integers)
+            }
             (Expr::Column(column) | Expr::Spelling(column), Input::Batch(batch))
                 if self.has_empty_values(batch, *column) =>
             {
@@ -337,10 +339,7 @@ impl<'a> Evaluation<'a> {
             (Expr::Joined { join, column }, _) => {
                 let partners = self.partners.get(*join).filter(|own| *column < own.columns.len());
                 let partners = partners.ok_or_else(|| PlanError::malformed("an unknown column"))?;
-                partners.columns[*column].gather(&match rows {
-                    None => Cow::from(&partners.rows),
-                    Some(rows) => rows.iter().map(|row| partners.rows[usize::from(*row)]).collect(),
-                })
+                partners.columns[*column].gather(&partners.of(rows))
             }
             (Expr::External(function), Input::Batch(batch)) => function.0.evaluate(batch, rows),
             _ => return Err(PlanError::malformed("computed rows have no stored cells")),
@@ -374,7 +373,29 @@ impl<'a> Evaluation<'a> {
         Ok(None)
     }
 
+    /// Arithmetic with quoted numbers of a joined table, such as prices, which are parsed once for all batches.
+    fn calculate_spelled(&mut self, op: Op, arguments: &[ExprId]) -> Result<Option<Vector>> {
+        let (Op::Add | Op::Subtract | Op::Multiply, &[a, b]) = (op, arguments) else {
+            return Ok(None);
+        };
+        let [left, right] = [a, b].map(|id| {
+            let Expr::Joined { join, column } = self.program.0[id] else { return None };
+            let partners = self.partners.get(join)?;
+            let all = partners.columns.get(column)?.spelled_numbers()?;
+            Some(Rc::new(Vector::Integers(all.gather(&partners.of(self.selection())))))
+        });
+        if left.is_none() && right.is_none() {
+            return Ok(None);
+        }
+        let left = left.map_or_else(|| self.vector(a), Ok)?;
+        let right = right.map_or_else(|| self.vector(b), Ok)?;
+        Ok(arithmetic::apply(op, &[&left, &right], self.rows()))
+    }
+
     fn call(&mut self, id: ExprId, op: Op, arguments: &[ExprId]) -> Result<Rc<Vector>> {
+        if let Some(result) = self.calculate_spelled(op, arguments)? {
+            return Ok(Rc::new(result));
+        }
         if let Some(result) =
             self.round_quotient(op, arguments)?.or_else(|| self.compare_in_place(op, arguments))
         {

@@ -29,6 +29,7 @@ pub use joined::Dictionary;
 pub(crate) use joined::{NO_ROW, Partners};
 pub use op::{Comparison, Op};
 pub use pattern::Pattern;
+pub(crate) use positions::positions;
 pub use program::{Expr, ExprId, External, ExternalFunction, Program};
 pub use review::{Checks, TextOrder};
 pub(crate) use review::{Review, Role};

@@ -25,7 +25,7 @@ static OFFSETS: [([u16; 8], usize); 256] = {
 };
 
 /// The positions of `wanted`, which is one bit. It takes eight at once, without a branch that the data could mislead.
-pub(super) fn positions(truths: &[u8], wanted: u8) -> Vec<u16> {
+pub(crate) fn positions(truths: &[u8], wanted: u8) -> Vec<u16> {
     let (mut found, mut count) = (vec![0_u16; truths.len()], 0);
     let all = u64::from_le_bytes([wanted; 8]);
     let (runs, rest) = truths.as_chunks();

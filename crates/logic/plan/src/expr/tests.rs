@@ -3,6 +3,7 @@
 use super::doubts::doubt;
 use super::{
     Comparison, Evaluation, Expr, Extreme, Input, Op, Pattern, Program, Set, Texts, TimeOp,
+Dictionary, NO_ROW, Partners,
 };
 use crate::batch::{Batch, Cell, Cells, Column, UuidColumn};
 use crate::value::{Conversion, Interval, Rounding, TimeUnit, Value};
@@ -266,6 +267,35 @@ proptest! {
             let expected = op.apply(&[before.apply(&[time.value()]), others[if is_constant { 0 } else { row }].value()]);
             prop_assert_eq!(&*found[0].get(row), &expected);
             prop_assert_eq!(&*found[1].get(row), &after.apply(&[expected]));
+        }
+    }
+
+    #[test]
+    fn joined_and_computed_columns_agree_with_the_scalar_functions(
+        (columns, _) in input(),
+        converts in any::<[bool; 2]>(),
+        partners in prop::collection::vec(prop_oneof![9 => 0..ROWS as u32, 1 => Just(NO_ROW)], 1..6),
+        op in select(Vec::from_iter(ops().into_iter().filter(|op| op.takes(2)))),
+        sides in [0..2_usize, 0..2],
+    ) {
+        let [own, table] = [0, 1].map(|at| Vec::from_iter(columns[at].iter().map(|cell| if converts[at] { cell.value().ordinal() } else { cell.value() })));
+        let (rows, columns) = (Vec::from_iter(own.chunks(1).take(partners.len()).map(<[Value]>::to_vec)), [Dictionary::of(table.iter())]);
+        let program = Program(vec![Expr::Column(0), Expr::Joined { join: 0, column: 0 }, Expr::Call(op, sides.into())]);
+        let mut evaluation = Evaluation::new(&program, Input::Rows(&rows), rows.len() / 4..rows.len());
+        evaluation.partners.push(Partners { columns: &columns, rows: partners.clone() }.into());
+        let found = evaluation.vector(2)?;
+        for (at, row) in (rows.len() / 4..rows.len()).enumerate() {
+            let leaves = [&own[row], table.get(partners[row] as usize).unwrap_or(&Value::Null)];
+            prop_assert_eq!(&*found.get(at), &op.apply(&sides.map(|side| leaves[side].clone())));
+        }
+    }
+
+    #[test]
+    fn joined_column_with_many_texts_gives_those_of_the_partners(start in select(&["word ", "00000000-0000-0000-0000-"]), rows in prop::collection::vec(0..42_u32, 2..6)) {
+        let table = Vec::from_iter((0..40).map(|n| Value::text(format!("{start}{n:012}"))));
+        let found = Dictionary::of(table.iter()).gather(&Vec::from_iter(rows.iter().map(|row| if *row < 40 { *row } else { NO_ROW })));
+        for (at, row) in rows.into_iter().enumerate() {
+            prop_assert_eq!(&*found.get(at), table.get(row as usize).unwrap_or(&Value::Null));
         }
     }
 

@@ -5,10 +5,10 @@
 
 use super::table::{Join, JoinKind};
 use crate::error::Result;
-use crate::expr::{Evaluation, Expr, ExprId, NO_ROW, Partners};
+use crate::expr::{Evaluation, Expr, ExprId, NO_ROW, Partners, positions};
 use crate::filter::Filter;
 use crate::remarks::{Remark, Remarks};
-use std::ops::Range;
+use crate::simd;
 use std::rc::Rc;
 
 pub(crate) struct Probe<'a> {
@@ -16,9 +16,11 @@ pub(crate) struct Probe<'a> {
     input: Evaluation<'a>,
     /// What a candidate has to meet.
     conditions: Vec<ExprId>,
-    /// For each selected row, the places of the candidates that were not tried yet.
-    candidates: Vec<Range<u32>>,
-    /// The positions of the rows that have several.
+    /// For each selected row, the bucket of its candidates.
+    buckets: Vec<u32>,
+    /// Number of rounds so far.
+    rounds: u32,
+    /// The positions of the rows that have several candidates left.
     crowded: Vec<u16>,
     /// For each row of the input, whether an earlier round had a partner for it.
     were_matched: Vec<bool>,
@@ -46,10 +48,9 @@ impl<'a> Probe<'a> {
             index.narrow(at, &mut buckets, found.classes);
         }
         conditions.extend(join.on);
-        let candidates = Vec::from_iter(buckets.into_iter().map(|bucket| index.places(bucket)));
         let crowded = if index.fan_out() > 1 { (0..rows as u16).collect() } else { Vec::new() };
         let were_matched = vec![false; input.input.rows()];
-        Ok(Self { join, input, conditions, candidates, crowded, were_matched })
+        Ok(Self { join, input, conditions, buckets, rounds: 0, crowded, were_matched })
     }
 
     /// The rows of a round, or `None` if only the [last](Self::last_round) is left.
@@ -58,11 +59,18 @@ impl<'a> Probe<'a> {
         filter: &mut Filter<'a>,
         known: &mut Remarks,
     ) -> Result<Option<Evaluation<'a>>> {
-        self.crowded.retain(|at| self.candidates[usize::from(*at)].len() > 1);
+        let index = self.join.index();
+        let places = |at: &u16| index.places(self.buckets[usize::from(*at)]);
+        self.crowded.retain(|at| places(at).len() > self.rounds as usize + 1);
         if self.crowded.is_empty() {
             return Ok(None);
         }
-        let mut round = self.pair(self.crowded.clone(), filter, known)?;
+        let mut rows = vec![NO_ROW; self.were_matched.len()];
+        for at in &self.crowded {
+            rows[self.input.row(usize::from(*at))] = index.row(places(at).start + self.rounds);
+        }
+        self.rounds += 1;
+        let mut round = self.pair(self.crowded.clone(), rows, filter, known)?;
         if self.join.kind == JoinKind::Left {
             (0..round.rows()).for_each(|at| self.were_matched[round.row(at)] = true);
         }
@@ -77,8 +85,16 @@ impl<'a> Probe<'a> {
         known: &mut Remarks,
     ) -> Result<Evaluation<'a>> {
         let all = 0..self.input.rows() as u16;
-        let open = all.clone().filter(|at| !self.candidates[usize::from(*at)].is_empty());
-        let mut round = self.pair(open.collect(), filter, known)?;
+        let mut rows = self.join.index().last_rows(std::mem::take(&mut self.buckets));
+        let open = match rows.contains(&NO_ROW) {
+            true => positions(&simd::map(&rows, |row| u8::from(row != NO_ROW)), 1),
+            false => all.clone().collect(),
+        };
+        if let Some(selection) = self.input.selection() {
+            let found = std::mem::replace(&mut rows, vec![NO_ROW; self.were_matched.len()]);
+            selection.iter().zip(found).for_each(|(row, own)| rows[usize::from(*row)] = own);
+        }
+        let mut round = self.pair(open, rows, filter, known)?;
         if self.join.kind == JoinKind::Left && round.rows() < all.len() {
             let tried = &round.partners[self.input.partners.len()].rows;
             let mut rows = vec![NO_ROW; tried.len()];
@@ -91,18 +107,14 @@ impl<'a> Probe<'a> {
         Ok(round)
     }
 
-    /// Those of the rows at `positions` whose next candidate is a partner.
+    /// Those of the rows at `positions` whose candidate in `rows` is a partner.
     fn pair(
-        &mut self,
+        &self,
         positions: Vec<u16>,
+        rows: Vec<u32>,
         filter: &mut Filter<'a>,
         known: &mut Remarks,
     ) -> Result<Evaluation<'a>> {
-        let (index, mut rows) = (self.join.index(), vec![NO_ROW; self.were_matched.len()]);
-        for at in positions.iter().map(|at| usize::from(*at)) {
-            rows[self.input.row(at)] =
-                self.candidates[at].next().map_or(NO_ROW, |own| index.row(own));
-        }
         filter.pairs += positions.len();
         let mut round = self.with_partners(positions, rows);
         self.conditions.iter().try_for_each(|id| filter.apply(&mut round, *id, known))?;

@@ -47,10 +47,34 @@ impl Ranking {
     }
 }
 
+/// Sorts and is encoded as its bytes. The first ones are also in the nodes of the tree, where they decide most comparisons.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(from = "Box<[u8]>")]
+struct SortKey {
+    head: u64,
+    bytes: Box<[u8]>,
+}
+
+impl From<Box<[u8]>> for SortKey {
+    fn from(bytes: Box<[u8]>) -> Self {
+        let head = std::array::from_fn(|at| *bytes.get(at).unwrap_or(&0));
+        Self { head: u64::from_be_bytes(head), bytes }
+    }
+}
+
+impl Serialize for SortKey {
+    fn serialize<S: serde::Serializer>(
+        &self,
+        serializer: S,
+    ) -> std::result::Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&self.bytes)
+    }
+}
+
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Best {
     /// Encoded outputs by their sort key.
-    rows: BTreeMap<Box<[u8]>, Box<[u8]>>,
+    rows: BTreeMap<SortKey, Box<[u8]>>,
     #[serde(skip)]
     bytes: usize,
     /// Replaces [`MEMORY_MAX`] if it is larger.
@@ -58,8 +82,8 @@ pub(crate) struct Best {
     pub allowed_bytes: usize,
 }
 
-fn row_bytes(key: &[u8], row: &[u8]) -> usize {
-    ROW_BYTES + key.len() + row.len()
+fn row_bytes(key: &SortKey, row: &[u8]) -> usize {
+    ROW_BYTES + key.bytes.len() + row.len()
 }
 
 impl Best {
@@ -74,10 +98,10 @@ impl Best {
     /// Whether a row whose sort key begins with `start` can be among the best.
     fn admits(&self, start: &[u8], limit: u64) -> bool {
         (self.rows.len() as u64) < limit
-            || self.rows.last_key_value().is_some_and(|(worst, _)| start <= &worst[..])
+            || self.rows.last_key_value().is_some_and(|(worst, _)| start <= &worst.bytes[..])
     }
 
-    fn insert(&mut self, key: Box<[u8]>, row: Box<[u8]>, limit: u64) -> Result<()> {
+    fn insert(&mut self, key: SortKey, row: Box<[u8]>, limit: u64) -> Result<()> {
         self.rows.entry(key).or_insert_with_key(|key| {
             self.bytes += row_bytes(key, &row);
             row
@@ -209,7 +233,8 @@ impl Best {
                 check_row(&key)?;
             }
             if self.admits(&key, ranking.limit) {
-                self.insert(key[..].into(), outputs.encode(rows, row)?, ranking.limit)?;
+                let key = Box::<[u8]>::from(&key[..]).into();
+                self.insert(key, outputs.encode(rows, row)?, ranking.limit)?;
             }
         }
         Ok(())

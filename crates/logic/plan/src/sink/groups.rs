@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 
 /// Memory of a group in the table, beside its key and accumulators.
 const GROUP_BYTES: usize = 48;
+/// A pass over the keys asks after so many whether it is still wanted.
+const ASKED_GROUPS: usize = 256;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Groups {
@@ -122,6 +124,22 @@ impl Groups {
     pub fn split(mut self, bytes_max: usize, aggregates: &[Aggregate]) -> Result<Vec<Self>> {
         let mut parts: Vec<Self> = Vec::new();
         for (group, key) in self.keys.iter().enumerate() {
+            if self.states.iter().all(|states| states[group].heap_bytes() == 0) {
+                let bytes = group_bytes(key, aggregates.len());
+                if parts.last().is_none_or(|last| last.bytes + bytes > bytes_max) {
+                    let count = (bytes_max / bytes).min(self.keys.count() - group);
+                    let keys = ByteSet::with_capacity(count, count * key.len());
+                    let states = aggregates.iter().map(|_| Vec::with_capacity(count)).collect();
+                    parts.push(Self { keys, states, ..Self::default() });
+                }
+                let part = parts.last_mut().expect("one was just added");
+                part.keys.insert(key);
+                part.bytes += bytes;
+                for (to, from) in part.states.iter_mut().zip(&mut self.states) {
+                    to.push(std::mem::replace(&mut from[group], Accumulator::Empty));
+                }
+                continue;
+            }
             let mut put = |state: Option<(usize, Accumulator)>| {
                 let bytes = key.len() + state.as_ref().map_or(0, |(_, state)| state.heap_bytes());
                 let mut part =
@@ -184,20 +202,22 @@ impl Groups {
         keys: usize,
         is_wanted: &dyn Fn() -> bool,
     ) -> Result<Vec<Option<Value>>> {
-        let all = || self.keys.iter().take_while(|_| is_wanted());
+        let all = || {
+            let goes_on = |(at, _): &(usize, _)| !at.is_multiple_of(ASKED_GROUPS) || is_wanted();
+            self.keys.iter().enumerate().take_while(goes_on).map(|(_, key)| key)
+        };
         let mut twins = Vec::from_iter((0..keys).map(|_| Twins::default()));
-        for key in all().filter(|key| keys > 1 || tuple::may_convert(key)) {
+        for key in all() {
             twins
                 .iter_mut()
-                .zip(tuple::decode(key, keys)?)
-                .for_each(|(twins, value)| twins.add(&value));
+                .zip(tuple::parts(key))
+                .try_for_each(|(own, part)| own.add_encoded(part))?;
         }
-        if twins.iter().any(|twins| twins.has_spellings() && (twins.has_typed || keys == 1)) {
-            for key in all() {
-                twins
-                    .iter_mut()
-                    .zip(tuple::decode(key, keys)?)
-                    .for_each(|(twins, value)| twins.compare(value));
+        for (at, twins) in twins.iter_mut().enumerate() {
+            if twins.has_spellings() && twins.has_typed {
+                for part in all().filter_map(|key| tuple::parts(key).nth(at)) {
+                    tuple::decode(part, 1)?.into_iter().for_each(|value| twins.compare(value));
+                }
             }
         }
         let values = |at| {
@@ -214,7 +234,10 @@ impl Groups {
 
     /// The values of a group's key, and then its results.
     pub fn row(&self, group: usize, keys: usize, aggregates: &[Aggregate]) -> Result<Vec<Value>> {
-        let mut row = tuple::decode(self.keys.get(group), keys)?;
+        let (mut key, mut row) =
+            (self.keys.get(group), Vec::with_capacity(keys + aggregates.len()));
+        tuple::take_into(&mut key, keys, &mut row)?;
+        require(key.is_empty(), "a damaged row")?;
         row.extend(aggregates.iter().enumerate().map(|(at, Aggregate { function, .. })| {
             self.states[function.keeper().unwrap_or(at)][group].result(*function)
         }));

@@ -3,14 +3,17 @@
 mod accumulator;
 mod best;
 mod function;
-pub(crate) mod group_finder;
+mod group_finder;
 mod group_loops;
 mod groups;
+pub(crate) mod key_finder;
 mod limits;
 mod occurrences;
 mod outputs;
 mod sketch_fields;
 mod sketches;
+#[cfg(test)]
+mod tests;
 mod twins;
 mod value_set;
 pub mod window;

@@ -6,6 +6,7 @@ use crate::expr::{Evaluation, ExprId, Review, Role, Vector};
 use crate::remarks::Remarks;
 use crate::value::{Value, tuple};
 use isotherm_codec::decode_prefix;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -14,6 +15,8 @@ pub(crate) struct Outputs {
     columns: Vec<Rc<Vector>>,
     /// By the row of the input.
     remarks: BTreeMap<usize, Remarks>,
+    /// A row grows here, so that it is allocated once.
+    buffer: RefCell<Vec<u8>>,
 }
 
 impl Outputs {
@@ -28,11 +31,12 @@ impl Outputs {
                 remarks.entry(row).or_default().add(remark)
             })?;
         }
-        Ok(Self { columns: rows.vectors(ids)?, remarks })
+        Ok(Self { columns: rows.vectors(ids)?, remarks, buffer: RefCell::default() })
     }
 
     pub fn encode(&self, rows: &Evaluation<'_>, at: usize) -> Result<Box<[u8]>> {
-        let mut encoded = Vec::new();
+        let mut encoded = self.buffer.borrow_mut();
+        encoded.clear();
         for column in &self.columns {
             tuple::push(&column.get(at), &mut encoded);
             check_row(&encoded)?;
@@ -40,18 +44,19 @@ impl Outputs {
         if let Some(remarks) = self.remarks.get(&rows.row(at)) {
             bincode::serde::encode_into_std_write(
                 remarks,
-                &mut encoded,
+                &mut *encoded,
                 bincode::config::standard(),
             )
             .map_err(PlanError::malformed)?;
         }
-        Ok(encoded.into())
+        Ok(encoded[..].into())
     }
 }
 
 /// Decodes a row of so many columns, and adds its remarks to `remarks`.
 pub fn decode_row(mut encoded: &[u8], columns: usize, remarks: &mut Remarks) -> Result<Vec<Value>> {
-    let mut row = Vec::with_capacity(columns);
+    // A stage appends the position of the row.
+    let mut row = Vec::with_capacity(columns + 1);
     tuple::take_into(&mut encoded, columns, &mut row)?;
     if !encoded.is_empty() {
         let (own, read) = decode_prefix(encoded, usize::MAX).map_err(PlanError::malformed)?;

@@ -1,14 +1,20 @@
 //! Finds values that count as different although they spell the same number or time, such as 8.5 and `"8.50"`.
 
-use crate::value::Value;
+use crate::error::Result;
+use crate::value::{Value, tuple};
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
+
+/// So many encoded values are recognized when they come again, as the days of many customers do.
+const ADDED_MAX: usize = 4096;
 
 /// Keeps only hashes, so it takes far less memory than the values. A collision could only cause a needless warning.
 #[derive(Default)]
 pub(super) struct Twins {
     /// A spelling of each ordinal.
     spellings: foldhash::HashMap<u64, u64>,
+    /// The first encoded values that were decoded.
+    added: foldhash::HashSet<u64>,
     /// Whether an added value was a number or an instant itself.
     pub has_typed: bool,
     /// The least ordinal that has several.
@@ -17,7 +23,7 @@ pub(super) struct Twins {
 
 fn hash(value: &Value) -> u64 {
     let mut encoded = Vec::new();
-    crate::value::tuple::push(value, &mut encoded);
+    tuple::push(value, &mut encoded);
     foldhash::quality::FixedState::default().hash_one(encoded)
 }
 
@@ -32,6 +38,20 @@ impl Twins {
         {
             self.found(ordinal);
         }
+    }
+
+    /// The same for an encoded value, which it rarely has to decode.
+    pub fn add_encoded(&mut self, encoded: &[u8]) -> Result<()> {
+        if !tuple::may_convert(encoded) {
+            self.has_typed |= tuple::is_number_or_time(encoded);
+            return Ok(());
+        }
+        let hash = foldhash::quality::FixedState::default().hash_one(encoded);
+        if !self.added.contains(&hash) {
+            self.added.extend((self.added.len() < ADDED_MAX).then_some(hash));
+            self.add(&tuple::decode(encoded, 1)?[0]);
+        }
+        Ok(())
     }
 
     /// Whether a value has spelled another, so that all should be given to [`Self::compare`].

@@ -111,9 +111,17 @@ impl Exact {
         exponent: i64,
     ) -> Self {
         let sign = if is_negative { -1 } else { 1 };
-        let small = digits.clone().try_fold(0_i128, |units, digit| {
-            units.checked_mul(10)?.checked_add((digit - b'0').into())
-        });
+        let small = match digits.size_hint() {
+            (_, Some(..=19)) => Some(
+                digits
+                    .clone()
+                    .fold(0_u64, |units, digit| 10 * units + u64::from(digit - b'0'))
+                    .into(),
+            ),
+            _ => digits.clone().try_fold(0_i128, |units, digit| {
+                units.checked_mul(10)?.checked_add((digit - b'0').into())
+            }),
+        };
         match small.and_then(|units| shifted(units, exponent.max(0) as u32)) {
             Some(units) => Self::new(sign * units, (-exponent).max(0) as u32),
             None => Self::of_big(
@@ -126,10 +134,14 @@ impl Exact {
     /// Calls `read` with the digits, without a sign or trailing zeros, and the power of ten of the last. Zero has none.
     pub(super) fn with_digits<T>(&self, read: impl FnOnce(&str, i64) -> T) -> T {
         let trimmed = |all: &str| {
-            let kept = all.trim_end_matches('0');
+            let kept =
+                &all[..all.bytes().rposition(|digit| digit != b'0').map_or(0, |last| last + 1)];
             read(kept, (all.len() - kept.len()) as i64 - i64::from(self.scale()))
         };
         match &self.0 {
+            Form::Small(units, _) if let Ok(short) = u64::try_from(units.unsigned_abs()) => {
+                trimmed(itoa::Buffer::new().format(short))
+            }
             Form::Small(units, _) => trimmed(itoa::Buffer::new().format(units.unsigned_abs())),
             Form::Big(units, _) => trimmed(&units.magnitude().to_string()),
         }

@@ -1,7 +1,7 @@
 //! Numbers against large integers, and the encoding against the order of values.
 
 use super::tuple::{self, Direction};
-use super::{Exact, Rounding, Time, Value, digits};
+use super::{Exact, Rounding, TextKind, Time, Value, digits};
 use num_bigint::BigInt;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -25,6 +25,11 @@ fn value() -> impl Strategy<Value = Value> {
         (-3..3_i64).prop_map(|days| Value::Time(Time::of_days(days).expect("near 1970"))),
         prop::collection::vec(prop::sample::select(&[0, 1, b'a', 255]), 0..4).prop_map(Value::text),
     ]
+}
+
+#[test]
+fn uuid_with_the_start_of_a_month_is_no_date() {
+    assert_eq!(TextKind::of(b"9b2e0c1a-dece-4011-8077-0123456789ab"), TextKind::Word);
 }
 
 proptest! {
@@ -57,6 +62,7 @@ proptest! {
         prop_assert_eq!(key(&a, false).cmp(&key(&b, false)), a.cmp(&b));
         prop_assert_eq!(key(&a, true).cmp(&key(&b, true)), b.cmp(&a));
         prop_assert!(key(&a, true) < key(&[Value::Null], true));
+        prop_assert!(tuple::parts(&key(&a, false)).eq(a.chunks(1).map(|one| key(one, false))));
         prop_assert_eq!(tuple::decode(&key(&a, false), 2)?, a);
     }
 }

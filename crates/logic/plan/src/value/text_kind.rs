@@ -2,6 +2,7 @@
 
 use super::exact::Exact;
 use super::time::Time;
+use super::uuid;
 
 /// Bounds the work for a text. A longer one is a number only if it has needless zeros.
 const NUMBER_BYTES_MAX: usize = 700;
@@ -48,7 +49,7 @@ pub fn is_hexadecimal(text: &[u8]) -> bool {
 impl TextKind {
     /// Classifies a text.
     pub fn of(text: &[u8]) -> Self {
-        if text.len() > NUMBER_BYTES_MAX || is_hexadecimal(text) {
+        if text.len() > NUMBER_BYTES_MAX || uuid::parse(text).is_some() || is_hexadecimal(text) {
             return Self::Word;
         }
         if let Some(number) = Exact::parse(text) {

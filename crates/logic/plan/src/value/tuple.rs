@@ -81,6 +81,28 @@ pub(crate) fn may_convert(encoded: &[u8]) -> bool {
     }
 }
 
+/// Whether an encoded value has one of these types.
+pub(crate) fn is_number_or_time(encoded: &[u8]) -> bool {
+    matches!(encoded, [NEGATIVE | ZERO | POSITIVE | TIME, ..])
+}
+
+/// The encoded values of a tuple, up to the first that breaks off.
+pub(crate) fn parts(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let (tag, mut rest) = bytes.split_first()?;
+        match *tag {
+            NEGATIVE | POSITIVE => {
+                rest = rest.get(2..)?;
+                take_until(&mut rest, if *tag == NEGATIVE { 0xff } else { 0 })?;
+            }
+            TIME => rest = rest.get(9..)?,
+            TEXT => while take_until(&mut rest, 0).and(rest.split_off_first())? != &0 {},
+            _ => {}
+        }
+        bytes.split_off(..bytes.len() - rest.len())
+    })
+}
+
 /// Appends a value as a part of a key, where an invalid one is null. Only the default direction can be decoded.
 pub fn push_key(value: &Value, direction: Direction, out: &mut Vec<u8>) {
     if value.is_null() {
