@@ -32,6 +32,11 @@ const STAGED: &[&str] = &[
     "WITH u AS (SELECT qty x FROM t WHERE qty IN (VALUES (0), (1), (2), (4)) UNION ALL SELECT _value FROM t2) SELECT x::text, count(*) FROM u GROUP BY 1",
     "WITH g AS (SELECT region, sum(qty) s FROM t GROUP BY 1) SELECT a.region, b.s FROM g a LEFT JOIN g b ON a.s < b.s WHERE EXISTS (SELECT * FROM g) UNION SELECT 'all', (SELECT max(s) FROM g)",
     "SELECT a.*, b.zip FROM t a JOIN (SELECT * FROM t WHERE _key > 't/0') b USING (region) CROSS JOIN t2 WHERE a.qty NOT IN (SELECT -qty FROM t)",
+    "SELECT arg_max(zip, day), quantile_cont(qty, 0.3), quantile_disc(price, 0.5), sum(DISTINCT qty), avg(DISTINCT qty), max(greatest(qty, price)) FROM t GROUP BY trim(region, 'h')",
+    "SELECT DISTINCT ON (region) least(day, zip), zip::uuid FROM t ORDER BY region, day DESC",
+    "SELECT time_bucket('2 months', day), date_bin('15 min', day, '2001-01-01'), epoch(day - zip), date_diff('week', day, now()), day + qty * INTERVAL '1h', strftime(day, '%G %-d'), to_char(day, 'FMMonth HH12') FROM t",
+    "SELECT date_trunc('day', t.day, z), t.day AT TIME ZONE z FROM t, (VALUES ('Asia/Kathmandu'), ('Antarctica/Troll')) v(z)",
+    "SELECT rank() OVER w r, lag(zip, 2, 0) OVER w, ntile(2) OVER w, sum(price) OVER (ORDER BY day RANGE INTERVAL '9 days' PRECEDING), median(qty) OVER (w ROWS 1 PRECEDING) FROM t WINDOW w AS (PARTITION BY region ORDER BY qty) QUALIFY r < 3",
 ];
 
 /// Each statement, and whether it is planned for older nodes if it can be.

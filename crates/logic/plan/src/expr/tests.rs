@@ -2,8 +2,8 @@
 
 use super::doubts::doubt;
 use super::{
-    Comparison, Evaluation, Expr, Extreme, Input, Op, Pattern, Program, Set, Texts, TimeOp,
-Dictionary, NO_ROW, Partners,
+    Comparison, Dictionary, Evaluation, Expr, Extreme, Input, NO_ROW, Op, Partners, Pattern,
+    Program, Set, Texts, TimeOp,
 };
 use crate::batch::{Batch, Cell, Cells, Column, UuidColumn};
 use crate::value::{Conversion, Interval, Rounding, TimeUnit, Value};

@@ -6,7 +6,6 @@ use crate::emit::Labels;
 use crate::error::Result;
 use crate::graph::{Node, NodeId, StageId};
 use crate::remarks::Reviewed;
-use crate::sample::Sample;
 use indexmap::IndexSet;
 use isotherm_plan::Findings;
 use isotherm_plan::sink::window::{Computed, Windows};
@@ -44,7 +43,7 @@ impl Workspace {
         let findings = Findings { invalid, remarks, ..Findings::default() };
         let reviewed =
             Reviewed::of_computed(&windows.program, &windows.ranking, &labels, &findings);
-        self.stages.warnings.extend(reviewed.warnings(&Sample::default()));
+        self.stages.warnings.extend(reviewed.warnings(&[]));
         self.append(input, results, allowance)
     }
 
