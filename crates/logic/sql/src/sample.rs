@@ -41,7 +41,7 @@ pub(crate) struct Seen {
     pub has_ids: bool,
     types: BTreeSet<&'static str>,
     values: u64,
-    example: Option<String>,
+    pub example: Option<String>,
 }
 
 /// The digits after the point of a number.

@@ -118,6 +118,14 @@ impl Warning {
         Self::new("ambiguous_name", 0, message)
     }
 
+    pub(crate) fn key_without_prefix(example: &str, prefix: &str) -> Self {
+        let message = format!(
+            "_key is the whole key, so a value such as '{example}' never equals it: write _key = '{}' || …",
+            excerpt(prefix)
+        );
+        Self::new("type_mismatch", 0, message)
+    }
+
     pub(crate) fn table_or_field(path: &str, is_field: bool) -> Self {
         let taken = if is_field { "a field" } else { "the table" };
         Self::new(

@@ -1,7 +1,7 @@
 //! Finds out which inputs of a block are small, by reading them.
 //!
-//! The table of which the fewest rows were read gets the next page, until only one is left. The leaders read that one, so it costs
-//! about as many rows here as the largest of the others has.
+//! The table of which the fewest rows were read gets the next page, until all but the largest have ended. The leaders read that one, so it
+//! costs about as many rows here as the next largest has. The choice does not depend on the pages, because warnings depend on it.
 
 use super::allowance::Allowance;
 use super::joins::Joiner;
@@ -16,9 +16,12 @@ use crate::stages::Block;
 use crate::warning::counted;
 use isotherm_plan::Plan;
 use isotherm_types::limits::PLAN_BYTES_MAX;
+use std::cmp::Reverse;
 
 /// Most rows of a stored table that the coordinator fetches for a join.
 const FETCHED_ROWS_MAX: usize = 200_000;
+/// Tables up to this size count as equal. So if the large one is written first, as is usual, none of its rows is fetched.
+const SMALL_ROWS: u64 = 10_000;
 
 pub(super) struct Gather {
     /// Without the conditions on single inputs.
@@ -32,6 +35,8 @@ pub(super) struct Gather {
 enum State {
     Unread,
     Reading(Box<Run>, Rows),
+    Fetched(Box<Run>, Side),
+    /// It is the result of a stage.
     Kept(Side),
     Large,
 }
@@ -90,14 +95,40 @@ impl Gather {
         self.inputs[at].1 = State::Kept(Side { conditions, ..side });
     }
 
-    /// The input that is read next. Of equals it is the last, because most people write the large table first.
-    fn next_input(&self) -> Option<usize> {
-        let rows_read = |at: usize| match &self.inputs[at].1 {
-            State::Unread => Some((0, at)),
-            State::Reading(run, _) => Some((run.of_rows.rows, at)),
-            State::Kept(_) | State::Large => None,
+    /// At least how large a stored input is. Of equal ones, the first counts as larger.
+    fn size(&self, at: usize) -> Option<(u64, Reverse<usize>)> {
+        let rows = match &self.inputs[at].1 {
+            State::Unread => 0,
+            State::Reading(run, _) | State::Fetched(run, _) => run.of_rows.rows,
+            State::Large => u64::MAX,
+            State::Kept(_) => return None,
         };
-        (0..self.inputs.len()).rev().filter_map(rows_read).min_by_key(|own| own.0).map(|own| own.1)
+        Some((rows.max(SMALL_ROWS), Reverse(at)))
+    }
+
+    fn next_input(&self) -> Option<usize> {
+        let is_open = |at: &usize| matches!(self.inputs[*at].1, State::Unread | State::Reading(..));
+        (0..self.inputs.len()).filter(is_open).min_by_key(|at| self.size(*at))
+    }
+
+    /// All inputs but the `probed` one, if the coordinator has them.
+    fn sides(&self, probed: Option<usize>) -> Option<Vec<Side>> {
+        let side = |at: usize| match &self.inputs[at].1 {
+            State::Fetched(_, side) | State::Kept(side) => Some(side.clone()),
+            _ => None,
+        };
+        (0..self.inputs.len()).filter(|at| Some(*at) != probed).map(side).collect()
+    }
+
+    /// Keeps the warnings of these sides.
+    fn retire(&mut self, probed: Option<usize>, space: &mut Workspace) {
+        for (at, (_, state)) in self.inputs.drain(..).enumerate() {
+            if let State::Fetched(run, _) = state
+                && Some(at) != probed
+            {
+                space.retire(*run);
+            }
+        }
     }
 
     pub fn reading(&self) -> Option<&Run> {
@@ -120,30 +151,27 @@ impl Gather {
         allowance: Allowance<'_>,
     ) -> Result<Option<Run>> {
         (0..self.inputs.len()).try_for_each(|at| self.take_rows(at, space, allowance))?;
-        let (mut sides, mut stored, mut large) = (Vec::new(), Vec::new(), Vec::new());
-        for (at, (_, state)) in self.inputs.iter().enumerate() {
-            match state {
-                State::Kept(side) => sides.push(side.clone()),
-                _ => stored.push(at),
-            }
-            large.extend(
-                matches!(state, State::Large)
-                    .then(|| space.stages.name(self.block.inputs[at].source)),
-            );
+        let largest = (0..self.inputs.len()).filter_map(|at| self.size(at)).max();
+        if let (Some((_, Reverse(at))), None) = (largest, &self.obstacle)
+            && let Some(sides) = self.sides(Some(at))
+            && let Some(run) = self.at_leaders(at, sides, space, allowance)?
+        {
+            self.retire(Some(at), space);
+            return Ok(Some(run));
         }
-        match (&stored[..], self.obstacle.is_some()) {
-            ([], _) => {
-                let names =
-                    Vec::from_iter(sides.iter().map(|side| sized(&side.name, side.rows.all.len())));
-                space.note(format!("the coordinator read {}", names.join(", ")));
-                let joiner = Joiner::new(space, self.block.conditions.clone(), allowance);
-                return joiner.on_coordinator(&self.block, sides).map(Some);
-            }
-            ([at], false) if let Some(run) = self.at_leaders(*at, sides, space, allowance)? => {
-                return Ok(Some(run));
-            }
-            _ => {}
+        if let Some(sides) = self.sides(None) {
+            self.retire(None, space);
+            let names = sides.iter().map(|side| sized(&side.name, side.rows.all.len()));
+            space.note(format!("the coordinator read {}", Vec::from_iter(names).join(", ")));
+            let joiner = Joiner::new(space, self.block.conditions.clone(), allowance);
+            return joiner.on_coordinator(&self.block, sides).map(Some);
         }
+        let large = self
+            .inputs
+            .iter()
+            .zip(&self.block.inputs)
+            .filter(|((_, state), _)| matches!(state, State::Large));
+        let large = Vec::from_iter(large.map(|(_, input)| space.stages.name(input.source)));
         match (&large[..], &self.obstacle) {
             ([first, second, ..], _) => refuse(format!(
                 "a join of two large tables is not supported, and both {first} and {second} have more than {FETCHED_ROWS_MAX} rows that meet their conditions: narrow one, or group it in a subquery and join that"
@@ -189,10 +217,9 @@ impl Gather {
             && let State::Reading(run, rows) =
                 std::mem::replace(&mut self.inputs[at].1, State::Unread)
         {
-            space.retire(*run);
             let columns = self.leaves(at, &[], &space.stages.graph).into_iter().zip(0..).collect();
             self.inputs[at].1 =
-                State::Kept(space.side(&self.block.inputs[at], rows.into(), columns));
+                State::Fetched(run, space.side(&self.block.inputs[at], rows.into(), columns));
         }
         Ok(())
     }

@@ -31,7 +31,23 @@ fn is_parameter(expr: &Expr) -> bool {
 
 impl Lowering {
     pub fn equal(&mut self, sides: [NodeId; 2]) -> Result<NodeId> {
+        self.check_prefix(sides);
+        self.check_prefix([sides[1], sides[0]]);
         self.typed_comparison(Comparison::Equal, sides, false)
+    }
+
+    /// A join of `_key` with a bare id would just have no rows.
+    fn check_prefix(&mut self, sides: [NodeId; 2]) {
+        if let [Node::Key(table), Node::Field(other, field)] =
+            sides.map(|id| self.graph.node(id).clone())
+            && table != other
+            && let Some(prefix) = self.scan(table).keys.table.clone()
+            && let Some(example) =
+                self.sample(other).seen(&field).and_then(|seen| seen.example.clone())
+            && !example.starts_with(&excerpt(&prefix))
+        {
+            self.warn(Warning::key_without_prefix(&example, &prefix));
+        }
     }
 
     /// The left side is lowered already.

@@ -127,6 +127,9 @@ class Statement(Sources):
         # DuckDB does not recognize a key with a subquery when it is repeated.
         is_repeatable = not any("SELECT" in key.text for key in keys)
         has_windows = is_repeatable and 1 < count <= 2000 and self.chance(0.4 if is_result else 0.2)
+        if has_windows and is_grouped:
+            # DuckDB refuses a window within a window, even in a subquery of an aggregate.
+            rows.subqueries = None
 
         def value(kind: Kind) -> Term:
             if has_windows and self.chance(0.7):

@@ -28,7 +28,7 @@ class Windows:
         parts = [f"PARTITION BY {listed(*keys)}"] if keys else []
         parts += [f"ORDER BY {listed(*(term + self.pick(*DIRECTIONS) for term in order))}"] if order else []
         text = f"({' '.join([*parts, frame]).strip()})"
-        if self.chance(0.85) or "SELECT" in text:
+        if self.chance(0.85):
             return f"OVER {text}"
         # In DuckDB, the name must differ from those of the enclosing queries.
         name = f"w{self.random.getrandbits(24)}"
