@@ -54,12 +54,32 @@ impl ByteSet {
         (0..self.count()).map(|number| self.get(number))
     }
 
+    #[inline]
+    fn hash(&self, member: &[u8]) -> u32 {
+        let mut hasher = self.hasher.build_hasher();
+        hasher.write(member);
+        (hasher.finish().wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as u32
+    }
+
+    /// The numbers of many members. It misses the rare one that shares its hash with another.
+    ///
+    /// Each step is a loop of its own, in which the processor waits for several misses of its cache at once.
+    pub fn numbers_of_most(&self, members: &[&[u8]]) -> Vec<Option<u32>> {
+        let hashes = Vec::from_iter(members.iter().map(|member| self.hash(member)));
+        let number =
+            |hash: &u32| self.table.find(widened(*hash), |own| own.1 == *hash).map(|own| own.0);
+        let numbers = Vec::from_iter(hashes.iter().map(number));
+        let found = Vec::from_iter(
+            numbers.iter().map(|own| own.map_or(&[][..], |own| self.get(own as usize))),
+        );
+        std::hint::black_box(found.iter().filter(|own| own.first() == own.last()).count());
+        (0..members.len()).map(|at| numbers[at].filter(|_| found[at] == members[at])).collect()
+    }
+
     /// The number of a member, or else the hash that it would have.
     #[inline]
     fn search(&self, member: &[u8]) -> Result<u32, u32> {
-        let mut hasher = self.hasher.build_hasher();
-        hasher.write(member);
-        let hash = (hasher.finish().wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as u32;
+        let hash = self.hash(member);
         let found = self.table.find(widened(hash), |(number, own)| {
             *own == hash && self.get(*number as usize) == member
         });

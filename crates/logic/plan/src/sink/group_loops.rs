@@ -66,6 +66,7 @@ fn sums(groups: &[u32], values: impl Iterator<Item = i64>) -> [i64; FEW] {
 
 impl Groups {
     pub fn assign(&self, of_rows: Vec<u32>) -> Assignment {
+        self.prefetch(&of_rows);
         let mut range = 0..self.count() as u32;
         let are_ends_near = of_rows
             .first()

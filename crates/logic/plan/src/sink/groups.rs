@@ -13,6 +13,12 @@ use serde::{Deserialize, Serialize};
 const GROUP_BYTES: usize = 48;
 /// A pass over the keys asks after so many whether it is still wanted.
 const ASKED_GROUPS: usize = 256;
+/// So many groups are looked up together in a merge.
+const MERGED_GROUPS: usize = 256;
+/// The states of so many groups stay in the cache of the processor, …
+const CACHED_GROUPS: usize = 1 << 15;
+/// … and so do those of one batch for so many aggregates.
+const PREFETCHED_MAX: usize = 3;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Groups {
@@ -110,14 +116,32 @@ impl Groups {
         if self.bytes < other.bytes {
             std::mem::swap(self, &mut other);
         }
-        let groups: Vec<u32> =
-            other.keys.iter().map(|key| self.find(key, aggregates.len())).collect::<Result<_>>()?;
-        for (at, states) in other.states.into_iter().enumerate() {
-            for (group, state) in groups.iter().zip(states) {
-                self.merge_state(at, *group, aggregates[at].function, state)?;
+        let mut states = Vec::from_iter(other.states.into_iter().map(Vec::into_iter));
+        let mut keys = other.keys.iter();
+        while keys.len() > 0 {
+            let next = Vec::from_iter(keys.by_ref().take(MERGED_GROUPS));
+            let known = self.keys.numbers_of_most(&next).into_iter().zip(next);
+            let groups: Vec<u32> = known
+                .map(|(group, key)| group.map_or_else(|| self.find(key, aggregates.len()), Ok))
+                .collect::<Result<_>>()?;
+            self.prefetch(&groups);
+            for (at, states) in states.iter_mut().enumerate() {
+                for (group, state) in groups.iter().zip(states) {
+                    self.merge_state(at, *group, aggregates[at].function, state)?;
+                }
             }
         }
         Ok(())
+    }
+
+    /// Loads the states of these groups into the cache of the processor. A short loop waits for many of them at once.
+    pub(super) fn prefetch(&self, groups: &[u32]) {
+        for states in
+            self.states.iter().take(PREFETCHED_MAX).filter(|all| all.len() > CACHED_GROUPS)
+        {
+            let is_empty = |group: &&u32| matches!(states[**group as usize], Accumulator::Empty);
+            std::hint::black_box(groups.iter().filter(is_empty).count());
+        }
     }
 
     /// Parts of about `bytes_max` bytes that merge into these groups. A large group is in several of them.

@@ -1,8 +1,9 @@
 //! The quick ways to a group against a look-up of each row.
 
-use super::{GroupFinder, Groups};
+use super::{Aggregate, Function, GroupFinder, Groups, Summary};
 use crate::batch::{Cell, Cells, Column};
 use crate::expr::Vector;
+use crate::value::Value;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use std::rc::Rc;
@@ -27,6 +28,31 @@ fn key(kind: u8, choices: u64, has_nulls: bool, mut state: u64) -> Rc<Vector> {
     let texts = Vec::from_iter((0..ROWS).map(text));
     let cells = Cells::from_iter(texts.iter().map(|text| Cell::Json(text.as_bytes())));
     Vector::of_column(&Column::of(&cells).into(), None).into()
+}
+
+#[test]
+fn many_groups_keep_their_states_through_a_split_and_a_merge() -> crate::Result<()> {
+    let aggregates = [Aggregate { function: Function::Count, argument: 0 }];
+    let [mut all, mut other] = [Groups::default(), Groups::default()];
+    for n in 0..1000 {
+        for (groups, rows) in [(&mut all, n), (&mut other, n + 500)] {
+            groups.add_summary(
+                &[Value::from(rows)],
+                &Summary { rows, ..Summary::default() },
+                &aggregates,
+            )?;
+        }
+    }
+    for part in other.split(50_000, &aggregates)? {
+        assert!(part.size_bytes() <= 50_000);
+        all.merge(part, &aggregates)?;
+    }
+    assert_eq!(all.count(), 1500);
+    for n in 0..1500_u64 {
+        let count = if (500..1000).contains(&n) { 2 * n } else { n };
+        assert_eq!(all.row(n as usize, 1, &aggregates)?, [n, count].map(Value::from));
+    }
+    Ok(())
 }
 
 proptest! {
