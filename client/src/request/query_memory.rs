@@ -301,7 +301,11 @@ impl StatementMemory {
             // Its stages cannot wait on their thread, so it waits here. At the third time it has the whole pool.
             let whole = own.pool.budget().bytes_max();
             own.reserved = (2 * lacked).clamp(whole / 4, whole);
-            timeout(limit, own.charge.grow_to(own.reserved)).await.map_err(|_| busy())?;
+            if timeout(limit / 4, own.charge.grow_to(own.reserved)).await.is_err() {
+                // A statement that returns rows cannot give way, and what it leaves may be enough.
+                own.reserved = (lacked + lacked / 4).min(whole);
+                timeout(limit, own.charge.grow_to(own.reserved)).await.map_err(|_| busy())?;
+            }
         }
         Ok(())
     }

@@ -56,3 +56,11 @@ async fn statement_that_has_returned_rows_neither_waits_nor_begins_again() {
     first.queue(LIMIT).await.unwrap_err();
     waiting.await.unwrap();
 }
+
+#[tokio::test]
+async fn statement_begins_again_beside_a_long_stream_that_leaves_it_room() {
+    let (mut first, mut second) = rivals();
+    first.settle(2 * MIB, true);
+    second.queue(Duration::from_millis(40)).await.unwrap();
+    assert!(second.admits(22 * MIB));
+}

@@ -250,6 +250,17 @@ impl Graph {
         self.traits[id].origin
     }
 
+    /// The arguments among which a call chooses its value, if it does that.
+    pub fn choices(&self, id: NodeId) -> Vec<NodeId> {
+        match self.node(id) {
+            Node::Call(Op::Extreme(_) | Op::Coalesce, all) => all.clone(),
+            Node::Call(Op::Case, all) => {
+                all.iter().skip(1).step_by(2).chain(all.last()).copied().collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
     /// That of a column whose values come from any of these nodes.
     pub fn common_origin(&self, any: impl Iterator<Item = NodeId>) -> Origin {
         any.filter(|id| self.constant(*id) != Some(&Value::Null))

@@ -82,6 +82,9 @@ impl Statement {
 
     /// All keys that are read for it, samples included. The spans differ, but can overlap.
     pub fn spans(&self) -> Vec<KeyRange> {
+        if let Some(search) = &self.search {
+            return search.spans();
+        }
         Vec::from_iter(IndexSet::<KeyRange>::from_iter(
             self.tables.iter().filter_map(|keys| keys.span.clone()),
         ))

@@ -25,6 +25,7 @@ const FLAT_KEY_BYTES: usize = 128;
 pub struct TableSearch {
     namespace_bytes: usize,
     parent_bytes: usize,
+    spans: Vec<KeyRange>,
     /// The keys that are left, from last to first, each with the length of the prefix that they were at the start.
     left: Vec<(KeyRange, usize)>,
     /// Without the namespace.
@@ -48,6 +49,7 @@ impl TableSearch {
         Self {
             namespace_bytes: namespace.len(),
             parent_bytes: parent.len(),
+            spans: vec![KeyRange::prefix(&parent)],
             left: vec![(KeyRange::prefix(&parent), parent.len())],
             ..Self::default()
         }
@@ -62,11 +64,12 @@ impl TableSearch {
         spans.sort_by(|a, b| a.start().cmp(b.start()));
         spans.dedup_by(|later, earlier| earlier.covers(later));
         self.left = spans.iter().rev().map(|span| (span.clone(), span.start().len())).collect();
+        self.spans = spans;
     }
 
-    /// All keys that it may still read.
+    /// All keys that it may read.
     pub fn spans(&self) -> Vec<KeyRange> {
-        self.left.iter().rev().map(|(span, _)| span.clone()).collect()
+        self.spans.clone()
     }
 
     /// The span whose first keys it needs next, and how many are worth reading.

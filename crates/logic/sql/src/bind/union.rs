@@ -38,6 +38,10 @@ impl<'a> Binder<'a> {
                 ));
             }
         }
+        for at in 0..names.len() {
+            self.lowering
+                .check_column(&Vec::from_iter(all.iter().map(|one| one.block.outputs[at])));
+        }
         if all.iter().all(|one| self.scans_one_table(&one.block)) {
             return Ok(Bound { names, is_blank, is_sampled, ..self.union_of_tables(all)? });
         }

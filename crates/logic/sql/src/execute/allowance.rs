@@ -3,6 +3,22 @@
 use isotherm_plan::sink::MEMORY_MAX;
 use isotherm_plan::{PlanError, Result};
 
+/// Most pairs of rows that the joins on the coordinator may try.
+pub(super) const PAIRS_MAX: usize = 100_000_000;
+/// A round of a join costs as much as so many pairs.
+const ROUND_PAIRS: usize = 16;
+
+/// Adds the pairs of a round to those that were `tried`.
+pub(super) fn count_pairs(tried: &mut usize, pairs: usize) -> Result<()> {
+    *tried += pairs + ROUND_PAIRS;
+    if *tried > PAIRS_MAX {
+        return Err(PlanError::Limit(
+            "the joins try more than 100 million pairs of rows: join by = on columns with few duplicates, or group or filter the tables first",
+        ));
+    }
+    Ok(())
+}
+
 /// Is asked at short intervals while a [`Cursor`](crate::Cursor) works.
 #[derive(Clone, Copy)]
 pub struct Allowance<'a> {

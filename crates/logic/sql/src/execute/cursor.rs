@@ -148,9 +148,9 @@ impl Cursor {
         partial: Partial,
         allowance: Allowance<'_>,
     ) -> Result<()> {
-        let bytes = self.size_bytes() + self.copies() * partial.size_bytes();
+        let held = self.space.size_bytes();
         let Some(run) = self.run_mut() else { return Ok(()) };
-        run.accept(read, partial, &|| (allowance.admits)(bytes))?;
+        run.accept(read, partial, held, allowance)?;
         if self.is_returning() { Ok(()) } else { on_own_stack(|| self.advance(allowance)) }
     }
 

@@ -1,8 +1,8 @@
 //! Chooses the order of the joins of a block, their keys, and the place of each condition. It knows the rows, so it estimates nothing.
 
-use super::allowance::Allowance;
+use super::allowance::{Allowance, PAIRS_MAX};
 use super::run::Run;
-use super::workspace::{PAIRS_MAX, Rows, Side, Workspace};
+use super::workspace::{Rows, Side, Workspace};
 use crate::condition::Condition;
 use crate::error::{Result, refuse};
 use crate::graph::{Node, NodeId, Sources};

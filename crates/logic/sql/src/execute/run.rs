@@ -1,12 +1,13 @@
 //! A running plan: which reads it needs, and the rows that they give.
 
+use super::allowance::{Allowance, count_pairs};
 use crate::error::Result;
 use crate::first_format::OlderPlan;
 use crate::planner::Planned;
 use isotherm_plan::expr::ExprId;
 use isotherm_plan::sink::decode_row;
 use isotherm_plan::value::Value;
-use isotherm_plan::{Findings, Fold, Page, Partial, Plan, PlanError, Sink};
+use isotherm_plan::{Findings, Fold, Page, Partial, Plan, Sink};
 use isotherm_types::KeyRange;
 use isotherm_types::limits::SQL_PAGE_BYTES;
 use std::collections::{BTreeSet, VecDeque};
@@ -102,15 +103,17 @@ impl Run {
         older.map(|older| self.older = Some(older)).is_some()
     }
 
+    /// The statement has `held` bytes beside the partials of this run.
     pub fn accept(
         &mut self,
         read: &KeyRange,
         partial: Partial,
-        is_wanted: &dyn Fn() -> bool,
+        held: usize,
+        allowance: Allowance<'_>,
     ) -> Result<()> {
         let mut page = match self.planned.plan.sink {
             Sink::Page { .. } => self.accept_page(read, partial.into_page()),
-            _ => self.accept_table(partial, is_wanted)?,
+            _ => self.accept_table(partial, held, allowance)?,
         };
         let skipped = self.planned.offset.min(page.rows.len() as u64);
         self.planned.offset -= skipped;
@@ -145,7 +148,12 @@ impl Run {
     }
 
     /// The page is empty until the last table was read.
-    fn accept_table(&mut self, mut partial: Partial, is_wanted: &dyn Fn() -> bool) -> Result<Page> {
+    fn accept_table(
+        &mut self,
+        mut partial: Partial,
+        held: usize,
+        allowance: Allowance<'_>,
+    ) -> Result<Page> {
         self.note(partial.findings()).left = None;
         if let Some(mut earlier) = self.merged.take() {
             earlier.merge(partial, &self.planned.plan)?;
@@ -156,14 +164,18 @@ impl Run {
             return Ok(Page::default());
         }
         self.planned.turn_to(self.passed.len());
-        let mut progress =
-            |_, _| is_wanted().then_some(()).ok_or(PlanError::Limit("the query was cancelled"));
+        let (mut pairs, before) = (0, held + partial.size_bytes());
+        let mut progress = |bytes, more| {
+            count_pairs(&mut pairs, more)?;
+            allowance.check(before + bytes)
+        };
         if let Some(rest) =
             Fold::of_unmatched(&self.planned.plan, partial.remarks(), &mut progress)?
         {
             partial.merge(rest, &self.planned.plan)?;
         }
         self.planned.turn_to(0);
+        let copies = self.copies();
         let plan = self.older.as_mut().map_or(&mut self.planned.plan, |older| &mut older.plan);
         if plan.revise(partial.remarks()) {
             self.passed.clear();
@@ -171,6 +183,8 @@ impl Run {
             return Ok(Page::default());
         }
         self.is_done = true;
+        let bytes = held + copies * partial.size_bytes();
+        let is_wanted = &|| (allowance.admits)(bytes);
         let Some((finish, _)) = &mut self.planned.finish else {
             return Ok(partial.into_sorted(plan, is_wanted)?);
         };

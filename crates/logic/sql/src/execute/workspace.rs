@@ -1,6 +1,6 @@
 //! What the coordinator keeps between the stages of a statement, and how it computes over that.
 
-use super::allowance::Allowance;
+use super::allowance::{Allowance, count_pairs};
 use super::run::Run;
 use crate::condition::Condition;
 use crate::error::Result;
@@ -10,15 +10,10 @@ use crate::planner::plan;
 use crate::stages::{Block, Input, Stages};
 use crate::warning::counted;
 use indexmap::IndexMap;
+use isotherm_plan::Fold;
 use isotherm_plan::value::Value;
-use isotherm_plan::{Fold, PlanError};
 use isotherm_types::KeyRange;
 use std::sync::Arc;
-
-/// Most pairs of rows that the joins on the coordinator may try.
-pub(super) const PAIRS_MAX: usize = 100_000_000;
-/// A round of a join costs as much as so many pairs.
-const ROUND_PAIRS: usize = 16;
 
 /// Computed rows. The last value of each is its position.
 #[derive(Default)]
@@ -161,20 +156,13 @@ impl Workspace {
         allowance: Allowance<'_>,
     ) -> Result<Run> {
         let (mut run, held) = (Run::new(plan(&mut self.stages, block, layout)?), self.size_bytes());
-        let copies = run.copies();
         while let Some((plan, _)) = run.next_read() {
             let mut progress = |bytes, pairs| {
-                self.pairs += pairs + ROUND_PAIRS;
-                if self.pairs > PAIRS_MAX {
-                    return Err(PlanError::Limit(
-                        "the joins try more than 100 million pairs of rows: join by = on columns with few duplicates, or group or filter the tables first",
-                    ));
-                }
+                count_pairs(&mut self.pairs, pairs)?;
                 allowance.check(held + bytes)
             };
             let partial = Fold::of_rows(plan, &rows.all, allowance.bytes_max, &mut progress)?;
-            let bytes = held + copies * partial.size_bytes();
-            run.accept(&KeyRange::all(), partial, &|| (allowance.admits)(bytes))?;
+            run.accept(&KeyRange::all(), partial, held, allowance)?;
         }
         Ok(run)
     }

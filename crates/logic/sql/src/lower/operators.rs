@@ -82,6 +82,7 @@ impl Lowering {
             None => self.any_form(expr)?,
         };
         self.depth -= 1;
+        self.check_column(&self.graph.choices(id));
         if self.graph.constant(id) == Some(&Value::Invalid) {
             return refuse(format!(
                 "{} cannot be computed: check its types, its range, and for a division by zero",

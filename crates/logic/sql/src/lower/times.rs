@@ -160,6 +160,13 @@ impl Lowering {
         }
     }
 
+    /// The same for values that end up in one column, where a local time would pass for an instant.
+    pub fn check_column(&mut self, any: &[NodeId]) {
+        if let Some(local) = any.iter().find(|id| self.graph.clock(**id) == Some(Clock::Local)) {
+            any.iter().for_each(|other| self.check_clocks([*local, *other]));
+        }
+    }
+
     fn date_trunc(&mut self, name: &Expr, time: &Expr, zone: Option<&Expr>) -> Result<NodeId> {
         let unit = self.unit(name)?;
         let Some(width) = Interval::default().plus(1, unit) else {
