@@ -75,15 +75,15 @@ impl Windows {
                 remarks.add(&Remark { subject, topic: Topic::Spellings, value });
             }
         }
-        let mut sortings = IndexMap::<_, Vec<usize>>::new();
+        let mut by_sorting = IndexMap::<_, Vec<usize>>::new();
         for (at, (window, operands)) in self.calls.iter().enumerate() {
             let ([_, partition, order], directions) = (window.split(operands), &window.directions);
-            sortings.entry(Sorting { partition, order, directions }).or_default().push(at);
+            by_sorting.entry(Sorting { partition, order, directions }).or_default().push(at);
         }
         meter.hold(self.calls.len() * rows.len() * size_of::<Value>())?;
         let mut results = vec![vec![Value::Null; rows.len()]; self.calls.len()];
         let mut left_out = vec![0; self.calls.len()];
-        for (sorting, calls) in sortings {
+        for (sorting, calls) in by_sorting {
             sorting.for_partitions(rows, &self.checks, &mut meter, |partition, meter| {
                 for &at in &calls {
                     left_out[at] += compute(&self.calls[at], partition, &mut results[at], meter)?;
