@@ -1,6 +1,6 @@
 //! Sends results: pieces that are complete at about the same time are merged into one.
 
-use crate::limits::{GATHER, PIECES_BYTES_MAX, SMALL_PIECE_BYTES};
+use crate::limits::{GATHER, LARGE_MERGED_BYTES, PIECE_BYTES, PIECES_BYTES_MAX, SMALL_PIECE_BYTES};
 use crate::results::{Covered, ENTRY_BYTES, Merged, Piece};
 use crate::{QueryError, ResultSink, Results};
 use isotherm_aggregate::Job;
@@ -41,13 +41,16 @@ async fn gather<E: Send + 'static>(
 ) -> Result<Results<E>, QueryError<E>> {
     let until = Instant::now() + GATHER;
     let (mut merged, mut bytes, mut next) = (Merged::new(), 0, Some(first));
+    let mut are_large = true;
     while let Some(piece) = next.take() {
         bytes += size_bytes(&piece, sink);
+        are_large &= matches!((&piece, &**aggregate), (Piece::Folded(_, own, _), Job::Select(..)) if own.size_bytes() >= PIECE_BYTES);
+        let bytes_max = if are_large { LARGE_MERGED_BYTES } else { PIECES_BYTES_MAX };
         let (is_slow, aggregate) = (merged.is_slow_to_add(&piece), aggregate.clone());
         let add = move || merged.add(piece, &aggregate);
         merged = if is_slow { blocking(add).await? } else { add()? };
         held.set(merged.size_bytes());
-        if bytes < held.budget().spare().clamp(SMALL_PIECE_BYTES, PIECES_BYTES_MAX) {
+        if bytes < held.budget().spare().clamp(SMALL_PIECE_BYTES, bytes_max) {
             next = tokio::time::timeout_at(until.into(), completed.recv()).await.ok().flatten();
         }
     }

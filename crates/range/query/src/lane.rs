@@ -2,7 +2,8 @@
 //! for each would create all groups again.
 
 use crate::limits::{
-    LARGE_PIECE_BYTES, PIECE_BYTES, PIECE_SPANS_BYTES, SEND_EVERY, SMALL_PIECE_BYTES,
+    LARGE_PIECE_BYTES, LARGE_SEND_EVERY, PIECE_BYTES, PIECE_SPANS_BYTES, SEND_EVERY,
+    SMALL_PIECE_BYTES,
 };
 use crate::results::{Covered, Piece};
 use isotherm_aggregate::PausedFold;
@@ -16,6 +17,8 @@ pub struct Lane {
     covered: Vec<Covered>,
     covered_bytes: usize,
     since: Instant,
+    /// When the caller last heard of its progress.
+    reported: Instant,
     memory: BytesHeld,
 }
 
@@ -26,6 +29,7 @@ impl Lane {
             covered: Vec::new(),
             covered_bytes: 0,
             since: Instant::now(),
+            reported: Instant::now(),
             memory: memory.none(),
         }
     }
@@ -49,9 +53,21 @@ impl Lane {
         self.memory.bytes() >= SMALL_PIECE_BYTES && self.memory.budget().spare() == 0
     }
 
+    fn is_large(&self) -> bool {
+        self.memory.bytes() >= PIECE_BYTES
+    }
+
+    /// A lane for one short slice, if the caller is due to hear of progress. Sending this one would create all its groups again.
+    pub fn stand_in(&mut self) -> Option<Self> {
+        (self.is_large() && self.reported.elapsed() >= SEND_EVERY).then(|| {
+            self.reported = Instant::now();
+            Self::new(self.memory.budget())
+        })
+    }
+
     /// Whether it is old or large enough to be sent.
     pub fn is_due(&self) -> bool {
-        self.since.elapsed() >= SEND_EVERY
+        self.since.elapsed() >= if self.is_large() { LARGE_SEND_EVERY } else { SEND_EVERY }
             || self.fold.size_bytes()
                 >= self.memory.budget().spare().clamp(PIECE_BYTES, LARGE_PIECE_BYTES)
             || self.covered_bytes >= PIECE_SPANS_BYTES

@@ -43,7 +43,11 @@ pub const PIECE_SPANS_BYTES: usize = 8 << 10;
 /// … and at this size while the memory of the node is short. Smaller pieces cost time, because groups are created again.
 pub const SMALL_PIECE_BYTES: usize = 128 << 10;
 /// Most that one slice adds to a piece. With the pieces that it is merged with, it must stay within the limit of a result.
-pub const GROWTH_BYTES_MAX: usize = 16 << 20;
+pub const GROWTH_BYTES_MAX: usize = 8 << 20;
+/// A piece of [`PIECE_BYTES`] or more can wait this long, while small ones are sent in its place.
+pub const LARGE_SEND_EVERY: Duration = Duration::from_secs(4);
+/// A plan's pieces with many groups are merged up to this size, because those of several threads have mostly the same groups.
+pub const LARGE_MERGED_BYTES: usize = 16 << 20;
 /// Most pieces that wait to be sent; reading stops at this limit.
 pub const PIECES_WAITING_MAX: usize = 4;
 

@@ -193,7 +193,11 @@ impl<S: RowSource> Reader<S> {
         while let Some(span) = left.take() {
             let mut brief = self.turn.slice().await;
             let part = Part { range, version, span: span.clone() };
-            let (work, rest) = match self.read_slice(part, &mut lane, brief.as_mut()).await {
+            let mut stand_in = lane.stand_in();
+            let growth_max = if stand_in.is_some() { 0 } else { self.memory.spare() / ACTIVE_MAX };
+            let target = stand_in.as_mut().unwrap_or(&mut lane);
+            let (work, rest) = match self.read_slice(part, target, growth_max, brief.as_mut()).await
+            {
                 Ok(read) => read,
                 Err(error) => {
                     // The rows that were read before an error are still sent.
@@ -206,8 +210,11 @@ impl<S: RowSource> Reader<S> {
             let end = rest.as_ref().map_or(span.end(), KeyRange::start);
             let span =
                 KeyRange::new(span.start().clone(), end.clone()).expect("a slice makes progress");
-            lane.cover(Covered { range, span, work: Work { why, ..work } }, continues);
-            (left, continues) = (rest, true);
+            target.cover(Covered { range, span, work: Work { why, ..work } }, continues);
+            (left, continues) = (rest, stand_in.is_none());
+            if let Some(stand_in) = &mut stand_in {
+                self.send(stand_in).await;
+            }
             // A page has only neighbours, and a query without a place must keep no memory while it waits.
             if brief.is_some() || lane.is_due() || (left.is_none() && self.aggregate.is_paged()) {
                 self.send(&mut lane).await;
@@ -236,6 +243,7 @@ impl<S: RowSource> Reader<S> {
         &self,
         part: Part,
         lane: &mut Lane,
+        growth_max: usize,
         brief: Option<&mut Pass<'_>>,
     ) -> Result<(Work, Option<KeyRange>), QueryError<S::Error>> {
         let lent = Arc::new(Mutex::new(Some(std::mem::take(&mut lane.fold))));
@@ -245,8 +253,7 @@ impl<S: RowSource> Reader<S> {
             no_index: self.no_index,
             aggregate: self.aggregate.clone(),
             fold: lent.clone(),
-            growth_max: (self.memory.spare() / ACTIVE_MAX)
-                .clamp(SMALL_PIECE_BYTES, GROWTH_BYTES_MAX),
+            growth_max: growth_max.clamp(SMALL_PIECE_BYTES, GROWTH_BYTES_MAX),
         };
         let mut reading = pin!(self.source.read_slice(slice, SLICE_TIMEOUT));
         // Other brief slices must wait neither for a range that hangs, nor for a caller that reads slowly.
