@@ -1,7 +1,7 @@
 //! The executor over rows in memory.
 #![allow(clippy::unwrap_used)]
 
-use crate::limits::{ACTIVE_MAX, BRIEF_SLICES_MAX, WAITING_MAX};
+use crate::limits::{ACTIVE_MAX, BRIEF_SLICES_MAX, SEND_EVERY, WAITING_MAX};
 use crate::{
     Executor, Part, Query, QueryError, ResultSink, Results, RowSource, Slice, SliceBudget,
     SliceResult,
@@ -265,6 +265,35 @@ async fn results_have_exactly_the_rows_of_their_spans_whichever_slice_fails() {
         assert!(covered.is_sorted_by(|a, b| a.end() <= b.start()), "{covered:?}");
         assert_eq!(caller.rows() == 4_000, failing_slice.is_none());
     }
+}
+
+#[tokio::test]
+async fn slow_fold_with_many_groups_reports_progress_and_counts_each_row_once() {
+    const ROWS: u32 = 90_000;
+    let (memory, _slices) = Memory::new(ROWS);
+    let memory = Arc::new(Memory { slice_time: SOON, gate: Semaphore::new(1), ..memory });
+    let text = QueryText {
+        functions: "count".into(),
+        group_by: "prefix:10".into(),
+        groups_max: ROWS,
+        ..QueryText::default()
+    };
+    let aggregate = Arc::new(Job::Totals(isotherm_aggregate::Query::parse(&text).unwrap().into()));
+    let (executor, caller) =
+        (Executor::new(memory.clone(), ByteBudget::new(80 << 20)), Caller::new());
+    let pace = async {
+        while caller.rows() == 0 {
+            tokio::time::sleep(SEND_EVERY / 2).await;
+            memory.gate.add_permits(1);
+        }
+        memory.gate.add_permits(1000);
+        caller.rows()
+    };
+    let ((), first) = tokio::join!(executor.run(Query { aggregate, ..count() }, &caller), pace);
+    assert!(first < ROWS.into(), "nothing was sent before the end");
+    let covered = caller.covered();
+    assert!(covered.is_sorted_by(|a, b| a.end() == b.start()), "{covered:?}");
+    assert_eq!(caller.rows(), u64::from(ROWS));
 }
 
 #[tokio::test]

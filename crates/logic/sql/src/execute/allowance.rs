@@ -35,8 +35,12 @@ impl Default for Allowance<'_> {
 }
 
 impl Allowance<'_> {
+    pub(super) fn is_exceeded_by(&self, bytes: usize) -> bool {
+        bytes > self.bytes_max.max(MEMORY_MAX)
+    }
+
     pub(super) fn check(&self, bytes: usize) -> Result<()> {
-        if bytes > self.bytes_max.max(MEMORY_MAX) {
+        if self.is_exceeded_by(bytes) {
             return Err(PlanError::Limit(
                 "the rows of the subqueries, joins and windows take more memory than a query may on this node: group or filter them \
                  first, select fewer columns, or give the nodes more memory",

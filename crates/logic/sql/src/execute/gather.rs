@@ -150,6 +150,26 @@ impl Gather {
         space: &mut Workspace,
         allowance: Allowance<'_>,
     ) -> Result<Option<Run>> {
+        let run = self.choose(space, allowance);
+        if run.is_ok() || self.inputs.len() < 2 || !allowance.is_exceeded_by(space.size_bytes()) {
+            return run;
+        }
+        let sizes = self.inputs.iter().zip(&self.block.inputs).filter_map(|((_, state), input)| {
+            let rows = match state {
+                State::Unread => return None,
+                State::Reading(_, rows) => rows.all.len(),
+                State::Fetched(_, side) | State::Kept(side) => side.rows.all.len(),
+                State::Large => FETCHED_ROWS_MAX,
+            };
+            Some(sized(&space.stages.name(input.source), rows))
+        });
+        refuse(format!(
+            "a join of two large tables is not supported, and these rows already take more memory than a query may on this node: {}; narrow a table, or group it in a subquery and join that",
+            excerpt(Vec::from_iter(sizes).join(", "))
+        ))
+    }
+
+    fn choose(&mut self, space: &mut Workspace, allowance: Allowance<'_>) -> Result<Option<Run>> {
         (0..self.inputs.len()).try_for_each(|at| self.take_rows(at, space, allowance))?;
         let largest = (0..self.inputs.len()).filter_map(|at| self.size(at)).max();
         if let (Some((_, Reverse(at))), None) = (largest, &self.obstacle)

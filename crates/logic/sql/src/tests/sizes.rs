@@ -142,3 +142,11 @@ fn field_after_the_sample_is_not_silently_taken_for_one_of_an_empty_table() {
     assert_eq!(ask(&table, &sql("t.late")), "1");
     assert_eq!(ask(&table, &sql("other")), "NULL");
 }
+
+#[test]
+fn join_that_exceeds_the_memory_names_its_tables() {
+    let table = Table::of((0..70).map(|at| format!("{at}{}", "x".repeat(1_000_000))));
+    let error =
+        table.ask("SELECT count(*) FROM t a JOIN t b USING (_value)").expect_err("too large");
+    assert!(error.0.contains(r#"on this node: "t/" (68 rows); narrow"#), "{error}");
+}
