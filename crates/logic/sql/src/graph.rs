@@ -168,7 +168,7 @@ impl Graph {
                 self.common_origin(window.split(operands)[0].iter().copied())
             }
             Node::Column(.., origin) | Node::Scalar(_, origin) => *origin,
-            Node::Branch(_, all) => self.common_origin(all.iter().copied()),
+            Node::Branch(_, all) => self.column_origin(all),
             Node::Key(_) | Node::Call(Op::CastText, _) => Origin::Bytes,
             Node::Call(Op::Concat | Op::Lower | Op::Upper | Op::Substring | Op::SplitPart, _) => {
                 Origin::Text
@@ -261,8 +261,16 @@ impl Graph {
         }
     }
 
-    /// That of a column whose values come from any of these nodes.
-    pub fn common_origin(&self, any: impl Iterator<Item = NodeId>) -> Origin {
+    /// That of a column of a union. As in a comparison, a cast to text in one part asks for the order of bytes.
+    pub fn column_origin(&self, parts: &[NodeId]) -> Origin {
+        match parts.iter().any(|id| self.origin(*id) == Origin::Bytes) {
+            true => Origin::Bytes,
+            false => self.common_origin(parts.iter().copied()),
+        }
+    }
+
+    /// That of an expression whose values come from any of these nodes.
+    fn common_origin(&self, any: impl Iterator<Item = NodeId>) -> Origin {
         any.filter(|id| self.constant(*id) != Some(&Value::Null))
             .map(|id| self.origin(id))
             .reduce(|a, b| match (a, b) {

@@ -143,7 +143,7 @@ impl<'a> Binder<'a> {
     pub(super) fn rows_of(&mut self, stage: StageId, outputs: &[&[NodeId]]) -> Result<Block> {
         let (source, graph) = (self.source(Source::Stage(stage))?, &mut self.lowering.graph);
         let column = |at| {
-            let origin = graph.common_origin(outputs.iter().map(|all| all[at]));
+            let origin = graph.column_origin(&Vec::from_iter(outputs.iter().map(|all| all[at])));
             graph.add(Node::Column(source, at, origin))
         };
         Ok(Block::of(source, (0..outputs[0].len()).map(column).collect()))

@@ -51,7 +51,9 @@ class Functions(Constants):
                 return Term(f"({self.difference(depth)} {self.pick(*COMPARISONS)} INTERVAL '{bound}')", kind)
             case Kind.DATE:
                 bucket = self.bucket(self.time(depth), ["1 day", "3 days", "1 week", "1 month", "5 months", "1 year"])
-                return Term(f"CAST({self.pick(bucket, self.local(depth))} AS DATE)", kind)
+                day = f"CAST({self.pick(bucket, self.local(depth))} AS DATE)"
+                # A timestamp that is made of a local date would be local too, which a term does not track.
+                return Term(either(f"{day}::TEXT::DATE", day), kind)
             case Kind.TIMESTAMP if self.chance(0.2):
                 return Term(self.local_start(depth), kind)
             case _:

@@ -10,6 +10,8 @@ from tables import Column, Table
 from terms import Kind, listed
 
 SETTINGS = ["threads = 1", "autoinstall_known_extensions = false", "TimeZone = 'UTC'"]
+# With it, DuckDB takes EXISTS of a left join with an empty table for false, although it counts the rows of that join.
+SETTINGS.append("disabled_optimizers = 'statistics_propagation'")
 
 
 def type_of(column: Column) -> str:
