@@ -1,27 +1,51 @@
 //! Why a statement is refused.
 
+use isotherm_pgtypes::{PgError, SqlState};
 use isotherm_plan::PlanError;
 use std::fmt::Display;
 
 /// Says what is wrong with a statement, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct SqlError(pub(crate) String);
+pub struct SqlError(pub(crate) String, SqlState);
+
+impl SqlError {
+    pub(crate) fn new(why: String) -> Self {
+        Self(why, SqlState::SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION)
+    }
+}
+
+impl From<PgError> for SqlError {
+    fn from(error: PgError) -> Self {
+        Self(error.message, error.state)
+    }
+}
+
+impl From<SqlError> for PgError {
+    fn from(error: SqlError) -> Self {
+        error.1.error(error.0)
+    }
+}
 
 pub(crate) type Result<T> = std::result::Result<T, SqlError>;
 
 impl From<PlanError> for SqlError {
     fn from(error: PlanError) -> Self {
-        Self(error.to_string())
+        Self::new(error.to_string())
     }
 }
 
 pub(crate) fn refuse<T>(why: impl Into<String>) -> Result<T> {
-    Err(SqlError(why.into()))
+    Err(SqlError::new(why.into()))
+}
+
+/// The same with a more exact code.
+pub(crate) fn refuse_as<T>(state: SqlState, why: impl Into<String>) -> Result<T> {
+    Err(SqlError(why.into(), state))
 }
 
 pub(crate) fn unsupported<T>(what: impl Display) -> Result<T> {
-    refuse(format!("{} is not supported", excerpt(what)))
+    refuse_as(SqlState::FEATURE_NOT_SUPPORTED, format!("{} is not supported", excerpt(what)))
 }
 
 /// Refuses the first of these clauses that is present.

@@ -38,7 +38,7 @@ mod zones;
 
 pub use error::SqlError;
 pub use execute::{Allowance, Cursor};
-pub use lower::Context;
+pub use lower::{Context, Postgres};
 pub use parse::Mode;
 pub use sample::{Sample, Samples};
 pub use statement::{Planning, Statement};

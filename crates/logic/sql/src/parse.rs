@@ -178,7 +178,7 @@ pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
     }
     let dialect = Bounded::default();
     let syntax = |error| match dialect.was_too_deep.get() {
-        true => SqlError(TOO_DEEP.to_owned()),
+        true => SqlError::new(TOO_DEEP.to_owned()),
         false => syntax_error(text, error),
     };
     let mut tokens = Tokenizer::new(&dialect, text)
@@ -271,7 +271,7 @@ pub(crate) fn parameter(name: &str) -> Result<usize> {
     let position =
         name.strip_prefix('$').and_then(|number| number.parse::<usize>().ok()?.checked_sub(1));
     position.ok_or_else(|| {
-        SqlError(format!("{} is no parameter: write $1, $2 and so on", excerpt(name)))
+        SqlError::new(format!("{} is no parameter: write $1, $2 and so on", excerpt(name)))
     })
 }
 
@@ -333,7 +333,7 @@ fn check_tokens(tokens: &[TokenWithSpan], parameters: usize) -> Result<()> {
 /// Shows the place of an error. The parser names it only within its message, and not at the end of the text.
 fn syntax_error(text: &str, error: ParserError) -> SqlError {
     let (ParserError::TokenizerError(message) | ParserError::ParserError(message)) = error else {
-        return SqlError(TOO_DEEP.to_owned());
+        return SqlError::new(TOO_DEEP.to_owned());
     };
     let located = message.rsplit_once(" at Line: ").and_then(|(what, place)| {
         let (line, column) = place.split_once(", Column: ")?;
@@ -354,7 +354,7 @@ fn syntax_error(text: &str, error: ParserError) -> SqlError {
         .replacen("Expected:", "expected", 1)
         .replacen(", found: EOF", ", but it ends", 1)
         .replacen("found:", "found", 1);
-    SqlError(format!(
+    SqlError::new(format!(
         "syntax error at line {line}, column {column}: {}\n  {shown}\n  {:>width$}",
         excerpt(what),
         "^",

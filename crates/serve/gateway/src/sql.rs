@@ -127,7 +127,7 @@ pub async fn authorize_statement(
     sender: &Principal,
 ) -> Result<Statement, GatewayError> {
     Authorized::precheck(&Now, sender)?;
-    let context = Context { parameters: Vec::new(), at, namespace: Key::new() };
+    let context = Context { at, ..Context::default() };
     let mut statement = off_thread(move || Statement::parse(&sql, context)).await?;
     match statement.table_search() {
         Some(search) => find_tables(client, search, at, sender).await.map(|()| statement),
@@ -171,7 +171,7 @@ impl Gateway {
         Authorized::precheck(&Now, sender)?;
         let pool = &self.pools.statements[usize::from(sql.len() > SHORT_BYTES)];
         let mut text =
-            Text { sql, context: Context { parameters, at: Timestamp::ZERO, namespace } };
+            Text { sql, context: Context { parameters, namespace, ..Context::default() } };
         // Otherwise a long statement would wait until a small node runs no other.
         let memory = pool.acquire(text.bytes(TREE_BYTES_PER_CHARACTER).min(pool.bytes_max() / 2));
         let memory = wait_for(Pool::Queries, memory).await?;

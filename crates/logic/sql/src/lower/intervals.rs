@@ -46,7 +46,7 @@ pub(super) fn parse_interval(text: &[u8]) -> Option<Interval> {
 }
 
 fn malformed(expr: &Expr) -> SqlError {
-    SqlError(format!(
+    SqlError::new(format!(
         "{} is not understood: write whole numbers with units, as in INTERVAL '1 month 2 days', '15 min' or n * INTERVAL '1 day'",
         excerpt(expr)
     ))

@@ -18,5 +18,5 @@ mod types;
 mod windows;
 
 pub(crate) use scope::is_called;
-pub use state::Context;
 pub(crate) use state::{Alias, Lowering, Relation};
+pub use state::{Context, Postgres};

@@ -98,10 +98,9 @@ impl Lowering {
 
     pub(super) fn constant(&mut self, expr: &Expr, what: &str) -> Result<Value> {
         let id = self.expr(expr)?;
-        self.graph
-            .constant(id)
-            .cloned()
-            .ok_or_else(|| SqlError(format!("{what} must be a constant, but is {}", excerpt(expr))))
+        self.graph.constant(id).cloned().ok_or_else(|| {
+            SqlError::new(format!("{what} must be a constant, but is {}", excerpt(expr)))
+        })
     }
 
     pub fn count(&mut self, expr: &Expr, what: &str) -> Result<u64> {
@@ -110,7 +109,10 @@ impl Lowering {
             .to_number()
             .and_then(|number| u64::try_from(number.to_i64()?).ok());
         count.ok_or_else(|| {
-            SqlError(format!("{what} must be a whole number from 0 on, but is {}", excerpt(expr)))
+            SqlError::new(format!(
+                "{what} must be a whole number from 0 on, but is {}",
+                excerpt(expr)
+            ))
         })
     }
 

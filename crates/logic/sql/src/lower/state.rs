@@ -5,6 +5,7 @@ use crate::sample::Samples;
 use crate::stages::Source;
 use crate::warning::Warning;
 use indexmap::IndexSet;
+use isotherm_pgtypes::{Datum, Type};
 use isotherm_plan::value::Value;
 use isotherm_types::limits::SQL_WARNINGS_MAX;
 use isotherm_types::{Key, KeyRange, Timestamp};
@@ -21,6 +22,21 @@ pub struct Context {
     pub at: Timestamp,
     /// Precedes the prefix of the table, and is no part of `_key`. Each database of the Redis port has one.
     pub namespace: Key,
+    /// With it, the statement means what it does in PostgreSQL, or is refused.
+    pub postgres: Option<Postgres>,
+}
+
+/// What a statement in PostgreSQL's dialect depends on.
+#[derive(Debug, Clone, Default)]
+pub struct Postgres {
+    /// The time zone of the session; `None` for UTC.
+    pub zone: Option<String>,
+    /// When the transaction began, which is `now()`; `None`: with this statement.
+    pub began: Option<Timestamp>,
+    /// The types of the first parameters. A missing one is inferred.
+    pub types: Vec<Option<Type>>,
+    /// In place of [`Context::parameters`]. Without them the statement can only be described.
+    pub values: Option<Vec<Datum>>,
 }
 
 /// The name of a column of the result.
@@ -111,6 +127,10 @@ pub(crate) struct Lowering {
 }
 
 impl Lowering {
+    pub fn is_postgres(&self) -> bool {
+        self.context.postgres.is_some()
+    }
+
     /// Adds a warning once, and leaves room for those about the rows.
     pub fn warn(&mut self, warning: Warning) {
         if self.warnings.len() < SQL_WARNINGS_MAX / 4 && !self.warnings.contains(&warning) {

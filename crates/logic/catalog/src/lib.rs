@@ -1,0 +1,1 @@
+//! Answers statements about PostgreSQL's catalog.

@@ -1,0 +1,1 @@
+//! Serves PostgreSQL clients, which can only read.
