@@ -42,5 +42,6 @@ pub use lower::{Context, Postgres};
 pub use parse::Mode;
 pub use sample::{Sample, Samples};
 pub use statement::{Planning, Statement};
+pub use table_name::relation_name;
 pub use table_search::TableSearch;
 pub use warning::Warning;

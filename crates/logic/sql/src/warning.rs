@@ -2,6 +2,7 @@
 
 use crate::error::excerpt;
 use crate::span::Keys;
+use isotherm_pgtypes::{PgError, SqlState};
 use isotherm_types::limits::cut_text;
 
 /// A remark on a result.
@@ -13,6 +14,8 @@ pub struct Warning {
     pub message: String,
     /// The number of rows or values that it is about.
     pub count: u64,
+    /// What it says as an [error](Self::error), if it knows more than its code tells.
+    pub(crate) cause: Option<PgError>,
 }
 
 pub(crate) fn counted(count: u64, noun: &str) -> String {
@@ -22,7 +25,28 @@ pub(crate) fn counted(count: u64, noun: &str) -> String {
 impl Warning {
     pub(crate) fn new(code: &'static str, count: u64, mut message: String) -> Self {
         cut_text(&mut message);
-        Self { code, message, count }
+        Self { code, message, count, cause: None }
+    }
+
+    /// The error that takes its place in PostgreSQL's dialect, because a dashboard shows no notices. `None` if the answer is right.
+    pub fn error(&self) -> Option<PgError> {
+        let state = match self.code {
+            "empty_table" | "omitted_columns" | "omitted_tables" | "sampled" => return None,
+            // PostgreSQL gives the same answer.
+            "rounded_quotient" | "unchanged_letter" | "array_length" => return None,
+            "unknown_column" | "unseen_column" => SqlState::UNDEFINED_COLUMN,
+            "ambiguous_name" => SqlState::AMBIGUOUS_COLUMN,
+            "type_mismatch" | "text_order" | "several_spellings" => SqlState::DATATYPE_MISMATCH,
+            "broken_records" => SqlState::INVALID_TEXT_REPRESENTATION,
+            "older_node" => SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            _ => SqlState::DATA_EXCEPTION,
+        };
+        Some(self.cause.clone().unwrap_or_else(|| state.error(&self.message)))
+    }
+
+    /// Whether it holds whatever the rows that are not read yet contain.
+    pub fn is_final(&self) -> bool {
+        !matches!(self.code, "unknown_column" | "unseen_column" | "empty_table")
     }
 
     /// For a statement that has found no rows. That is usual within a part of a table.

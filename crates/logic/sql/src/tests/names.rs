@@ -1,7 +1,24 @@
 //! What the sample decides about names.
 
 use super::table::Table;
-use crate::{Context, Planning, Samples, Statement};
+use crate::{Context, Planning, Samples, Statement, relation_name};
+
+#[test]
+fn name_in_the_catalog_means_exactly_its_prefix() {
+    for (prefix, name) in [
+        (&b"Orders/"[..], Some("Orders")),
+        (b"shop/orders/", Some("shop/orders")),
+        (b"user:", Some("user:")),
+        (b"old_/", Some("old_/")),
+        (b"pg_class/", Some("pg_class/")),
+        (b"orders/2026", None),
+        (b"a\0b/", None),
+        (b"\xff/", None),
+        (b"", None),
+    ] {
+        assert_eq!(relation_name(prefix).as_deref(), name);
+    }
+}
 
 #[test]
 fn only_ambiguous_statements_are_sampled() {

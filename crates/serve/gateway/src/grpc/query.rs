@@ -100,7 +100,7 @@ pub(super) fn header(run: &SqlRun) -> Part {
 }
 
 pub(super) fn summary(SqlSummary { warnings, rows_read, ranges }: SqlSummary) -> Part {
-    let warning = |Warning { code, message, count }| pb::QueryWarning {
+    let warning = |Warning { code, message, count, .. }| pb::QueryWarning {
         code: code.to_owned(),
         message,
         count,

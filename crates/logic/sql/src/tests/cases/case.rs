@@ -2,6 +2,7 @@
 
 use crate::tests::table::{Answer, DIVIDED, Division, Table, WHOLE, shown};
 use crate::{Context, Statement, Warning};
+use isotherm_pgtypes::PgError;
 use isotherm_plan::value::{Exact, Value};
 use std::iter::{once, zip};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,6 +15,7 @@ const ERROR_BYTES_MAX: usize = 999;
 pub struct Case<'a> {
     pub sql: String,
     pub context: Context,
+    pub names: Option<&'a str>,
     pub span: Option<&'a str>,
     pub expected: Expected<'a>,
 }
@@ -35,21 +37,42 @@ impl Case<'_> {
                     _ => format!("with the rows divided by {division:?}: {why}"),
                 })?;
             }
+            self.check_names(table)?;
             self.check_span()
         }))
         .unwrap_or_else(|_| Err("it panicked".to_owned()))
     }
 
+    /// As on the port, most warnings are errors in PostgreSQL's dialect. Each error there begins with its code.
+    fn answer(&self, table: &Table, division: Division) -> Result<Answer, String> {
+        let answer = table.answer(&self.sql, self.context.clone(), division);
+        if self.context.postgres.is_none() {
+            return answer.map_err(|error| error.0);
+        }
+        let coded = |error: PgError| format!("{}: {error}", error.state.0);
+        let answer = answer.map_err(|error| coded(error.into()))?;
+        let error = answer.warnings.iter().find_map(Warning::error);
+        error.map(coded).map_or(Ok(answer), Err)
+    }
+
+    fn check_names(&self, table: &Table) -> Result<(), String> {
+        let Some(expected) = self.names else { return Ok(()) };
+        let cursor = Statement::parse(&self.sql, self.context.clone())
+            .and_then(|statement| table.plan(&statement));
+        let found = cursor.map_err(|error| error.0)?.columns().join(", ");
+        if found == expected { Ok(()) } else { Err(format!("the names are {found}")) }
+    }
+
     fn check_answer(&self, table: &Table, division: Division) -> Result<(), String> {
-        match (table.answer(&self.sql, self.context.clone(), division), &self.expected) {
+        match (self.answer(table, division), &self.expected) {
             (Ok(answer), Expected::Rows { types, lines }) => {
                 check_lines(&answer, lines).and_then(|()| check_types(&answer, types))
             }
             (Ok(_), Expected::Error(_)) => Err("it was not refused".to_owned()),
-            (Err(error), _) if error.0.len() > ERROR_BYTES_MAX => {
+            (Err(error), _) if error.len() > ERROR_BYTES_MAX => {
                 Err(format!("the error has more than {ERROR_BYTES_MAX} bytes: {error}"))
             }
-            (Err(error), Expected::Error(part)) if error.0.contains(part) => Ok(()),
+            (Err(error), Expected::Error(part)) if error.contains(part) => Ok(()),
             (Err(error), _) => Err(format!("unexpected error: {error}")),
         }
     }

@@ -59,6 +59,7 @@ impl Run {
                 _ if name.ends_with(PART) => {
                     return Err(placed("only rows can be included".to_owned()));
                 }
+                Record::Dialect => {}
                 Record::Clear => self.table = Table::default(),
                 Record::Include(part) if part.ends_with(PART) => {
                     self.file(&path.with_file_name(part)).map_err(placed)?

@@ -45,6 +45,8 @@ fn wrong_record_fails_with_its_file_and_line() {
         ("query R", "query T", 4, "not of type T"),
         ("query R", "query RR", 4, "number of columns"),
         ("query R", "query R rowsort", 4, "directive"),
+        ("query R", "names a\nquery R", 4, "the names are"),
+        ("query R", "zone UTC\nquery R", 4, "directive"),
         ("t0", "t1", 4, "the span is"),
         ("\nquery", "\n\nquery", 4, "must follow"),
         ("FROM t\n----", "FROM t", 4, "---- is missing"),

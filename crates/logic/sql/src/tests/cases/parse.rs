@@ -1,13 +1,15 @@
 //! Reads the records of a file. What it does not know is an error, so that a typo cannot switch off a case.
 
 use super::case::{Case, EMPTY, Expected, TYPES, has_type};
-use crate::Context;
+use crate::{Context, Postgres};
 use isotherm_plan::value::{Exact, Time, Value};
 use isotherm_types::{Timestamp, ValueKind};
 
 pub enum Record<'a> {
     Put(&'a str, Vec<u8>, ValueKind),
     Clear,
+    /// It only changes how the later cases are read.
+    Dialect,
     Include(&'a str),
     Case(Case<'a>),
 }
@@ -15,10 +17,11 @@ pub enum Record<'a> {
 /// Each record, with the number of its first line.
 pub fn records(text: &str) -> impl Iterator<Item = (usize, Result<Record<'_>, String>)> {
     let mut lines = (1..).zip(text.lines());
+    let mut context = Context::default();
     std::iter::from_fn(move || {
         let (number, first) = lines.find(|(_, line)| !line.is_empty() && !line.starts_with('#'))?;
         let mut more = lines.by_ref().map(|(_, line)| line).take_while(|line| !line.is_empty());
-        Some((number, record(first, &mut more)))
+        Some((number, record(first, &mut more, &mut context)))
     })
 }
 
@@ -33,6 +36,7 @@ fn text_of(written: &str) -> &str {
 fn record<'a>(
     first: &'a str,
     more: &mut dyn Iterator<Item = &'a str>,
+    context: &mut Context,
 ) -> Result<Record<'a>, String> {
     Ok(match first_word(first) {
         ("put", rest) => {
@@ -50,16 +54,21 @@ fn record<'a>(
             Record::Put(key, hash.into(), ValueKind::Hash)
         }
         ("clear", "") => Record::Clear,
+        ("dialect", "postgres") => {
+            context.postgres = Some(Postgres { values: Some(Vec::new()), ..Postgres::default() });
+            Record::Dialect
+        }
         ("include", name) => Record::Include(name),
-        _ => Record::Case(case(first, more)?),
+        _ => Record::Case(case(first, more, context.clone())?),
     })
 }
 
 fn case<'a>(
     mut line: &'a str,
     more: &mut dyn Iterator<Item = &'a str>,
+    mut context: Context,
 ) -> Result<Case<'a>, String> {
-    let (mut context, mut span) = (Context::default(), None);
+    let (mut names, mut span) = (None, None);
     let types = loop {
         let malformed = || format!("unknown or malformed directive: {line:?}");
         match first_word(line) {
@@ -68,6 +77,10 @@ fn case<'a>(
                 context.at = Timestamp::from_physical_ms(ms.parse().map_err(|_| malformed())?)
             }
             ("namespace", prefix) => context.namespace = prefix.to_owned().into(),
+            ("zone", name) => {
+                context.postgres.as_mut().ok_or_else(malformed)?.zone = Some(name.to_owned())
+            }
+            ("names", all) if names.is_none() => names = Some(all),
             ("span", bounds) if span.is_none() => span = Some(bounds),
             ("statement", "error") => break None,
             ("query", types) if types.chars().all(|letter| TYPES.contains(letter)) => {
@@ -87,7 +100,7 @@ fn case<'a>(
         }
         None => Expected::Error(lines.join("\n")),
     };
-    Ok(Case { sql, context, span, expected })
+    Ok(Case { sql, context, names, span, expected })
 }
 
 fn parameter(written: &str) -> Option<Value> {
