@@ -1,0 +1,106 @@
+"""Starts PostgreSQL and Isotherm, gives them rows, and runs the clients that are programs."""
+
+import json
+import os
+import pwd
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from urllib.parse import urlencode
+
+import psycopg
+from harness.cluster import Cluster
+from harness.temporary import free_ports
+from rows import Table
+
+HOST, USER, DATABASE = "127.0.0.1", "isotherm", "isotherm"
+PROGRAMS = Path(os.environ["ISOTHERM_POSTGRES_PROGRAMS"])
+
+
+@dataclass(frozen=True)
+class Server:
+    """`options` are further parameters of the connection."""
+
+    port: int
+    user: str = USER
+    options: Mapping[str, object] = field(default_factory=dict)
+
+    @property
+    def url(self) -> str:
+        return f"postgresql://{self.user}@{HOST}:{self.port}/{DATABASE}?{urlencode(self.options)}".rstrip("?")
+
+
+def output(*argv: object, **env: str) -> str:
+    """What a client prints, with these further variables. It must succeed without a warning."""
+    done = subprocess.run(list(map(str, argv)), env=os.environ | env, capture_output=True, timeout=300, check=False)
+    assert done.returncode == 0 and not done.stderr, done.stderr.decode()
+    return done.stdout.decode()
+
+
+def psql(server: Server, *commands: str) -> str:
+    arguments = [f"--command={command}" for command in commands]
+    return output(PROGRAMS / "psql", "--no-psqlrc", "--set=ON_ERROR_STOP=1", *arguments, server.url, LC_ALL="C.UTF-8")
+
+
+def jdbc(server: Server, *arguments: str, zone: str = "Europe/Berlin") -> list[str]:
+    """The lines that Jdbc.java prints."""
+    url = f"jdbc:postgresql://{HOST}:{server.port}/{DATABASE}?{urlencode({'user': server.user, **server.options})}"
+    return output("java", "-XX:TieredStopAtLevel=1", f"-Duser.timezone={zone}", "Jdbc", url, *arguments, LC_ALL="C.UTF-8").split("\n")
+
+
+@contextmanager
+def temporary_postgres() -> Iterator[Server]:
+    with free_ports() as port, tempfile.TemporaryDirectory(prefix="isotherm-postgres.") as folder:
+        programs, user, env = PROGRAMS, None, dict(os.environ)
+        if os.getuid() == 0:
+            # The server refuses to run as root, and no other user can read what was unpacked into root's home.
+            user = pwd.getpwnam("nobody").pw_uid
+            os.chown(folder, user, -1)
+            if not programs.is_relative_to("/usr"):
+                unpacked = programs.parents[3]
+                shutil.copytree(unpacked, f"{folder}/usr", symlinks=True)
+                programs = Path(folder, "usr", programs.relative_to(unpacked))
+                env["LD_LIBRARY_PATH"] = env["LD_LIBRARY_PATH"].replace(str(unpacked), f"{folder}/usr")
+
+        def run(program: str, *arguments: str) -> None:
+            argv = [str(programs / program), "--pgdata=data", *arguments]
+            subprocess.run(argv, cwd=folder, user=user, env=env, stdout=subprocess.DEVNULL, timeout=120, check=True)
+
+        run("initdb", "--locale=C", "--encoding=UTF8", "--auth=trust", "--no-sync", f"--username={USER}")
+        settings = f"-h {HOST} -p {port} -k '' -c fsync=off -c jit=off -c timezone=UTC"
+        run("pg_ctl", "--log=log", f"--options={settings}", "start")
+        try:
+            with psycopg.connect(Server(port).url, dbname="postgres", autocommit=True) as connection:
+                connection.execute(f"CREATE DATABASE {DATABASE}")
+            yield Server(port)
+        finally:
+            run("pg_ctl", "--mode=immediate", "stop")
+
+
+def lines(table: Table) -> list[str]:
+    return [json.dumps(row, ensure_ascii=False, separators=(",", ":")) for row in table.rows]
+
+
+def fill_postgres(server: Server, tables: Sequence[Table]) -> None:
+    """Afterwards it refuses writes, as Isotherm's port does."""
+    with psycopg.connect(server.url) as connection:
+        for table in tables:
+            connection.execute(f"CREATE TABLE {table.name} (_key text NOT NULL, {table.columns})")
+            rows = f"SELECT '{table.name}/' || id, * FROM json_to_recordset(%s) AS r({table.columns}) ORDER BY 1"
+            connection.execute(f"INSERT INTO {table.name} {rows}", [f"[{','.join(lines(table))}]"])
+        connection.execute(f"ALTER DATABASE {DATABASE} SET default_transaction_read_only = on")
+
+
+def fill_isotherm(cluster: Cluster, tables: Sequence[Table]) -> None:
+    for table in tables:
+        file = cluster.dir / f"{table.name}.jsonl"
+        file.write_text("\n".join(lines(table)), encoding="utf-8")
+        cluster.run("import", file, "--record", "--key", "id", "--prefix", f"{table.name}/")
+
+
+def port_of(cluster: Cluster) -> int:
+    return int(cluster.nodes()[0]["postgres"].rpartition(":")[2])
