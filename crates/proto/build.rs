@@ -20,6 +20,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "isotherm/internal/v1/upgrade.proto",
         "isotherm/internal/v1/witness.proto",
         "isotherm/internal/v1/meta.proto",
+        "isotherm/internal/v1/postgres.proto",
         "isotherm/internal/v1/process.proto",
         "isotherm/internal/v1/raft.proto",
         "isotherm/internal/v1/redis.proto",

@@ -54,7 +54,7 @@ async fn serve(
     mut listener: Listener,
     stop: CancellationToken,
 ) {
-    let connections_max = FileLimit::now().redis_connections_max();
+    let connections_max = FileLimit::now().redis_connections_max(false);
     let server = tokio::select! {
         biased;
         () = stop.cancelled() => return,

@@ -9,9 +9,11 @@
 //!    ([`ByteBudget::wanted`]).
 
 mod budget;
+mod buffers;
 mod plan;
 mod tiers;
 
 pub use budget::{ByteBudget, BytesHeld, Waiter};
+pub use buffers::{Account, BufferBudget};
 pub use plan::{MemoryPlan, Pool};
 pub use tiers::{Charge, Tiers};

@@ -37,6 +37,11 @@ pub struct Unidentified {
     pub is_temporary: bool,
 }
 
+impl Unidentified {
+    /// All places for connections are taken.
+    pub const TOO_MANY: Self = Self { why: "too many connections", is_temporary: true };
+}
+
 impl Caller {
     /// A client with a certificate, or in a cluster without.
     pub(crate) fn new(address: SocketAddr, certificate: Option<Peer>) -> Self {
@@ -91,7 +96,7 @@ impl Caller {
         if let Some(free) = shown.free.take() {
             let Ok(counted) = free.clone().try_acquire_owned() else {
                 shown.free = Some(free);
-                return Err(Unidentified { why: "too many connections", is_temporary: true });
+                return Err(Unidentified::TOO_MANY);
             };
             shown.counted = Some(counted);
         }

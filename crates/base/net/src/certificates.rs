@@ -58,9 +58,7 @@ impl CertificateError {
 
 /// Certificates that were checked, as settings for both sides of a connection.
 pub(crate) struct Certificates {
-    grpc: Settings,
-    http: Settings,
-    redis: Settings,
+    settings: [Settings; 4],
     /// This process, as others see it; `None` with a token.
     pub own: Option<Peer>,
     /// When the first certificate of the chain expires, or its authority; `None` with a token.
@@ -102,10 +100,12 @@ fn provider() -> Arc<CryptoProvider> {
 impl Certificates {
     /// The settings for connections of `protocol`.
     pub fn settings(&self, protocol: Protocol) -> &Settings {
+        let [grpc, http, redis, postgres] = &self.settings;
         match protocol {
-            Protocol::Grpc => &self.grpc,
-            Protocol::Http => &self.http,
-            Protocol::Redis => &self.redis,
+            Protocol::Grpc => grpc,
+            Protocol::Http => http,
+            Protocol::Redis => redis,
+            Protocol::Postgres => postgres,
         }
     }
 
@@ -200,7 +200,7 @@ impl Certificates {
                 .map_err(|e| e.to_string())?
                 .with_root_certificates(roots)
                 .with_no_client_auth();
-            let [grpc, http, redis] = Settings::of_all(None, &client);
+            let settings = Settings::of_all(None, &client);
             let token = match token {
                 Some(token) => token.to_owned(),
                 None => fs::read_to_string(dir.join(TOKEN)).map_err(|e| named(TOKEN, &e))?,
@@ -213,9 +213,7 @@ impl Certificates {
                 .map_err(|e| named(TOKEN, &e))?;
             token.set_sensitive(true);
             return Ok(Self {
-                grpc,
-                http,
-                redis,
+                settings,
                 own: None,
                 valid_until: None,
                 server_refusal: None,
@@ -269,16 +267,16 @@ impl Certificates {
             .with_root_certificates(roots)
             .with_client_auth_cert(own, key)
             .map_err(|e| named(KEY, &e))?;
-        let [grpc, http, redis] = Settings::of_all(Some(&server), &client);
+        let settings = Settings::of_all(Some(&server), &client);
         let (own, valid_until) = (Some(peer), Some(valid_until));
-        Ok(Self { grpc, http, redis, own, valid_until, server_refusal, token: None, certified })
+        Ok(Self { settings, own, valid_until, server_refusal, token: None, certified })
     }
 }
 
 impl Settings {
-    /// The settings for gRPC, HTTP and Redis.
-    fn of_all(server: Option<&ServerConfig>, client: &ClientConfig) -> [Self; 3] {
-        [Protocol::Grpc, Protocol::Http, Protocol::Redis].map(|protocol| {
+    /// The settings for gRPC, HTTP, Redis and PostgreSQL.
+    fn of_all(server: Option<&ServerConfig>, client: &ClientConfig) -> [Self; 4] {
+        [Protocol::Grpc, Protocol::Http, Protocol::Redis, Protocol::Postgres].map(|protocol| {
             let (mut server, mut client) = (server.cloned(), client.clone());
             // A resumed session would not check the certificate again, also after it has expired.
             if let Some(server) = &mut server {

@@ -35,8 +35,10 @@ const HANDSHAKES_MAX: usize = 512;
 const UNKNOWN_MAX: usize = 1024;
 const UNKNOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Silence after which TCP probes a Redis client. Its server neither pings nor closes idle connections, so those of a
-/// machine that has failed would count for ever.
+/// Connections of PostgreSQL clients beyond the limit. They last as long as unknown ones.
+const SURPLUS_MAX: usize = 64;
+
+/// Silence after which TCP probes the client of a session. Those of a machine that has failed would count for ever.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(120);
 
 /// A connection. It counts towards a limit until it is dropped.
@@ -52,6 +54,7 @@ pub struct Connection {
     lifetime: Option<Lifetime>,
     /// `None` once an unknown client is known: then its [`Caller`] counts.
     counted: Option<OwnedSemaphorePermit>,
+    is_surplus: bool,
 }
 
 /// A source of connections.
@@ -84,6 +87,7 @@ pub struct Connections<L = Listener> {
     listener: L,
     free: Arc<Semaphore>,
     free_unknown: Arc<Semaphore>,
+    free_surplus: Arc<Semaphore>,
     protocol: Protocol,
     /// Handshakes in progress, so that a slow client does not delay the others.
     handshakes: JoinSet<Option<(Stream, Handshake, SocketAddr)>>,
@@ -96,12 +100,14 @@ impl<L: Accept> Connections<L> {
     pub fn new(listener: L, connections_max: usize, protocol: Protocol) -> Self {
         let free = Arc::new(Semaphore::new(connections_max));
         let free_unknown = Arc::new(Semaphore::new(UNKNOWN_MAX));
+        let surplus_max = if protocol == Protocol::Postgres { SURPLUS_MAX } else { 0 };
         // An alert sees the first increase of a counter only if it was 0 before.
         metrics::counter!(names::HANDSHAKES_FAILED).increment(0);
         Self {
             listener,
             free,
             free_unknown,
+            free_surplus: Arc::new(Semaphore::new(surplus_max)),
             protocol,
             handshakes: JoinSet::new(),
             begun: VecDeque::new(),
@@ -163,19 +169,28 @@ impl<L: Accept> Connections<L> {
     ) -> Option<Connection> {
         let is_known = peer.is_some() || security().is_none();
         let free = if is_known { &self.free } else { &self.free_unknown };
-        let counted = Some(free.clone().try_acquire_owned().ok()?);
-        if peer.as_ref().is_some_and(|peer| peer.role < Role::Node) {
+        let place = free.clone().try_acquire_owned();
+        let is_surplus = place.is_err();
+        let counted = Some(place.or_else(|_| self.free_surplus.clone().try_acquire_owned()).ok()?);
+        if !is_surplus && peer.as_ref().is_some_and(|peer| peer.role < Role::Node) {
             AuditKind::Login.record(peer.as_ref(), Some(address), &[("by", "certificate")]);
         }
-        let (caller, timeout) = match is_known {
-            true => (Caller::new(address, peer), None),
-            false => (
-                Caller::unknown(address, self.free.clone()),
-                Some(Box::pin(sleep(UNKNOWN_TIMEOUT))),
-            ),
+        let caller = match is_known {
+            true => Caller::new(address, peer),
+            false => Caller::unknown(address, self.free.clone()),
         };
+        let timeout = (is_surplus || !is_known).then(|| Box::pin(sleep(UNKNOWN_TIMEOUT)));
         let protocol = self.protocol;
-        Some(Connection { stream, protocol, caller, checked: None, timeout, lifetime, counted })
+        Some(Connection {
+            stream,
+            protocol,
+            caller,
+            checked: None,
+            timeout,
+            lifetime,
+            counted,
+            is_surplus,
+        })
     }
 }
 
@@ -190,7 +205,7 @@ async fn accept(listener: &mut impl Accept, protocol: Protocol) -> (Stream, Sock
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
-                if let (Protocol::Redis, Either::Left(tcp)) = (protocol, &stream) {
+                if let (true, Either::Left(tcp)) = (protocol.has_sessions(), &stream) {
                     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_AFTER);
                     // If the connection is closed already, the next read returns that error.
                     let _ = SockRef::from(tcp).set_tcp_keepalive(&keepalive);
@@ -246,16 +261,22 @@ impl Connection {
         &self.caller
     }
 
+    /// Whether it is beyond the limit, and was accepted only so that its client can cancel a statement or learn why it
+    /// is refused. It breaks after a few seconds.
+    pub fn is_surplus(&self) -> bool {
+        self.is_surplus
+    }
+
     /// Fails if the client has not said in time who it is, and once its certificate or token is not valid any more.
     fn check_caller(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         if let Some(timeout) = &mut self.timeout {
-            if self.caller.is_known() {
+            if !self.is_surplus && self.caller.is_known() {
                 (self.timeout, self.counted) = (None, None);
             } else if timeout.as_mut().poll(cx).is_ready() {
                 return Err(io::ErrorKind::TimedOut.into());
             }
         }
-        if self.protocol == Protocol::Redis {
+        if self.protocol.has_sessions() {
             return Ok(());
         }
         if self.is_outdated() {

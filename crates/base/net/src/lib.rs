@@ -2,6 +2,7 @@
 //!
 //! * [`Listener`]: a bound port;
 //! * [`Connections`]: accepts a limited number of connections of a listener;
+//! * [`Buffered`]: a connection with buffers, for the ports that have their own protocol;
 //! * [`connect`]: connects to another process;
 //! * [`secure`]: encrypts and authenticates all connections of this process;
 //! * [`reload_certificates`]: makes it use new certificates at once;
@@ -11,6 +12,7 @@
 //! * [`Network`]: replaces TCP in a simulation, which runs whole processes inside of one.
 
 mod audit;
+mod buffered;
 mod caller;
 mod certificates;
 mod connections;
@@ -32,6 +34,7 @@ mod users;
 use isotherm_types::metrics;
 
 pub use audit::AuditKind;
+pub use buffered::{Buffered, READ_BYTES, STEP_BYTES};
 pub use caller::{Caller, Unidentified};
 pub use certificates::CertificateError;
 pub use connections::{Accept, Connection, Connections};
@@ -40,6 +43,7 @@ pub use grant::Grant;
 pub use listener::Listener;
 pub use network::{Boxed, ByteStream, Network, NetworkListener, replace_network, simulated};
 pub use peer::{Peer, Role};
+pub use plain_text::PostgresRequest;
 pub use policy::Policy;
 pub use protocol::Protocol;
 pub use right::Right;

@@ -9,6 +9,7 @@ pub use lookup::LOOKUP_TIMEOUT;
 
 use crate::certificates::{Certificates, Stamp, stamp};
 use crate::lifetime::Lifetime;
+use crate::plain_text::{negotiate_postgres, refuse_redis};
 use crate::{CertificateError, Peer, Protocol, Stream, simulated};
 use arc_swap::ArcSwap;
 use rustls::pki_types::ServerName;
@@ -221,8 +222,16 @@ impl Security {
         mut stream: Stream,
         protocol: Protocol,
     ) -> io::Result<(Stream, Handshake)> {
-        if let (Protocol::Redis, Either::Left(tcp)) = (protocol, &mut stream) {
-            crate::plain_text::refuse_redis(tcp).await?;
+        match (protocol, &mut stream) {
+            (Protocol::Redis, Either::Left(tcp)) => refuse_redis(tcp).await?,
+            (Protocol::Postgres, Either::Left(tcp)) => {
+                if let Some(cancel) = negotiate_postgres(tcp).await? {
+                    // The server can read nothing else from this client, which waits until the connection is closed.
+                    let replayed = tokio::io::join(io::Cursor::new(cancel), stream);
+                    return Ok((Either::Right(Box::new(replayed)), Handshake::default()));
+                }
+            }
+            _ => {}
         }
         let own = self.current();
         let server = own.settings(protocol).server.clone();

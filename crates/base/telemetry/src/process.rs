@@ -13,6 +13,7 @@ const FILES_WITHOUT_LIMIT: u64 = 1 << 20;
 const CONNECTIONS_MIN: u64 = 64;
 const CONNECTIONS_MAX: u64 = 16 << 10;
 const REDIS_CONNECTIONS_MAX: u64 = 64 << 10;
+const POSTGRES_CONNECTIONS_MAX: u64 = 4 << 10;
 /// The most tables that the data engine keeps open.
 const TABLE_FILES_MAX: u64 = 4096;
 /// For the log engine, HTTP clients and outgoing connections, 256 each.
@@ -30,12 +31,23 @@ impl FileLimit {
         (self.0 / 4).clamp(CONNECTIONS_MIN, CONNECTIONS_MAX) as usize
     }
 
-    /// Maximum number of connections to the Redis port: the files that are left when the databases and the gRPC server
-    /// use all of theirs. So Redis clients cannot lock out other nodes.
-    pub fn redis_connections_max(self) -> usize {
+    /// Maximum number of connections to the Redis port, in a node that may also have a PostgreSQL port.
+    pub fn redis_connections_max(self, has_postgres: bool) -> usize {
+        let taken = if has_postgres { self.postgres_connections_max() as u64 } else { 0 };
+        self.spare().saturating_sub(taken).clamp(CONNECTIONS_MIN, REDIS_CONNECTIONS_MAX) as usize
+    }
+
+    /// Maximum number of connections to the PostgreSQL port.
+    pub fn postgres_connections_max(self) -> usize {
+        (self.spare() / 4).clamp(CONNECTIONS_MIN, POSTGRES_CONNECTIONS_MAX) as usize
+    }
+
+    /// The files that are left when the databases and the gRPC server use all of theirs. So the clients of other ports
+    /// cannot lock out nodes.
+    fn spare(self) -> u64 {
         let reserved =
             TABLE_FILES_MAX.min(self.0 / 2) + self.connections_max() as u64 + OTHER_FILES;
-        self.0.saturating_sub(reserved).clamp(CONNECTIONS_MIN, REDIS_CONNECTIONS_MAX) as usize
+        self.0.saturating_sub(reserved)
     }
 }
 
@@ -123,8 +135,13 @@ mod tests {
         for (files, clients) in
             [(1024, 64), (4096, 256), (20_000, 10_136), (65_536, 44_288), (1 << 20, 65_536)]
         {
-            assert_eq!(FileLimit(files).redis_connections_max(), clients, "{files} files");
+            assert_eq!(FileLimit(files).redis_connections_max(false), clients, "{files} files");
         }
+        let both = FileLimit(20_000);
+        assert_eq!(
+            (both.redis_connections_max(true), both.postgres_connections_max()),
+            (7602, 2534)
+        );
     }
 
     #[test]

@@ -155,6 +155,7 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
         "isotherm.internal.v1.RedisService",
         &[("FindCursor", Role::Node), ("RunScript", Role::Node), ("TallyKeys", Role::Node)],
     ),
+    ("isotherm.internal.v1.PostgresService", &[("Signal", Role::Node)]),
     ("grpc.health.v1.Health", &[("Check", Role::Client), ("Watch", Role::Client)]),
     ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", Role::Client)]),
     ("grpc.reflection.v1alpha.ServerReflection", &[("ServerReflectionInfo", Role::Client)]),

@@ -136,6 +136,8 @@ pub const TOKENS_MAX: usize = 128;
 pub const PROTECTIONS_MAX: usize = 100;
 /// Longest name or value of a setting, in bytes.
 pub const SETTING_BYTES_MAX: usize = 256;
+/// Longest name of the user or the database of a PostgreSQL client, in bytes.
+pub const POSTGRES_NAME_BYTES_MAX: usize = 256;
 /// Longest human-readable text (error, reason, note), in bytes. It is also sent in response headers, which
 /// clients limit to 16 KiB or less and in which a byte can take three.
 pub const TEXT_BYTES_MAX: usize = 2 * 1024;

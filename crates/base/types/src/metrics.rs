@@ -271,6 +271,15 @@ catalogue! {
             "Lua scripts that run or wait on this node";
     }
 
+    "The PostgreSQL port" {
+        Gauge POSTGRES_CONNECTIONS = "isotherm_postgres_connections",
+            "Open connections of PostgreSQL clients";
+        Counter POSTGRES_STATEMENTS = "isotherm_postgres_statements_total",
+            "Statements of PostgreSQL clients, by outcome";
+        Counter POSTGRES_DISCONNECTS = "isotherm_postgres_disconnects_total",
+            "PostgreSQL connections that the node has refused or cut off, by reason";
+    }
+
     "The meta service" {
         Gauge IS_LEADER = "isotherm_meta_is_leader",
             "1 while this meta member leads, otherwise 0";

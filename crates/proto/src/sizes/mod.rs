@@ -10,6 +10,7 @@ mod common;
 mod kv;
 mod meta;
 mod node;
+mod postgres;
 mod queries;
 mod redis;
 mod witness;
@@ -24,6 +25,7 @@ pub const FIELDS: [&[FieldLimit]; 8] = [
     node::FIELDS,
     meta::FIELDS,
     witness::FIELDS,
+    postgres::FIELDS,
     redis::FIELDS,
     queries::FIELDS,
     activity::FIELDS,

@@ -4,10 +4,10 @@
 //! between groups of commands, after their replies, and never for being idle or old.
 
 use super::end::End;
-use super::memory::Account;
 use super::pipeline::Pipeline;
 use crate::metrics as names;
 use crate::session::{Session, Shared};
+use isotherm_memory::Account;
 use isotherm_net::{Connection, is_secured};
 use std::pin::{Pin, pin};
 use std::sync::Arc;

@@ -3,18 +3,14 @@
 //! | module | what |
 //! |---|---|
 //! | `end` | why a connection ends |
-//! | `memory` | the budget for the buffers of all connections |
-//! | `socket` | moves bytes between a stream and its buffers |
 //! | `pipeline` | when to read, to execute and to give up |
 //! | `connection` | gives the requests of a client to its session |
 
 mod connection;
 mod end;
-mod memory;
 mod pipeline;
 #[cfg(test)]
 mod pipeline_tests;
-mod socket;
 
 use crate::host::{Host, Topic};
 use crate::metrics as names;
@@ -22,8 +18,8 @@ use crate::session::Shared;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use isotherm_gateway::Gateway;
+use isotherm_memory::BufferBudget;
 use isotherm_net::{Connections, Listener, Protocol};
-use memory::BufferBudget;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;

@@ -4,10 +4,10 @@
 //! continues: requests are usually much smaller than the replies that they would add.
 
 use super::end::End;
-use super::memory::Account;
-use super::socket::{READ_BYTES, STEP_BYTES, Socket};
 use crate::resp::{Parser, ProtocolError, Reply, Version, request_bytes};
 use bytes::Bytes;
+use isotherm_memory::Account;
+use isotherm_net::{Buffered, READ_BYTES, STEP_BYTES};
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::task::Poll;
@@ -42,7 +42,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The requests and replies of a connection that are under way.
 pub(super) struct Pipeline<S> {
-    socket: Socket<S>,
+    socket: Buffered<S>,
     parser: Parser,
     /// Complete requests that have not run.
     pub requests: VecDeque<Vec<Bytes>>,
@@ -71,7 +71,7 @@ struct Waited {
 impl<S: AsyncRead + AsyncWrite + Unpin> Pipeline<S> {
     pub fn new(stream: S, memory: Account) -> Self {
         Self {
-            socket: Socket::new(stream),
+            socket: Buffered::new(stream),
             parser: Parser::default(),
             requests: VecDeque::new(),
             parsed_bytes: 0,
@@ -169,7 +169,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Pipeline<S> {
 
     /// Takes the replies to the requests that were removed from `requests`.
     pub fn reply(&mut self, replies: &[Reply], version: Version) {
-        self.socket.push(replies, version);
+        self.socket.push(|output| {
+            output.reserve(replies.iter().map(Reply::size_bytes).sum());
+            for reply in replies {
+                reply.encode(version, output);
+            }
+        });
         if self.requests.is_empty() {
             (self.requests, self.parsed_bytes) = (VecDeque::new(), 0);
         }

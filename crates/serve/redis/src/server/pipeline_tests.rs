@@ -2,10 +2,9 @@
 #![allow(clippy::unwrap_used)]
 
 use super::end::End;
-use super::memory::BufferBudget;
 use super::pipeline::Pipeline;
 use crate::resp::{Reply, Version};
-use isotherm_memory::ByteBudget;
+use isotherm_memory::{BufferBudget, ByteBudget};
 use isotherm_task::JoinHandle;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};

@@ -1,8 +1,8 @@
-//! The budget for the input and the unsent replies of all connections.
+//! The budget for the input and the unsent replies of all connections of a port.
 //!
 //! A connection asks before each bounded step whether it may grow, and records its size afterwards.
 
-use isotherm_memory::{ByteBudget, BytesHeld};
+use crate::{ByteBudget, BytesHeld};
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -14,12 +14,13 @@ const OVERDRAFTS: usize = 2;
 
 /// The memory of all connections.
 #[derive(Clone)]
-pub(super) struct BufferBudget {
+pub struct BufferBudget {
     bytes: ByteBudget,
     overdrafts: Arc<Semaphore>,
 }
 
 impl BufferBudget {
+    /// The connections share `bytes`.
     pub fn new(bytes: &ByteBudget) -> Self {
         Self { bytes: bytes.clone(), overdrafts: Arc::new(Semaphore::new(OVERDRAFTS)) }
     }
@@ -31,7 +32,7 @@ impl BufferBudget {
 }
 
 /// The memory of one connection.
-pub(super) struct Account {
+pub struct Account {
     budget: BufferBudget,
     held: BytesHeld,
     overdraft: Option<OwnedSemaphorePermit>,
@@ -70,6 +71,7 @@ impl Account {
         }
     }
 
+    /// Lets another connection have its exemption.
     pub fn end_overdraft(&mut self) {
         self.overdraft = None;
     }

@@ -1,6 +1,5 @@
 //! Moves bytes between a stream and two buffers, which exist only while they have content.
 
-use crate::resp::{Reply, Version};
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
@@ -12,14 +11,15 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::time::timeout;
 
 /// Bytes of one read.
-pub(super) const READ_BYTES: usize = 16 << 10;
+pub const READ_BYTES: usize = 16 << 10;
 /// Bytes that are read before the memory budget is consulted again.
-pub(super) const STEP_BYTES: usize = 256 << 10;
+pub const STEP_BYTES: usize = 256 << 10;
 /// A client that is silent for this long after its last reply is taken to have stopped sending.
 const LINGER: Duration = Duration::from_millis(250);
 
 /// A stream with its buffers.
-pub(super) struct Socket<S> {
+pub struct Buffered<S> {
+    /// The connection.
     pub stream: S,
     input: VecDeque<u8>,
     /// The client sends nothing more. It may still read.
@@ -33,7 +33,8 @@ pub(super) struct Socket<S> {
     transferred: usize,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> Buffered<S> {
+    /// Begins with empty buffers.
     pub fn new(stream: S) -> Self {
         Self {
             stream,
@@ -51,6 +52,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
         self.input.as_slices().0
     }
 
+    /// A copy of the first `bytes` of the input; `None` if it is shorter.
+    pub fn peek(&self, bytes: usize) -> Option<Vec<u8>> {
+        let (front, back) = self.input.as_slices();
+        let front = &front[..bytes.min(front.len())];
+        Some([front, back.get(..bytes - front.len())?].concat())
+    }
+
+    /// The length of the input.
     pub fn input_bytes(&self) -> usize {
         self.input.len()
     }
@@ -65,18 +74,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
         }
     }
 
-    /// Appends `replies` to the output.
-    pub fn push(&mut self, replies: &[Reply], version: Version) {
+    /// Lets `append` add to the output.
+    pub fn push(&mut self, append: impl FnOnce(&mut Vec<u8>)) {
         if self.written > self.unsent_bytes() {
             self.output.drain(..mem::take(&mut self.written));
         }
-        self.output.reserve(replies.iter().map(Reply::size_bytes).sum());
-        for reply in replies {
-            reply.encode(version, &mut self.output);
-            self.is_flushed = false;
-        }
+        append(&mut self.output);
+        self.is_flushed &= self.output.is_empty();
     }
 
+    /// The output that the stream has not taken yet.
     pub fn unsent_bytes(&self) -> usize {
         self.output.len() - self.written
     }
@@ -86,6 +93,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
         self.input.capacity() + self.output.capacity()
     }
 
+    /// Bytes read and written since the last call.
     pub fn take_transferred(&mut self) -> usize {
         mem::take(&mut self.transferred)
     }
