@@ -1,9 +1,28 @@
 //! PostgreSQL's types, the formats of their values, and its errors. No I/O, no clock.
 
+mod array;
+mod bytes;
+mod copy;
 mod datum;
+mod decode;
+mod encode;
 mod error;
+mod fault;
+mod float;
+mod format;
+mod interval;
+mod numeric;
+mod rows;
+mod time;
 mod types;
+mod zone;
 
+pub use copy::{CopyFormat, CopyOptions};
 pub use datum::Datum;
+pub use decode::decode;
+pub use encode::encode;
 pub use error::{PgError, SqlState};
+pub use format::Format;
+pub use rows::RowEncoder;
 pub use types::{Column, Description, Scalar, Type};
+pub use zone::Zone;

@@ -63,6 +63,18 @@ impl Scalar {
         SCALARS[self as usize].3
     }
 
+    /// By any of its names in SQL, in lower case. As there, `char` is another type than `"char"` with its quotes.
+    pub fn of_name(name: &str) -> Option<Self> {
+        Some(match name {
+            "char" | "nchar" => Self::Bpchar,
+            "char varying" => Self::Varchar,
+            "dec" | "decimal" => Self::Numeric,
+            "float" => Self::Float8,
+            "int" => Self::Int4,
+            _ => SCALARS.iter().find(|row| row.3 == name || row.4 == name)?.0,
+        })
+    }
+
     /// The type of its arrays.
     pub fn array(self) -> Type {
         Type { is_array: true, ..self.into() }
