@@ -14,7 +14,7 @@ host=$(rustc -vV | sed -n 's/^host: //p')
 
 # The packages with targets.
 packages="isotherm-aggregate isotherm-backup isotherm-net isotherm-plan isotherm-proto isotherm-redis isotherm-sql isotherm-storage
-    isotherm-raft isotherm-rangestate isotherm-rangestore isotherm-meta isotherm-node isotherm-client isotherm"
+    isotherm-raft isotherm-rangestate isotherm-rangestore isotherm-meta isotherm-node isotherm-client isotherm-postgres isotherm"
 
 # The flags of cargo-fuzz without a sanitizer, which would need a nightly compiler. With --target they do not apply
 # to build scripts and macros. Debug assertions check more, for example the size of every encoded record.

@@ -19,7 +19,7 @@ pub use bound::{Bound, FieldLimit, MessageLimit};
 pub use redis::REDIS_BODY_BYTES_MAX;
 
 /// Every string, bytes and list field with its limit, one table for each file.
-pub const FIELDS: [&[FieldLimit]; 8] = [
+pub const FIELDS: [&[FieldLimit]; 9] = [
     kv::FIELDS,
     common::FIELDS,
     node::FIELDS,
