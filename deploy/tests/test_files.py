@@ -119,7 +119,7 @@ class Chart(unittest.TestCase):
         added = dict.fromkeys(["stopWaitSeconds", "updateStrategy", "podLabels", "podMonitor", "imagePullSecrets", "backup"])
         extras = dict.fromkeys(["extraArgs", "extraEnv", "envFrom", "extraVolumes", "extraVolumeMounts"])
         extras.update(serviceAccountName=None, podAnnotations=None, redis=None, topologySpreadConstraints=None)
-        extras.update(nodeSelector=None, tolerations=None, affinity=None, priorityClassName=None)
+        extras.update(nodeSelector=None, tolerations=None, affinity=None, priorityClassName=None, postgres=None)
         self.assertEqual(Release(**added, meta=extras, node=extras).specs, Release().specs)
 
     def test_only_an_upgrade_that_drops_pods_asks_the_cluster(self) -> None:
@@ -244,14 +244,17 @@ class Chart(unittest.TestCase):
         self.assertNotIn("publishNotReadyAddresses", service)
         self.assertEqual(service["selector"], release.pod("node")["metadata"]["labels"])
 
-    def test_redis_port_is_open_only_on_nodes_and_on_request(self) -> None:
-        usual, release = Release(), Release(node={"redis": True})
-        self.assertNotIn("6379", str(usual.specs))
-        self.assertEqual(release.pod("meta"), usual.pod("meta"))
-        self.assertIn({"name": "ISOTHERM_REDIS_LISTEN", "value": "0.0.0.0:6379"}, release.container("node")["env"])
-        self.assertIn({"name": "redis", "containerPort": 6379}, release.container("node")["ports"])
-        for service in ["db-client", "db-node"]:
-            self.assertIn({"name": "redis", "port": 6379}, release.specs["Service", service]["ports"])
+    def test_client_ports_are_open_only_on_nodes_and_on_request(self) -> None:
+        usual = Release()
+        for name, port in [("redis", 6379), ("postgres", 5432)]:
+            release = Release(node={name: True})
+            node = release.container("node")
+            self.assertNotIn(str(port), str(usual.specs))
+            self.assertEqual(release.pod("meta"), usual.pod("meta"))
+            self.assertIn({"name": f"ISOTHERM_{name.upper()}_LISTEN", "value": f"0.0.0.0:{port}"}, node["env"])
+            self.assertIn({"name": name, "containerPort": port}, node["ports"])
+            for service in ["db-client", "db-node"]:
+                self.assertIn({"name": name, "port": port}, release.specs["Service", service]["ports"])
 
     def test_node_sizes_itself_by_its_request(self) -> None:
         def variables(kind: str, **node: object) -> list[object]:
@@ -285,11 +288,12 @@ class Compose(unittest.TestCase):
         members = self.services["cli"]["environment"]["ISOTHERM_META"]
         self.assertIn(f"--meta {members} ", self.services["node-1"]["command"])
 
-    def test_redis_port_is_published_only_on_loopback(self) -> None:
+    def test_client_ports_are_published_only_on_loopback(self) -> None:
         for node in ["node-1", "node-2", "node-3"]:
-            self.assertIn("--redis-listen 0.0.0.0:6379 ", self.services[node]["command"])
+            self.assertIn("--redis-listen 0.0.0.0:6379 --postgres-listen 0.0.0.0:5432 ", self.services[node]["command"])
         published = [port for service in self.services.values() for port in service.get("ports", [])]
         self.assertEqual([port for port in published if port.endswith(":6379")], [f"127.0.0.1:742{n}:6379" for n in range(3)])
+        self.assertEqual([port for port in published if port.endswith(":5432")], [f"127.0.0.1:743{n}:5432" for n in range(3)])
 
     def test_host_keeps_the_cluster_when_a_node_stops_or_docker_restarts(self) -> None:
         for n in range(3):

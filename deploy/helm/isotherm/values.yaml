@@ -39,6 +39,8 @@ node:
   zoneLabel: auto
   # Whether nodes serve Redis clients, at NAME-client:6379. With certificates they need TLS, and a token as the password.
   redis: false
+  # The same for PostgreSQL clients, which can only read, at NAME-client:5432.
+  postgres: false
   # A node sizes its caches and buffers by requests.memory, unless extraArgs has --memory-bytes.
   resources:
     requests: { cpu: "2", memory: 4Gi }

@@ -54,6 +54,9 @@ spec:
     {{- if .settings.redis }}
     - { name: redis, port: 6379 }
     {{- end }}
+    {{- if .settings.postgres }}
+    - { name: postgres, port: 5432 }
+    {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -107,6 +110,9 @@ spec:
             {{- if .settings.redis }}
             - { name: ISOTHERM_REDIS_LISTEN, value: "0.0.0.0:6379" }
             {{- end }}
+            {{- if .settings.postgres }}
+            - { name: ISOTHERM_POSTGRES_LISTEN, value: "0.0.0.0:5432" }
+            {{- end }}
             {{- if .root.Values.certificates }}
             - { name: ISOTHERM_CERTS, value: /certs }
             {{- end }}
@@ -133,6 +139,9 @@ spec:
             - { name: http, containerPort: {{ $http }} }
             {{- if .settings.redis }}
             - { name: redis, containerPort: 6379 }
+            {{- end }}
+            {{- if .settings.postgres }}
+            - { name: postgres, containerPort: 5432 }
             {{- end }}
           {{- if $wait }}
           # The pod that restarted before this one is ready before it has caught up.

@@ -1,4 +1,4 @@
-# For gRPC clients, Redis clients and the console: only the nodes that are ready.
+# For gRPC, Redis and PostgreSQL clients and the console: only the nodes that are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,4 +11,7 @@ spec:
     - { name: http, port: 8410 }
     {{- if .Values.node.redis }}
     - { name: redis, port: 6379 }
+    {{- end }}
+    {{- if .Values.node.postgres }}
+    - { name: postgres, port: 5432 }
     {{- end }}
