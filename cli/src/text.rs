@@ -200,6 +200,11 @@ fn rfc3339_ms(typed: &str) -> Option<i64> {
     if is_before { Some(-1) } else { Some(i64::try_from(ms).ok()? - offset_ms) }
 }
 
+/// `text` as one word of a shell command.
+pub fn shell_word(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]

@@ -31,6 +31,9 @@ pub struct NodeConfig {
     /// Address for Redis clients; by default there is none.
     #[serde(default)]
     pub redis_listen: Option<SocketAddr>,
+    /// Address for PostgreSQL clients; by default there is none.
+    #[serde(default)]
+    pub postgres_listen: Option<SocketAddr>,
     /// `host:port` under which nodes, the meta service and clients connect to this node; by default `listen`.
     #[serde(default)]
     pub advertise: Option<String>,
@@ -254,6 +257,7 @@ mod tests {
             listen: listen.parse().unwrap(),
             http: None,
             redis_listen: None,
+            postgres_listen: None,
             advertise: advertise.map(str::to_owned),
             data_dir: "data".into(),
             meta: vec!["127.0.0.1:7001".to_owned()],

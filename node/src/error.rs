@@ -19,11 +19,11 @@ pub enum NodeError {
         /// Error of the operating system.
         source: io::Error,
     },
-    /// The same for the Redis port.
-    #[error(
-        "cannot listen on {address}: {source}; give --redis-listen a free port of this machine"
-    )]
-    BindRedis {
+    /// The same for the Redis or the PostgreSQL port.
+    #[error("cannot listen on {address}: {source}; give {flag} a free port of this machine")]
+    BindPort {
+        /// The flag that names the address.
+        flag: &'static str,
         /// Address from the configuration.
         address: SocketAddr,
         /// Error of the operating system.

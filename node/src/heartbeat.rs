@@ -9,6 +9,7 @@ use crate::disk::Disk;
 use crate::high_water::HighWaterRecord;
 use crate::loads::{Loads, Measured};
 use crate::policy::PolicyRecord;
+use crate::postgres::PostgresHost;
 use crate::redis::FrontEnd;
 use crate::registration::{StartRecord, is_final};
 use crate::reports::{Collected, ReportedChanges, Reports};
@@ -65,6 +66,7 @@ pub struct Heartbeat {
     pub meta: Arc<MetaLink>,
     pub peers: Peers,
     pub redis: Arc<FrontEnd>,
+    pub postgres: Arc<PostgresHost>,
     pub disk: Arc<Disk>,
     pub requests: Arc<RequestMeter>,
     pub running: RunningQueries,
@@ -276,6 +278,7 @@ impl Heartbeat {
     fn apply_settings(&self, settings: &HashMap<String, String>, catalog: &CatalogCopy) {
         self.store.set_read_quorum(READ_CONFIRM.get(settings) == ReadConfirm::Quorum);
         self.running.learn(settings);
+        self.postgres.learn(settings);
         self.store.note_history_beginning(Timestamp(HISTORY_BEGINS.get(settings)));
         if let Some(cores) = SPLIT_HOT_CORES.get(settings).or(SPLIT_HOT_CORES.default_value()) {
             self.store.set_hot_cores(cores);

@@ -18,10 +18,13 @@
 //! | `disk`, `disk_usage` | the free-space watermarks, and the size of the data directory |
 //! | `damage` | damaged data directories |
 //! | `redis` | the Redis port, and what its front end needs from the node |
+//! | `postgres` | the same for the PostgreSQL port |
+//! | `port`, `channels` | what both have in common |
 //! | `service` | the RPCs: range services for clients that route, `isotherm.v1` for all others |
 
 mod activity;
 mod catalog;
+mod channels;
 mod config;
 mod damage;
 mod disk;
@@ -38,6 +41,8 @@ mod meta_members;
 mod metrics;
 mod oracle;
 mod policy;
+mod port;
+mod postgres;
 mod redis;
 mod registration;
 mod reports;

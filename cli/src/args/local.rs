@@ -45,6 +45,10 @@ pub struct Up {
     /// can get them later, and keeps them
     #[arg(long)]
     pub redis: bool,
+    /// Give each node a read-only port for PostgreSQL clients, and print a command for psql; with up to ten nodes they
+    /// begin 30 above --base-port. A stopped cluster can get them later, and keeps them
+    #[arg(long)]
+    pub postgres: bool,
     /// Listen on all addresses of the machine, as a cluster in a container must. Needs --secure or --insecure
     #[arg(long)]
     pub listen_all: bool,

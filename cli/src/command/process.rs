@@ -155,12 +155,16 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
             "the data directory is missing: isotherm node --data-dir DIR (see isotherm node --help)",
         ));
     };
-    prepare(global, &[Some(args.listen), args.http, args.redis_listen], args.security.insecure)?;
+    prepare(
+        global,
+        &[Some(args.listen), args.http, args.redis_listen, args.postgres_listen],
+        args.security.insecure,
+    )?;
     let limit = args.memory_bytes.or_else(available_memory);
     let defaults = limit.map_or_else(NodeTuning::default, NodeTuning::for_memory);
     fit_allocator_to(defaults.memory_bytes);
-    let is_local = args.listen.ip().is_loopback()
-        && args.redis_listen.is_none_or(|redis| redis.ip().is_loopback());
+    let for_clients = [Some(args.listen), args.redis_listen, args.postgres_listen];
+    let is_local = for_clients.iter().flatten().all(|address| address.ip().is_loopback());
     let stop_delay = args.stop_delay.unwrap_or(if is_local { Duration::ZERO } else { STOP_DELAY });
     let tuning = NodeTuning {
         memory_bytes: defaults.memory_bytes,
@@ -197,6 +201,7 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
     let config = NodeConfig {
         listen: args.listen,
         redis_listen: args.redis_listen,
+        postgres_listen: args.postgres_listen,
         http: args.http,
         advertise: args.advertise,
         data_dir: data_dir.clone(),

@@ -1,6 +1,7 @@
 //! What the Redis front end gets from this node: settings, leaders, and calls to other nodes.
 
 use super::tallies::{OwnTallies, Sums};
+use crate::channels::Channels;
 use crate::high_water::HighWaterRecord;
 use bytes::Bytes;
 use futures::StreamExt;
@@ -12,10 +13,9 @@ use isotherm_proto::internal::{KeyTallies, RedisCall};
 use isotherm_proto::sizes::REDIS_BODY_BYTES_MAX;
 use isotherm_redis::{CallError, Host, Topic};
 use isotherm_storage::Identity;
-use isotherm_transport::{Channel, Peers, channel, status_text};
+use isotherm_transport::{Channel, Peers, status_text};
 use isotherm_types::{ClusterVersion, NodeId, RedisSettings, limits};
 use parking_lot::{Mutex, RwLock};
-use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -39,8 +39,7 @@ pub struct NodeHost {
     high_water: HighWaterRecord,
     learned: Arc<RwLock<Learned>>,
     tallies: Arc<OwnTallies>,
-    /// By address.
-    channels: Mutex<BTreeMap<String, Channel>>,
+    channels: Channels,
     probed_at: Mutex<Instant>,
 }
 
@@ -60,7 +59,7 @@ impl NodeHost {
             high_water,
             learned,
             tallies,
-            channels: Mutex::default(),
+            channels: Channels::default(),
             probed_at: Mutex::new(Instant::now()),
         }
     }
@@ -69,19 +68,7 @@ impl NodeHost {
         let known = self.peers.addresses();
         let found = known.iter().find(|(id, _)| *id == node);
         let (_, address) = found.ok_or_else(|| format!("node {node} is unknown"))?;
-        self.channel_at(address, &known)
-    }
-
-    /// Closes the channels to addresses that are not `known` any more.
-    fn channel_at(&self, address: &str, known: &[(NodeId, String)]) -> Result<Channel, String> {
-        let mut channels = self.channels.lock();
-        if let Some(open) = channels.get(address) {
-            return Ok(open.clone());
-        }
-        channels.retain(|used, _| known.iter().any(|(_, current)| current == used));
-        let opened = channel(address).map_err(|e| e.to_string())?;
-        channels.insert(address.to_owned(), opened.clone());
-        Ok(opened)
+        self.channels.at(address, &known)
     }
 
     /// Asks all nodes, and not the meta service for the leaders: it may be down, and its list can be very long.
@@ -93,7 +80,7 @@ impl NodeHost {
         if self.cluster_version() >= ClusterVersion::CONTAINMENT {
             let (known, cluster_id) = (self.peers.addresses(), self.identity.cluster.get());
             for (node, address) in known.iter().filter(|(node, _)| *node != self.identity.node) {
-                let Ok(channel) = self.channel_at(address, &known) else { continue };
+                let Ok(channel) = self.channels.at(address, &known) else { continue };
                 let call = RedisCall { cluster_id, node_id: node.get(), body: Bytes::new() };
                 calls.push(Box::pin(async move {
                     let mut peer = RedisServiceClient::new(channel);
@@ -211,6 +198,7 @@ fn was_not_run(status: &Status) -> bool {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use isotherm_transport::channel;
 
     #[tokio::test]
     async fn only_a_refused_call_or_connection_counts_as_not_run() {

@@ -7,5 +7,5 @@ mod rpc;
 mod tallies;
 
 pub use front_end::FrontEnd;
-pub use port::Port;
+pub use port::serve;
 pub use rpc::service;

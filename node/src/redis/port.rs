@@ -1,10 +1,9 @@
 //! The Redis port. Until the node knows the prefixes of the databases, it turns clients away.
 
 use super::front_end::FrontEnd;
+use crate::port::{REFUSE_AFTER, why_starting};
 use isotherm_net::{Accept, Connection, Connections, Listener, Protocol, Stream};
-use isotherm_task::{JoinHandle, until};
-use isotherm_telemetry::FileLimit;
-use isotherm_transport::{DOUBTFUL_CLOCK, MetaLink};
+use isotherm_transport::MetaLink;
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
@@ -13,48 +12,17 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio_util::sync::CancellationToken;
 
-/// For this time clients wait in the backlog, so that those of a quick start see no error.
-const REFUSE_AFTER: Duration = Duration::from_secs(1);
 /// Time that a refused client has to read the reason.
 const LINGER: Duration = Duration::from_secs(5);
-/// Time for the running commands at a clean stop.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-const STARTING: &str = "this node is starting and has no settings from the meta service yet";
 
-/// The task that serves the port.
-pub struct Port {
-    task: JoinHandle<()>,
-    stop: CancellationToken,
-}
-
-impl Port {
-    /// Serves the clients of `listener` until `stop` or [`Self::drain`].
-    pub fn start(
-        front_end: Arc<FrontEnd>,
-        meta: Arc<MetaLink>,
-        listener: Listener,
-        stop: &CancellationToken,
-    ) -> Self {
-        let stop = stop.child_token();
-        let served = serve(front_end, meta, listener, stop.clone());
-        Self { task: isotherm_task::spawn(until("Redis server", stop.clone(), served)), stop }
-    }
-
-    /// Closes the port, and waits for the replies to running commands. Clients would send those again otherwise.
-    pub async fn drain(mut self) {
-        self.stop.cancel();
-        let _ = tokio::time::timeout(DRAIN_TIMEOUT, &mut self.task).await;
-        self.task.abort();
-    }
-}
-
-async fn serve(
+/// Serves the clients of `listener` until `stop`.
+pub async fn serve(
     front_end: Arc<FrontEnd>,
     meta: Arc<MetaLink>,
     mut listener: Listener,
+    connections_max: usize,
     stop: CancellationToken,
 ) {
-    let connections_max = FileLimit::now().redis_connections_max(false);
     let server = tokio::select! {
         biased;
         () = stop.cancelled() => return,
@@ -85,7 +53,7 @@ async fn refuse_all(
     let mut connections = Connections::new(Borrowed(listener), connections_max, Protocol::Redis);
     loop {
         let (connection, _) = connections.next().await;
-        let why = if meta.waits_for_clock() { DOUBTFUL_CLOCK } else { STARTING };
+        let why = why_starting(meta);
         isotherm_task::spawn(tokio::time::timeout(LINGER, refuse(connection, why)));
     }
 }

@@ -11,7 +11,7 @@ use crate::heartbeat::Heartbeat;
 use crate::log_check::record_start;
 use crate::oracle::Oracle;
 use crate::policy::PolicyRecord;
-use crate::redis::Port;
+use crate::port::Port;
 use crate::registration::{NodeStart, Registrar, Registration};
 use isotherm_raft_transport::Outbox;
 use isotherm_rangestore::{Store, StoreOptions, StoreTuning};
@@ -29,7 +29,7 @@ const PEERS_TIMEOUT: Duration = Duration::from_secs(2);
 /// A node that responds "starting" to the requests of others.
 pub struct Listening {
     pub server: Server,
-    pub redis: Option<Port>,
+    pub ports: Vec<Port>,
     pub registrar: Registrar,
     pub start: NodeStart,
     pub process: Process,
@@ -84,6 +84,7 @@ impl Listening {
             meta: meta.clone(),
             peers: services.peers.clone(),
             redis: services.redis.clone(),
+            postgres: services.postgres_host.clone(),
             disk,
             requests: services.requests.clone(),
             running: services.running.clone(),
@@ -96,7 +97,7 @@ impl Listening {
             reporting,
             store,
             server: self.server,
-            redis: self.redis,
+            ports: self.ports,
             process: self.process,
         })
     }

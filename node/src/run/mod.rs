@@ -5,13 +5,14 @@
 //! | 1 | ports, data directory | | configuration errors are reported before any data change |
 //! | 2 | log; HTTP server with health checks and metrics | `Opened` | the registration includes the position of the log |
 //! | 3 | registration | `Registered` | assigns the identity (first start) and the incarnation (every start); without the meta service both are those of the last start |
-//! | 4 | gRPC server, Redis port | `Listening` | other nodes get the response "starting" instead of a refused connection; Redis clients are served from the first heartbeat on |
+//! | 4 | gRPC server, Redis and PostgreSQL ports | `Listening` | other nodes get the response "starting" instead of a refused connection; clients of those ports are served from the first heartbeat on |
 //! | 5 | data, replicas | | without the meta service, only after the other nodes were asked whether this one is excluded |
 //! | 6 | disk watch, heartbeats | `Running` | |
 //!
 //! Shutdown: the node is not ready, but serves for `--stop-delay`.
-//! Then leaderships are transferred, Redis commands finish, servers stop, replicas stop, the data are flushed, the log is
-//! closed. A node that the meta service refused transfers no leaderships: it must not send anything to
+//! Then leaderships are transferred, Redis commands finish, PostgreSQL sessions end, servers stop, replicas stop, the data
+//! are flushed, the log is closed.
+//! A node that the meta service refused transfers no leaderships: it must not send anything to
 //! other nodes.
 
 mod health;

@@ -32,6 +32,7 @@ pub struct Opened {
     grpc: Listener,
     grpc_address: SocketAddr,
     redis: Option<Listener>,
+    postgres: Option<Listener>,
 }
 
 impl Opened {
@@ -50,9 +51,14 @@ impl Opened {
         }
         let (grpc, grpc_address) = listen(config.listen)?;
         let (http, http_address) = listen(config.http_addr())?;
-        let bind_redis =
-            |address| bind(address).map_err(|source| NodeError::BindRedis { address, source });
-        let redis = config.redis_listen.map(bind_redis).transpose()?;
+        let bind_port = |flag, address: Option<SocketAddr>| {
+            let bound = |address| {
+                bind(address).map_err(|source| NodeError::BindPort { flag, address, source })
+            };
+            address.map(bound).transpose()
+        };
+        let redis = bind_port("--redis-listen", config.redis_listen)?;
+        let postgres = bind_port("--postgres-listen", config.postgres_listen)?;
         let dir = {
             let path = config.data_dir.clone();
             Arc::new(blocking(move || DataDir::open(path, "node")).await??)
@@ -82,7 +88,7 @@ impl Opened {
         let http_address = config.http_address(http_address, &address);
         let process =
             Process { notifier, servers, health, address, meta, log, dir, disk_plan, config };
-        Ok(Self { process, http_address, grpc, grpc_address, redis })
+        Ok(Self { process, http_address, grpc, grpc_address, redis, postgres })
     }
 
     /// Registers the node at the meta service, or continues with the registration of the last start. Returns
@@ -135,6 +141,7 @@ impl Opened {
             process: self.process,
             grpc: self.grpc,
             redis: self.redis,
+            postgres: self.postgres,
         }))
     }
 }

@@ -5,7 +5,7 @@ use super::process::Process;
 use super::server::Server;
 use crate::NodeError;
 use crate::damage;
-use crate::redis::Port;
+use crate::port::Port;
 use isotherm_rangestore::Store;
 use isotherm_storage::{LogEngine, RocksLog};
 use isotherm_task::JoinHandle;
@@ -24,7 +24,7 @@ pub struct Running {
     pub reporting: JoinHandle<Result<(), NodeError>>,
     pub store: Arc<Store>,
     pub server: Server,
-    pub redis: Option<Port>,
+    pub ports: Vec<Port>,
     pub process: Process,
 }
 
@@ -78,9 +78,7 @@ impl Running {
         let left = self.store.admin().transfer_all_away(TRANSFER_TIMEOUT).await;
         tracing::info!(leaderships_left = left, "stopping");
         // While the replicas and the coordinator of transactions still run.
-        if let Some(port) = self.redis {
-            port.drain().await;
-        }
+        futures::future::join_all(self.ports.into_iter().map(Port::drain)).await;
         close(&self.process.servers, self.store, self.process.log).await?;
         // Ends the notifier, which reports the stop to the service manager.
         stop.cancel();

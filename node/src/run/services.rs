@@ -5,6 +5,7 @@ use super::process::Process;
 use crate::NodeError;
 use crate::exclusions::Exclusions;
 use crate::oracle::Oracle;
+use crate::postgres::{PostgresHost, PostgresRpc};
 use crate::redis::FrontEnd;
 use crate::registration::{NodeStart, Registrar, Registration};
 use crate::request_meter::RequestMeter;
@@ -17,6 +18,7 @@ use isotherm_client::{Client, ClientOptions};
 use isotherm_gateway::grpc::{Admitted, IndexGateway, KvGateway};
 use isotherm_gateway::{Gateway, RequestMemory, RunningQueries};
 use isotherm_memory::Pool;
+use isotherm_postgres::PostgresServer;
 use isotherm_proto::DESCRIPTORS;
 use isotherm_proto::internal::merge_service_server::MergeServiceServer;
 use isotherm_proto::internal::query_service_server::QueryServiceServer;
@@ -53,6 +55,8 @@ pub struct Services {
     pub peers: Peers,
     pub incarnations: Incarnations,
     pub redis: Arc<FrontEnd>,
+    pub postgres: PostgresServer,
+    pub postgres_host: Arc<PostgresHost>,
     pub requests: Arc<RequestMeter>,
     pub running: RunningQueries,
     /// Receives the messages of replicas on other nodes.
@@ -126,12 +130,18 @@ impl Services {
             &gateway,
         );
         let routes = routes.add_service(crate::redis::service(redis.clone()));
+        let postgres_host =
+            PostgresHost::new(identity, process.meta.clone(), peers.clone(), stream_idle);
+        let postgres = PostgresServer::new(gateway.clone(), postgres_host.clone());
+        let routes = routes.add_service(PostgresRpc::server(identity.cluster, postgres.clone()));
         let routes = Dispatch::new(routes, Admitted::new(kv, &memory));
         Ok((
             Self {
                 peers,
                 incarnations,
                 redis,
+                postgres,
+                postgres_host,
                 requests: Arc::default(),
                 running: gateway.running().clone(),
                 inbox,

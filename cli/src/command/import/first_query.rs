@@ -2,7 +2,7 @@
 
 use crate::args::{Global, Import};
 use crate::output::{self, Format};
-use crate::text::is_control;
+use crate::text::{is_control, shell_word};
 
 /// What all imported keys begin with.
 pub fn prefix(global: &Global, args: &Import) -> Vec<u8> {
@@ -34,8 +34,4 @@ fn command(prefix: &[u8]) -> Option<String> {
     // Always in quotes, because it may be a keyword.
     let query = format!("SELECT * FROM \"{}\"{condition} LIMIT 10", table.replace('"', "\"\""));
     Some(format!("isotherm sql {}{parameter}", shell_word(&query)))
-}
-
-fn shell_word(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
 }

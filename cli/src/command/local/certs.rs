@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 /// Directories of the authority and of the administrator, below that of the cluster.
 const AUTHORITY: &str = "certs/ca";
 const ADMIN_CERTS: &str = "certs/admin";
+/// The name in the certificate of the administrator.
+pub const ADMIN: &str = "root";
 /// The certificates are for this machine only, and need not be renewed.
 const DAYS: u32 = 3650;
 
@@ -31,7 +33,7 @@ pub fn prepare(dir: &Path, cluster: &Cluster, is_wanted: bool) -> Result<Option<
         let hosts = ["localhost", "127.0.0.1"].map(str::to_owned).to_vec();
         let holder = |role, name: &str| Peer { role, name: name.into(), grants: None };
         create(&new(NODE_CERTS), &holder(Role::Node, "local"), hosts)?;
-        create(&new(ADMIN_CERTS), &holder(Role::Admin, "root"), Vec::new())?;
+        create(&new(ADMIN_CERTS), &holder(Role::Admin, ADMIN), Vec::new())?;
     }
     isotherm_net::secure(&admin).map_err(Failure::usage)?;
     Ok(Some(admin))

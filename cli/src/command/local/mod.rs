@@ -6,11 +6,11 @@
 //! processes by their command lines.
 
 mod certs;
+mod client_ports;
 mod cluster;
 mod lock;
 mod ports;
 mod process;
-mod redis;
 mod start;
 mod without_meta;
 
@@ -58,7 +58,8 @@ pub async fn up(global: &Global, args: Up) -> Result<(), Failure> {
     };
     let certs = certs::prepare(&dir, &cluster, args.secure)?;
     cluster.find_running();
-    redis::assign_ports(&mut cluster, args.redis)?;
+    client_ports::assign(&mut cluster, &client_ports::REDIS, args.redis)?;
+    client_ports::assign(&mut cluster, &client_ports::POSTGRES, args.postgres)?;
     if let Some(filter) = &global.log {
         cluster.set_log_filter(filter);
     }
@@ -111,6 +112,13 @@ fn print_ready(
     let console = http.filter(|_| certs.is_none());
     let nodes: Vec<_> = cluster.nodes.iter().map(|node| node.address.as_str()).collect();
     let redis: Vec<_> = cluster.nodes.iter().filter_map(|node| node.redis.as_deref()).collect();
+    let postgres: Vec<_> =
+        cluster.nodes.iter().filter_map(|node| node.postgres.as_deref()).collect();
+    let psql = postgres.first().map(|address| client_ports::psql_command(address, certs));
+    let listed = |name, ports: &[&str]| match ports {
+        [] => String::new(),
+        _ => format!("; {name} {}", ports.join(",")),
+    };
     match global.plain() {
         Format::Json => {
             let mut ready = json!({
@@ -128,18 +136,24 @@ fn print_ready(
             if !redis.is_empty() {
                 ready["redis"] = json!(redis);
             }
+            if let Some(psql) = psql {
+                ready["postgres"] = json!(postgres);
+                ready["psql"] = json!(psql);
+            }
             output::json(&ready)
         }
         Format::Table => output::line(&format!(
-            "ready: {}, {} meta, {started} started; --meta {}{}{}{}; nodes {}; data in {}",
+            "ready: {}, {} meta, {started} started; --meta {}{}{}{}{}; nodes {}; data in {}{}",
             output::count(cluster.nodes.len(), "node"),
             meta.len(),
             meta.join(","),
             certs.map_or(String::new(), |certs| format!(" --certs {}", certs.display())),
             console.map_or(String::new(), |address| format!("; console {address}")),
-            if redis.is_empty() { String::new() } else { format!("; redis {}", redis.join(",")) },
+            listed("redis", &redis),
+            listed("postgres", &postgres),
             nodes.join(","),
-            dir.display()
+            dir.display(),
+            psql.map_or(String::new(), |command| format!("\n{command}")),
         )),
     }
 }

@@ -31,6 +31,9 @@ pub struct Process {
     /// The address for Redis clients, if it is a node that has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redis: Option<String>,
+    /// The same for PostgreSQL clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub postgres: Option<String>,
     /// 0 if the process was stopped or not started yet.
     pub pid: u32,
     pub data_dir: PathBuf,
@@ -57,7 +60,7 @@ pub fn by_arguments() -> HashMap<Arguments, u32> {
 impl Process {
     /// All addresses at which it listens.
     pub fn addresses(&self) -> impl Iterator<Item = &String> {
-        [&self.address, &self.http].into_iter().chain(&self.redis)
+        [&self.address, &self.http].into_iter().chain(&self.redis).chain(&self.postgres)
     }
 
     /// Whether it listens on all addresses of the machine.

@@ -72,7 +72,8 @@ pub(crate) async fn negotiate_postgres(stream: &mut TcpStream) -> io::Result<Opt
             }
             Some(PostgresRequest::Tls) => return stream.write_all(b"S").await.map(|()| None),
             _ => {
-                return refuse(stream, &postgres_error("28000", POSTGRES_ADVICE), WITHOUT_TLS).await;
+                return refuse(stream, &postgres_error("28000", POSTGRES_ADVICE), WITHOUT_TLS)
+                    .await;
             }
         }
     }

@@ -237,6 +237,7 @@ impl World {
             let config = NodeConfig {
                 listen: address(id, PORT),
                 redis_listen: None,
+                postgres_listen: None,
                 http: None,
                 advertise: None,
                 data_dir: root.path().join(format!("node-{number}")),

@@ -20,7 +20,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-plan", &["codec", "types", "values"]),
     ("isotherm-aggregate", &["codec", "plan", "types", "values"]),
     // Only the gateway imports it, so that programs link no parser.
-    ("isotherm-sql", &["plan", "types"]),
+    ("isotherm-sql", &["pgtypes", "plan", "types"]),
+    // Knows the formats of PostgreSQL's values, and no connection.
+    ("isotherm-pgtypes", &["plan"]),
+    // Gets names and types from its caller, and can never read the rows of users.
+    ("isotherm-catalog", &["pgtypes", "plan", "types"]),
     // Reads rows through a trait, which the range store implements.
     ("isotherm-query", &["aggregate", "columns", "plan", "task", "memory", "types"]),
     // Aggregates that follow changes, in memory only.
@@ -97,6 +101,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "aggregate",
             "client",
             "net",
+            "pgtypes",
             "plan",
             "proto",
             "sql",
@@ -110,6 +115,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "isotherm-redis",
         &["client", "codec", "gateway", "net", "task", "transport", "memory", "types", "values"],
+    ),
+    // The same. It plans no statement itself.
+    (
+        "isotherm-postgres",
+        &["catalog", "client", "gateway", "net", "pgtypes", "task", "transport", "memory", "types"],
     ),
     (
         "isotherm-node",
@@ -137,6 +147,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "memory",
             "types",
             "redis",
+            "postgres",
         ],
     ),
     (
@@ -218,6 +229,7 @@ const EXCLUSIVE: &[(&str, &[&str])] = &[
     ("librocksdb-sys", &["isotherm-storage"]),
     ("openraft", &["isotherm-raft"]),
     ("mlua", &["isotherm-redis"]),
+    ("pgwire", &["isotherm-postgres"]),
     // Encodes persisted data and the partial aggregates on the wire, both after a format byte.
     ("bincode", &["isotherm-codec", "isotherm-aggregate", "isotherm-plan", "isotherm-columns"]),
 ];

@@ -467,10 +467,10 @@ fn up_after_a_long_downtime_names_the_command_that_lets_rows_expire() {
 }
 
 #[tokio::test]
-async fn redis_port_is_added_to_a_stopped_cluster_and_kept() {
+async fn client_ports_are_added_to_a_stopped_cluster_and_kept() {
     let sandbox = Sandbox::new();
     let address = format!("127.0.0.1:{}", sandbox.base_port + 20);
-    let turn_on = || sandbox.run_up("a", &["--detach", "--redis"]);
+    let turn_on = || sandbox.run_up("a", &["--detach", "--redis", "--postgres"]);
     assert!(sandbox.expect_up("a", 2)["redis"].is_null());
     fails(&turn_on(), 5, "isotherm down");
     sandbox.expect_down("a");
@@ -481,7 +481,11 @@ async fn redis_port_is_added_to_a_stopped_cluster_and_kept() {
     assert!(ended.code == Some(0) && ended.out.contains(&address), "{ended:?}");
     sandbox.expect_down("a");
 
-    assert_eq!(sandbox.expect_up("a", 2)["redis"][0], address);
+    let ready = sandbox.expect_up("a", 2);
+    assert_eq!(ready["redis"][0], address);
+    let postgres = format!("127.0.0.1:{}", sandbox.base_port + 30);
+    assert_eq!(ready["psql"], format!("psql postgresql://root@{postgres}/isotherm"));
+    std::net::TcpStream::connect(postgres).unwrap();
     let stored = fs::read(sandbox.dir("a").join("cluster.json")).unwrap();
     assert_eq!(serde_json::from_slice::<Value>(&stored).unwrap()["nodes"][0]["redis"], address);
     let plain = isotherm_net::Credentials::plain();

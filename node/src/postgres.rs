@@ -1,0 +1,121 @@
+//! Connects the PostgreSQL front end to this node, and to those of other nodes.
+
+use crate::channels::Channels;
+use crate::port::{REFUSE_AFTER, why_starting};
+use futures::future::BoxFuture;
+use isotherm_postgres::{Host, PostgresServer, Proof, Signal};
+use isotherm_proto::internal::postgres_service_client::PostgresServiceClient;
+use isotherm_proto::internal::postgres_service_server::{PostgresService, PostgresServiceServer};
+use isotherm_proto::internal::{SessionSignal, SessionSignaled, session_signal};
+use isotherm_storage::Identity;
+use isotherm_transport::{MetaLink, Peers};
+use isotherm_types::settings::SQL_TABLES;
+use isotherm_types::{ClusterId, Key, NodeId};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tonic::{Request, Response, Status};
+
+/// This node as its PostgreSQL front end sees it.
+pub struct PostgresHost {
+    identity: Identity,
+    meta: Arc<MetaLink>,
+    peers: Peers,
+    stream_idle: Duration,
+    channels: Channels,
+    /// `None` until the first heartbeat.
+    tables: watch::Sender<Option<Vec<Key>>>,
+}
+
+impl PostgresHost {
+    pub fn new(
+        identity: Identity,
+        meta: Arc<MetaLink>,
+        peers: Peers,
+        stream_idle: Duration,
+    ) -> Arc<Self> {
+        let (channels, tables) = (Channels::default(), watch::Sender::new(None));
+        Arc::new(Self { identity, meta, peers, stream_idle, channels, tables })
+    }
+
+    /// Applies the response to a heartbeat.
+    pub fn learn(&self, settings: &HashMap<String, String>) {
+        self.tables.send_replace(Some(SQL_TABLES.get(settings)));
+    }
+}
+
+impl Host for PostgresHost {
+    fn id(&self) -> NodeId {
+        self.identity.node
+    }
+
+    fn declared_tables(&self) -> Vec<Key> {
+        self.tables.borrow().clone().unwrap_or_default()
+    }
+
+    fn stream_idle(&self) -> Duration {
+        self.stream_idle
+    }
+
+    fn started(&self) -> BoxFuture<'_, Result<(), &'static str>> {
+        Box::pin(async {
+            let mut tables = self.tables.subscribe();
+            let learned = tokio::time::timeout(REFUSE_AFTER, tables.wait_for(Option::is_some));
+            learned.await.map(drop).map_err(|_| why_starting(&self.meta))
+        })
+    }
+
+    fn forward(&self, signal: Signal) -> BoxFuture<'_, bool> {
+        let known = self.peers.addresses();
+        let others = known.iter().filter(|(node, _)| *node != self.id() && signal.is_for(*node));
+        let channels: Vec<_> =
+            others.filter_map(|(_, address)| self.channels.at(address, &known).ok()).collect();
+        let Signal { pid, proof, terminates } = signal;
+        let proof = Some(match proof {
+            Proof::Secret(secret) => session_signal::Proof::Secret(secret),
+            Proof::User(user) => session_signal::Proof::User(user),
+        });
+        let call =
+            SessionSignal { cluster_id: self.identity.cluster.get(), pid, proof, terminates };
+        Box::pin(async move {
+            for channel in channels {
+                let answer = PostgresServiceClient::new(channel).signal(call.clone()).await;
+                if answer.is_ok_and(|answer| answer.get_ref().is_delivered) {
+                    return true;
+                }
+            }
+            false
+        })
+    }
+}
+
+/// Takes the signals that other nodes forward.
+pub struct PostgresRpc {
+    cluster: ClusterId,
+    server: PostgresServer,
+}
+
+impl PostgresRpc {
+    pub fn server(cluster: ClusterId, server: PostgresServer) -> PostgresServiceServer<Self> {
+        PostgresServiceServer::new(Self { cluster, server })
+    }
+}
+
+#[tonic::async_trait]
+impl PostgresService for PostgresRpc {
+    async fn signal(
+        &self,
+        call: Request<SessionSignal>,
+    ) -> Result<Response<SessionSignaled>, Status> {
+        let SessionSignal { cluster_id, pid, proof, terminates } = call.into_inner();
+        let proof = match proof {
+            Some(session_signal::Proof::Secret(secret)) => Proof::Secret(secret),
+            Some(session_signal::Proof::User(user)) => Proof::User(user),
+            None => return Err(Status::invalid_argument("the signal has no proof")),
+        };
+        let is_delivered = cluster_id == self.cluster.get()
+            && self.server.deliver(&Signal { pid, proof, terminates });
+        Ok(Response::new(SessionSignaled { is_delivered }))
+    }
+}
