@@ -408,6 +408,24 @@ test: $(if $(TEST),,test-sql-sample)
 test-sql-sample: $(if $(GIVEN_BIN),,test-binary) ## Test: the part of test-sql that make test runs
 	@$(SQL_TESTS)
 
+.PHONY: postgres-tools
+postgres-tools: ## Setup: install PostgreSQL, psycopg and asyncpg, without a service
+	@scripts/deps.sh postgres postgres-sample
+
+# Compares what real clients get from Isotherm and from PostgreSQL (crates/serve/postgres/tests/clients/README.md).
+# BIN=FILE tests that binary, and compiles nothing. TEST=name selects tests. PICTURE=FILE keeps a picture of Superset's chart.
+POSTGRES_TESTS = ISOTHERM_BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) scripts/test-postgres.sh $(1) $(if $(TEST),-k '$(TEST)')
+.PHONY: test-postgres test-postgres-sample test-superset
+test-postgres: $(if $(GIVEN_BIN),,test-binary) ## Test: test real PostgreSQL clients, and compare with PostgreSQL
+	@$(call POSTGRES_TESTS,all)
+
+test: $(if $(TEST),,test-postgres-sample)
+test-postgres-sample: $(if $(GIVEN_BIN),,test-binary) ## Test: the part of test-postgres that make test runs
+	@$(call POSTGRES_TESTS,sample)
+
+test-superset: $(if $(GIVEN_BIN),,test-binary) ## Test: draw a chart with Superset in Chromium
+	@$(call POSTGRES_TESTS,superset)
+
 .PHONY: package-stubs
 package-stubs: ## Check: generate the stubs of the packages for Python and TypeScript
 	@scripts/package-stubs.sh

@@ -19,6 +19,8 @@ containers       programs    debootstrap systemd-nspawn=systemd-container
 chromium         programs    chromium
 redis            programs    redis-cli=redis-tools redis-benchmark=redis-tools
 redis-server     redis_server
+postgres         postgres_server
+jdbc             jdbc
 node             node_js     20.19
 go               go_with_grpc
 tools            tools
@@ -29,6 +31,9 @@ weed             from_conda  seaweedfs
 sql-tools        libraries   crates/logic/sql/tests/reference/requirements.txt
 package-tools    libraries   client/tests/newest.txt client/tests/oldest.txt
 redis-libraries  libraries   crates/serve/redis/tests/clients/requirements.txt crates/serve/redis/tests/clients/package-lock.json
+postgres-sample  libraries   crates/serve/postgres/tests/clients/sample.txt
+postgres-clients libraries   crates/serve/postgres/tests/clients/requirements.txt crates/serve/postgres/tests/clients/package-lock.json
+superset         libraries   crates/serve/postgres/tests/clients/superset.txt crates/serve/postgres/tests/clients/package-lock.json
 load-libraries   libraries   client/tests/oldest.txt
 api-libraries    libraries   crates/testing/testkit/tests/api_pages/requirements.txt
 '
@@ -87,6 +92,37 @@ redis_server() {
     programs redis-check-rdb=redis-tools
     scripts/deps.sh tools
     ln -sf "$(type -P redis-check-rdb)" "$TOOLS/redis-server"
+}
+
+# The directory that has lib/postgresql.
+postgres_dir() { compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null && echo /usr || echo "$CACHE/postgres/usr"; }
+
+# Installing the server would start a service, so it is unpacked, with psql and the libraries that this machine lacks.
+postgres_server() {
+    lock "$CACHE/tools"
+    [ -d "$(postgres_dir)" ] && return
+    has apt-get || fail "please install PostgreSQL 15 or newer into /usr/lib/postgresql"
+    echo "unpacking PostgreSQL into $CACHE/postgres"
+    begin_build
+    cd "$build"
+    # With lists of its own, apt needs no root.
+    mkdir -p lists/partial
+    local apt=(apt-get -qq -o "Dir::State::Lists=$build/lists" -o "Dir::Cache=$build" -o "APT::Sandbox::User=$(id -un)")
+    "${apt[@]}" update || true
+    # LLVM and Z3 are large, and only compile queries. The client is named, because it may be installed without the server.
+    "${apt[@]}" install --simulate --no-install-recommends postgresql | awk '
+        $1 == "Inst" && $2 ~ /^lib/ && $2 !~ /llvm|z3|perl/ { print $2 }
+        $1 == "Inst" && sub(/^postgresql-/, "", $2) && $2 ~ /^[0-9]+$/ { print "postgresql-" $2, "postgresql-client-" $2 }' |
+        xargs "${apt[@]}" download || fail "please install: postgresql"
+    for package in *.deb; do dpkg-deb --extract "$package" root; done
+    [ ! -d root/lib ] || cp -a root/lib root/usr/
+    mv root "$CACHE/postgres"
+}
+
+# openssl converts a key for Java.
+jdbc() {
+    programs javac=default-jdk-headless openssl
+    [ -e /usr/share/java/postgresql.jar ] || debian libpostgresql-jdbc-java
 }
 
 # node_js OLDEST_VERSION
@@ -220,6 +256,7 @@ case ${1:-} in
     look_up "${2:-}"
     case ${row[0]} in
     tools) echo "$TOOLS" ;;
+    postgres_server) postgres_dir ;;
     libraries) libraries_dir "${row[@]:1}" ;;
     *) fail "$0: $name has no directory of its own" ;;
     esac

@@ -46,8 +46,9 @@ for folder in "${!typed[@]}"; do
     mapfile -t group <<<"${typed[$folder]%$'\n'}"
     # A script imports from its own folder, and may use the clusters of the benchmark harness.
     [ -f "$folder/__init__.py" ] && imports='' || imports=$folder:benches
-    # The target that installs the libraries of a folder checks it again, with their types.
-    [ -f "$folder/requirements.txt" ] && libraries=(--no-site-packages --ignore-missing-imports) || libraries=()
+    # The libraries of a folder are not installed for this, so they and their decorators have no types.
+    libraries=()
+    [ ! -f "$folder/requirements.txt" ] || libraries=(--no-site-packages --ignore-missing-imports --allow-untyped-decorators)
     MYPYPATH=$imports check mypy --strict --scripts-are-modules --follow-imports=silent --no-error-summary \
         --cache-dir "$cache/mypy" "${libraries[@]}" -- "${group[@]}"
 done

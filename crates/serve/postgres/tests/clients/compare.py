@@ -38,6 +38,8 @@ def fetched(cursor: Any) -> dict[str, object]:
     return {"columns": columns, "rows": rows, "tag": cursor.statusmessage}
 
 
-def answer(server: Server, sql: str, values: Any = None, *, zone: str = "UTC", binary: bool = False) -> dict[str, object]:
+def answer(
+    server: Server, sql: str, values: Any = None, *, zone: str = "UTC", binary: bool = False
+) -> dict[str, object]:
     with psycopg.connect(server.url, options=f"-c TimeZone={zone}") as connection:
         return fetched(connection.execute(sql, values, binary=binary))

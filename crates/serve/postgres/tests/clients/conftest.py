@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from compare import Alike, assert_same
+from harness.cluster import Cluster
 from harness.temporary import temporary_cluster
 from rows import TABLES
 from servers import Server, fill_isotherm, fill_postgres, port_of, temporary_postgres
@@ -17,13 +18,18 @@ def postgres() -> Iterator[Server]:
 
 
 @pytest.fixture(scope="session")
-def isotherm() -> Iterator[Server]:
+def cluster() -> Iterator[Cluster]:
     with temporary_cluster("--postgres", "--ranges", 1) as cluster:
         cluster.schedule(False)
         for key in ("events/5", "events/b"):
             cluster.run("range", "split", key)
         fill_isotherm(cluster, TABLES)
-        yield Server(port_of(cluster))
+        yield cluster
+
+
+@pytest.fixture(scope="session")
+def isotherm(cluster: Cluster) -> Server:
+    return Server(port_of(cluster))
 
 
 @pytest.fixture

@@ -10,7 +10,20 @@ Row = dict[str, object]
 FIRST, DAYS = datetime(2026, 3, 1, tzinfo=UTC), 42
 CHANGES = [datetime(2026, *when, tzinfo=UTC) for when in [(3, 8, 7), (3, 29, 1), (10, 25, 1), (11, 1, 6)]]
 NAMES = ["Acme", "Borealis", "Café Zürich", "Dune & Co", "O'Neill", "acme_eu", "acme-eu", "東京電機"]
-NOTES = [None, "", "retry", "Retry", "a_b", "a-b", "100%", " padded ", 'a, "b"', "tab\tand\nline", "back\\slash", "naïve 🌡"]
+NOTES = [
+    None,
+    "",
+    "retry",
+    "Retry",
+    "a_b",
+    "a-b",
+    "100%",
+    " padded ",
+    'a, "b"',
+    "tab\tand\nline",
+    "back\\slash",
+    "naïve 🌡",
+]
 
 
 @dataclass(frozen=True)
@@ -76,5 +89,7 @@ EVENTS = Table(
     " paid boolean, note text, tags json",
     events(),
 )
-CUSTOMERS = Table("customers", 'id text, name text, plan text, since date, active boolean, "Credit Limit" numeric', customers())
+CUSTOMERS = Table(
+    "customers", 'id text, name text, plan text, since date, active boolean, "Credit Limit" numeric', customers()
+)
 TABLES = [CUSTOMERS, EVENTS]

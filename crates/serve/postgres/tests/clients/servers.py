@@ -18,7 +18,7 @@ from harness.temporary import free_ports
 from rows import Table
 
 HOST, USER, DATABASE = "127.0.0.1", "isotherm", "isotherm"
-PROGRAMS = Path(os.environ["ISOTHERM_POSTGRES_PROGRAMS"])
+POSTGRES_ROOT = Path(os.environ.get("ISOTHERM_POSTGRES_ROOT", "/usr"))
 
 
 @dataclass(frozen=True)
@@ -41,34 +41,40 @@ def output(*argv: object, **env: str) -> str:
     return done.stdout.decode()
 
 
+def program(name: str, root: Path = POSTGRES_ROOT) -> list[str]:
+    """The command for a program of PostgreSQL, with the libraries that were unpacked beside it."""
+    libraries = os.pathsep.join(map(str, root.glob("lib/*-linux-gnu")))
+    path = max(root.glob("lib/postgresql/*/bin/initdb")).with_name(name)
+    return ["env", "LC_ALL=C.UTF-8", f"LD_LIBRARY_PATH={libraries}", str(path)]
+
+
 def psql(server: Server, *commands: str) -> str:
     arguments = [f"--command={command}" for command in commands]
-    return output(PROGRAMS / "psql", "--no-psqlrc", "--set=ON_ERROR_STOP=1", *arguments, server.url, LC_ALL="C.UTF-8")
+    return output(*program("psql"), "--no-psqlrc", "--set=ON_ERROR_STOP=1", *arguments, server.url)
 
 
 def jdbc(server: Server, *arguments: str, zone: str = "Europe/Berlin") -> list[str]:
     """The lines that Jdbc.java prints."""
     url = f"jdbc:postgresql://{HOST}:{server.port}/{DATABASE}?{urlencode({'user': server.user, **server.options})}"
-    return output("java", "-XX:TieredStopAtLevel=1", f"-Duser.timezone={zone}", "Jdbc", url, *arguments, LC_ALL="C.UTF-8").split("\n")
+    return output(
+        "java", "-XX:TieredStopAtLevel=1", f"-Duser.timezone={zone}", "Jdbc", url, *arguments, LC_ALL="C.UTF-8"
+    ).split("\n")
 
 
 @contextmanager
 def temporary_postgres() -> Iterator[Server]:
     with free_ports() as port, tempfile.TemporaryDirectory(prefix="isotherm-postgres.") as folder:
-        programs, user, env = PROGRAMS, None, dict(os.environ)
+        root, user = POSTGRES_ROOT, None
         if os.getuid() == 0:
             # The server refuses to run as root, and no other user can read what was unpacked into root's home.
             user = pwd.getpwnam("nobody").pw_uid
             os.chown(folder, user, -1)
-            if not programs.is_relative_to("/usr"):
-                unpacked = programs.parents[3]
-                shutil.copytree(unpacked, f"{folder}/usr", symlinks=True)
-                programs = Path(folder, "usr", programs.relative_to(unpacked))
-                env["LD_LIBRARY_PATH"] = env["LD_LIBRARY_PATH"].replace(str(unpacked), f"{folder}/usr")
+            if root != Path("/usr"):
+                root = shutil.copytree(root, Path(folder, "usr"), symlinks=True)
 
-        def run(program: str, *arguments: str) -> None:
-            argv = [str(programs / program), "--pgdata=data", *arguments]
-            subprocess.run(argv, cwd=folder, user=user, env=env, stdout=subprocess.DEVNULL, timeout=120, check=True)
+        def run(name: str, *arguments: str) -> None:
+            argv = [*program(name, root), "--pgdata=data", *arguments]
+            subprocess.run(argv, cwd=folder, user=user, stdout=subprocess.DEVNULL, timeout=120, check=True)
 
         run("initdb", "--locale=C", "--encoding=UTF8", "--auth=trust", "--no-sync", f"--username={USER}")
         settings = f"-h {HOST} -p {port} -k '' -c fsync=off -c jit=off -c timezone=UTC"
@@ -88,6 +94,7 @@ def lines(table: Table) -> list[str]:
 def fill_postgres(server: Server, tables: Sequence[Table]) -> None:
     """Afterwards it refuses writes, as Isotherm's port does."""
     with psycopg.connect(server.url) as connection:
+        connection.read_only = False
         for table in tables:
             connection.execute(f"CREATE TABLE {table.name} (_key text NOT NULL, {table.columns})")
             rows = f"SELECT '{table.name}/' || id, * FROM json_to_recordset(%s) AS r({table.columns}) ORDER BY 1"

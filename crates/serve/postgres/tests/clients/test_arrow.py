@@ -17,7 +17,10 @@ QUERIES = [
 
 @pytest.mark.parametrize(
     ("sql", "values"),
-    [*((sql, None) for sql in QUERIES), ("SELECT id, ts FROM events WHERE units > $1 AND meter = $2 ORDER BY 1", (900, "tokens"))],
+    [
+        *((sql, None) for sql in QUERIES),
+        ("SELECT id, ts FROM events WHERE units > $1 AND meter = $2 ORDER BY 1", (900, "tokens")),
+    ],
 )
 def test_adbc(alike: Alike, sql: str, values: object) -> None:
     def ask(server: Server) -> object:
@@ -32,7 +35,9 @@ def test_adbc(alike: Alike, sql: str, values: object) -> None:
 def test_adbc_lists_tables(alike: Alike) -> None:
     def ask(server: Server) -> object:
         with dbapi.connect(server.url) as connection:
-            found = connection.adbc_get_objects(catalog_filter="isotherm", db_schema_filter="public").read_all().to_pylist()
+            found = (
+                connection.adbc_get_objects(catalog_filter="isotherm", db_schema_filter="public").read_all().to_pylist()
+            )
             tables = found[0]["catalog_db_schemas"][0]["db_schema_tables"]
             return sorted(tables, key=lambda table: table["table_name"]), connection.adbc_get_table_schema("events")
 

@@ -17,7 +17,10 @@ STATEMENTS = [
     ("SELECT * FROM events ORDER BY _key", []),
     ("SELECT id FROM events WHERE units > $1 AND paid = $2 ORDER BY id LIMIT $3 OFFSET $4", [900, True, 5, 2]),
     ("SELECT sum(price * $1) FROM events WHERE note LIKE $2", [Decimal("1.19"), "%etry"]),
-    ("SELECT max(ts) FROM events WHERE ts < $1 AND day = $2", [datetime(2026, 3, 29, 1, tzinfo=UTC), date(2026, 3, 29)]),
+    (
+        "SELECT max(ts) FROM events WHERE ts < $1 AND day = $2",
+        [datetime(2026, 3, 29, 1, tzinfo=UTC), date(2026, 3, 29)],
+    ),
     ("SELECT date_trunc($1, ts), count(*) FROM events GROUP BY 1 ORDER BY 1", ["week"]),
     ("SELECT date_bin($1, ts, '2026-01-01'), count(*) FROM events GROUP BY 1 ORDER BY 1", [timedelta(hours=36)]),
     ("SELECT name FROM customers WHERE id = ANY($1) ORDER BY 1", [["c2", "c7", None]]),
@@ -26,7 +29,10 @@ STATEMENTS = [
     ("SELECT count(*) FROM events WHERE day = ANY($1)", [[date(2026, 3, 8)]]),
     ("SELECT id::uuid FROM events WHERE id::uuid = ANY($1)", [[UUID(str(EVENTS.rows[0]["id"]))]]),
     ("SELECT count(*) FROM events WHERE $1::text IS NULL OR meter = $1", [None]),
-    ("SELECT $1::int2, $2::int4, $3::int8, $4::float8, $5::numeric, $6", [-1, 2, 2**63 - 1, 0.1, Decimal("1e-30"), "é"]),
+    (
+        "SELECT $1::int2, $2::int4, $3::int8, $4::float8, $5::numeric, $6",
+        [-1, 2, 2**63 - 1, 0.1, Decimal("1e-30"), "é"],
+    ),
 ]
 
 

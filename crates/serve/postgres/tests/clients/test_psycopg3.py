@@ -32,7 +32,7 @@ CONDITIONS = [
     ("units = ANY(%s)", [200, 201, 202]),
 ]
 ERRORS = [
-    "SELEC 1",
+    "SELECT (1",
     "SELECT * FROM missing",
     'SELECT * FROM "Events"',
     "SELECT missing FROM events",

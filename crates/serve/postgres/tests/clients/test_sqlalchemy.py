@@ -31,7 +31,11 @@ def test_reflection(alike: Alike, driver: str) -> None:
         return {
             "schemas": (inspector.default_schema_name, inspector.get_schema_names()),
             "tables": sorted(inspector.get_table_names()),
-            "others": [inspector.get_view_names(), inspector.get_materialized_view_names(), inspector.get_sequence_names()],
+            "others": [
+                inspector.get_view_names(),
+                inspector.get_materialized_view_names(),
+                inspector.get_sequence_names(),
+            ],
             "exist": [inspector.has_table("events", "public"), inspector.has_table("missing")],
             "columns": [list(map(repr, columns)) for _, columns in sorted(inspector.get_multi_columns().items())],
             "keys": [inspector.get_pk_constraint("events"), inspector.get_foreign_keys("events")],
@@ -51,7 +55,9 @@ def test_expression_on_reflected_tables(alike: Alike, driver: str) -> None:
         query = (
             sa.select(customers.c.name, week, sa.func.sum(events.c.price), sa.func.count())
             .join_from(events, customers, events.c.customer == customers.c.id)
-            .where(events.c.paid.is_(True), events.c.meter.in_(["tokens", "storage"]), customers.c.name.icontains("acme"))
+            .where(
+                events.c.paid.is_(True), events.c.meter.in_(["tokens", "storage"]), customers.c.name.icontains("acme")
+            )
             .where(events.c.ts >= datetime(2026, 3, 8, tzinfo=UTC))
             .group_by(customers.c.name, week)
             .order_by(week.desc(), customers.c.name)

@@ -30,7 +30,17 @@ def logins() -> Iterator[Logins]:
         cluster.run("user", "create", "ann")
         cluster.run("grant", "ann", "read", "--prefix", "customers/")
         cluster.run("token", "create", "ann", "--out", ann)
-        cluster.run("cert", "create-client", "--ca", cluster.dir / "cluster/certs/ca", "--out", bob, "bob", "--read", "customers/")
+        cluster.run(
+            "cert",
+            "create-client",
+            "--ca",
+            cluster.dir / "cluster/certs/ca",
+            "--out",
+            bob,
+            "bob",
+            "--read",
+            "customers/",
+        )
         # JDBC reads no key in PEM, and takes the entry `user` of a key store.
         store = ["-name", "user", "-passout", "pass:secret", "-out", bob / "tls.p12"]
         output("openssl", "pkcs12", "-export", "-in", bob / "tls.crt", "-inkey", bob / "tls.key", *store)
@@ -64,7 +74,9 @@ def test_other_tables_are_hidden(logins: Logins, login: str) -> None:
             answer(logins[login], f"SELECT count(*) FROM {table}")
 
 
-@pytest.mark.parametrize(("option", "value", "message"), [("password", "wrong", "token"), ("sslmode", "disable", "TLS")])
+@pytest.mark.parametrize(
+    ("option", "value", "message"), [("password", "wrong", "token"), ("sslmode", "disable", "TLS")]
+)
 def test_refused_login(logins: Logins, option: str, value: str, message: str) -> None:
     with pytest.raises(psycopg.OperationalError, match=message):
         answer(replace(logins["token"], options={**logins["token"].options, option: value}), SQL)
