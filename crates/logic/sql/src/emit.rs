@@ -2,11 +2,13 @@
 
 use crate::error::{Result, refuse};
 use crate::graph::{Graph, Node, NodeId, SourceId};
+use crate::kinds;
 use indexmap::{IndexMap, IndexSet};
 use isotherm_plan::PlanError;
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Checks, Comparison, Expr, ExprId, Op, Program, Set, TextOrder};
 use isotherm_plan::sink::Function;
+use isotherm_plan::value::Value;
 use std::collections::HashMap;
 
 /// How the statement spells expressions of a program.
@@ -35,6 +37,10 @@ pub(crate) struct Emitter<'g> {
     pub fields: IndexMap<Field, Option<String>>,
     /// The positions among those of the fields that each table should have.
     pub expected: Vec<(SourceId, usize)>,
+    /// The same for those whose type is no text. Their empty text is always null.
+    pub converted: Vec<(SourceId, usize)>,
+    /// The cells of the fields that have a type.
+    cells: HashMap<usize, ExprId>,
     pub places: HashMap<NodeId, Place>,
     /// The columns that are needed of the table of each join.
     pub joined: Vec<IndexSet<NodeId>>,
@@ -61,6 +67,8 @@ impl<'g> Emitter<'g> {
             places,
             joined,
             branches,
+            converted: Vec::new(),
+            cells: HashMap::new(),
             aggregates,
         }
     }
@@ -154,6 +162,51 @@ impl<'g> Emitter<'g> {
         first
     }
 
+    /// The position of a field with a type, if this program reads it from stored rows.
+    fn typed_field(&mut self, id: NodeId) -> Option<usize> {
+        let (graph, is_stored) =
+            (self.graph, self.keys.is_none() && !self.places.contains_key(&id));
+        let (Node::Field(table, field), Some(scalar), true) =
+            (graph.node(id), graph.scalar(id), is_stored)
+        else {
+            return None;
+        };
+        let column = self.field(field.clone(), graph.labels.get(&id));
+        self.expected.push((*table, column));
+        self.converted.extend(kinds::conversion(scalar).map(|_| (*table, column)));
+        Some(column)
+    }
+
+    fn cells(&mut self, column: usize, field: NodeId) -> ExprId {
+        let id =
+            *self.cells.entry(column).or_insert_with(|| self.program.push(Expr::Column(column)));
+        self.labels.extend(self.graph.labels.get(&field).map(|label| (id, label.clone())));
+        id
+    }
+
+    /// An operation that converts its arguments itself, and reports those that do not fit, gets a field as it is stored. Only then can it
+    /// skip a chunk by its bounds, or be answered from an index.
+    fn call(&mut self, mut op: Op, arguments: &[NodeId]) -> Result<Expr> {
+        let converts = match op {
+            Op::Compare(_) => {
+                matches!(self.graph.constant(arguments[1]), Some(Value::Number(_) | Value::Time(_)))
+            }
+            Op::ToNumber | Op::CastNumber | Op::Multiply | Op::Divide | Op::IsNull => true,
+            _ => matches!(op, Op::CastDate | Op::CastTimestamp | Op::Extract(_) | Op::Truncate(_)),
+        };
+        let mut all = Vec::new();
+        for id in arguments {
+            all.push(match self.typed_field(*id).filter(|_| converts) {
+                Some(column) => {
+                    op = op.comparison().map_or(op, Op::CompareTyped);
+                    self.cells(column, *id)
+                }
+                None => self.emit(*id)?,
+            });
+        }
+        Ok(Expr::Call(op, all))
+    }
+
     fn translate(&mut self, id: NodeId) -> Result<Expr> {
         let (graph, label) = (self.graph, self.graph.labels.get(&id));
         if let Some(key) = self.keys.and_then(|keys| graph.position(keys, id)) {
@@ -168,9 +221,19 @@ impl<'g> Emitter<'g> {
         }
         Ok(match (graph.node(id), self.keys) {
             (Node::Constant(value), _) => Expr::Constant(value.clone()),
+            (Node::Parameter(_), _) => Expr::Constant(Value::Null),
+            (Node::Field(..), _) if let Some(column) = self.typed_field(id) => {
+                match graph.scalar(id).and_then(kinds::conversion) {
+                    Some(op) => Expr::Call(op, vec![self.cells(column, id)]),
+                    None => Expr::Spelling(column),
+                }
+            }
+            (Node::Spelling(field), _) if let Some(column) = self.typed_field(*field) => {
+                Expr::Spelling(column)
+            }
             (Node::Clocked(inner, _), _) => self.translate(*inner)?,
             (Node::Call(Op::Or, any), _) => self.any_of(any)?,
-            (Node::Call(op, arguments), _) => Expr::Call(*op, self.all(arguments)?),
+            (Node::Call(op, arguments), _) => self.call(*op, arguments)?,
             (Node::Among(op, left, set), _) => Expr::In(*op, self.emit(*left)?, set.clone()),
             (Node::Branch(_, each), None) => {
                 let each = self.all(each)?;

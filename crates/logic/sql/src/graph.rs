@@ -1,7 +1,10 @@
 //! All expressions of a statement. Equal ones are one node, and constant ones are computed at once.
 
+mod typing;
+
 use crate::clock::Clock;
 use indexmap::IndexSet;
+use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::batch::{Field, Step};
 use isotherm_plan::expr::{Comparison, Extreme, Op, Set, TextOrder, Texts, TimeOp};
 use isotherm_plan::sink::Function;
@@ -22,6 +25,8 @@ pub(crate) type StageId = usize;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Node {
     Constant(Value),
+    /// One without a value, in a statement that is only described.
+    Parameter(usize),
     Key(SourceId),
     Field(SourceId, Field),
     /// The stored text of a [`Node::Field`], or of those in a [`Node::Branch`].
@@ -120,7 +125,9 @@ struct Traits {
 
 #[derive(Default)]
 pub(crate) struct Graph {
-    nodes: IndexSet<Node>,
+    nodes: IndexSet<(Node, Option<Type>)>,
+    /// Set in PostgreSQL's dialect.
+    pub typing: Option<typing::Typing>,
     traits: Vec<Traits>,
     /// The nodes with unquoted names in lower case, so that `GROUP BY region` covers `SELECT Region`.
     shapes: IndexSet<Node>,
@@ -131,9 +138,16 @@ pub(crate) struct Graph {
 
 impl Graph {
     pub fn add(&mut self, node: Node) -> NodeId {
-        if let Some(known) = self.nodes.get_index_of(&node) {
+        let kind = self.derived_type(&node);
+        self.intern(node, kind)
+    }
+
+    fn intern(&mut self, node: Node, kind: Option<Type>) -> NodeId {
+        let key = (node, kind);
+        if let Some(known) = self.nodes.get_index_of(&key) {
             return known;
         }
+        let node = &key.0;
         let folded = |step: &Step| match step {
             Step::AnyCase(name) => Step::Exact(name.to_ascii_lowercase()),
             other => other.clone(),
@@ -149,7 +163,7 @@ impl Graph {
             has_aggregate: matches!(node, Node::Aggregate(..))
                 || below().any(|own| own.has_aggregate),
             has_window: matches!(node, Node::Window(..)) || below().any(|own| own.has_window),
-            origin: self.origin_of(&node),
+            origin: kind.map_or_else(|| self.origin_of(node), Origin::of_type),
             sources: node.source().map_or(sources, |source| 1 << source),
             size: below().map(|own| own.size).fold(1, usize::saturating_add),
             shape: match shape {
@@ -158,7 +172,7 @@ impl Graph {
             },
         };
         self.traits.push(traits);
-        self.nodes.insert_full(node).0
+        self.nodes.insert_full(key).0
     }
 
     fn origin_of(&self, node: &Node) -> Origin {
@@ -233,6 +247,11 @@ impl Graph {
         match *self.node(id) {
             Node::Clocked(inner, _) => self.with_clock(inner, clock),
             _ if self.clock(id).is_none_or(|own| own == clock) => id,
+            _ if let Some(own) = self.scalar(id) => match (clock, own) {
+                (Clock::Instant, _) => self.with_type(id, Scalar::TimestampTz),
+                (_, Scalar::Date) => id,
+                _ => self.with_type(id, Scalar::Timestamp),
+            },
             _ => self.add(Node::Clocked(id, clock)),
         }
     }
@@ -296,6 +315,7 @@ impl Graph {
                 self.add(node)
             }
         };
+        let new = self.typed_like(new, id);
         self.label_like(new, id)
     }
 
@@ -347,13 +367,16 @@ impl Graph {
     }
 
     pub fn call(&mut self, op: Op, arguments: &[NodeId]) -> NodeId {
+        self.infer_arguments(op, arguments);
         let constants: Option<Vec<Value>> =
             arguments.iter().map(|id| self.constant(*id).cloned()).collect();
         match (op, constants) {
             (_, Some(all)) if self.folding_cost + op.cost(&all) <= FOLDING_MAX => {
                 self.folding_cost += op.cost(&all);
                 let id = self.literal(op.apply(&all));
-                match self.origin_of(&Node::Call(op, arguments.to_vec())) {
+                let node = Node::Call(op, arguments.to_vec());
+                match self.origin_of(&node) {
+                    _ if let Some(kind) = self.derived_type(&node) => self.with_type(id, kind),
                     Origin::Time(clock) => self.with_clock(id, clock),
                     _ => id,
                 }
@@ -390,6 +413,7 @@ impl Graph {
     /// The operation that compares two texts of these sides as their reader expects.
     pub fn comparison_of(&self, sides: [NodeId; 2]) -> fn(Comparison) -> Op {
         match sides.map(|id| self.origin(id)) {
+            _ if self.typing.is_some() => Op::Compare,
             origins if origins.contains(&Origin::Bytes) => Op::Compare,
             origins if origins.contains(&Origin::Field) => Op::CompareTyped,
             _ => Op::CompareChecked,
@@ -408,13 +432,14 @@ impl Graph {
     /// The node as the argument of a text function, which sees a field as it is stored.
     pub fn as_text(&mut self, id: NodeId) -> NodeId {
         match self.node(id) {
+            _ if let Some(kind) = self.type_of(id) => self.typed_text(id, kind),
             Node::Field(..) | Node::Branch(..) if self.is_field(id) => self.add(Node::Spelling(id)),
             _ => self.shown(id),
         }
     }
 
     pub fn node(&self, id: NodeId) -> &Node {
-        &self.nodes[id]
+        &self.nodes[id].0
     }
 
     pub fn constant(&self, id: NodeId) -> Option<&Value> {

@@ -19,6 +19,7 @@ mod first_format;
 #[cfg(test)]
 mod fuzz_tests;
 mod graph;
+mod kinds;
 mod layout;
 mod lower;
 mod parse;

@@ -171,8 +171,8 @@ impl Dialect for Bounded {
     }
 }
 
-/// Parses one statement, which has to use exactly so many `parameters`.
-pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
+/// Parses one statement, and counts its parameters. It has to use exactly so many `parameters`, if they are given.
+pub(crate) fn parse(text: &str, parameters: Option<usize>) -> Result<(Parsed, usize)> {
     if text.len() > SQL_BYTES_MAX {
         return refuse(format!("the statement has more than {SQL_BYTES_MAX} bytes: shorten it"));
     }
@@ -193,6 +193,7 @@ pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
     admit_hexadecimal(&mut tokens);
     // A wrong first word is reported before this, because it explains the rest.
     let checked = check_tokens(&tokens, parameters);
+    let used = checked.clone().unwrap_or_default();
     let mut parser = Parser::new(&dialect)
         .with_recursion_limit(PARSER_DEPTH_MAX)
         .with_tokens_with_locations(tokens);
@@ -245,7 +246,7 @@ pub(crate) fn parse(text: &str, parameters: usize) -> Result<Parsed> {
     }
     let (parsed, has_ended) = (parsed.map_err(syntax)?, parser.consume_token(&Token::SemiColon));
     let expected = match parser.peek_token().token {
-        Token::EOF => return Ok(parsed),
+        Token::EOF => return Ok((parsed, used)),
         _ if has_ended => return unsupported("more than one statement"),
         Token::Div | Token::Colon | Token::Minus => {
             r#"the end of the statement (write a prefix in double quotes, as in FROM "user:")"#
@@ -275,7 +276,7 @@ pub(crate) fn parameter(name: &str) -> Result<usize> {
     })
 }
 
-fn check_tokens(tokens: &[TokenWithSpan], parameters: usize) -> Result<()> {
+fn check_tokens(tokens: &[TokenWithSpan], parameters: Option<usize>) -> Result<usize> {
     if tokens.len() > TOKENS_MAX {
         return refuse(format!("the statement has more than {TOKENS_MAX} tokens: shorten it"));
     }
@@ -322,12 +323,12 @@ fn check_tokens(tokens: &[TokenWithSpan], parameters: usize) -> Result<()> {
             _ => {}
         }
     }
-    if used != parameters {
+    if let Some(parameters) = parameters.filter(|given| *given != used) {
         return refuse(format!(
             "the number of parameters is {used} in the statement, but {parameters} in the request"
         ));
     }
-    Ok(())
+    Ok(used)
 }
 
 /// Shows the place of an error. The parser names it only within its message, and not at the end of the text.

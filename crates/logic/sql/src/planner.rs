@@ -34,6 +34,8 @@ pub(crate) struct Planned {
     /// See [`Emitter::branches`].
     branches: Vec<(ExprId, Vec<ExprId>)>,
     notices_empty_text: bool,
+    /// Whether its values have PostgreSQL's types.
+    pub has_types: bool,
 }
 
 #[derive(Default)]
@@ -41,6 +43,8 @@ pub(crate) struct Pass {
     pub scan: Scan,
     /// The fields of the plan that the statement reads of this table.
     pub expected: BTreeSet<usize>,
+    /// See [`Emitter::converted`].
+    converted: BTreeSet<usize>,
     /// Fields of the plan that a name was not taken for, each with the warning that is due if a row has it.
     pub hidden: Vec<(usize, Warning)>,
 }
@@ -53,7 +57,9 @@ impl Planned {
         for (id, each) in &self.branches {
             all[*id] = each.get(pass).map_or(Expr::Constant(Value::Null), |own| all[*own].clone());
         }
-        let texts = if self.notices_empty_text { text_fields(&self.plan) } else { Vec::new() };
+        let mut texts = if self.notices_empty_text { text_fields(&self.plan) } else { Vec::new() };
+        texts
+            .retain(|field| self.passes.get(pass).is_none_or(|own| !own.converted.contains(field)));
         self.plan.checks.get_or_insert_default().texts = texts;
     }
 
@@ -124,6 +130,7 @@ pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Re
         offset: block.offset,
         passes,
         branches: rows.branches,
+        has_types: stages.graph.typing.is_some(),
         notices_empty_text: stages.empty_is_value != Some(false),
     };
     if stored.is_some() {
@@ -243,6 +250,7 @@ fn pass((table, mut scan): (SourceId, Scan), rows: &mut Emitter<'_>) -> Pass {
         .take(room)
         .map(|(field, warning)| (rows.field(field, None), warning))
         .collect();
-    let expected = rows.expected.iter().filter(|own| own.0 == table).map(|own| own.1).collect();
-    Pass { scan, expected, hidden }
+    let [expected, converted] = [&rows.expected, &rows.converted]
+        .map(|all| all.iter().filter(|own| own.0 == table).map(|own| own.1).collect());
+    Pass { scan, expected, converted, hidden }
 }

@@ -25,6 +25,8 @@ pub(crate) struct Reviewed<'a> {
     fields: &'a [Field],
     field_names: &'a [Option<String>],
     findings: &'a Findings,
+    /// With PostgreSQL's types it is settled what a text stands for.
+    pub has_types: bool,
 }
 
 fn quoted(example: &[u8]) -> String {
@@ -95,9 +97,11 @@ impl<'a> Reviewed<'a> {
             fields: &plan.fields,
             field_names,
             findings: of_rows,
+            has_types: planned.has_types,
         };
-        let groups = finish.as_ref().map(|(finish, labels)| {
-            Self::of_computed(&finish.program, &finish.ranking, labels, of_groups)
+        let groups = finish.as_ref().map(|(finish, labels)| Self {
+            has_types: planned.has_types,
+            ..Self::of_computed(&finish.program, &finish.ranking, labels, of_groups)
         });
         [rows].into_iter().chain(groups)
     }
@@ -116,6 +120,7 @@ impl<'a> Reviewed<'a> {
             fields: &[],
             field_names: &[],
             findings,
+            has_types: false,
         }
     }
 
@@ -246,6 +251,7 @@ impl<'a> Reviewed<'a> {
         );
         let seen = self.seen(subject, samples);
         let (code, message) = match topic {
+            Topic::Spellings | Topic::IdAsNumber if self.has_types => return None,
             Topic::Broken => {
                 let message = format!(
                     "all fields counted as null in {} without valid JSON, such as {value}: look for NaN, a raw tab or a missing end in its _value, and write it again",
@@ -282,10 +288,11 @@ impl<'a> Reviewed<'a> {
                 )
             }
             Topic::UnequalWord(need)
-                if self
-                    .compared_field(subject)
-                    .and_then(|field| self.seen(field, samples))
-                    .is_some_and(|seen| seen.readings.contains(&Some(need))) =>
+                if !self.has_types
+                    && self
+                        .compared_field(subject)
+                        .and_then(|field| self.seen(field, samples))
+                        .is_some_and(|seen| seen.readings.contains(&Some(need))) =>
             {
                 return None;
             }

@@ -1,7 +1,10 @@
-//! The fields of the first rows of a span, for `*`, `DESCRIBE`, ambiguous names and warnings. No value is converted because of them.
+//! The fields of the first rows of a span, for `*`, `DESCRIBE`, ambiguous names and warnings. Only in PostgreSQL's
+//! dialect do they decide how values are read.
 
 use crate::error::excerpt;
+use crate::kinds;
 use indexmap::IndexMap;
+use isotherm_pgtypes::{Column, Scalar, Type};
 use isotherm_plan::batch::{Cell, Field, Records, Step, members};
 use isotherm_plan::remarks::Need;
 use isotherm_plan::similar;
@@ -25,6 +28,8 @@ pub type Samples = HashMap<KeyRange, Arc<Sample>>;
 pub struct Sample {
     rows: u64,
     bytes: usize,
+    /// The rows before [`Self::make_room`].
+    earlier_rows: u64,
     keys: Seen,
     /// By their path, which is empty for values that are no records.
     fields: IndexMap<Vec<Vec<u8>>, Seen>,
@@ -39,6 +44,10 @@ pub(crate) struct Seen {
     pub places: BTreeSet<usize>,
     /// Whether one of those [may be an id](Cell::may_be_id).
     pub has_ids: bool,
+    /// The type of all values so far.
+    kind: Option<Type>,
+    /// Whether a number has places such as `.05` or `.00`, which no version has.
+    has_cents: bool,
     types: BTreeSet<&'static str>,
     values: u64,
     pub example: Option<String>,
@@ -49,8 +58,39 @@ pub(crate) fn places(number: &[u8]) -> Option<usize> {
     number.iter().rev().position(|byte| *byte == b'.')
 }
 
+/// Hashes and CSV files have only text, so what a text spells counts. An id such as `007` spells no number.
+fn column_type(cell: Cell<'_>) -> Type {
+    let (value, text) = (cell.value(), cell.spelling().to_text().unwrap_or_default());
+    Type::from(match (cell, value.ordinal()) {
+        (Cell::Json([b'{' | b'[', ..]), _) => Scalar::Json,
+        (_, Value::Number(_)) if !text.iter().any(u8::is_ascii_alphabetic) => {
+            return kinds::numeric(places(&text).and_then(|own| own.try_into().ok()));
+        }
+        (_, Value::Number(_)) => Scalar::Numeric,
+        (_, Value::Time(_)) if value.to_time().is_some_and(|time| time.is_date()) => Scalar::Date,
+        (_, Value::Time(_)) => Scalar::TimestampTz,
+        _ if text.eq_ignore_ascii_case(b"true") || text.eq_ignore_ascii_case(b"false") => {
+            Scalar::Bool
+        }
+        _ => Scalar::Text,
+    })
+}
+
+/// The type of a column with values of both.
+fn covering(a: Type, b: Type) -> Type {
+    let text = Scalar::Text.into();
+    kinds::common(a, b).filter(|_| a != text && b != text).unwrap_or(text)
+}
+
 impl Seen {
+    fn kind(&self) -> Option<Type> {
+        // As a number, the version 1.10 would be 1.1.
+        let has_versions = self.has_ids && !self.has_cents && self.places.iter().eq(&[1, 2]);
+        if has_versions { Some(Scalar::Text.into()) } else { self.kind }
+    }
+
     fn read(&mut self, cell: Cell<'_>) {
+        self.kind = self.kind.into_iter().chain([column_type(cell)]).reduce(covering);
         let value = cell.value().ordinal();
         self.readings.insert(match value {
             Value::Number(_) => Some(Need::Number),
@@ -60,6 +100,7 @@ impl Seen {
         if let (Cell::Plain(text), Value::Number(_)) = (cell, value) {
             self.places.extend(places(text));
             self.has_ids |= cell.may_be_id();
+            self.has_cents |= matches!(text, [.., b'.', b'0', _]);
         }
     }
 
@@ -103,11 +144,22 @@ fn spelled(path: &[Vec<u8>]) -> String {
 impl Sample {
     /// Most rows of a sample.
     pub const ROWS_MAX: u64 = 1000;
-    pub(crate) const DESCRIPTION: [&str; 4] = ["column", "type", "nulls", "example"];
+    pub(crate) const DESCRIPTION: [(&str, Scalar); 4] = [
+        ("column", Scalar::Text),
+        ("type", Scalar::Text),
+        ("nulls", Scalar::Int8),
+        ("example", Scalar::Text),
+    ];
 
     /// Whether further rows would be ignored.
     pub fn is_full(&self) -> bool {
-        self.rows >= Self::ROWS_MAX || self.bytes >= BYTES_MAX
+        self.rows - self.earlier_rows >= Self::ROWS_MAX || self.bytes >= BYTES_MAX
+    }
+
+    /// Lets it take as many rows again, such as the last ones of a table.
+    pub fn make_room(&mut self) {
+        self.has_left_out |= self.is_full();
+        (self.earlier_rows, self.bytes) = (self.rows, 0);
     }
 
     /// Approximate memory in bytes.
@@ -150,7 +202,8 @@ impl Sample {
         }
     }
 
-    pub(crate) fn rows(&self) -> u64 {
+    /// The number of its rows.
+    pub fn rows(&self) -> u64 {
         self.rows
     }
 
@@ -173,6 +226,37 @@ impl Sample {
         self.fields
             .get(&path)
             .or_else(|| self.fields.iter().find(|(own, _)| is_similar(own)).map(|(_, seen)| seen))
+    }
+
+    /// The type of a field in PostgreSQL's dialect. It is never an integer, because the next row can have 0.5.
+    pub(crate) fn type_of(&self, field: &Field) -> Type {
+        let steps = match field {
+            Field::Path(steps, _) => &steps[..],
+            Field::Value if self.fields.len() == 1 => &[],
+            _ => return Scalar::Text.into(),
+        };
+        let fits = |(step, name): (&Step, &Vec<u8>)| match step {
+            Step::AnyCase(own) => own.eq_ignore_ascii_case(name),
+            other => other.name() == Some(name),
+        };
+        let found = self
+            .fields
+            .iter()
+            .filter(|(path, _)| path.len() == steps.len() && steps.iter().zip(*path).all(fits));
+        found.filter_map(|(_, seen)| seen.kind()).reduce(covering).unwrap_or(Scalar::Text.into())
+    }
+
+    /// Whether both have the same fields with the same types, and both or neither have rows.
+    pub fn has_types_of(&self, other: &Self) -> bool {
+        let [own, others] = [self, other]
+            .map(|sample| sample.fields.iter().map(|(path, seen)| (path, seen.kind())));
+        (self.rows == 0) == (other.rows == 0) && own.eq(others)
+    }
+
+    /// The columns of `SELECT *` in PostgreSQL's dialect.
+    pub fn typed_columns(&self) -> Vec<Column> {
+        let column = |(name, field)| Column { name, kind: self.type_of(&field) };
+        self.columns().into_iter().map(column).collect()
     }
 
     /// What `*` stands for.

@@ -17,6 +17,8 @@ pub(crate) struct Keys {
     pub table: Option<String>,
     /// `None`: no key.
     pub span: Option<KeyRange>,
+    /// The span before it was narrowed.
+    pub whole: Option<KeyRange>,
     pub is_narrowed: bool,
 }
 
@@ -28,8 +30,10 @@ impl Keys {
                 "the name of the table is longer than a key, which has at most {KEY_BYTES_MAX} bytes"
             ));
         }
+        let whole = Some(KeyRange::prefix(&[namespace, &prefix].concat()));
         Ok(Self {
-            span: Some(KeyRange::prefix(&[namespace, &prefix].concat())),
+            span: whole.clone(),
+            whole,
             table: Some(String::from_utf8_lossy(&prefix).into_owned()),
             is_narrowed: false,
         })

@@ -6,6 +6,7 @@ use crate::graph::{Graph, NodeId, SourceId, StageId};
 use crate::span::Keys;
 use crate::warning::Warning;
 use indexmap::{IndexMap, IndexSet};
+use isotherm_pgtypes::Description;
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::Op;
 use isotherm_plan::value::tuple::Direction;
@@ -18,6 +19,7 @@ pub(crate) struct Stages {
     /// The last is a [`Work::Select`], and gives the result.
     pub list: Vec<Stage>,
     pub columns: Vec<String>,
+    pub description: Description,
     pub namespace: Key,
     /// What `SETTINGS empty_text` says.
     pub empty_is_value: Option<bool>,
@@ -37,7 +39,7 @@ pub(crate) enum Source {
 pub(crate) struct Scan {
     /// They lie within `authorized`.
     pub keys: Keys,
-    /// Also the keys of its sample.
+    /// Also the keys of its sample. In PostgreSQL's dialect they are the whole table, so that no parameter changes a type.
     pub authorized: Option<KeyRange>,
     /// What `*` stands for, if that is a part of a result.
     pub starred: Vec<Field>,

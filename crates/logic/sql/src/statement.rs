@@ -2,9 +2,9 @@
 
 use crate::bind::{Binder, spans};
 use crate::depth::on_own_stack;
-use crate::error::{Result, refuse};
+use crate::error::{Result, refuse, refuse_as};
 use crate::execute::Cursor;
-use crate::lower::{Context, Lowering};
+use crate::lower::{Context, Lowering, Postgres};
 use crate::parse::{Mode, Parsed, parse};
 use crate::sample::{Sample, Samples};
 use crate::span::Keys;
@@ -13,6 +13,7 @@ use crate::table_name::prefix_of;
 use crate::table_search::TableSearch;
 use crate::warning::Warning;
 use indexmap::IndexSet;
+use isotherm_pgtypes::{Datum, Scalar, SqlState, Type};
 use isotherm_plan::value::Value;
 use isotherm_types::KeyRange;
 use isotherm_types::limits::{SQL_PARAMETERS_BYTES_MAX, SQL_PARAMETERS_MAX};
@@ -41,16 +42,21 @@ impl Statement {
         on_own_stack(|| Self::of_text(text, context))
     }
 
-    fn of_text(text: &str, context: Context) -> Result<Self> {
+    fn of_text(text: &str, mut context: Context) -> Result<Self> {
         let parameters = &context.parameters;
-        if parameters.len() > SQL_PARAMETERS_MAX
-            || parameters.iter().map(Value::heap_bytes).sum::<usize>() > SQL_PARAMETERS_BYTES_MAX
-        {
-            return refuse(format!(
-                "a statement takes at most {SQL_PARAMETERS_MAX} parameters with {SQL_PARAMETERS_BYTES_MAX} bytes together"
-            ));
+        check_parameters(parameters.len(), parameters.iter().map(Value::heap_bytes).sum())?;
+        let (parsed, used) = parse(text, context.postgres.is_none().then_some(parameters.len()))?;
+        if let Some(Postgres { types, values, .. }) = &mut context.postgres {
+            let count = used.max(types.len());
+            check_parameters(count, values.iter().flatten().map(value_bytes).sum())?;
+            if values.as_ref().is_some_and(|all| all.len() < used) {
+                return refuse_as(
+                    SqlState::UNDEFINED_PARAMETER,
+                    format!("there is no parameter ${used}: pass a value for it"),
+                );
+            }
+            types.resize(count, None);
         }
-        let parsed = parse(text, parameters.len())?;
         let tables = match &parsed {
             Parsed::Query(_, query) => {
                 let mut syntax = Syntax::default();
@@ -80,7 +86,7 @@ impl Statement {
         if let Parsed::Query(mode, _) = self.parsed { mode } else { Mode::Rows }
     }
 
-    /// All keys that are read for it, samples included. The spans differ, but can overlap.
+    /// All keys that are read for it, with the samples of the native dialect. The spans differ, but can overlap.
     pub fn spans(&self) -> Vec<KeyRange> {
         if let Some(search) = &self.search {
             return search.spans();
@@ -90,15 +96,53 @@ impl Statement {
         ))
     }
 
-    /// Plans the statement. Most need no sample.
+    /// The spans whose samples it can ask for. In PostgreSQL's dialect they are those of whole tables.
+    pub(crate) fn sampled(&self) -> Vec<KeyRange> {
+        if self.context.postgres.is_none() {
+            return self.spans();
+        }
+        let tables = self.tables.iter().filter(|_| self.search.is_none());
+        Vec::from_iter(IndexSet::<KeyRange>::from_iter(
+            tables.filter_map(|keys| keys.whole.clone()),
+        ))
+    }
+
+    /// Plans the statement. In the native dialect, most need no sample.
     pub fn plan(&self, samples: &Samples) -> Result<Planning> {
+        let Some(postgres) = &self.context.postgres else {
+            return self.plan_with(samples, &mut []);
+        };
+        let missed =
+            Vec::from_iter(self.sampled().into_iter().filter(|own| !samples.contains_key(own)));
+        if !missed.is_empty() {
+            return Ok(Planning::NeedsSamples(missed));
+        }
+        let mut types = postgres.types.clone();
+        if types.contains(&None) {
+            // A later use of a parameter can give it the type that an earlier one needs, so only the second round counts.
+            self.plan_with(samples, &mut types).ok();
+            types.iter_mut().for_each(|kind| *kind = kind.or(Some(Scalar::Text.into())));
+        }
+        let mut planning = self.plan_with(samples, &mut types)?;
+        if let Planning::Ready(cursor) = &mut planning {
+            cursor.describe_parameters(types.into_iter().flatten().collect());
+        }
+        Ok(planning)
+    }
+
+    /// Adds what it infers to the `types` of the parameters.
+    fn plan_with(&self, samples: &Samples, types: &mut [Option<Type>]) -> Result<Planning> {
         match &self.parsed {
-            Parsed::Query(_, query) => on_own_stack(|| self.plan_query(query, samples)),
+            Parsed::Query(_, query) => on_own_stack(|| self.plan_query(query, samples, types)),
             Parsed::Describe(_) => Ok(describe(&self.tables[0], samples)),
             Parsed::ShowTables(_) => match &self.search {
                 Some(search) if search.next_read().is_none() => {
                     let warnings = Vec::from_iter(search.warning());
-                    let cursor = Cursor::of_list(&TableSearch::COLUMNS, search.rows(), warnings);
+                    let cursor = Cursor::of_list(
+                        &TableSearch::COLUMNS.map(|name| (name, Scalar::Text)),
+                        search.rows(),
+                        warnings,
+                    );
                     Ok(Planning::Ready(cursor.into()))
                 }
                 _ => refuse("the search for tables has not ended"),
@@ -106,19 +150,49 @@ impl Statement {
         }
     }
 
-    fn plan_query(&self, query: &Query, samples: &Samples) -> Result<Planning> {
+    fn plan_query(
+        &self,
+        query: &Query,
+        samples: &Samples,
+        types: &mut [Option<Type>],
+    ) -> Result<Planning> {
         let mut syntax = Syntax::default();
         let (select, empty_is_value) = (syntax.query(query)?, syntax.empty_is_value);
-        let (context, samples) = (self.context.clone(), samples.clone());
+        let (mut context, samples) = (self.context.clone(), samples.clone());
+        context.postgres.iter_mut().for_each(|own| own.types = types.into());
         let mut binder = Binder::new(
-            Lowering { context, samples, empty_is_value, ..Lowering::default() },
+            Lowering { samples, empty_is_value, ..Lowering::new(context) },
             &self.tables,
         );
         let stages = binder.statement(&select);
+        let graph = stages.as_ref().map_or(&binder.lowering.graph, |stages| &stages.graph);
+        for (at, kind) in types.iter_mut().enumerate() {
+            *kind = kind.or(graph.inferred(at));
+        }
         match Vec::from_iter(binder.lowering.missed) {
             missed if missed.is_empty() => Ok(Planning::Ready(Cursor::of_stages(stages?)?.into())),
             missed => Ok(Planning::NeedsSamples(missed)),
         }
+    }
+}
+
+fn check_parameters(count: usize, bytes: usize) -> Result<()> {
+    if count > SQL_PARAMETERS_MAX || bytes > SQL_PARAMETERS_BYTES_MAX {
+        return refuse_as(
+            SqlState::PROGRAM_LIMIT_EXCEEDED,
+            format!(
+                "a statement takes at most {SQL_PARAMETERS_MAX} parameters with {SQL_PARAMETERS_BYTES_MAX} bytes together"
+            ),
+        );
+    }
+    Ok(())
+}
+
+/// An element of an array counts at least as a `bigint` does.
+fn value_bytes(value: &Datum) -> usize {
+    match value {
+        Datum::Scalar(value) => value.heap_bytes(),
+        Datum::Array(all) => all.iter().map(|own| own.heap_bytes().max(size_of::<i64>())).sum(),
     }
 }
 

@@ -7,6 +7,7 @@ use crate::lower::Lowering;
 use crate::span::Keys;
 use crate::stages::{Block, Source, Stage, Stages, Work};
 use crate::syntax::{Select, Subquery, Usage};
+use isotherm_pgtypes::{Column, Description};
 use isotherm_plan::value::Value;
 use std::collections::HashMap;
 use std::mem::take;
@@ -49,7 +50,13 @@ impl<'a> Binder<'a> {
         bound.block.outputs.iter_mut().for_each(|id| *id = self.lowering.graph.shown(*id));
         self.stage_of("the result", &bound);
         let Lowering { graph, sources, context, empty_is_value, warnings, .. } = &mut self.lowering;
+        let column = |(name, id): (&String, &NodeId)| Column {
+            name: name.clone(),
+            kind: graph.column_type(&[*id]),
+        };
+        let columns = bound.names.iter().zip(&bound.block.outputs).map(column).collect();
         Ok(Stages {
+            description: Description { columns, parameters: Vec::new() },
             graph: take(graph),
             sources: take(sources),
             list: take(&mut self.stages),
@@ -108,9 +115,11 @@ impl<'a> Binder<'a> {
                 Usage::In if block.is_plain() => block.keys = Some(block.outputs.clone()),
                 Usage::In => {}
             }
-            let origin = self.lowering.graph.origin(block.outputs[0]);
-            let stage = self.stage_of(&name, &bound);
-            self.lowering.subqueries.insert(*query, (stage, origin));
+            let (output, stage) = (block.outputs[0], self.stage_of(&name, &bound));
+            let graph = &mut self.lowering.graph;
+            let value = graph.add(Node::Scalar(stage, graph.origin(output)));
+            let value = graph.with_type(value, graph.column_type(&[output]));
+            self.lowering.subqueries.insert(*query, (stage, value));
         }
         Ok(())
     }
@@ -143,8 +152,9 @@ impl<'a> Binder<'a> {
     pub(super) fn rows_of(&mut self, stage: StageId, outputs: &[&[NodeId]]) -> Result<Block> {
         let (source, graph) = (self.source(Source::Stage(stage))?, &mut self.lowering.graph);
         let column = |at| {
-            let origin = graph.column_origin(&Vec::from_iter(outputs.iter().map(|all| all[at])));
-            graph.add(Node::Column(source, at, origin))
+            let parts = Vec::from_iter(outputs.iter().map(|all| all[at]));
+            let id = graph.add(Node::Column(source, at, graph.column_origin(&parts)));
+            graph.with_type(id, graph.column_type(&parts))
         };
         Ok(Block::of(source, (0..outputs[0].len()).map(column).collect()))
     }

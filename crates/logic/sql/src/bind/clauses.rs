@@ -121,7 +121,7 @@ impl Bound {
 
     fn group_and_order(&mut self, select: &Select<'_>, lowering: &mut Lowering) -> Result<()> {
         lowering.names.prefers_aliases = true;
-        self.block.having = select.having.map(|having| lowering.labelled(having)).transpose()?;
+        self.block.having = select.having.map(|having| lowering.condition(having)).transpose()?;
         let in_having = take(&mut lowering.names.preferred);
         for key in select.distinct_on {
             let ids = self.term(&Term::Expr(key), lowering, "DISTINCT ON")?;

@@ -49,7 +49,7 @@ impl<'a> Binder<'a> {
         for expr in
             whole.into_iter().flat_map(|own| if is_join { conjuncts(own) } else { vec![own] })
         {
-            let id = self.lowering.labelled(expr)?;
+            let id = self.lowering.condition(expr)?;
             all.extend(Condition::parts(&self.lowering.graph, id, &excerpt(expr)));
         }
         Ok(all)
@@ -65,8 +65,18 @@ impl<'a> Binder<'a> {
         let Bound { block, mut names, stars, is_blank, is_sampled, .. } = match &item.table {
             Table::Stored(table) => {
                 let keys = self.tables[*table].clone();
-                let scan = Scan { authorized: keys.span.clone(), keys, ..Scan::default() };
+                let sampled = if self.lowering.is_postgres() { &keys.whole } else { &keys.span };
+                let scan = Scan { authorized: sampled.clone(), keys, ..Scan::default() };
                 let source = self.source(Source::Table(scan.into()))?;
+                if self.lowering.is_postgres() {
+                    let sample = self.lowering.sample(source);
+                    self.lowering
+                        .graph
+                        .typing
+                        .get_or_insert_default()
+                        .samples
+                        .insert(source, sample);
+                }
                 (relation.table, relation.stars) = (Some(source), vec![source]);
                 relation.name_can_be_field = !item.has_alias;
                 relation.is_sampled = true;

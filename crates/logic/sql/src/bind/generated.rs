@@ -4,6 +4,7 @@ use super::binder::{Binder, Bound};
 use crate::error::{Result, refuse};
 use crate::graph::NodeId;
 use crate::stages::{Block, Work};
+use isotherm_pgtypes::Scalar;
 use isotherm_plan::expr::Op;
 use sqlparser::ast::Expr;
 
@@ -14,7 +15,10 @@ impl Binder<'_> {
             return refuse("all rows of VALUES need the same number of values, and at least one");
         }
         let lower = |row: &&[Expr]| row.iter().map(|expr| self.lowering.labelled(expr)).collect();
-        let rows: Vec<Vec<NodeId>> = rows.iter().map(lower).collect::<Result<_>>()?;
+        let mut rows: Vec<Vec<NodeId>> = rows.iter().map(lower).collect::<Result<_>>()?;
+        for at in 0..width {
+            self.lowering.unify(rows.iter_mut().map(|row| &mut row[at]))?;
+        }
         let stage = self.stage("VALUES", Work::Values(rows.clone()));
         let block = self.rows_of(stage, &Vec::from_iter(rows.iter().map(Vec::as_slice)))?;
         let names = (1..=width).map(|number| format!("column{number}")).collect();
@@ -29,6 +33,10 @@ impl Binder<'_> {
             number => {
                 let one = lowering.graph.literal(1);
                 arguments.push(number.map_or(Ok(one), |number| lowering.labelled(number))?);
+                let common = lowering.common_type(&arguments)?.unwrap_or(Scalar::Int4);
+                for id in &mut arguments {
+                    *id = lowering.convert(*id, common)?;
+                }
                 Op::Add
             }
         };

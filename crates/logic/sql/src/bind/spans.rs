@@ -12,7 +12,7 @@ pub(crate) fn spans(syntax: &Syntax<'_>, context: &Context) -> Result<Vec<Keys>>
     let all = syntax.tables.iter().map(|name| Keys::of(name, &context.namespace));
     let mut all: Vec<Keys> = all.collect::<Result<_>>()?;
     let sources = vec![Source::Table(Box::default())];
-    let mut lowering = Lowering { context: context.clone(), sources, ..Lowering::default() };
+    let mut lowering = Lowering { sources, ..Lowering::new(context.clone()) };
     for select in &syntax.selects {
         for (at, item) in select.from.iter().enumerate() {
             let Table::Stored(table) = item.table else { continue };

@@ -39,6 +39,7 @@ impl<'a> Binder<'a> {
             }
         }
         for at in 0..names.len() {
+            self.lowering.unify(all.iter_mut().map(|one| &mut one.block.outputs[at]))?;
             self.lowering
                 .check_column(&Vec::from_iter(all.iter().map(|one| one.block.outputs[at])));
         }

@@ -14,6 +14,7 @@ use crate::sample::Samples;
 use crate::stages::{Source, Stages, Work};
 use crate::warning::Warning;
 use indexmap::IndexSet;
+use isotherm_pgtypes::{Column, Description, Scalar, Type};
 use isotherm_plan::join::Join;
 use isotherm_plan::value::Value;
 use isotherm_plan::{Partial, Plan};
@@ -47,9 +48,17 @@ impl Cursor {
         Ok(this)
     }
 
-    pub(crate) fn of_list(columns: &[&str], rows: Vec<Vec<Value>>, warnings: Vec<Warning>) -> Self {
-        let columns = columns.iter().map(|name| (*name).to_owned()).collect();
-        let stages = Stages { columns, warnings, ..Stages::default() };
+    pub(crate) fn of_list(
+        columns: &[(&str, Scalar)],
+        rows: Vec<Vec<Value>>,
+        warnings: Vec<Warning>,
+    ) -> Self {
+        let column =
+            |&(name, kind): &(&str, Scalar)| Column { name: name.into(), kind: kind.into() };
+        let description =
+            Description { columns: columns.iter().map(column).collect(), parameters: Vec::new() };
+        let columns = columns.iter().map(|(name, _)| (*name).to_owned()).collect();
+        let stages = Stages { columns, description, warnings, ..Stages::default() };
         Self { space: Workspace { stages, ..Workspace::default() }, state: State::Listing(rows) }
     }
 
@@ -89,6 +98,15 @@ impl Cursor {
     /// The names of the columns.
     pub fn columns(&self) -> &[String] {
         &self.space.stages.columns
+    }
+
+    /// The types of the parameters and the columns in PostgreSQL's dialect. They do not depend on the values of the parameters.
+    pub fn description(&self) -> &Description {
+        &self.space.stages.description
+    }
+
+    pub(crate) fn describe_parameters(&mut self, types: Vec<Type>) {
+        self.space.stages.description.parameters = types;
     }
 
     fn run(&self) -> Option<&Run> {

@@ -265,7 +265,10 @@ impl<'a> Joiner<'a> {
         if kind == JoinKind::Left {
             let null = graph.literal(Value::Null);
             let mut nulls = HashMap::from_iter(side.columns.keys().map(|leaf| (*leaf, null)));
-            wanted.retain(|id| graph.rewrite(*id, &mut nulls) == null);
+            wanted.retain(|id| {
+                let without = graph.rewrite(*id, &mut nulls);
+                graph.constant(without) == Some(&Value::Null)
+            });
         }
         for id in wanted.into_iter().take(PRECOMPUTED_MAX) {
             let (values, run) = self.compute(side, id)?;

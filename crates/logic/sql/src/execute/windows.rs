@@ -41,8 +41,9 @@ impl Workspace {
         let label = |(at, id)| Some((at, graph.labels.get(id)?.clone()));
         let labels: Labels = columns.iter().enumerate().filter_map(label).collect();
         let findings = Findings { invalid, remarks, ..Findings::default() };
-        let reviewed =
+        let mut reviewed =
             Reviewed::of_computed(&windows.program, &windows.ranking, &labels, &findings);
+        reviewed.has_types = graph.typing.is_some();
         self.stages.warnings.extend(reviewed.warnings(&[]));
         self.append(input, results, allowance)
     }

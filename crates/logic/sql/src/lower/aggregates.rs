@@ -4,6 +4,7 @@ use super::state::Lowering;
 use crate::error::{Result, refuse, refuse_present};
 use crate::graph::{Node, NodeId};
 use crate::syntax::sort_key;
+use isotherm_pgtypes::Scalar;
 use isotherm_plan::expr::Op;
 use isotherm_plan::sink::{Choice, Fraction, Function, Measure, Statistic};
 use isotherm_plan::value::{Exact, Value};
@@ -87,7 +88,7 @@ impl Lowering {
             return refuse(format!("{name} takes no list: call it once for each fraction"));
         }
         let what = format!("the fraction of {name}");
-        let number = self.constant(fraction, &what)?.to_number();
+        let number = self.constant_as(fraction, &what, Scalar::Float8, "1")?.to_number();
         match number.and_then(|number| Fraction::new(&number, descending)) {
             Some(fraction) => Ok(fraction),
             None => refuse(format!("{what} is between 0 and 1, with at most 18 places")),
@@ -128,7 +129,9 @@ impl Lowering {
     }
 
     fn millionths(&mut self, fraction: &Expr) -> Result<u32> {
-        let fraction = self.constant(fraction, "the fraction of approx_quantile")?.to_number();
+        let fraction = self
+            .constant_as(fraction, "the fraction of approx_quantile", Scalar::Float8, "1")?
+            .to_number();
         match fraction.and_then(|fraction| fraction.times(&Exact::new(1_000_000, 0)).to_i64()) {
             Some(millionths @ 0..=1_000_000) => Ok(millionths as u32),
             _ => refuse(

@@ -61,7 +61,7 @@ impl Lowering {
         self.typed_comparison(comparison, sides, is_parameter(left) || is_parameter(right))
     }
 
-    fn typed_comparison(
+    pub(super) fn typed_comparison(
         &mut self,
         comparison: Comparison,
         mut sides: [NodeId; 2],
@@ -82,7 +82,9 @@ impl Lowering {
                 "_key is the whole key as text, not a number: include the prefix of the table, as in _key = 'orders/1'",
             );
         }
-        if let Some(Value::Text(text)) = self.graph.constant(sides[at]).cloned() {
+        if self.is_postgres() {
+            sides = self.comparable(sides)?;
+        } else if let Some(Value::Text(text)) = self.graph.constant(sides[at]).cloned() {
             let (is_field, is_time) = (self.graph.is_field(other), self.graph.is_time(other));
             let orders_field = is_field && !comparison.is_equality();
             let typed = match (Time::parse(&text), Cell::Plain(&text).value()) {

@@ -5,6 +5,7 @@ use super::state::Lowering;
 use crate::error::{Result, excerpt, refuse};
 use crate::graph::NodeId;
 use crate::syntax::sort_key;
+use isotherm_pgtypes::Scalar;
 use isotherm_plan::expr::Op;
 use isotherm_plan::sink::window::Edge;
 use isotherm_plan::value::tuple::Direction;
@@ -144,7 +145,8 @@ impl Lowering {
             {
                 return Ok(Edge::Time { by, precedes });
             }
-        } else if let Some(by) = self.constant(distance, "a distance in RANGE")?.to_number()
+        } else if let Some(by) =
+            self.constant_as(distance, "a distance in RANGE", Scalar::Numeric, "1")?.to_number()
             && by.sign().is_ge()
         {
             return Ok(Edge::Number(if adds { by } else { by.negated() }));

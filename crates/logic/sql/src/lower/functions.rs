@@ -4,6 +4,7 @@ use super::aggregates::Modifiers;
 use super::state::Lowering;
 use crate::error::{Result, excerpt, refuse, refuse_present, unsupported};
 use crate::graph::{Node, NodeId, Origin};
+use isotherm_pgtypes::Scalar;
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Comparison, Extreme, Op, Texts};
 use isotherm_plan::similar::suggestion;
@@ -160,7 +161,9 @@ impl Lowering {
 
     /// Texts compare as they do beside `<`.
     fn extreme(&mut self, is_least: bool, arguments: &[&Expr]) -> Result<NodeId> {
-        let all: Vec<NodeId> = arguments.iter().map(|one| self.expr(one)).collect::<Result<_>>()?;
+        let mut all: Vec<NodeId> =
+            arguments.iter().map(|one| self.expr(one)).collect::<Result<_>>()?;
+        self.unify(&mut all)?;
         let has = |origin| all.iter().any(|id| self.graph.origin(*id) == origin);
         let texts = match (
             has(Origin::Bytes),
@@ -174,13 +177,17 @@ impl Lowering {
     }
 
     pub(super) fn whole(&mut self, number: &Expr, rounding: Rounding) -> Result<NodeId> {
-        let arguments = [self.expr(number)?, self.graph.literal(0)];
-        Ok(self.graph.call(Op::Round(rounding), &arguments))
+        self.expr_as(number, Scalar::Float8).map(|id| self.rounded(id, rounding))
     }
 
     /// Null without a warning where the node is invalid.
     pub(super) fn quietly(&mut self, id: NodeId) -> NodeId {
-        let cases = [self.graph.call(Op::IsNull, &[id]), self.graph.literal(Value::Null), id];
+        // Of a bare field, `IsNull` would test the stored cells.
+        let tested = match self.graph.node(id) {
+            Node::Field(..) => self.graph.call(Op::Coalesce, &[id]),
+            _ => id,
+        };
+        let cases = [self.graph.call(Op::IsNull, &[tested]), self.graph.literal(Value::Null), id];
         self.graph.call(Op::Case, &cases)
     }
 
@@ -197,7 +204,7 @@ impl Lowering {
             ("coalesce", [_, ..]) | ("ifnull", [_, _]) => {
                 return self.apply(Op::Coalesce, arguments);
             }
-            ("round", [_, _]) => return self.apply(Op::Round(Rounding::Nearest), arguments),
+            ("round", [number, places]) => return self.round(number, places),
             ("round", [number]) => return self.whole(number, Rounding::Nearest),
             ("ceiling", [number]) => return self.whole(number, Rounding::Ceiling),
             ("nullif", [value, other]) => {
@@ -212,9 +219,9 @@ impl Lowering {
                 (
                     Op::Case,
                     vec![
-                        self.graph.call(Op::Coalesce, &is_equal),
+                        self.first_present(&is_equal),
                         self.graph.literal(Value::Null),
-                        sides[0],
+                        self.first_operand(sides)?,
                     ],
                 )
             }
@@ -223,7 +230,7 @@ impl Lowering {
                 Op::Trim { start: name != "rtrim", end: name != "ltrim" },
                 arguments.iter().map(|text| self.text(text)).collect::<Result<_>>()?,
             ),
-            ("abs", [number]) => (Op::Abs, vec![self.expr(number)?]),
+            ("abs", [number]) => return self.apply(Op::Abs, &[number]),
             ("lower", [text]) => (Op::Lower, vec![self.text(text)?]),
             ("upper", [text]) => (Op::Upper, vec![self.text(text)?]),
             ("length", [text]) => {

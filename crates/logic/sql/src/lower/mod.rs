@@ -1,13 +1,17 @@
 //! From the syntax of expressions to the graph.
 
 mod aggregates;
+mod casts;
+mod coercions;
 mod columns;
 mod comparisons;
 mod differences;
 mod frames;
 mod functions;
 mod intervals;
+mod numbers;
 mod operators;
+mod parameters;
 mod patterns;
 mod scope;
 mod state;

@@ -1,11 +1,14 @@
 //! Literals, operators, and the forms that are shorthand for them.
 
+use super::numbers::written_type;
 use super::state::Lowering;
 use super::types::time_unit;
 use crate::depth::{DEPTH_MAX, TOO_DEEP};
 use crate::error::{Result, SqlError, excerpt, refuse, refuse_present, unsupported};
 use crate::graph::NodeId;
+use crate::kinds;
 use crate::parse::parameter;
+use isotherm_pgtypes::Scalar;
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::{Exact, Rounding, Value};
 use sqlparser::ast::{
@@ -104,8 +107,12 @@ impl Lowering {
     }
 
     pub fn count(&mut self, expr: &Expr, what: &str) -> Result<u64> {
+        self.count_as(expr, what, Scalar::Int8)
+    }
+
+    pub(super) fn count_as(&mut self, expr: &Expr, what: &str, kind: Scalar) -> Result<u64> {
         let count = self
-            .constant(expr, what)?
+            .constant_as(expr, what, kind, "1")?
             .to_number()
             .and_then(|number| u64::try_from(number.to_i64()?).ok());
         count.ok_or_else(|| {
@@ -117,8 +124,17 @@ impl Lowering {
     }
 
     pub(super) fn apply(&mut self, op: Op, arguments: &[&Expr]) -> Result<NodeId> {
-        let arguments: Vec<NodeId> =
+        let mut arguments: Vec<NodeId> =
             arguments.iter().map(|argument| self.expr(argument)).collect::<Result<_>>()?;
+        if op == Op::Coalesce {
+            self.unify(&mut arguments)?;
+            return Ok(self.first_present(&arguments));
+        }
+        for at in 0..arguments.len() {
+            if let Some(target) = kinds::of_argument(op, at, arguments.len()) {
+                arguments[at] = self.coerce(arguments[at], target)?;
+            }
+        }
         Ok(self.graph.call(op, &arguments))
     }
 
@@ -131,22 +147,18 @@ impl Lowering {
             Expr::Nested(inner) => self.expr(inner),
             Expr::Value(value) => self.literal(&value.value),
             Expr::TypedString(TypedString { data_type, value, uses_odbc_syntax: _ }) => {
-                self.literal(&value.value).and_then(|id| self.cast(id, data_type))
+                self.literal(&value.value).and_then(|id| self.written_cast(id, data_type))
             }
             Expr::Cast { kind, expr, data_type, format: None } => {
-                let cast = self.expr(expr).and_then(|id| self.cast(id, data_type))?;
-                Ok(if matches!(kind, CastKind::Cast | CastKind::DoubleColon) {
-                    cast
-                } else {
-                    self.quietly(cast)
-                })
+                let id = self.expr(expr)?;
+                match kind {
+                    CastKind::Cast | CastKind::DoubleColon => self.written_cast(id, data_type),
+                    _ => self.tried_cast(id, data_type),
+                }
             }
             Expr::UnaryOp { op: UnaryOperator::Not, expr } => self.apply(Op::Not, &[expr]),
             Expr::UnaryOp { op: UnaryOperator::Plus, expr } => self.apply(Op::ToNumber, &[expr]),
-            Expr::UnaryOp { op: UnaryOperator::Minus, expr } => {
-                let sides = [self.graph.literal(0), self.expr(expr)?];
-                Ok(self.graph.call(Op::Subtract, &sides))
-            }
+            Expr::UnaryOp { op: UnaryOperator::Minus, expr } => self.negative(expr),
             Expr::BinaryOp { left, op, right } => self.binary(left, op, right),
             Expr::Case { case_token: _, end_token: _, operand, conditions, else_result } => {
                 self.case(operand.as_deref(), conditions, else_result.as_deref())
@@ -185,7 +197,8 @@ impl Lowering {
     fn predicate(&mut self, whole: &Expr) -> Result<(NodeId, bool)> {
         Ok(match whole {
             Expr::IsNull(expr) | Expr::IsNotNull(expr) => {
-                (self.apply(Op::IsNull, &[expr])?, matches!(whole, Expr::IsNotNull(_)))
+                let id = self.expr(expr)?;
+                (self.null_test(id), matches!(whole, Expr::IsNotNull(_)))
             }
             Expr::IsTrue(expr) | Expr::IsNotTrue(expr) => {
                 (self.is_true(Op::And, expr)?, matches!(whole, Expr::IsNotTrue(_)))
@@ -197,7 +210,7 @@ impl Lowering {
                 let sides = [self.expr(a)?, self.expr(b)?];
                 let nulls = sides.map(|side| self.graph.call(Op::IsNull, &[side]));
                 let cases = [self.equal(sides)?, self.graph.call(Op::And, &nulls)];
-                (self.graph.call(Op::Coalesce, &cases), matches!(whole, Expr::IsDistinctFrom(..)))
+                (self.first_present(&cases), matches!(whole, Expr::IsDistinctFrom(..)))
             }
             Expr::In { expr, target: InTarget::List(list), negated, global: false }
                 if !list.is_empty() =>
@@ -211,6 +224,12 @@ impl Lowering {
             }
             Expr::In { expr, target: InTarget::Subquery(query), negated, global: false } => {
                 (self.in_subquery(expr, query)?, *negated)
+            }
+            Expr::AnyOp { left, compare_op, right, is_some: _ } if self.is_postgres() => {
+                self.quantified([left, right], compare_op, Op::Or)?
+            }
+            Expr::AllOp { left, compare_op, right } if self.is_postgres() => {
+                self.quantified([left, right], compare_op, Op::And)?
             }
             Expr::Exists { subquery, negated } => {
                 let any = self.subquery(subquery)?;
@@ -236,13 +255,17 @@ impl Lowering {
 
     fn is_true(&mut self, op: Op, expr: &Expr) -> Result<NodeId> {
         let cases = [self.apply(op, &[expr])?, self.graph.literal(Value::Bool(false))];
-        Ok(self.graph.call(Op::Coalesce, &cases))
+        Ok(self.first_present(&cases))
     }
 
-    fn literal(&mut self, value: &ast::Value) -> Result<NodeId> {
+    pub(super) fn literal(&mut self, value: &ast::Value) -> Result<NodeId> {
         let value = match value {
             ast::Value::Number(digits, false) => {
                 match Exact::parse(digits.replace('_', "").as_bytes()) {
+                    Some(number) if digits.contains(['.', 'e', 'E']) => {
+                        let id = self.graph.literal(Value::Number(number));
+                        return Ok(self.graph.with_type(id, written_type(digits)));
+                    }
                     Some(number) => Value::Number(number),
                     None => {
                         return refuse(format!(
@@ -255,6 +278,9 @@ impl Lowering {
             ast::Value::SingleQuotedString(text) => Value::text(text),
             ast::Value::Boolean(truth) => Value::Bool(*truth),
             ast::Value::Null => Value::Null,
+            ast::Value::Placeholder(name) if self.is_postgres() => {
+                return self.typed_parameter(parameter(name)?);
+            }
             ast::Value::Placeholder(name) => self.context.parameters[parameter(name)?].clone(),
             other => return unsupported(format_args!("the literal {other}")),
         };
@@ -323,6 +349,12 @@ impl Lowering {
             _ => return unsupported(format_args!("the operator {operator}")),
         };
         let sides = [self.expr(left)?, self.expr(right)?];
+        let sides = self.operands(op, sides)?;
+        if op == Op::Divide
+            && let Some(id) = self.whole_quotient(sides)
+        {
+            return Ok(id);
+        }
         let id =
             if op == Op::Subtract { self.subtract(sides) } else { self.graph.call(op, &sides) };
         let ends = |divisor: &Value| {
@@ -359,6 +391,8 @@ impl Lowering {
         }
         let null = self.graph.literal(Value::Null);
         arguments.push(otherwise.map_or(Ok(null), |otherwise| self.expr(otherwise))?);
+        let (branches, last) = arguments.as_chunks_mut();
+        self.unify(last.iter_mut().chain(branches.iter_mut().map(|[_, result]| result)))?;
         Ok(self.graph.call(Op::Case, &arguments))
     }
 }

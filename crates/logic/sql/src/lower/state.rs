@@ -1,6 +1,6 @@
 //! What expressions can refer to.
 
-use crate::graph::{Graph, NodeId, Origin, SourceId, StageId};
+use crate::graph::{Graph, NodeId, SourceId, StageId};
 use crate::sample::Samples;
 use crate::stages::Source;
 use crate::warning::Warning;
@@ -110,8 +110,8 @@ pub(crate) struct Lowering {
     pub missed: IndexSet<KeyRange>,
     /// Those of the enclosing queries. They only serve to refuse a correlated subquery.
     pub outer: Vec<Rc<Relation>>,
-    /// The stage of each subquery, by its place in the syntax tree.
-    pub subqueries: HashMap<*const Query, (StageId, Origin)>,
+    /// The stage and the value of each subquery, by its place in the syntax tree.
+    pub subqueries: HashMap<*const Query, (StageId, NodeId)>,
     /// The aliases that the current clause can use.
     pub aliases: Vec<Alias>,
     pub names: Names,
@@ -127,6 +127,10 @@ pub(crate) struct Lowering {
 }
 
 impl Lowering {
+    pub fn new(context: Context) -> Self {
+        Self { graph: Graph::new(context.postgres.is_some()), context, ..Self::default() }
+    }
+
     pub fn is_postgres(&self) -> bool {
         self.context.postgres.is_some()
     }

@@ -9,7 +9,7 @@ use sqlparser::ast::{Expr, Query};
 impl Lowering {
     fn stage_and_value(&mut self, query: &Query) -> Result<(StageId, NodeId)> {
         match self.subqueries.get(&std::ptr::from_ref(query)) {
-            Some(&(stage, origin)) => Ok((stage, self.graph.add(Node::Scalar(stage, origin)))),
+            Some(known) => Ok(*known),
             None => refuse("a subquery is not supported in this place: write a constant"),
         }
     }
@@ -20,6 +20,7 @@ impl Lowering {
 
     pub(super) fn in_subquery(&mut self, left: &Expr, query: &Query) -> Result<NodeId> {
         let (left, (stage, member)) = (self.expr(left)?, self.stage_and_value(query)?);
+        let left = self.comparable_with(left, member)?;
         self.check_clocks([left, member]);
         let op = self.graph.comparison_of([left, member])(Comparison::Equal);
         Ok(self.graph.add(Node::In(op, left, stage)))

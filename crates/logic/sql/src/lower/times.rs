@@ -14,7 +14,7 @@ use sqlparser::ast::{BinaryOperator as B, Expr};
 const TO_LOCAL: Op = Op::Time(TimeOp::Zoned(Conversion::ToLocal));
 const TO_INSTANT: Op = Op::Time(TimeOp::Zoned(Conversion::ToInstant));
 
-fn comparison(operator: &B) -> Option<Comparison> {
+pub(super) fn comparison(operator: &B) -> Option<Comparison> {
     Some(match operator {
         B::Eq => Comparison::Equal,
         B::NotEq => Comparison::NotEqual,

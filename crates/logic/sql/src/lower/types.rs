@@ -98,7 +98,7 @@ impl Lowering {
         Ok(self.graph.call(op, &[id]))
     }
 
-    fn cast_integer(&mut self, id: NodeId, bits: u32) -> NodeId {
+    pub(super) fn cast_integer(&mut self, id: NodeId, bits: u32) -> NodeId {
         let (last, one) = (Exact::new(i128::MAX >> (128 - bits), 0), Exact::new(1, 0));
         let end = last.plus(&one);
         self.cast_number(id, 0, [end.plus(&one).negated(), end])
@@ -120,7 +120,12 @@ impl Lowering {
         }
     }
 
-    fn cast_decimal(&mut self, id: NodeId, precision: u64, scale: i64) -> Result<NodeId> {
+    pub(super) fn cast_decimal(
+        &mut self,
+        id: NodeId,
+        precision: u64,
+        scale: i64,
+    ) -> Result<NodeId> {
         if !(1..=PRECISION_MAX).contains(&precision) || !(0..=precision as i64).contains(&scale) {
             return refuse(format!(
                 "a DECIMAL has a precision from 1 to {PRECISION_MAX}, and a scale from 0 to its precision"

@@ -4,6 +4,7 @@ use super::frames::Over;
 use super::state::Lowering;
 use crate::error::{Result, excerpt, refuse, refuse_present};
 use crate::graph::{Node, NodeId};
+use isotherm_pgtypes::Scalar;
 use isotherm_plan::sink::window::{Window, WindowFunction};
 use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments,
@@ -155,7 +156,10 @@ impl Lowering {
             }
             ("lag" | "lead", Some([value, rest @ ..])) if rest.len() <= 2 => {
                 let what = format!("the offset of {name}");
-                let by = rest.first().map_or(Ok(1), |offset| self.count(offset, &what))? as i64;
+                let by = rest
+                    .first()
+                    .map_or(Ok(1), |offset| self.count_as(offset, &what, Scalar::Int4))?
+                    as i64;
                 let arguments = [value].into_iter().chain(rest.get(1)).copied().collect();
                 (F::Lead(if name == "lag" { -by } else { by }), arguments)
             }
@@ -166,13 +170,14 @@ impl Lowering {
             }
             _ => return refuse(format!("the arguments of {name} are wrong: write {usage}")),
         };
-        let arguments: Vec<NodeId> =
+        let mut arguments: Vec<NodeId> =
             arguments.into_iter().map(|expr| self.labelled(expr)).collect::<Result<_>>()?;
+        self.unify(&mut arguments)?;
         self.over(over).map(|over| self.window_node(call, function, &arguments, &over))
     }
 
     fn positive_count(&mut self, expr: &Expr, what: &str) -> Result<NonZeroU64> {
-        let number = self.constant(expr, what)?.to_number();
+        let number = self.constant_as(expr, what, Scalar::Int4, "1")?.to_number();
         match number.and_then(|number| NonZeroU64::new(number.to_i64()?.try_into().ok()?)) {
             Some(count) => Ok(count),
             None => {

@@ -34,6 +34,13 @@ impl<'a> Syntax<'a> {
         let mut found = Vec::new();
         open.reverse();
         while let Some(expr) = open.pop() {
+            if let Expr::AnyOp { left, right, .. } | Expr::AllOp { left, right, .. } = expr
+                && let Expr::Subquery(query) = &**right
+            {
+                open.push(left);
+                found.push(Subquery { query, usage: Usage::In, select: self.query(query)? });
+                continue;
+            }
             open.extend(operands(expr).into_iter().rev());
             let (query, usage) = match expr {
                 Expr::Subquery(query) => (query, Usage::Value),
@@ -68,10 +75,13 @@ fn operands(expr: &Expr) -> Vec<&Expr> {
         Expr::IsDistinctFrom(left, right)
         | Expr::IsNotDistinctFrom(left, right)
         | Expr::BinaryOp { left, right, .. }
+        | Expr::AnyOp { left, right, .. }
+        | Expr::AllOp { left, right, .. }
         | Expr::Like { expr: left, pattern: right, .. }
         | Expr::ILike { expr: left, pattern: right, .. }
         | Expr::AtTimeZone { timestamp: left, time_zone: right } => vec![left, right],
         Expr::Between { expr, low, high, .. } => vec![expr, low, high],
+        Expr::Array(list) => list.elem.iter().collect(),
         Expr::Interval(interval) => vec![&interval.value],
         Expr::Substring { expr, substring_from, substring_for, .. } => {
             [expr].into_iter().chain(substring_from).chain(substring_for).map(Box::as_ref).collect()

@@ -2,6 +2,7 @@
 
 mod cases;
 mod cursors;
+mod described;
 mod join_keys;
 mod names;
 mod nesting;

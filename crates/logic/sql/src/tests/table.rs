@@ -89,7 +89,7 @@ impl Table {
 
     fn add_samples(&self, spans: Vec<KeyRange>, statement: &Statement, samples: &mut Samples) {
         for span in spans {
-            assert!(statement.spans().contains(&span), "a sample is not authorized");
+            assert!(statement.sampled().contains(&span), "a sample is not authorized");
             let mut sample = Sample::default();
             for (key, value, kind) in self.rows(Some(&span)) {
                 sample.add(key.as_bytes(), value, *kind);

@@ -2,7 +2,8 @@
 
 use crate::tests::table::{Answer, DIVIDED, Division, Table, WHOLE, shown};
 use crate::{Context, Statement, Warning};
-use isotherm_pgtypes::PgError;
+use isotherm_pgtypes::{Datum, Description, Format, PgError, Zone, decode, encode};
+
 use isotherm_plan::value::{Exact, Value};
 use std::iter::{once, zip};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,6 +17,9 @@ pub struct Case<'a> {
     pub sql: String,
     pub context: Context,
     pub names: Option<&'a str>,
+    /// The texts of the parameters in PostgreSQL's dialect.
+    pub bound: Vec<&'a str>,
+    pub description: Option<&'a str>,
     pub span: Option<&'a str>,
     pub expected: Expected<'a>,
 }
@@ -38,26 +42,81 @@ impl Case<'_> {
                 })?;
             }
             self.check_names(table)?;
-            self.check_span()
+            self.check_description(table)?;
+            self.check_span(table)
         }))
         .unwrap_or_else(|_| Err("it panicked".to_owned()))
     }
 
+    fn bind(&self, table: &Table) -> crate::error::Result<(Description, Context)> {
+        let zone = self.zone()?;
+        table.bind(&self.sql, self.context.clone(), |at, kind| match self.bound.get(at) {
+            None | Some(&"NULL") => Ok(Datum::NULL),
+            Some(text) => Ok(decode(kind, Format::Text, text.as_bytes(), &zone)?),
+        })
+    }
+
+    fn zone(&self) -> Result<Zone, PgError> {
+        let name = self.context.postgres.as_ref().and_then(|own| own.zone.as_deref());
+        name.map_or(Ok(Zone::default()), Zone::named)
+    }
+
+    /// With expected types, the values are compared as the port sends them.
+    fn encoded(&self, mut answer: Answer, table: &Table) -> Result<Answer, PgError> {
+        if self.description.is_none() {
+            return Ok(answer);
+        }
+        let columns = self.bind(table)?.0.columns;
+        for (value, column) in answer
+            .rows
+            .iter_mut()
+            .flat_map(|row| zip(row, &columns))
+            .filter(|(value, _)| !value.is_null())
+        {
+            let mut text = Vec::new();
+            encode(column.kind, Format::Text, &value.clone().into(), &self.zone()?, &mut text)?;
+            *value = Value::text(text);
+        }
+        Ok(answer)
+    }
+
+    fn context(&self, table: &Table) -> crate::error::Result<Context> {
+        if self.bound.is_empty() { Ok(self.context.clone()) } else { Ok(self.bind(table)?.1) }
+    }
+
+    fn check_description(&self, table: &Table) -> Result<(), String> {
+        let Some(expected) = self.description else { return Ok(()) };
+        let Description { parameters, columns } = self.bind(table).map_err(|error| error.0)?.0;
+        let lists = [parameters, columns.iter().map(|own| own.kind).collect()];
+        let lists = lists
+            .iter()
+            .filter(|all| !all.is_empty())
+            .map(|all| Vec::from_iter(all.iter().map(ToString::to_string)).join(", "));
+        let found = Vec::from_iter(lists)
+            .join(" -> ")
+            .replace(" with time zone", "tz")
+            .replace(" without time zone", "");
+        if found == expected { Ok(()) } else { Err(format!("the types are {found}")) }
+    }
+
     /// As on the port, most warnings are errors in PostgreSQL's dialect. Each error there begins with its code.
     fn answer(&self, table: &Table, division: Division) -> Result<Answer, String> {
-        let answer = table.answer(&self.sql, self.context.clone(), division);
+        let answer =
+            self.context(table).and_then(|context| table.answer(&self.sql, context, division));
         if self.context.postgres.is_none() {
             return answer.map_err(|error| error.0);
         }
         let coded = |error: PgError| format!("{}: {error}", error.state.0);
         let answer = answer.map_err(|error| coded(error.into()))?;
         let error = answer.warnings.iter().find_map(Warning::error);
-        error.map(coded).map_or(Ok(answer), Err)
+        error.map_or_else(|| self.encoded(answer, table), Err).map_err(coded)
     }
 
     fn check_names(&self, table: &Table) -> Result<(), String> {
         let Some(expected) = self.names else { return Ok(()) };
-        let cursor = Statement::parse(&self.sql, self.context.clone())
+        let cursor = self
+            .context(table)
+            .and_then(|context| Statement::parse(&self.sql, context))
             .and_then(|statement| table.plan(&statement));
         let found = cursor.map_err(|error| error.0)?.columns().join(", ");
         if found == expected { Ok(()) } else { Err(format!("the names are {found}")) }
@@ -77,10 +136,12 @@ impl Case<'_> {
         }
     }
 
-    fn check_span(&self) -> Result<(), String> {
+    fn check_span(&self, table: &Table) -> Result<(), String> {
         let Some(expected) = self.span else { return Ok(()) };
-        let statement =
-            Statement::parse(&self.sql, self.context.clone()).map_err(|error| error.0)?;
+        let statement = self
+            .context(table)
+            .and_then(|context| Statement::parse(&self.sql, context))
+            .map_err(|error| error.0)?;
         let found = statement.spans().into_iter().map(|span| {
             format!("\"{}\" \"{}\"", span.start().escape_ascii(), span.end().escape_ascii())
         });

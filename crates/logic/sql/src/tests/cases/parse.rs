@@ -2,6 +2,7 @@
 
 use super::case::{Case, EMPTY, Expected, TYPES, has_type};
 use crate::{Context, Postgres};
+use isotherm_pgtypes::Scalar;
 use isotherm_plan::value::{Exact, Time, Value};
 use isotherm_types::{Timestamp, ValueKind};
 
@@ -69,6 +70,7 @@ fn case<'a>(
     mut context: Context,
 ) -> Result<Case<'a>, String> {
     let (mut names, mut span) = (None, None);
+    let (mut bound, mut description) = (Vec::new(), None);
     let types = loop {
         let malformed = || format!("unknown or malformed directive: {line:?}");
         match first_word(line) {
@@ -80,6 +82,17 @@ fn case<'a>(
             ("zone", name) => {
                 context.postgres.as_mut().ok_or_else(malformed)?.zone = Some(name.to_owned())
             }
+            ("bind", rest) => {
+                let (name, text) = first_word(rest);
+                let kind = match name.strip_suffix("[]") {
+                    Some(element) => Scalar::of_name(element).map(Scalar::array),
+                    None => Scalar::of_name(name).map(Into::into),
+                };
+                let postgres = context.postgres.as_mut().filter(|_| kind.is_some() || name == "?");
+                postgres.ok_or_else(malformed)?.types.push(kind);
+                bound.push(text_of(text));
+            }
+            ("types", all) if description.is_none() => description = Some(all),
             ("names", all) if names.is_none() => names = Some(all),
             ("span", bounds) if span.is_none() => span = Some(bounds),
             ("statement", "error") => break None,
@@ -100,7 +113,7 @@ fn case<'a>(
         }
         None => Expected::Error(lines.join("\n")),
     };
-    Ok(Case { sql, context, names, span, expected })
+    Ok(Case { sql, context, names, bound, description, span, expected })
 }
 
 fn parameter(written: &str) -> Option<Value> {

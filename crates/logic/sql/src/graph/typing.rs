@@ -1,0 +1,160 @@
+//! The types of nodes in PostgreSQL's dialect. A type is a part of a node's identity, so `1` and `1.0` stay apart although their
+//! values are equal, and whatever looks for a field or a constant still finds it.
+
+use super::{Graph, Node, NodeId, Origin, SourceId, is_result};
+use crate::clock::Clock;
+use crate::kinds;
+use crate::sample::Sample;
+use isotherm_pgtypes::{Scalar, Type};
+use isotherm_plan::expr::Op;
+use isotherm_plan::sink::window::WindowFunction;
+use isotherm_plan::value::Value;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// What only a graph with types has.
+#[derive(Default)]
+pub(crate) struct Typing {
+    /// They give the fields their types.
+    pub samples: HashMap<SourceId, Arc<Sample>>,
+    /// What the first use of each parameter without a type asks for.
+    inferred: HashMap<usize, Type>,
+}
+
+impl Origin {
+    pub(super) fn of_type(kind: Type) -> Self {
+        match kind.scalar {
+            Scalar::TimestampTz => Self::Time(Clock::Instant),
+            Scalar::Date | Scalar::Timestamp => Self::Time(Clock::Plain),
+            Scalar::Bool | Scalar::Interval => Self::Other,
+            other if kinds::is_number(other) => Self::Other,
+            _ => Self::Bytes,
+        }
+    }
+}
+
+impl Graph {
+    pub fn new(has_types: bool) -> Self {
+        Self { typing: has_types.then(Typing::default), ..Self::default() }
+    }
+
+    /// `None` for a text, a null or a parameter that takes the type of its place, and in the native dialect.
+    pub fn type_of(&self, id: NodeId) -> Option<Type> {
+        self.nodes[id].1
+    }
+
+    pub fn scalar(&self, id: NodeId) -> Option<Scalar> {
+        self.type_of(id).map(|own| own.scalar)
+    }
+
+    /// The type of a column with these parts.
+    pub fn column_type(&self, parts: &[NodeId]) -> Type {
+        let known = parts.iter().filter_map(|id| self.type_of(*id));
+        known.reduce(|a, b| kinds::common(a, b).unwrap_or(a)).unwrap_or(Scalar::Text.into())
+    }
+
+    /// The same values under another type. It converts nothing, and changes nothing in the native dialect.
+    pub fn with_type(&mut self, id: NodeId, kind: impl Into<Type>) -> NodeId {
+        if self.typing.is_none() {
+            return id;
+        }
+        let kind = kind.into();
+        if let (Node::Parameter(position), None) = self.nodes[id] {
+            self.infer(position, kind.scalar.into());
+        }
+        let new = self.intern(self.node(id).clone(), Some(kind));
+        self.label_like(new, id)
+    }
+
+    pub fn typed_like(&mut self, new: NodeId, old: NodeId) -> NodeId {
+        self.type_of(old).map_or(new, |kind| self.with_type(new, kind))
+    }
+
+    pub fn inferred(&self, parameter: usize) -> Option<Type> {
+        self.typing.as_ref()?.inferred.get(&parameter).copied()
+    }
+
+    pub fn infer(&mut self, parameter: usize, kind: Type) {
+        if let Some(typing) = &mut self.typing {
+            typing.inferred.entry(parameter).or_insert(kind);
+        }
+    }
+
+    pub(super) fn infer_arguments(&mut self, op: Op, arguments: &[NodeId]) {
+        for (at, id) in arguments.iter().enumerate() {
+            if let (Node::Parameter(position), None) = self.nodes[*id]
+                && let Some(scalar) = kinds::of_argument(op, at, arguments.len())
+            {
+                self.infer(position, scalar.into());
+            }
+        }
+    }
+
+    /// The type that follows from the parts of a node.
+    pub(super) fn derived_type(&self, node: &Node) -> Option<Type> {
+        let typing = self.typing.as_ref()?;
+        let all = node.arguments();
+        let [first, last] = [all.first(), all.last()].map(|id| self.type_of(*id?));
+        Some(match node {
+            Node::Constant(value) => kinds::of_value(value)?,
+            Node::Field(table, field) if let Some(sample) = typing.samples.get(table) => {
+                sample.type_of(field)
+            }
+            Node::Field(..) | Node::Key(_) | Node::Spelling(_) => Scalar::Text.into(),
+            Node::Call(Op::Coalesce | Op::Extreme(_), _) | Node::Branch(..) => {
+                self.column_type(all)
+            }
+            Node::Call(Op::Case, _) => self.column_type(&Vec::from_iter(
+                (0..all.len()).filter(|at| is_result(Op::Case, all, *at)).map(|at| all[at]),
+            )),
+            Node::Call(op, _) => kinds::of_call(*op, first, last)?,
+            Node::Aggregate(function, _) => kinds::of_aggregate(*function, first),
+            Node::In(..) | Node::Among(..) => Scalar::Bool.into(),
+            Node::Window(window, _) => {
+                use WindowFunction as F;
+                match window.function {
+                    F::RowNumber | F::Rank | F::DenseRank => Scalar::Int8.into(),
+                    F::PercentRank | F::CumeDist => Scalar::Float8.into(),
+                    F::Ntile(_) => Scalar::Int4.into(),
+                    F::Aggregate(function) => kinds::of_aggregate(function, first),
+                    F::Lead(_) | F::NthValue(_) | F::LastValue => {
+                        Type { precision: None, ..self.column_type(window.split(all)[0]) }
+                    }
+                }
+            }
+            Node::Clocked(..) => first?,
+            Node::Parameter(_) | Node::Column(..) | Node::Scalar(..) | Node::Position(_) => {
+                return None;
+            }
+        })
+    }
+
+    /// See [`Self::as_text`]. A field gives its spelling also where it does not fit its type.
+    pub(super) fn typed_text(&mut self, id: NodeId, kind: Type) -> NodeId {
+        match (self.node(id), kind.scale) {
+            (Node::Field(..), _) if kind.scalar == Scalar::Bool => {
+                let any = [self.call(Op::CastText, &[id]), self.add(Node::Spelling(id))];
+                self.call(Op::Coalesce, &any)
+            }
+            (Node::Field(..), _) if kinds::conversion(kind.scalar).is_some() => {
+                self.add(Node::Spelling(id))
+            }
+            (_, Some(scale @ 1..)) => self.padded(id, scale),
+            _ => id,
+        }
+    }
+
+    /// The text of a number with at least so many places.
+    fn padded(&mut self, number: NodeId, scale: u16) -> NodeId {
+        let point = self.literal(Value::text("."));
+        let [whole, places] = [1, 2].map(|part| {
+            let arguments = [number, point, self.literal(part)];
+            self.call(Op::SplitPart, &arguments)
+        });
+        let fraction = self.call(Op::Concat, &[point, places]);
+        let zeros = self.literal(Value::text("0".repeat(scale.into())));
+        let missing = [zeros, self.call(Op::Length, &[fraction])];
+        let parts = [self.call(Op::Concat, &[whole, fraction]), self.call(Op::Substring, &missing)];
+        self.call(Op::Concat, &parts)
+    }
+}

@@ -1,0 +1,155 @@
+//! Parameters in PostgreSQL's dialect, which can lack their types and values, and the arrays of `ANY` and `ALL`.
+
+use super::casts::named;
+use super::state::Lowering;
+use super::times::comparison;
+use crate::error::{Result, SqlError, excerpt, refuse, unsupported};
+use crate::graph::{Node, NodeId};
+use crate::kinds::is_text;
+use crate::parse::parameter;
+use isotherm_pgtypes::{Datum, Scalar, Type};
+use isotherm_plan::expr::{Comparison, Op};
+use isotherm_plan::value::Value;
+use sqlparser::ast::{self, ArrayElemTypeDef, BinaryOperator, CastKind, DataType, Expr};
+
+fn no_array<T>(expr: &Expr) -> Result<T> {
+    refuse(format!(
+        "ANY and ALL take ARRAY[…], a text such as '{{1,2}}' or a parameter that is an array, but not {}",
+        excerpt(expr)
+    ))
+}
+
+impl Lowering {
+    /// What is known of the type and the value of a parameter.
+    fn given(&self, position: usize) -> (Option<Type>, Option<Datum>) {
+        let postgres = self.context.postgres.as_ref();
+
+        (
+            postgres.and_then(|own| *own.types.get(position)?).or(self.graph.inferred(position)),
+            postgres.and_then(|own| own.values.as_ref()?.get(position).cloned()),
+        )
+    }
+
+    pub(super) fn typed_parameter(&mut self, position: usize) -> Result<NodeId> {
+        let (kind, value) = self.given(position);
+        let id = match (value, kind.is_some_and(|own| own.is_array)) {
+            (Some(Datum::Scalar(value)), false) => self.graph.literal(value),
+            // An interval has to be a constant everywhere.
+            (None, _) if kind == Some(Scalar::Interval.into()) => {
+                self.graph.literal(Value::text("1 day"))
+            }
+            (None, false) => self.graph.add(Node::Parameter(position)),
+            _ => return unsupported("an array outside of ANY and ALL"),
+        };
+        Ok(kind.map_or(id, |kind| self.graph.with_type(id, kind)))
+    }
+
+    /// Whether a node will be a constant once the parameters have values.
+    pub(super) fn awaits_values(&self, id: NodeId) -> bool {
+        let graph = &self.graph;
+        let is_open = |id| !matches!(graph.node(id), Node::Call(..) | Node::Constant(_));
+        let open = graph.find(&[id], is_open);
+        !open.is_empty() && open.iter().all(|id| matches!(graph.node(*id), Node::Parameter(_)))
+    }
+
+    /// A constant, which gets this type if it has none. While its parameters lack values, it is the `stand_in`.
+    pub(super) fn constant_as(
+        &mut self,
+        expr: &Expr,
+        what: &str,
+        target: Scalar,
+        stand_in: &str,
+    ) -> Result<Value> {
+        let id = self.expr_as(expr, target)?;
+        let value = self.graph.constant(id).cloned();
+        value.or_else(|| self.awaits_values(id).then(|| Value::text(stand_in))).ok_or_else(|| {
+            SqlError::new(format!("{what} must be a constant, but is {}", excerpt(expr)))
+        })
+    }
+
+    /// A comparison with `ANY`, for which `connective` is `OR`, or with `ALL`.
+    pub(super) fn quantified(
+        &mut self,
+        [left, right]: [&Expr; 2],
+        operator: &BinaryOperator,
+        connective: Op,
+    ) -> Result<(NodeId, bool)> {
+        // As `NOT IN`, it becomes a set.
+        let (comparison, connective, is_negated) = match (comparison(operator), connective) {
+            (Some(Comparison::NotEqual), Op::And) => (Comparison::Equal, Op::Or, true),
+            (Some(other), _) => (other, connective, false),
+            (None, _) => return unsupported(format_args!("{operator} with ANY or ALL")),
+        };
+        if let (Expr::Subquery(query), Comparison::Equal, Op::Or) = (right, comparison, connective)
+        {
+            return Ok((self.in_subquery(left, query)?, is_negated));
+        }
+        let left = self.expr(left)?;
+        let own = self.graph.scalar(left).filter(|own| !is_text(*own));
+        let mut each = self.elements(right, own.unwrap_or(Scalar::Text))?;
+        self.expand(each.len())?;
+        for id in &mut each {
+            *id = self.typed_comparison(comparison, [left, *id], false)?;
+        }
+        Ok((self.graph.call(connective, &each), is_negated))
+    }
+
+    /// Those of an array, which are of the type `expected` unless they have their own. A null array has one, which is null.
+    fn elements(&mut self, mut array: &Expr, expected: Scalar) -> Result<Vec<NodeId>> {
+        let mut casts = Vec::new();
+        let literal = loop {
+            match array {
+                Expr::Nested(inner) => array = inner,
+                Expr::Cast {
+                    kind: CastKind::Cast | CastKind::DoubleColon,
+                    expr,
+                    data_type: DataType::Array(ArrayElemTypeDef::SquareBracket(element, _)),
+                    format: None,
+                } if casts.len() < 2 => {
+                    casts.push(&**element);
+                    array = expr;
+                }
+                Expr::Value(literal) => break Some(&literal.value),
+                _ => break None,
+            }
+        };
+        let expected =
+            casts.last().map_or(Ok(expected), |own| named(own).map(|own| own.0))?.array();
+        let mut all = match (array, literal) {
+            (Expr::Array(list), _) => list.elem.iter().map(|one| self.expr(one)).collect(),
+            (_, Some(literal)) => {
+                self.unpack(literal, expected)?.map_or_else(|| no_array(array), Ok)
+            }
+            _ => no_array(array),
+        }?;
+        for id in &mut all {
+            *id = casts.iter().try_rfold(*id, |id, target| self.written_cast(id, target))?;
+        }
+        Ok(all)
+    }
+
+    /// `None` if it is no array.
+    fn unpack(&mut self, literal: &ast::Value, mut kind: Type) -> Result<Option<Vec<NodeId>>> {
+        let datum = match literal {
+            ast::Value::SingleQuotedString(text) => self.decoded(text.as_bytes(), kind)?,
+            ast::Value::Null => Datum::NULL,
+            ast::Value::Placeholder(name) => {
+                self.graph.infer(parameter(name)?, kind);
+                let (given, value) = self.given(parameter(name)?);
+                kind = given.unwrap_or(kind);
+                value.unwrap_or(Datum::NULL)
+            }
+            _ => return Ok(None),
+        };
+        let values = match datum {
+            Datum::Array(all) => all,
+            Datum::Scalar(Value::Null) if kind.is_array => vec![Value::Null],
+            Datum::Scalar(_) => return Ok(None),
+        };
+        let node = |value| {
+            let id = self.graph.literal(value);
+            self.graph.with_type(id, kind.scalar)
+        };
+        Ok(Some(values.into_iter().map(node).collect()))
+    }
+}
