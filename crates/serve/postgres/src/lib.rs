@@ -1,1 +1,5 @@
 //! Serves PostgreSQL clients, which can only read.
+
+mod command;
+mod settings;
+mod transaction;
