@@ -10,9 +10,13 @@ mod error;
 mod fault;
 mod float;
 mod format;
+#[cfg(test)]
+mod fuzz_tests;
 mod interval;
 mod numeric;
 mod rows;
+#[cfg(test)]
+mod tests;
 mod time;
 mod types;
 mod zone;

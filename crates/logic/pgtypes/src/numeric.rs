@@ -75,7 +75,8 @@ impl Digits<'_> {
         let header = [first - last + 1, first, sign.into(), (-self.bottom()).max(scale.into())];
         out.extend_from_slice(header.map(|word| (word as u16).to_be_bytes()).as_flattened());
         for weight in (last..=first).rev() {
-            let add = |sum: u16, place: i64| 10 * sum + u16::from(self.at(4 * weight + place) - b'0');
+            let add =
+                |sum: u16, place: i64| 10 * sum + u16::from(self.at(4 * weight + place) - b'0');
             out.extend_from_slice(&(0..4).rev().fold(0_u16, add).to_be_bytes());
         }
     }
