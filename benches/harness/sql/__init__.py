@@ -9,6 +9,7 @@
 | queries | the queries, and the checks of their answers |
 | session | an open connection, through a program that reads statements |
 | isotherm, postgres, duck | the session of each system |
+| sockets | clients for gRPC and the PostgreSQL port, without drivers |
 | duck_shell | the program around DuckDB |
 | cold | first queries after a restart, a kill and a transfer |
 | dashboard | a total per second through faults |

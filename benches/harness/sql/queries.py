@@ -80,9 +80,10 @@ class Query:
     published: str | None = None
     parameters: Sequence[str] = ()
     tolerance: float = TOLERANCE
+    source: str = "DuckDB"
 
     def check(self, found: Table) -> None:
-        compare(found, self.expected, "DuckDB", self.tolerance)
+        compare(found, self.expected, self.source, self.tolerance)
         if self.published:
             compare([list(map(rounded, row)) for row in found], table(self.published), "the published answer")
 
