@@ -34,6 +34,12 @@ fn split(number: &Exact) -> Option<(i64, Exact)> {
     Some((whole.to_i64()?, number.plus(&whole.negated())))
 }
 
+/// The months, days and microseconds of the text of an interval.
+pub fn interval_parts(text: &[u8]) -> Option<[i64; 3]> {
+    let own = Interval::parse(text.trim_ascii()).ok()?;
+    Some([own.months.into(), own.days.into(), own.micros])
+}
+
 impl Interval {
     /// Numbers with units and a clock, as in `1 day -02:00 ago`, or the form `P1DT2H` of ISO 8601.
     pub fn parse(text: &[u8]) -> Result<Self> {

@@ -27,6 +27,7 @@ pub use decode::decode;
 pub use encode::encode;
 pub use error::{PgError, SqlState};
 pub use format::Format;
+pub use interval::interval_parts;
 pub use rows::RowEncoder;
 pub use types::{Column, Description, Scalar, Type};
 pub use zone::Zone;

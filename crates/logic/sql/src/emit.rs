@@ -1,9 +1,10 @@
 //! From the graph to the two programs: one over rows, and one over groups.
 
-use crate::error::{Result, refuse};
+use crate::error::{Result, refuse, refuse_as};
 use crate::graph::{Graph, Node, NodeId, SourceId};
 use crate::kinds;
 use indexmap::{IndexMap, IndexSet};
+use isotherm_pgtypes::{Scalar, SqlState};
 use isotherm_plan::PlanError;
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Checks, Comparison, Expr, ExprId, Op, Program, Set, TextOrder};
@@ -232,6 +233,17 @@ impl<'g> Emitter<'g> {
                 Expr::Spelling(column)
             }
             (Node::Clocked(inner, _), _) => self.translate(*inner)?,
+            (Node::Call(Op::Subtract, sides), _)
+                if matches!(
+                    graph.scalar(sides[1]),
+                    Some(Scalar::Timestamp | Scalar::TimestampTz)
+                ) =>
+            {
+                return refuse_as(
+                    SqlState::FEATURE_NOT_SUPPORTED,
+                    "a difference of timestamps is an interval, which can only be compared: write extract(epoch FROM b - a) for its seconds",
+                );
+            }
             (Node::Call(Op::Or, any), _) => self.any_of(any)?,
             (Node::Call(op, arguments), _) => self.call(*op, arguments)?,
             (Node::Among(op, left, set), _) => Expr::In(*op, self.emit(*left)?, set.clone()),

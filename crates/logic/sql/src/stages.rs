@@ -58,10 +58,10 @@ pub(crate) enum Work {
     Select(Box<Block>),
     UnionAll(Vec<StageId>),
     Values(Vec<Vec<NodeId>>),
-    /// `step` makes each value of the one before it, and of the `arguments` after the first and the last value.
+    /// The `steps` make each value of the one before it, and of the `arguments` after the first and the last value.
     Series {
         arguments: Vec<NodeId>,
-        step: Op,
+        steps: Vec<Op>,
     },
     /// Appends the results of `calls` to the rows of a stage that no other reads. Their operands are among its `columns`.
     Windows {

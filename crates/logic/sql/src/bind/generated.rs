@@ -28,8 +28,12 @@ impl Binder<'_> {
     pub(super) fn series(&mut self, written: &[&Expr]) -> Result<Block> {
         let lowering = &mut self.lowering;
         let mut arguments = vec![lowering.labelled(written[0])?, lowering.labelled(written[1])?];
-        let step = match written.get(2) {
-            Some(step) if lowering.spells_interval(step) => Op::Shift(lowering.interval(step)?),
+        let has_times = arguments.iter().any(|id| lowering.has_time_type(*id));
+        let steps = match written.get(2) {
+            Some(step) if has_times || lowering.spells_interval(step) => {
+                arguments = lowering.common_timestamps([arguments[0], arguments[1]])?.into();
+                lowering.steps(arguments[0], step)?
+            }
             number => {
                 let one = lowering.graph.literal(1);
                 arguments.push(number.map_or(Ok(one), |number| lowering.labelled(number))?);
@@ -37,13 +41,18 @@ impl Binder<'_> {
                 for id in &mut arguments {
                     *id = lowering.convert(*id, common)?;
                 }
-                Op::Add
+                vec![Op::Add]
             }
         };
-        let second = lowering.graph.call(step, &[&arguments[..1], &arguments[2..]].concat());
+        let second = lowering
+            .graph
+            .call(steps[steps.len() - 1], &[&arguments[..1], &arguments[2..]].concat());
         // Either end can make the times local, or instants.
         let last = if lowering.graph.is_time(arguments[1]) { arguments[1] } else { second };
-        let stage = self.stage("generate_series", Work::Series { arguments, step });
+        if steps.len() > 1 {
+            arguments.extend(lowering.session_zone().map(|name| lowering.graph.literal(name)));
+        }
+        let stage = self.stage("generate_series", Work::Series { arguments, steps });
         self.rows_of(stage, &[&[second], &[last]])
     }
 }

@@ -214,7 +214,7 @@ impl Cursor {
                 space.windows(input, &columns, &calls, allowance)?
             }
             Work::Values(rows) => space.values(rows, allowance)?,
-            Work::Series { arguments, step } => space.series(arguments, step, allowance)?,
+            Work::Series { arguments, steps } => space.series(arguments, &steps, allowance)?,
         };
         space.end_stage(rows);
         Ok(State::Between)

@@ -49,14 +49,19 @@ impl Workspace {
     pub fn series(
         &mut self,
         arguments: Vec<NodeId>,
-        step: Op,
+        steps: &[Op],
         allowance: Allowance<'_>,
     ) -> Result<Rows> {
-        let conversion =
-            if step == Op::Add { Op::ToNumber } else { Op::Shift(Interval::default()) };
-        let arguments =
-            self.row_of(arguments, allowance)?.into_iter().map(|own| conversion.apply(&[own]));
-        let (arguments, mut rows) = (Vec::from_iter(arguments), Rows::default());
+        // A third argument beside times is the name of a zone.
+        let (conversion, count) = if steps == [Op::Add] {
+            (Op::ToNumber, 3)
+        } else {
+            (Op::Shift(Interval::default()), 2)
+        };
+        let (mut arguments, mut rows) = (self.row_of(arguments, allowance)?, Rows::default());
+        for own in &mut arguments[..count] {
+            *own = conversion.apply(std::slice::from_ref(own));
+        }
         if arguments.contains(&Value::Invalid) {
             return refuse(
                 "generate_series takes numbers, or two times and a step such as INTERVAL '1 hour'",
@@ -65,8 +70,11 @@ impl Workspace {
         if arguments.contains(&Value::Null) {
             return Ok(rows);
         }
-        let after =
-            |value: &Value| step.apply(&[std::slice::from_ref(value), &arguments[2..]].concat());
+        let next = |value, step: &Op| match step.takes(1) {
+            true => step.apply(&[value]),
+            false => step.apply(&[value, arguments[2].clone()]),
+        };
+        let after = |value: &Value| steps.iter().fold(value.clone(), next);
         let (mut value, last) = (arguments[0].clone(), &arguments[1]);
         if after(&value).to_time().map(Time::is_date) == Some(false) {
             value = Op::CastTimestamp.apply(&[value]);

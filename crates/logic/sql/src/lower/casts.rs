@@ -105,7 +105,10 @@ impl Lowering {
             (Scalar::Bpchar | Scalar::Char, _) => {
                 return refuse("a cast to char is not supported: use varchar, which does not pad");
             }
-            _ if is_time(to) => self.cast(id, target)?,
+            (_, []) if is_time(to) => self.convert(id, to)?,
+            (Scalar::Timestamp | Scalar::TimestampTz, [places]) => {
+                self.convert(id, to).map(|time| self.with_places(time, *places))?
+            }
             (Scalar::Bool, []) => {
                 self.graph.call(if is_text(from) { Op::And } else { Op::CastBool }, &[id])
             }

@@ -55,6 +55,9 @@ impl Lowering {
         if !self.is_postgres() || own == Some(target) {
             return Ok(id);
         }
+        if is_time(target) {
+            return self.convert_time(id, target);
+        }
         let op = kinds::conversion(target).or((target == Scalar::Uuid).then_some(Op::CastUuid));
         let new = match (self.graph.constant(id), own, op) {
             (Some(Value::Text(text)), ..) => match self.decoded(text, target.into())? {
@@ -84,6 +87,7 @@ impl Lowering {
             // With a type, a null would take their places from the others.
             if self.graph.constant(*id) != Some(&Value::Null) || self.type_of(*id).is_some() {
                 *id = self.convert(*id, target.unwrap_or(Scalar::Text))?;
+                *id = self.without_dates(*id);
             }
         }
         Ok(())
@@ -98,22 +102,18 @@ impl Lowering {
                 *id = self.convert(*id, target)?;
             }
         }
-        Ok(sides)
+        Ok(self.on_one_clock(sides))
     }
 
     /// The left side of `IN` with a subquery, whose values cannot be converted any more.
     pub(super) fn comparable_with(&mut self, left: NodeId, member: NodeId) -> Result<NodeId> {
+        let left =
+            if self.is_zoned(member) { self.convert(left, Scalar::TimestampTz)? } else { left };
         let [new, converted] = self.comparable([left, member])?;
         let Some((own, other)) = self.type_of(new).zip(self.type_of(member)) else {
             return Ok(new);
         };
-        let has_zone = self.context.postgres.as_ref().is_some_and(|own| own.zone.is_some());
-        match (own.scalar, other.scalar) {
-            _ if converted != member => mismatch(own, other),
-            (_, Scalar::TimestampTz) => self.convert(new, other.scalar),
-            (Scalar::TimestampTz, _) if has_zone => mismatch(own, other),
-            _ => Ok(new),
-        }
+        if converted == member { Ok(new) } else { mismatch(own, other) }
     }
 
     /// Whether a node can be invalid without that being reported, if it is then taken for null.

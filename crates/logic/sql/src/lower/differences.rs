@@ -1,10 +1,11 @@
 //! Differences of times. `b - a` counts the days between dates, and a field can have dates beside timestamps. So a difference is only
 //! in seconds where the statement says so, by `epoch` or by a comparison with an interval.
 
-use super::intervals::{Multiple, is_interval, parse_interval, unit_length};
+use super::intervals::{Multiple, parse_interval, unit_length};
 use super::state::Lowering;
 use crate::error::{Result, excerpt, refuse};
 use crate::graph::{Node, NodeId, Origin};
+use isotherm_pgtypes::Scalar;
 use isotherm_plan::expr::{Op, TimeOp};
 use isotherm_plan::sink::Function;
 use isotherm_plan::value::{Exact, Interval, Rounding, TimeUnit, Value};
@@ -18,14 +19,16 @@ impl Lowering {
     /// Two constant times are not subtracted yet if seconds may be wanted, or if days cannot be.
     pub(super) fn subtract(&mut self, sides: [NodeId; 2]) -> NodeId {
         match sides.map(|id| self.graph.constant(id).and_then(Value::to_time)) {
-            [Some(a), Some(b)] if self.wants_seconds || !(a.is_date() && b.is_date()) => {
+            [Some(a), Some(b)]
+                if (self.wants_seconds && !self.is_postgres()) || !(a.is_date() && b.is_date()) =>
+            {
                 self.graph.add(Node::Call(Op::Subtract, sides.into()))
             }
             _ => self.graph.call(Op::Subtract, &sides),
         }
     }
 
-    fn measured(&mut self, expr: &Expr) -> Result<NodeId> {
+    pub(super) fn measured(&mut self, expr: &Expr) -> Result<NodeId> {
         let outer = std::mem::replace(&mut self.wants_seconds, true);
         let id = self.expr(expr);
         self.wants_seconds = outer;
@@ -36,7 +39,7 @@ impl Lowering {
         if unit != TimeUnit::Epoch {
             return self.apply(Op::Extract(unit), &[expr]);
         }
-        if is_interval(expr) {
+        if self.is_interval(expr) {
             return self.seconds(expr);
         }
         let id = self.measured(expr)?;
@@ -46,7 +49,7 @@ impl Lowering {
 
     /// The length of an interval, or of a difference that is compared with one.
     pub(super) fn seconds(&mut self, expr: &Expr) -> Result<NodeId> {
-        if self.spells_interval(expr) {
+        if self.spells_interval(expr) || (self.is_postgres() && matches!(expr, Expr::Value(_))) {
             return self.multiple(expr).and_then(|multiple| self.length(multiple));
         }
         let id = self.measured(expr)?;
@@ -63,6 +66,14 @@ impl Lowering {
 
     /// Both sides of a comparison such as `b - a > '5 minutes'` in seconds. Other sides stay as they are.
     pub(super) fn comparable_lengths(&mut self, mut sides: [NodeId; 2]) -> Result<[NodeId; 2]> {
+        if self.is_postgres() {
+            return Ok(match sides.map(|id| self.typed_length(id)) {
+                [None, None] => sides,
+                [Some(a), None] => [a, self.spelled_length(sides[1])?],
+                [None, Some(b)] => [self.spelled_length(sides[0])?, b],
+                [Some(a), Some(b)] => [a, b],
+            });
+        }
         for at in 0..2 {
             if let Some(Value::Text(text)) = self.graph.constant(sides[at])
                 && let Some(interval) = parse_interval(text)
@@ -74,7 +85,15 @@ impl Lowering {
         Ok(sides)
     }
 
-    fn length(&mut self, (unit, count): Multiple) -> Result<NodeId> {
+    /// The seconds of an interval that is made of differences. A null alone could be anything.
+    fn typed_length(&mut self, id: NodeId) -> Option<NodeId> {
+        let seconds = self.in_seconds(id, false)?;
+        let intervals =
+            self.graph.find(&[id], |own| self.graph.scalar(own) == Some(Scalar::Interval));
+        (!intervals.is_empty()).then_some(seconds)
+    }
+
+    pub(super) fn length(&mut self, (unit, count): Multiple) -> Result<NodeId> {
         let Some(micros) = unit.micros() else {
             return refuse(
                 "a month has no fixed length: use days, or write b > a + INTERVAL '1 month'",
@@ -90,18 +109,24 @@ impl Lowering {
     }
 
     fn can_be_time(&self, id: NodeId) -> bool {
+        if let Some(own) = self.graph.scalar(id) {
+            return matches!(own, Scalar::Timestamp | Scalar::TimestampTz);
+        }
         self.graph.origin(id) != Origin::Other
             || self.graph.constant(id).and_then(Value::to_time).is_some()
     }
 
     /// The expression with its differences in seconds, if it is made of differences. With `may_be_date`, it can also turn out to be a
     /// date less a field with days.
-    fn in_seconds(&mut self, id: NodeId, may_be_date: bool) -> Option<NodeId> {
+    pub(super) fn in_seconds(&mut self, id: NodeId, may_be_date: bool) -> Option<NodeId> {
         use Function::{ApproxQuantile, Count, Max, Median, Min, Statistic, Stddev, Sum};
         let node = (self.graph.size(id) <= SIZE_MAX).then(|| self.graph.node(id).clone())?;
         let mut all = node.arguments().to_vec();
         match node {
             Node::Constant(Value::Null) => {}
+            Node::Constant(_) if self.graph.scalar(id) == Some(Scalar::Interval) => {
+                return self.spelled_length(id).ok();
+            }
             Node::Call(Op::Subtract, _) if self.can_be_time(all[1]) => {
                 self.check_clocks([all[0], all[1]]);
                 let seconds = match may_be_date && !self.graph.is_time(all[1]) {
@@ -123,6 +148,13 @@ impl Lowering {
             Node::Call(Op::Case, _) => {
                 for at in (1..all.len()).step_by(2).chain([all.len() - 1]) {
                     all[at] = self.in_seconds(all[at], may_be_date)?;
+                    // That is `coalesce` in PostgreSQL's dialect.
+                    if at % 2 == 1
+                        && self.is_postgres()
+                        && self.graph.node(all[at - 1]).arguments() == [node.arguments()[at]; 2]
+                    {
+                        all[at - 1] = self.graph.with_arguments(all[at - 1], &[all[at]; 2]);
+                    }
                 }
             }
             Node::Call(Op::Multiply, _) => match self.in_seconds(all[0], false) {
@@ -140,7 +172,8 @@ impl Lowering {
             }
             _ => return None,
         }
-        Some(self.graph.with_arguments(id, &all))
+        let seconds = self.graph.with_arguments(id, &all);
+        Some(self.graph.with_type(seconds, Scalar::Numeric))
     }
 
     /// The number of starts of a unit after one time and up to another. As in DuckDB, weeks are seven days from any date.
@@ -158,12 +191,15 @@ impl Lowering {
         let length = unit_length("day").filter(|_| is_week).unwrap_or(length);
         let sides = sides.map(|time| self.units_until(time, length));
         let count = self.graph.call(Op::Subtract, &sides);
-        if !is_week {
-            return Ok(count);
-        }
-        let sides = [count, self.with_number(Op::Remainder, count, 7_i64)];
-        let days = self.graph.call(Op::Subtract, &sides);
-        Ok(self.with_number(Op::Divide, days, 7_i64))
+        let count = if is_week { self.whole_units(count, 7) } else { count };
+        Ok(self.graph.with_type(count, Scalar::Int8))
+    }
+
+    /// The quotient, rounded towards zero.
+    pub(super) fn whole_units(&mut self, count: NodeId, length: i64) -> NodeId {
+        let sides = [count, self.with_number(Op::Remainder, count, length)];
+        let multiple = self.graph.call(Op::Subtract, &sides);
+        self.with_number(Op::Divide, multiple, length)
     }
 
     fn units_until(&mut self, time: NodeId, unit: Interval) -> NodeId {
@@ -183,7 +219,7 @@ impl Lowering {
         self.with_number(Op::Round(Rounding::Floor), quotient, 0_i64)
     }
 
-    fn with_number(&mut self, op: Op, id: NodeId, number: impl Into<Exact>) -> NodeId {
+    pub(super) fn with_number(&mut self, op: Op, id: NodeId, number: impl Into<Exact>) -> NodeId {
         let sides = [id, self.graph.literal(Value::Number(number.into()))];
         self.graph.call(op, &sides)
     }

@@ -89,14 +89,14 @@ impl Lowering {
             frame: [Edge::Unbounded, Edge::Groups(0)],
         };
         if let Some(frame) = frame {
-            over.frame = self.frame(frame, &over.directions)?;
+            over.frame = self.frame(frame, &over)?;
             self.convert_key(&mut over)?;
         }
         // Each use of a named window counts as written out.
         self.expand(0).map(|()| over)
     }
 
-    fn frame(&mut self, frame: &WindowFrame, directions: &[Direction]) -> Result<[Edge; 2]> {
+    fn frame(&mut self, frame: &WindowFrame, over: &Over) -> Result<[Edge; 2]> {
         let WindowFrame { units, start_bound, end_bound } = frame;
         let (start, end) = (side(start_bound), end_bound.as_ref().map_or((0, None), side));
         if start.0 > end.0 || start == (1, None) || end == (-1, None) {
@@ -105,13 +105,16 @@ impl Lowering {
             );
         }
         let what = format!("a distance in {units}");
-        let mut edge = |(sign, distance): (i64, Option<&Expr>)| match (units, distance, directions)
-        {
+        let mut edge = |(sign, distance): (i64, Option<&Expr>)| match (
+            units,
+            distance,
+            &over.directions[..],
+        ) {
             (_, None, _) if sign != 0 => Ok(Edge::Unbounded),
             (WindowFrameUnits::Rows, None, _) => Ok(Edge::Rows(0)),
             (_, None, _) => Ok(Edge::Groups(0)),
             (WindowFrameUnits::Range, Some(by), [direction]) => {
-                self.range_edge(by, sign < 0, *direction)
+                self.range_edge(over.order[0], by, sign < 0, *direction)
             }
             (WindowFrameUnits::Range, ..) => refuse(
                 "RANGE with a distance needs exactly one expression in the ORDER BY of its window: change that, or use ROWS or GROUPS",
@@ -131,13 +134,14 @@ impl Lowering {
 
     fn range_edge(
         &mut self,
+        key: NodeId,
         distance: &Expr,
         precedes: bool,
         direction: Direction,
     ) -> Result<Edge> {
         let adds = precedes == direction.descending;
-        if self.spells_interval(distance) {
-            let interval = self.interval(distance)?;
+        if self.spells_interval(distance) || self.has_time_type(key) {
+            let interval = self.range_interval(key, distance)?;
             let epoch = [Op::FromEpoch.apply(&[0.into()])];
             let later = Op::Shift(interval).apply(&epoch);
             if later.compare(&epoch[0]).is_some_and(|order| order.is_ge())

@@ -9,6 +9,7 @@ use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Comparison, Extreme, Op, Texts};
 use isotherm_plan::similar::suggestion;
 use isotherm_plan::value::{Rounding, Time, Value};
+use isotherm_types::Timestamp;
 use sqlparser::ast::{
     self, DuplicateTreatment, Expr, FunctionArg, FunctionArgExpr, FunctionArgumentList,
     FunctionArguments, TrimWhereField,
@@ -191,8 +192,8 @@ impl Lowering {
         self.graph.call(Op::Case, &cases)
     }
 
-    fn now(&mut self) -> NodeId {
-        let now = Time::of_micros(self.context.at.physical_ms() as i64 * 1000);
+    pub(super) fn time_of(&mut self, at: Timestamp) -> NodeId {
+        let now = Time::of_micros(at.physical_ms() as i64 * 1000);
         self.graph.literal(now.map_or(Value::Invalid, Value::Time))
     }
 
@@ -252,8 +253,8 @@ impl Lowering {
                 (Op::StartsWith, vec![self.text(text)?, self.text(prefix)?])
             }
             ("to_timestamp", [seconds]) => (Op::FromEpoch, vec![self.expr(seconds)?]),
-            ("now" | "current_timestamp", []) => return Ok(self.now()),
-            ("current_date", []) => (Op::CastDate, vec![self.now()]),
+            ("now" | "current_timestamp", []) => return Ok(self.time_of(self.context.at)),
+            ("current_date", []) => (Op::CastDate, vec![self.time_of(self.context.at)]),
             _ => return unknown(name),
         };
         Ok(self.graph.call(op, &arguments))

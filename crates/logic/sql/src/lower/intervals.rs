@@ -4,6 +4,8 @@ use super::state::Lowering;
 use crate::depth::{DEPTH_MAX, TOO_DEEP};
 use crate::error::{Result, SqlError, excerpt, refuse, refuse_present};
 use crate::graph::NodeId;
+use crate::parse::parameter;
+use isotherm_pgtypes::Scalar;
 use isotherm_plan::expr::{Op, TimeOp};
 use isotherm_plan::value::{Exact, Interval, TimeUnit, Value};
 use sqlparser::ast::{self, BinaryOperator as B, DataType, DateTimeField, Expr, UnaryOperator};
@@ -52,50 +54,83 @@ fn malformed(expr: &Expr) -> SqlError {
     ))
 }
 
-/// Whether its syntax makes it an interval.
-pub(super) fn is_interval(expr: &Expr) -> bool {
-    let mut open = vec![expr];
-    while let Some(expr) = open.pop() {
+impl Lowering {
+    /// Whether its syntax, or the type of a parameter, makes it an interval.
+    pub(super) fn is_interval(&self, expr: &Expr) -> bool {
+        let mut open = vec![expr];
+        while let Some(expr) = open.pop() {
+            match expr {
+                _ if self.is_plain_interval(expr) => return true,
+                Expr::Nested(inner) | Expr::UnaryOp { op: UnaryOperator::Minus, expr: inner } => {
+                    open.push(inner);
+                }
+                Expr::BinaryOp { left, op: B::Multiply, right } => open.extend([&**left, right]),
+                Expr::BinaryOp { left, op: B::Divide, .. } => open.push(left),
+                Expr::BinaryOp { left, op: B::Plus | B::Minus, right }
+                    if self.is_postgres() && self.is_plain_interval(right) =>
+                {
+                    open.push(left)
+                }
+                _ => {}
+            }
+        }
+        false
+    }
+
+    fn is_plain_interval(&self, expr: &Expr) -> bool {
         match expr {
-            Expr::Interval(_) | Expr::Cast { data_type: DataType::Interval { .. }, .. } => {
-                return true;
+            Expr::Value(literal) if let ast::Value::Placeholder(name) = &literal.value => {
+                parameter(name).is_ok_and(|at| self.given(at).0 == Some(Scalar::Interval.into()))
             }
-            Expr::Nested(inner) | Expr::UnaryOp { op: UnaryOperator::Minus, expr: inner } => {
-                open.push(inner);
-            }
-            Expr::BinaryOp { left, op: B::Multiply, right } => open.extend([&**left, right]),
-            Expr::BinaryOp { left, op: B::Divide, .. } => open.push(left),
-            _ => {}
+            _ => matches!(
+                expr,
+                Expr::Interval(_) | Expr::Cast { data_type: DataType::Interval { .. }, .. }
+            ),
         }
     }
-    false
-}
 
-impl Lowering {
-    /// Whether it is an interval, or a text or a parameter that spells one.
+    /// Whether it is an interval, or a text or a parameter that spells one. In PostgreSQL's dialect, their place decides that.
     pub fn spells_interval(&mut self, expr: &Expr) -> bool {
-        is_interval(expr) || (matches!(expr, Expr::Value(_)) && self.multiple(expr).is_ok())
+        self.is_interval(expr)
+            || (!self.is_postgres()
+                && matches!(expr, Expr::Value(_))
+                && self.multiple(expr).is_ok())
     }
 
     /// An interval that is the same for all rows.
     pub fn interval(&mut self, expr: &Expr) -> Result<Interval> {
         match self.multiple(expr)? {
-            (interval, None) => Ok(interval),
+            (interval, count) if count.is_none_or(|id| self.awaits_values(id)) => Ok(interval),
             _ => refuse(format!("this interval must be a constant, but is {}", excerpt(expr))),
         }
     }
 
     /// Adds an interval to a time, or subtracts it if the `sign` is -1.
     pub(super) fn shift(&mut self, time: NodeId, by: &Expr, sign: i64) -> Result<NodeId> {
+        if self.is_postgres() {
+            return self.shift_in_zone(time, by, sign);
+        }
         let (interval, count) = self.multiple(by)?;
         let interval = interval.times(&sign.into()).ok_or_else(|| malformed(by))?;
-        Ok(match count {
+        Ok(self.shifted(time, interval, count))
+    }
+
+    pub(super) fn shifted(
+        &mut self,
+        time: NodeId,
+        interval: Interval,
+        count: Option<NodeId>,
+    ) -> NodeId {
+        match count {
             None => self.graph.call(Op::Shift(interval), &[time]),
             Some(count) => self.graph.call(Op::Time(TimeOp::ShiftBy(interval)), &[time, count]),
-        })
+        }
     }
 
     pub(super) fn multiple(&mut self, expr: &Expr) -> Result<Multiple> {
+        if self.is_postgres() {
+            return self.flat_periods(expr);
+        }
         if self.depth == DEPTH_MAX {
             return refuse(TOO_DEEP);
         }
@@ -140,7 +175,8 @@ impl Lowering {
                 (expr, Op::Multiply, self.graph.literal(Value::Number(Exact::new(-1, 0))))
             }
             Expr::BinaryOp { left, op: B::Multiply, right } => {
-                let (inner, number) = if is_interval(left) { (left, right) } else { (right, left) };
+                let (inner, number) =
+                    if self.is_interval(left) { (left, right) } else { (right, left) };
                 (inner, Op::Multiply, self.expr(number)?)
             }
             Expr::BinaryOp { left, op: B::Divide, right } => (left, Op::Divide, self.expr(right)?),

@@ -20,6 +20,7 @@ mod time_formats;
 mod times;
 mod types;
 mod windows;
+mod zoned;
 
 pub(crate) use scope::is_called;
 pub(crate) use state::{Alias, Lowering, Relation};

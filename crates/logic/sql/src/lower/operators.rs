@@ -96,7 +96,7 @@ impl Lowering {
     }
 
     pub(super) fn text(&mut self, expr: &Expr) -> Result<NodeId> {
-        self.expr(expr).map(|id| self.graph.as_text(id))
+        self.expr(expr).map(|id| self.spelled(id))
     }
 
     pub(super) fn constant(&mut self, expr: &Expr, what: &str) -> Result<Value> {
@@ -165,6 +165,9 @@ impl Lowering {
             }
             Expr::Subquery(query) => self.subquery(query),
             Expr::Function(function) => self.function(function),
+            Expr::Extract { field, syntax: _, expr } if self.is_postgres() => {
+                self.part(&field.to_string(), expr)
+            }
             Expr::Extract { field, syntax: _, expr } => {
                 self.extract(time_unit(&field.to_string())?, expr)
             }
@@ -349,6 +352,9 @@ impl Lowering {
             _ => return unsupported(format_args!("the operator {operator}")),
         };
         let sides = [self.expr(left)?, self.expr(right)?];
+        if let Some(id) = self.timestamp_arithmetic(op, sides)? {
+            return Ok(id);
+        }
         let sides = self.operands(op, sides)?;
         if op == Op::Divide
             && let Some(id) = self.whole_quotient(sides)

@@ -21,7 +21,7 @@ fn no_array<T>(expr: &Expr) -> Result<T> {
 
 impl Lowering {
     /// What is known of the type and the value of a parameter.
-    fn given(&self, position: usize) -> (Option<Type>, Option<Datum>) {
+    pub(super) fn given(&self, position: usize) -> (Option<Type>, Option<Datum>) {
         let postgres = self.context.postgres.as_ref();
 
         (

@@ -31,7 +31,7 @@ fn specifier(pattern: &str) -> Option<(&'static str, &str)> {
     NAMES.iter().chain(&NUMBERS).find_map(exact).or_else(lower)
 }
 
-fn format_of(mut pattern: &str, is_read: bool) -> Result<String> {
+pub(super) fn format_of(mut pattern: &str, is_read: bool) -> Result<String> {
     let mut format = String::new();
     while let Some(first) = pattern.chars().next() {
         let unpadded = pattern.strip_prefix("FM");
@@ -64,8 +64,27 @@ fn format_of(mut pattern: &str, is_read: bool) -> Result<String> {
     Ok(format)
 }
 
-fn has_zone(format: &str) -> bool {
-    format.split("%%").any(|part| part.contains("%z") || part.contains("%Z"))
+/// Whether a format has a specifier with one of these letters.
+pub(super) fn has_specifier(format: &str, letters: &str) -> bool {
+    format
+        .split("%%")
+        .flat_map(|part| part.split('%').skip(1))
+        .any(|rest| rest.starts_with(|own| letters.contains(own)))
+}
+
+pub(super) fn check_written(format: &str, function: &str) -> Result<()> {
+    if !format.contains('%') {
+        return refuse(format!(
+            "the format of {function} names no part of a time: write strftime(time, '%Y-%m-%d') or to_char(time, 'YYYY-MM-DD'), and use round for numbers"
+        ));
+    }
+    if Op::Time(TimeOp::Format).apply(&[Value::text("2000-01-01"), Value::text(format)]).is_null() {
+        return refuse(format!(
+            "the format '{}' is too long or has an unknown specifier: write it like '%Y-%m-%d %H:%M:%S'",
+            excerpt(format)
+        ));
+    }
+    Ok(())
 }
 
 impl Lowering {
@@ -88,7 +107,7 @@ impl Lowering {
         TimeFormat::new(format.as_bytes()).or_else(refuse)?;
         let arguments = [self.text(text)?, self.graph.literal(Value::text(&format))];
         let time = self.graph.call(Op::ParseTime, &arguments);
-        let is_instant = function == "to_timestamp" || has_zone(&format);
+        let is_instant = function == "to_timestamp" || has_specifier(&format, "zZ");
         Ok(self.graph.with_clock(time, if is_instant { Clock::Instant } else { Clock::Plain }))
     }
 
@@ -99,19 +118,9 @@ impl Lowering {
         function: &str,
     ) -> Result<NodeId> {
         let (op, format) = (Op::Time(TimeOp::Format), self.format(format, function)?);
-        if !format.contains('%') {
-            return refuse(format!(
-                "the format of {function} names no part of a time: write strftime(time, '%Y-%m-%d') or to_char(time, 'YYYY-MM-DD'), and use round for numbers"
-            ));
-        }
-        if op.apply(&[Value::text("2000-01-01"), Value::text(&format)]).is_null() {
-            return refuse(format!(
-                "the format '{}' is too long or has an unknown specifier: write it like '%Y-%m-%d %H:%M:%S'",
-                excerpt(format)
-            ));
-        }
+        check_written(&format, function)?;
         let arguments = [self.expr(time)?, self.graph.literal(Value::text(&format))];
-        if has_zone(&format) && self.graph.clock(arguments[0]) == Some(Clock::Local) {
+        if has_specifier(&format, "zZ") && self.graph.clock(arguments[0]) == Some(Clock::Local) {
             return refuse("a local time has no zone or offset: leave that out of the format");
         }
         Ok(self.graph.call(op, &arguments))

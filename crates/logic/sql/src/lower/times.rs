@@ -1,6 +1,5 @@
 //! The functions and operators of times, with zones and buckets.
 
-use super::intervals::is_interval;
 use super::state::Lowering;
 use super::types::time_unit;
 use crate::clock::Clock;
@@ -11,8 +10,8 @@ use isotherm_plan::expr::{Comparison, Op, TimeOp};
 use isotherm_plan::value::{Conversion, HOUR, Interval, SECOND, TimeUnit, Value, Zones};
 use sqlparser::ast::{BinaryOperator as B, Expr};
 
-const TO_LOCAL: Op = Op::Time(TimeOp::Zoned(Conversion::ToLocal));
-const TO_INSTANT: Op = Op::Time(TimeOp::Zoned(Conversion::ToInstant));
+pub(super) const TO_LOCAL: Op = Op::Time(TimeOp::Zoned(Conversion::ToLocal));
+pub(super) const TO_INSTANT: Op = Op::Time(TimeOp::Zoned(Conversion::ToInstant));
 
 pub(super) fn comparison(operator: &B) -> Option<Comparison> {
     Some(match operator {
@@ -41,12 +40,14 @@ impl Lowering {
             }
             Expr::BinaryOp { left, op, right }
                 if let Some(comparison) = comparison(op)
-                    && (is_interval(left) || is_interval(right)) =>
+                    && (self.is_interval(left) || self.is_interval(right)) =>
             {
                 let sides = [self.seconds(left)?, self.seconds(right)?];
                 self.graph.compare(Op::Compare, comparison, sides)
             }
-            Expr::Between { expr, negated, low, high } if is_interval(low) || is_interval(high) => {
+            Expr::Between { expr, negated, low, high }
+                if self.is_interval(low) || self.is_interval(high) =>
+            {
                 let (low, own, high) =
                     (self.seconds(low)?, self.seconds(expr)?, self.seconds(high)?);
                 let both = [[low, own], [own, high]]
@@ -54,7 +55,7 @@ impl Lowering {
                 let holds = self.graph.call(Op::And, &both);
                 if *negated { self.graph.call(Op::Not, &[holds]) } else { holds }
             }
-            _ if is_interval(expr) => {
+            _ if self.is_interval(expr) => {
                 return refuse(
                     "an interval can only be added to a date or time, subtracted from it, or compared with a difference of times: write epoch(…) for its seconds",
                 );
@@ -69,6 +70,11 @@ impl Lowering {
         name: &str,
         arguments: &[&Expr],
     ) -> Result<Option<NodeId>> {
+        if self.is_postgres()
+            && let Some(id) = self.zoned_function(name, arguments)?
+        {
+            return Ok(Some(id));
+        }
         match (name, arguments) {
             ("timezone", [zone, time]) => self.at_time_zone(time, zone),
             ("date_trunc", [unit, time]) => self.date_trunc(unit, time, None),
@@ -119,6 +125,9 @@ impl Lowering {
     }
 
     pub(super) fn at_time_zone(&mut self, written: &Expr, zone: &Expr) -> Result<NodeId> {
+        if self.is_postgres() {
+            return self.in_zone(written, zone);
+        }
         let (time, zone) = (self.expr(written)?, self.expr(zone)?);
         self.check_zone(zone)?;
         let graph = &self.graph;
@@ -202,11 +211,20 @@ impl Lowering {
                 "with a zone, a bucket has whole days or divides an hour: for other widths write time_bucket(width, time AT TIME ZONE zone)",
             );
         }
-        // This keeps the two hours apart that have the same local time.
-        let back = self.seconds_between(start, arguments[0]);
-        let start =
-            self.graph.call(Op::Time(TimeOp::ShiftBy(Interval::of_micros(SECOND))), &[time, back]);
-        Ok(self.graph.with_clock(start, Clock::Instant))
+        Ok(self.with_same_offset(time, arguments[0], start))
+    }
+
+    /// The instant of the local time `start`, by the offset at which `time` is `local`. This keeps the two hours apart that have the
+    /// same local time.
+    pub(super) fn with_same_offset(
+        &mut self,
+        time: NodeId,
+        local: NodeId,
+        start: NodeId,
+    ) -> NodeId {
+        let back = self.seconds_between(start, local);
+        let start = self.shifted(time, Interval::of_micros(SECOND), Some(back));
+        self.graph.with_clock(start, Clock::Instant)
     }
 
     /// The `third` argument is an offset, an origin, or with `true` perhaps a zone.

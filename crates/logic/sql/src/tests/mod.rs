@@ -13,3 +13,4 @@ mod show_tables;
 mod sizes;
 pub(crate) mod table;
 mod windows;
+mod zones;
