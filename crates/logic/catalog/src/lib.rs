@@ -1,1 +1,32 @@
-//! Answers statements about PostgreSQL's catalog.
+//! Answers statements about PostgreSQL's catalog: `pg_catalog` and `information_schema`. No I/O, no clock.
+//!
+//! Drivers change their statements with every release, so these are interpreted, and never matched by their text. The
+//! interpreter sees only [`Facts`], and no row of a user's table.
+//!
+//! | module | what |
+//! |---|---|
+//! | `schema` | the relations, types and functions that exist |
+//! | `objects`, `content` | OIDs and rows, from the facts |
+//! | `bind` | resolves names and types and orders joins, without any facts; its result is a `tree` |
+//! | `run` | evaluates the tree within a budget |
+//!
+//! Most hard expressions of drivers concern indexes, constraints and policies, whose relations are empty. So an unknown
+//! function, operator or type fails only when a row reaches it.
+
+mod bind;
+mod cell;
+mod concerns;
+mod content;
+mod error;
+mod facts;
+mod kind;
+mod objects;
+mod parse;
+mod run;
+mod schema;
+mod statement;
+mod tree;
+
+pub use concerns::concerns;
+pub use facts::{Backend, Effect, Facts, Outcome};
+pub use statement::{describe, run};

@@ -1,0 +1,170 @@
+//! `WITH`, `VALUES` and set operations.
+
+use super::select::Tail;
+use super::state::{Binder, Named, common, rename};
+use crate::error::{Result, fail, unsupported};
+use crate::kind::Kind;
+use crate::tree::{Body, Node, QueryId, Tree, uses};
+use isotherm_pgtypes::{Scalar, Type};
+use sqlparser::ast::{self, Cte, SetExpr, SetOperator, SetQuantifier};
+
+pub(crate) fn bind(query: &ast::Query, parameters: Vec<Option<Type>>) -> Result<Tree> {
+    let mut binder = Binder::default();
+    binder.parameters = parameters;
+    let root = binder.query(query)?;
+    let parameters =
+        binder.parameters.iter().map(|one| one.unwrap_or(Scalar::Text.into())).collect();
+    Ok(Tree { queries: binder.queries, root, parameters })
+}
+
+fn keeps_all(quantifier: SetQuantifier) -> Result<bool> {
+    match quantifier {
+        SetQuantifier::All => Ok(true),
+        SetQuantifier::Distinct | SetQuantifier::None => Ok(false),
+        _ => Err(unsupported(quantifier)),
+    }
+}
+
+impl Binder {
+    pub fn query(&mut self, query: &ast::Query) -> Result<QueryId> {
+        let ast::Query {
+            with,
+            body,
+            order_by,
+            limit_clause,
+            fetch,
+            locks,
+            for_clause,
+            settings,
+            format_clause,
+            pipe_operators,
+        } = query;
+        if !locks.is_empty()
+            || for_clause.is_some()
+            || settings.is_some()
+            || format_clause.is_some()
+            || !pipe_operators.is_empty()
+        {
+            return Err(unsupported("FOR, SETTINGS or FORMAT"));
+        }
+        let known = self.named.len();
+        if let Some(with) = with {
+            for cte in &with.cte_tables {
+                let query = self.named_query(cte, with.recursive)?;
+                rename(&mut self.queries[query].columns, &cte.alias)?;
+                self.named.push(Named { name: cte.alias.name.value.clone(), query, round: None });
+            }
+        }
+        let tail = Tail::new(order_by.as_ref(), limit_clause.as_ref(), fetch.as_ref())?;
+        let id = match &**body {
+            SetExpr::Select(select) => self.select(select, &tail)?,
+            _ if tail.is_empty() => self.body(body)?,
+            _ => {
+                let inner = self.body(body)?;
+                self.select_all(inner, &tail)?
+            }
+        };
+        self.named.truncate(known);
+        Ok(id)
+    }
+
+    fn named_query(&mut self, cte: &Cte, is_recursive: bool) -> Result<QueryId> {
+        let ast::Query {
+            with: None, order_by: None, limit_clause: None, fetch: None, body, ..
+        } = &*cte.query
+        else {
+            return self.query(&cte.query);
+        };
+        let (true, SetExpr::SetOperation { left, op: SetOperator::Union, set_quantifier, right }) =
+            (is_recursive, &**body)
+        else {
+            return self.query(&cte.query);
+        };
+        let (first, slot, keeps_all) =
+            (self.body(left)?, self.slot()?, keeps_all(*set_quantifier)?);
+        rename(&mut self.queries[first].columns, &cte.alias)?;
+        self.named.push(Named {
+            name: cte.alias.name.value.clone(),
+            query: first,
+            round: Some(slot),
+        });
+        let next = self.body(right)?;
+        self.named.pop();
+        let id = self.set(SetOperator::Union, keeps_all, first, next)?;
+        if self.queries[id].uses & (1 << slot) != 0 {
+            let mut pairs = self.queries[id].columns.iter().zip(&self.queries[first].columns);
+            if let Some(((name, kind), _)) = pairs.find(|(all, first)| all.1 != first.1.settled()) {
+                fail!(
+                    DATATYPE_MISMATCH,
+                    "cast the column \"{name}\" to {kind} in the first part of the recursive query"
+                );
+            }
+            self.queries[id].uses &= !(1 << slot);
+            self.queries[id].body = Body::Recursive { slot, keeps_all, first, next };
+        }
+        Ok(id)
+    }
+
+    fn body(&mut self, body: &SetExpr) -> Result<QueryId> {
+        match body {
+            SetExpr::Select(select) => self.select(select, &Tail::default()),
+            SetExpr::Query(query) => self.query(query),
+            SetExpr::SetOperation { left, op, set_quantifier, right } => {
+                let (left, right) = (self.body(left)?, self.body(right)?);
+                self.set(*op, keeps_all(*set_quantifier)?, left, right)
+            }
+            SetExpr::Values(values) => {
+                let admitted = std::mem::take(&mut self.scope.admits);
+                let rows = values
+                    .rows
+                    .iter()
+                    .map(|row| self.exprs(&row.content))
+                    .collect::<Result<_>>()?;
+                self.scope.admits = admitted;
+                self.values(rows)
+            }
+            SetExpr::Table(_) => Err(unsupported("TABLE: write SELECT * FROM")),
+            _ => fail!(READ_ONLY_SQL_TRANSACTION, "the catalog can only be read"),
+        }
+    }
+
+    fn set(
+        &mut self,
+        op: SetOperator,
+        keeps_all: bool,
+        left: QueryId,
+        right: QueryId,
+    ) -> Result<QueryId> {
+        let (a, b) = (&self.queries[left], &self.queries[right]);
+        if a.columns.len() != b.columns.len() {
+            fail!(SYNTAX_ERROR, "each {op} query must have the same number of columns");
+        }
+        let (mut columns, uses) = (a.columns.clone(), a.uses | b.uses);
+        for (at, (name, kind)) in columns.iter_mut().enumerate() {
+            self.spend_column(name)?;
+            *kind = common(*kind, self.queries[right].columns[at].1)?.settled();
+            for side in [left, right] {
+                // Only to type a parameter. The machine converts the rows.
+                if let Body::Select(select) = &self.queries[side].body {
+                    self.cast(select.outputs[at].clone(), *kind)?;
+                }
+            }
+        }
+        self.add(Body::Set { op, keeps_all, left, right }, columns, uses)
+    }
+
+    pub fn values(&mut self, mut rows: Vec<Vec<Node>>) -> Result<QueryId> {
+        let width = rows.first().map_or(0, Vec::len);
+        if rows.iter().any(|row| row.len() != width) {
+            fail!(SYNTAX_ERROR, "VALUES lists must all be the same length");
+        }
+        let (mut columns, mut used) = (Vec::<(String, Kind)>::new(), 0);
+        for at in 0..width {
+            let (nodes, kind) = self.unify(rows.iter().map(|row| row[at].clone()).collect())?;
+            used |= uses(&nodes);
+            rows.iter_mut().zip(nodes).for_each(|(row, node)| row[at] = node);
+            columns.push((format!("column{}", at + 1), kind));
+        }
+        self.add(Body::Values(rows), columns, used)
+    }
+}

@@ -1,0 +1,192 @@
+//! The names in scope, the types of parameters, and the limits of the binder.
+
+use crate::cell::Read;
+use crate::error::{Result, fail, too_complex, unsupported};
+use crate::kind::{BOOL, Kind};
+use crate::schema::functions::Class;
+use crate::tree::{Body, EFFECT, Node, Op, Query, QueryId, Select, Slot, Slots};
+use isotherm_pgtypes::{Format, Type, Zone, decode};
+use sqlparser::ast::{ObjectName, TableAlias};
+use std::rc::Rc;
+
+/// In nodes that are visited.
+const WORK_MAX: usize = 1 << 20;
+/// As in PostgreSQL.
+pub(super) const COLUMNS_MAX: usize = 1664;
+
+#[derive(Clone)]
+pub(super) struct Field {
+    pub table: Rc<str>,
+    pub name: Rc<str>,
+    pub node: Node,
+    /// `USING` has replaced it, so it is found only with the name of its table.
+    pub is_merged: bool,
+}
+
+/// A `SELECT` that is being bound.
+#[derive(Default)]
+pub(super) struct Scope {
+    pub fields: Vec<Field>,
+    /// So many fields are out of sight, for `ON` and for a subquery that is not lateral.
+    pub hidden: usize,
+    /// The classes of calls over several rows that the current clause can have.
+    pub admits: &'static [Class],
+    pub select: Select,
+}
+
+/// A query of `WITH`.
+pub(super) struct Named {
+    pub name: String,
+    pub query: QueryId,
+    /// Within its own recursive part.
+    pub round: Option<Slot>,
+}
+
+#[derive(Default)]
+pub(super) struct Binder {
+    pub queries: Vec<Query>,
+    pub parameters: Vec<Option<Type>>,
+    pub scope: Scope,
+    pub outer: Vec<Scope>,
+    pub named: Vec<Named>,
+    /// The columns that a subquery has read from a query around it.
+    pub correlated: Vec<(QueryId, Node)>,
+    pub depth: usize,
+    slots: usize,
+    work: usize,
+}
+
+impl Binder {
+    pub fn spend(&mut self, work: usize) -> Result<()> {
+        self.work = self.work.saturating_add(work);
+        if self.work > WORK_MAX { Err(too_complex()) } else { Ok(()) }
+    }
+
+    /// For a column that is copied, which bounds the memory of `*`.
+    pub fn spend_column(&mut self, name: &str) -> Result<()> {
+        self.spend(32 + name.len() / 4)
+    }
+
+    pub fn slot(&mut self) -> Result<Slot> {
+        self.slots += 1;
+        if self.slots < Slots::BITS as usize { Ok(self.slots) } else { Err(too_complex()) }
+    }
+
+    pub fn add(
+        &mut self,
+        body: Body,
+        columns: Vec<(String, Kind)>,
+        uses: Slots,
+    ) -> Result<QueryId> {
+        if columns.len() > COLUMNS_MAX {
+            return Err(too_complex());
+        }
+        self.queries.push(Query { body, columns, uses: uses & !EFFECT });
+        Ok(self.queries.len() - 1)
+    }
+
+    pub fn column(&mut self, table: Option<&str>, name: &str) -> Result<Node> {
+        self.spend(
+            self.outer.iter().chain([&self.scope]).map(|scope| scope.fields.len() / 64).sum(),
+        )?;
+        for (level, scope) in [&self.scope].into_iter().chain(self.outer.iter().rev()).enumerate() {
+            let fields = scope.fields[scope.hidden..].iter();
+            let mut fields = fields
+                .filter(|field| table.map_or(!field.is_merged, |table| *field.table == *table));
+            let mut found = fields.clone().filter(|field| *field.name == *name);
+            match (found.next(), found.next(), table.zip(fields.next())) {
+                (Some(field), None, _) => {
+                    self.correlated
+                        .extend((level > 0).then(|| (self.queries.len(), field.node.clone())));
+                    return Ok(field.node.clone());
+                }
+                (Some(_), ..) => {
+                    fail!(AMBIGUOUS_COLUMN, "column reference \"{name}\" is ambiguous")
+                }
+                // Nobody knows the columns of an unknown function.
+                (.., Some((_, field)))
+                    if field.node.kind == Kind::Opaque && field.name == field.table =>
+                {
+                    return Ok(field.node.clone());
+                }
+                (.., Some((table, _))) => {
+                    fail!(UNDEFINED_COLUMN, "column {table}.{name} does not exist")
+                }
+                _ => {}
+            }
+        }
+        match table {
+            Some(table) => {
+                fail!(UNDEFINED_TABLE, "missing FROM-clause entry for table \"{table}\"")
+            }
+            None => fail!(UNDEFINED_COLUMN, "column \"{name}\" does not exist"),
+        }
+    }
+
+    /// A cast. It gives a parameter its type, if that has none yet.
+    pub fn cast(&mut self, mut node: Node, to: Kind) -> Result<Node> {
+        match (&node.op, node.kind) {
+            (Op::Parameter(at), Kind::Untyped) => {
+                node.kind = (*self.parameters[*at].get_or_insert(to.announced())).into()
+            }
+            (Op::Constant(value), _) if value.is_null() => node.kind = to,
+            // Times and the names of objects depend on the facts.
+            (Op::Constant(value), Kind::Untyped)
+                if to == BOOL || to.is_number() && !matches!(to, Kind::Reg(_)) =>
+            {
+                let value = decode(
+                    to.announced(),
+                    Format::Text,
+                    value.text().as_bytes(),
+                    &Zone::default(),
+                )?;
+                return Ok(Node::leaf(Op::Constant(value), to));
+            }
+            _ => {}
+        }
+        Ok(if node.kind == to { node } else { Node::new(Op::Cast, vec![node], to) })
+    }
+
+    /// A cast that needs no mention.
+    pub fn coerce(&mut self, node: Node, to: Kind) -> Result<Node> {
+        if node.kind.common(to).is_none() {
+            fail!(DATATYPE_MISMATCH, "an argument must be of type {to}, not {}", node.kind);
+        }
+        self.cast(node, to)
+    }
+
+    /// Converts nodes to their common type.
+    pub fn unify(&mut self, nodes: Vec<Node>) -> Result<(Vec<Node>, Kind)> {
+        let kind =
+            nodes.iter().try_fold(Kind::Untyped, |kind, node| common(kind, node.kind))?.settled();
+        Ok((nodes.into_iter().map(|node| self.cast(node, kind)).collect::<Result<_>>()?, kind))
+    }
+}
+
+pub(super) fn common(a: Kind, b: Kind) -> Result<Kind> {
+    match a.common(b) {
+        Some(kind) => Ok(kind),
+        None => fail!(DATATYPE_MISMATCH, "types {a} and {b} cannot be matched"),
+    }
+}
+
+/// Its schema and its last part. A database before them is not checked, because there is only one.
+pub(super) fn qualified(name: &ObjectName) -> Result<(Option<&str>, &str)> {
+    let parts: Option<Vec<_>> =
+        name.0.iter().map(|part| Some(&part.as_ident()?.value[..])).collect();
+    match parts.as_deref() {
+        Some(&[name]) => Ok((None, name)),
+        Some(&[schema, name] | &[_, schema, name]) => Ok((Some(schema), name)),
+        _ => Err(unsupported(format_args!("the name {name}"))),
+    }
+}
+
+pub(super) fn rename<T>(columns: &mut [(String, T)], alias: &TableAlias) -> Result<()> {
+    if alias.columns.len() > columns.len() {
+        fail!(SYNTAX_ERROR, "{} has only {} columns", alias.name, columns.len());
+    }
+    for (column, new) in columns.iter_mut().zip(&alias.columns) {
+        column.0.clone_from(&new.name.value);
+    }
+    Ok(())
+}

@@ -1,0 +1,292 @@
+//! The rows of the relations that have any.
+
+use crate::cell::Cell;
+use crate::error::Result;
+use crate::kind::Kind;
+use crate::objects::{Objects, ROLE};
+use crate::schema::names::KEYWORDS;
+use crate::schema::relations::{PUBLIC, SCHEMAS, schema_oid};
+use crate::schema::types::{self, PROCS};
+use isotherm_pgtypes::{Datum, Scalar, Type};
+
+const DATABASE: u32 = 16384;
+
+/// Makes the cells for a column of a table, from its position, name and type.
+pub(crate) type ColumnRow = fn(usize, &str, Type) -> Vec<Datum>;
+
+/// A row holds only the cells that vary. A column that is not named here is null.
+pub(crate) struct Content {
+    pub relation: &'static str,
+    /// The columns that `rows` returns.
+    pub given: &'static str,
+    pub rows: fn(&Objects<'_>) -> Result<Vec<Vec<Datum>>>,
+    /// Those with one value, as in `a,b=0 c=f`.
+    pub fixed: &'static str,
+    /// For a relation about columns. Each of its `rows` begins with the OID of a table, and is joined with one of these for
+    /// each column. So a condition on the table is decided before anyone has to sample it.
+    pub per_column: Option<(&'static str, ColumnRow)>,
+}
+
+macro_rules! row {
+    ($($cell:expr),*) => { vec![$($cell.cell()),*] };
+}
+
+pub(crate) const EMPTY: Content =
+    Content { relation: "", given: "", rows: |_| Ok(Vec::new()), fixed: "", per_column: None };
+/// One row, of fixed values.
+const SINGLE: Content = Content { rows: |_| Ok(vec![Vec::new()]), ..EMPTY };
+
+/// For the function `pg_get_keywords`.
+pub(crate) const KEYWORD_LIST: Content = Content {
+    relation: "pg_get_keywords",
+    given: "word catcode",
+    rows: |_| Ok(KEYWORDS.iter().map(|(word, category)| row![word, category]).collect()),
+    ..EMPTY
+};
+
+pub(crate) const CONTENTS: &[Content] = &[
+    Content { relation: "pg_am", fixed: "oid=2 amname=heap amhandler=0 amtype=t", ..SINGLE },
+    Content {
+        relation: "pg_attribute",
+        given: "attrelid",
+        rows: |all| Ok(all.tables()?.iter().map(|table| row![table.oid]).collect()),
+        fixed: "attstattarget,attcacheoff=-1 attndims,attinhcount=0 attislocal=t \
+            attcompression,attidentity,attgenerated= atthasdef,atthasmissing,attisdropped=f",
+        per_column: Some((
+            "attnum attname attnotnull atttypid attlen atttypmod \
+            attbyval attalign attstorage attcollation",
+            |position, name, of| {
+                row![
+                    position,
+                    name,
+                    name == "_key",
+                    of.oid(),
+                    of.size(),
+                    of.modifier(),
+                    types::is_by_value(of),
+                    types::alignment(of),
+                    types::storage(of),
+                    types::collation(of)
+                ]
+            },
+        )),
+    },
+    Content {
+        relation: "pg_class",
+        given: "oid relname relnamespace relkind relam",
+        rows: |all| {
+            let rows = all.tables()?.into_iter().map(|table| {
+                let (kind, method) = if table.is_view() { ("v", 0_u32) } else { ("r", 2) };
+                row![table.oid, table.name, schema_oid(table.schema), kind, method]
+            });
+            Ok(rows.collect())
+        },
+        // With any pages, DuckDB would read a table by `ctid`.
+        fixed: "relpages,reltype,reloftype,relfilenode,reltablespace,relallvisible=0 \
+            reltoastrelid,relchecks,relrewrite,relfrozenxid,relminmxid=0 relowner=10 \
+            reltuples=-1 relpersistence=p relreplident=d relispopulated=t \
+            relhasindex,relisshared,relhasrules,relhastriggers,relhassubclass=f \
+            relrowsecurity,relforcerowsecurity,relispartition=f",
+        ..EMPTY
+    },
+    Content {
+        relation: "pg_collation",
+        given: "oid collname collprovider collcollate collctype",
+        rows: |_| {
+            Ok(vec![
+                row![100, "default", "d", None::<&str>, None::<&str>],
+                row![950, "C", "c", "C", "C"],
+            ])
+        },
+        fixed: "collnamespace=11 collowner=10 collisdeterministic=t collencoding=-1",
+        ..EMPTY
+    },
+    Content {
+        relation: "pg_database",
+        given: "oid datname",
+        rows: |all| Ok(vec![row![DATABASE, &all.facts.database]]),
+        fixed: "datdba=10 encoding=6 datlocprovider=c datistemplate=f datallowconn=t \
+            datconnlimit=-1 datfrozenxid,datminmxid=0 dattablespace=1663 datcollate,datctype=C",
+        ..EMPTY
+    },
+    Content {
+        relation: "pg_namespace",
+        given: "oid nspname",
+        rows: |_| Ok(SCHEMAS.map(|(oid, name)| row![oid, name]).into()),
+        fixed: "nspowner=10",
+        ..EMPTY
+    },
+    Content {
+        relation: "pg_proc",
+        given: "oid proname",
+        rows: |_| Ok(PROCS.iter().map(|(oid, name)| row![oid, name]).collect()),
+        fixed: "pronamespace=11 proowner=10 prokind=f proretset,prosecdef=f",
+        ..EMPTY
+    },
+    Content {
+        relation: "pg_roles",
+        given: "oid rolname",
+        rows: |all| Ok(vec![row![ROLE, &all.facts.user]]),
+        fixed: "rolsuper,rolcreaterole,rolcreatedb,rolreplication,rolbypassrls=f \
+            rolinherit,rolcanlogin=t rolconnlimit=-1 rolpassword=********",
+        ..EMPTY
+    },
+    Content {
+        relation: "pg_settings",
+        given: "name setting",
+        rows: |all| Ok(all.facts.settings.iter().map(|(name, value)| row![name, value]).collect()),
+        fixed: "pending_restart=f",
+        ..EMPTY
+    },
+    Content {
+        relation: "pg_stat_activity",
+        given: "pid usename datname datid backend_type",
+        rows: |all| {
+            let rows = all.facts.backends.iter().map(|one| {
+                let oid = (one.database == all.facts.database).then_some(DATABASE);
+                row![one.pid, &one.user, &one.database, oid, "client backend"]
+            });
+            Ok(rows.collect())
+        },
+        fixed: "usesysid=10",
+        ..EMPTY
+    },
+    Content {
+        relation: "pg_stat_user_tables",
+        given: "relid relname",
+        rows: |all| {
+            let tables = all.tables()?.into_iter().filter(|table| table.schema == PUBLIC);
+            Ok(tables.map(|table| row![table.oid, table.name]).collect())
+        },
+        fixed: "schemaname=public",
+        ..EMPTY
+    },
+    Content {
+        relation: "pg_tables",
+        given: "schemaname tablename tableowner",
+        rows: |all| owned(all, false),
+        fixed: "hasindexes,hasrules,hastriggers,rowsecurity=f",
+        ..EMPTY
+    },
+    Content {
+        relation: "pg_tablespace",
+        fixed: "oid=1663 spcname=pg_default spcowner=10",
+        ..SINGLE
+    },
+    Content {
+        relation: "pg_type",
+        given: "oid typname typlen typbyval typcategory typispreferred typelem typarray \
+            typalign typstorage typcollation typinput typoutput typreceive typsend",
+        rows: |_| Ok(types::all().map(type_row).collect()),
+        fixed: "typnamespace=11 typowner=10 typtype=b typisdefined=t typdelim=, typnotnull=f \
+            typtypmod=-1 typrelid,typsubscript,typmodin,typmodout,typanalyze,typbasetype,typndims=0",
+        ..EMPTY
+    },
+    Content {
+        relation: "pg_user",
+        given: "usesysid usename",
+        rows: |all| Ok(vec![row![ROLE, &all.facts.user]]),
+        fixed: "usecreatedb,usesuper,userepl,usebypassrls=f passwd=********",
+        ..EMPTY
+    },
+    Content {
+        relation: "pg_views",
+        given: "schemaname viewname viewowner",
+        rows: |all| owned(all, true),
+        ..EMPTY
+    },
+    Content {
+        relation: "columns",
+        given: "- table_catalog udt_catalog table_schema table_name",
+        rows: |all| {
+            let (tables, database) = (all.tables()?.into_iter(), &all.facts.database);
+            Ok(tables.map(|one| row![one.oid, database, database, one.schema, one.name]).collect())
+        },
+        fixed: "udt_schema=pg_catalog is_generated=NEVER \
+            is_self_referencing,is_identity,identity_cycle,is_updatable=NO",
+        per_column: Some((
+            "ordinal_position dtd_identifier column_name is_nullable data_type udt_name \
+            character_octet_length numeric_precision numeric_precision_radix numeric_scale \
+            datetime_precision",
+            standard_column,
+        )),
+    },
+    Content {
+        relation: "schemata",
+        given: "catalog_name schema_name schema_owner",
+        rows: |all| {
+            Ok(SCHEMAS.map(|(_, name)| row![&all.facts.database, name, &all.facts.user]).into())
+        },
+        ..EMPTY
+    },
+    Content {
+        relation: "tables",
+        given: "table_catalog table_schema table_name table_type",
+        rows: |all| {
+            let rows = all.tables()?.into_iter().map(|table| {
+                let kind = if table.is_view() { "VIEW" } else { "BASE TABLE" };
+                row![&all.facts.database, table.schema, table.name, kind]
+            });
+            Ok(rows.collect())
+        },
+        fixed: "is_insertable_into,is_typed=NO",
+        ..EMPTY
+    },
+];
+
+fn owned(all: &Objects<'_>, are_views: bool) -> Result<Vec<Vec<Datum>>> {
+    let tables = all.tables()?.into_iter().filter(|table| table.is_view() == are_views);
+    Ok(tables.map(|table| row![table.schema, table.name, &all.facts.user]).collect())
+}
+
+fn type_row(of: Type) -> Vec<Datum> {
+    let array = if of.is_array { 0 } else { of.scalar.array().oid() };
+    let mut row = row![
+        of.oid(),
+        types::name(of),
+        of.size(),
+        types::is_by_value(of),
+        types::category(of),
+        types::is_preferred(of),
+        types::element(of),
+        array,
+        types::alignment(of),
+        types::storage(of),
+        types::collation(of)
+    ];
+    row.extend((types::input(of)..).take(4).map(Cell::cell));
+    row
+}
+
+fn standard_column(position: usize, name: &str, of: Type) -> Vec<Datum> {
+    use Scalar as S;
+    let scalar = (!of.is_array).then_some(of.scalar);
+    let (precision, radix, scale) = match scalar {
+        Some(S::Int2 | S::Int4 | S::Int8) => (Some(of.size().unsigned_abs() * 8), Some(2), Some(0)),
+        Some(S::Float4) => (Some(24), Some(2), None),
+        Some(S::Float8) => (Some(53), Some(2), None),
+        Some(S::Numeric) => (of.precision, Some(10_i32), of.precision.and(of.scale)),
+        _ => (None, None, None),
+    };
+    let places = match scalar {
+        Some(S::Date) => Some(0_i32),
+        Some(S::Timestamp | S::TimestampTz | S::Interval) => Some(6),
+        _ => None,
+    };
+    let octets = matches!(scalar, Some(S::Text | S::Varchar | S::Bpchar)).then_some(1_i32 << 30);
+    let kind = scalar.map_or("ARRAY".to_owned(), |scalar| Kind::One(scalar).to_string());
+    let is_nullable = if name == "_key" { "NO" } else { "YES" };
+    row![
+        position,
+        position.to_string(),
+        name,
+        is_nullable,
+        kind,
+        types::name(of),
+        octets,
+        precision,
+        radix,
+        scale,
+        places
+    ]
+}

@@ -1,0 +1,179 @@
+//! The names and OIDs of objects, and which facts about them were missed.
+
+use crate::error::{Result, fail};
+use crate::facts::{Facts, Outcome};
+use crate::kind::{Kind, Reg};
+use crate::schema::names::{quote, split};
+use crate::schema::relations::{CATALOG, PUBLIC, RELATIONS, Relation, SCHEMAS, schema_oid};
+use crate::schema::types::{self, PROCS};
+use isotherm_pgtypes::Type;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) const ROLE: u32 = 10;
+/// The OIDs of tables lie above PostgreSQL's own, and fit the signed integers in which some drivers keep them.
+const OIDS: std::ops::Range<u32> = 1 << 15..1 << 31;
+
+#[derive(Clone, Copy)]
+pub(crate) struct Table<'f> {
+    pub oid: u32,
+    pub schema: &'static str,
+    pub name: &'f str,
+    system: Option<&'static Relation>,
+}
+
+impl Table<'_> {
+    pub fn is_view(&self) -> bool {
+        self.system.is_some_and(|relation| relation.is_view)
+    }
+
+    /// Whether its name needs no schema.
+    pub fn is_visible(&self) -> bool {
+        self.schema == CATALOG || self.schema == PUBLIC && Relation::find(None, self.name).is_none()
+    }
+}
+
+pub(crate) struct Objects<'f> {
+    pub facts: &'f Facts,
+    tables: BTreeMap<u32, Table<'f>>,
+    /// Of the users' tables.
+    oids: BTreeMap<&'f str, u32>,
+    lacks_tables: Cell<bool>,
+    lacks_columns: RefCell<BTreeSet<&'f str>>,
+}
+
+/// FNV-1a. A client can bring an OID to a node of another release, so this must not change.
+fn hash(name: &str) -> u32 {
+    name.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+}
+
+impl<'f> Objects<'f> {
+    pub fn new(facts: &'f Facts) -> Self {
+        let mut tables = BTreeMap::new();
+        for relation @ &Relation { oid, schema, name, .. } in RELATIONS.iter() {
+            tables.insert(oid, Table { oid, schema, name, system: Some(relation) });
+        }
+        let mut oids: BTreeMap<_, _> =
+            facts.tables.iter().flatten().map(|name| (&name[..], hash(name))).collect();
+        // Of two names with one hash, the greater takes the next free number.
+        for (name, oid) in &mut oids {
+            *oid = OIDS.start + *oid % (OIDS.end - OIDS.start);
+            while tables.contains_key(oid) {
+                *oid = if *oid + 1 < OIDS.end { *oid + 1 } else { OIDS.start };
+            }
+            tables.insert(*oid, Table { oid: *oid, schema: PUBLIC, name, system: None });
+        }
+        Self {
+            facts,
+            tables,
+            oids,
+            lacks_tables: Cell::default(),
+            lacks_columns: RefCell::default(),
+        }
+    }
+
+    /// If this is something, the result or the error of the statement means nothing.
+    pub fn needs(&self) -> Option<Outcome> {
+        if self.lacks_tables.get() {
+            return Some(Outcome::NeedsTables);
+        }
+        let names: Vec<_> = self.lacks_columns.take().into_iter().map(str::to_owned).collect();
+        (!names.is_empty()).then_some(Outcome::NeedsColumns(names))
+    }
+
+    fn require_tables(&self) -> Result<()> {
+        if self.facts.tables.is_none() {
+            self.lacks_tables.set(true);
+            fail!(INTERNAL_ERROR, "the tables are not listed yet");
+        }
+        Ok(())
+    }
+
+    /// Those of users come first, by name.
+    pub fn tables(&self) -> Result<Vec<Table<'f>>> {
+        self.require_tables()?;
+        let oids = self.oids.values().chain(RELATIONS.iter().map(|relation| &relation.oid));
+        Ok(oids.map(|oid| self.tables[oid]).collect())
+    }
+
+    pub fn table(&self, oid: u32) -> Result<Option<Table<'f>>> {
+        if OIDS.contains(&oid) {
+            self.require_tables()?;
+        }
+        Ok(self.tables.get(&oid).copied())
+    }
+
+    /// Empty if they are not known yet. The statement goes on, so that one round finds all the tables that it needs.
+    pub fn columns(&self, oid: u32) -> Vec<(&'f str, Type)> {
+        let Some(table) = self.tables.get(&oid) else { return Vec::new() };
+        if let Some(relation) = table.system {
+            return relation.columns.iter().map(|(name, kind)| (*name, kind.announced())).collect();
+        }
+        let columns = self.facts.columns.get(table.name);
+        if columns.is_none() {
+            self.lacks_columns.borrow_mut().insert(table.name);
+        }
+        columns.into_iter().flatten().map(|column| (&column.name[..], column.kind)).collect()
+    }
+
+    /// The OID for a name as SQL writes it.
+    pub fn find(&self, reg: Reg, text: &str) -> Result<Option<u32>> {
+        if reg == Reg::Type {
+            let text = text.trim().to_ascii_lowercase();
+            let modified = text.split_once('(').zip(text.split_once(')'));
+            let text = modified.map_or(text.clone(), |(open, close)| [open.0, close.1].concat());
+            return Ok(match Kind::spelled(&text) {
+                Some(kind @ (Kind::One(_) | Kind::Array(_))) => Some(kind.announced().oid()),
+                _ => types::all().find(|one| types::name(*one) == text).map(Type::oid),
+            });
+        }
+        let parts = split(text, '.')?;
+        let (schema, name) = match &parts[..] {
+            [name] => (None, &name[..]),
+            [schema, name] => (Some(&schema[..]), &name[..]),
+            [database, schema, name] if *database == self.facts.database => {
+                (Some(&schema[..]), &name[..])
+            }
+            _ => return Ok(None),
+        };
+        Ok(match (reg, schema, Relation::find(schema, name)) {
+            (Reg::Class, _, Some(relation)) => Some(relation.oid),
+            (Reg::Class, None | Some(PUBLIC), _) => {
+                self.require_tables()?;
+                self.oids.get(name).copied()
+            }
+            (Reg::Proc, None | Some(CATALOG), _) => {
+                PROCS.iter().find(|one| one.1 == name).map(|one| one.0)
+            }
+            (Reg::Namespace, None, _) => schema_oid(name),
+            (Reg::Role, None, _) => (name == self.facts.user).then_some(ROLE),
+            _ => None,
+        })
+    }
+
+    /// Like `find`, but the object must exist.
+    pub fn resolve(&self, reg: Reg, text: &str) -> Result<u32> {
+        match (self.find(reg, text)?, reg) {
+            (Some(oid), _) => Ok(oid),
+            (_, Reg::Class) => fail!(UNDEFINED_TABLE, "relation \"{text}\" does not exist"),
+            (_, Reg::Namespace) => fail!(INVALID_SCHEMA_NAME, "schema \"{text}\" does not exist"),
+            (_, Reg::Proc) => fail!(UNDEFINED_FUNCTION, "function \"{text}\" does not exist"),
+            (_, Reg::Role) => fail!(UNDEFINED_OBJECT, "role \"{text}\" does not exist"),
+            (_, Reg::Type) => fail!(UNDEFINED_OBJECT, "type \"{text}\" does not exist"),
+        }
+    }
+
+    /// The reverse of `find`.
+    pub fn name(&self, reg: Reg, oid: u32) -> Result<Option<String>> {
+        Ok(match reg {
+            Reg::Class => self.table(oid)?.map(|table| match table.is_visible() {
+                true => quote(table.name),
+                false => format!("{}.{}", table.schema, quote(table.name)),
+            }),
+            Reg::Namespace => SCHEMAS.iter().find(|one| one.0 == oid).map(|one| one.1.to_owned()),
+            Reg::Proc => PROCS.iter().find(|one| one.0 == oid).map(|one| one.1.clone()),
+            Reg::Role => (oid == ROLE).then(|| quote(&self.facts.user)),
+            Reg::Type => Type::of_oid(oid).map(|one| one.to_string()),
+        })
+    }
+}

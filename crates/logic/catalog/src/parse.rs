@@ -1,0 +1,153 @@
+//! From text to a syntax tree, within limits. The planner's `depth` module says why those of the library are not enough.
+
+use crate::error::{Result, error, too_complex, unsupported};
+use isotherm_pgtypes::{PgError, SqlState};
+use isotherm_types::limits::SQL_BYTES_MAX;
+use sqlparser::ast::{Expr, Query};
+use sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
+use std::any::TypeId;
+use std::cell::Cell;
+
+const DEPTH_MAX: usize = 64;
+/// SQLAlchemy takes four for each table that it reflects, and JDBC six for each column of a result.
+const TOKENS_MAX: usize = 8192;
+/// The parser backtracks, which can take exponential time. It may begin so many expressions.
+const ATTEMPTS_MAX: usize = 4 * TOKENS_MAX;
+/// Without optimization: for the levels of the parser, and to walk, print or drop a tree with one level per token.
+const STACK_BYTES: usize = DEPTH_MAX * (256 << 10) + TOKENS_MAX * (12 << 10);
+
+type Parsed<T> = std::result::Result<T, ParserError>;
+
+/// Only the pages that `work` touches take memory.
+pub(crate) fn on_own_stack<T>(work: impl FnOnce() -> T) -> T {
+    stacker::grow(STACK_BYTES, work)
+}
+
+/// PostgreSQL's dialect, which counts the attempts of the parser.
+#[derive(Debug, Default)]
+struct Bounded {
+    attempts: Cell<usize>,
+    /// The next call of `parse_prefix` comes from that function itself.
+    is_delegating: Cell<bool>,
+}
+
+macro_rules! as_postgres {
+    ($($name:ident($($argument:ident: $kind:ty),*) -> $result:ty;)+) => {
+        $(fn $name(&self, $($argument: $kind),*) -> $result {
+            PostgreSqlDialect {}.$name($($argument),*)
+        })+
+    };
+}
+
+impl Dialect for Bounded {
+    as_postgres! {
+        dialect() -> TypeId;
+        is_identifier_start(c: char) -> bool;
+        is_identifier_part(c: char) -> bool;
+        is_reserved_for_identifier(keyword: Keyword) -> bool;
+        is_table_alias(keyword: &Keyword, parser: &mut Parser<'_>) -> bool;
+        prec_value(precedence: Precedence) -> u8;
+        supports_array_typedef_with_brackets() -> bool;
+        supports_bitwise_shift_operators() -> bool;
+        supports_comma_separated_trim() -> bool;
+        supports_cte_materialization() -> bool;
+        supports_empty_projections() -> bool;
+        supports_filter_during_aggregation() -> bool;
+        supports_group_by_expr() -> bool;
+        supports_left_associative_joins_without_parens() -> bool;
+        supports_notnull_operator() -> bool;
+        supports_string_literal_column_alias(is_explicit: bool) -> bool;
+        supports_tilde_like_match_operator() -> bool;
+    }
+
+    fn get_next_precedence(&self, parser: &Parser<'_>) -> Option<Parsed<u8>> {
+        match parser.peek_token_ref().token {
+            // The library ranks these with `=`.
+            Token::Tilde
+            | Token::TildeAsterisk
+            | Token::ExclamationMarkTilde
+            | Token::ExclamationMarkTildeAsterisk => Some(Ok(self.prec_value(Precedence::PgOther))),
+            _ => PostgreSqlDialect {}.get_next_precedence(parser),
+        }
+    }
+
+    fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Parsed<Expr>> {
+        if self.is_delegating.take() {
+            return None;
+        }
+        self.attempts.update(|attempts| attempts + 1);
+        if self.attempts.get() > ATTEMPTS_MAX {
+            return Some(Err(ParserError::RecursionLimitExceeded));
+        }
+        self.is_delegating.set(true);
+        let parsed = parser.parse_prefix();
+        if let Err(ParserError::RecursionLimitExceeded) = parsed {
+            // Else the parser would take `CASE` or `NOT` for a column, and blame the syntax.
+            self.attempts.set(ATTEMPTS_MAX + 1);
+        }
+        Some(parsed)
+    }
+}
+
+/// Without spaces and comments, and with words in lower case unless they are quoted.
+pub(crate) fn tokens(sql: &str) -> Result<Vec<TokenWithSpan>> {
+    if sql.len() > SQL_BYTES_MAX {
+        return Err(too_complex());
+    }
+    let tokens = Tokenizer::new(&PostgreSqlDialect {}, sql).tokenize_with_location();
+    let mut tokens = tokens.map_err(|error| syntax_error(error.into()))?;
+    tokens.retain(|token| !matches!(token.token, Token::Whitespace(_)));
+    for token in &mut tokens {
+        if let Token::Word(word) = &mut token.token
+            && word.quote_style.is_none()
+        {
+            word.value.make_ascii_lowercase();
+        }
+    }
+    Ok(tokens)
+}
+
+pub(crate) fn parse(sql: &str) -> Result<Box<Query>> {
+    let tokens = tokens(sql)?;
+    let mut depth = 0_usize;
+    for token in &tokens {
+        match &token.token {
+            Token::LParen | Token::LBracket | Token::LBrace => depth += 1,
+            Token::RParen | Token::RBracket | Token::RBrace => depth = depth.saturating_sub(1),
+            // The parser would take it for an alias.
+            Token::Word(word) if word.value == "isnull" && word.quote_style.is_none() => {
+                return Err(unsupported("ISNULL: write IS NULL"));
+            }
+            _ => {}
+        }
+        if depth > DEPTH_MAX || tokens.len() > TOKENS_MAX {
+            return Err(too_complex());
+        }
+    }
+    let dialect = Bounded::default();
+    let mut parser =
+        Parser::new(&dialect).with_recursion_limit(DEPTH_MAX).with_tokens_with_locations(tokens);
+    if parser.peek_keyword(Keyword::EXPLAIN) {
+        return Err(unsupported("EXPLAIN"));
+    }
+    let query = parser.parse_query();
+    if dialect.attempts.get() > ATTEMPTS_MAX {
+        return Err(too_complex());
+    }
+    let query = query.map_err(syntax_error)?;
+    while parser.consume_token(&Token::SemiColon) {}
+    match parser.peek_token_ref().token {
+        Token::EOF => Ok(query),
+        _ => parser.expected("the end of the statement", parser.peek_token()).map_err(syntax_error),
+    }
+}
+
+fn syntax_error(cause: ParserError) -> PgError {
+    let (ParserError::TokenizerError(message) | ParserError::ParserError(message)) = cause else {
+        return too_complex();
+    };
+    error(SqlState::SYNTAX_ERROR, &format!("syntax error: {message}"))
+}

@@ -1,0 +1,207 @@
+//! What a `SELECT` does with the rows of its join.
+
+use super::budget::ROW_BYTES;
+use super::eval::array;
+use super::machine::{Frame, Machine, Row};
+use crate::cell::{Cell, Read, compare};
+use crate::error::{Result, fail};
+use crate::tree::{Call, Calls, Node, Order, Select};
+use isotherm_pgtypes::Datum;
+use isotherm_plan::value::Exact;
+use std::cmp::Ordering;
+use std::collections::{HashMap, HashSet};
+
+impl Machine<'_> {
+    pub fn select(&mut self, select: &Select) -> Result<Vec<Row>> {
+        let (offset, limit) =
+            (self.count(select.offset.as_ref())?, self.count(select.limit.as_ref())?);
+        if limit == Some(0) {
+            return Ok(Vec::new());
+        }
+        let mut frames = self.frames(&select.from)?;
+        if let Some(keys) = &select.groups {
+            frames = self.group(select, keys, &frames)?;
+        }
+        if !select.windows.all.is_empty() {
+            self.add_windows(&select.windows, &mut frames)?;
+        }
+        if !select.sets.all.is_empty() {
+            frames = self.expand_sets(select, &frames)?;
+        }
+        let mut chosen: Vec<_> = (0..frames.len()).collect();
+        if !select.order.keys.is_empty() {
+            chosen = self.sort(&frames, &chosen, &select.order)?.0;
+        }
+        if let Some(keys) = &select.distinct {
+            chosen = self.partition(&frames, chosen, keys)?.iter().map(|equal| equal[0]).collect();
+        }
+        // Outputs come last, so that only the rows that are returned have effects.
+        let rows =
+            chosen.iter().skip(offset.unwrap_or(0)).take(limit.unwrap_or(usize::MAX)).map(|at| {
+                self.enter(&frames[*at])?;
+                Ok(self.cells(&select.outputs)?.into())
+            });
+        rows.collect()
+    }
+
+    fn count(&mut self, count: Option<&Node>) -> Result<Option<usize>> {
+        let Some(count) = count else { return Ok(None) };
+        match self.eval(count)?.integer().map(usize::try_from).transpose() {
+            Ok(count) => Ok(count),
+            Err(_) => fail!(DATA_EXCEPTION, "LIMIT and OFFSET must not be negative"),
+        }
+    }
+
+    /// The positions of the frames with equal keys, in the order of their first ones.
+    fn partition(
+        &mut self,
+        frames: &[Frame],
+        chosen: Vec<usize>,
+        keys: &[Node],
+    ) -> Result<Vec<Vec<usize>>> {
+        let (mut parts, mut known) = (Vec::<Vec<usize>>::new(), HashMap::new());
+        for at in chosen {
+            self.enter(&frames[at])?;
+            let part = *known.entry(self.cells(keys)?).or_insert(parts.len());
+            parts.resize_with(known.len(), Vec::new);
+            parts[part].push(at);
+        }
+        Ok(parts)
+    }
+
+    /// The positions in order, and their keys.
+    fn sort(
+        &mut self,
+        frames: &[Frame],
+        chosen: &[usize],
+        order: &Order,
+    ) -> Result<(Vec<usize>, Vec<Vec<Datum>>)> {
+        let mut keyed = Vec::new();
+        for at in chosen {
+            self.enter(&frames[*at])?;
+            self.budget.spend(order.keys.len() * chosen.len().ilog2() as usize / 2)?;
+            keyed.push((*at, self.cells(&order.keys)?));
+        }
+        keyed.sort_by(|(_, a), (_, b)| {
+            let mut orderings = a.iter().zip(b).zip(&order.directions).map(
+                |((a, b), &(descends, has_nulls_first))| {
+                    let (ordering, is_reversed) = match (a.is_null(), b.is_null()) {
+                        (false, false) => (compare(a, b), descends),
+                        (a, b) => (a.cmp(&b), has_nulls_first),
+                    };
+                    if is_reversed { ordering.reverse() } else { ordering }
+                },
+            );
+            orderings.find(|ordering| ordering.is_ne()).unwrap_or(Ordering::Equal)
+        });
+        Ok(keyed.into_iter().unzip())
+    }
+
+    fn group(&mut self, select: &Select, keys: &[Node], frames: &[Frame]) -> Result<Vec<Frame>> {
+        let all = (0..frames.len()).collect();
+        let mut groups = Vec::new();
+        for members in if keys.is_empty() { vec![all] } else { self.partition(frames, all, keys)? }
+        {
+            let totals = select
+                .aggregates
+                .all
+                .iter()
+                .map(|call| self.aggregate(call, frames, &members))
+                .collect::<Result<_>>()?;
+            let mut group = members.first().map(|at| frames[*at].clone()).unwrap_or_default();
+            group.push((select.aggregates.slot, Some(self.row(totals)?)));
+            self.enter(&group)?;
+            if self.accepts(&select.having)? {
+                groups.push(group);
+            }
+        }
+        Ok(groups)
+    }
+
+    fn aggregate(&mut self, call: &Call, frames: &[Frame], members: &[usize]) -> Result<Datum> {
+        let (mark, mut rows, mut seen) = (self.budget.held, Vec::new(), HashSet::new());
+        for at in self.sort(frames, members, &call.order)?.0 {
+            self.enter(&frames[at])?;
+            if self.accepts(&call.filter)? {
+                let row = Row::from(self.cells(&call.args)?);
+                let counts = call.name == "array_agg" || !row.first().is_some_and(Datum::is_null);
+                if counts && (!call.is_distinct || seen.insert(row.clone())) {
+                    rows.push(row);
+                }
+            }
+        }
+        if call.is_distinct && call.order.keys.is_empty() && call.name != "count" {
+            // PostgreSQL promises no order, but people know this one.
+            rows.sort_by(|a, b| compare(&a[0], &b[0]));
+        }
+        let values = rows.iter().map(|row| row[0].clone());
+        let total = match call.name {
+            "count" => rows.len().cell(),
+            _ if rows.is_empty() => Datum::NULL,
+            "array_agg" => array(values.collect(), call.args[0].kind.array())?,
+            "string_agg" => rows
+                .iter()
+                .flat_map(|row| [row[1].text(), row[0].text()])
+                .skip(1)
+                .collect::<String>()
+                .cell(),
+            "sum" => values
+                .filter_map(|one| one.value().to_number())
+                .fold(Exact::ZERO, |sum, one| sum.plus(&one))
+                .cell(),
+            "max" | "bool_or" => values.max_by(compare).unwrap_or(Datum::NULL),
+            _ => values.min_by(compare).unwrap_or(Datum::NULL),
+        };
+        self.budget.held = mark;
+        self.budget.hold(total.heap_bytes())?;
+        Ok(total)
+    }
+
+    fn add_windows(&mut self, calls: &Calls, frames: &mut [Frame]) -> Result<()> {
+        let mut results = vec![Vec::new(); frames.len()];
+        for call in &calls.all {
+            for members in self.partition(frames, (0..frames.len()).collect(), &call.partition)? {
+                let (members, keys) = self.sort(frames, &members, &call.order)?;
+                let mut start = 0;
+                for (peers, dense_rank) in keys.chunk_by(|a, b| a == b).zip(1_usize..) {
+                    let end = start + peers.len();
+                    let shared = match call.name {
+                        "row_number" => None,
+                        "rank" => Some((start + 1).cell()),
+                        "dense_rank" => Some(dense_rank.cell()),
+                        _ => Some(self.aggregate(call, frames, &members[..end])?),
+                    };
+                    for (at, number) in members[start..end].iter().zip(start + 1..) {
+                        let value = shared.clone().unwrap_or(number.cell());
+                        self.budget.hold(ROW_BYTES + value.heap_bytes())?;
+                        results[*at].push(value);
+                    }
+                    start = end;
+                }
+            }
+        }
+        for (frame, row) in frames.iter_mut().zip(results) {
+            frame.push((calls.slot, Some(row.into())));
+        }
+        Ok(())
+    }
+
+    /// Functions that return rows advance together, until the longest ends.
+    fn expand_sets(&mut self, select: &Select, frames: &[Frame]) -> Result<Vec<Frame>> {
+        let mut expanded = Vec::new();
+        for frame in frames {
+            self.enter(frame)?;
+            let mut lists = Vec::new();
+            for call in &select.sets.all {
+                let args = self.cells(&call.args)?;
+                lists.push(self.expand(call.name, &args)?);
+            }
+            for at in 0..lists.iter().map(Vec::len).max().unwrap_or(0) {
+                let cells = lists.iter().map(|list| list.get(at).cloned().unwrap_or(Datum::NULL));
+                self.slots[select.sets.slot] = Some(self.row(cells.collect())?);
+                expanded.push(self.frame(select.slots)?);
+            }
+        }
+        Ok(expanded)
+    }
+}

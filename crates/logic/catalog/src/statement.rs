@@ -1,0 +1,50 @@
+//! The way of a statement through the parser, the binder and the machine.
+
+use crate::bind::bind;
+use crate::error::Result;
+use crate::facts::{Facts, Outcome};
+use crate::parse::{on_own_stack, parse};
+use crate::run::{Budget, execute};
+use isotherm_pgtypes::{Column, Datum, Description, SqlState, Type};
+
+/// An estimate of the tokens and trees, for each byte of the text.
+const TREE_BYTES: usize = 512;
+
+/// The parameters and columns of a statement. `types` are those that the client has declared.
+pub fn describe(sql: &str, types: &[Option<Type>]) -> Result<Description> {
+    on_own_stack(|| {
+        let query = parse(sql)?;
+        let mut tree = bind(&query, types.to_vec())?;
+        if !tree.parameters.is_empty() {
+            // An early use of a parameter now sees the type that a later one gave it, as it will in `run`.
+            tree = bind(&query, tree.parameters.into_iter().map(Some).collect())?;
+        }
+        let columns = tree.queries.swap_remove(tree.root).columns.into_iter();
+        let columns = columns.map(|(name, kind)| Column { name, kind: kind.announced() }).collect();
+        Ok(Description { parameters: tree.parameters, columns })
+    })
+}
+
+/// Runs a statement with parameters of the described `types`. It asks `admits` now and then whether it may hold so many
+/// bytes in all, and fails if not.
+pub fn run(
+    sql: &str,
+    types: &[Type],
+    values: &[Datum],
+    facts: &Facts,
+    admits: &dyn Fn(usize) -> bool,
+) -> Result<Outcome> {
+    let mut budget = Budget::new(admits);
+    budget.hold(sql.len() * TREE_BYTES)?;
+    on_own_stack(|| {
+        let tree = bind(&*parse(sql)?, types.iter().copied().map(Some).collect())?;
+        if tree.parameters.len() != values.len() {
+            let (used, given) = (tree.parameters.len(), values.len());
+            let message = format!(
+                "the number of parameters is {used} in the statement, but {given} in the request"
+            );
+            return Err(SqlState::UNDEFINED_PARAMETER.error(message));
+        }
+        execute(&tree, values, facts, budget)
+    })
+}
