@@ -14,6 +14,7 @@ mod tokens;
 
 pub(crate) use control::Control;
 use isotherm_pgtypes::{CopyOptions, PgError, SqlState};
+use isotherm_types::limits::SQL_BYTES_MAX;
 use tokens::{Kind, Tokens};
 
 /// One statement.
@@ -77,6 +78,10 @@ impl Command {
                 ));
             }
         };
+        if sql.len() > SQL_BYTES_MAX {
+            let why = format!("the statement has more than {SQL_BYTES_MAX} bytes: shorten it");
+            return Err(SqlState::PROGRAM_LIMIT_EXCEEDED.error(why));
+        }
         let tokens = &mut Tokens::new(sql);
         let verb = tokens.ahead.text.to_ascii_lowercase();
         tokens.next();
