@@ -56,6 +56,8 @@ pub struct ClusterOptions {
     pub fake_clocks: bool,
     /// Gives every node a Redis port.
     pub redis: bool,
+    /// Gives every node a PostgreSQL port.
+    pub postgres: bool,
     /// Directory with an authority in `ca` and an administrator in `admin`; `None`: connections are not encrypted. The
     /// default is `ISOTHERM_TEST_CERTS`.
     pub certs: Option<PathBuf>,
@@ -78,6 +80,7 @@ impl Default for ClusterOptions {
             cut_network: false,
             fake_clocks: false,
             redis: false,
+            postgres: false,
             certs: certificates::from_environment(),
             binary: None,
         }
@@ -97,6 +100,7 @@ pub struct ProcessCluster {
     clocks: BTreeMap<Member, FakeClock>,
     ports: PortBlock,
     redis: BTreeMap<Member, SocketAddr>,
+    postgres: BTreeMap<Member, SocketAddr>,
     /// What further processes are started with.
     options: ClusterOptions,
     binary: PathBuf,
@@ -139,6 +143,7 @@ impl ProcessCluster {
             clocks: BTreeMap::new(),
             ports,
             redis: BTreeMap::new(),
+            postgres: BTreeMap::new(),
             options: options.clone(),
             binary: binary.clone(),
             forgotten: Vec::new(),
@@ -191,13 +196,23 @@ impl ProcessCluster {
     }
 
     fn insert(&mut self, member: Member, mut spec: ProcessSpec) -> anyhow::Result<()> {
-        if self.options.redis && matches!(member, Member::Node(_)) {
-            let address = SocketAddr::new(spec.listen.ip(), self.ports.next_address()?.port());
-            spec.args.extend(["--redis-listen".into(), address.to_string().into()]);
-            self.redis.insert(member, address);
+        for (is_wanted, flag, addresses) in [
+            (self.options.redis, "--redis-listen", &mut self.redis),
+            (self.options.postgres, "--postgres-listen", &mut self.postgres),
+        ] {
+            if is_wanted && matches!(member, Member::Node(_)) {
+                let address = SocketAddr::new(spec.listen.ip(), self.ports.next_address()?.port());
+                spec.args.extend([flag.into(), address.to_string().into()]);
+                addresses.insert(member, address);
+            }
         }
         self.processes.insert(member, Process::new(spec));
         Ok(())
+    }
+
+    /// The PostgreSQL port of `node`; panics without [`ClusterOptions::postgres`].
+    pub fn postgres_address(&self, node: Member) -> SocketAddr {
+        *self.postgres.get(&node).expect("the node was started with a PostgreSQL port")
     }
 
     /// The Redis port of `node`; panics without [`ClusterOptions::redis`].
