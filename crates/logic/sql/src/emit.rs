@@ -1,6 +1,6 @@
 //! From the graph to the two programs: one over rows, and one over groups.
 
-use crate::error::{Result, refuse, refuse_as};
+use crate::error::{Result, refuse_as};
 use crate::graph::{Graph, Node, NodeId, SourceId};
 use crate::kinds;
 use indexmap::{IndexMap, IndexSet};
@@ -264,7 +264,8 @@ impl<'g> Emitter<'g> {
                 return Err(PlanError::Malformed("a stage has not run".to_owned()).into());
             }
             (Node::Window(..), _) => {
-                return refuse(
+                return refuse_as(
+                    SqlState("42P20"),
                     "a window function cannot be in WHERE, ON, GROUP BY, HAVING, VALUES, an aggregate or another window: use QUALIFY for a condition on it, or compute it in a subquery",
                 );
             }
@@ -284,7 +285,8 @@ impl<'g> Emitter<'g> {
                 Expr::Column(keys.len() + self.aggregates.insert_full((*function, *argument)).0)
             }
             (Node::Aggregate(..), None) => {
-                return refuse(
+                return refuse_as(
+                    SqlState::GROUPING_ERROR,
                     "an aggregate cannot be in WHERE or GROUP BY, nor in ON: use HAVING for a condition on it",
                 );
             }
@@ -297,9 +299,12 @@ impl<'g> Emitter<'g> {
                 Some(_),
             ) => {
                 let name = label.map_or("a column", String::as_str);
-                return refuse(format!(
-                    "{name} can differ within a group: add it to GROUP BY, or use an aggregate such as min({name})"
-                ));
+                return refuse_as(
+                    SqlState::GROUPING_ERROR,
+                    format!(
+                        "{name} can differ within a group: add it to GROUP BY, or use an aggregate such as min({name})"
+                    ),
+                );
             }
         })
     }

@@ -31,7 +31,12 @@ pub(crate) type Result<T> = std::result::Result<T, SqlError>;
 
 impl From<PlanError> for SqlError {
     fn from(error: PlanError) -> Self {
-        Self::new(error.to_string())
+        let state = match error {
+            PlanError::Malformed(_) => SqlState::INTERNAL_ERROR,
+            PlanError::TooNew => SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            PlanError::Limit(_) => SqlState::PROGRAM_LIMIT_EXCEEDED,
+        };
+        Self(error.to_string(), state)
     }
 }
 
@@ -44,8 +49,18 @@ pub(crate) fn refuse_as<T>(state: SqlState, why: impl Into<String>) -> Result<T>
     Err(SqlError(why.into(), state))
 }
 
+/// For what PostgreSQL would answer. The message says what to write instead.
+pub(crate) fn refuse_feature<T>(why: impl Into<String>) -> Result<T> {
+    refuse_as(SqlState::FEATURE_NOT_SUPPORTED, why)
+}
+
 pub(crate) fn unsupported<T>(what: impl Display) -> Result<T> {
-    refuse_as(SqlState::FEATURE_NOT_SUPPORTED, format!("{} is not supported", excerpt(what)))
+    refuse_feature(format!("{} is not supported", excerpt(what)))
+}
+
+pub(crate) fn refuse_write<T>() -> Result<T> {
+    let why = "a statement only reads: write with put, a transaction or an import";
+    refuse_as(SqlState::READ_ONLY_SQL_TRANSACTION, why)
 }
 
 /// Refuses the first of these clauses that is present.

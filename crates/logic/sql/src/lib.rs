@@ -25,6 +25,7 @@ mod lower;
 mod parse;
 mod planner;
 mod remarks;
+mod respell;
 mod sample;
 mod span;
 mod stages;

@@ -1,8 +1,10 @@
 //! From text to a syntax tree, within limits.
 
 use crate::depth::{PARSER_DEPTH_MAX, TOKENS_MAX, TOO_DEEP, check_brackets};
-use crate::error::{Result, SqlError, excerpt, refuse, unsupported};
+use crate::error::{Result, SqlError, excerpt, refuse, refuse_as, refuse_feature, unsupported};
+use crate::respell::respell;
 use crate::table_name::{admit_hexadecimal, is_hexadecimal};
+use isotherm_pgtypes::SqlState;
 use isotherm_types::limits::SQL_BYTES_MAX;
 use sqlparser::ast::{Expr, Ident, Query};
 use sqlparser::dialect::{Dialect, DuckDbDialect, Precedence};
@@ -59,6 +61,7 @@ pub(crate) enum Parsed {
 /// The part of DuckDB's dialect that is used here. Unlike PostgreSQL's, it lets a column be called `user`.
 #[derive(Debug, Default)]
 struct Bounded {
+    is_postgres: bool,
     attempts: Cell<usize>,
     /// The next call of `parse_prefix` comes from that function itself.
     is_delegating: Cell<bool>,
@@ -77,6 +80,34 @@ impl Dialect for Bounded {
 
     fn is_identifier_part(&self, c: char) -> bool {
         c.is_alphanumeric() || c == '_' || c == '$'
+    }
+
+    fn supports_nested_comments(&self) -> bool {
+        self.is_postgres
+    }
+
+    fn supports_string_escape_constant(&self) -> bool {
+        self.is_postgres
+    }
+
+    fn supports_unicode_string_literal(&self) -> bool {
+        self.is_postgres
+    }
+
+    fn supports_cte_materialization(&self) -> bool {
+        self.is_postgres
+    }
+
+    fn allow_extract_single_quotes(&self) -> bool {
+        self.is_postgres
+    }
+
+    fn supports_array_typedef_with_brackets(&self) -> bool {
+        self.is_postgres
+    }
+
+    fn supports_string_literal_column_alias(&self, _explicit: bool) -> bool {
+        !self.is_postgres
     }
 
     fn supports_filter_during_aggregation(&self) -> bool {
@@ -132,8 +163,12 @@ impl Dialect for Bounded {
         &self,
         parser: &Parser<'_>,
     ) -> Option<std::result::Result<u8, ParserError>> {
-        let above = match parser.peek_token_ref().token {
+        let above = match &parser.peek_token_ref().token {
+            Token::Word(word) if self.is_postgres && word.keyword == Keyword::COLLATE => {
+                Precedence::DoubleColon
+            }
             Token::StringConcat => Precedence::PlusMinus,
+            Token::Arrow | Token::LongArrow if self.is_postgres => Precedence::PlusMinus,
             Token::Eq
             | Token::DoubleEq
             | Token::Neq
@@ -172,11 +207,18 @@ impl Dialect for Bounded {
 }
 
 /// Parses one statement, and counts its parameters. It has to use exactly so many `parameters`, if they are given.
-pub(crate) fn parse(text: &str, parameters: Option<usize>) -> Result<(Parsed, usize)> {
+pub(crate) fn parse(
+    text: &str,
+    parameters: Option<usize>,
+    is_postgres: bool,
+) -> Result<(Parsed, usize)> {
     if text.len() > SQL_BYTES_MAX {
-        return refuse(format!("the statement has more than {SQL_BYTES_MAX} bytes: shorten it"));
+        return refuse_as(
+            SqlState::PROGRAM_LIMIT_EXCEEDED,
+            format!("the statement has more than {SQL_BYTES_MAX} bytes: shorten it"),
+        );
     }
-    let dialect = Bounded::default();
+    let dialect = Bounded { is_postgres, ..Bounded::default() };
     let syntax = |error| match dialect.was_too_deep.get() {
         true => SqlError::new(TOO_DEEP.to_owned()),
         false => syntax_error(text, error),
@@ -190,6 +232,9 @@ pub(crate) fn parse(text: &str, parameters: Option<usize>) -> Result<(Parsed, us
         );
     }
     tokens.retain(|token| !matches!(token.token, Token::Whitespace(_)));
+    if is_postgres {
+        tokens = respell(tokens)?;
+    }
     admit_hexadecimal(&mut tokens);
     // A wrong first word is reported before this, because it explains the rest.
     let checked = check_tokens(&tokens, parameters);
@@ -202,7 +247,7 @@ pub(crate) fn parse(text: &str, parameters: Option<usize>) -> Result<(Parsed, us
         parser.parse_identifier().map(Parsed::Describe)
     } else if parser.parse_keyword(Keyword::SHOW) {
         if !parser.parse_keyword(Keyword::TABLES) {
-            return refuse(
+            return refuse_feature(
                 "this SHOW is not supported: SHOW TABLES lists the tables, and DESCRIBE the fields of one",
             );
         }
@@ -226,10 +271,13 @@ pub(crate) fn parse(text: &str, parameters: Option<usize>) -> Result<(Parsed, us
                 Keyword::SELECT | Keyword::WITH | Keyword::VALUES | Keyword::NoKeyword
             )
         {
-            return refuse(format!(
-                "{} is not supported: a statement only reads, and begins with SELECT, WITH, EXPLAIN, DESCRIBE or SHOW TABLES; write with put, a transaction or an import",
-                word.value.to_uppercase()
-            ));
+            return refuse_as(
+                SqlState::READ_ONLY_SQL_TRANSACTION,
+                format!(
+                    "{} is not supported: a statement only reads, and begins with SELECT, WITH, EXPLAIN, DESCRIBE or SHOW TABLES; write with put, a transaction or an import",
+                    word.value.to_uppercase()
+                ),
+            );
         }
         checked?;
         if parser.peek_one_of_keywords(&[Keyword::SELECT, Keyword::WITH, Keyword::VALUES]).is_none()
@@ -278,7 +326,10 @@ pub(crate) fn parameter(name: &str) -> Result<usize> {
 
 fn check_tokens(tokens: &[TokenWithSpan], parameters: Option<usize>) -> Result<usize> {
     if tokens.len() > TOKENS_MAX {
-        return refuse(format!("the statement has more than {TOKENS_MAX} tokens: shorten it"));
+        return refuse_as(
+            SqlState::PROGRAM_LIMIT_EXCEEDED,
+            format!("the statement has more than {TOKENS_MAX} tokens: shorten it"),
+        );
     }
     check_brackets(tokens)?;
     let mut used = 0;
@@ -289,18 +340,21 @@ fn check_tokens(tokens: &[TokenWithSpan], parameters: Option<usize>) -> Result<u
             (Token::Word(word), _)
                 if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("isnull") =>
             {
-                return refuse("ISNULL is not supported: write IS NULL, or coalesce");
+                return refuse_feature("ISNULL is not supported: write IS NULL, or coalesce");
             }
             (Token::Number(..), Some(next @ TokenWithSpan { token: Token::Word(_), .. }))
                 if next.span.start == token.span.end =>
             {
-                return refuse(format!(
-                    "write the name {} in double quotes, because it begins with a digit; a number has only decimal digits",
-                    excerpt(format_args!("{token}{next}"))
-                ));
+                return refuse_as(
+                    SqlState::SYNTAX_ERROR,
+                    format!(
+                        "write the name {} in double quotes, because it begins with a digit; a number has only decimal digits",
+                        excerpt(format_args!("{token}{next}"))
+                    ),
+                );
             }
             (Token::HexStringLiteral(_), _) => {
-                return refuse(
+                return refuse_feature(
                     "a hexadecimal literal is not supported: write a decimal number, or text in single quotes",
                 );
             }
@@ -309,13 +363,16 @@ fn check_tokens(tokens: &[TokenWithSpan], parameters: Option<usize>) -> Result<u
                 Token::SingleQuotedString(_),
                 Some(TokenWithSpan { token: Token::SingleQuotedString(_), .. }),
             ) => {
-                return refuse("two texts follow each other: put ||, a comma or AS between them");
+                return refuse_as(
+                    SqlState::SYNTAX_ERROR,
+                    "two texts follow each other: put ||, a comma or AS between them",
+                );
             }
             (
                 Token::Word(word),
                 Some(TokenWithSpan { token: Token::SingleQuotedString(_), span }),
             ) if word.keyword == Keyword::NoKeyword && span.start == token.span.end => {
-                return refuse(format!(
+                return refuse_feature(format!(
                     "the prefix {} of a text is not supported: write the characters themselves in single quotes, or pass a parameter",
                     excerpt(word)
                 ));
@@ -355,10 +412,12 @@ fn syntax_error(text: &str, error: ParserError) -> SqlError {
         .replacen("Expected:", "expected", 1)
         .replacen(", found: EOF", ", but it ends", 1)
         .replacen("found:", "found", 1);
-    SqlError::new(format!(
-        "syntax error at line {line}, column {column}: {}\n  {shown}\n  {:>width$}",
-        excerpt(what),
-        "^",
-        width = column - skipped
-    ))
+    SqlState::SYNTAX_ERROR
+        .error(format!(
+            "syntax error at line {line}, column {column}: {}\n  {shown}\n  {:>width$}",
+            excerpt(what),
+            "^",
+            width = column - skipped
+        ))
+        .into()
 }

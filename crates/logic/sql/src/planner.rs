@@ -57,7 +57,14 @@ impl Planned {
         for (id, each) in &self.branches {
             all[*id] = each.get(pass).map_or(Expr::Constant(Value::Null), |own| all[*own].clone());
         }
-        let mut texts = if self.notices_empty_text { text_fields(&self.plan) } else { Vec::new() };
+        let mut texts = match (self.has_types, self.notices_empty_text) {
+            // The type of a field decides, and not what is done with it.
+            (true, _) => {
+                BTreeSet::from_iter(all.iter().filter_map(Expr::field)).into_iter().collect()
+            }
+            (false, true) => text_fields(&self.plan),
+            (false, false) => Vec::new(),
+        };
         texts
             .retain(|field| self.passes.get(pass).is_none_or(|own| !own.converted.contains(field)));
         self.plan.checks.get_or_insert_default().texts = texts;
@@ -250,7 +257,9 @@ fn pass((table, mut scan): (SourceId, Scan), rows: &mut Emitter<'_>) -> Pass {
         .take(room)
         .map(|(field, warning)| (rows.field(field, None), warning))
         .collect();
-    let [expected, converted] = [&rows.expected, &rows.converted]
+    let [mut expected, converted]: [BTreeSet<usize>; 2] = [&rows.expected, &rows.converted]
         .map(|all| all.iter().filter(|own| own.0 == table).map(|own| own.1).collect());
+    expected
+        .retain(|at| rows.fields.get_index(*at).is_none_or(|own| !scan.described.contains(own.0)));
     Pass { scan, expected, converted, hidden }
 }

@@ -5,6 +5,7 @@ use crate::error::excerpt;
 use crate::planner::Planned;
 use crate::sample::{Sample, Seen, places};
 use crate::warning::{Warning, counted};
+use isotherm_pgtypes::SqlState;
 use isotherm_plan::batch::{Cell, Field};
 use isotherm_plan::expr::{Comparison, Expr, ExprId, Program};
 use isotherm_plan::remarks::{Need, Topic};
@@ -221,6 +222,14 @@ impl<'a> Reviewed<'a> {
                 Topic::Word if subject == id => Some((Need::Number, example)),
                 _ => None,
             });
+        let state = match cause.map(|own| own.0) {
+            Some(Need::Divisor) => SqlState::DIVISION_BY_ZERO,
+            Some(Need::Range) => SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
+            Some(Need::Time | Need::Format) => SqlState::INVALID_DATETIME_FORMAT,
+            Some(Need::Zone | Need::Array) => SqlState::INVALID_PARAMETER_VALUE,
+            Some(Need::Number | Need::Bool | Need::Uuid) => SqlState::INVALID_TEXT_REPRESENTATION,
+            Some(Need::Unit) | None => SqlState::DATA_EXCEPTION,
+        };
         let cause = cause
             .map(|(need, example)| format!("; {} {}", quoted(example), advice(need, example)))
             .unwrap_or_default();
@@ -232,7 +241,7 @@ impl<'a> Reviewed<'a> {
             format!(
                 "{values} of {label} counted as null, because of a wrong type, a division by zero or a result out of range{cause}"
             ),
-        )
+        ).or_error(state.error(format!("a value of {label} cannot be computed{cause}")))
     }
 
     fn warning(

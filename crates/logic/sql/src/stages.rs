@@ -43,6 +43,8 @@ pub(crate) struct Scan {
     pub authorized: Option<KeyRange>,
     /// What `*` stands for, if that is a part of a result.
     pub starred: Vec<Field>,
+    /// The fields that exist in PostgreSQL's dialect even if none of the rows that are read has them.
+    pub described: IndexSet<Field>,
     /// The fields that a name was not taken for, each with the warning that is due if a row has it.
     pub hidden: IndexMap<Field, Warning>,
 }

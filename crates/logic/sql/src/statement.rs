@@ -45,7 +45,8 @@ impl Statement {
     fn of_text(text: &str, mut context: Context) -> Result<Self> {
         let parameters = &context.parameters;
         check_parameters(parameters.len(), parameters.iter().map(Value::heap_bytes).sum())?;
-        let (parsed, used) = parse(text, context.postgres.is_none().then_some(parameters.len()))?;
+        let is_postgres = context.postgres.is_some();
+        let (parsed, used) = parse(text, (!is_postgres).then_some(parameters.len()), is_postgres)?;
         if let Some(Postgres { types, values, .. }) = &mut context.postgres {
             let count = used.max(types.len());
             check_parameters(count, values.iter().flatten().map(value_bytes).sum())?;
@@ -59,7 +60,7 @@ impl Statement {
         }
         let tables = match &parsed {
             Parsed::Query(_, query) => {
-                let mut syntax = Syntax::default();
+                let mut syntax = Syntax::new(is_postgres, context.namespace.clone());
                 syntax.query(query)?;
                 spans(&syntax, &context)?
             }
@@ -156,7 +157,8 @@ impl Statement {
         samples: &Samples,
         types: &mut [Option<Type>],
     ) -> Result<Planning> {
-        let mut syntax = Syntax::default();
+        let mut syntax =
+            Syntax::new(self.context.postgres.is_some(), self.context.namespace.clone());
         let (select, empty_is_value) = (syntax.query(query)?, syntax.empty_is_value);
         let (mut context, samples) = (self.context.clone(), samples.clone());
         context.postgres.iter_mut().for_each(|own| own.types = types.into());

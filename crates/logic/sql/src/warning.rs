@@ -15,7 +15,7 @@ pub struct Warning {
     /// The number of rows or values that it is about.
     pub count: u64,
     /// What it says as an [error](Self::error), if it knows more than its code tells.
-    pub(crate) cause: Option<PgError>,
+    cause: Option<PgError>,
 }
 
 pub(crate) fn counted(count: u64, noun: &str) -> String {
@@ -26,6 +26,10 @@ impl Warning {
     pub(crate) fn new(code: &'static str, count: u64, mut message: String) -> Self {
         cut_text(&mut message);
         Self { code, message, count, cause: None }
+    }
+
+    pub(crate) fn or_error(self, error: PgError) -> Self {
+        Self { cause: Some(error), ..self }
     }
 
     /// The error that takes its place in PostgreSQL's dialect, because a dashboard shows no notices. `None` if the answer is right.

@@ -374,7 +374,10 @@ impl Binder {
                     break qualified(&function.name).ok().map(|name| name.1);
                 }
                 Expr::Subquery(_) => {
-                    break self.queries.last().and_then(|query| Some(&query.columns.first()?.0[..]));
+                    break self
+                        .queries
+                        .last()
+                        .and_then(|query| Some(&query.columns.first()?.0[..]));
                 }
                 Expr::TypedString(_) => break weak.or(Some(node.kind.name())),
                 Expr::Exists { negated: false, .. } => break Some("exists"),

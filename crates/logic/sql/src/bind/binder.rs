@@ -1,13 +1,14 @@
 //! Binds a query and its subqueries, and collects their stages.
 
+use super::output_names::SubqueryNames;
 use crate::depth::{DEPTH_MAX, TOKENS_MAX, TOO_DEEP};
-use crate::error::{Result, excerpt, refuse};
+use crate::error::{Result, excerpt, refuse, refuse_as};
 use crate::graph::{Node, NodeId, SourceId, Sources, StageId};
 use crate::lower::Lowering;
 use crate::span::Keys;
 use crate::stages::{Block, Source, Stage, Stages, Work};
 use crate::syntax::{Select, Subquery, Usage};
-use isotherm_pgtypes::{Column, Description};
+use isotherm_pgtypes::{Column, Description, SqlState};
 use isotherm_plan::value::Value;
 use std::collections::HashMap;
 use std::mem::take;
@@ -22,6 +23,7 @@ pub(crate) struct Binder<'a> {
     stages: Vec<Stage>,
     /// The queries that have become stages, so that each runs once. A union is known by its first part.
     pub(super) known: HashMap<*const Select<'a>, (StageId, Bound)>,
+    pub(super) subquery_names: SubqueryNames,
     pub(super) depth: usize,
     expanded: usize,
 }
@@ -90,11 +92,14 @@ impl<'a> Binder<'a> {
                 all[..=at].iter().find(|other| other.usage == *usage && other.query == *query);
             let known =
                 twin.and_then(|twin| self.lowering.subqueries.get(&std::ptr::from_ref(twin.query)));
-            if let Some(&known) = known {
+            if let Some((twin, &known)) = twin.zip(known) {
+                let name = self.subquery_names[&std::ptr::from_ref(twin.query)].clone();
+                self.subquery_names.insert(*query, name);
                 self.lowering.subqueries.insert(*query, known);
                 continue;
             }
             let mut bound = self.select(select)?;
+            self.subquery_names.insert(*query, bound.names.first().cloned().unwrap_or_default());
             let (name, block) = (format!("the subquery ({})", excerpt(query)), &mut bound.block);
             match usage {
                 Usage::Exists => {
@@ -105,10 +110,13 @@ impl<'a> Binder<'a> {
                         (Some(block.limit.unwrap_or(1).min(1)), Vec::new());
                 }
                 _ if block.outputs.len() != 1 => {
-                    return refuse(format!(
-                        "{name} has {} columns: select one, or join it in FROM",
-                        block.outputs.len()
-                    ));
+                    return refuse_as(
+                        SqlState::SYNTAX_ERROR,
+                        format!(
+                            "{name} has {} columns: select one, or join it in FROM",
+                            block.outputs.len()
+                        ),
+                    );
                 }
                 // The second row is an error.
                 Usage::Value => block.limit = Some(block.limit.unwrap_or(2).min(2)),

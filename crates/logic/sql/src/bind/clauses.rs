@@ -1,11 +1,13 @@
 //! The clauses of a `SELECT` that use its tables.
 
 use super::binder::{Binder, Bound};
-use crate::error::{Result, excerpt, refuse, unsupported};
+use super::output_names::{SubqueryNames, output_name};
+use crate::error::{Result, excerpt, refuse, refuse_as, unsupported};
 use crate::graph::NodeId;
 use crate::lower::{Alias, Lowering, is_called};
 use crate::stages::Block;
 use crate::syntax::{FromItem, Item, Select, Table, Term};
+use isotherm_pgtypes::SqlState;
 use isotherm_plan::expr::Op;
 use isotherm_types::limits::{SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX, cut_to};
 use sqlparser::ast::{Expr, Ident};
@@ -16,13 +18,13 @@ impl<'a> Binder<'a> {
     pub(super) fn clauses(&mut self, select: &Select<'a>, mut block: Block) -> Result<Bound> {
         let lowering = &mut self.lowering;
         lowering.names.windows = select.windows.into();
-        block.offset = select.offset.map_or(Ok(0), |offset| lowering.count(offset, "OFFSET"))?;
-        block.limit = select.limit.map(|limit| lowering.count(limit, "LIMIT")).transpose()?;
+        block.offset = lowering.row_count(select.offset, "OFFSET")?.unwrap_or(0);
+        block.limit = lowering.row_count(select.limit, "LIMIT")?;
         // Programs read such a result by names like `t.price`.
         let keeps_paths = self.depth == 1
             && matches!(select.from[..], [FromItem { table: Table::Stored(_), .. }]);
         let mut bound = Bound { block, ..Bound::default() };
-        bound.add_outputs(select, lowering, keeps_paths)?;
+        bound.add_outputs(select, lowering, keeps_paths, &self.subquery_names)?;
 
         // `WHERE` can use the aliases that have a value for each row. That of a window is refused later.
         let aliases = lowering.aliases.clone();
@@ -47,10 +49,11 @@ impl Bound {
         select: &Select<'_>,
         lowering: &mut Lowering,
         keeps_paths: bool,
+        subquery_names: &SubqueryNames,
     ) -> Result<()> {
         for item in &select.items {
             match *item {
-                Item::Star(table) => self.add_star(table, lowering)?,
+                Item::Star(table) => self.add_star(table, &select.from, lowering)?,
                 Item::Expr(expr, alias) => {
                     let before = lowering.names.expanded;
                     lowering.names.mentioned.clear();
@@ -58,12 +61,14 @@ impl Bound {
                     self.of_columns.extend((!lowering.names.mentioned.is_empty()).then_some(id));
                     let name = match (alias, expr) {
                         (Some(name), _) | (None, Expr::Identifier(name)) => name.value.clone(),
+                        _ if lowering.is_postgres() => output_name(expr, subquery_names),
                         (None, Expr::CompoundIdentifier(path)) if !keeps_paths => {
                             path[path.len() - 1].value.clone()
                         }
                         _ => expr.to_string(),
                     };
-                    if alias.is_some() {
+                    // In PostgreSQL no expression can use an alias.
+                    if alias.is_some() && !lowering.is_postgres() {
                         let (size, mentioned) =
                             (lowering.names.expanded - before, take(&mut lowering.names.mentioned));
                         let mut alias = Alias {
@@ -91,20 +96,34 @@ impl Bound {
         Ok(())
     }
 
-    fn add_star(&mut self, table: Option<&Ident>, lowering: &mut Lowering) -> Result<()> {
+    fn add_star(
+        &mut self,
+        table: Option<&Ident>,
+        from: &[FromItem<'_>],
+        lowering: &mut Lowering,
+    ) -> Result<()> {
         let mut relations = lowering.names.relations.clone();
         if let Some(table) = table {
             relations.retain(|one| {
-                one.name.as_ref().is_some_and(|name| name.eq_ignore_ascii_case(&table.value))
+                one.name.as_ref().is_some_and(|name| match lowering.is_postgres() {
+                    true => *name == table.value,
+                    false => name.eq_ignore_ascii_case(&table.value),
+                })
             });
             if relations.is_empty() {
                 return unsupported(format_args!("{table}.*, which names no table of FROM,"));
             }
         } else if relations.is_empty() {
-            return refuse("* needs a table: add FROM");
+            return refuse_as(SqlState::SYNTAX_ERROR, "* needs a table: add FROM");
         }
-        for relation in relations {
-            for (name, id) in lowering.star(&relation) {
+        let mut start = 0;
+        for (relation, item) in relations.iter().zip(from) {
+            if !item.is_joined {
+                start = self.names.len();
+            } else if lowering.is_postgres() {
+                self.move_to(start, &relation.shared);
+            }
+            for (name, id) in lowering.star(relation) {
                 if table.is_some() || !relation.shared.iter().any(|own| is_called(own, &name)) {
                     self.block.outputs.push(lowering.label(id, &name));
                     self.of_columns.push(id);
@@ -117,6 +136,16 @@ impl Bound {
             self.stars.extend(&relation.stars);
         }
         Ok(())
+    }
+
+    /// In PostgreSQL the columns of `USING` are the first of their join.
+    fn move_to(&mut self, start: usize, shared: &[Ident]) {
+        for name in shared.iter().rev() {
+            if let Some(at) = self.names[start..].iter().position(|own| is_called(name, own)) {
+                self.names[start..=start + at].rotate_right(1);
+                self.block.outputs[start..=start + at].rotate_right(1);
+            }
+        }
     }
 
     fn group_and_order(&mut self, select: &Select<'_>, lowering: &mut Lowering) -> Result<()> {
@@ -165,6 +194,10 @@ impl Bound {
         let ordered = block.order.iter().map(|(id, _)| id);
         let has_aggregate = block.outputs.iter().chain(ordered).any(|id| graph.has_aggregate(*id));
         if block.inputs.is_empty() {
+            // `HAVING` makes one group, even if `WHERE` leaves no row for it.
+            if lowering.context.postgres.is_some() && block.having.is_some() && keys.is_empty() {
+                block.conditions.clear();
+            }
             // The one group of no rows is the one row of the result.
             let conditions =
                 Vec::from_iter(block.conditions.drain(..).map(|part| part.id).chain(block.having));
@@ -181,7 +214,10 @@ impl Bound {
         let Block { outputs, order, keys, is_distinct, .. } = &mut self.block;
         if select.is_distinct {
             if order.iter().any(|(id, _)| lowering.graph.position(outputs, *id).is_none()) {
-                return refuse("with DISTINCT, ORDER BY can only use columns of the result");
+                return refuse_as(
+                    SqlState("42P10"),
+                    "with DISTINCT, ORDER BY can only use columns of the result",
+                );
             }
             *is_distinct = true;
             keys.get_or_insert_with(|| outputs.clone());
@@ -189,11 +225,45 @@ impl Bound {
         Ok(())
     }
 
+    /// The column of the result that a bare name means in PostgreSQL. Only `GROUP BY` prefers the column of a table.
+    fn output(
+        &self,
+        name: &Ident,
+        lowering: &mut Lowering,
+        clause: &str,
+    ) -> Result<Option<NodeId>> {
+        let all = self.names.iter().zip(&self.block.outputs);
+        let mut named = all.filter(|(own, _)| **own == name.value).map(|(_, id)| *id);
+        let is_grouped = clause == "GROUP BY";
+        let Some(id) = named.next().filter(|_| !(is_grouped && lowering.is_described(name))) else {
+            return Ok(None);
+        };
+        if named.any(|other| other != id) {
+            return refuse_as(
+                SqlState::AMBIGUOUS_COLUMN,
+                format!(
+                    "{clause} {} is ambiguous: rename a column of the result with AS",
+                    excerpt(name)
+                ),
+            );
+        }
+        if is_grouped && lowering.is_unsampled(name) && !lowering.is_field_among(name, &[id]) {
+            lowering.hide_field(name);
+        }
+        Ok(Some(id))
+    }
+
     fn term(&self, term: &Term<'_>, lowering: &mut Lowering, clause: &str) -> Result<Vec<NodeId>> {
         let Term::Expr(expr) = term else { return Ok(self.block.outputs.clone()) };
         let mut expr = &**expr;
         while let Expr::Nested(inner) = expr {
             expr = inner;
+        }
+        if let Expr::Identifier(name) = expr
+            && lowering.is_postgres()
+        {
+            let output = self.output(name, lowering, clause)?;
+            return Ok(vec![output.map_or_else(|| lowering.labelled(expr), Ok)?]);
         }
         if let Expr::Identifier(name) = expr
             && let Some(&Alias { id, .. }) = lowering.alias(name)?
@@ -219,11 +289,14 @@ impl Bound {
         let position = expr.to_string().parse::<usize>().ok();
         match position.and_then(|position| self.block.outputs.get(position.checked_sub(1)?)) {
             Some(id) => Ok(vec![*id]),
-            None => refuse(format!(
-                "{clause} {} names no column: write a name without single quotes, or a position from 1 to {}",
-                excerpt(expr),
-                self.block.outputs.len()
-            )),
+            None => refuse_as(
+                SqlState("42P10"),
+                format!(
+                    "{clause} {} names no column: write a name without single quotes, or a position from 1 to {}",
+                    excerpt(expr),
+                    self.block.outputs.len()
+                ),
+            ),
         }
     }
 }

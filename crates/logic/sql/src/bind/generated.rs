@@ -1,10 +1,10 @@
 //! `VALUES` and `generate_series`.
 
 use super::binder::{Binder, Bound};
-use crate::error::{Result, refuse};
+use crate::error::{Result, refuse_as};
 use crate::graph::NodeId;
 use crate::stages::{Block, Work};
-use isotherm_pgtypes::Scalar;
+use isotherm_pgtypes::{Scalar, SqlState};
 use isotherm_plan::expr::Op;
 use sqlparser::ast::Expr;
 
@@ -12,7 +12,10 @@ impl Binder<'_> {
     pub(super) fn values(&mut self, rows: &[&[Expr]]) -> Result<Bound> {
         let width = rows.first().map_or(0, |row| row.len());
         if width == 0 || rows.iter().any(|row| row.len() != width) {
-            return refuse("all rows of VALUES need the same number of values, and at least one");
+            return refuse_as(
+                SqlState::SYNTAX_ERROR,
+                "all rows of VALUES need the same number of values, and at least one",
+            );
         }
         let lower = |row: &&[Expr]| row.iter().map(|expr| self.lowering.labelled(expr)).collect();
         let mut rows: Vec<Vec<NodeId>> = rows.iter().map(lower).collect::<Result<_>>()?;

@@ -8,6 +8,7 @@ mod clauses;
 mod distinct_on;
 mod from;
 mod generated;
+mod output_names;
 mod spans;
 mod union;
 mod windows;

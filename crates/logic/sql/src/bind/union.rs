@@ -2,10 +2,11 @@
 
 use super::binder::{Binder, Bound};
 use crate::condition::Condition;
-use crate::error::{Result, refuse};
+use crate::error::{Result, refuse_as, refuse_feature};
 use crate::graph::Node;
 use crate::stages::{Block, Source, Work};
 use crate::syntax::Select;
+use isotherm_pgtypes::SqlState;
 use isotherm_plan::value::Value;
 use std::rc::Rc;
 
@@ -27,15 +28,18 @@ impl<'a> Binder<'a> {
             if has_no_rows(one) {
                 one.block.outputs = vec![self.lowering.graph.literal(Value::Null); names.len()];
             } else if is_sampled && one.names != names {
-                return refuse(
+                return refuse_feature(
                     "UNION pairs columns by their position, and * gives its parts different ones: name the columns",
                 );
             } else if one.names.len() != names.len() {
-                return refuse(format!(
-                    "the parts of a UNION have {} and {} columns: select as many in each",
-                    names.len(),
-                    one.names.len()
-                ));
+                return refuse_as(
+                    SqlState::SYNTAX_ERROR,
+                    format!(
+                        "the parts of a UNION have {} and {} columns: select as many in each",
+                        names.len(),
+                        one.names.len()
+                    ),
+                );
             }
         }
         for at in 0..names.len() {

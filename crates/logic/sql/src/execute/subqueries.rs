@@ -2,10 +2,11 @@
 
 use super::allowance::Allowance;
 use super::workspace::Workspace;
-use crate::error::{Result, refuse};
+use crate::error::{Result, refuse, refuse_as};
 use crate::graph::{Graph, Node, NodeId, StageId};
 use crate::stages::Work;
 use indexmap::IndexSet;
+use isotherm_pgtypes::SqlState;
 use isotherm_plan::expr::{Comparison, Op, Set};
 use isotherm_plan::value::Value;
 use std::collections::HashMap;
@@ -60,9 +61,12 @@ impl Workspace {
                 Some([row]) => graph.literal(row[0].clone()),
                 Some(_) => {
                     let name = &self.stages.list[stage].name;
-                    return refuse(format!(
-                        "{name} has more than one row: use an aggregate or LIMIT 1 in it, or compare with it by IN"
-                    ));
+                    return refuse_as(
+                        SqlState::CARDINALITY_VIOLATION,
+                        format!(
+                            "{name} has more than one row: use an aggregate or LIMIT 1 in it, or compare with it by IN"
+                        ),
+                    );
                 }
             },
             Node::In(op, _, stage) => self.among(op, arguments[0], stage, allowance)?,

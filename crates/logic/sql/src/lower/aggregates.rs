@@ -28,7 +28,8 @@ impl Lowering {
     ) -> Result<Option<NodeId>> {
         let (arguments, descending) = match (name, arguments, within_group) {
             ("percentile_cont" | "percentile_disc", [fraction], [key]) => {
-                sort_key(key).map(|(value, order)| (vec![value, *fraction], order.descending))?
+                sort_key(key, self.is_postgres())
+                    .map(|(value, order)| (vec![value, *fraction], order.descending))?
             }
             ("percentile_cont" | "percentile_disc", ..) | (_, _, [_, ..]) => return Ok(None),
             _ => (arguments.to_vec(), false),
@@ -52,6 +53,13 @@ impl Lowering {
             ("avg", [_], true) => (of_all(Measure::Mean), number(self)?),
             ("min", [_], _) => (Function::MinTyped, value(self)?),
             ("max", [_], _) => (Function::MaxTyped, value(self)?),
+            ("bool_and" | "every" | "bool_or", [_], _) if self.is_postgres() => {
+                let function =
+                    if name == "bool_or" { Function::MaxTyped } else { Function::MinTyped };
+                let id = value(self)?;
+                let truth = self.graph.call(Op::And, &[id]);
+                (function, self.graph.label_like(truth, id))
+            }
             ("median", [_], false) => (Function::Median, number(self)?),
             ("median", [_], true) => (of_all(Measure::Continuous(Fraction::HALF)), number(self)?),
             ("stddev" | "stddev_samp", [_], false) => (Function::Stddev, number(self)?),

@@ -11,7 +11,7 @@ use isotherm_plan::value::{Exact, Rounding, Value};
 use sqlparser::ast::DataType;
 
 /// A type, and the numbers in its parentheses.
-pub(super) fn named(target: &DataType) -> Result<(Scalar, Vec<i64>)> {
+pub(crate) fn named(target: &DataType) -> Result<(Scalar, Vec<i64>)> {
     let written = target.to_string().to_lowercase().replace('"', "");
     let (start, rest) = written.split_once('(').unwrap_or((&written, ""));
     let (numbers, end) = rest.split_once(')').unwrap_or_default();

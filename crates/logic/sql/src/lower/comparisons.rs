@@ -41,6 +41,7 @@ impl Lowering {
         if let [Node::Key(table), Node::Field(other, field)] =
             sides.map(|id| self.graph.node(id).clone())
             && table != other
+            && !self.is_postgres()
             && let Some(prefix) = self.scan(table).keys.table.clone()
             && let Some(example) =
                 self.sample(other).seen(&field).and_then(|seen| seen.example.clone())

@@ -81,7 +81,7 @@ impl Lowering {
             WindowType::WindowSpec(spec) => Written::of(spec, &known),
         }?;
         let (order, directions): (Vec<_>, Vec<_>) =
-            order.iter().map(sort_key).collect::<Result<_>>()?;
+            order.iter().map(|key| sort_key(key, self.is_postgres())).collect::<Result<_>>()?;
         let mut over = Over {
             partition: partition.iter().map(|key| self.labelled(key)).collect::<Result<_>>()?,
             order: order.iter().map(|key| self.labelled(key)).collect::<Result<_>>()?,

@@ -2,9 +2,9 @@
 
 use super::aggregates::Modifiers;
 use super::state::Lowering;
-use crate::error::{Result, excerpt, refuse, refuse_present, unsupported};
+use crate::error::{Result, excerpt, refuse_as, refuse_present, unsupported};
 use crate::graph::{Node, NodeId, Origin};
-use isotherm_pgtypes::Scalar;
+use isotherm_pgtypes::{Scalar, SqlState};
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Comparison, Extreme, Op, Texts};
 use isotherm_plan::similar::suggestion;
@@ -72,16 +72,19 @@ const USAGE: &[&str] = &[
 
 fn unknown<T>(name: &str) -> Result<T> {
     let names: Vec<&str> = USAGE.iter().filter_map(|usage| usage.split('(').next()).collect();
-    refuse(match names.iter().position(|known| *known == name) {
-        Some(at) => format!("the arguments of {name} are wrong: write {}", USAGE[at]),
-        None => format!(
-            "the function {} is not supported: {}",
-            excerpt(name),
-            suggestion(name, &names, |name| name)
-                .as_deref()
-                .unwrap_or("the SQL reference lists all functions")
-        ),
-    })
+    refuse_as(
+        SqlState::UNDEFINED_FUNCTION,
+        match names.iter().position(|known| *known == name) {
+            Some(at) => format!("the arguments of {name} are wrong: write {}", USAGE[at]),
+            None => format!(
+                "the function {} is not supported: {}",
+                excerpt(name),
+                suggestion(name, &names, |name| name)
+                    .as_deref()
+                    .unwrap_or("the SQL reference lists all functions")
+            ),
+        },
+    )
 }
 
 /// The arguments, of which `count(*)` has none, and whether they follow `DISTINCT`.
@@ -199,6 +202,9 @@ impl Lowering {
 
     fn scalar(&mut self, name: &str, arguments: &[&Expr]) -> Result<NodeId> {
         if let Some(id) = self.time_function(name, arguments)? {
+            return Ok(id);
+        }
+        if let Some(id) = self.postgres_function(name, arguments)? {
             return Ok(id);
         }
         let (op, arguments) = match (name, arguments) {

@@ -4,11 +4,13 @@ use super::numbers::written_type;
 use super::state::Lowering;
 use super::types::time_unit;
 use crate::depth::{DEPTH_MAX, TOO_DEEP};
-use crate::error::{Result, SqlError, excerpt, refuse, refuse_present, unsupported};
+use crate::error::{
+    Result, SqlError, excerpt, refuse, refuse_as, refuse_feature, refuse_present, unsupported,
+};
 use crate::graph::NodeId;
 use crate::kinds;
 use crate::parse::parameter;
-use isotherm_pgtypes::Scalar;
+use isotherm_pgtypes::{Scalar, SqlState};
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::{Exact, Rounding, Value};
 use sqlparser::ast::{
@@ -55,7 +57,8 @@ fn check_chain(expr: &Expr) -> Result<()> {
         _ => false,
     };
     if is_chain {
-        return refuse(
+        return refuse_as(
+            SqlState::SYNTAX_ERROR,
             "comparisons cannot be chained: join them with AND or OR (|| joins texts), or add parentheses",
         );
     }
@@ -87,10 +90,13 @@ impl Lowering {
         self.depth -= 1;
         self.check_column(&self.graph.choices(id));
         if self.graph.constant(id) == Some(&Value::Invalid) {
-            return refuse(format!(
-                "{} cannot be computed: check its types, its range, and for a division by zero",
-                excerpt(expr)
-            ));
+            return refuse_as(
+                SqlState::DATA_EXCEPTION,
+                format!(
+                    "{} cannot be computed: check its types, its range, and for a division by zero",
+                    excerpt(expr)
+                ),
+            );
         }
         Ok(id)
     }
@@ -104,6 +110,15 @@ impl Lowering {
         self.graph.constant(id).cloned().ok_or_else(|| {
             SqlError::new(format!("{what} must be a constant, but is {}", excerpt(expr)))
         })
+    }
+
+    /// That of `LIMIT` or `OFFSET`. For PostgreSQL a null is the same as no such clause.
+    pub fn row_count(&mut self, expr: Option<&Expr>, what: &str) -> Result<Option<u64>> {
+        let Some(expr) = expr else { return Ok(None) };
+        if self.is_postgres() && self.constant_as(expr, what, Scalar::Int8, "1")?.is_null() {
+            return Ok(None);
+        }
+        self.count(expr, what).map(Some)
     }
 
     pub fn count(&mut self, expr: &Expr, what: &str) -> Result<u64> {
@@ -179,6 +194,18 @@ impl Lowering {
                 trim_what.as_deref(),
                 trim_characters.as_deref(),
             ),
+            // Only the collations that order by bytes get this far.
+            Expr::Collate { expr, collation: _ } if self.is_postgres() => self.expr(expr),
+            Expr::Position { expr, r#in } if self.is_postgres() => self.position(r#in, expr),
+            Expr::Substring { expr, substring_from, substring_for, special: _, shorthand }
+                if self.is_postgres() =>
+            {
+                self.substring(
+                    expr,
+                    [substring_from, substring_for].map(Option::as_deref),
+                    *shorthand,
+                )
+            }
             Expr::Substring { expr, substring_from, substring_for, special: _, shorthand: _ } => {
                 let first = self.graph.literal(1);
                 let mut arguments = vec![
@@ -290,7 +317,12 @@ impl Lowering {
         Ok(self.graph.literal(value))
     }
 
-    fn binary(&mut self, left: &Expr, operator: &BinaryOperator, right: &Expr) -> Result<NodeId> {
+    pub(super) fn binary(
+        &mut self,
+        left: &Expr,
+        operator: &BinaryOperator,
+        right: &Expr,
+    ) -> Result<NodeId> {
         use BinaryOperator as B;
         let op = match (left, operator, right) {
             (_, B::And | B::Or, _) => {
@@ -344,8 +376,9 @@ impl Lowering {
                     .expr(left)
                     .and_then(|id| self.compare(Comparison::GreaterOrEqual, (id, left), right));
             }
+            (_, B::LongArrow, _) if self.is_postgres() => return self.member_text(left, right),
             (_, B::Arrow | B::LongArrow, _) => {
-                return refuse(format!(
+                return refuse_feature(format!(
                     "the operator {operator} is not supported: write a nested field as a.b[0]"
                 ));
             }

@@ -1,11 +1,12 @@
 //! Finds the table that a name belongs to. Rows have no schema, so where a name can belong to several, their samples decide.
 
 use super::state::{Lowering, Relation};
-use crate::error::{Result, excerpt, refuse};
+use crate::error::{Result, excerpt, refuse, refuse_as, refuse_feature};
 use crate::graph::{Node, NodeId, SourceId};
 use crate::sample::Sample;
 use crate::stages::{Scan, Source};
 use crate::warning::Warning;
+use isotherm_pgtypes::SqlState;
 use isotherm_plan::batch::{Field, Records, Step};
 use isotherm_plan::similar;
 use isotherm_plan::value::Value;
@@ -53,7 +54,7 @@ impl Relation {
         self.columns.iter().filter(|(name, _)| fits(name)).map(|(_, id)| *id).collect()
     }
 
-    fn shown(&self) -> String {
+    pub(super) fn shown(&self) -> String {
         excerpt(self.name.as_deref().unwrap_or("the subquery"))
     }
 }
@@ -104,9 +105,12 @@ impl Lowering {
             [only] => return Ok(Rc::clone(only)),
             [first, second, ..] => {
                 let (first, second) = (first.shown(), second.shown());
-                return refuse(format!(
-                    "{written} is ambiguous, because both {first} and {second} have it: write the name of its table and a point before it"
-                ));
+                return refuse_as(
+                    SqlState::AMBIGUOUS_COLUMN,
+                    format!(
+                        "{written} is ambiguous, because both {first} and {second} have it: write the name of its table and a point before it"
+                    ),
+                );
             }
         }
         let empty = own.iter().find(|one| {
@@ -115,7 +119,7 @@ impl Lowering {
         // Whatever the name means, an inner join with an empty table has no rows.
         let can_have_rows = empty.is_none_or(|one| one.is_optional);
         if names_outer || (can_have_rows && outer.iter().any(|one| self.has(one, &steps[0]))) {
-            return refuse(format!(
+            return refuse_feature(format!(
                 "{written} belongs to a table outside of its subquery, and a correlated subquery is not supported: group the subquery by the columns that it compares and join it, or write IN or a window; if a table of the subquery is meant, write its name before the column"
             ));
         }
@@ -128,16 +132,22 @@ impl Lowering {
                 }
                 Ok(empty.clone())
             }
-            (None, []) => refuse(format!(
-                "the column {written} needs a table: add FROM, or write text in single quotes"
-            )),
+            (None, []) => refuse_as(
+                SqlState::UNDEFINED_COLUMN,
+                format!(
+                    "the column {written} needs a table: add FROM, or write text in single quotes"
+                ),
+            ),
             _ => {
                 let names =
                     Vec::from_iter(own.iter().flat_map(|one| self.star(one)).map(|own| own.0));
-                refuse(format!(
-                    "no table that can be used here has the column {written} (if only rows after the sample have it, write the name of its table before it); {}",
-                    advice(&written, &names)
-                ))
+                refuse_as(
+                    SqlState::UNDEFINED_COLUMN,
+                    format!(
+                        "no table that can be used here has the column {written} (if only rows after the sample have it, write the name of its table before it); {}",
+                        advice(&written, &names)
+                    ),
+                )
             }
         }
     }
@@ -148,6 +158,9 @@ impl Lowering {
             return relation.columns.clone();
         };
         let columns = self.sample(table).columns();
+        if self.is_postgres() {
+            self.scan(table).described.extend(columns.iter().map(|own| own.1.clone()));
+        }
         let node = |own| if own == Field::Key { Node::Key(table) } else { Node::Field(table, own) };
         columns.into_iter().map(|(name, own)| (name, self.graph.add(node(own)))).collect()
     }
@@ -170,21 +183,29 @@ impl Lowering {
         steps: &[Step],
         written: &dyn Display,
     ) -> Result<NodeId> {
-        let (mut named, rest) = (relation.columns_named(&steps[0]), &steps[1..]);
+        let mut named = relation.columns_named(&steps[0]);
         // `*` has a column for each letter case of a field, and a name without quotes means them all.
         if !is_built_in(&steps[0]) && self.are_own_fields(relation, &steps[0]) {
             named.clear();
-        } else if relation.is_sampled && relation.table.is_none() {
+        } else if relation.is_sampled && relation.table.is_none() && !self.is_postgres() {
             let all = relation.columns.iter().filter(|(name, _)| is_named(&steps[0], name));
             named = all.map(|(_, id)| *id).collect();
         }
+        let steps = match relation.table.filter(|_| named.is_empty() && self.is_postgres()) {
+            Some(table) => &self.described(relation, table, steps, written)?[..],
+            None => steps,
+        };
+        let rest = &steps[1..];
         let node = match (named.first(), relation.table) {
             (Some(id), _) if named.iter().any(|other| other != id) => {
-                return refuse(format!(
-                    "{} has several columns for {}: rename them with AS, or use double quotes if their letter case differs",
-                    relation.shown(),
-                    excerpt(written)
-                ));
+                return refuse_as(
+                    SqlState::AMBIGUOUS_COLUMN,
+                    format!(
+                        "{} has several columns for {}: rename them with AS, or use double quotes if their letter case differs",
+                        relation.shown(),
+                        excerpt(written)
+                    ),
+                );
             }
             (Some(id), _) if rest.is_empty() => return Ok(*id),
             (Some(id), _) => match self.graph.node(*id) {
@@ -209,11 +230,10 @@ impl Lowering {
             (None, None) => {
                 let name = excerpt(String::from_utf8_lossy(steps[0].name().unwrap_or_default()));
                 let names = Vec::from_iter(relation.columns.iter().map(|own| own.0.clone()));
-                return refuse(format!(
-                    "{} has no column {name}; {}",
-                    relation.shown(),
-                    advice(&name, &names)
-                ));
+                return refuse_as(
+                    SqlState::UNDEFINED_COLUMN,
+                    format!("{} has no column {name}; {}", relation.shown(), advice(&name, &names)),
+                );
             }
         };
         Ok(self.graph.add(node))

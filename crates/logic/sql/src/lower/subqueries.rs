@@ -1,7 +1,7 @@
 //! Subqueries within expressions. Each is a stage already.
 
 use super::state::Lowering;
-use crate::error::{Result, refuse};
+use crate::error::{Result, refuse_feature};
 use crate::graph::{Node, NodeId, StageId};
 use isotherm_plan::expr::Comparison;
 use sqlparser::ast::{Expr, Query};
@@ -10,7 +10,7 @@ impl Lowering {
     fn stage_and_value(&mut self, query: &Query) -> Result<(StageId, NodeId)> {
         match self.subqueries.get(&std::ptr::from_ref(query)) {
             Some(known) => Ok(*known),
-            None => refuse("a subquery is not supported in this place: write a constant"),
+            None => refuse_feature("a subquery is not supported in this place: write a constant"),
         }
     }
 

@@ -2,9 +2,9 @@
 
 use super::frames::Over;
 use super::state::Lowering;
-use crate::error::{Result, excerpt, refuse, refuse_present};
+use crate::error::{Result, excerpt, refuse, refuse_as, refuse_feature, refuse_present};
 use crate::graph::{Node, NodeId};
-use isotherm_pgtypes::Scalar;
+use isotherm_pgtypes::{Scalar, SqlState};
 use isotherm_plan::sink::window::{Window, WindowFunction};
 use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments,
@@ -78,10 +78,11 @@ impl Lowering {
                 refuse(format!("{name} needs a window: write {usage} OVER (ORDER BY …)"))
             }
             _ if self.is_windowed() => Ok(None),
-            _ if self.names.window_depth.is_some() => refuse(
+            _ if self.names.window_depth.is_some() => refuse_as(
+                SqlState("42P20"),
                 "a window function cannot be within another: compute the inner one in a subquery",
             ),
-            (_, None) if !AGGREGATES.contains(&name.as_str()) => refuse(format!(
+            (_, None) if !AGGREGATES.contains(&name.as_str()) => refuse_feature(format!(
                 "{} is not supported with OVER: there are {}",
                 excerpt(name),
                 Vec::from_iter(names().chain(AGGREGATES.iter().copied())).join(", ")
@@ -111,7 +112,7 @@ impl Lowering {
             {
                 replaced.insert(id, self.window_node(call, function, node.arguments(), &over));
             } else {
-                return refuse(format!(
+                return refuse_feature(format!(
                     "{} is not supported: compute the aggregate with GROUP BY in a subquery, and join that",
                     excerpt(call)
                 ));
@@ -143,7 +144,9 @@ impl Lowering {
             (filter.is_some(), "FILTER without an aggregate"),
         ])?;
         if *null_treatment == Some(NullTreatment::IgnoreNulls) {
-            return refuse("IGNORE NULLS is not supported: leave those rows out with WHERE");
+            return refuse_feature(
+                "IGNORE NULLS is not supported: leave those rows out with WHERE",
+            );
         }
         let (function, arguments) = match (name, plain_arguments(args).as_deref()) {
             ("row_number", Some([])) => (F::RowNumber, Vec::new()),
@@ -168,7 +171,12 @@ impl Lowering {
             ("nth_value", Some([value, nth])) => {
                 (F::NthValue(self.positive_count(nth, "the number of nth_value")?), vec![*value])
             }
-            _ => return refuse(format!("the arguments of {name} are wrong: write {usage}")),
+            _ => {
+                return refuse_as(
+                    SqlState::UNDEFINED_FUNCTION,
+                    format!("the arguments of {name} are wrong: write {usage}"),
+                );
+            }
         };
         let mut arguments: Vec<NodeId> =
             arguments.into_iter().map(|expr| self.labelled(expr)).collect::<Result<_>>()?;

@@ -1,7 +1,10 @@
 //! The tables of `FROM`, and their joins.
 
 use super::tree::{FromItem, Syntax, Table};
-use crate::error::{Result, excerpt, refuse, refuse_present, unsupported};
+use crate::error::{
+    Result, excerpt, refuse, refuse_as, refuse_feature, refuse_present, unsupported,
+};
+use isotherm_pgtypes::SqlState;
 use sqlparser::ast::{
     FunctionArg, FunctionArgExpr, Ident, Join, JoinConstraint, JoinOperator, ObjectName,
     ObjectNamePart, TableAlias, TableFactor, TableFunctionArgs, TableWithJoins,
@@ -10,7 +13,7 @@ use sqlparser::ast::{
 /// Each can need a sample, and a watch for a live total.
 const TABLES_MAX: usize = 64;
 
-pub(super) fn single(name: &ObjectName) -> Option<&Ident> {
+fn single(name: &ObjectName) -> Option<&Ident> {
     if let [ObjectNamePart::Identifier(name)] = &name.0[..] { Some(name) } else { None }
 }
 
@@ -54,15 +57,18 @@ impl<'a> Syntax<'a> {
                 && name.quote_style.is_none()
                 && name.value.eq_ignore_ascii_case("any")
             {
-                return refuse(
+                return refuse_feature(
                     "ANY JOIN is not supported: group the table by its key in a subquery, and join that",
                 );
             }
-            if names[..at].iter().any(|other| other.value.eq_ignore_ascii_case(&name.value)) {
-                return refuse(format!(
-                    "FROM has two tables called {}: give each its own name with AS",
-                    excerpt(name)
-                ));
+            if names[..at].iter().any(|other| self.are_same(other, name)) {
+                return refuse_as(
+                    SqlState("42712"),
+                    format!(
+                        "FROM has two tables called {}: give each its own name with AS",
+                        excerpt(name)
+                    ),
+                );
             }
         }
         Ok(items)
@@ -72,22 +78,23 @@ impl<'a> Syntax<'a> {
         use JoinOperator as J;
         refuse_present(&[(*global, "GLOBAL")])?;
         let mut item = self.table(relation)?;
+        item.is_joined = true;
         item.is_left = matches!(join_operator, J::Left(_) | J::LeftOuter(_));
         let constraint = match join_operator {
             J::CrossJoin(JoinConstraint::None) => return Ok(item),
             J::Join(own) | J::Inner(own) | J::Left(own) | J::LeftOuter(own) => own,
             J::Right(_) | J::RightOuter(_) => {
-                return refuse(
+                return refuse_feature(
                     "RIGHT JOIN is not supported: exchange the tables, and write LEFT JOIN",
                 );
             }
             J::FullOuter(_) => {
-                return refuse(
+                return refuse_feature(
                     "FULL JOIN is not supported: take the UNION of the keys of both tables, and LEFT JOIN each table to that",
                 );
             }
             _ => {
-                return refuse(
+                return refuse_feature(
                     "this kind of JOIN is not supported: there are JOIN, LEFT JOIN and CROSS JOIN",
                 );
             }
@@ -114,12 +121,12 @@ impl<'a> Syntax<'a> {
                 FromItem::of(Table::Query(self.query(subquery)?)).renamed(alias.as_ref())
             }
             TableFactor::Derived { lateral: true, .. }
-            | TableFactor::Function { lateral: true, .. } => refuse(
+            | TableFactor::Function { lateral: true, .. } => refuse_feature(
                 "LATERAL is not supported: group the subquery by the columns that it compares, and join it",
             ),
-            TableFactor::NestedJoin { .. } => {
-                refuse("this join in parentheses is not supported: make it a subquery with SELECT")
-            }
+            TableFactor::NestedJoin { .. } => refuse_feature(
+                "this join in parentheses is not supported: make it a subquery with SELECT",
+            ),
             _ => self.named_table(relation),
         }
     }
@@ -150,16 +157,13 @@ impl<'a> Syntax<'a> {
             (sample.is_some(), "TABLESAMPLE"),
             (inheritance.is_some(), "inheritance of tables"),
         ])?;
-        let Some(name) = single(name) else {
-            return refuse(
-                r#"there are no schemas: a table is a prefix of keys, as in FROM orders or FROM "shop/orders/""#,
-            );
-        };
+        let (has_schema, name) = (name.0.len() > 1, self.without_schema(name)?);
 
         // Keys have a letter case, so a name in quotes finds a stored table beside a query that is spelled otherwise.
         let is_meant = |own: &Ident| {
-            own.value == name.value
-                || (name.quote_style.is_none() && own.value.eq_ignore_ascii_case(&name.value))
+            !has_schema
+                && (own.value == name.value
+                    || (name.quote_style.is_none() && self.are_same(own, name)))
         };
         let item = match (args, self.common.iter().rfind(|item| item.name.is_some_and(is_meant))) {
             (Some(arguments), _) => FromItem::of(self.series(name, arguments)?),
@@ -177,6 +181,37 @@ impl<'a> Syntax<'a> {
         FromItem { name: Some(name), ..item }.renamed(alias.as_ref())
     }
 
+    /// In PostgreSQL's dialect, all tables are in the schema `public`.
+    pub(super) fn without_schema(&self, name: &'a ObjectName) -> Result<&'a Ident> {
+        match Vec::from_iter(name.0.iter().map(ObjectNamePart::as_ident))[..] {
+            [Some(table)] => Ok(table),
+            _ if !self.is_postgres => refuse(
+                r#"there are no schemas: a table is a prefix of keys, as in FROM orders or FROM "shop/orders/""#,
+            ),
+            [Some(database), _, _] if !self.is_connected_to(&database.value) => {
+                unsupported(format_args!("{name}, which is in another database,"))
+            }
+            [Some(schema), Some(table)] | [_, Some(schema), Some(table)]
+                if schema.value == "public" =>
+            {
+                Ok(table)
+            }
+            _ => refuse_as(
+                SqlState::UNDEFINED_TABLE,
+                format!(
+                    "the table {} does not exist: all stored tables are in the schema public",
+                    excerpt(name)
+                ),
+            ),
+        }
+    }
+
+    /// All databases are the same, apart from those that name a prefix.
+    fn is_connected_to(&self, database: &str) -> bool {
+        self.namespace == database.as_bytes()
+            || (self.namespace.is_empty() && !database.ends_with(['/', ':']))
+    }
+
     fn series(
         &mut self,
         name: &Ident,
@@ -190,7 +225,9 @@ impl<'a> Syntax<'a> {
             (Some(all), 2 | 3, None) if name.value.eq_ignore_ascii_case("generate_series") => {
                 Ok(Table::Series(all.clone(), self.subqueries(all)?))
             }
-            _ => refuse("the only function in FROM is generate_series(first, last [, step])"),
+            _ => {
+                refuse_feature("the only function in FROM is generate_series(first, last [, step])")
+            }
         }
     }
 }

@@ -2,7 +2,10 @@
 
 use super::tree::{FromItem, Select, Syntax, Table, Term};
 use crate::depth::{DEPTH_MAX, TOO_DEEP};
-use crate::error::{Result, excerpt, refuse, refuse_present, unsupported};
+use crate::error::{
+    Result, excerpt, refuse, refuse_as, refuse_feature, refuse_present, refuse_write, unsupported,
+};
+use isotherm_pgtypes::SqlState;
 use isotherm_plan::value::tuple::Direction;
 use sqlparser::ast::{
     self, Cte, Expr, LimitClause, Offset, OrderBy, OrderByExpr, OrderByKind, OrderByOptions,
@@ -25,6 +28,12 @@ impl<'a> Syntax<'a> {
             format_clause,
             pipe_operators,
         } = query;
+        if self.is_postgres && !locks.is_empty() {
+            return refuse_as(
+                SqlState::READ_ONLY_SQL_TRANSACTION,
+                "a statement only reads, and locks no rows: leave out FOR UPDATE or FOR SHARE",
+            );
+        }
         refuse_present(&[
             (settings.is_some() && self.depth > 0, "SETTINGS before the end of the statement"),
             (fetch.is_some(), "FETCH, unlike LIMIT,"),
@@ -48,7 +57,8 @@ impl<'a> Syntax<'a> {
         let visible = self.common.len();
         self.depth += 1;
         with.iter().try_for_each(|with| self.with(with))?;
-        let order_by = order_by.as_ref().map_or(Ok(Vec::new()), order)?;
+        let order_by =
+            order_by.as_ref().map_or(Ok(Vec::new()), |own| order(own, self.is_postgres))?;
         let select = Select { order_by, limit, offset, ..self.body(body)? };
         let select = self.complete(select);
         self.depth -= 1;
@@ -65,7 +75,7 @@ impl<'a> Syntax<'a> {
 
     fn with(&mut self, With { with_token: _, recursive, cte_tables }: &'a With) -> Result<()> {
         if *recursive {
-            return refuse(
+            return refuse_feature(
                 "WITH RECURSIVE is not supported: use generate_series for a sequence, a window for a running total, or one join for each level",
             );
         }
@@ -74,14 +84,11 @@ impl<'a> Syntax<'a> {
             let Cte { alias, query, from, materialized: _, closing_paren_token: _ } = cte;
             refuse_present(&[(from.is_some(), "FROM before SELECT")])?;
             let name = &alias.name;
-            if cte_tables[..at]
-                .iter()
-                .any(|cte| cte.alias.name.value.eq_ignore_ascii_case(&name.value))
-            {
-                return refuse(format!(
-                    "WITH has two queries called {}: rename one",
-                    excerpt(name)
-                ));
+            if cte_tables[..at].iter().any(|cte| self.are_same(&cte.alias.name, name)) {
+                return refuse_as(
+                    SqlState("42712"),
+                    format!("WITH has two queries called {}: rename one", excerpt(name)),
+                );
             }
             let select = self.query(query)?;
             let table =
@@ -101,7 +108,7 @@ impl<'a> Syntax<'a> {
             SetExpr::SetOperation { op: SetOperator::Union, set_quantifier, .. } => {
                 self.union(body, *set_quantifier)
             }
-            SetExpr::SetOperation { op, .. } => refuse(format!(
+            SetExpr::SetOperation { op, .. } => refuse_feature(format!(
                 "{op} is not supported: write IN or NOT IN with a subquery, or a join"
             )),
             SetExpr::Values(Values { explicit_row: _, value_keyword: _, rows }) => {
@@ -110,7 +117,7 @@ impl<'a> Syntax<'a> {
                 Ok(Select::all_of(Table::Values(rows, subqueries)))
             }
             SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_) => {
-                refuse("a statement only reads: write with put, a transaction or an import")
+                refuse_write()
             }
             SetExpr::Table(_) => unsupported("TABLE, unlike SELECT * FROM,"),
         }
@@ -150,27 +157,33 @@ fn empty_is_value(settings: &[Setting]) -> Result<bool> {
     )
 }
 
-fn direction(OrderByOptions { sort, nulls_first }: &OrderByOptions) -> Result<Direction> {
+fn direction(
+    OrderByOptions { sort, nulls_first }: &OrderByOptions,
+    is_postgres: bool,
+) -> Result<Direction> {
     refuse_present(&[(matches!(sort, Some(OrderBySort::Using(_))), "ORDER BY with USING")])?;
-    Ok(Direction {
-        descending: *sort == Some(OrderBySort::Desc),
-        nulls_first: *nulls_first == Some(true),
-    })
+    let descending = *sort == Some(OrderBySort::Desc);
+    Ok(Direction { descending, nulls_first: nulls_first.unwrap_or(is_postgres && descending) })
 }
 
 /// An entry of any `ORDER BY`.
 pub(crate) fn sort_key(
     OrderByExpr { expr, options, with_fill }: &OrderByExpr,
+    is_postgres: bool,
 ) -> Result<(&Expr, Direction)> {
     refuse_present(&[(with_fill.is_some(), "WITH FILL")])?;
-    Ok((expr, direction(options)?))
+    Ok((expr, direction(options, is_postgres)?))
 }
 
-fn order(OrderBy { kind, interpolate }: &OrderBy) -> Result<Vec<(Term<'_>, Direction)>> {
+fn order(
+    OrderBy { kind, interpolate }: &OrderBy,
+    is_postgres: bool,
+) -> Result<Vec<(Term<'_>, Direction)>> {
     refuse_present(&[(interpolate.is_some(), "INTERPOLATE")])?;
-    let term = |key| sort_key(key).map(|(expr, direction)| (Term::Expr(expr), direction));
+    let term =
+        |key| sort_key(key, is_postgres).map(|(expr, direction)| (Term::Expr(expr), direction));
     match kind {
-        OrderByKind::All(options) => Ok(vec![(Term::All, direction(options)?)]),
+        OrderByKind::All(options) => Ok(vec![(Term::All, direction(options, is_postgres)?)]),
         OrderByKind::Expressions(all) => all.iter().map(term).collect(),
     }
 }

@@ -1,8 +1,7 @@
 //! The clauses from `SELECT` to `QUALIFY`.
 
-use super::from::single;
 use super::tree::{Item, Select, Syntax, Term};
-use crate::error::{Result, refuse_present, unsupported};
+use crate::error::{Result, refuse_present, refuse_write, unsupported};
 use sqlparser::ast::{
     self, Distinct, GroupByExpr, SelectFlavor, SelectItem, SelectItemQualifiedWildcardKind,
     WildcardAdditionalOptions,
@@ -42,6 +41,9 @@ impl<'a> Syntax<'a> {
                 (all.iter().map(Term::Expr).collect(), modifiers)
             }
         };
+        if self.is_postgres && into.is_some() {
+            return refuse_write();
+        }
         refuse_present(&[
             (matches!(distinct, Some(Distinct::On(all)) if all.is_empty()), "an empty DISTINCT ON"),
             (select_modifiers.is_some(), "a modifier of SELECT"),
@@ -66,7 +68,7 @@ impl<'a> Syntax<'a> {
                 _ => &[],
             },
             from: self.tables_of(from)?,
-            items: projection.iter().map(item).collect::<Result<_>>()?,
+            items: projection.iter().map(|item| self.item(item)).collect::<Result<_>>()?,
             condition: selection.as_ref(),
             group_by,
             having: having.as_ref(),
@@ -75,18 +77,22 @@ impl<'a> Syntax<'a> {
             ..Select::default()
         })
     }
-}
 
-fn item(item: &SelectItem) -> Result<Item<'_>> {
-    let plain = WildcardAdditionalOptions::default();
-    match item {
-        SelectItem::UnnamedExpr(expr) => Ok(Item::Expr(expr, None)),
-        SelectItem::ExprWithAlias { expr, alias } => Ok(Item::Expr(expr, Some(alias))),
-        SelectItem::Wildcard(options) if *options == plain => Ok(Item::Star(None)),
-        SelectItem::QualifiedWildcard(
-            SelectItemQualifiedWildcardKind::ObjectName(name),
-            options,
-        ) if *options == plain && single(name).is_some() => Ok(Item::Star(single(name))),
-        other => unsupported(other),
+    fn item(&self, item: &'a SelectItem) -> Result<Item<'a>> {
+        let plain = WildcardAdditionalOptions::default();
+        match item {
+            SelectItem::UnnamedExpr(expr) => Ok(Item::Expr(expr, None)),
+            SelectItem::ExprWithAlias { expr, alias } => Ok(Item::Expr(expr, Some(alias))),
+            SelectItem::Wildcard(options) if *options == plain => Ok(Item::Star(None)),
+            SelectItem::QualifiedWildcard(
+                SelectItemQualifiedWildcardKind::ObjectName(name),
+                options,
+            ) if *options == plain
+                && let Ok(name) = self.without_schema(name) =>
+            {
+                Ok(Item::Star(Some(name)))
+            }
+            other => unsupported(other),
+        }
     }
 }

@@ -69,11 +69,13 @@ fn operands(expr: &Expr) -> Vec<&Expr> {
         | Expr::In { expr, .. }
         | Expr::UnaryOp { expr, .. }
         | Expr::Cast { expr, .. }
+        | Expr::Collate { expr, .. }
         | Expr::Extract { expr, .. }
         | Expr::Ceil { expr, .. }
         | Expr::Floor { expr, .. } => vec![expr],
         Expr::IsDistinctFrom(left, right)
         | Expr::IsNotDistinctFrom(left, right)
+        | Expr::Position { expr: left, r#in: right }
         | Expr::BinaryOp { left, right, .. }
         | Expr::AnyOp { left, right, .. }
         | Expr::AllOp { left, right, .. }

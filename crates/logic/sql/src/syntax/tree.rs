@@ -1,6 +1,7 @@
 //! A query as a tree of `SELECT`s. Its expressions stay those of the parser.
 
 use isotherm_plan::value::tuple::Direction;
+use isotherm_types::Key;
 use sqlparser::ast::{Expr, Ident, NamedWindowDefinition, Query};
 use std::rc::Rc;
 
@@ -13,6 +14,8 @@ pub(crate) struct Syntax<'a> {
     pub selects: Vec<Rc<Select<'a>>>,
     /// What `SETTINGS empty_text` says.
     pub empty_is_value: Option<bool>,
+    pub(super) is_postgres: bool,
+    pub(super) namespace: Key,
     /// The queries of `WITH` that can be named here, innermost last.
     pub(super) common: Vec<FromItem<'a>>,
     /// Number of enclosing queries.
@@ -60,6 +63,8 @@ pub(crate) struct FromItem<'a> {
     /// New names for its first columns.
     pub columns: Vec<&'a Ident>,
     pub is_left: bool,
+    /// It follows `JOIN`, and not a comma.
+    pub is_joined: bool,
     pub on: Option<&'a Expr>,
     pub using: Vec<&'a Ident>,
 }
@@ -92,10 +97,22 @@ pub(crate) enum Usage {
     Exists,
 }
 
+impl Syntax<'_> {
+    pub fn new(is_postgres: bool, namespace: Key) -> Self {
+        let empty_is_value = is_postgres.then_some(true);
+        Self { is_postgres, namespace, empty_is_value, ..Self::default() }
+    }
+
+    /// In PostgreSQL's dialect, the names without quotes are in lower case already.
+    pub(super) fn are_same(&self, a: &Ident, b: &Ident) -> bool {
+        a.value == b.value || (!self.is_postgres && a.value.eq_ignore_ascii_case(&b.value))
+    }
+}
+
 impl<'a> FromItem<'a> {
     pub(super) fn of(table: Table<'a>) -> Self {
         let (name, has_alias, columns, is_left, on, using) = Default::default();
-        Self { table, name, has_alias, columns, is_left, on, using }
+        Self { table, name, has_alias, columns, is_left, is_joined: false, on, using }
     }
 }
 

@@ -1,7 +1,7 @@
 //! What the sample decides about names.
 
-use super::table::Table;
-use crate::{Context, Planning, Samples, Statement, relation_name};
+use super::table::{Table, WHOLE};
+use crate::{Context, Planning, Postgres, Samples, Statement, relation_name};
 
 #[test]
 fn name_in_the_catalog_means_exactly_its_prefix() {
@@ -43,4 +43,13 @@ fn field_after_the_sample_is_reported() {
     let table =
         Table::of((0..1001).map(|at| if at == 999 { r#"{"a":2,"b":0}"# } else { r#"{"a":1}"# }));
     assert_eq!(table.ask("SELECT a AS b FROM t WHERE b = 2").as_deref(), Ok("2|ambiguous_name 0"));
+
+    let context = Context { postgres: Some(Postgres::default()), ..Context::default() };
+    for (sql, expected) in [
+        ("SELECT max(b) FROM t", "0"),
+        ("SELECT max(c) FROM t", "NULL|unknown_column 1001"),
+        ("SELECT a AS b FROM t GROUP BY b", "1|2|ambiguous_name 0"),
+    ] {
+        assert_eq!(table.run(sql, context.clone(), WHOLE).as_deref(), Ok(expected));
+    }
 }

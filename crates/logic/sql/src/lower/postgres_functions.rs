@@ -1,0 +1,206 @@
+//! The functions of texts and numbers that only PostgreSQL's dialect has, or that mean something else there.
+
+use super::state::Lowering;
+use crate::error::{Result, refuse_as, refuse_present};
+use crate::graph::NodeId;
+use crate::kinds::{self, is_number, is_text};
+use isotherm_pgtypes::{Scalar, SqlState};
+use isotherm_plan::expr::Comparison::{self, Equal, Greater, Less};
+use isotherm_plan::expr::Op;
+use isotherm_plan::value::{Exact, Rounding, Value};
+use sqlparser::ast::{BinaryOperator, Expr};
+
+/// As in PostgreSQL. Each makes the expression deeper.
+const ARGUMENTS_MAX: usize = 100;
+
+impl Lowering {
+    /// `None` if the call means what it does in the native dialect.
+    pub(super) fn postgres_function(
+        &mut self,
+        name: &str,
+        arguments: &[&Expr],
+    ) -> Result<Option<NodeId>> {
+        Ok(Some(match (name, arguments) {
+            _ if !self.is_postgres() || arguments.len() > ARGUMENTS_MAX => return Ok(None),
+            ("length" | "char_length" | "character_length", [text]) => {
+                let text = self.characters(text)?;
+                self.graph.call(Op::Length, &[text])
+            }
+            ("trim" | "btrim" | "ltrim" | "rtrim", [text]) => {
+                let sides = [self.text(text)?, self.graph.literal(Value::text(" "))];
+                self.graph.call(Op::Trim { start: name != "rtrim", end: name != "ltrim" }, &sides)
+            }
+            ("left" | "right", [text, count]) => self.end_of(text, count, name == "left")?,
+            ("split_part", [text, separator, number]) => {
+                self.split_part(text, separator, number)?
+            }
+            ("strpos", [text, wanted]) => self.position(text, wanted)?,
+            ("concat", [_, ..]) => self.concat(None, arguments)?,
+            ("concat_ws", [separator, parts @ ..]) if !parts.is_empty() => {
+                let separator = self.text(separator)?;
+                let sides = [self.graph.call(Op::Length, &[separator]), self.graph.literal(1)];
+                let sides =
+                    [self.concat(Some(separator), parts)?, self.graph.call(Op::Add, &sides)];
+                self.graph.call(Op::Substring, &sides)
+            }
+            ("mod", [a, b]) => self.binary(a, &BinaryOperator::Modulo, b)?,
+            ("sign", [number]) => {
+                let number = self.expr_as(number, Scalar::Float8)?;
+                let cases = [(Less, -1), (Equal, 0), (Greater, 1)].map(|(comparison, sign)| {
+                    [self.beside_zero(number, comparison), self.integer(sign)]
+                });
+                let cases = [cases.as_flattened(), &[self.graph.literal(Value::Null)]].concat();
+                let (sign, model) =
+                    (self.graph.call(Op::Case, &cases), self.rounded(number, Rounding::Floor));
+                self.graph.typed_like(sign, model)
+            }
+            ("trunc", [number]) => {
+                let number = self.expr_as(number, Scalar::Float8)?;
+                let [up, down] =
+                    [Rounding::Ceiling, Rounding::Floor].map(|to| self.rounded(number, to));
+                self.by_sign(number, Less, [up, down])
+            }
+            ("trunc", [number, written]) => {
+                let sides =
+                    [self.expr_as(number, Scalar::Numeric)?, self.expr_as(written, Scalar::Int4)?];
+                let both = [Rounding::Ceiling, Rounding::Floor]
+                    .map(|to| self.graph.call(Op::Round(to), &sides));
+                let id = self.by_sign(sides[0], Less, both);
+                self.graph.with_type(id, kinds::numeric(written.to_string().parse().ok()))
+            }
+            _ => return Ok(None),
+        }))
+    }
+
+    fn integer(&mut self, number: i64) -> NodeId {
+        self.graph.literal(Value::Number(Exact::from(number)))
+    }
+
+    fn beside_zero(&mut self, number: NodeId, comparison: Comparison) -> NodeId {
+        let sides = [number, self.graph.literal(0)];
+        self.graph.call(Op::Compare(comparison), &sides)
+    }
+
+    /// The first result if the comparison with 0 holds. Usually the number is a constant, and then only one is computed.
+    fn by_sign(
+        &mut self,
+        number: NodeId,
+        comparison: Comparison,
+        [then, otherwise]: [NodeId; 2],
+    ) -> NodeId {
+        let holds = self.beside_zero(number, comparison);
+        match self.graph.constant(holds) {
+            Some(Value::Bool(true)) => then,
+            Some(Value::Bool(false)) => otherwise,
+            _ => self.graph.call(Op::Case, &[holds, then, otherwise]),
+        }
+    }
+
+    /// The number, which is an error where the comparison with 0 holds.
+    fn unless(
+        &mut self,
+        number: NodeId,
+        comparison: Comparison,
+        state: SqlState,
+        why: &str,
+    ) -> Result<NodeId> {
+        let invalid = self.graph.call(Op::Within, &[number; 3]);
+        let id = self.by_sign(number, comparison, [invalid, number]);
+        if self.graph.constant(id) == Some(&Value::Invalid) {
+            refuse_as(state, why)
+        } else {
+            Ok(id)
+        }
+    }
+
+    /// A text whose characters are counted. Of a `bytea`, PostgreSQL would count the bytes.
+    fn characters(&mut self, text: &Expr) -> Result<NodeId> {
+        let id = self.text(text)?;
+        refuse_present(&[(self.graph.scalar(id) == Some(Scalar::Bytea), "a function of bytea")])?;
+        Ok(id)
+    }
+
+    /// Positions below 1 lie before the text. `is_substr`: it is the function that takes no pattern.
+    pub(super) fn substring(
+        &mut self,
+        text: &Expr,
+        [from, length]: [Option<&Expr>; 2],
+        is_substr: bool,
+    ) -> Result<NodeId> {
+        let (text, zero, one) =
+            (self.characters(text)?, self.graph.literal(0), self.graph.literal(1));
+        let from = from.map_or(Ok(one), |from| self.expr(from))?;
+        let length = length.map(|length| self.expr(length)).transpose()?;
+        let has_number =
+            length.iter().chain([&from]).any(|id| self.graph.scalar(*id).is_some_and(is_number));
+        let is_pattern =
+            !is_substr && (!has_number || self.graph.scalar(from).is_some_and(is_text));
+        refuse_present(&[(is_pattern, "substring with a pattern, unlike substr and split_part,")])?;
+        let from = self.coerce(from, Scalar::Int4)?;
+        let mut arguments = vec![text, self.by_sign(from, Less, [zero, from])];
+        if let Some(length) = length {
+            let length = self.coerce(length, Scalar::Int4)?;
+            let why = "the length of a substring is negative: write greatest(…, 0)";
+            let length = self.unless(length, Less, SqlState("22011"), why)?;
+            let shorter = self.graph.call(Op::Add, &[length, from]);
+            arguments.push(self.by_sign(from, Less, [shorter, length]));
+        }
+        Ok(self.graph.call(Op::Substring, &arguments))
+    }
+
+    /// `left` or `right`. A negative count leaves out so many characters of the other end.
+    fn end_of(&mut self, text: &Expr, count: &Expr, is_left: bool) -> Result<NodeId> {
+        let (text, count) = (self.text(text)?, self.expr_as(count, Scalar::Int4)?);
+        let [zero, one] = [0, 1].map(|number| self.graph.literal(number));
+        let sides = [self.graph.call(Op::Length, &[text]), count];
+        let rest = self.graph.call(Op::Add, &sides);
+        let rest = self.by_sign(rest, Less, [zero, rest]);
+        let length = self.by_sign(count, Less, [rest, count]);
+        let start = if is_left { one } else { self.graph.call(Op::Subtract, &[zero, length]) };
+        Ok(self.graph.call(Op::Substring, &[text, start, length]))
+    }
+
+    /// With an empty separator, the text is its only part.
+    fn split_part(&mut self, text: &Expr, separator: &Expr, number: &Expr) -> Result<NodeId> {
+        let (text, separator) = (self.text(text)?, self.text(separator)?);
+        let number = self.expr_as(number, Scalar::Int4)?;
+        let why = "split_part has no part 0: count from 1, or from -1 at the end";
+        let number = self.unless(number, Equal, SqlState::INVALID_PARAMETER_VALUE, why)?;
+        // No text of PostgreSQL has this character.
+        let absent = self.graph.literal(Value::text("\0"));
+        let length = self.graph.call(Op::Length, &[separator]);
+        let separator = self.by_sign(length, Equal, [absent, separator]);
+        Ok(self.graph.call(Op::SplitPart, &[text, separator, number]))
+    }
+
+    /// Counts from 1, and is 0 if the text lacks what is `wanted`.
+    pub(super) fn position(&mut self, text: &Expr, wanted: &Expr) -> Result<NodeId> {
+        let (text, wanted) = (self.characters(text)?, self.characters(wanted)?);
+        let graph = &mut self.graph;
+        let [zero, one] = [0, 1].map(|number| graph.literal(number));
+        let before = graph.call(Op::SplitPart, &[text, wanted, one]);
+        let skipped = graph.call(Op::Length, &[before]);
+        let is_first = graph.call(Op::StartsWith, &[text, wanted]);
+        let is_absent = graph.call(Op::Compare(Equal), &[before, text]);
+        let cases = [is_first, one, is_absent, zero, graph.call(Op::Add, &[skipped, one])];
+        Ok(graph.call(Op::Case, &cases))
+    }
+
+    /// The parts that are not null, each after the separator.
+    fn concat(&mut self, separator: Option<NodeId>, parts: &[&Expr]) -> Result<NodeId> {
+        let (empty, one) = (self.graph.literal(Value::text("")), self.graph.literal(1));
+        let mut all = empty;
+        for part in parts {
+            let id = self.expr(part)?;
+            let mut text = self.spelled(id);
+            // Unlike a cast, it writes `t` and `f`.
+            if self.graph.scalar(id) == Some(Scalar::Bool) {
+                text = self.graph.call(Op::Substring, &[id, one, one]);
+            }
+            text = separator.map_or(text, |own| self.graph.call(Op::Concat, &[own, text]));
+            let sides = [all, self.first_present(&[text, empty])];
+            all = self.graph.call(Op::Concat, &sides);
+        }
+        Ok(all)
+    }
+}
