@@ -4,7 +4,7 @@ use crate::error::{Result, refuse_as};
 use crate::graph::{Graph, Node, NodeId, SourceId};
 use crate::kinds;
 use indexmap::{IndexMap, IndexSet};
-use isotherm_pgtypes::{Scalar, SqlState};
+use isotherm_pgtypes::SqlState;
 use isotherm_plan::PlanError;
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Checks, Comparison, Expr, ExprId, Op, Program, Set, TextOrder};
@@ -233,12 +233,7 @@ impl<'g> Emitter<'g> {
                 Expr::Spelling(column)
             }
             (Node::Clocked(inner, _), _) => self.translate(*inner)?,
-            (Node::Call(Op::Subtract, sides), _)
-                if matches!(
-                    graph.scalar(sides[1]),
-                    Some(Scalar::Timestamp | Scalar::TimestampTz)
-                ) =>
-            {
+            (Node::Call(Op::Subtract, sides), _) if graph.is_timestamp(sides[1]) => {
                 return refuse_as(
                     SqlState::FEATURE_NOT_SUPPORTED,
                     "a difference of timestamps is an interval, which can only be compared: write extract(epoch FROM b - a) for its seconds",

@@ -371,6 +371,10 @@ impl Graph {
         let constants: Option<Vec<Value>> =
             arguments.iter().map(|id| self.constant(*id).cloned()).collect();
         match (op, constants) {
+            // An interval has no value. It becomes seconds, or is refused.
+            (Op::Subtract, _) if self.is_timestamp(arguments[1]) => {
+                self.add(Node::Call(op, arguments.to_vec()))
+            }
             (_, Some(all)) if self.folding_cost + op.cost(&all) <= FOLDING_MAX => {
                 self.folding_cost += op.cost(&all);
                 let id = self.literal(op.apply(&all));

@@ -47,6 +47,11 @@ impl Graph {
         self.type_of(id).map(|own| own.scalar)
     }
 
+    /// With or without a zone.
+    pub fn is_timestamp(&self, id: NodeId) -> bool {
+        matches!(self.scalar(id), Some(Scalar::Timestamp | Scalar::TimestampTz))
+    }
+
     /// The type of a column with these parts.
     pub fn column_type(&self, parts: &[NodeId]) -> Type {
         let known = parts.iter().filter_map(|id| self.type_of(*id));

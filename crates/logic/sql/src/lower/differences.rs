@@ -109,8 +109,8 @@ impl Lowering {
     }
 
     fn can_be_time(&self, id: NodeId) -> bool {
-        if let Some(own) = self.graph.scalar(id) {
-            return matches!(own, Scalar::Timestamp | Scalar::TimestampTz);
+        if self.is_postgres() {
+            return self.graph.is_timestamp(id);
         }
         self.graph.origin(id) != Origin::Other
             || self.graph.constant(id).and_then(Value::to_time).is_some()

@@ -2,11 +2,11 @@
 
 use super::periods::{DAY, Periods, flat};
 use crate::error::{Result, refuse, refuse_as};
-use crate::graph::{Node, NodeId};
+use crate::graph::NodeId;
 use crate::kinds::{is_integer, is_text};
 use crate::lower::state::Lowering;
 use crate::lower::times::{TO_INSTANT, TO_LOCAL};
-use isotherm_pgtypes::{Scalar, SqlState};
+use isotherm_pgtypes::SqlState;
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::{Interval, Rounding, Value};
 use sqlparser::ast::Expr;
@@ -83,9 +83,7 @@ impl Lowering {
         let are_texts = op == Op::Subtract
             && self.wants_seconds
             && kinds.iter().all(|own| own.is_some_and(is_text));
-        if !are_texts
-            && !kinds.iter().any(|own| matches!(own, Some(Scalar::Timestamp | Scalar::TimestampTz)))
-        {
+        if !are_texts && !sides.iter().any(|id| self.graph.is_timestamp(*id)) {
             return Ok(None);
         }
         if let (Op::Add, Some(at)) = (op, kinds.iter().position(Option::is_none)) {
@@ -107,7 +105,7 @@ impl Lowering {
         }
         // The emitter refuses this node, unless it has been turned into seconds by then.
         let sides = self.common_timestamps(sides)?.map(|id| self.without_dates(id));
-        Ok(Some(self.graph.add(Node::Call(Op::Subtract, sides.into()))))
+        Ok(Some(self.graph.call(op, &sides)))
     }
 
     /// The seconds of a text or a parameter beside a difference.
