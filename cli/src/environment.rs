@@ -10,7 +10,7 @@ use clap::{Arg, ArgAction, Command};
 use std::ffi::{OsStr, OsString};
 
 /// Variables that are valid for a single process only. `up` does not pass them to the processes it starts.
-pub const PROCESS_VARIABLES: [&str; 11] = [
+pub const PROCESS_VARIABLES: [&str; 12] = [
     "ISOTHERM_AUDIT_DIR",
     "ISOTHERM_CONFIG",
     "ISOTHERM_CERTS",
