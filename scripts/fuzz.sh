@@ -13,7 +13,7 @@ cache=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}/fuzz
 host=$(rustc -vV | sed -n 's/^host: //p')
 
 # The packages with targets.
-packages="isotherm-aggregate isotherm-backup isotherm-net isotherm-pgtypes isotherm-plan isotherm-proto isotherm-redis isotherm-sql isotherm-storage
+packages="isotherm-aggregate isotherm-backup isotherm-catalog isotherm-net isotherm-pgtypes isotherm-plan isotherm-proto isotherm-redis isotherm-sql isotherm-storage
     isotherm-raft isotherm-rangestate isotherm-rangestore isotherm-meta isotherm-node isotherm-client isotherm-postgres isotherm"
 
 # The flags of cargo-fuzz without a sanitizer, which would need a nightly compiler. With --target they do not apply

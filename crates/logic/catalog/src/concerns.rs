@@ -66,9 +66,13 @@ pub fn concerns(sql: &str) -> bool {
                 place = Place::Select
             }
             K::LATERAL | K::ONLY => {}
+            K::DESCRIBE | K::DESC | K::SHOW if at == 0 => return false,
             _ if *token(at + 1) == Token::Period => {}
             _ if *token(at + 1) == Token::LParen => {
-                if is_system(name) {
+                // An alias or a query of `WITH` can also have a list in brackets.
+                let is_alias = *token(before) == Token::RParen && place == Place::From
+                    || matches!(keyword(before), K::WITH | K::RECURSIVE);
+                if is_system(name) && !is_alias {
                     return true;
                 }
                 place = if place == Place::Table { Place::From } else { place };

@@ -11,6 +11,7 @@ use isotherm_pgtypes::{Datum, Scalar, Type};
 
 const DATABASE: u32 = 16384;
 
+type Rows = Vec<Vec<Datum>>;
 /// Makes the cells for a column of a table, from its position, name and type.
 pub(crate) type ColumnRow = fn(usize, &str, Type) -> Vec<Datum>;
 
@@ -19,7 +20,7 @@ pub(crate) struct Content {
     pub relation: &'static str,
     /// The columns that `rows` returns.
     pub given: &'static str,
-    pub rows: fn(&Objects<'_>) -> Result<Vec<Vec<Datum>>>,
+    pub rows: fn(&Objects<'_>) -> Result<Rows>,
     /// Those with one value, as in `a,b=0 c=f`.
     pub fixed: &'static str,
     /// For a relation about columns. Each of its `rows` begins with the OID of a table, and is joined with one of these for
@@ -33,8 +34,6 @@ macro_rules! row {
 
 pub(crate) const EMPTY: Content =
     Content { relation: "", given: "", rows: |_| Ok(Vec::new()), fixed: "", per_column: None };
-/// One row, of fixed values.
-const SINGLE: Content = Content { rows: |_| Ok(vec![Vec::new()]), ..EMPTY };
 
 /// For the function `pg_get_keywords`.
 pub(crate) const KEYWORD_LIST: Content = Content {
@@ -45,7 +44,13 @@ pub(crate) const KEYWORD_LIST: Content = Content {
 };
 
 pub(crate) const CONTENTS: &[Content] = &[
-    Content { relation: "pg_am", fixed: "oid=2 amname=heap amhandler=0 amtype=t", ..SINGLE },
+    Content {
+        relation: "pg_am",
+        given: "oid amname amtype",
+        rows: |_| Ok(vec![row![2, "heap", "t"], row![403, "btree", "i"]]),
+        fixed: "amhandler=0",
+        ..EMPTY
+    },
     Content {
         relation: "pg_attribute",
         given: "attrelid",
@@ -106,7 +111,8 @@ pub(crate) const CONTENTS: &[Content] = &[
         given: "oid datname",
         rows: |all| Ok(vec![row![DATABASE, &all.facts.database]]),
         fixed: "datdba=10 encoding=6 datlocprovider=c datistemplate=f datallowconn=t \
-            datconnlimit=-1 datfrozenxid,datminmxid=0 dattablespace=1663 datcollate,datctype=C",
+            datconnlimit=-1 datfrozenxid,datminmxid=0 dattablespace=1663 datcollate=C \
+            datctype=C.UTF-8",
         ..EMPTY
     },
     Content {
@@ -133,8 +139,15 @@ pub(crate) const CONTENTS: &[Content] = &[
     },
     Content {
         relation: "pg_settings",
-        given: "name setting",
-        rows: |all| Ok(all.facts.settings.iter().map(|(name, value)| row![name, value]).collect()),
+        given: "name setting context",
+        rows: |all| {
+            Ok(all
+                .facts
+                .settings
+                .iter()
+                .map(|(name, value)| row![name, value, context(name)])
+                .collect())
+        },
         fixed: "pending_restart=f",
         ..EMPTY
     },
@@ -170,8 +183,10 @@ pub(crate) const CONTENTS: &[Content] = &[
     },
     Content {
         relation: "pg_tablespace",
-        fixed: "oid=1663 spcname=pg_default spcowner=10",
-        ..SINGLE
+        given: "oid spcname",
+        rows: |_| Ok(vec![row![1663, "pg_default"], row![1664, "pg_global"]]),
+        fixed: "spcowner=10",
+        ..EMPTY
     },
     Content {
         relation: "pg_type",
@@ -234,9 +249,15 @@ pub(crate) const CONTENTS: &[Content] = &[
     },
 ];
 
-fn owned(all: &Objects<'_>, are_views: bool) -> Result<Vec<Vec<Datum>>> {
+fn owned(all: &Objects<'_>, are_views: bool) -> Result<Rows> {
     let tables = all.tables()?.into_iter().filter(|table| table.is_view() == are_views);
     Ok(tables.map(|table| row![table.schema, table.name, &all.facts.user]).collect())
+}
+
+/// After `SET`, psql offers the settings of the context `user`.
+fn context(setting: &str) -> &'static str {
+    let fixed = ["block_", "in_", "integer_", "is_", "lc_c", "max_", "server_"];
+    if fixed.iter().any(|start| setting.starts_with(start)) { "internal" } else { "user" }
 }
 
 fn type_row(of: Type) -> Vec<Datum> {

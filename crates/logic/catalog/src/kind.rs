@@ -59,10 +59,11 @@ impl From<Type> for Kind {
 }
 
 impl Kind {
-    /// By its name in `pg_type`, with `[]` for an array.
+    /// By its name in `pg_type`. An array can also end with `[]`.
     pub fn named(name: &str) -> Option<Self> {
-        if let Some(item) = name.strip_suffix("[]") {
-            return Self::named(item).map(Self::array);
+        let item = name.strip_suffix("[]").or(name.strip_prefix('_')).unwrap_or(name);
+        if item != name {
+            return Scalar::all().find(|one| one.name() == item).map(Self::Array);
         }
         let reg = || REGS.iter().find(|reg| reg.1 == name).map(|reg| Self::Reg(reg.0));
         Scalar::all().find(|one| one.name() == name).map(Self::One).or_else(reg)
@@ -70,7 +71,7 @@ impl Kind {
 
     /// By any of its names in SQL, in lower case.
     pub fn spelled(name: &str) -> Option<Self> {
-        let name = name.strip_prefix("pg_catalog.").unwrap_or(name);
+        let name = name.trim_start_matches("pg_catalog.").trim_start_matches("\"pg_catalog\".");
         let item = name.trim_end_matches("[]");
         let kind =
             Scalar::of_name(item).map(Self::One).or_else(|| Self::named(item.trim_matches('"')))?;

@@ -19,12 +19,16 @@ mod concerns;
 mod content;
 mod error;
 mod facts;
+#[cfg(test)]
+mod fuzz_tests;
 mod kind;
 mod objects;
 mod parse;
 mod run;
 mod schema;
 mod statement;
+#[cfg(test)]
+mod tests;
 mod tree;
 
 pub use concerns::concerns;

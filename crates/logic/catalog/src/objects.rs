@@ -5,7 +5,7 @@ use crate::facts::{Facts, Outcome};
 use crate::kind::{Kind, Reg};
 use crate::schema::names::{quote, split};
 use crate::schema::relations::{CATALOG, PUBLIC, RELATIONS, Relation, SCHEMAS, schema_oid};
-use crate::schema::types::{self, PROCS};
+use crate::schema::types::PROCS;
 use isotherm_pgtypes::Type;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -124,7 +124,7 @@ impl<'f> Objects<'f> {
             let text = modified.map_or(text.clone(), |(open, close)| [open.0, close.1].concat());
             return Ok(match Kind::spelled(&text) {
                 Some(kind @ (Kind::One(_) | Kind::Array(_))) => Some(kind.announced().oid()),
-                _ => types::all().find(|one| types::name(*one) == text).map(Type::oid),
+                _ => None,
             });
         }
         let parts = split(text, '.')?;

@@ -12,6 +12,7 @@ use std::any::TypeId;
 use std::cell::Cell;
 
 const DEPTH_MAX: usize = 64;
+const JOINS_MAX: usize = 128;
 /// SQLAlchemy takes four for each table that it reflects, and JDBC six for each column of a result.
 const TOKENS_MAX: usize = 8192;
 /// The parser backtracks, which can take exponential time. It may begin so many expressions.
@@ -112,18 +113,20 @@ pub(crate) fn tokens(sql: &str) -> Result<Vec<TokenWithSpan>> {
 
 pub(crate) fn parse(sql: &str) -> Result<Box<Query>> {
     let tokens = tokens(sql)?;
-    let mut depth = 0_usize;
+    let (mut depth, mut joins) = (0_usize, 0);
     for token in &tokens {
         match &token.token {
             Token::LParen | Token::LBracket | Token::LBrace => depth += 1,
             Token::RParen | Token::RBracket | Token::RBrace => depth = depth.saturating_sub(1),
+            // A join without `ON` nests the next one, which the parser does not count.
+            Token::Word(word) if word.keyword == Keyword::JOIN => joins += 1,
             // The parser would take it for an alias.
             Token::Word(word) if word.value == "isnull" && word.quote_style.is_none() => {
                 return Err(unsupported("ISNULL: write IS NULL"));
             }
             _ => {}
         }
-        if depth > DEPTH_MAX || tokens.len() > TOKENS_MAX {
+        if depth > DEPTH_MAX || joins > JOINS_MAX || tokens.len() > TOKENS_MAX {
             return Err(too_complex());
         }
     }

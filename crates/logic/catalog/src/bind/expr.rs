@@ -1,5 +1,6 @@
-//! Expressions, and the names of their columns.
+//! Expressions.
 
+use super::label::trim_name;
 use super::operators::{negated_if, symbol};
 use super::state::{Binder, qualified};
 use crate::cell::Cell;
@@ -11,21 +12,13 @@ use isotherm_pgtypes::{Datum, Scalar};
 use isotherm_plan::value::Exact;
 use sqlparser::ast::{
     self, AccessExpr, BinaryOperator, CaseWhen, CastKind, DataType, Expr, InTarget, Subscript,
-    TrimWhereField, UnaryOperator,
+    UnaryOperator,
 };
 
 const DEPTH_MAX: usize = 200;
 
 fn constant(value: Datum, kind: Kind) -> Node {
     Node::leaf(Op::Constant(value), kind)
-}
-
-fn trim_name(side: Option<TrimWhereField>) -> &'static str {
-    match side {
-        Some(TrimWhereField::Leading) => "ltrim",
-        Some(TrimWhereField::Trailing) => "rtrim",
-        _ => "btrim",
-    }
 }
 
 impl Binder {
@@ -176,17 +169,19 @@ impl Binder {
                 Ok(Node::new(Op::Array, items, kind.array()))
             }
             Expr::Function(function) => self.call(function),
-            Expr::Substring { expr, substring_from, substring_for, .. } => {
+            Expr::Substring { expr, substring_from, substring_for, shorthand, .. } => {
                 let mut args = self.exprs(
                     [expr].into_iter().chain(substring_from).chain(substring_for).map(|arg| &**arg),
                 )?;
                 if substring_from.is_none() {
                     args.insert(1, constant(1.cell(), INT4));
                 }
-                if matches!(
-                    (&args[1].op, args[1].kind),
-                    (Op::Constant(_), Kind::Untyped) | (_, TEXT)
-                ) {
+                if !shorthand
+                    && matches!(
+                        (&args[1].op, args[1].kind),
+                        (Op::Constant(_), Kind::Untyped) | (_, TEXT)
+                    )
+                {
                     return Ok(Node::new(
                         Op::Fail(unsupported("substring with a pattern")),
                         args,
@@ -259,6 +254,10 @@ impl Binder {
             _ => Kind::spelled(&name),
         };
         match kind {
+            // asyncpg has the arguments of a `COPY` quoted in this way.
+            Some(kind @ Kind::One(_)) if matches!(node.op, Op::Parameter(_)) => {
+                self.cast(node, kind)
+            }
             // An interval is text here, which would be compared wrongly.
             None | Some(Kind::Opaque | Kind::One(Scalar::Interval)) => Ok(Node::new(
                 Op::Fail(unsupported(format_args!("the type {name}"))),
@@ -344,52 +343,5 @@ impl Binder {
 
     pub fn subquery(&self, op: fn(QueryId) -> Op, query: QueryId, kind: Kind) -> Node {
         Node { uses: self.queries[query].uses, ..Node::leaf(op(query), kind) }
-    }
-
-    /// What PostgreSQL calls the column of an expression that was just bound as `node`.
-    pub fn label(&self, mut expr: &Expr, node: &Node) -> String {
-        // The outermost cast or `CASE` gives its name, unless something within has a better one.
-        let mut weak = None;
-        let strong = loop {
-            expr = match expr {
-                Expr::Nested(inner) | Expr::Collate { expr: inner, .. } => inner,
-                Expr::Cast { expr, .. } => {
-                    weak.get_or_insert(node.kind.name());
-                    expr
-                }
-                Expr::Case { else_result, .. } => {
-                    weak.get_or_insert("case");
-                    let Some(result) = else_result else { break None };
-                    result
-                }
-                Expr::CompoundFieldAccess { root, access_chain } => {
-                    let mut fields = access_chain.iter().filter_map(|access| {
-                        if let AccessExpr::Dot(field) = access { Some(field) } else { None }
-                    });
-                    fields.next_back().unwrap_or(root)
-                }
-                Expr::Identifier(name) => break Some(&name.value[..]),
-                Expr::CompoundIdentifier(parts) => break parts.last().map(|name| &name.value[..]),
-                Expr::Function(function) => {
-                    break qualified(&function.name).ok().map(|name| name.1);
-                }
-                Expr::Subquery(_) => {
-                    break self
-                        .queries
-                        .last()
-                        .and_then(|query| Some(&query.columns.first()?.0[..]));
-                }
-                Expr::TypedString(_) => break weak.or(Some(node.kind.name())),
-                Expr::Exists { negated: false, .. } => break Some("exists"),
-                Expr::Array(_) => break Some("array"),
-                Expr::Position { .. } => break Some("position"),
-                Expr::Substring { shorthand, .. } => {
-                    break Some(if *shorthand { "substr" } else { "substring" });
-                }
-                Expr::Trim { trim_where, .. } => break Some(trim_name(*trim_where)),
-                _ => break None,
-            };
-        };
-        strong.or(weak).unwrap_or("?column?").to_owned()
     }
 }

@@ -4,6 +4,7 @@ mod call;
 mod expr;
 mod from;
 mod join_order;
+mod label;
 mod operators;
 mod query;
 mod select;

@@ -5,7 +5,9 @@ use crate::error::{Result, fail, unsupported};
 use crate::kind::{BOOL, INT8, Kind, NUMERIC, OID, TEXT};
 use crate::tree::{Node, Op, QueryId, uses};
 use isotherm_pgtypes::Scalar;
-use sqlparser::ast::{BinaryOperator, Expr};
+use sqlparser::ast::{
+    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
+};
 
 const TESTS: [&str; 14] =
     ["=", "<>", "<", "<=", ">", ">=", "~", "~*", "!~", "!~*", "~~", "~~*", "!~~", "!~~*"];
@@ -47,6 +49,13 @@ impl Binder {
         {
             let parts = a.iter().zip(b).map(|(a, b)| self.operation(symbol, a, b));
             return Ok(Node::new(Op::And, parts.collect::<Result<_>>()?, BOOL));
+        }
+        // After `LIKE`, the parser takes `ALL` for a function.
+        if let Expr::Function(Function { name, args: FunctionArguments::List(list), .. }) = b
+            && let [FunctionArg::Unnamed(FunctionArgExpr::Expr(items))] = &list.args[..]
+            && name.to_string() == "all"
+        {
+            return self.quantified(symbol, a, items, true);
         }
         let (a, b) = (self.expr(a)?, self.expr(b)?);
         self.binary(symbol, a, b)

@@ -55,6 +55,7 @@ impl Machine<'_> {
             "set_config" => self.set_config(args)?,
             _ if args.iter().any(Datum::is_null) => Datum::NULL,
             "||" => [text(0), text(1)].concat().cell(),
+            // Names have the collation "C", whose only letters are those of ASCII.
             "lower" => text(0).to_ascii_lowercase().cell(),
             "upper" => text(0).to_ascii_uppercase().cell(),
             "length" | "char_length" => length().cell(),

@@ -64,6 +64,9 @@ impl Machine<'_> {
             "pg_is_in_recovery" | "pg_is_other_temp_schema" | "pg_relation_is_publishable" => {
                 false.cell()
             }
+            "pg_size_pretty" if args[0].integer().is_some() => {
+                args[0].integer().map(pretty_size).cell()
+            }
             "pg_my_temp_schema" => 0.cell(),
             "pg_table_is_visible" => {
                 objects.table(args[0].oid())?.map(|table| table.is_visible()).cell()
@@ -148,4 +151,12 @@ impl Machine<'_> {
                 .any(|right| matches!(right.trim(), "select" | "usage" | "connect" | "member"))
         }))
     }
+}
+
+/// In the smallest unit that keeps the number below 10,240.
+fn pretty_size(bytes: i64) -> String {
+    const UNITS: [&str; 6] = ["bytes", "kB", "MB", "GB", "TB", "PB"];
+    let rounded = |unit: usize| (bytes.unsigned_abs() + (1 << (10 * unit)) / 2) >> (10 * unit);
+    let unit = (0..UNITS.len()).find(|unit| rounded(*unit) < 10_240).unwrap_or(UNITS.len() - 1);
+    format!("{}{} {}", if bytes < 0 { "-" } else { "" }, rounded(unit), UNITS[unit])
 }

@@ -49,11 +49,8 @@ const SYSTEM: &[Entry] = &[
     ("col_description", "oid int4", "text"),
     ("pg_table_size pg_relation_size pg_total_relation_size pg_indexes_size", "regclass", "int8"),
     ("pg_database_size pg_tablespace_size", "any", "int8"),
-    (
-        "pg_get_constraintdef pg_get_indexdef pg_get_triggerdef pg_get_partkeydef",
-        "oid any*",
-        "text",
-    ),
+    ("pg_get_constraintdef pg_get_triggerdef pg_get_partkeydef", "oid bool?", "text"),
+    ("pg_get_indexdef", "oid int4? bool?", "text"),
     ("pg_get_serial_sequence", "text text", "text"),
     ("pg_get_expr", "text oid bool?", "text"),
     ("pg_size_pretty", "number", "text"),

@@ -1,0 +1,78 @@
+//! Large catalogs, and statements that would take too much.
+
+use super::caller::{ask, ask_about, tables, usual_tables};
+use isotherm_fuzz::{nested, on_node_stack};
+use std::cell::Cell;
+
+#[test]
+fn the_columns_of_many_tables_take_one_round_and_no_cross_product() {
+    let columns: Vec<_> = (1..20).map(|at| format!("c{at}:numeric")).collect();
+    let lines: Vec<_> = (0..1000).map(|at| format!("t{at} {}", columns.join(" "))).collect();
+    let sql = "SELECT relname, attname, (SELECT typname FROM pg_type WHERE oid = atttypid) \
+        FROM pg_type t, pg_namespace s, pg_attribute, pg_class r \
+        WHERE t.oid = atttypid AND s.oid = relnamespace AND r.oid = attrelid AND nspname = 'public'";
+    // The number of checks measures the work and the memory.
+    let checks = Cell::new(0);
+    let answer =
+        ask_about(&tables(&lines.join("\n")), sql, &|_| checks.replace(checks.get() + 1) < 400)
+            .unwrap();
+    assert_eq!((answer.rows.len(), answer.asked.len()), (20_000, 2));
+}
+
+#[test]
+fn deep_and_long_statements_end_without_an_overflow() {
+    on_node_stack(|| {
+        for expr in [
+            nested("(", "1", ")", 3000),
+            nested("NOT ", "true", "", 3000),
+            nested("", "1", "+1", 4000),
+            nested("", "1", ",1", 5000),
+            nested("nullif(", "1", ", 2)", 40),
+            nested("*,", "* FROM pg_class", "", 4000),
+            nested("", "1 FROM pg_am", ",pg_am", 200),
+            nested("", "1 FROM pg_am", " JOIN a", 4000),
+        ] {
+            assert_eq!(ask(&format!("SELECT {expr}")).unwrap_err().state.0, "54001", "{expr:.40}");
+        }
+        for expr in [
+            nested("CAST(", "", "", 50),
+            nested("* FROM (((SELECT ", "", "", 13),
+            nested("", "1::int", "[]", 4000),
+            nested("", "(ARRAY[1])", "[1]", 2500),
+        ] {
+            ask(&format!("SELECT {expr}")).unwrap_err();
+        }
+        assert_eq!(ask(&nested("", "SELECT 1", " UNION SELECT 1", 2700)).unwrap().rows, ["|1|"]);
+        assert_eq!(ask(&nested("", "SELECT true", " AND true", 4000)).unwrap().rows, ["|t|"]);
+    });
+}
+
+#[test]
+fn work_and_memory_are_bounded() {
+    let growing = |next| {
+        format!(
+            "WITH RECURSIVE r(t) AS (SELECT 'aa' UNION ALL SELECT {next} FROM r) SELECT 1 FROM r"
+        )
+    };
+    for (sql, state) in [
+        (growing("t"), "53200"),
+        (growing("t || t"), "53200"),
+        (growing("replace(t, 'a', t)"), "53200"),
+        ("SELECT generate_series(1, 2000000000)".to_owned(), "54000"),
+        ("SELECT 'a' ~ '(a{200}){200}'".to_owned(), "2201B"),
+        ("SELECT 1 FROM pg_type a, pg_type b, pg_type c WHERE concat(a.oid, b.oid, c.oid) ~ 'x{2}'".to_owned(), "54000"),
+    ] {
+        let error = ask_about(&usual_tables(), &sql, &|bytes| bytes < 1 << 20).unwrap_err();
+        assert_eq!(error.state.0, state, "{sql}");
+    }
+}
+
+#[test]
+fn a_run_that_holds_little_notices_that_its_caller_has_gone() {
+    let sql =
+        "SELECT 1 FROM pg_type a, pg_type b, pg_type c WHERE a.typlen + b.typlen + c.typlen > 999";
+    let checks = Cell::new(0);
+    let error =
+        ask_about(&usual_tables(), sql, &|_| checks.replace(checks.get() + 1) < 5).unwrap_err();
+    assert_eq!(error.state.0, "53200");
+}
