@@ -40,6 +40,7 @@ fn text(plan: &Plan, kind: ValueKind) -> Option<QueryText> {
             Expr::Call(Op::ToNumber, inner) => (inner[0], true),
             _ => (*argument, false),
         };
+        let Expr::Column(column) = plan.program.0[column] else { return None };
         let source = source(plan, column, kind)?;
         // Outside of JSON, `007` is a number for an index, but text for SQL until it is converted.
         let has_same_numbers = is_converted || source.starts_with("json:");
@@ -56,7 +57,7 @@ fn text(plan: &Plan, kind: ValueKind) -> Option<QueryText> {
     }
     let group_by = match keys[..] {
         [] => String::new(),
-        [key] => part_of_key(plan, key).or_else(|| source(plan, key, kind))?,
+        [key] => part_of_key(plan, key).or_else(|| source(plan, plan.grouped_field()?.0, kind))?,
         _ => return None,
     };
     let functions = Vec::from_iter(functions).join(",");
@@ -70,8 +71,7 @@ fn text(plan: &Plan, kind: ValueKind) -> Option<QueryText> {
 }
 
 /// How a query names a column.
-fn source(plan: &Plan, id: ExprId, kind: ValueKind) -> Option<String> {
-    let Expr::Column(column) = plan.program.0[id] else { return None };
+fn source(plan: &Plan, column: usize, kind: ValueKind) -> Option<String> {
     let bracketed = |step: &Step| match step {
         Step::Index(index) => Some(format!("[{index}]")),
         named => std::str::from_utf8(named.name()?)
@@ -113,17 +113,14 @@ pub(crate) fn convert(
     plan: &Plan,
 ) -> Option<isotherm_plan::Partial> {
     let mut partial = isotherm_plan::Partial::default();
-    let Sink::Groups { keys, .. } = &plan.sink else { return None };
-    let field = keys.first().and_then(|key| plan.program.0[*key].field());
+
     for group in &indexed.groups {
         let key = match (&query.group_by, group.name.as_deref()) {
             _ if !query.is_grouped() => None,
             (Some(GroupBy::Split { .. }), name) => Some(Value::text(name.unwrap_or_default())),
             (_, None) => return None,
-            (Some(_), Some(name)) if is_json(name) => {
-                Some(partial.key_of(Cell::Json(name), field?, plan))
-            }
-            (_, Some(name)) => Some(partial.key_of(Cell::Plain(name), field?, plan)),
+            (Some(_), Some(name)) if is_json(name) => Some(partial.key_of(Cell::Json(name), plan)?),
+            (_, Some(name)) => Some(partial.key_of(Cell::Plain(name), plan)?),
         };
         if group.skipped > 0 || key == Some(Value::Invalid) {
             return None;

@@ -99,23 +99,31 @@ impl Partial {
         &self.findings.remarks
     }
 
-    /// The key of a group that an index knows by this cell of the `field`. It gets the remarks that its rows would get.
-    pub fn key_of(&mut self, cell: Cell<'_>, field: usize, plan: &Plan) -> Value {
+    /// The key of a group that an index knows by this cell of the [grouped field](Plan::grouped_field). It gets the remarks that its
+    /// rows would get.
+    pub fn key_of(&mut self, cell: Cell<'_>, plan: &Plan) -> Option<Value> {
+        let (field, key) = plan.grouped_field()?;
+        let value = match key {
+            Expr::Spelling(_) => cell.spelling(),
+            Expr::Call(op, _) => op.apply(&[cell.value()]),
+            _ => cell.value(),
+        };
+
         match &plan.checks {
             Some(checks) if cell.is_empty_text() && checks.texts.contains(&field) => {
                 match checks.is_empty_text_a_value {
-                    true => return Value::text(""),
+                    true if matches!(key, Expr::Call(..)) => return None,
+                    true => return Some(Value::text("")),
                     false => self.findings.remarks.note(field, Topic::EmptyText, b""),
                 }
             }
-            Some(_) if cell.may_be_id() => self.findings.remarks.note(
-                field,
-                Topic::IdAsNumber,
-                cell.bytes().unwrap_or_default(),
-            ),
+            Some(_) if cell.may_be_id() && matches!(key, Expr::Column(_)) => self
+                .findings
+                .remarks
+                .note(field, Topic::IdAsNumber, cell.bytes().unwrap_or_default()),
             _ => {}
         }
-        cell.value()
+        Some(value)
     }
 
     /// Adds a group that an index knows. Every row of it has all fields of the plan.

@@ -107,6 +107,22 @@ fn check_size(encoded: &[u8], table_bytes: usize) -> Result<()> {
 }
 
 impl Plan {
+    /// If its one key of groups only reads a field, perhaps as a certain type: that field, and the key.
+    pub fn grouped_field(&self) -> Option<(usize, &Expr)> {
+        let Sink::Groups { keys, .. } = &self.sink else { return None };
+        let [key] = keys[..] else { return None };
+        match &self.program.0[key] {
+            key @ (Expr::Column(field) | Expr::Spelling(field)) => Some((*field, key)),
+            key @ Expr::Call(Op::ToNumber | Op::And | Op::CastTimestamp | Op::Shift(_), all)
+                if let [one] = all[..]
+                    && let Expr::Column(field) = self.program.0[one] =>
+            {
+                Some((field, key))
+            }
+            _ => None,
+        }
+    }
+
     /// Largest [fan-out](Self::fan_out) that a node accepts, because it cannot pause a query within a batch.
     pub const FAN_OUT_MAX: usize = 1000;
 

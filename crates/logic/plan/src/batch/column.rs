@@ -120,6 +120,15 @@ impl Column {
         matches!(self, Self::Dictionary { entries, .. } if entries.are_missing())
     }
 
+    /// Whether it is known that the value of each cell is its spelling.
+    pub(crate) fn has_only_texts(&self) -> bool {
+        match self {
+            Self::Uuids(_) => true,
+            Self::Quoted(own) => own.spellings.are_quoted(),
+            _ => self.traits().are_texts,
+        }
+    }
+
     pub(crate) fn traits(&self) -> Traits {
         let may_have_ids = match self {
             Self::Dictionary { entries: cells, .. } | Self::Cells(cells) => return cells.traits(),

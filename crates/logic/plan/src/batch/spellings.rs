@@ -95,6 +95,11 @@ impl Spellings {
         self.each.get(row).copied().unwrap_or(self.bits)
     }
 
+    /// Whether each is a JSON string or null.
+    pub fn are_quoted(&self) -> bool {
+        self.have(QUOTED) && all_hold(self.each.iter().map(|own| own & (QUOTED | FIRST_NULL) != 0))
+    }
+
     pub fn are_equal(&self) -> bool {
         self.each.is_empty()
     }

@@ -243,19 +243,32 @@ impl<'a> Evaluation<'a> {
 
     /// The column, if the expression is just the values of its cells.
     pub(super) fn column(&self, id: ExprId) -> Option<&'a Column> {
-        let (Expr::Column(column), Input::Batch(batch)) = (&self.program.0[id], self.input) else {
-            return None;
+        let Input::Batch(batch) = self.input else { return None };
+        let column = match &self.program.0[id] {
+            Expr::Column(column) => column,
+            Expr::Spelling(column) if batch.columns[*column].has_only_texts() => column,
+            _ => return None,
         };
         (!self.has_empty_values(batch, *column)).then(|| &*batch.columns[*column])
     }
 
     /// A column whose integers determine the values of an expression, and what they stand for.
     pub(crate) fn sorted_column(&self, id: ExprId) -> Option<(&'a IntegerColumn, Meaning)> {
-        if let Expr::Call(Op::Ordinal, arguments) = &self.program.0[id] {
-            return self
-                .column(arguments[0])?
-                .integers()
-                .map(|column| (column, column.meaning().ordinal()));
+        if let Expr::Call(op, arguments) = &self.program.0[id]
+            && let [argument] = arguments[..]
+        {
+            let column = self.column(argument)?.integers()?;
+            let own = column.meaning();
+            let meaning = match (op, own.time()) {
+                (Op::Ordinal, _) | (Op::CastTimestamp, Some(_)) | (Op::ToNumber, None) => {
+                    own.ordinal()
+                }
+                (Op::Shift(by), Some((step, is_date))) if by.micros() == Some(0) => {
+                    Meaning::Time { step, is_date }
+                }
+                _ => return None,
+            };
+            return Some((column, meaning));
         }
         if let Column::Integers(column) = self.column(id)? {
             Some((column, column.meaning()))
@@ -321,7 +334,7 @@ impl<'a> Evaluation<'a> {
                 Vector::of_column(&batch.columns[*column], rows)
             }
             (Expr::Spelling(column), Input::Batch(batch))
-                if batch.columns[*column].traits().are_texts =>
+                if batch.columns[*column].has_only_texts() =>
             {
                 Vector::of_column(&batch.columns[*column], rows)
             }
