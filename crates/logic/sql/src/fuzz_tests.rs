@@ -1,8 +1,9 @@
 //! Statements of users, and plans and partials of other processes.
 
-use crate::tests::table::{Table, WHOLE, fold};
+use crate::tests::table::{DIVIDED, Table, WHOLE, fold};
 use crate::{Allowance, Context, Cursor, Samples, Statement};
 use isotherm_fuzz::fuzz;
+use isotherm_pgtypes::{Datum, Format, Type, Zone, decode};
 use isotherm_plan::join::JoinKind;
 use isotherm_plan::{Partial, Plan};
 use isotherm_types::KeyRange;
@@ -38,6 +39,22 @@ const STAGED: &[&str] = &[
     "SELECT date_trunc('day', t.day, z), t.day AT TIME ZONE z FROM t, (VALUES ('Asia/Kathmandu'), ('Antarctica/Troll')) v(z)",
     "SELECT rank() OVER w r, lag(zip, 2, 0) OVER w, ntile(2) OVER w, sum(price) OVER (ORDER BY day RANGE INTERVAL '9 days' PRECEDING), median(qty) OVER (w ROWS 1 PRECEDING) FROM t WINDOW w AS (PARTITION BY region ORDER BY qty) QUALIFY r < 3",
 ];
+
+/// Statements in PostgreSQL's dialect.
+const TYPED: [&str; 4] = [
+    "SELECT qty::int / $1, round(avg(qty), $2)::text, coalesce(max(day), $3), 1.50::float8::int2 FROM t WHERE zip = ANY($4) OR qty <> ALL('{1,2}') GROUP BY 1 LIMIT $5",
+    "SELECT date_trunc($1, day) + $2, nullif(qty, $3) IS NULL, $4::numeric(5,2), CASE WHEN $5 THEN 1.0 ELSE $6 END FROM t WHERE _key LIKE $7",
+    "SELECT g, $1 FROM generate_series(1, $2) g UNION SELECT lag(qty, $3) OVER (), (SELECT min(day)::date FROM t) FROM t",
+    "SELECT * FROM t LEFT JOIN (VALUES ($1, 'a'::varchar(1)), (2, NULL)) v(qty, n) USING (qty) WHERE n = ANY(ARRAY[$2, 'a'])",
+];
+
+/// A value that most places take.
+fn parameter(_: usize, kind: Type) -> crate::error::Result<Datum> {
+    let texts = ["day", "1", "2026-01-31", "{1,NULL}"].into_iter();
+    let mut values =
+        texts.flat_map(|text| decode(kind, Format::Text, text.as_bytes(), &Zone::default()));
+    Ok(values.next().unwrap_or(Datum::NULL))
+}
 
 /// Each statement, and whether it is planned for older nodes if it can be.
 fn cases() -> impl Iterator<Item = (&'static str, bool)> {
@@ -85,13 +102,25 @@ fn staged_samples_are_answered_and_have_every_kind_of_join() {
 #[test]
 fn any_statement_is_refused_or_has_one_result() {
     let table = Table::orders();
-    fuzz("statement", cases().map(|(sql, _)| sql), |input| {
+    for sql in TYPED {
+        table.bind(sql, Context::default(), parameter).expect(sql);
+    }
+    fuzz("statement", cases().map(|(sql, _)| sql).chain(TYPED), |input| {
         // A short statement can rightly ask for a long series or a large join.
         let (sql, steps) = (String::from_utf8_lossy(input), Cell::new(0));
         let admits = |bytes| bytes < 256 << 10 && steps.replace(steps.get() + 1) < 500;
         let allowance = Allowance { admits: &admits, ..Allowance::default() };
         let small = table.answer_within(&sql, Context::default(), WHOLE, allowance);
-        if let Err(error) = small.and_then(|_| table.ask(&sql)) {
+        steps.set(0);
+        let typed = table.bind(&sql, Context::default(), parameter).and_then(|(_, context)| {
+            table.answer_within(&sql, context.clone(), WHOLE, allowance)?;
+            assert_eq!(
+                table.run(&sql, context.clone(), WHOLE)?,
+                table.run(&sql, context, DIVIDED[1])?
+            );
+            Ok(())
+        });
+        for error in small.and_then(|_| table.ask(&sql)).err().into_iter().chain(typed.err()) {
             assert!(!error.0.starts_with("a plan or"), "{error}");
         }
     });

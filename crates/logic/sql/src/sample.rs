@@ -48,6 +48,8 @@ pub(crate) struct Seen {
     kind: Option<Type>,
     /// Whether a number has places such as `.05` or `.00`, which no version has.
     has_cents: bool,
+    /// Whether any value is more than digits in a JSON string, which is how an import stores ids.
+    has_amounts: bool,
     types: BTreeSet<&'static str>,
     values: u64,
     pub example: Option<String>,
@@ -58,7 +60,7 @@ pub(crate) fn places(number: &[u8]) -> Option<usize> {
     number.iter().rev().position(|byte| *byte == b'.')
 }
 
-/// Hashes and CSV files have only text, so what a text spells counts. An id such as `007` spells no number.
+/// Hashes have only text, and JSON has no times, so what a text spells counts. An id such as `007` spells no number.
 fn column_type(cell: Cell<'_>) -> Type {
     let (value, text) = (cell.value(), cell.spelling().to_text().unwrap_or_default());
     Type::from(match (cell, value.ordinal()) {
@@ -86,11 +88,13 @@ impl Seen {
     fn kind(&self) -> Option<Type> {
         // As a number, the version 1.10 would be 1.1.
         let has_versions = self.has_ids && !self.has_cents && self.places.iter().eq(&[1, 2]);
-        if has_versions { Some(Scalar::Text.into()) } else { self.kind }
+        let has_only_ids = self.kind.is_some() && !self.has_amounts;
+        if has_versions || has_only_ids { Some(Scalar::Text.into()) } else { self.kind }
     }
 
     fn read(&mut self, cell: Cell<'_>) {
         self.kind = self.kind.into_iter().chain([column_type(cell)]).reduce(covering);
+        self.has_amounts |= !matches!(cell, Cell::Json([b'"', text @ .., b'"']) if text.iter().all(u8::is_ascii_digit));
         let value = cell.value().ordinal();
         self.readings.insert(match value {
             Value::Number(_) => Some(Need::Number),

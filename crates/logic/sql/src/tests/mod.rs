@@ -12,5 +12,6 @@ mod results;
 mod show_tables;
 mod sizes;
 pub(crate) mod table;
+mod typed_plans;
 mod windows;
 mod zones;
