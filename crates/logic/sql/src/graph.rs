@@ -1,8 +1,7 @@
 //! All expressions of a statement. Equal ones are one node, and constant ones are computed at once.
 
-mod typing;
-
 use crate::clock::Clock;
+use crate::sample::Sample;
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::batch::{Field, Step};
@@ -11,6 +10,7 @@ use isotherm_plan::sink::Function;
 use isotherm_plan::sink::window::Window;
 use isotherm_plan::value::{Conversion, Interval, Value};
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 /// Most [cost](Op::cost) of computing constants. The rest is left to the evaluator, which has a limit and can be cancelled.
 const FOLDING_MAX: usize = 256 << 10;
@@ -107,7 +107,7 @@ pub(crate) enum Origin {
 }
 
 /// Whether `CASE` or `coalesce` can return its argument at this position.
-fn is_result(op: Op, arguments: &[NodeId], at: usize) -> bool {
+pub(crate) fn is_result(op: Op, arguments: &[NodeId], at: usize) -> bool {
     op == Op::Coalesce || at % 2 == 1 || at + 1 == arguments.len()
 }
 
@@ -123,11 +123,20 @@ struct Traits {
     size: usize,
 }
 
+/// What only a graph with types has.
+#[derive(Default)]
+pub(crate) struct Typing {
+    /// They give the fields their types.
+    pub samples: HashMap<SourceId, Arc<Sample>>,
+    /// What the first use of each parameter without a type asks for.
+    pub inferred: HashMap<usize, Type>,
+}
+
 #[derive(Default)]
 pub(crate) struct Graph {
     nodes: IndexSet<(Node, Option<Type>)>,
     /// Set in PostgreSQL's dialect.
-    pub typing: Option<typing::Typing>,
+    pub typing: Option<Typing>,
     traits: Vec<Traits>,
     /// The nodes with unquoted names in lower case, so that `GROUP BY region` covers `SELECT Region`.
     shapes: IndexSet<Node>,
@@ -137,12 +146,21 @@ pub(crate) struct Graph {
 }
 
 impl Graph {
+    pub fn new(has_types: bool) -> Self {
+        Self { typing: has_types.then(Typing::default), ..Self::default() }
+    }
+
+    /// `None` for a text, a null or a parameter that takes the type of its place, and in the native dialect.
+    pub fn type_of(&self, id: NodeId) -> Option<Type> {
+        self.nodes[id].1
+    }
+
     pub fn add(&mut self, node: Node) -> NodeId {
         let kind = self.derived_type(&node);
         self.intern(node, kind)
     }
 
-    fn intern(&mut self, node: Node, kind: Option<Type>) -> NodeId {
+    pub fn intern(&mut self, node: Node, kind: Option<Type>) -> NodeId {
         let key = (node, kind);
         if let Some(known) = self.nodes.get_index_of(&key) {
             return known;

@@ -35,6 +35,7 @@ mod table_name;
 mod table_search;
 #[cfg(test)]
 mod tests;
+mod typing;
 mod warning;
 mod zones;
 

@@ -178,7 +178,10 @@ impl Lowering {
 
     /// The number of starts of a unit after one time and up to another. As in DuckDB, weeks are seven days from any date.
     pub(super) fn date_diff(&mut self, unit: &Expr, start: &Expr, end: &Expr) -> Result<NodeId> {
-        let name = self.constant(unit, "the unit, such as 'day',")?.to_text().unwrap_or_default();
+        let name = self
+            .constant_as(unit, "the unit, such as 'day',", Scalar::Text, "day")?
+            .to_text()
+            .unwrap_or_default();
         let Some(length) = unit_length(&String::from_utf8_lossy(&name)) else {
             return refuse(format!(
                 "date_diff has no unit {}: use year, quarter, month, week, day, hour, minute, second, millisecond or microsecond",

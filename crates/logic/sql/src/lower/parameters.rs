@@ -91,6 +91,12 @@ impl Lowering {
         for id in &mut each {
             *id = self.typed_comparison(comparison, [left, *id], false)?;
         }
+        if each.is_empty() {
+            // The left side stays, because an aggregate in it makes the rows one group.
+            let both =
+                [self.graph.literal(Value::Bool(false)), self.graph.call(Op::IsNull, &[left])];
+            return Ok((self.graph.call(Op::And, &both), is_negated || connective == Op::And));
+        }
         Ok((self.graph.call(connective, &each), is_negated))
     }
 

@@ -4,6 +4,7 @@ use super::state::Lowering;
 use crate::clock::Clock;
 use crate::error::{Result, excerpt, refuse};
 use crate::graph::NodeId;
+use isotherm_pgtypes::Scalar;
 use isotherm_plan::expr::{Op, TimeOp};
 use isotherm_plan::value::{TimeFormat, Value};
 use sqlparser::ast::Expr;
@@ -89,7 +90,10 @@ pub(super) fn check_written(format: &str, function: &str) -> Result<()> {
 
 impl Lowering {
     pub(super) fn format(&mut self, format: &Expr, function: &str) -> Result<String> {
-        let text = self.constant(format, &format!("the format of {function}"))?.to_text();
+        let year = if function.starts_with("to_") { "YYYY" } else { "%Y" };
+        let text = self
+            .constant_as(format, &format!("the format of {function}"), Scalar::Text, year)?
+            .to_text();
         let text = String::from_utf8_lossy(&text.unwrap_or_default()).into_owned();
         match function {
             "to_char" | "to_timestamp" | "to_date" => format_of(&text, function != "to_char"),

@@ -52,7 +52,10 @@ fn usual_totals_have_the_plans_of_the_native_dialect() {
         let [native, typed] = [Context::default(), postgres()].map(|context| {
             let plan = plan(sql, context);
             let Sink::Groups { keys, aggregates } = &plan.sink else { panic!("{sql}") };
-            let joined = plan.joins.iter().flat_map(|join| &join.keys).map(|key| key.equality);
+            let all = &plan.program.0;
+            let joined = (0..all.len()).filter(|id| {
+                all[*id].arguments().iter().any(|own| matches!(all[*own], Expr::Joined { .. }))
+            });
             let roots = aggregates
                 .iter()
                 .map(|one| one.argument)

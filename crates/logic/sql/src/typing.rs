@@ -1,28 +1,16 @@
 //! The types of nodes in PostgreSQL's dialect. A type is a part of a node's identity, so `1` and `1.0` stay apart although their
 //! values are equal, and whatever looks for a field or a constant still finds it.
 
-use super::{Graph, Node, NodeId, Origin, SourceId, is_result};
 use crate::clock::Clock;
+use crate::graph::{Graph, Node, NodeId, Origin, is_result};
 use crate::kinds;
-use crate::sample::Sample;
 use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::expr::Op;
 use isotherm_plan::sink::window::WindowFunction;
 use isotherm_plan::value::Value;
-use std::collections::HashMap;
-use std::sync::Arc;
-
-/// What only a graph with types has.
-#[derive(Default)]
-pub(crate) struct Typing {
-    /// They give the fields their types.
-    pub samples: HashMap<SourceId, Arc<Sample>>,
-    /// What the first use of each parameter without a type asks for.
-    inferred: HashMap<usize, Type>,
-}
 
 impl Origin {
-    pub(super) fn of_type(kind: Type) -> Self {
+    pub fn of_type(kind: Type) -> Self {
         match kind.scalar {
             Scalar::TimestampTz => Self::Time(Clock::Instant),
             Scalar::Date | Scalar::Timestamp => Self::Time(Clock::Plain),
@@ -34,15 +22,6 @@ impl Origin {
 }
 
 impl Graph {
-    pub fn new(has_types: bool) -> Self {
-        Self { typing: has_types.then(Typing::default), ..Self::default() }
-    }
-
-    /// `None` for a text, a null or a parameter that takes the type of its place, and in the native dialect.
-    pub fn type_of(&self, id: NodeId) -> Option<Type> {
-        self.nodes[id].1
-    }
-
     pub fn scalar(&self, id: NodeId) -> Option<Scalar> {
         self.type_of(id).map(|own| own.scalar)
     }
@@ -64,7 +43,7 @@ impl Graph {
             return id;
         }
         let kind = kind.into();
-        if let (Node::Parameter(position), None) = self.nodes[id] {
+        if let (&Node::Parameter(position), None) = (self.node(id), self.type_of(id)) {
             self.infer(position, kind.scalar.into());
         }
         let new = self.intern(self.node(id).clone(), Some(kind));
@@ -85,9 +64,9 @@ impl Graph {
         }
     }
 
-    pub(super) fn infer_arguments(&mut self, op: Op, arguments: &[NodeId]) {
+    pub fn infer_arguments(&mut self, op: Op, arguments: &[NodeId]) {
         for (at, id) in arguments.iter().enumerate() {
-            if let (Node::Parameter(position), None) = self.nodes[*id]
+            if let (&Node::Parameter(position), None) = (self.node(*id), self.type_of(*id))
                 && let Some(scalar) = kinds::of_argument(op, at, arguments.len())
             {
                 self.infer(position, scalar.into());
@@ -96,7 +75,7 @@ impl Graph {
     }
 
     /// The type that follows from the parts of a node.
-    pub(super) fn derived_type(&self, node: &Node) -> Option<Type> {
+    pub fn derived_type(&self, node: &Node) -> Option<Type> {
         let typing = self.typing.as_ref()?;
         let all = node.arguments();
         let [first, last] = [all.first(), all.last()].map(|id| self.type_of(*id?));
@@ -135,7 +114,7 @@ impl Graph {
     }
 
     /// See [`Self::as_text`]. A field gives its spelling also where it does not fit its type.
-    pub(super) fn typed_text(&mut self, id: NodeId, kind: Type) -> NodeId {
+    pub fn typed_text(&mut self, id: NodeId, kind: Type) -> NodeId {
         match (self.node(id), kind.scale) {
             (Node::Field(..), _) if kind.scalar == Scalar::Bool => {
                 let any = [self.call(Op::CastText, &[id]), self.add(Node::Spelling(id))];
