@@ -117,7 +117,9 @@ impl Graph {
     pub fn typed_text(&mut self, id: NodeId, kind: Type) -> NodeId {
         match (self.node(id), kind.scale) {
             (Node::Field(..), _) if kind.scalar == Scalar::Bool => {
-                let any = [self.call(Op::CastText, &[id]), self.add(Node::Spelling(id))];
+                let text = self.add(Node::Spelling(id));
+                let truth = self.call(Op::And, &[text]);
+                let any = [self.call(Op::CastText, &[truth]), text];
                 self.call(Op::Coalesce, &any)
             }
             (Node::Field(..), _) if kinds::conversion(kind.scalar).is_some() => {
