@@ -8,6 +8,7 @@ use crate::authorize::Authorized;
 use crate::error::GatewayError;
 use crate::memory::RequestMemory;
 use crate::pools::{Pools, exhausted};
+use crate::recent::Recent;
 use crate::request::{
     Batch, CreateIndex, DropIndex, Get, GetMany, GetTtl, Hold, ListIndexes, Now, Release, Reserve,
     SetTtl, Transact, WriteOne, with_ttl,
@@ -23,6 +24,7 @@ use isotherm_client::{
     RangeIndex, RowReader, ScanOptions, TransactOptions, TransactOutcome, Ttl, WriteResult,
 };
 use isotherm_memory::{BytesHeld, Charge, MemoryPlan, Pool};
+use isotherm_sql::{Sample, TableSearch};
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
 use isotherm_types::limits::{self, GET_MANY_BYTES_MAX};
@@ -67,6 +69,8 @@ pub struct TtlSet {
 pub struct Gateway {
     pub(crate) client: Client,
     pub(crate) pools: Arc<Pools>,
+    pub(crate) schemas: Arc<Recent<Arc<Sample>>>,
+    pub(crate) table_lists: Arc<Recent<TableSearch>>,
     idle: Duration,
     running: RunningQueries,
     /// One permit for each watch or live total.
@@ -78,7 +82,18 @@ impl Gateway {
     pub fn new(client: Client, idle: Duration, memory: MemoryPlan) -> Self {
         let (pools, watches) =
             (Arc::new(Pools::new(memory)), Arc::new(Semaphore::new(STREAMS_MAX)));
-        Self { client, pools, idle, running: RunningQueries::default(), watches }
+        let reads = pools.reads.large();
+        let schemas = Recent::new(reads.share(reads.bytes_max() / 8)).into();
+        let table_lists = Recent::new(reads.share(reads.bytes_max() / 32)).into();
+        Self {
+            client,
+            pools,
+            schemas,
+            table_lists,
+            idle,
+            running: RunningQueries::default(),
+            watches,
+        }
     }
 
     /// A gateway with the same memory over another client.
@@ -106,7 +121,13 @@ impl Gateway {
         &self.pools.requests
     }
 
-    pub(crate) fn stream_limits(&self) -> StreamLimits {
+    /// The memory of a connection that keeps no prepared statements yet.
+    pub fn prepared_memory(&self) -> BytesHeld {
+        self.pools.prepared.none()
+    }
+
+    /// The limits of a result that waits for its client.
+    pub fn stream_limits(&self) -> StreamLimits {
         StreamLimits {
             messages: MESSAGES_AHEAD,
             bytes: BYTES_AHEAD,

@@ -164,7 +164,11 @@ async fn repeat<M: PartialEq>(
                 return drop(results.send_replace(Some(Err(error))));
             }
             Err(refused) => {
-                let error = ClientError::new(ErrorKind::Condition, refused.to_string());
+                let kind = match refused {
+                    GatewayError::Statement(_) => ErrorKind::Invalid,
+                    _ => ErrorKind::Condition,
+                };
+                let error = ClientError::new(kind, refused.to_string());
                 return drop(results.send_replace(Some(Err(error))));
             }
         };

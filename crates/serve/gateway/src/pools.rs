@@ -21,6 +21,8 @@ pub(crate) struct Pools {
     pub plan: MemoryPlan,
     pub requests: RequestMemory,
     pub reads: Tiers,
+    /// A share of `reads`.
+    pub prepared: ByteBudget,
     pub streams: ByteBudget,
     /// Of short and of long texts, so that the first do not queue behind the second.
     pub statements: [ByteBudget; 2],
@@ -33,9 +35,11 @@ impl Pools {
     pub fn new(plan: MemoryPlan) -> Self {
         let tiers = |pool, small_max| Tiers::new(pool, plan.bytes(pool), small_max);
         let statements = (plan.bytes(Pool::Queries) / 8).min(STATEMENTS_BYTES_MAX);
+        let reads = tiers(Pool::Reads, SMALL_BYTES);
         Self {
             requests: RequestMemory::new(plan.bytes(Pool::Requests)),
-            reads: tiers(Pool::Reads, SMALL_BYTES),
+            prepared: reads.large().share(reads.large().bytes_max() / 4),
+            reads,
             streams: plan.budget(Pool::Streams),
             statements: [(); 2].map(|()| Pool::Queries.budget(statements / 2)),
             queries: QueryPool::new(plan.bytes(Pool::Queries) - statements),

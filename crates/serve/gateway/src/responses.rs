@@ -18,7 +18,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// A stream whose next message was not read for this time gives its memory to a request that lacks it.
 const UNREAD_MAX: Duration = Duration::from_secs(1);
@@ -37,6 +37,37 @@ pub struct StreamLimits {
     pub idle: Duration,
     /// Memory budget shared with other streams. Small messages take none of it, so that they never wait for other clients.
     pub memory: Option<ByteBudget>,
+}
+
+impl StreamLimits {
+    /// Says when a front end must drop rows that it has taken from a stream, and that its client does not read from now on.
+    pub fn unread(&self, rows: &BytesHeld) -> impl Future<Output = GatewayError> + use<> {
+        let (idle, memory) =
+            (self.idle, (rows.bytes() > pools::SMALL_BYTES).then(|| rows.budget().clone()));
+        let wanted = async move {
+            let Some(memory) = memory else { return std::future::pending().await };
+            sleep(UNREAD_MAX).await;
+            memory.wanted().await;
+            in_the_way()
+        };
+        async move {
+            let error = timeout(idle, wanted).await.unwrap_or_else(|_| idle_for(idle));
+            metrics::counter!(names::STREAMS_GIVEN_UP).increment(1);
+            error
+        }
+    }
+}
+
+fn in_the_way() -> GatewayError {
+    let why = "nothing was read from this stream while the node needed its memory, so it was ended: request the rest again";
+    GatewayError::NotRead(why.to_owned())
+}
+
+fn idle_for(idle: Duration) -> GatewayError {
+    GatewayError::NotRead(format!(
+        "nothing was read from this stream for {} s, so it was ended: request the rest again, and read it without such pauses",
+        idle.as_secs_f64()
+    ))
 }
 
 struct Item<T, E> {
@@ -87,9 +118,7 @@ impl<T, E: From<GatewayError>> Queue<T, E> {
                 !queue.items.lock().is_empty() && queue.last_read.lock().elapsed() >= UNREAD_MAX
             };
             if let Some(queue) = queue.upgrade().filter(is_unread) {
-                let why = "nothing was read from this stream while the node needed its memory, so it was ended: request \
-                           the rest again";
-                return queue.end(GatewayError::NotRead(why.to_owned()));
+                return queue.end(in_the_way());
             }
             sleep(UNREAD_MAX / 10).await;
         }
@@ -191,11 +220,7 @@ impl<T: Send + 'static, E: From<GatewayError> + Send + 'static> ResponseSender<T
             }
             Some(None) => false,
             None => {
-                let idle = self.limits.idle.as_secs_f64();
-                self.queue.end(GatewayError::NotRead(format!(
-                    "nothing was read from this stream for {idle} s, so it was ended: request the rest \
-                     again, and read it without such pauses"
-                )));
+                self.queue.end(idle_for(self.limits.idle));
                 false
             }
         }

@@ -4,32 +4,30 @@ use crate::authorize::Authorized;
 use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::explain::WorkDone;
-use crate::pools::{SMALL_BYTES, wait_for};
+use crate::pools::SMALL_BYTES;
 use crate::request::{Access, Now, UsesData};
+use crate::responses::ResponseSender;
 use crate::running::Running;
+use crate::schemas::{SchemaReader, Schemas, add_rows};
 use crate::sql_step::{Execution, Step};
+use crate::statement_text::{PLAN_BYTES_PER_CHARACTER, TREE_BYTES_PER_CHARACTER, Text, off_thread};
 use crate::tables::find_tables;
 use isotherm_client::{
     Client, ErrorKind, PlanReader, PlanResult, QueryTag, ScanOptions, StatementMemory,
 };
-use isotherm_memory::{BytesHeld, Pool};
+use isotherm_memory::BytesHeld;
 use isotherm_plan::value::Value;
 use isotherm_sql::{
-    Context, Cursor, Mode, Planning, Sample, Samples, SqlError, Statement, Warning,
+    Context, Cursor, Mode, Planning, Postgres, Sample, Samples, Statement, Warning,
 };
 use isotherm_transport::Principal;
-use isotherm_types::limits::{QUERY_TAG_BYTES_MAX, SQL_BYTES_MAX};
+use isotherm_types::limits::QUERY_TAG_BYTES_MAX;
+
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Memory of every statement, …
-const STATEMENT_BYTES: usize = 8 << 10;
-/// … and for each byte of its text: first as a syntax tree, and then as a plan.
-const TREE_BYTES_PER_CHARACTER: usize = 256;
-const PLAN_BYTES_PER_CHARACTER: usize = 32;
-/// The text of a short statement.
-const SHORT_BYTES: usize = 1 << 10;
+pub(crate) const EXPLAIN_COLUMNS: [&str; 2] = ["topic", "detail"];
 
 /// A statement. Its keys are known only after it is parsed, so [`Gateway::query`] authorizes it.
 #[derive(Debug, Default)]
@@ -46,6 +44,10 @@ pub struct SqlRequest {
     pub timeout: Option<Duration>,
     /// Precedes the prefix of the table, and is no part of `_key`.
     pub namespace: Key,
+    /// With it, the statement is in PostgreSQL's dialect.
+    pub postgres: Option<Postgres>,
+    /// Only for that dialect.
+    pub schemas: Schemas,
 }
 
 /// What is known after the last row.
@@ -65,26 +67,6 @@ impl UsesData for Statement {
     }
 }
 
-/// What a statement is parsed from, again after it has given way. Keeping its syntax tree would take far more memory.
-struct Text {
-    sql: String,
-    context: Context,
-}
-
-impl Text {
-    fn bytes(&self, per_character: usize) -> usize {
-        let parameters: usize = self.context.parameters.iter().map(Value::heap_bytes).sum();
-        STATEMENT_BYTES + parameters + per_character * self.sql.len().min(SQL_BYTES_MAX)
-    }
-
-    async fn parse(
-        self: Arc<Self>,
-        memory: BytesHeld,
-    ) -> Result<(Statement, BytesHeld), GatewayError> {
-        off_thread(move || Ok((Statement::parse(&self.sql, self.context.clone())?, memory))).await
-    }
-}
-
 /// A running statement. Dropping it, or one of its futures, ends the statement on all nodes.
 pub struct SqlRun {
     gateway: Gateway,
@@ -93,25 +75,17 @@ pub struct SqlRun {
     /// The authorized keys.
     spans: Vec<KeyRange>,
     text: Arc<Text>,
-    mode: Mode,
+    pub(crate) mode: Mode,
     is_explained: bool,
     columns: Vec<String>,
     /// `None` while another thread has it.
     execution: Option<Box<Execution>>,
     samples: Samples,
+    schemas: Schemas,
+    sender: Principal,
     work: WorkDone,
     memory: BytesHeld,
     samples_memory: Vec<BytesHeld>,
-}
-
-/// Parsing, sorting and formatting take too long for the async threads.
-async fn off_thread<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, SqlError> + Send + 'static,
-) -> Result<T, GatewayError> {
-    let done = isotherm_task::blocking(work)
-        .await
-        .map_err(|error| GatewayError::new(ErrorKind::Internal, error.to_string()))?;
-    done.map_err(|error| GatewayError::invalid(error.to_string()))
 }
 
 fn interrupted() -> GatewayError {
@@ -167,14 +141,12 @@ impl Gateway {
         sender: &Principal,
         running: Arc<Running>,
     ) -> Result<SqlRun, GatewayError> {
-        let SqlRequest { sql, parameters, at, no_index, timeout, namespace } = request;
+        let SqlRequest { sql, parameters, at, no_index, timeout, namespace, postgres, schemas } =
+            request;
         Authorized::precheck(&Now, sender)?;
-        let pool = &self.pools.statements[usize::from(sql.len() > SHORT_BYTES)];
         let mut text =
-            Text { sql, context: Context { parameters, namespace, ..Context::default() } };
-        // Otherwise a long statement would wait until a small node runs no other.
-        let memory = pool.acquire(text.bytes(TREE_BYTES_PER_CHARACTER).min(pool.bytes_max() / 2));
-        let memory = wait_for(Pool::Queries, memory).await?;
+            Text { sql, context: Context { parameters, at: Timestamp::ZERO, namespace, postgres } };
+        let memory = self.tree_memory(&text.sql, text.parameter_bytes()).await?;
         let reader = PlanReader::new(self.client.clone(), at, no_index, timeout).await?;
         text.context.at = reader.at();
         let text = Arc::new(text);
@@ -191,9 +163,11 @@ impl Gateway {
             text,
             mode: statement.mode(),
             is_explained: false,
-            columns: vec!["topic".to_owned(), "detail".to_owned()],
+            columns: EXPLAIN_COLUMNS.map(str::to_owned).into(),
             execution: None,
-            samples: Samples::default(),
+            samples: schemas.samples(),
+            schemas,
+            sender: sender.clone(),
             work: WorkDone::default(),
             memory,
             samples_memory: Vec::new(),
@@ -223,6 +197,19 @@ impl SqlRun {
             (unplanned, planning) = off_thread(plan).await?;
             match planning {
                 Planning::Ready(cursor) => return Ok(*cursor),
+                Planning::NeedsSamples(tables) if self.text.context.postgres.is_some() => {
+                    let (namespace, at) = (&self.text.context.namespace, Some(self.reader.at()));
+                    let reader = SchemaReader {
+                        gateway: &self.gateway,
+                        sender: &self.sender,
+                        namespace,
+                        at,
+                    };
+                    self.reader
+                        .protect_during(Box::pin(reader.add(&mut self.schemas, tables)))
+                        .await??;
+                    self.samples = self.schemas.samples();
+                }
                 Planning::NeedsSamples(spans) => self.sample(spans).await?,
             }
         }
@@ -250,9 +237,32 @@ impl SqlRun {
         self.spans.clone()
     }
 
-    /// Whether it keeps more than a few rows for its client.
-    pub(crate) fn holds_rows(&self) -> bool {
-        self.execution.as_ref().is_some_and(|own| own.memory.exceeds(SMALL_BYTES))
+    pub(crate) fn cursor(&self) -> Result<&Cursor, GatewayError> {
+        Ok(&self.execution.as_ref().ok_or_else(interrupted)?.cursor)
+    }
+
+    /// The warnings about the rows so far.
+    pub(crate) fn warnings(&self) -> Result<Vec<Warning>, GatewayError> {
+        Ok(self.cursor()?.warnings(&self.samples))
+    }
+
+    /// Sends a part of its result. Returns whether it should go on.
+    pub(crate) async fn send<T: Send + 'static, E: From<GatewayError> + Send + 'static>(
+        &mut self,
+        responses: &ResponseSender<T, E>,
+        (message, bytes): (T, usize),
+    ) -> bool {
+        let holds_rows = self.execution.as_ref().is_some_and(|own| own.memory.exceeds(SMALL_BYTES));
+        let held = holds_rows.then(|| self.gateway.pools.queries.budget());
+        tokio::select! {
+            biased;
+            is_sent = responses.giving_way(held, responses.send(message, bytes)) => is_sent,
+            error = self.running.stopped() => {
+                // Behind unread rows the error could turn into that of an idle stream, which clients resume.
+                responses.abort(error);
+                false
+            }
+        }
     }
 
     /// The names of the columns.
@@ -292,7 +302,7 @@ impl SqlRun {
             }
             work = self.work.explain(returned, started.elapsed());
         }
-        let mut lines = self.execution.as_ref().ok_or_else(interrupted)?.cursor.explain();
+        let mut lines = self.cursor()?.explain();
         lines.extend(work);
         self.is_explained = true;
         Ok(Some(convert(
@@ -307,7 +317,7 @@ impl SqlRun {
         &mut self,
         convert: fn(Vec<Vec<Value>>) -> T,
     ) -> Result<Option<T>, GatewayError> {
-        while !self.execution.as_ref().ok_or_else(interrupted)?.cursor.is_done() {
+        while !self.cursor()?.is_done() {
             match self.step(convert).await? {
                 Step::Advanced(execution, rows) => {
                     self.execution = Some(execution);
@@ -377,7 +387,10 @@ impl SqlRun {
             if self.samples.contains_key(&span) {
                 continue;
             }
-            let reading = Box::pin(read_sample(&self.gateway, span.clone(), &self.text.context));
+            let (limit, at) = (Some(Sample::ROWS_MAX), Some(self.at()));
+            let options = ScanOptions { span: span.clone(), limit, at, ..ScanOptions::default() };
+            let skipped = self.text.context.namespace.len();
+            let reading = Box::pin(add_rows(&self.gateway, Sample::default(), options, skipped));
             let sample = self.reader.protect_during(reading).await??;
             let before = self.samples_memory.iter().map(BytesHeld::bytes).sum();
             self.samples_memory.push(self.gateway.try_reserve(sample.size_bytes(), before)?);
@@ -385,33 +398,4 @@ impl SqlRun {
         }
         Ok(())
     }
-}
-
-async fn read_sample(
-    gateway: &Gateway,
-    span: KeyRange,
-    context: &Context,
-) -> Result<Sample, GatewayError> {
-    let options = ScanOptions {
-        span,
-        limit: Some(Sample::ROWS_MAX),
-        at: Some(context.at),
-        ..ScanOptions::default()
-    };
-    let (mut scan, mut sample, skipped) =
-        (gateway.client.scan(options), Sample::default(), context.namespace.len());
-    while !sample.is_full()
-        && let Some(page) = scan.next_entries().await?
-    {
-        let bytes = page.entries.iter().map(|(key, row)| key.len() + row.value.len());
-        let _memory = gateway.try_reserve(bytes.sum(), 0)?;
-        let add = move || {
-            page.entries
-                .iter()
-                .for_each(|(key, row)| sample.add(&key[skipped..], &row.value, row.kind));
-            Ok(sample)
-        };
-        sample = off_thread(add).await?;
-    }
-    Ok(sample)
 }

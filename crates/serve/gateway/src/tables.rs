@@ -3,18 +3,33 @@
 use crate::authorize::Authorized;
 use crate::error::GatewayError;
 use crate::execute::Gateway;
+use crate::recent::View;
 use crate::request::{Access, UsesData};
 use isotherm_client::{Client, ScanOptions};
-use isotherm_sql::TableSearch;
+use isotherm_sql::{TableSearch, Warning, relation_name};
 use isotherm_transport::Principal;
-use isotherm_types::{KeyRange, Timestamp};
+use isotherm_types::{Key, KeyRange, Timestamp};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 const PAGE_BYTES_MAX: u32 = 128 << 10;
 /// Memory of a page with its rows, and of the longest list.
 const SEARCH_BYTES: usize = 512 << 10;
+/// A list is kept so many times as long as its search took, up to a limit. So a new table appears at once where that is cheap.
+const FRESH_FACTOR: u32 = 20;
+const FRESH_MAX: Duration = Duration::from_secs(30);
+
+/// The tables in PostgreSQL's catalog.
+#[derive(Default)]
+pub struct Relations {
+    /// The prefix of each name, within the namespace.
+    pub prefixes: BTreeMap<String, Key>,
+    /// Why some may be missing.
+    pub warning: Option<Warning>,
+}
 
 /// The keys of a search.
-struct Searched(Vec<KeyRange>);
+pub(crate) struct Searched(pub Vec<KeyRange>);
 
 impl UsesData for Searched {
     fn uses(&self) -> Vec<(Access, KeyRange)> {
@@ -33,6 +48,41 @@ impl Gateway {
         let _memory = self.try_reserve(SEARCH_BYTES, 0)?;
         find_tables(&self.client, search, at, sender).await
     }
+
+    /// The tables of `namespace` that `sender` may read: those that a search finds, and the `declared` ones.
+    pub async fn relations(
+        &self,
+        namespace: &[u8],
+        declared: &[Key],
+        sender: &Principal,
+    ) -> Result<Relations, GatewayError> {
+        let mut search = TableSearch::new(namespace, b"");
+        authorize(&mut search, sender)?;
+        let view = View { namespace_bytes: namespace.len(), spans: search.spans() };
+        let list = match self.table_lists.get(&view) {
+            Some((fresh, true)) => fresh,
+            _ => {
+                let (_memory, began) = (self.try_reserve(SEARCH_BYTES, 0)?, Instant::now());
+                complete(&self.client, &mut search, self.client.timestamp().await?).await?;
+                let bytes =
+                    search.tables().map(|(_, prefix)| 2 * size_of::<Key>() + prefix.len()).sum();
+                let list = self.table_lists.keep(&view, search, bytes)?;
+                self.table_lists.insert(
+                    view.clone(),
+                    list.clone(),
+                    (FRESH_FACTOR * began.elapsed()).min(FRESH_MAX),
+                );
+                list
+            }
+        };
+        let is_visible =
+            |prefix: &&Key| view.spans.iter().any(|span| span.covers(&KeyRange::prefix(prefix)));
+        let declared =
+            declared.iter().filter(is_visible).map(|prefix| prefix.slice(namespace.len()..));
+        let all = list.value.tables().map(|(_, prefix)| prefix.clone()).chain(declared);
+        let prefixes = all.filter_map(|prefix| Some((relation_name(&prefix)?, prefix))).collect();
+        Ok(Relations { prefixes, warning: list.value.warning() })
+    }
 }
 
 /// Completes a new search. Whatever rights `client` has, it reads only keys that `sender` may read, and that is audited as a scan.
@@ -42,13 +92,25 @@ pub(crate) async fn find_tables(
     at: Timestamp,
     sender: &Principal,
 ) -> Result<(), GatewayError> {
+    authorize(search, sender)?;
+    complete(client, search, at).await
+}
+
+fn authorize(search: &mut TableSearch, sender: &Principal) -> Result<(), GatewayError> {
     let asked = search.spans();
     if let Some(grants) = sender.grants() {
         search.restrict(grants.iter().map(|grant| &grant.prefix[..]));
     }
     // Who may read none of the keys is refused, because an empty list would say that there are no tables.
     let spans = Some(search.spans()).filter(|spans| !spans.is_empty()).unwrap_or(asked);
-    Authorized::new(Searched(spans), sender)?;
+    Authorized::new(Searched(spans), sender).map(drop)
+}
+
+async fn complete(
+    client: &Client,
+    search: &mut TableSearch,
+    at: Timestamp,
+) -> Result<(), GatewayError> {
     let mut scan = client.scan(ScanOptions {
         at: Some(at),
         keys_only: true,

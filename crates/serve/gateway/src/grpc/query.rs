@@ -50,10 +50,10 @@ async fn keep_alive(responses: &Responses) {
     }
 }
 
-async fn send(responses: &Responses, part: Part) -> bool {
+fn sized(part: Part) -> (pb::QueryResponse, usize) {
     let message = pb::QueryResponse { part: Some(part) };
     let bytes = message.encoded_len();
-    responses.send(message, bytes).await
+    (message, bytes)
 }
 
 async fn send_all(
@@ -64,25 +64,15 @@ async fn send_all(
     responses: &Responses,
 ) -> Result<(), GatewayError> {
     let mut run = gateway.tagged_query(sql_request(request)?, sender, tag.into()).await?;
-    let running = run.running.clone();
     let mut next = Some(header(&run));
     while let Some(part) = next {
-        let held = run.holds_rows().then(|| gateway.pools.queries.budget());
-        let is_sent = tokio::select! {
-            biased;
-            is_sent = responses.giving_way(held, send(responses, part)) => is_sent,
-            error = running.stopped() => {
-                // Behind unread rows the error could turn into that of an idle stream, which clients resume.
-                responses.abort(error);
-                false
-            }
-        };
-        if !is_sent {
+        if !run.send(responses, sized(part)).await {
             return Ok(());
         }
         next = run.next_rows(rows).await?;
     }
-    send(responses, summary(run.summary().await?)).await;
+    let (message, bytes) = sized(summary(run.summary().await?));
+    responses.send(message, bytes).await;
     Ok(())
 }
 

@@ -22,6 +22,7 @@ impl From<GatewayError> for Status {
                 Status::permission_denied(why)
             }
             GatewayError::NotRead(why) => refused(Reason::NotRead, why),
+            GatewayError::Statement(error) => GatewayError::invalid(error.message).into(),
             GatewayError::Failed(error) => status(error),
         }
     }

@@ -20,9 +20,8 @@ pub(super) async fn run(
         sql,
         parameters,
         at,
-        no_index: false,
-        timeout: None,
         namespace: database.prefix.clone(),
+        ..SqlRequest::default()
     };
     timeout(TIME_MAX, collect(database, request)).await.map_err(|_| {
         Reply::error(format!(
@@ -71,7 +70,7 @@ fn arrays(rows: Vec<Vec<SqlValue>>) -> Vec<Reply> {
 
 fn failed(mut error: GatewayError) -> Reply {
     // The mark under the place of a syntax error means nothing within one line, and the first line names that place.
-    if let GatewayError::Failed(error) = &mut error
+    if let GatewayError::Statement(error) = &mut error
         && error.message.ends_with('^')
         && let Some(end) = error.message.find('\n')
     {

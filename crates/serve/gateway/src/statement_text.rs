@@ -1,0 +1,73 @@
+//! The text of a statement, and the memory and the thread for working on it.
+
+use crate::error::GatewayError;
+use crate::execute::Gateway;
+use crate::pools::wait_for;
+use isotherm_client::ErrorKind;
+use isotherm_memory::{BytesHeld, Pool};
+use isotherm_pgtypes::Datum;
+use isotherm_plan::value::Value;
+use isotherm_sql::{Context, SqlError, Statement};
+use isotherm_types::limits::SQL_BYTES_MAX;
+use std::sync::Arc;
+
+/// Memory of every statement, …
+const STATEMENT_BYTES: usize = 8 << 10;
+/// … and for each byte of its text: first as a syntax tree, and then as a plan.
+pub(crate) const TREE_BYTES_PER_CHARACTER: usize = 256;
+pub(crate) const PLAN_BYTES_PER_CHARACTER: usize = 32;
+/// The text of a short statement.
+const SHORT_BYTES: usize = 1 << 10;
+
+/// What a statement is parsed from, again after it has given way. Keeping its syntax tree would take far more memory.
+pub(crate) struct Text {
+    pub sql: String,
+    pub context: Context,
+}
+
+fn text_bytes(sql: &str, per_character: usize) -> usize {
+    STATEMENT_BYTES + per_character * sql.len().min(SQL_BYTES_MAX)
+}
+
+impl Text {
+    pub fn parameter_bytes(&self) -> usize {
+        let typed = self.context.postgres.iter().flat_map(|own| own.values.iter().flatten());
+        self.context
+            .parameters
+            .iter()
+            .map(Value::heap_bytes)
+            .chain(typed.map(Datum::heap_bytes))
+            .sum()
+    }
+
+    pub fn bytes(&self, per_character: usize) -> usize {
+        text_bytes(&self.sql, per_character) + self.parameter_bytes()
+    }
+
+    pub async fn parse(
+        self: Arc<Self>,
+        memory: BytesHeld,
+    ) -> Result<(Statement, BytesHeld), GatewayError> {
+        off_thread(move || Ok((Statement::parse(&self.sql, self.context.clone())?, memory))).await
+    }
+}
+
+impl Gateway {
+    /// Waits for the memory of the syntax tree of `sql`, and for so many bytes `more`.
+    pub async fn tree_memory(&self, sql: &str, more: usize) -> Result<BytesHeld, GatewayError> {
+        let pool = &self.pools.statements[usize::from(sql.len() > SHORT_BYTES)];
+        // Otherwise a long statement would wait until a small node runs no other.
+        let bytes = (text_bytes(sql, TREE_BYTES_PER_CHARACTER) + more).min(pool.bytes_max() / 2);
+        wait_for(Pool::Queries, pool.acquire(bytes)).await
+    }
+}
+
+/// Parsing, sorting and formatting take too long for the async threads.
+pub(crate) async fn off_thread<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, SqlError> + Send + 'static,
+) -> Result<T, GatewayError> {
+    let done = isotherm_task::blocking(work)
+        .await
+        .map_err(|error| GatewayError::new(ErrorKind::Internal, error.to_string()))?;
+    done.map_err(|error| GatewayError::Statement(error.into()))
+}

@@ -1,0 +1,146 @@
+//! Statements in PostgreSQL's dialect: their types are known before they run, and a warning about a wrong answer is an error.
+
+use crate::authorize::Authorized;
+use crate::error::GatewayError;
+use crate::execute::Gateway;
+use crate::request::Now;
+use crate::responses::{ResponseSender, ResponseStream, StreamLimits, response_channel};
+use crate::schemas::{SchemaReader, Schemas};
+use crate::sql::{EXPLAIN_COLUMNS, SqlRequest, SqlRun};
+use crate::statement_text::{Text, off_thread};
+use isotherm_pgtypes::{Column, Description, PgError, Scalar};
+use isotherm_plan::value::Value;
+use isotherm_sql::{Context, Cursor, Mode, Planning, Warning};
+use isotherm_transport::Principal;
+use isotherm_types::Timestamp;
+use std::sync::Arc;
+
+/// A running statement.
+pub struct TypedResult {
+    /// The timestamp of all rows.
+    pub at: Timestamp,
+    /// Their columns.
+    pub columns: Vec<Column>,
+    /// Dropping it ends the statement. The result is whole only if its [last](TypedPage::is_last) page has arrived.
+    pub pages: ResponseStream<TypedPage, PgError>,
+}
+
+/// Some rows of a result.
+#[derive(Default)]
+pub struct TypedPage {
+    /// They are not checked against the types yet.
+    pub rows: Vec<Vec<Value>>,
+    /// Their memory.
+    pub bytes: usize,
+    /// Whether the statement has ended.
+    pub is_last: bool,
+    /// The warnings that are no errors.
+    pub notices: Vec<String>,
+}
+
+fn description(mode: Mode, cursor: &Cursor) -> Description {
+    let mut description = cursor.description().clone();
+    if mode != Mode::Rows {
+        description.columns = EXPLAIN_COLUMNS
+            .map(|name| Column { name: name.to_owned(), kind: Scalar::Text.into() })
+            .into();
+    }
+    description
+}
+
+impl Gateway {
+    /// The types of a statement, and the schemas with which it keeps them. Its keys can depend on its parameters, so they are
+    /// authorized only when it runs.
+    pub async fn describe(
+        &self,
+        request: SqlRequest,
+        sender: &Principal,
+    ) -> Result<(Description, Schemas), GatewayError> {
+        let SqlRequest { sql, at, namespace, postgres, mut schemas, .. } = request;
+        Authorized::precheck(&Now, sender)?;
+        let reader = SchemaReader { gateway: self, sender, namespace: &namespace, at };
+        let memory = self.tree_memory(&sql, 0).await?;
+        let context = Context { namespace: namespace.clone(), postgres, ..Context::default() };
+        let (mut statement, _memory) = Arc::new(Text { sql, context }).parse(memory).await?;
+        if let Some(search) = statement.table_search() {
+            search.restrict(std::iter::empty());
+        }
+        loop {
+            let samples = schemas.samples();
+            let plan = move || {
+                Ok(match statement.plan(&samples)? {
+                    Planning::Ready(cursor) => Ok(description(statement.mode(), &cursor)),
+                    Planning::NeedsSamples(tables) => Err((statement, tables)),
+                })
+            };
+            match off_thread(plan).await? {
+                Ok(description) => return Ok((description, schemas.completed())),
+                Err((unplanned, tables)) => {
+                    reader.add(&mut schemas, tables).await?;
+                    statement = unplanned;
+                }
+            }
+        }
+    }
+
+    /// Starts a statement as [`Self::query`] does.
+    pub async fn typed_query(
+        &self,
+        request: SqlRequest,
+        sender: &Principal,
+    ) -> Result<TypedResult, GatewayError> {
+        let run = self.query(request, sender).await?;
+        let (at, columns) = (run.at(), description(run.mode, run.cursor()?).columns);
+        // The front end holds a page too.
+        let (responses, pages) =
+            response_channel(StreamLimits { messages: 1, ..self.stream_limits() });
+        isotherm_task::spawn(async move {
+            let sent = tokio::select! {
+                sent = send_pages(run, &responses) => sent,
+                () = responses.closed() => Ok(()),
+            };
+            if let Err(error) = sent {
+                responses.fail(error).await;
+            }
+        });
+        Ok(TypedResult { at, columns, pages })
+    }
+}
+
+fn page_of(rows: Vec<Vec<Value>>) -> TypedPage {
+    let values = rows.iter().flatten().map(|value| size_of::<Value>() + value.heap_bytes());
+    TypedPage {
+        bytes: size_of_val(&rows[..]) + values.sum::<usize>(),
+        rows,
+        ..TypedPage::default()
+    }
+}
+
+/// The warnings are checked before each page, because a client that asks for one row never sees an error after it.
+async fn send_pages(
+    mut run: SqlRun,
+    responses: &ResponseSender<TypedPage, PgError>,
+) -> Result<(), PgError> {
+    let last = loop {
+        let Some(page) = run.next_rows(page_of).await? else { break TypedPage::default() };
+        if run.cursor()?.is_done() {
+            break page;
+        }
+        if let Some(error) =
+            run.warnings()?.iter().filter(|own| own.is_final()).find_map(Warning::error)
+        {
+            return Err(error);
+        }
+        let bytes = page.bytes;
+        if !run.send(responses, (page, bytes)).await {
+            return Ok(());
+        }
+    };
+    let warnings = run.summary().await?.warnings;
+    if let Some(error) = warnings.iter().find_map(Warning::error) {
+        return Err(error);
+    }
+    let (notices, bytes) = (warnings.into_iter().map(|own| own.message).collect(), last.bytes);
+    responses.send(TypedPage { is_last: true, notices, ..last }, bytes).await;
+    Ok(())
+}
