@@ -1,0 +1,259 @@
+//! Executes a portal.
+//!
+//! A portal is [spent](Progress::Spent) while it runs. So after an error or a cancel it cannot go on behind rows that were lost.
+
+use super::halt::{Halt, while_connected};
+use super::portals::{Lifetime, Portal, Prepared, Progress};
+use super::rows::{Rows, Suspended};
+use super::state::Session;
+use crate::command::Command;
+use crate::socket::Socket;
+use isotherm_pgtypes::{Column, CopyOptions, Format, PgError, RowEncoder, SqlState};
+use isotherm_types::metrics as names;
+use pgwire::messages::copy::{CopyData, CopyDone, CopyOutResponse};
+use pgwire::messages::data::{FieldDescription, NoData, RowDescription};
+use pgwire::messages::extendedquery::PortalSuspended;
+use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
+use std::mem;
+use std::sync::Arc;
+
+/// A limit that no result reaches.
+pub(super) const ALL_ROWS: u64 = u64::MAX;
+
+pub(super) fn describe_rows(socket: &mut Socket, columns: Option<&[Column]>, formats: &[Format]) {
+    let Some(columns) = columns else { return socket.send(&NoData::new()) };
+    let field = |(Column { name, kind }, format): (&Column, &Format)| {
+        // The name of a stored field can have the character that ends a name here.
+        let name = name.replace('\0', "\u{fffd}");
+        FieldDescription::new(name, 0, 0, kind.oid(), kind.size(), kind.modifier(), format.code())
+    };
+    socket.send(&RowDescription::new(
+        columns.iter().zip(formats.iter().cycle()).map(field).collect(),
+    ));
+}
+
+fn spent(name: &str) -> PgError {
+    SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE
+        .error(format!("portal \"{name:.100}\" has ended or failed: run its statement again"))
+}
+
+impl Session {
+    /// Runs a portal until it has ended or has returned `limit` rows.
+    pub(super) async fn execute(
+        &mut self,
+        name: &str,
+        limit: u64,
+        socket: &mut Socket,
+    ) -> Result<(), Halt> {
+        let portal = self.portals.portal(name)?;
+        let (statement, formats) = (portal.statement.clone(), portal.formats.clone());
+        let is_cursor = matches!(portal.progress, Progress::Running(_));
+        self.state.admit(&statement.command)?;
+        let tag = match &statement.command {
+            Command::Empty => {
+                socket.send(&EmptyQueryResponse::new());
+                return Ok(());
+            }
+            Command::Show(_) => (self.pass_rows(name, Some(&formats), limit, socket).await?
+                < limit)
+                .then(|| "SHOW".to_owned()),
+            command if is_cursor || matches!(command, Command::Query(_)) => {
+                let count = self.pass_rows(name, Some(&formats), limit, socket).await?;
+                (count < limit).then(|| format!("SELECT {count}"))
+            }
+            Command::Fetch { name: cursor, count, is_move: false } => {
+                self.fetch(name, cursor, *count, limit, socket).await?
+            }
+            _ => Some(self.run_once(name, &statement, socket).await?),
+        };
+        match tag {
+            Some(tag) => {
+                metrics::counter!(names::POSTGRES_STATEMENTS, "outcome" => "ok").increment(1);
+                socket.send(&CommandComplete::new(tag));
+            }
+            None => socket.send(&PortalSuspended::new()),
+        }
+        Ok(())
+    }
+
+    /// Sends up to `limit` rows of a portal, or skips them without `formats`.
+    async fn pass_rows(
+        &mut self,
+        name: &str,
+        formats: Option<&[Format]>,
+        limit: u64,
+        socket: &mut Socket,
+    ) -> Result<u64, Halt> {
+        let portal = self.portals.portal_mut(name)?;
+        let mut rows = match mem::replace(&mut portal.progress, Progress::Spent) {
+            Progress::Running(rows) => rows.map(Suspended::resume).transpose()?,
+            Progress::Fetched(_) | Progress::Spent => return Err(spent(name).into()),
+            Progress::New => {
+                let (statement, values) = (portal.statement.clone(), mem::take(&mut portal.values));
+                let rows = while_connected(socket, self.start(&statement, values)).await?;
+                if statement.is_simple() {
+                    describe_rows(socket, Some(&rows.columns), &[Format::Text]);
+                }
+                Some(rows)
+            }
+        };
+        let mut count = 0;
+        if let Some(rows) = &mut rows {
+            let each =
+                formats.map(|all| all.iter().copied().cycle().take(rows.columns.len()).collect());
+            let encoder = each.map(|each| {
+                RowEncoder::rows(rows.columns.clone(), each, self.state.zone().clone())
+            });
+            count = rows.send(socket, encoder.as_ref(), limit).await?;
+        }
+        self.portals.portal_mut(name)?.progress = Progress::Running(rows.and_then(Rows::suspend));
+        Ok(count)
+    }
+
+    /// Runs the portal `name`, which fetches `count` rows from `cursor`. Returns its tag, unless `limit` has suspended it.
+    async fn fetch(
+        &mut self,
+        name: &str,
+        cursor: &str,
+        count: Option<u64>,
+        limit: u64,
+        socket: &mut Socket,
+    ) -> Result<Option<String>, Halt> {
+        let (portal, source) = (self.portals.portal(name)?, self.portals.portal(cursor)?);
+        let is_simple = portal.statement.is_simple();
+        if count == Some(0) {
+            return Err(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE
+                .error("a cursor can only scan forward: fetch at least one row")
+                .into());
+        }
+        if source.columns.is_none() || !is_simple && portal.columns != source.columns {
+            return Err(SqlState::INVALID_CURSOR_STATE
+                .error("the cursor has no rows, or was declared after this FETCH was bound")
+                .into());
+        }
+        // The formats of Bind take the place of those of DECLARE.
+        let formats = if is_simple { source } else { portal }.formats.clone();
+        if is_simple {
+            describe_rows(socket, source.columns.as_deref(), &formats);
+        }
+        let before = if let Progress::Fetched(before) = portal.progress { before } else { 0 };
+        let wanted = limit.min(count.unwrap_or(ALL_ROWS) - before);
+        let sent = self.pass_rows(cursor, Some(&formats), wanted, socket).await?;
+        self.portals.portal_mut(name)?.progress = Progress::Fetched(before + sent);
+        Ok((sent < limit).then(|| format!("FETCH {}", before + sent)))
+    }
+
+    /// Runs a command that cannot be suspended, and returns its tag.
+    async fn run_once(
+        &mut self,
+        name: &str,
+        statement: &Arc<Prepared>,
+        socket: &mut Socket,
+    ) -> Result<String, Halt> {
+        let portal = self.portals.portal_mut(name)?;
+        let Progress::New = mem::replace(&mut portal.progress, Progress::Spent) else {
+            return Err(spent(name).into());
+        };
+        let values = mem::take(&mut portal.values);
+        Ok(match &statement.command {
+            Command::Copy { options, .. } => {
+                let rows = while_connected(socket, self.start(statement, values)).await?;
+                format!("COPY {}", self.copy(rows, options, socket).await?)
+            }
+            Command::Declare { name, is_binary, is_held, .. } => {
+                if !(*is_held || self.is_in_block() || self.is_in_script) {
+                    return Err(SqlState::NO_ACTIVE_SQL_TRANSACTION.error("a cursor ends with its transaction: call BEGIN first, or declare it WITH HOLD").into());
+                }
+                let rows = while_connected(socket, self.start(statement, values)).await?;
+                let cursor = Portal {
+                    columns: Some(rows.columns.clone()),
+                    formats: vec![if *is_binary { Format::Binary } else { Format::Text }],
+                    progress: Progress::Running(rows.suspend()),
+                    lifetime: if *is_held { Lifetime::IfCommitted } else { Lifetime::Transaction },
+                    ..Portal::new(statement.clone())
+                };
+                self.portals.add(name.clone(), cursor)?;
+                "DECLARE CURSOR".to_owned()
+            }
+            Command::Fetch { name, count, .. } => format!(
+                "MOVE {}",
+                self.pass_rows(name, None, count.unwrap_or(ALL_ROWS), socket).await?
+            ),
+            other => self.change_state(other, socket)?.to_owned(),
+        })
+    }
+
+    fn change_state(
+        &mut self,
+        command: &Command,
+        socket: &mut Socket,
+    ) -> Result<&'static str, PgError> {
+        Ok(match command {
+            Command::Control(control) => {
+                let applied = self.state.apply(control)?;
+                if let Some(warning) = &applied.warning {
+                    socket.send_notice(warning);
+                }
+                if applied.has_ended {
+                    self.portals.end_transaction(applied.tag == "COMMIT");
+                }
+                applied.tag
+            }
+            Command::Close(Some(name)) => {
+                self.portals.portal(name)?;
+                self.portals.open.remove(name);
+                "CLOSE CURSOR"
+            }
+            Command::Close(None) => {
+                self.portals.open.clear();
+                "CLOSE CURSOR ALL"
+            }
+            Command::Deallocate(Some(name)) => {
+                self.portals.statement(name)?;
+                self.portals.deallocate(name);
+                "DEALLOCATE"
+            }
+            Command::Deallocate(None) => {
+                self.portals.deallocate_all();
+                "DEALLOCATE ALL"
+            }
+            Command::DiscardAll => {
+                self.state.discard_all()?;
+                self.portals.open.clear();
+                self.portals.deallocate_all();
+                "DISCARD ALL"
+            }
+            _ => return Err(SqlState::INTERNAL_ERROR.error("a query was taken for a command")),
+        })
+    }
+
+    /// Clients take each message for one row. So a line of names is a message, but the binary header is a part of the next one.
+    async fn copy(
+        &self,
+        mut rows: Rows,
+        options: &CopyOptions,
+        socket: &mut Socket,
+    ) -> Result<u64, Halt> {
+        let (format, width) = (options.format(), rows.columns.len());
+        let encoder =
+            RowEncoder::copy(rows.columns.clone(), options.clone(), self.state.zone().clone());
+        let send = |socket: &mut Socket, data: Vec<u8>| {
+            if !data.is_empty() {
+                socket.send(&CopyData::new(data.into()));
+            }
+        };
+        socket.send(&CopyOutResponse::new(
+            format.code() as i8,
+            width as i16,
+            vec![format.code(); width],
+        ));
+        match format {
+            Format::Text => send(socket, encoder.copy_header()),
+            Format::Binary => rows.preamble = encoder.copy_header(),
+        }
+        let count = rows.send(socket, Some(&encoder), ALL_ROWS).await?;
+        send(socket, [rows.preamble, encoder.copy_trailer()].concat());
+        socket.send(&CopyDone::new());
+        Ok(count)
+    }
+}

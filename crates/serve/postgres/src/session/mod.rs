@@ -1,0 +1,23 @@
+//! What a connection does after its login.
+//!
+//! | module | what |
+//! |---|---|
+//! | `halt` | why the work on a message stops early |
+//! | `rows` | a result that is being sent, or waits for its client |
+//! | `portals` | prepared statements and portals, within their limits |
+//! | `state` | all that a session has |
+//! | `catalog` | gives the catalog what it asks for |
+//! | `queries` | describes and starts statements that have rows |
+//! | `execute` | executes a portal |
+//! | `messages` | the simple and the extended protocol |
+
+mod catalog;
+mod execute;
+mod halt;
+mod messages;
+mod portals;
+mod queries;
+mod rows;
+mod state;
+
+pub(crate) use state::Session;

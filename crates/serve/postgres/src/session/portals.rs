@@ -1,0 +1,211 @@
+//! Prepared statements and portals, within their limits. A cursor is a portal that `DECLARE` has made.
+
+use super::rows::Suspended;
+use crate::command::Command;
+use isotherm_gateway::Schemas;
+use isotherm_memory::BytesHeld;
+use isotherm_pgtypes::{Column, Datum, Description, Format, PgError, SqlState, Type};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// Most of each in a connection, beside the unnamed one.
+const STATEMENTS_MAX: usize = 1000;
+const PORTALS_MAX: usize = 16;
+/// Memory of a statement or a portal, beside its texts.
+const ENTRY_BYTES: usize = 384;
+/// So much belongs to the connection itself. Thus ordinary statements run however many other connections have prepared.
+const OWN_BYTES: usize = 16 << 10;
+/// The part of the node's memory for prepared statements that one connection may have.
+const SHARES: usize = 4;
+
+pub(super) struct Prepared {
+    pub command: Command,
+    pub text_bytes: usize,
+    /// The columns are those of the query within the command.
+    pub description: Description,
+    /// `None` for a simple query, which is not described in advance.
+    pub schemas: Option<Schemas>,
+}
+
+fn column_bytes(columns: &[Column]) -> usize {
+    size_of_val(columns) + columns.iter().map(|column| column.name.len()).sum::<usize>()
+}
+
+impl Prepared {
+    pub fn is_simple(&self) -> bool {
+        self.schemas.is_none()
+    }
+
+    fn size_bytes(&self, name: &str) -> usize {
+        let Description { parameters, columns } = &self.description;
+        ENTRY_BYTES
+            + name.len()
+            + self.text_bytes
+            + parameters.len() * size_of::<Type>()
+            + column_bytes(columns)
+    }
+}
+
+pub(super) struct Portal {
+    pub statement: Arc<Prepared>,
+    pub values: Vec<Datum>,
+    /// `None` if it returns no rows, or if they are not known yet.
+    pub columns: Option<Vec<Column>>,
+    /// One for all columns, or one for each.
+    pub formats: Vec<Format>,
+    pub progress: Progress,
+    pub lifetime: Lifetime,
+}
+
+pub(super) enum Progress {
+    New,
+    /// With the rows that are left.
+    Running(Option<Suspended>),
+    /// A `FETCH` that has returned so many rows.
+    Fetched(u64),
+    /// It has failed, or was a command without rows.
+    Spent,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lifetime {
+    Transaction,
+    /// It was declared `WITH HOLD` in the current transaction.
+    IfCommitted,
+    Session,
+}
+
+impl Portal {
+    pub fn new(statement: Arc<Prepared>) -> Self {
+        let (values, formats) = (Vec::new(), vec![Format::Text]);
+        Self {
+            statement,
+            values,
+            columns: None,
+            formats,
+            progress: Progress::New,
+            lifetime: Lifetime::Transaction,
+        }
+    }
+
+    fn size_bytes(&self, name: &str) -> usize {
+        let values = size_of_val(&self.values[..])
+            + self.values.iter().map(Datum::heap_bytes).sum::<usize>();
+        self.statement.size_bytes(name) + values + self.columns.as_deref().map_or(0, column_bytes)
+    }
+}
+
+/// Those of one connection. The unnamed ones have the empty name.
+pub(super) struct Portals {
+    statements: HashMap<String, Arc<Prepared>>,
+    statement_bytes: usize,
+    pub open: HashMap<String, Portal>,
+    memory: BytesHeld,
+}
+
+fn check_count<T>(
+    all: &HashMap<String, T>,
+    name: &str,
+    max: usize,
+    what: &str,
+) -> Result<(), PgError> {
+    if name.is_empty() || all.len() < max + usize::from(all.contains_key("")) {
+        return Ok(());
+    }
+    Err(SqlState::PROGRAM_LIMIT_EXCEEDED
+        .error(format!("a connection can have {max} {what}: close some")))
+}
+
+fn no_portal(name: &str) -> PgError {
+    SqlState::INVALID_CURSOR_NAME.error(format!("cursor \"{name:.100}\" does not exist"))
+}
+
+impl Portals {
+    pub fn new(memory: BytesHeld) -> Self {
+        Self { statements: HashMap::new(), statement_bytes: 0, open: HashMap::new(), memory }
+    }
+
+    fn charged_bytes(&self, more: usize) -> usize {
+        let portals: usize = self.open.iter().map(|(name, portal)| portal.size_bytes(name)).sum();
+        (self.statement_bytes + portals + more).saturating_sub(OWN_BYTES)
+    }
+
+    /// Records what the session holds now, with so many `other` bytes.
+    pub fn settle(&mut self, other: usize) {
+        self.memory.set(self.charged_bytes(other));
+    }
+
+    fn reserve(&mut self, more: usize) -> Result<(), PgError> {
+        let bytes = self.charged_bytes(more);
+        let lacking = bytes.saturating_sub(self.memory.bytes());
+        if lacking == 0
+            || bytes <= self.memory.budget().bytes_max() / SHARES && self.memory.try_grow(lacking)
+        {
+            return Ok(());
+        }
+        Err(SqlState::OUT_OF_MEMORY.error("prepared statements and portals take too much memory: close some, for example with DEALLOCATE ALL, or give the node more memory"))
+    }
+
+    pub fn statement(&self, name: &str) -> Result<Arc<Prepared>, PgError> {
+        let unknown = || {
+            SqlState::INVALID_SQL_STATEMENT_NAME
+                .error(format!("prepared statement \"{name:.100}\" does not exist"))
+        };
+        self.statements.get(name).cloned().ok_or_else(unknown)
+    }
+
+    pub fn prepare(&mut self, name: String, statement: Prepared) -> Result<(), PgError> {
+        if self.statements.contains_key(&name) {
+            return Err(SqlState::DUPLICATE_PREPARED_STATEMENT
+                .error(format!("prepared statement \"{name:.100}\" already exists")));
+        }
+        check_count(&self.statements, &name, STATEMENTS_MAX, "prepared statements")?;
+        let bytes = statement.size_bytes(&name);
+        self.reserve(bytes)?;
+        self.statement_bytes += bytes;
+        self.statements.insert(name, statement.into());
+        Ok(())
+    }
+
+    pub fn deallocate(&mut self, name: &str) {
+        self.statement_bytes -= self.statements.remove(name).map_or(0, |own| own.size_bytes(name));
+    }
+
+    /// Keeps the unnamed one.
+    pub fn deallocate_all(&mut self) {
+        self.statements = HashMap::from_iter(self.statements.remove_entry(""));
+        self.statement_bytes = self.statements.get("").map_or(0, |own| own.size_bytes(""));
+    }
+
+    pub fn portal(&self, name: &str) -> Result<&Portal, PgError> {
+        self.open.get(name).ok_or_else(|| no_portal(name))
+    }
+
+    pub fn portal_mut(&mut self, name: &str) -> Result<&mut Portal, PgError> {
+        self.open.get_mut(name).ok_or_else(|| no_portal(name))
+    }
+
+    /// Replaces only the unnamed one.
+    pub fn add(&mut self, name: String, portal: Portal) -> Result<(), PgError> {
+        if name.is_empty() {
+            self.open.remove("");
+        } else if self.open.contains_key(&name) {
+            return Err(
+                SqlState::DUPLICATE_CURSOR.error(format!("cursor \"{name:.100}\" already exists"))
+            );
+        }
+        check_count(&self.open, &name, PORTALS_MAX, "cursors and portals")?;
+        self.reserve(portal.size_bytes(&name))?;
+        self.open.insert(name, portal);
+        Ok(())
+    }
+
+    pub fn end_transaction(&mut self, is_committed: bool) {
+        self.open.retain(|_, portal| {
+            if is_committed && portal.lifetime == Lifetime::IfCommitted {
+                portal.lifetime = Lifetime::Session;
+            }
+            portal.lifetime == Lifetime::Session
+        });
+    }
+}

@@ -1,0 +1,66 @@
+//! All that a session has.
+
+use super::halt::Interrupts;
+use super::portals::Portals;
+use crate::backends::Registration;
+use crate::host::Host;
+use crate::login::Login;
+use crate::transaction::State;
+use isotherm_gateway::Gateway;
+use isotherm_pgtypes::PgError;
+use pgwire::messages::response::TransactionStatus;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+/// A client that has logged in.
+pub(crate) struct Session {
+    pub(super) gateway: Gateway,
+    pub(super) host: Arc<dyn Host>,
+    pub(super) login: Login,
+    pub(super) backend: Registration,
+    pub(super) state: State,
+    pub(super) portals: Portals,
+    /// For the messages since the client last waited for responses.
+    pub(super) cancel: Option<CancellationToken>,
+    /// After an error, messages are skipped up to the next Sync.
+    pub(super) has_failed: bool,
+    /// A simple query with several statements is running, which is a transaction by itself.
+    pub(super) is_in_script: bool,
+}
+
+impl Session {
+    pub fn new(
+        gateway: Gateway,
+        host: Arc<dyn Host>,
+        login: Login,
+        backend: Registration,
+    ) -> Result<Self, PgError> {
+        let (state, portals) =
+            (State::new(&login.user, &login.parameters)?, Portals::new(gateway.prepared_memory()));
+        Ok(Self {
+            gateway,
+            host,
+            login,
+            backend,
+            state,
+            portals,
+            cancel: None,
+            has_failed: false,
+            is_in_script: false,
+        })
+    }
+
+    /// Whether closing the connection would fail no transaction and no cursor.
+    pub fn is_idle(&self) -> bool {
+        !self.is_in_block() && self.portals.open.is_empty() && self.cancel.is_none()
+    }
+
+    pub(super) fn is_in_block(&self) -> bool {
+        self.state.status() != TransactionStatus::Idle
+    }
+
+    pub(super) fn interrupts(&mut self) -> Interrupts {
+        let cancel = self.cancel.get_or_insert_with(|| self.backend.begin()).clone();
+        Interrupts { cancel, timeout: self.state.statement_timeout() }
+    }
+}
