@@ -41,7 +41,9 @@ impl PostgresHost {
 
     /// Applies the response to a heartbeat.
     pub fn learn(&self, settings: &HashMap<String, String>) {
-        self.tables.send_replace(Some(SQL_TABLES.get(settings)));
+        // A meta member of an older release leaves the setting out.
+        let given = SQL_TABLES.given(settings);
+        self.tables.send_modify(|known| *known = Some(given.or(known.take()).unwrap_or_default()));
     }
 }
 

@@ -250,13 +250,6 @@ impl Sample {
         found.filter_map(|(_, seen)| seen.kind()).reduce(covering).unwrap_or(Scalar::Text.into())
     }
 
-    /// Whether both have the same fields with the same types, and both or neither have rows.
-    pub fn has_types_of(&self, other: &Self) -> bool {
-        let [own, others] = [self, other]
-            .map(|sample| sample.fields.iter().map(|(path, seen)| (path, seen.kind())));
-        (self.rows == 0) == (other.rows == 0) && own.eq(others)
-    }
-
     /// The columns of `SELECT *` in PostgreSQL's dialect.
     pub fn typed_columns(&self) -> Vec<Column> {
         let column = |(name, field)| Column { name, kind: self.type_of(&field) };

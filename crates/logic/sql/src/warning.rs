@@ -48,11 +48,6 @@ impl Warning {
         Some(self.cause.clone().unwrap_or_else(|| state.error(&self.message)))
     }
 
-    /// Whether it holds whatever the rows that are not read yet contain.
-    pub fn is_final(&self) -> bool {
-        !matches!(self.code, "unknown_column" | "unseen_column" | "empty_table")
-    }
-
     /// For a statement that has found no rows. That is usual within a part of a table.
     pub(crate) fn empty(keys: &Keys) -> Option<Self> {
         let table = excerpt(keys.table.as_ref()?);

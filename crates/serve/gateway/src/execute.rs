@@ -69,7 +69,7 @@ pub struct TtlSet {
 pub struct Gateway {
     pub(crate) client: Client,
     pub(crate) pools: Arc<Pools>,
-    pub(crate) schemas: Arc<Recent<Arc<Sample>>>,
+    pub(crate) schemas: Arc<Recent<Sample>>,
     pub(crate) table_lists: Arc<Recent<TableSearch>>,
     idle: Duration,
     running: RunningQueries,

@@ -42,7 +42,6 @@ pub use isotherm_sql::{Postgres, TableSearch};
 pub use memory::{BUSY_PAUSE, CallMemory, RequestMemory};
 pub use responses::{ResponseSender, ResponseStream, StreamLimits, response_channel};
 pub use running::{Running, RunningQueries};
-pub use schemas::Schemas;
 pub use spans::{DeletePrefixes, DeleteProgress};
 pub use sql::{SqlRequest, SqlRun, SqlSummary, authorize_statement};
 pub use statement_costs::StatementCost;

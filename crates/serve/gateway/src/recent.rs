@@ -1,9 +1,7 @@
 //! Keeps what was lately learned about tables.
 
-use crate::error::GatewayError;
-use crate::pools::exhausted;
-use isotherm_memory::{ByteBudget, BytesHeld, Pool};
-use isotherm_types::KeyRange;
+use isotherm_memory::{ByteBudget, BytesHeld};
+use isotherm_types::{KeyRange, Timestamp};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,17 +16,14 @@ const ENTRY_BYTES: usize = 128;
 pub(crate) struct View {
     pub namespace_bytes: usize,
     pub spans: Vec<KeyRange>,
-}
-
-/// Its memory counts until its last user has dropped it.
-pub(crate) struct Kept<T> {
-    pub value: T,
-    _memory: BytesHeld,
+    /// `None`: lately.
+    pub at: Option<Timestamp>,
 }
 
 struct Entry<T> {
-    kept: Arc<Kept<T>>,
+    value: Arc<T>,
     fresh_until: Instant,
+    _memory: BytesHeld,
 }
 
 pub(crate) struct Recent<T> {
@@ -42,49 +37,49 @@ impl<T> Recent<T> {
     }
 
     /// An entry, and whether it is fresh.
-    pub fn get(&self, view: &View) -> Option<(Arc<Kept<T>>, bool)> {
+    pub fn get(&self, view: &View) -> Option<(Arc<T>, bool)> {
         self.entries
             .lock()
             .get(view)
-            .map(|own| (own.kept.clone(), Instant::now() < own.fresh_until))
+            .map(|own| (own.value.clone(), Instant::now() < own.fresh_until))
     }
 
-    /// Reserves the memory of a value with so many `bytes`. If that lacks, all entries go, because they only save time.
-    pub fn keep(&self, view: &View, value: T, bytes: usize) -> Result<Arc<Kept<T>>, GatewayError> {
+    /// Keeps a value of so many `bytes`. If memory lacks, all entries go, because they only save time.
+    pub fn insert(&self, view: &View, value: &Arc<T>, bytes: usize, fresh_for: Duration) {
         let spans =
             view.spans.iter().map(|span| ENTRY_BYTES + span.start().len() + span.end().len());
         let bytes = ENTRY_BYTES + bytes + spans.sum::<usize>();
+        let mut entries = self.entries.lock();
+        entries.remove(view);
         let memory = self.memory.try_take(bytes).or_else(|| {
-            self.entries.lock().clear();
+            entries.clear();
             self.memory.try_take(bytes)
         });
-        Ok(Arc::new(Kept { value, _memory: memory.ok_or_else(|| exhausted(Pool::Reads))? }))
-    }
-
-    pub fn insert(&self, view: View, kept: Arc<Kept<T>>, fresh_for: Duration) {
-        self.entries.lock().insert(view, Entry { kept, fresh_until: Instant::now() + fresh_for });
+        if let Some(memory) = memory {
+            let fresh_until = Instant::now() + fresh_for;
+            entries
+                .insert(view.clone(), Entry { value: value.clone(), fresh_until, _memory: memory });
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]
-    fn entry_gives_way_unless_it_is_in_use() {
-        let view = |prefix| View { namespace_bytes: 0, spans: vec![KeyRange::prefix(prefix)] };
+    fn entry_is_only_for_its_keys_and_gives_way() {
+        let view = |prefix: &[u8]| View {
+            namespace_bytes: 0,
+            spans: vec![KeyRange::prefix(prefix)],
+            at: None,
+        };
         let recent = Recent::new(ByteBudget::new(10_000));
-        let first = recent.keep(&view(b"a/"), 1, 6000).unwrap();
-        recent.insert(view(b"a/"), first, Duration::ZERO);
-        assert!(
-            recent.get(&view(b"a/")).is_some_and(|(kept, is_fresh)| kept.value == 1 && !is_fresh)
-        );
-        assert!(recent.get(&view(b"a/b/")).is_none());
-        let second = recent.keep(&view(b"b/"), 2, 6000).unwrap();
-        assert!(recent.get(&view(b"a/")).is_none());
-        assert!(recent.keep(&view(b"c/"), 3, 6000).is_err());
-        drop(second);
-        assert!(recent.keep(&view(b"c/"), 3, 6000).is_ok());
+        recent.insert(&view(b"a/"), &Arc::new(1), 6000, Duration::ZERO);
+        assert_eq!(recent.get(&view(b"a/")), Some((Arc::new(1), false)));
+        assert_eq!(recent.get(&view(b"a/b/")), None);
+        recent.insert(&view(b"b/"), &Arc::new(2), 6000, Duration::from_secs(3600));
+        assert_eq!(recent.get(&view(b"a/")), None);
+        assert_eq!(recent.get(&view(b"b/")), Some((Arc::new(2), true)));
     }
 }

@@ -284,6 +284,13 @@ impl<T: Send + 'static, E: From<GatewayError> + Send + 'static> ResponseSender<T
     }
 }
 
+impl<T, E> ResponseStream<T, E> {
+    /// Notes that the client still reads the message that was taken last.
+    pub fn note_progress(&self) {
+        *self.0.last_read.lock() = Instant::now();
+    }
+}
+
 impl<T, E> Stream for ResponseStream<T, E> {
     type Item = Result<T, E>;
 

@@ -8,7 +8,7 @@ use crate::pools::SMALL_BYTES;
 use crate::request::{Access, Now, UsesData};
 use crate::responses::ResponseSender;
 use crate::running::Running;
-use crate::schemas::{SchemaReader, Schemas, add_rows};
+use crate::schemas::{SchemaReader, add_rows};
 use crate::sql_step::{Execution, Step};
 use crate::statement_text::{PLAN_BYTES_PER_CHARACTER, TREE_BYTES_PER_CHARACTER, Text, off_thread};
 use crate::tables::find_tables;
@@ -46,8 +46,8 @@ pub struct SqlRequest {
     pub namespace: Key,
     /// With it, the statement is in PostgreSQL's dialect.
     pub postgres: Option<Postgres>,
-    /// Only for that dialect.
-    pub schemas: Schemas,
+    /// In that dialect, the prefixes that are tables even if no key has them.
+    pub declared: Vec<Key>,
 }
 
 /// What is known after the last row.
@@ -81,8 +81,9 @@ pub struct SqlRun {
     /// `None` while another thread has it.
     execution: Option<Box<Execution>>,
     samples: Samples,
-    schemas: Schemas,
-    sender: Principal,
+    /// While it is planned in PostgreSQL's dialect.
+    schemas: Option<Box<SchemaReader>>,
+    declared: Vec<Key>,
     work: WorkDone,
     memory: BytesHeld,
     samples_memory: Vec<BytesHeld>,
@@ -141,9 +142,18 @@ impl Gateway {
         sender: &Principal,
         running: Arc<Running>,
     ) -> Result<SqlRun, GatewayError> {
-        let SqlRequest { sql, parameters, at, no_index, timeout, namespace, postgres, schemas } =
+        let SqlRequest { sql, parameters, at, no_index, timeout, namespace, postgres, declared } =
             request;
         Authorized::precheck(&Now, sender)?;
+        let schemas = postgres.is_some().then(|| {
+            SchemaReader {
+                gateway: self.clone(),
+                sender: sender.clone(),
+                namespace: namespace.clone(),
+                at,
+            }
+            .into()
+        });
         let mut text =
             Text { sql, context: Context { parameters, at: Timestamp::ZERO, namespace, postgres } };
         let memory = self.tree_memory(&text.sql, text.parameter_bytes()).await?;
@@ -165,14 +175,16 @@ impl Gateway {
             is_explained: false,
             columns: EXPLAIN_COLUMNS.map(str::to_owned).into(),
             execution: None,
-            samples: schemas.samples(),
+            samples: Samples::default(),
             schemas,
-            sender: sender.clone(),
+            declared,
             work: WorkDone::default(),
             memory,
             samples_memory: Vec::new(),
         };
         let cursor = run.plan(statement).await?;
+        // Later samples only serve warnings, and can be of a part of a table.
+        run.schemas = None;
         if run.mode == Mode::Rows {
             run.columns = cursor.columns().to_vec();
         }
@@ -197,19 +209,6 @@ impl SqlRun {
             (unplanned, planning) = off_thread(plan).await?;
             match planning {
                 Planning::Ready(cursor) => return Ok(*cursor),
-                Planning::NeedsSamples(tables) if self.text.context.postgres.is_some() => {
-                    let (namespace, at) = (&self.text.context.namespace, Some(self.reader.at()));
-                    let reader = SchemaReader {
-                        gateway: &self.gateway,
-                        sender: &self.sender,
-                        namespace,
-                        at,
-                    };
-                    self.reader
-                        .protect_during(Box::pin(reader.add(&mut self.schemas, tables)))
-                        .await??;
-                    self.samples = self.schemas.samples();
-                }
                 Planning::NeedsSamples(spans) => self.sample(spans).await?,
             }
         }
@@ -254,9 +253,10 @@ impl SqlRun {
     ) -> bool {
         let holds_rows = self.execution.as_ref().is_some_and(|own| own.memory.exceeds(SMALL_BYTES));
         let held = holds_rows.then(|| self.gateway.pools.queries.budget());
+        let sending = responses.giving_way(held, responses.send(message, bytes));
         tokio::select! {
             biased;
-            is_sent = responses.giving_way(held, responses.send(message, bytes)) => is_sent,
+            is_sent = responses.giving_way(Some(self.memory.budget()), sending) => is_sent,
             error = self.running.stopped() => {
                 // Behind unread rows the error could turn into that of an idle stream, which clients resume.
                 responses.abort(error);
@@ -387,14 +387,22 @@ impl SqlRun {
             if self.samples.contains_key(&span) {
                 continue;
             }
-            let (limit, at) = (Some(Sample::ROWS_MAX), Some(self.at()));
-            let options = ScanOptions { span: span.clone(), limit, at, ..ScanOptions::default() };
-            let skipped = self.text.context.namespace.len();
-            let reading = Box::pin(add_rows(&self.gateway, Sample::default(), options, skipped));
-            let sample = self.reader.protect_during(reading).await??;
+            let sample = if let Some(schemas) = &self.schemas {
+                self.reader
+                    .protect_during(Box::pin(schemas.existing(&span, &self.declared)))
+                    .await??
+            } else {
+                let (limit, at) = (Some(Sample::ROWS_MAX), Some(self.at()));
+                let options =
+                    ScanOptions { span: span.clone(), limit, at, ..ScanOptions::default() };
+                let skipped = self.text.context.namespace.len();
+                let reading =
+                    Box::pin(add_rows(&self.gateway, Sample::default(), options, skipped));
+                self.reader.protect_during(reading).await??.into()
+            };
             let before = self.samples_memory.iter().map(BytesHeld::bytes).sum();
             self.samples_memory.push(self.gateway.try_reserve(sample.size_bytes(), before)?);
-            self.samples.insert(span, sample.into());
+            self.samples.insert(span, sample);
         }
         Ok(())
     }

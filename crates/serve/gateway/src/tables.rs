@@ -58,7 +58,7 @@ impl Gateway {
     ) -> Result<Relations, GatewayError> {
         let mut search = TableSearch::new(namespace, b"");
         authorize(&mut search, sender)?;
-        let view = View { namespace_bytes: namespace.len(), spans: search.spans() };
+        let view = View { namespace_bytes: namespace.len(), spans: search.spans(), at: None };
         let list = match self.table_lists.get(&view) {
             Some((fresh, true)) => fresh,
             _ => {
@@ -66,12 +66,9 @@ impl Gateway {
                 complete(&self.client, &mut search, self.client.timestamp().await?).await?;
                 let bytes =
                     search.tables().map(|(_, prefix)| 2 * size_of::<Key>() + prefix.len()).sum();
-                let list = self.table_lists.keep(&view, search, bytes)?;
-                self.table_lists.insert(
-                    view.clone(),
-                    list.clone(),
-                    (FRESH_FACTOR * began.elapsed()).min(FRESH_MAX),
-                );
+                let (list, fresh_for) =
+                    (search.into(), (FRESH_FACTOR * began.elapsed()).min(FRESH_MAX));
+                self.table_lists.insert(&view, &list, bytes, fresh_for);
                 list
             }
         };
@@ -79,9 +76,9 @@ impl Gateway {
             |prefix: &&Key| view.spans.iter().any(|span| span.covers(&KeyRange::prefix(prefix)));
         let declared =
             declared.iter().filter(is_visible).map(|prefix| prefix.slice(namespace.len()..));
-        let all = list.value.tables().map(|(_, prefix)| prefix.clone()).chain(declared);
+        let all = list.tables().map(|(_, prefix)| prefix.clone()).chain(declared);
         let prefixes = all.filter_map(|prefix| Some((relation_name(&prefix)?, prefix))).collect();
-        Ok(Relations { prefixes, warning: list.value.warning() })
+        Ok(Relations { prefixes, warning: list.warning() })
     }
 }
 

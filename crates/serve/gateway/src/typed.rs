@@ -5,12 +5,12 @@ use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::request::Now;
 use crate::responses::{ResponseSender, ResponseStream, StreamLimits, response_channel};
-use crate::schemas::{SchemaReader, Schemas};
+use crate::schemas::SchemaReader;
 use crate::sql::{EXPLAIN_COLUMNS, SqlRequest, SqlRun};
 use crate::statement_text::{Text, off_thread};
 use isotherm_pgtypes::{Column, Description, PgError, Scalar};
 use isotherm_plan::value::Value;
-use isotherm_sql::{Context, Cursor, Mode, Planning, Warning};
+use isotherm_sql::{Context, Cursor, Mode, Planning, Samples, Warning};
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
 use std::sync::Arc;
@@ -49,24 +49,29 @@ fn description(mode: Mode, cursor: &Cursor) -> Description {
 }
 
 impl Gateway {
-    /// The types of a statement, and the schemas with which it keeps them. Its keys can depend on its parameters, so they are
-    /// authorized only when it runs.
+    /// The types of a statement. Its keys can depend on its parameters, so they are authorized only when it runs.
     pub async fn describe(
         &self,
         request: SqlRequest,
         sender: &Principal,
-    ) -> Result<(Description, Schemas), GatewayError> {
-        let SqlRequest { sql, at, namespace, postgres, mut schemas, .. } = request;
+    ) -> Result<Description, GatewayError> {
+        let SqlRequest { sql, at, namespace, postgres, declared, .. } = request;
         Authorized::precheck(&Now, sender)?;
-        let reader = SchemaReader { gateway: self, sender, namespace: &namespace, at };
+        let reader = SchemaReader {
+            gateway: self.clone(),
+            sender: sender.clone(),
+            namespace: namespace.clone(),
+            at,
+        };
         let memory = self.tree_memory(&sql, 0).await?;
-        let context = Context { namespace: namespace.clone(), postgres, ..Context::default() };
+        let context = Context { namespace, postgres, ..Context::default() };
         let (mut statement, _memory) = Arc::new(Text { sql, context }).parse(memory).await?;
         if let Some(search) = statement.table_search() {
             search.restrict(std::iter::empty());
         }
+        let (mut schemas, mut schemas_memory) = (Samples::default(), self.read_memory());
         loop {
-            let samples = schemas.samples();
+            let samples = schemas.clone();
             let plan = move || {
                 Ok(match statement.plan(&samples)? {
                     Planning::Ready(cursor) => Ok(description(statement.mode(), &cursor)),
@@ -74,9 +79,13 @@ impl Gateway {
                 })
             };
             match off_thread(plan).await? {
-                Ok(description) => return Ok((description, schemas.completed())),
+                Ok(description) => return Ok(description),
                 Err((unplanned, tables)) => {
-                    reader.add(&mut schemas, tables).await?;
+                    for table in tables {
+                        let schema = reader.existing(&table, &declared).await?;
+                        schemas_memory.grow_to(schemas_memory.bytes() + schema.size_bytes())?;
+                        schemas.insert(table, schema);
+                    }
                     statement = unplanned;
                 }
             }
@@ -126,9 +135,7 @@ async fn send_pages(
         if run.cursor()?.is_done() {
             break page;
         }
-        if let Some(error) =
-            run.warnings()?.iter().filter(|own| own.is_final()).find_map(Warning::error)
-        {
+        if let Some(error) = run.warnings()?.iter().find_map(Warning::error) {
             return Err(error);
         }
         let bytes = page.bytes;

@@ -12,6 +12,9 @@ use std::future::poll_fn;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
+/// The message for a prepared statement whose columns have changed. It begins with the words of PostgreSQL.
+pub(crate) const STALE_STATEMENT: &str = "cached plan must not change result type: the fields of a table have changed, so prepare the statement again, or name and cast its columns";
+
 /// With this much output, the session waits for the client.
 const UNSENT_BYTES_MAX: usize = 64 << 10;
 /// Errors quote what the client has sent, and libpq takes a very long one for a broken connection.
@@ -83,7 +86,12 @@ impl Socket {
     }
 
     pub fn send_error(&mut self, error: &PgError) {
-        self.send(&ErrorResponse::new(fields("ERROR", error)));
+        let mut fields = fields("ERROR", error);
+        if error.message == STALE_STATEMENT {
+            // JDBC and asyncpg prepare a statement again if this function of PostgreSQL has refused it.
+            fields.push((b'R', "RevalidateCachedQuery".into()));
+        }
+        self.send(&ErrorResponse::new(fields));
     }
 
     pub fn send_notice(&mut self, notice: &PgError) {

@@ -128,10 +128,10 @@ fn last_rows_of_a_sample_count_for_its_types() {
         .bind("SELECT * FROM t", postgres(), |_, _| Ok(Datum::NULL))
         .expect("described");
     assert_eq!(sample.typed_columns(), star.columns);
-    assert!(sample.has_types_of(&first));
+    assert_eq!(sample.typed_columns(), first.typed_columns());
     sample.make_room();
     sample.add(b"t/x", br#"{"qty":"N/A"}"#, ValueKind::String);
-    assert!(!sample.has_types_of(&first) && sample.is_partial());
+    assert!(sample.typed_columns() != first.typed_columns() && sample.is_partial());
 }
 
 #[test]

@@ -4,6 +4,7 @@ use super::rows::Rows;
 use super::state::Session;
 use isotherm_catalog::{Effect, Facts, Outcome};
 use isotherm_gateway::{Gateway, Relations};
+use isotherm_memory::Pool;
 use isotherm_pgtypes::{Column, Datum, Description, PgError, SqlState, Type};
 use isotherm_types::Timestamp;
 use std::cell::RefCell;
@@ -57,6 +58,8 @@ impl Session {
         let (gateway, namespace, sender) =
             (&self.gateway, &self.login.namespace, &self.login.sender);
         let mut facts_memory = gateway.read_memory();
+        // The rest of the pool stays for the reads of other clients.
+        let bytes_max = gateway.memory_plan().bytes(Pool::Reads) / 2;
         // The interpreter stops when a cancel has dropped this future.
         let waiting = Arc::new(());
         let (rows, effects) = loop {
@@ -64,8 +67,11 @@ impl Session {
                 (description.parameters.clone(), values.clone(), Arc::downgrade(&waiting));
             let memory = RefCell::new(gateway.read_memory());
             let run = move |sql: &str| {
-                let admits =
-                    |bytes| caller.strong_count() > 0 && memory.borrow_mut().grow_to(bytes).is_ok();
+                let admits = |bytes| {
+                    caller.strong_count() > 0
+                        && bytes <= bytes_max
+                        && memory.borrow_mut().grow_to(bytes).is_ok()
+                };
                 Ok((isotherm_catalog::run(sql, &types, &values, &facts, &admits)?, facts))
             };
             let outcome;

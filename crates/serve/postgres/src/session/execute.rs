@@ -6,7 +6,7 @@ use super::halt::{Halt, while_connected};
 use super::portals::{Lifetime, Portal, Prepared, Progress};
 use super::rows::{Rows, Suspended};
 use super::state::Session;
-use crate::command::Command;
+use crate::command::{Command, Control};
 use crate::socket::Socket;
 use isotherm_pgtypes::{Column, CopyOptions, Format, PgError, RowEncoder, SqlState};
 use isotherm_types::metrics as names;
@@ -91,7 +91,7 @@ impl Session {
             Progress::New => {
                 let (statement, values) = (portal.statement.clone(), mem::take(&mut portal.values));
                 let rows = while_connected(socket, self.start(&statement, values)).await?;
-                if statement.is_simple() {
+                if statement.is_simple {
                     describe_rows(socket, Some(&rows.columns), &[Format::Text]);
                 }
                 Some(rows)
@@ -120,7 +120,7 @@ impl Session {
         socket: &mut Socket,
     ) -> Result<Option<String>, Halt> {
         let (portal, source) = (self.portals.portal(name)?, self.portals.portal(cursor)?);
-        let is_simple = portal.statement.is_simple();
+        let is_simple = portal.statement.is_simple;
         if count == Some(0) {
             return Err(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE
                 .error("a cursor can only scan forward: fetch at least one row")
@@ -170,6 +170,7 @@ impl Session {
                     formats: vec![if *is_binary { Format::Binary } else { Format::Text }],
                     progress: Progress::Running(rows.suspend()),
                     lifetime: if *is_held { Lifetime::IfCommitted } else { Lifetime::Transaction },
+                    savepoints: self.state.savepoints(),
                     ..Portal::new(statement.clone())
                 };
                 self.portals.add(name.clone(), cursor)?;
@@ -194,6 +195,10 @@ impl Session {
                 if let Some(warning) = &applied.warning {
                     socket.send_notice(warning);
                 }
+                self.portals.keep_savepoints(
+                    self.state.savepoints(),
+                    matches!(control, Control::RollbackTo(_)),
+                );
                 if applied.has_ended {
                     self.portals.end_transaction(applied.tag == "COMMIT");
                 }

@@ -107,7 +107,7 @@ impl Session {
         for text in statements {
             let (command, description) = (Command::parse(text)?, Description::default());
             let statement =
-                Prepared { command, text_bytes: text.len(), description, schemas: None };
+                Prepared { command, text_bytes: text.len(), description, is_simple: true };
             // Without a reservation, or a client that has reached its limit could not send DEALLOCATE.
             self.portals.open.insert(String::new(), Portal::new(statement.into()));
             let done = self.interrupts().around(self.execute("", ALL_ROWS, socket)).await;
@@ -206,7 +206,13 @@ impl Session {
             Some(columns) => formats(&bind.result_column_format_codes, columns.len())?,
             None => vec![Format::Text],
         };
-        let portal = Portal { values, columns, formats, ..Portal::new(statement) };
+        let portal = Portal {
+            values,
+            columns,
+            formats,
+            savepoints: self.state.savepoints(),
+            ..Portal::new(statement)
+        };
         self.portals.add(bind.portal_name.unwrap_or_default(), portal)
     }
 }

@@ -2,18 +2,18 @@
 
 use super::rows::Suspended;
 use crate::command::Command;
-use isotherm_gateway::Schemas;
 use isotherm_memory::BytesHeld;
 use isotherm_pgtypes::{Column, Datum, Description, Format, PgError, SqlState, Type};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Most of each in a connection, beside the unnamed one.
-const STATEMENTS_MAX: usize = 1000;
-const PORTALS_MAX: usize = 16;
+/// Most named statements of a connection, and most named portals.
+const NAMES_MAX: usize = 1000;
+/// Most of those portals that may still have rows.
+const UNFINISHED_MAX: usize = 16;
 /// Memory of a statement or a portal, beside its texts.
 const ENTRY_BYTES: usize = 384;
-/// So much belongs to the connection itself. Thus ordinary statements run however many other connections have prepared.
+/// So much belongs to the connection itself, and an unnamed statement of this size is never refused.
 const OWN_BYTES: usize = 16 << 10;
 /// The part of the node's memory for prepared statements that one connection may have.
 const SHARES: usize = 4;
@@ -23,8 +23,8 @@ pub(super) struct Prepared {
     pub text_bytes: usize,
     /// The columns are those of the query within the command.
     pub description: Description,
-    /// `None` for a simple query, which is not described in advance.
-    pub schemas: Option<Schemas>,
+    /// It is a simple query, which is not described in advance.
+    pub is_simple: bool,
 }
 
 fn column_bytes(columns: &[Column]) -> usize {
@@ -32,10 +32,6 @@ fn column_bytes(columns: &[Column]) -> usize {
 }
 
 impl Prepared {
-    pub fn is_simple(&self) -> bool {
-        self.schemas.is_none()
-    }
-
     fn size_bytes(&self, name: &str) -> usize {
         let Description { parameters, columns } = &self.description;
         ENTRY_BYTES
@@ -55,6 +51,8 @@ pub(super) struct Portal {
     pub formats: Vec<Format>,
     pub progress: Progress,
     pub lifetime: Lifetime,
+    /// The number of the savepoints that are older.
+    pub savepoints: usize,
 }
 
 pub(super) enum Progress {
@@ -85,6 +83,7 @@ impl Portal {
             formats,
             progress: Progress::New,
             lifetime: Lifetime::Transaction,
+            savepoints: 0,
         }
     }
 
@@ -103,13 +102,14 @@ pub(super) struct Portals {
     memory: BytesHeld,
 }
 
-fn check_count<T>(
-    all: &HashMap<String, T>,
+/// Fails if `name` is one too many beside the `others`.
+fn check_count<'a>(
+    others: impl Iterator<Item = &'a String>,
     name: &str,
     max: usize,
     what: &str,
 ) -> Result<(), PgError> {
-    if name.is_empty() || all.len() < max + usize::from(all.contains_key("")) {
+    if name.is_empty() || others.filter(|other| !other.is_empty()).count() < max {
         return Ok(());
     }
     Err(SqlState::PROGRAM_LIMIT_EXCEEDED
@@ -135,10 +135,11 @@ impl Portals {
         self.memory.set(self.charged_bytes(other));
     }
 
-    fn reserve(&mut self, more: usize) -> Result<(), PgError> {
+    fn reserve(&mut self, name: &str, more: usize) -> Result<(), PgError> {
         let bytes = self.charged_bytes(more);
         let lacking = bytes.saturating_sub(self.memory.bytes());
         if lacking == 0
+            || name.is_empty() && more <= OWN_BYTES
             || bytes <= self.memory.budget().bytes_max() / SHARES && self.memory.try_grow(lacking)
         {
             return Ok(());
@@ -159,9 +160,9 @@ impl Portals {
             return Err(SqlState::DUPLICATE_PREPARED_STATEMENT
                 .error(format!("prepared statement \"{name:.100}\" already exists")));
         }
-        check_count(&self.statements, &name, STATEMENTS_MAX, "prepared statements")?;
+        check_count(self.statements.keys(), &name, NAMES_MAX, "prepared statements")?;
         let bytes = statement.size_bytes(&name);
-        self.reserve(bytes)?;
+        self.reserve(&name, bytes)?;
         self.statement_bytes += bytes;
         self.statements.insert(name, statement.into());
         Ok(())
@@ -194,10 +195,28 @@ impl Portals {
                 SqlState::DUPLICATE_CURSOR.error(format!("cursor \"{name:.100}\" already exists"))
             );
         }
-        check_count(&self.open, &name, PORTALS_MAX, "cursors and portals")?;
-        self.reserve(portal.size_bytes(&name))?;
+        let unfinished = self
+            .open
+            .iter()
+            .filter(|(_, own)| matches!(own.progress, Progress::New | Progress::Running(Some(_))));
+        check_count(
+            unfinished.map(|(name, _)| name),
+            &name,
+            UNFINISHED_MAX,
+            "cursors and portals with unread rows",
+        )?;
+        check_count(self.open.keys(), &name, NAMES_MAX, "cursors and portals")?;
+        self.reserve(&name, portal.size_bytes(&name))?;
         self.open.insert(name, portal);
         Ok(())
+    }
+
+    /// So many `savepoints` are left. A rollback closes the portals that are younger than the last of them.
+    pub fn keep_savepoints(&mut self, savepoints: usize, is_rollback: bool) {
+        self.open.retain(|_, portal| {
+            portal.savepoints = portal.savepoints.min(savepoints);
+            !is_rollback || portal.savepoints < savepoints
+        });
     }
 
     pub fn end_transaction(&mut self, is_committed: bool) {

@@ -5,7 +5,10 @@ use super::portals::Prepared;
 use super::rows::Rows;
 use super::state::Session;
 use crate::command::Command;
-use isotherm_gateway::{Postgres, Schemas, SqlRequest, SqlValue};
+use crate::socket::STALE_STATEMENT;
+use isotherm_client::QueryTag;
+use isotherm_gateway::request::Now;
+use isotherm_gateway::{Authorized, Postgres, SqlRequest, SqlValue};
 use isotherm_pgtypes::{Column, Datum, Description, PgError, Scalar, SqlState, Type};
 
 fn query_of(command: &Command) -> Option<&str> {
@@ -23,7 +26,6 @@ impl Session {
         sql: &str,
         types: Vec<Option<Type>>,
         values: Option<Vec<Datum>>,
-        schemas: Option<Schemas>,
     ) -> SqlRequest {
         SqlRequest {
             sql: sql.to_owned(),
@@ -35,35 +37,44 @@ impl Session {
                 types,
                 values,
             }),
-            schemas: schemas.unwrap_or_else(|| Schemas::new(self.host.declared_tables())),
+            declared: self.host.declared_tables(),
             ..SqlRequest::default()
         }
     }
 
+    /// As in PostgreSQL, the first query of a transaction fixes its snapshot, even if it is only prepared or reads the catalog.
+    async fn take_snapshot(&mut self) -> Result<(), PgError> {
+        if self.state.keeps_snapshot() && self.state.snapshot().is_none() {
+            self.state.note_query(
+                self.gateway.timestamp(Authorized::new(Now, &self.login.sender)?).await?,
+            );
+        }
+        Ok(())
+    }
+
     /// Parses a statement, and finds its types.
     pub(super) async fn prepare(
-        &self,
+        &mut self,
         text: &str,
         types: Vec<Option<Type>>,
     ) -> Result<Prepared, PgError> {
         let command = Command::parse(text)?;
         self.state.admit(&command)?;
-        let (description, schemas) = match query_of(&command) {
-            Some(sql) if isotherm_catalog::concerns(sql) => {
-                (catalog::describe(&self.gateway, sql, types).await?, Schemas::default())
+        let description = if let Some(sql) = query_of(&command) {
+            self.take_snapshot().await?;
+            match isotherm_catalog::concerns(sql) {
+                true => catalog::describe(&self.gateway, sql, types).await?,
+                false => {
+                    self.gateway
+                        .describe(self.request(sql, types, None), &self.login.sender)
+                        .await?
+                }
             }
-            Some(sql) => {
-                self.gateway
-                    .describe(self.request(sql, types, None, None), &self.login.sender)
-                    .await?
-            }
-            None => {
-                let parameters =
-                    types.iter().map(|own| own.unwrap_or(Scalar::Text.into())).collect();
-                (Description { parameters, columns: Vec::new() }, Schemas::default())
-            }
+        } else {
+            let parameters = types.iter().map(|own| own.unwrap_or(Scalar::Text.into())).collect();
+            Description { parameters, columns: Vec::new() }
         };
-        Ok(Prepared { command, text_bytes: text.len(), description, schemas: Some(schemas) })
+        Ok(Prepared { command, text_bytes: text.len(), description, is_simple: false })
     }
 
     /// `None` for a statement that returns no rows.
@@ -84,35 +95,38 @@ impl Session {
         statement: &Prepared,
         values: Vec<Datum>,
     ) -> Result<Rows, PgError> {
-        let Prepared { command, description, schemas, .. } = statement;
+        let Prepared { command, description, is_simple, .. } = statement;
         if let Command::Show(name) = command {
             return self.show(name.as_deref());
         }
         let sql = query_of(command).ok_or_else(|| {
             SqlState::INVALID_CURSOR_STATE.error("this portal has no rows of its own")
         })?;
+        self.take_snapshot().await?;
         if isotherm_catalog::concerns(sql) {
-            let description = match schemas {
-                Some(_) => description.clone(),
-                None => catalog::describe(&self.gateway, sql, Vec::new()).await?,
+            let description = match is_simple {
+                false => description.clone(),
+                true => catalog::describe(&self.gateway, sql, Vec::new()).await?,
             };
             if description.parameters.len() > values.len() {
                 return Err(SqlState::UNDEFINED_PARAMETER.error("a simple query has no parameters"));
             }
-            return Box::pin(self.ask_catalog(sql, description, values)).await;
+            let tag = QueryTag { text: sql.to_owned(), ..QueryTag::default() };
+            let running = self.gateway.running().register(tag, &self.login.sender, true);
+            return tokio::select! {
+                error = running.stopped() => Err(error.into()),
+                rows = Box::pin(self.ask_catalog(sql, description, values)) => rows,
+            };
         }
         let types = description.parameters.iter().copied().map(Some).collect();
-        let request = self.request(sql, types, Some(values), schemas.clone());
+        let request = self.request(sql, types, Some(values));
         let result = Box::pin(self.gateway.typed_query(request, &self.login.sender)).await?;
         self.state.note_query(result.at);
         // The client would decode the rows by the types that it was told.
-        let oid = |column: &Column| column.kind.oid();
-        if schemas.is_some()
-            && !result.columns.iter().map(oid).eq(description.columns.iter().map(oid))
-        {
-            return Err(SqlState::FEATURE_NOT_SUPPORTED.error(
-                "the types of the result depend on the values of the parameters: cast its columns",
-            ));
+        let [told, found] = [&description.columns, &result.columns]
+            .map(|all| all.iter().map(|own| (&own.name, own.kind.oid())));
+        if !is_simple && matches!(command, Command::Query(_)) && !told.eq(found) {
+            return Err(SqlState::FEATURE_NOT_SUPPORTED.error(STALE_STATEMENT));
         }
         Rows::of_query(&self.gateway, result)
     }

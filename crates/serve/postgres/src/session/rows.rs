@@ -113,6 +113,7 @@ impl Rows {
                 count += 1;
             }
             socket.send_raw(&messages);
+            self.pages.iter().for_each(ResponseStream::note_progress);
             if messages.len() >= TURN_BYTES {
                 messages.clear();
                 messages.shrink_to(2 * TURN_BYTES);

@@ -201,7 +201,15 @@ impl State {
 
     /// Where the next query must read. Without one, it takes a new timestamp.
     pub(crate) fn snapshot(&self) -> Option<Timestamp> {
-        self.first_query.filter(|_| matches!(&*self.isolation, "repeatable read" | "serializable"))
+        self.first_query.filter(|_| self.keeps_snapshot())
+    }
+
+    pub(crate) fn keeps_snapshot(&self) -> bool {
+        matches!(&*self.isolation, "repeatable read" | "serializable")
+    }
+
+    pub(crate) fn savepoints(&self) -> usize {
+        self.savepoints.len()
     }
 
     /// The timestamp of the transaction's first query, which `now()` keeps returning.
