@@ -169,6 +169,9 @@ pub struct Meter {
     /// Also total all events by SQL once a second, and print that latency
     #[arg(long)]
     pub dashboard: bool,
+    /// Also print the rate, latencies and errors of each interval of this many seconds to stderr, from 1 to 1000000
+    #[arg(long, value_parser = number(1..=1_000_000_u64))]
+    pub report_seconds: Option<u64>,
     /// Store this many events and their counters first, from 0 to 1000000000
     #[arg(long, conflicts_with = "resume", value_parser = number(0..=1_000_000_000_u64))]
     pub earlier_events: Option<u64>,

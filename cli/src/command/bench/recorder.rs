@@ -69,7 +69,7 @@ impl Recorder {
         }
     }
 
-    fn add(&mut self, other: &Self) {
+    pub fn add(&mut self, other: &Self) {
         for (own, other) in [
             (&mut self.responses, &other.responses),
             (&mut self.services, &other.services),
@@ -101,7 +101,18 @@ impl Recorders {
         change(&mut self.0[client % PARTS].lock().unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// Everything that was recorded.
+    /// Removes what was recorded so far, and returns it.
+    pub fn take(&self) -> Recorder {
+        let mut taken = Recorder::new();
+        for part in 0..PARTS {
+            let mut other = Recorder::new();
+            self.with(part, |own| std::mem::swap(own, &mut other));
+            taken.add(&other);
+        }
+        taken
+    }
+
+    /// Everything that was recorded and not taken.
     pub fn total(&self) -> Recorder {
         let mut total = Recorder::new();
         for part in &self.0 {

@@ -23,10 +23,15 @@ async fn bench_meter_verifies_its_own_tables_and_leaves_others_alone() {
     }
     assert_eq!(run("aggregate --fn sum -o json", 0).json()["sum"], 7);
 
-    let first = run(&format!("{bench} --earlier-events 700 --presplit 4 -o json"), 0).json();
+    let first =
+        run(&format!("{bench} --earlier-events 700 --presplit 4 --report-seconds 5 -o json"), 0);
+    assert!(first.err.contains(r#""until_s":1"#), "{first:?}");
+    let first = first.json();
     let [counted, refused, duplicates] =
         ["counted", "refused", "duplicates"].map(|name| first[name].as_u64().unwrap());
     assert!(counted > 0 && refused > 0 && duplicates > 0, "{first}");
+    let ops = first["ops"].as_u64().unwrap();
+    assert!(ops >= first["timeline"][0].as_u64().unwrap(), "reported events still count: {first}");
     assert_eq!(first["verified"]["events"], 700 + counted + refused, "{first}");
     let counters = run("aggregate --prefix bench-meter/used/ --fn sum -o json", 0).json();
     assert_eq!(first["verified"]["units"], counters["sum"]);

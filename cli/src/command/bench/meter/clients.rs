@@ -1,7 +1,7 @@
 //! The clients that send events, and the dashboard.
 
-use super::recipe;
 use super::tables::Tables;
+use super::{recipe, report};
 use crate::args::Meter;
 use crate::command::bench::generator::Measurement;
 use crate::command::bench::load::Lookup;
@@ -10,6 +10,7 @@ use crate::command::bench::recorder::{Recorder, Recorders};
 use crate::command::bench::schedule::Schedule;
 use crate::command::bench::unary::Unary;
 use crate::failure::{Failure, UNKNOWN};
+use crate::output::Format;
 use futures::future::try_join_all;
 use isotherm_client::ClientError;
 use isotherm_metering::{Ledger, Sender};
@@ -58,20 +59,44 @@ impl Clients {
     }
 
     /// Returns the measurements of the events and of the dashboard, and the clients for [`Self::settle`].
-    pub async fn measure(self: &Arc<Self>) -> (Measurement, Option<Recorder>, Vec<Source>) {
+    pub async fn measure(
+        self: &Arc<Self>,
+        format: Format,
+    ) -> (Measurement, Option<Recorder>, Vec<Source>) {
         let started = Instant::now();
         let deadline = started + Duration::from_secs(self.args.seconds);
         let events = async {
             let tasks: JoinSet<Source> = (0..self.args.clients)
                 .map(|number| self.clone().run_client(number, deadline))
                 .collect();
-            let timeline = progress(&self.answered, started, deadline, &self.stop).await;
+            let (timeline, mut recorder) = tokio::join!(
+                progress(&self.answered, started, deadline, &self.stop),
+                self.report_intervals(format, started),
+            );
             let sources = tasks.join_all().await;
             let elapsed = started.elapsed();
-            (Measurement { elapsed, recorder: self.recorders.total(), timeline }, sources)
+            recorder.add(&self.recorders.total());
+            (Measurement { elapsed, recorder, timeline }, sources)
         };
         let ((measured, sources), totals) = tokio::join!(events, self.run_dashboard(deadline));
         (measured, totals, sources)
+    }
+
+    /// Returns what it has taken from the recorders.
+    async fn report_intervals(&self, format: Format, started: Instant) -> Recorder {
+        let mut reported = Recorder::new();
+        let Some(step) = self.args.report_seconds else { return reported };
+        for from in (0..self.args.seconds).step_by(step as usize) {
+            let until = self.args.seconds.min(from + step);
+            let due = tokio::time::sleep_until((started + Duration::from_secs(until)).into());
+            if self.stop.run_until_cancelled(due).await.is_none() {
+                break;
+            }
+            let interval = self.recorders.take();
+            report::print_interval(format, from, until, &interval);
+            reported.add(&interval);
+        }
+        reported
     }
 
     async fn run_client(self: Arc<Self>, number: usize, deadline: Instant) -> Source {

@@ -39,7 +39,7 @@ pub async fn run(global: &Global, args: Meter) -> Result<(), Failure> {
     let args = &clients.args;
     // The benchmark harness counts CPU time and packets between these two lines.
     output::stderr_line("sending events");
-    let (measured, totals, sources) = clients.measure().await;
+    let (measured, totals, sources) = clients.measure(global.format()).await;
     output::stderr_line("checking the counters and events");
     if !(stop.is_cancelled() && measured.recorder.responses.is_empty()) {
         result::check_success(&measured.recorder)?;

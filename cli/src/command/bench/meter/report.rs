@@ -11,6 +11,24 @@ use serde_json::{Value, json};
 
 const NAME: &str = "meter";
 
+/// The deliveries that have ended between two seconds of the measurement.
+pub fn print_interval(format: Format, from: u64, until: u64, recorder: &Recorder) {
+    let rate = recorder.responses.len() as f64 / (until - from) as f64;
+    let errors: u64 = recorder.errors.values().sum();
+    let line = if format == Format::Json {
+        let latency = result::quantiles(&recorder.responses);
+        json!({"until_s": until, "ops_per_s": rate, "errors": errors, "latency_us": latency})
+            .to_string()
+    } else {
+        let [p50, p99] =
+            [0.5, 0.99].map(|at| recorder.responses.value_at_quantile(at) as f64 / 1000.0);
+        format!(
+            "until {until} s: {rate:.0} ops/s, {errors} errors, latency ms: p50 {p50:.2}  p99 {p99:.2}"
+        )
+    };
+    output::stderr_line(&line);
+}
+
 pub fn print(
     global: &Global,
     args: &Meter,
