@@ -47,8 +47,8 @@ def tcp_packets() -> int:
     return int(values[names.index("OutSegs")])
 
 
-def wait_for_line(command: Command, line: bytes) -> None:
-    """Reads single bytes, because `result` would miss an error message that is in a buffer."""
+def wait_for_line(command: Command, line: bytes) -> bytes:
+    """Returns all up to its end. Reads single bytes, because `result` would miss an error message that is in a buffer."""
     assert command.stderr
     text = b""
     while not text.endswith(line):
@@ -56,6 +56,7 @@ def wait_for_line(command: Command, line: bytes) -> None:
         byte = os.read(command.stderr.fileno(), 1)
         require(byte, f"{command.args!r} ended early: {text.decode(errors='replace')}")
         text += byte
+    return text
 
 
 def observe(command: Command, cpu: Callable[[], Figures]) -> tuple[Json, Figures]:

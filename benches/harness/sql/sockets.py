@@ -149,7 +149,11 @@ class Port(Connection):
         reply = bytearray()
         # No value of the benchmark ends in Z, so no row looks like this.
         while reply[-6:-1] != READY:
-            reply += self.receive()
+            try:
+                reply += self.receive()
+            except Failed as error:
+                # A fatal error comes last.
+                raise Failed(f"{error} after {bytes(reply[-200:])!r}") from None
         return bytes(reply)
 
     def replies(self, data: bytes) -> Iterator[tuple[bytes, bytes]]:
