@@ -50,7 +50,7 @@ redis() { step redis-benchmark -h 127.0.0.1 -p $((PORT + 20)) -q -n "$(scaled "$
 
 # The caller's variables are meant for another cluster.
 unset "${!ISOTHERM_@}"
-"$BIN" up --detach --dir "$SCRATCH/cluster" --base-port "$PORT" --nodes 3 --meta-nodes 3 --ranges 8 --redis --timeout 5min >/dev/null
+"$BIN" up --detach --dir "$SCRATCH/cluster" --base-port "$PORT" --nodes 3 --meta-nodes 3 --ranges 8 --redis --postgres --timeout 5min >/dev/null
 ISOTHERM_KEYS=$(scaled 100000) ROWS=$(scaled 200000)
 export ISOTHERM_META=127.0.0.1:$PORT ISOTHERM_TIMEOUT=2min ISOTHERM_KEYS ROWS
 
@@ -100,6 +100,7 @@ bench 5 put --prefix row/ --numbers --clients 64
 bench 8 aggregate "${totals[@]}" --no-load --clients 2
 bench 3 aggregate "${totals[@]}" "${groups[@]}" --no-load --clients 1
 step scripts/record-sql.sh "$BIN"
+PYTHONPATH=benches step python3 scripts/record-postgres.py "$(scaled 5)" 127.0.0.1:$((PORT + 30))
 step "$BIN" backup create "$SCRATCH/backup" --prefix row/
 step "$BIN" restore "$SCRATCH/backup" --into restored/
 bench 6 put --prefix wide/ --presplit 64 --clients 256

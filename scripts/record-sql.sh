@@ -72,6 +72,8 @@ SELECT sum(amount), sum(cost) FROM events;
 SELECT customer, sum(amount), sum(cost), max(ts) FROM events WHERE paid GROUP BY 1 ORDER BY 1;
 SELECT (ts AT TIME ZONE 'Europe/Berlin')::DATE, customer, sum(units), arg_max(amount, ts) FROM events GROUP BY ALL LIMIT 100;
 SELECT user_id, rank() OVER (ORDER BY sum(units) DESC) FROM events GROUP BY 1 ORDER BY 2;
+SELECT customer, sum(sum(units)) OVER (PARTITION BY customer ORDER BY ts::DATE), lag(sum(units)) OVER (PARTITION BY customer ORDER BY ts::DATE)
+FROM events GROUP BY customer, ts::DATE ORDER BY 2 DESC LIMIT 100;
 WITH c AS (SELECT customer, min(units) AS price, min(ts)::TIMESTAMP AS since FROM events GROUP BY 1)
 SELECT c.customer, e.paid, sum(greatest(e.units - 9, 0) * c.price) FROM events e JOIN c USING (customer) WHERE e.ts > c.since GROUP BY ALL;"
 
