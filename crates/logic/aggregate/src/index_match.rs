@@ -113,7 +113,6 @@ pub(crate) fn convert(
     plan: &Plan,
 ) -> Option<isotherm_plan::Partial> {
     let mut partial = isotherm_plan::Partial::default();
-
     for group in &indexed.groups {
         let key = match (&query.group_by, group.name.as_deref()) {
             _ if !query.is_grouped() => None,

@@ -43,6 +43,8 @@ mod function;
 mod fuzz_tests;
 mod group_by;
 mod index_match;
+#[cfg(test)]
+mod index_match_tests;
 mod job;
 mod json_path;
 mod json_paths;

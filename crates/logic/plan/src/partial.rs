@@ -112,7 +112,7 @@ impl Partial {
         match &plan.checks {
             Some(checks) if cell.is_empty_text() && checks.texts.contains(&field) => {
                 match checks.is_empty_text_a_value {
-                    true if matches!(key, Expr::Call(..)) => return None,
+                    _ if matches!(key, Expr::Call(..)) => return None,
                     true => return Some(Value::text("")),
                     false => self.findings.remarks.note(field, Topic::EmptyText, b""),
                 }

@@ -113,7 +113,7 @@ impl Plan {
         let [key] = keys[..] else { return None };
         match &self.program.0[key] {
             key @ (Expr::Column(field) | Expr::Spelling(field)) => Some((*field, key)),
-            key @ Expr::Call(Op::ToNumber | Op::And | Op::CastTimestamp | Op::Shift(_), all)
+            key @ Expr::Call(Op::OnlyNumber | Op::OnlyDate | Op::And | Op::CastTimestamp, all)
                 if let [one] = all[..]
                     && let Expr::Column(field) = self.program.0[one] =>
             {

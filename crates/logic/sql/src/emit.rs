@@ -4,7 +4,7 @@ use crate::error::{Result, refuse_as};
 use crate::graph::{Graph, Node, NodeId, SourceId};
 use crate::kinds;
 use indexmap::{IndexMap, IndexSet};
-use isotherm_pgtypes::SqlState;
+use isotherm_pgtypes::{Scalar, SqlState};
 use isotherm_plan::PlanError;
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Checks, Comparison, Expr, ExprId, Op, Program, Set, TextOrder};
@@ -197,9 +197,20 @@ impl<'g> Emitter<'g> {
         };
         let mut all = Vec::new();
         for id in arguments {
-            all.push(match self.typed_field(*id).filter(|_| converts) {
+            let scalar = self.graph.scalar(*id);
+            let is_strict = match scalar {
+                // The others take a time of day for a date, or any number for a flag.
+                Some(Scalar::Date | Scalar::Bool) => op == Op::IsNull,
+                // A comparison takes true for 1, and the id 007 for 7.
+                Some(Scalar::Numeric) => op.comparison().is_none(),
+                _ => true,
+            };
+            all.push(match self.typed_field(*id).filter(|_| converts && is_strict) {
                 Some(column) => {
-                    op = op.comparison().map_or(op, Op::CompareTyped);
+                    op = match (op, scalar) {
+                        (Op::CastNumber, Some(Scalar::Numeric)) => Op::ToNumber,
+                        _ => op.comparison().map_or(op, Op::CompareTyped),
+                    };
                     self.cells(column, *id)
                 }
                 None => self.emit(*id)?,
@@ -225,6 +236,8 @@ impl<'g> Emitter<'g> {
             (Node::Parameter(_), _) => Expr::Constant(Value::Null),
             (Node::Field(..), _) if let Some(column) = self.typed_field(id) => {
                 match graph.scalar(id).and_then(kinds::conversion) {
+                    // Shown or grouped as a number, an id would lose its zeros.
+                    Some(Op::ToNumber) => Expr::Call(Op::OnlyNumber, vec![self.cells(column, id)]),
                     Some(op) => Expr::Call(op, vec![self.cells(column, id)]),
                     None => Expr::Spelling(column),
                 }

@@ -3,7 +3,7 @@
 use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::expr::{Op, TimeOp};
 use isotherm_plan::sink::{Function, Measure, Statistic};
-use isotherm_plan::value::{Conversion, Interval, Value};
+use isotherm_plan::value::{Conversion, Value};
 
 /// Each converts to the later ones without a cast.
 const NUMBERS: [Scalar; 7] = {
@@ -44,7 +44,7 @@ pub(crate) fn conversion(scalar: Scalar) -> Option<Op> {
     Some(match scalar {
         // Unlike casts, these two neither take 5 for true, nor drop a time of day.
         Scalar::Bool => Op::And,
-        Scalar::Date => Op::Shift(Interval::default()),
+        Scalar::Date => Op::OnlyDate,
         _ if is_time(scalar) => Op::CastTimestamp,
         _ if is_number(scalar) => Op::ToNumber,
         _ => return None,
@@ -159,7 +159,7 @@ pub(crate) fn of_call(op: Op, first: Option<Type>, last: Option<Type>) -> Option
         Op::Add | Op::Subtract | Op::Multiply | Op::Divide | Op::Remainder => {
             return Some(of_arithmetic(op, first, last));
         }
-        Op::Abs | Op::ToNumber | Op::CastNumber => return Some(as_number(first)),
+        Op::Abs | Op::ToNumber | Op::OnlyNumber | Op::CastNumber => return Some(as_number(first)),
         Op::Round(_) => return Some(fractional(first)),
         Op::And | Op::Or | Op::Not | Op::IsNull | Op::CastBool => Scalar::Bool,
         Op::Compare(_) | Op::CompareChecked(_) | Op::CompareTyped(_) => Scalar::Bool,
@@ -170,7 +170,7 @@ pub(crate) fn of_call(op: Op, first: Option<Type>, last: Option<Type>) -> Option
         Op::Time(TimeOp::Format | TimeOp::LocalText) => Scalar::Text,
         Op::CastUuid => Scalar::Uuid,
         Op::Extract(_) | Op::Time(TimeOp::EpochOfDifference) => Scalar::Numeric,
-        Op::CastDate => Scalar::Date,
+        Op::CastDate | Op::OnlyDate => Scalar::Date,
         Op::CastTimestamp | Op::ParseTime => Scalar::Timestamp,
         Op::Time(TimeOp::Zoned(Conversion::ToLocal)) => Scalar::Timestamp,
         Op::Truncate(_) | Op::Time(TimeOp::Bucket(_)) if own == Some(Scalar::Timestamp) => {

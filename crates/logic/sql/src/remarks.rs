@@ -71,6 +71,29 @@ fn advice(need: Need, example: &[u8]) -> &'static str {
     }
 }
 
+/// The same in PostgreSQL's dialect, where only a cast to text gets around the type of a field.
+fn typed_advice(need: Need, example: &[u8]) -> &'static str {
+    let value = Value::text(example);
+    match need {
+        Need::Number if value.to_number().is_some() => {
+            "looks like an id: write …::text to keep its spelling, or …::text::numeric for its number"
+        }
+        Need::Number => {
+            "is no number: write …::text to see such values, or TRY_CAST(… AS numeric) to leave them out"
+        }
+        Need::Time if value.to_time().is_some() => {
+            "is no date: write …::text::timestamptz to keep its time of day, or …::text::date to drop that"
+        }
+        Need::Time => {
+            "is no ISO time: write …::text to see such values, or TRY_CAST(… AS timestamptz) to leave them out"
+        }
+        Need::Bool => {
+            "is no boolean: write …::text to see such values, or TRY_CAST(… AS boolean) to leave them out"
+        }
+        _ => advice(need, example),
+    }
+}
+
 impl<'a> Reviewed<'a> {
     pub fn parts(
         planned: &'a Planned,
@@ -148,12 +171,8 @@ impl<'a> Reviewed<'a> {
             .filter(is_sampled_id)
             .map(|(field, text)| (field, Topic::IdAsNumber, text));
         for (subject, topic, example) in self.findings.remarks.iter().chain(versions) {
-            if warnings.len() < SQL_WARNINGS_MAX
-                && let Some(new) = self
-                    .warning(subject, topic, example, samples)
-                    .filter(|new| !warnings.contains(new))
-            {
-                warnings.push(new);
+            if let Some(new) = self.warning(subject, topic, example, samples) {
+                new.add_to(&mut warnings, SQL_WARNINGS_MAX);
             }
         }
         warnings
@@ -214,6 +233,10 @@ impl<'a> Reviewed<'a> {
         }
     }
 
+    fn advice(&self, need: Need, example: &[u8]) -> &'static str {
+        if self.has_types { typed_advice(need, example) } else { advice(need, example) }
+    }
+
     fn invalid(&self, id: ExprId, count: u64) -> Warning {
         let cause =
             self.findings.remarks.iter().find_map(|(subject, topic, example)| match topic {
@@ -231,7 +254,7 @@ impl<'a> Reviewed<'a> {
             Some(Need::Unit) | None => SqlState::DATA_EXCEPTION,
         };
         let cause = cause
-            .map(|(need, example)| format!("; {} {}", quoted(example), advice(need, example)))
+            .map(|(need, example)| format!("; {} {}", quoted(example), self.advice(need, example)))
             .unwrap_or_default();
         let (label, values) =
             (self.labels.get(&id).map_or("an expression", String::as_str), counted(count, "value"));
@@ -241,7 +264,7 @@ impl<'a> Reviewed<'a> {
             format!(
                 "{values} of {label} counted as null, because of a wrong type, a division by zero or a result out of range{cause}"
             ),
-        ).or_error(state.error(format!("a value of {label} cannot be computed{cause}")))
+        ).or_error(state.error(format!("a value of {} cannot be computed{cause}", self.label(id))))
     }
 
     fn warning(
@@ -322,7 +345,7 @@ impl<'a> Reviewed<'a> {
                 "type_mismatch",
                 format!(
                     "in {name}, values of different types counted as unequal; {value} {}",
-                    advice(need, example)
+                    self.advice(need, example)
                 ),
             ),
             Topic::Spellings => (

@@ -48,6 +48,19 @@ impl Warning {
         Some(self.cause.clone().unwrap_or_else(|| state.error(&self.message)))
     }
 
+    /// Adds it once. In a full list, the first [error](Self::error) takes the place of the last notice.
+    pub(crate) fn add_to(self, all: &mut Vec<Self>, count_max: usize) {
+        if all.len() >= count_max
+            && self.error().is_some()
+            && all.iter().all(|own| own.error().is_none())
+        {
+            all.truncate(count_max - 1);
+        }
+        if all.len() < count_max && !all.contains(&self) {
+            all.push(self);
+        }
+    }
+
     /// For a statement that has found no rows. That is usual within a part of a table.
     pub(crate) fn empty(keys: &Keys) -> Option<Self> {
         let table = excerpt(keys.table.as_ref()?);

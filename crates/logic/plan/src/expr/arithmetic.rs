@@ -12,7 +12,7 @@ const SCALE_MAX: u32 = 36;
 
 pub(super) fn apply(op: Op, arguments: &[&Vector], rows: usize) -> Option<Vector> {
     Some(Vector::Integers(match (op, arguments) {
-        (Op::ToNumber | Op::CastNumber, [Vector::Stored(stored)]) => {
+        (Op::ToNumber | Op::OnlyNumber | Op::CastNumber, [Vector::Stored(stored)]) => {
             return stored.converted().filter(|all| {
                 !matches!(all, Vector::Integers(Integers { meaning: Meaning::Time { .. }, .. }))
             });

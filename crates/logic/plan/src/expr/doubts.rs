@@ -144,6 +144,8 @@ pub(super) fn culprit(op: Op, arguments: &[Value]) -> (Need, &Value) {
         Op::ArrayLength => Some((Need::Array, first)),
         Op::ParseTime => Some((Need::Format, first)),
         Op::Concat | Op::Like | Op::LikeEscaped(_) => None,
+        Op::OnlyNumber => Some((Need::Number, first)),
+        Op::OnlyDate => Some((Need::Time, first)),
         Op::CastUuid => Some((Need::Uuid, first)),
         Op::Extreme(_) => model(arguments).and_then(|model| {
             let differs = |value: &&Value| !value.is_null() && model.compare(value).is_none();

@@ -260,12 +260,10 @@ impl<'a> Evaluation<'a> {
             let column = self.column(argument)?.integers()?;
             let own = column.meaning();
             let meaning = match (op, own.time()) {
-                (Op::Ordinal, _) | (Op::CastTimestamp, Some(_)) | (Op::ToNumber, None) => {
+                (Op::Ordinal, _) | (Op::CastTimestamp, Some(_)) | (Op::OnlyNumber, None) => {
                     own.ordinal()
                 }
-                (Op::Shift(by), Some((step, is_date))) if by.micros() == Some(0) => {
-                    Meaning::Time { step, is_date }
-                }
+                (Op::OnlyDate, Some((step, is_date @ true))) => Meaning::Time { step, is_date },
                 _ => return None,
             };
             return Some((column, meaning));
@@ -363,6 +361,13 @@ impl<'a> Evaluation<'a> {
     fn compare_in_place(&self, op: Op, arguments: &[ExprId]) -> Option<Vector> {
         let comparison = op.comparison().filter(|_| self.selection.is_none())?;
         let Expr::Constant(constant) = &self.program.0[arguments[1]] else { return None };
+        if let (Expr::Call(Op::OnlyNumber, _), Value::Number(_))
+        | (Expr::Call(Op::OnlyDate, _), Value::Time(_)) =
+            (&self.program.0[arguments[0]], constant)
+        {
+            let (column, _) = self.sorted_column(arguments[0])?;
+            return comparisons::compare_column(column, comparison, constant);
+        }
         let column = self
             .column(arguments[0])
             .filter(|column| comparisons::converts(op, column, constant))?;

@@ -11,7 +11,7 @@ use std::borrow::Cow;
 pub(super) fn passes_on(op: Op, first: &Vector) -> bool {
     match (op, first) {
         (
-            Op::ToNumber | Op::CastNumber | Op::Ordinal,
+            Op::ToNumber | Op::OnlyNumber | Op::CastNumber | Op::Ordinal,
             Vector::Integers(Integers { meaning: Meaning::Scaled(_), .. }) | Vector::Wide(_),
         ) => true,
         (Op::Coalesce, Vector::Integers(integers)) => integers.nulls.is_none(),
@@ -54,6 +54,7 @@ pub(super) fn apply(op: Op, arguments: &[&Vector], rows: usize) -> Option<Vector
         (Op::Ordinal, [Vector::Stored(stored)]) => stored.converted(),
         (
             Op::Ordinal
+            | Op::OnlyDate
             | Op::CastDate
             | Op::CastTimestamp
             | Op::Shift(_)

@@ -127,6 +127,10 @@ pub enum Op {
     /// Two values as one [tuple](mod@tuple), because an aggregate has one argument.
     Pair,
     Time(TimeOp),
+    /// Like `ToNumber`, but an id such as `007` is invalid.
+    OnlyNumber,
+    /// Converts only an ISO date without a time of day.
+    OnlyDate,
 }
 
 impl Op {
@@ -144,6 +148,8 @@ impl Op {
                 | Self::Extreme(_)
                 | Self::Trim { .. }
                 | Self::CastUuid
+                | Self::OnlyNumber
+                | Self::OnlyDate
                 | Self::Pair
                 | Self::LengthChecked
                 | Self::ArrayLength
@@ -308,6 +314,10 @@ impl Op {
                 (number(1)? < number(0)? && number(0)? < number(2)?).then(|| arguments[0].clone())
             }
             Self::ToNumber => number(0).map(Value::Number),
+            Self::OnlyNumber => {
+                Some(arguments[0].ordinal()).filter(|own| matches!(own, Value::Number(_)))
+            }
+            Self::OnlyDate => time().filter(|own| own.is_date()).map(Value::Time),
             Self::CastNumber => arguments[0]
                 .to_number_or_bit()
                 .or_else(|| Exact::parse(text(0)?.trim_ascii()))

@@ -269,9 +269,7 @@ impl Cursor {
         let of_values = self.runs().flat_map(|run| run.warnings(samples));
         let mut warnings = Vec::new();
         for new in absences.chain(self.space.stages.warnings.clone()).chain(of_values) {
-            if warnings.len() < SQL_WARNINGS_MAX && !warnings.contains(&new) {
-                warnings.push(new);
-            }
+            new.add_to(&mut warnings, SQL_WARNINGS_MAX);
         }
         warnings
     }

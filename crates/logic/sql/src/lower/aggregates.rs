@@ -87,6 +87,18 @@ impl Lowering {
             }
             _ => return Ok(None),
         };
+        let argument = match (function, self.graph.node(argument), self.graph.scalar(argument)) {
+            // An index can answer these, and it reads 007 as 7.
+            (
+                Function::Count | Function::MinTyped | Function::MaxTyped,
+                Node::Field(..),
+                Some(Scalar::Numeric),
+            ) => {
+                let number = self.graph.call(Op::ToNumber, &[argument]);
+                self.graph.label_like(number, argument)
+            }
+            _ => argument,
+        };
         let function = if self.graph.is_field(argument) { function } else { function.by_bytes() };
         Ok(Some(self.graph.add(Node::Aggregate(function, argument))))
     }

@@ -105,10 +105,6 @@ impl Lowering {
             (Scalar::Bpchar | Scalar::Char, _) => {
                 return refuse("a cast to char is not supported: use varchar, which does not pad");
             }
-            // A row that the sample has not seen can have a time of day.
-            (Scalar::Date, []) if from == to && matches!(self.graph.node(id), Node::Field(..)) => {
-                self.graph.call(Op::CastDate, &[id])
-            }
             (_, []) if is_time(to) => self.convert(id, to)?,
             (Scalar::Timestamp | Scalar::TimestampTz, [places]) => {
                 self.convert(id, to).map(|time| self.with_places(time, *places))?

@@ -137,8 +137,6 @@ impl Lowering {
 
     /// Adds a warning once, and leaves room for those about the rows.
     pub fn warn(&mut self, warning: Warning) {
-        if self.warnings.len() < SQL_WARNINGS_MAX / 4 && !self.warnings.contains(&warning) {
-            self.warnings.push(warning);
-        }
+        warning.add_to(&mut self.warnings, SQL_WARNINGS_MAX / 4);
     }
 }

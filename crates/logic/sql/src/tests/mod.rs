@@ -4,6 +4,7 @@ mod cases;
 mod cursors;
 mod described;
 mod join_keys;
+mod misfits;
 mod names;
 mod nesting;
 mod patterns;

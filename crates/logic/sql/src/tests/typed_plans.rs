@@ -4,14 +4,14 @@ use super::table::{Table, WHOLE, shown};
 use crate::{Allowance, Context, Postgres, Sample, Statement, Warning};
 use isotherm_pgtypes::{Datum, PgError};
 use isotherm_plan::batch::Cell;
-use isotherm_plan::expr::{Expr, ExprId};
+use isotherm_plan::expr::{Evaluation, Expr, ExprId, Input, Op, Vector};
 use isotherm_plan::value::Value;
 use isotherm_plan::{Partial, Plan, Sink};
 use isotherm_types::ValueKind;
 
 const ROW: &str = r#"{"customer":"a","qty":2,"price":"1.50","paid":true,"day":"2026-03-01","ts":"2026-03-01T10:00:00Z"}"#;
 
-fn postgres() -> Context {
+pub(super) fn postgres() -> Context {
     let postgres = Postgres { values: Some(Vec::new()), ..Postgres::default() };
     Context { postgres: Some(postgres), ..Context::default() }
 }
@@ -23,7 +23,7 @@ fn plan(sql: &str, context: Context) -> Plan {
     cursor.next_read().expect(sql).0.clone()
 }
 
-/// The evaluator reads the spelling of a column of texts as it reads their values.
+/// The evaluator reads the spelling of a column of texts as it reads their values, and compares numbers and dates in place.
 fn tree(plan: &Plan, id: ExprId) -> String {
     match &plan.program.0[id] {
         Expr::Column(at) | Expr::Spelling(at) => format!("#{at}"),
@@ -31,6 +31,7 @@ fn tree(plan: &Plan, id: ExprId) -> String {
             .ordinal()
             .to_time()
             .map_or(shown(value), |own| format!("{own} {}", matches!(value, Value::Time(_)))),
+        Expr::Call(Op::OnlyNumber | Op::OnlyDate, all) => tree(plan, all[0]),
         Expr::Call(op, all) => {
             let name = op.comparison().map_or(format!("{op:?}"), |own| format!("{own:?}"));
             format!("{name}({})", Vec::from_iter(all.iter().map(|id| tree(plan, *id))).join(", "))
@@ -65,6 +66,21 @@ fn usual_totals_have_the_plans_of_the_native_dialect() {
             (Vec::from_iter(roots.map(|id| tree(&plan, id))), plan.fields.len())
         });
         assert_eq!(native, typed, "{sql}");
+    }
+}
+
+#[test]
+fn bounds_of_a_chunk_decide_a_condition_on_a_field_with_a_type() {
+    for condition in ["qty > 2", "price < 1", "day > '2026-03-01'", "ts < '2026-03-01'"] {
+        let plan = plan(&format!("SELECT count(*) FROM t WHERE {condition}"), postgres());
+        let mut builder = plan.builder();
+        for _ in 0..100 {
+            builder.push(b"t/0", ROW.as_bytes(), ValueKind::String).expect("a small row");
+        }
+        let batch = builder.take();
+        let mut rows = Evaluation::new(&plan.program, Input::Batch(&batch), 0..100);
+        let found = rows.vector(plan.condition.expect(condition)).expect(condition);
+        assert!(matches!(*found, Vector::Constant(Value::Bool(false))), "{condition}");
     }
 }
 

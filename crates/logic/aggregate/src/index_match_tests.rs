@@ -1,0 +1,124 @@
+//! An index answers a plan as a scan does, or not at all.
+
+use crate::{Fold, index_match};
+use isotherm_plan::batch::{Field, Records, Step};
+use isotherm_plan::expr::{Checks, Expr, Op, Program};
+use isotherm_plan::sink::{Aggregate, Function, Ranking};
+use isotherm_plan::{Finish, Partial, Plan, Sink};
+use isotherm_types::ValueKind;
+
+const CELLS: [&str; 19] = [
+    "7",
+    "7.0",
+    "1.10",
+    "007",
+    "12e4",
+    "-0",
+    "1e999",
+    "true",
+    "True",
+    "null",
+    "",
+    "a",
+    " 7",
+    "\"7\"",
+    "[1, 2]",
+    "2026-03-01",
+    "2026/3/1",
+    "2026-03-01T00:00:00Z",
+    "2026-03-01T01:00:00+01:00",
+];
+
+/// The least `n` for each `key`, which reads the field `k`.
+fn plan(key: Expr, checks: Checks) -> Plan {
+    let field = |name: &str| Field::Path(vec![Step::AnyCase(name.into())], Records::All);
+    let aggregates = vec![Aggregate { function: Function::Min, argument: 2 }];
+    Plan {
+        fields: vec![field("k"), field("n")],
+        program: Program(vec![
+            Expr::Column(0),
+            Expr::Column(1),
+            Expr::Call(Op::ToNumber, vec![1]),
+            key,
+        ]),
+        condition: None,
+        sink: Sink::Groups { keys: vec![3], aggregates },
+        checks: Some(checks),
+        joins: Vec::new(),
+    }
+}
+
+/// The same cells in a hash, as JSON where they are that, and with the key in a JSON string.
+fn records(k: &str, n: &str) -> [(Vec<u8>, ValueKind); 3] {
+    let json = |text: &str| match crate::group_by::is_json(text.as_bytes()) {
+        true => text.to_owned(),
+        false => format!("{text:?}"),
+    };
+    let object = |k| (format!(r#"{{"k":{k},"n":{}}}"#, json(n)).into(), ValueKind::String);
+    let hash = isotherm_values::hash::encode([("k", k), ("n", n)]);
+    [(hash.into(), ValueKind::Hash), object(json(k)), object(format!("{k:?}"))]
+}
+
+fn scanned(plan: &Plan, rows: &[(Vec<u8>, ValueKind)]) -> Partial {
+    let (mut builder, mut fold) = (plan.builder(), isotherm_plan::Fold::default());
+    for (value, kind) in rows {
+        builder.push(b"t", value, *kind).expect("a small row");
+    }
+    fold.add(plan, &builder.take()).expect("few rows");
+    fold.finish()
+}
+
+fn indexed(plan: &Plan, rows: &[(Vec<u8>, ValueKind)]) -> Option<Partial> {
+    index_match::queries(plan).iter().find_map(|query| {
+        let mut fold = Fold::new(query);
+        for (value, kind) in rows {
+            fold.add_typed(b"t", value, *kind, None).expect("a small row");
+        }
+        index_match::convert(&fold.finish(), query, plan)
+    })
+}
+
+fn result(partial: Partial, plan: &Plan) -> String {
+    let mut finish = Finish {
+        program: Program(vec![Expr::Column(0), Expr::Column(1)]),
+        condition: None,
+        ranking: Ranking { order: vec![(0, Default::default())], outputs: vec![0, 1], limit: 9 },
+        checks: Checks::default(),
+    };
+    format!("{:?}", finish.run(plan, partial, &|| true).expect("few groups").0)
+}
+
+#[test]
+fn index_answers_a_field_with_a_type_as_a_scan_does() {
+    let text = |is_empty_text_a_value| Checks {
+        texts: vec![0],
+        is_empty_text_a_value,
+        ..Checks::default()
+    };
+    let converted = |op| plan(Expr::Call(op, vec![0]), Checks { texts: Vec::new(), ..text(true) });
+    let mut wrong = Vec::new();
+    for (plan, fitting) in [
+        (plan(Expr::Spelling(0), text(true)), "7"),
+        (plan(Expr::Spelling(0), text(false)), "a"),
+        (converted(Op::OnlyNumber), "7"),
+        (converted(Op::And), "true"),
+        (converted(Op::OnlyDate), "2026-03-01"),
+        (converted(Op::CastTimestamp), "2026-03-01T00:00:00Z"),
+        (plan(Expr::Call(Op::CastTimestamp, vec![0]), text(false)), "2026-03-01"),
+    ] {
+        for (k, n) in CELLS.into_iter().flat_map(|cell| [(cell, "7"), (fitting, cell)]) {
+            for (form, rows) in records(fitting, "9").into_iter().zip(records(k, n)).enumerate() {
+                let rows: [_; 2] = rows.into();
+                let expected = result(scanned(&plan, &rows), &plan);
+                let found = indexed(&plan, &rows).map(|own| result(own, &plan));
+                if found.as_ref().map_or((k, n) == (fitting, "7"), |own| *own != expected) {
+                    wrong.push(format!(
+                        "{:?} of {k}, {n} in form {form}: {found:?}, not {expected}",
+                        plan.program.0[3]
+                    ));
+                }
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
