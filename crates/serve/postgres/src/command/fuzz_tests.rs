@@ -1,5 +1,7 @@
 //! Statements and startup options of clients.
 
+#![allow(clippy::unwrap_used)]
+
 use super::split;
 use super::tests::REFUSED;
 use crate::transaction::tests::{RECORDED, connect, run};
