@@ -81,13 +81,13 @@ n integer, t text
 |2|NULL|
 |1|a|
 
-SELECT t, rank() OVER (ORDER BY n), dense_rank() OVER (ORDER BY n), sum(n) OVER (ORDER BY n), count(*) OVER () FROM (VALUES (1, 'a'), (2, 'b'), (2, NULL), (NULL, 'c')) v(n, t) ORDER BY t
+SELECT t, row_number() OVER (PARTITION BY n ORDER BY t DESC) FROM (VALUES (1, 'a'), (2, 'b'), (2, NULL), (NULL, 'c')) v(n, t) ORDER BY t
 ----
-t text, rank bigint, dense_rank bigint, sum bigint, count bigint
-|a|1|1|1|4|
-|b|2|2|5|4|
-|c|4|3|5|4|
-|NULL|2|2|5|4|
+t text, row_number bigint
+|a|1|
+|b|2|
+|c|1|
+|NULL|1|
 
 SELECT n FROM (VALUES (1, 'a'), (2, 'b'), (2, NULL), (NULL, 'c')) v(n, t) EXCEPT ALL SELECT n FROM (VALUES (2, true), (3, false), (NULL, true)) w(n, b)
 ----
@@ -126,15 +126,15 @@ SELECT format('%I.%I %L %s%%', 'a', 'user', 'it''s', 1), concat(1, NULL, true), 
 format text, concat text, concat_ws text, ?column? text, parse_ident text[], string_to_array text[], greatest numeric, coalesce integer
 |a."user" 'it''s' 1%|1t|a-2|1a|{a,"b\".c"}|{a,b}|2.5|2|
 
-SELECT 'a.c' LIKE 'a_c', 'abc' LIKE 'a.c', 'A%' ILIKE 'a!%' ESCAPE '!', 'Ab' ~* '^a', true = 'a' ~ 'b', 'a' LIKE ANY (ARRAY['b', '_']), ARRAY[1, 2] @> '{2}', ARRAY[1] && ARRAY[2], array_position(ARRAY[3] || 4, 4)
+SELECT 'a.c' LIKE 'a_c', 'abc' LIKE 'a.c', 'A%' ILIKE 'a!%' ESCAPE '!', 'Ab' ~* '^a', true = 'a' ~ 'b', 'a' LIKE ANY (ARRAY['b', '_']), ARRAY[3] || 4
 ----
-?column? boolean, ?column? boolean, ?column? boolean, ?column? boolean, ?column? boolean, ?column? boolean, ?column? boolean, ?column? boolean, array_position integer
-|t|f|t|t|f|t|t|f|2|
+?column? boolean, ?column? boolean, ?column? boolean, ?column? boolean, ?column? boolean, ?column? boolean, ?column? integer[]
+|t|f|t|t|f|t|{3,4}|
 
-SELECT -7 / 2, -7 % 2, (786438 - 4) >> 16, 2.5::int, abs(-3), true::int, 1::bool::text, '2026-01-02'::date < '2026-01-02 01:00'::timestamptz, ARRAY[]::int[], pg_typeof(3000000000), pg_size_pretty(10239::bigint), pg_size_pretty(123456789::bigint)
+SELECT -7 / 2, -7 % 2, (786438 - 4) >> 16, 2.5::int, true::int, 1::bool::text, '2026-01-02'::date < '2026-01-02 01:00'::timestamptz, ARRAY[]::int[], pg_typeof(3000000000), pg_size_pretty(10239::bigint), pg_size_pretty(123456789::bigint)
 ----
-?column? integer, ?column? integer, ?column? integer, int4 integer, abs integer, int4 integer, text text, ?column? boolean, array integer[], pg_typeof text, pg_size_pretty text, pg_size_pretty text
-|-3|-1|12|3|3|1|true|t|{}|bigint|10239 bytes|118 MB|
+?column? integer, ?column? integer, ?column? integer, int4 integer, int4 integer, text text, ?column? boolean, array integer[], pg_typeof text, pg_size_pretty text, pg_size_pretty text
+|-3|-1|12|3|1|true|t|{}|bigint|10239 bytes|118 MB|
 
 SELECT 1 / 0
 ----

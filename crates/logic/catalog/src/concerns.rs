@@ -20,16 +20,50 @@ enum Place {
     From,
 }
 
+/// The caller is on an async thread. This spares it the tokenizer for most statements of users.
+fn has_system_word(sql: &str) -> bool {
+    let sql = sql.to_ascii_lowercase();
+    sql.split(|c: char| !c.is_ascii_alphabetic() && c != '_').any(|word| {
+        word.len() >= "user".len()
+            && (word.starts_with("pg_")
+                || is_system_schema(word)
+                || is_system(word)
+                || is_reg(word))
+    })
+}
+
+fn is_reg(name: &str) -> bool {
+    name.starts_with("reg") && matches!(Kind::named(name), Some(Kind::Reg(_)))
+}
+
 /// Whether the statement reads a relation of the catalog, or calls a function about the system that the planner lacks.
 pub fn concerns(sql: &str) -> bool {
+    if !has_system_word(sql) {
+        return false;
+    }
     let tokens = tokens(sql).unwrap_or_default();
     let token = |at: usize| tokens.get(at).map_or(&Token::EOF, |token| &token.token);
     let keyword = |at: usize| match token(at) {
         Token::Word(word) if *token(at.wrapping_sub(1)) != Token::Period => word.keyword,
         _ => K::NoKeyword,
     };
+    // Whether the name of a query in `WITH` stands before this token.
+    let defines = |mut at: usize| {
+        if *token(at) == Token::LParen {
+            at += 2;
+            while *token(at) == Token::Comma {
+                at += 2;
+            }
+            if *token(at) != Token::RParen {
+                return false;
+            }
+            at += 1;
+        }
+        let body = (at + 1..=at + 3).find(|at| !matches!(keyword(*at), K::NOT | K::MATERIALIZED));
+        keyword(at) == K::AS && body.is_some_and(|at| *token(at) == Token::LParen)
+    };
     let (mut place, mut outer, mut defined) = (Place::Expression, Vec::new(), HashSet::new());
-    let (mut has_table, mut has_bare_function) = (false, false);
+    let (mut has_table, mut has_bare_function, mut last_table) = (false, false, None);
     for at in 0..tokens.len() {
         let before = at.wrapping_sub(1);
         let word = match token(at) {
@@ -50,6 +84,10 @@ pub fn concerns(sql: &str) -> bool {
                 place = Place::Table;
                 continue;
             }
+            Token::HexStringLiteral(_) | Token::SingleQuotedString(_) if place == Place::Table => {
+                (place, last_table, has_table) = (Place::From, Some(at), true);
+                continue;
+            }
             _ => continue,
         };
         let name = word.value.as_str();
@@ -68,10 +106,13 @@ pub fn concerns(sql: &str) -> bool {
             K::LATERAL | K::ONLY => {}
             K::DESCRIBE | K::DESC | K::SHOW if at == 0 => return false,
             _ if *token(at + 1) == Token::Period => {}
+            _ if defines(at + 1) => {
+                defined.insert(name);
+            }
             _ if *token(at + 1) == Token::LParen => {
-                // An alias or a query of `WITH` can also have a list in brackets.
+                // An alias can also have a list in brackets.
                 let is_alias = *token(before) == Token::RParen && place == Place::From
-                    || matches!(keyword(before), K::WITH | K::RECURSIVE);
+                    || last_table == Some(before);
                 if is_system(name) && !is_alias {
                     return true;
                 }
@@ -86,15 +127,12 @@ pub fn concerns(sql: &str) -> bool {
                     return true;
                 }
                 has_table |= !defined.contains(name);
-                place = Place::From;
-            }
-            _ if keyword(at + 1) == K::AS && *token(at + 2) == Token::LParen => {
-                defined.insert(name);
+                (place, last_table) = (Place::From, Some(at));
             }
             _ if keyword(before) == K::AS
                 || matches!(token(before), Token::DoubleColon | Token::Period) =>
             {
-                has_bare_function |= matches!(Kind::named(name), Some(Kind::Reg(_)));
+                has_bare_function |= is_reg(name);
             }
             _ => {
                 has_bare_function |= word.quote_style.is_none() && is_bare(name) && is_system(name)

@@ -8,6 +8,7 @@ use crate::schema::names::KEYWORDS;
 use crate::schema::relations::{PUBLIC, SCHEMAS, schema_oid};
 use crate::schema::types::{self, PROCS};
 use isotherm_pgtypes::{Datum, Scalar, Type};
+use isotherm_plan::value::Value;
 
 const DATABASE: u32 = 16384;
 
@@ -214,7 +215,7 @@ pub(crate) const CONTENTS: &[Content] = &[
         relation: "columns",
         given: "- table_catalog udt_catalog table_schema table_name",
         rows: |all| {
-            let (tables, database) = (all.tables()?.into_iter(), &all.facts.database);
+            let (tables, database) = (all.tables()?.into_iter(), &database(all));
             Ok(tables.map(|one| row![one.oid, database, database, one.schema, one.name]).collect())
         },
         fixed: "udt_schema=pg_catalog is_generated=NEVER \
@@ -238,9 +239,10 @@ pub(crate) const CONTENTS: &[Content] = &[
         relation: "tables",
         given: "table_catalog table_schema table_name table_type",
         rows: |all| {
+            let database = &database(all);
             let rows = all.tables()?.into_iter().map(|table| {
                 let kind = if table.is_view() { "VIEW" } else { "BASE TABLE" };
-                row![&all.facts.database, table.schema, table.name, kind]
+                row![database, table.schema, table.name, kind]
             });
             Ok(rows.collect())
         },
@@ -248,6 +250,11 @@ pub(crate) const CONTENTS: &[Content] = &[
         ..EMPTY
     },
 ];
+
+/// The client chooses this name, so it is not copied for each table before the budget has seen the rows.
+fn database(all: &Objects<'_>) -> Value {
+    Value::text(&all.facts.database)
+}
 
 fn owned(all: &Objects<'_>, are_views: bool) -> Result<Rows> {
     let tables = all.tables()?.into_iter().filter(|table| table.is_view() == are_views);

@@ -61,7 +61,7 @@ pub enum Effect {
         /// It ends with the transaction.
         is_local: bool,
     },
-    /// `pg_cancel_backend`. The caller checks whose process it is.
+    /// `pg_cancel_backend`. The caller fails the statement unless it reaches a connection of the same user.
     Cancel(i32),
     /// `pg_terminate_backend`, likewise.
     Terminate(i32),

@@ -2,6 +2,7 @@
 
 use crate::error::{Result, error, too_complex, unsupported};
 use isotherm_pgtypes::{PgError, SqlState};
+use isotherm_sql::depth::{Attempts, PARSER_DEPTH_MAX, has_deep_brackets, on_stack_for};
 use isotherm_types::limits::SQL_BYTES_MAX;
 use sqlparser::ast::{Expr, Query};
 use sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
@@ -9,30 +10,22 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 use std::any::TypeId;
-use std::cell::Cell;
 
-const DEPTH_MAX: usize = 64;
+/// A join without `ON` nests the next one, which the parser does not count.
 const JOINS_MAX: usize = 128;
 /// SQLAlchemy takes four for each table that it reflects, and JDBC six for each column of a result.
 const TOKENS_MAX: usize = 8192;
-/// The parser backtracks, which can take exponential time. It may begin so many expressions.
-const ATTEMPTS_MAX: usize = 4 * TOKENS_MAX;
-/// Without optimization: for the levels of the parser, and to walk, print or drop a tree with one level per token.
-const STACK_BYTES: usize = DEPTH_MAX * (256 << 10) + TOKENS_MAX * (12 << 10);
 
 type Parsed<T> = std::result::Result<T, ParserError>;
 
-/// Only the pages that `work` touches take memory.
 pub(crate) fn on_own_stack<T>(work: impl FnOnce() -> T) -> T {
-    stacker::grow(STACK_BYTES, work)
+    on_stack_for(TOKENS_MAX, work)
 }
 
 /// PostgreSQL's dialect, which counts the attempts of the parser.
 #[derive(Debug, Default)]
 struct Bounded {
-    attempts: Cell<usize>,
-    /// The next call of `parse_prefix` comes from that function itself.
-    is_delegating: Cell<bool>,
+    attempts: Attempts,
 }
 
 macro_rules! as_postgres {
@@ -76,20 +69,7 @@ impl Dialect for Bounded {
     }
 
     fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Parsed<Expr>> {
-        if self.is_delegating.take() {
-            return None;
-        }
-        self.attempts.update(|attempts| attempts + 1);
-        if self.attempts.get() > ATTEMPTS_MAX {
-            return Some(Err(ParserError::RecursionLimitExceeded));
-        }
-        self.is_delegating.set(true);
-        let parsed = parser.parse_prefix();
-        if let Err(ParserError::RecursionLimitExceeded) = parsed {
-            // Else the parser would take `CASE` or `NOT` for a column, and blame the syntax.
-            self.attempts.set(ATTEMPTS_MAX + 1);
-        }
-        Some(parsed)
+        self.attempts.parse_prefix(parser)
     }
 }
 
@@ -113,31 +93,25 @@ pub(crate) fn tokens(sql: &str) -> Result<Vec<TokenWithSpan>> {
 
 pub(crate) fn parse(sql: &str) -> Result<Box<Query>> {
     let tokens = tokens(sql)?;
-    let (mut depth, mut joins) = (0_usize, 0);
-    for token in &tokens {
-        match &token.token {
-            Token::LParen | Token::LBracket | Token::LBrace => depth += 1,
-            Token::RParen | Token::RBracket | Token::RBrace => depth = depth.saturating_sub(1),
-            // A join without `ON` nests the next one, which the parser does not count.
-            Token::Word(word) if word.keyword == Keyword::JOIN => joins += 1,
-            // The parser would take it for an alias.
-            Token::Word(word) if word.value == "isnull" && word.quote_style.is_none() => {
-                return Err(unsupported("ISNULL: write IS NULL"));
-            }
-            _ => {}
-        }
-        if depth > DEPTH_MAX || joins > JOINS_MAX || tokens.len() > TOKENS_MAX {
-            return Err(too_complex());
-        }
+    let count = |name: &str| {
+        tokens.iter().filter(|one| matches!(&one.token, Token::Word(word) if word.quote_style.is_none() && word.value == name)).count()
+    };
+    if tokens.len() > TOKENS_MAX || has_deep_brackets(&tokens) || count("join") > JOINS_MAX {
+        return Err(too_complex());
+    }
+    // The parser would take it for an alias.
+    if count("isnull") > 0 {
+        return Err(unsupported("ISNULL: write IS NULL"));
     }
     let dialect = Bounded::default();
-    let mut parser =
-        Parser::new(&dialect).with_recursion_limit(DEPTH_MAX).with_tokens_with_locations(tokens);
+    let mut parser = Parser::new(&dialect)
+        .with_recursion_limit(PARSER_DEPTH_MAX)
+        .with_tokens_with_locations(tokens);
     if parser.peek_keyword(Keyword::EXPLAIN) {
         return Err(unsupported("EXPLAIN"));
     }
     let query = parser.parse_query();
-    if dialect.attempts.get() > ATTEMPTS_MAX {
+    if dialect.attempts.are_exhausted() || dialect.attempts.were_too_deep() {
         return Err(too_complex());
     }
     let query = query.map_err(syntax_error)?;

@@ -7,9 +7,6 @@ use crate::parse::{on_own_stack, parse};
 use crate::run::{Budget, execute};
 use isotherm_pgtypes::{Column, Datum, Description, SqlState, Type};
 
-/// An estimate of the tokens and trees, for each byte of the text.
-const TREE_BYTES: usize = 512;
-
 /// The parameters and columns of a statement. `types` are those that the client has declared.
 pub fn describe(sql: &str, types: &[Option<Type>]) -> Result<Description> {
     on_own_stack(|| {
@@ -26,7 +23,7 @@ pub fn describe(sql: &str, types: &[Option<Type>]) -> Result<Description> {
 }
 
 /// Runs a statement with parameters of the described `types`. It asks `admits` now and then whether it may hold so many
-/// bytes in all, and fails if not.
+/// bytes in all, and fails if not. They do not include the syntax tree, for which the caller reserves memory.
 pub fn run(
     sql: &str,
     types: &[Type],
@@ -34,8 +31,6 @@ pub fn run(
     facts: &Facts,
     admits: &dyn Fn(usize) -> bool,
 ) -> Result<Outcome> {
-    let mut budget = Budget::new(admits);
-    budget.hold(sql.len() * TREE_BYTES)?;
     on_own_stack(|| {
         let tree = bind(&*parse(sql)?, types.iter().copied().map(Some).collect())?;
         if tree.parameters.len() != values.len() {
@@ -45,6 +40,6 @@ pub fn run(
             );
             return Err(SqlState::UNDEFINED_PARAMETER.error(message));
         }
-        execute(&tree, values, facts, budget)
+        execute(&tree, values, facts, Budget::new(admits))
     })
 }

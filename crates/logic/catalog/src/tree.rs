@@ -34,7 +34,7 @@ pub(crate) struct Tree {
 
 #[derive(Clone, PartialEq)]
 pub(crate) struct Node {
-    /// How many nodes a walk visits, which shared arguments can make exponential.
+    /// How many nodes a walk visits, which shared arguments can make exponential. A long constant counts as several.
     pub size: usize,
     pub uses: Slots,
     pub kind: Kind,
@@ -75,7 +75,8 @@ pub(crate) enum Op {
 impl Node {
     pub fn new(op: Op, args: Vec<Self>, kind: Kind) -> Self {
         let own = if let Op::Column(slot, _) | Op::Fixed(slot, ..) = op { 1 << slot } else { 0 };
-        let size = args.iter().fold(1, |size, arg| arg.size.saturating_add(size));
+        let bytes = if let Op::Constant(value) = &op { value.heap_bytes() } else { 0 };
+        let size = args.iter().fold(1 + bytes / 64, |size, arg| arg.size.saturating_add(size));
         Self { size, uses: own | uses(&args), kind, op, args: args.into() }
     }
 

@@ -11,7 +11,7 @@ mod bind;
 mod checks;
 mod clock;
 mod condition;
-mod depth;
+pub mod depth;
 mod emit;
 mod error;
 mod execute;

@@ -1,6 +1,6 @@
 //! From text to a syntax tree, within limits.
 
-use crate::depth::{PARSER_DEPTH_MAX, TOKENS_MAX, TOO_DEEP, check_brackets};
+use crate::depth::{Attempts, PARSER_DEPTH_MAX, TOKENS_MAX, TOO_DEEP, has_deep_brackets};
 use crate::error::{Result, SqlError, excerpt, refuse, refuse_as, refuse_feature, unsupported};
 use crate::respell::respell;
 use crate::table_name::{admit_hexadecimal, is_hexadecimal};
@@ -12,10 +12,7 @@ use sqlparser::keywords::{Keyword, RESERVED_FOR_COLUMN_ALIAS, RESERVED_FOR_TABLE
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Whitespace};
 use std::any::TypeId;
-use std::cell::Cell;
 
-/// The parser backtracks, which can take exponential time. It may begin so many expressions.
-const ATTEMPTS_MAX: usize = 8 * TOKENS_MAX;
 /// Characters that are shown on each side of a syntax error.
 const CONTEXT_CHARS: usize = 50;
 /// The library takes these for aliases, even without `AS`. They are far more likely the rest of a clause.
@@ -62,11 +59,7 @@ pub(crate) enum Parsed {
 #[derive(Debug, Default)]
 struct Bounded {
     is_postgres: bool,
-    attempts: Cell<usize>,
-    /// The next call of `parse_prefix` comes from that function itself.
-    is_delegating: Cell<bool>,
-    /// At its limit the parser takes `CASE` or `NOT` for a column, and then blames the syntax.
-    was_too_deep: Cell<bool>,
+    attempts: Attempts,
 }
 
 impl Dialect for Bounded {
@@ -181,28 +174,15 @@ impl Dialect for Bounded {
         Some(Ok(self.prec_value(above) - 1))
     }
 
-    /// Lets the library do the work, but counts its attempts and sees their errors.
     fn parse_prefix(
         &self,
         parser: &mut Parser<'_>,
     ) -> Option<std::result::Result<Expr, ParserError>> {
-        if self.is_delegating.take() {
-            return None;
-        }
         // `FROM` also precedes values, as in `IS DISTINCT FROM`.
         if is_hexadecimal(&parser.peek_token_ref().token) {
             return Some(parser.expected("a value that is not hexadecimal", parser.peek_token()));
         }
-        self.attempts.update(|attempts| attempts + 1);
-        if self.attempts.get() > ATTEMPTS_MAX {
-            return Some(Err(ParserError::RecursionLimitExceeded));
-        }
-        self.is_delegating.set(true);
-        let parsed = parser.parse_prefix();
-        if let Err(ParserError::RecursionLimitExceeded) = parsed {
-            self.was_too_deep.set(true);
-        }
-        Some(parsed)
+        self.attempts.parse_prefix(parser)
     }
 }
 
@@ -219,7 +199,7 @@ pub(crate) fn parse(
         );
     }
     let dialect = Bounded { is_postgres, ..Bounded::default() };
-    let syntax = |error| match dialect.was_too_deep.get() {
+    let syntax = |error| match dialect.attempts.were_too_deep() {
         true => SqlError::new(TOO_DEEP.to_owned()),
         false => syntax_error(text, error),
     };
@@ -289,7 +269,7 @@ pub(crate) fn parse(
         }
         parser.parse_query().map(|query| Parsed::Query(mode, query))
     };
-    if dialect.attempts.get() > ATTEMPTS_MAX {
+    if dialect.attempts.are_exhausted() {
         return refuse(TOO_DEEP);
     }
     let (parsed, has_ended) = (parsed.map_err(syntax)?, parser.consume_token(&Token::SemiColon));
@@ -331,7 +311,9 @@ fn check_tokens(tokens: &[TokenWithSpan], parameters: Option<usize>) -> Result<u
             format!("the statement has more than {TOKENS_MAX} tokens: shorten it"),
         );
     }
-    check_brackets(tokens)?;
+    if has_deep_brackets(tokens) {
+        return refuse(TOO_DEEP);
+    }
     let mut used = 0;
     for (at, token) in tokens.iter().enumerate() {
         match (&token.token, tokens.get(at + 1)) {

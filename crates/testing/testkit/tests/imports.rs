@@ -19,12 +19,12 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // messages follow from them.
     ("isotherm-plan", &["codec", "types", "values"]),
     ("isotherm-aggregate", &["codec", "plan", "types", "values"]),
-    // Only the gateway imports it, so that programs link no parser.
+    // Only the gateway and the catalog import it, so that programs link no parser.
     ("isotherm-sql", &["pgtypes", "plan", "types"]),
     // Knows the formats of PostgreSQL's values, and no connection.
     ("isotherm-pgtypes", &["plan"]),
     // Gets names and types from its caller, and can never read the rows of users.
-    ("isotherm-catalog", &["pgtypes", "plan", "types"]),
+    ("isotherm-catalog", &["pgtypes", "plan", "sql", "types"]),
     // Reads rows through a trait, which the range store implements.
     ("isotherm-query", &["aggregate", "columns", "plan", "task", "memory", "types"]),
     // Aggregates that follow changes, in memory only.

@@ -63,7 +63,7 @@ impl Binder {
                 (class, &[][..], &order[..])
             }
             (
-                Class::Aggregate | Class::Window,
+                Class::Window,
                 Some(WindowType::WindowSpec(WindowSpec {
                     window_name: None,
                     partition_by,
@@ -71,7 +71,7 @@ impl Binder {
                     window_frame: None,
                 })),
                 [],
-            ) => (Class::Window, &partition_by[..], &order_by[..]),
+            ) if is_plain && list.args.is_empty() => (class, &partition_by[..], &order_by[..]),
             _ => return Err(unsupported(function)),
         };
         let admitted = self.scope.admits;
@@ -146,10 +146,6 @@ impl Binder {
                     vec![test, Node::leaf(Op::Constant(Datum::NULL), kind), value],
                     kind,
                 ));
-            }
-            ("array_position", [array @ Node { kind: Kind::Array(item), .. }, value]) => {
-                let args = vec![array.clone(), self.coerce(value.clone(), Kind::One(*item))?];
-                return Ok(Node::new(Op::Call("array_position"), args, INT4));
             }
             _ => return self.declared(name, args),
         };

@@ -25,6 +25,7 @@ impl Binder {
         let mut left = self.factor(&tables.relation)?;
         for join in &tables.joins {
             let (constraint, is_outer, is_right) = match &join.join_operator {
+                _ if join.global => return Err(unsupported("GLOBAL JOIN")),
                 J::Join(on) | J::Inner(on) | J::CrossJoin(on) => (on, false, false),
                 J::Left(on) | J::LeftOuter(on) => (on, true, false),
                 J::Right(on) | J::RightOuter(on) => (on, true, true),
@@ -83,13 +84,23 @@ impl Binder {
 
     fn factor(&mut self, factor: &TableFactor) -> Result<Unordered> {
         let (name, alias, (join, mut columns)) = match factor {
-            TableFactor::Table { name, alias, args: None, sample: None, version: None, .. } => {
-                (qualified(name)?.1, alias, self.table(name)?)
+            TableFactor::Table { with_hints, .. } if !with_hints.is_empty() => {
+                return Err(unsupported(factor));
             }
             TableFactor::Table {
                 name,
                 alias,
-                args: Some(sqlparser::ast::TableFunctionArgs { args, .. }),
+                args: None,
+                sample: None,
+                version: None,
+                with_ordinality: false,
+                ..
+            } => (qualified(name)?.1, alias, self.table(name)?),
+            TableFactor::Table {
+                name,
+                alias,
+                args: Some(sqlparser::ast::TableFunctionArgs { args, settings: None }),
+                sample: None,
                 with_ordinality,
                 ..
             }
@@ -159,7 +170,7 @@ impl Binder {
             }
             None => fail!(
                 FEATURE_NOT_SUPPORTED,
-                "one statement cannot use both the catalog or its functions and the table {written}: send two statements"
+                "one statement cannot use both the catalog or its functions and the table {written}: send two statements, or in place of pg_typeof use \\gdesc in psql"
             ),
         }
     }

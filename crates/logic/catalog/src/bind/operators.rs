@@ -12,7 +12,6 @@ use sqlparser::ast::{
 const TESTS: [&str; 14] =
     ["=", "<>", "<", "<=", ">", ">=", "~", "~*", "!~", "!~*", "~~", "~~*", "!~~", "!~~*"];
 const ARITHMETIC: [&str; 8] = ["+", "-", "*", "/", "%", "&", "|", ">>"];
-const CONTAINMENTS: [&str; 3] = ["@>", "<@", "&&"];
 
 pub(super) fn symbol(op: &BinaryOperator) -> String {
     match op {
@@ -44,11 +43,8 @@ fn operand(symbol: &str, a: Kind, b: Kind) -> Result<Kind> {
 
 impl Binder {
     pub fn operation(&mut self, symbol: &str, a: &Expr, b: &Expr) -> Result<Node> {
-        if let ("=", Expr::Tuple(a), Expr::Tuple(b)) = (symbol, a, b)
-            && a.len() == b.len()
-        {
-            let parts = a.iter().zip(b).map(|(a, b)| self.operation(symbol, a, b));
-            return Ok(Node::new(Op::And, parts.collect::<Result<_>>()?, BOOL));
+        if let ("=", Expr::Tuple(_)) = (symbol, a) {
+            return self.in_list(a, std::slice::from_ref(b));
         }
         // After `LIKE`, the parser takes `ALL` for a function.
         if let Expr::Function(Function { name, args: FunctionArguments::List(list), .. }) = b
@@ -74,8 +70,6 @@ impl Binder {
         {
             let kind = if matches!(shared, OID | Kind::Reg(_)) { INT8 } else { shared };
             (Op::Arithmetic(symbol), kind, kind)
-        } else if let (Some(symbol), Kind::Array(_)) = (among(&CONTAINMENTS, symbol), shared) {
-            (Op::Call(symbol), shared, BOOL)
         } else {
             let error = unsupported(format_args!("the operator {} {symbol} {}", a.kind, b.kind));
             return Ok(Node::new(Op::Fail(error), vec![a, b], Kind::Opaque));
@@ -122,9 +116,15 @@ impl Binder {
     }
 
     pub fn in_list(&mut self, value: &Expr, list: &[Expr]) -> Result<Node> {
-        if let Expr::Tuple(_) = value {
-            let tests = list.iter().map(|item| self.operation("=", value, item));
-            return Ok(Node::new(Op::Or, tests.collect::<Result<_>>()?, BOOL));
+        if let Expr::Tuple(fields) = value {
+            // They are bound once: once for each row would be exponential where such lists nest.
+            let fields = self.exprs(fields)?;
+            let tests = list.iter().map(|row| self.equal_row(&fields, row));
+            return Ok(match tests.collect::<Result<Vec<_>>>()? {
+                // A join can hash the parts of a single one.
+                mut tests if tests.len() == 1 => tests.remove(0),
+                tests => Node::new(Op::Or, tests, BOOL),
+            });
         }
         let (value, items) = (self.expr(value)?, self.exprs(list)?);
         if items.len() < 2 || uses(&items) != 0 {
@@ -140,6 +140,15 @@ impl Binder {
             .collect::<Result<_>>()?;
         let query = self.values(rows)?;
         self.in_query(value, query)
+    }
+
+    fn equal_row(&mut self, fields: &[Node], row: &Expr) -> Result<Node> {
+        let others = match row {
+            Expr::Tuple(others) if others.len() == fields.len() => self.exprs(others)?,
+            _ => return Err(unsupported("a row, except beside another one of the same length")),
+        };
+        let parts = fields.iter().zip(others).map(|(a, b)| self.binary("=", a.clone(), b));
+        Ok(Node::new(Op::And, parts.collect::<Result<_>>()?, BOOL))
     }
 
     pub fn in_query(&mut self, value: Node, query: QueryId) -> Result<Node> {

@@ -27,35 +27,18 @@ fn keeps_all(quantifier: SetQuantifier) -> Result<bool> {
 
 impl Binder {
     pub fn query(&mut self, query: &ast::Query) -> Result<QueryId> {
-        let ast::Query {
-            with,
-            body,
-            order_by,
-            limit_clause,
-            fetch,
-            locks,
-            for_clause,
-            settings,
-            format_clause,
-            pipe_operators,
-        } = query;
-        if !locks.is_empty()
-            || for_clause.is_some()
-            || settings.is_some()
-            || format_clause.is_some()
-            || !pipe_operators.is_empty()
-        {
-            return Err(unsupported("FOR, SETTINGS or FORMAT"));
-        }
+        let (ast::Query { with, body, .. }, tail) = (query, Tail::new(query)?);
         let known = self.named.len();
         if let Some(with) = with {
             for cte in &with.cte_tables {
+                if self.named[known..].iter().any(|named| named.name == cte.alias.name.value) {
+                    fail!(SYNTAX_ERROR, "WITH defines {} more than once", cte.alias.name);
+                }
                 let query = self.named_query(cte, with.recursive)?;
                 rename(&mut self.queries[query].columns, &cte.alias)?;
                 self.named.push(Named { name: cte.alias.name.value.clone(), query, round: None });
             }
         }
-        let tail = Tail::new(order_by.as_ref(), limit_clause.as_ref(), fetch.as_ref())?;
         let id = match &**body {
             SetExpr::Select(select) => self.select(select, &tail)?,
             _ if tail.is_empty() => self.body(body)?,
@@ -69,16 +52,12 @@ impl Binder {
     }
 
     fn named_query(&mut self, cte: &Cte, is_recursive: bool) -> Result<QueryId> {
-        let ast::Query {
-            with: None, order_by: None, limit_clause: None, fetch: None, body, ..
-        } = &*cte.query
-        else {
-            return self.query(&cte.query);
-        };
+        let query = &*cte.query;
+        let is_plain = query.with.is_none() && Tail::new(query)?.is_empty();
         let (true, SetExpr::SetOperation { left, op: SetOperator::Union, set_quantifier, right }) =
-            (is_recursive, &**body)
+            (is_recursive && is_plain, &*query.body)
         else {
-            return self.query(&cte.query);
+            return self.query(query);
         };
         let (first, slot, keeps_all) =
             (self.body(left)?, self.slot()?, keeps_all(*set_quantifier)?);
@@ -140,8 +119,7 @@ impl Binder {
             fail!(SYNTAX_ERROR, "each {op} query must have the same number of columns");
         }
         let (mut columns, uses) = (a.columns.clone(), a.uses | b.uses);
-        for (at, (name, kind)) in columns.iter_mut().enumerate() {
-            self.spend_column(name)?;
+        for (at, (_, kind)) in columns.iter_mut().enumerate() {
             *kind = common(*kind, self.queries[right].columns[at].1)?.settled();
             for side in [left, right] {
                 // Only to type a parameter. The machine converts the rows.

@@ -23,11 +23,26 @@ pub(super) struct Tail<'s> {
 }
 
 impl<'s> Tail<'s> {
-    pub fn new(
-        order: Option<&'s OrderBy>,
-        limit: Option<&'s LimitClause>,
-        fetch: Option<&'s Fetch>,
-    ) -> Result<Self> {
+    pub fn new(query: &'s ast::Query) -> Result<Self> {
+        let foreign = || unsupported("FOR, SETTINGS or FORMAT");
+        let ast::Query {
+            with: _,
+            body: _,
+            order_by: order,
+            limit_clause: limit,
+            fetch,
+            locks,
+            for_clause: None,
+            settings: None,
+            format_clause: None,
+            pipe_operators,
+        } = query
+        else {
+            return Err(foreign());
+        };
+        if !locks.is_empty() || !pipe_operators.is_empty() {
+            return Err(foreign());
+        }
         let order = match order {
             None => &[][..],
             Some(OrderBy { kind: OrderByKind::Expressions(keys), interpolate: None }) => keys,
@@ -213,6 +228,11 @@ impl Binder {
                     output => output,
                 }
             }
+            Expr::Value(ast::ValueWithSpan {
+                value: ast::Value::SingleQuotedString(_), ..
+            }) => {
+                fail!(SYNTAX_ERROR, "{key} is a constant: write a name in double quotes")
+            }
             _ => None,
         };
         output.map_or_else(|| self.expr(key), |output| Ok(output.1.clone()))
@@ -279,6 +299,7 @@ impl Binder {
                     );
                 }
                 Op::Value(id) | Op::Exists(id) | Op::ArrayOf(id) | Op::In(id) => {
+                    self.spend(self.correlated.len() / 16)?;
                     let read = self
                         .correlated
                         .iter()

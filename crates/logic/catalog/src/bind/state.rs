@@ -62,9 +62,9 @@ impl Binder {
         if self.work > WORK_MAX { Err(too_complex()) } else { Ok(()) }
     }
 
-    /// For a column that is copied, which bounds the memory of `*`.
+    /// For a column that is copied, which keeps `*` and long names within a few MiB.
     pub fn spend_column(&mut self, name: &str) -> Result<()> {
-        self.spend(32 + name.len() / 4)
+        self.spend(96 + name.len())
     }
 
     pub fn slot(&mut self) -> Result<Slot> {
@@ -81,6 +81,7 @@ impl Binder {
         if columns.len() > COLUMNS_MAX {
             return Err(too_complex());
         }
+        columns.iter().try_for_each(|column| self.spend_column(&column.0))?;
         self.queries.push(Query { body, columns, uses: uses & !EFFECT });
         Ok(self.queries.len() - 1)
     }
@@ -182,6 +183,9 @@ pub(super) fn qualified(name: &ObjectName) -> Result<(Option<&str>, &str)> {
 }
 
 pub(super) fn rename<T>(columns: &mut [(String, T)], alias: &TableAlias) -> Result<()> {
+    if alias.at.is_some() || alias.columns.iter().any(|column| column.data_type.is_some()) {
+        return Err(unsupported(format_args!("the alias {alias}")));
+    }
     if alias.columns.len() > columns.len() {
         fail!(SYNTAX_ERROR, "{} has only {} columns", alias.name, columns.len());
     }

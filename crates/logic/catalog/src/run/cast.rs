@@ -59,6 +59,7 @@ impl Machine<'_> {
             (_, INT4, BOOL) => (value.integer() != Some(0)).cell(),
             (Value::Text(_), _, Kind::Reg(reg)) => {
                 self.budget.spend(PARSE_STEPS)?;
+                self.budget.hold(4 * value.heap_bytes())?;
                 let text = if value.text() == "-" { "0" } else { value.text() };
                 text.parse().or_else(|_| self.objects.resolve(reg, text))?.cell()
             }
@@ -75,8 +76,8 @@ impl Machine<'_> {
     }
 
     /// As a result shows it. A null is empty.
-    pub fn spell(&self, value: &Datum, kind: Kind) -> Result<String> {
-        Ok(match kind {
+    pub fn spell(&mut self, value: &Datum, kind: Kind) -> Result<String> {
+        let text = match kind {
             _ if value.is_null() || kind.is_text() => value.text().to_owned(),
             Kind::Reg(_) if value.oid() == 0 => "-".to_owned(),
             Kind::Reg(reg) => {
@@ -85,10 +86,15 @@ impl Machine<'_> {
             // An empty array of a type that is not supported.
             Kind::Opaque if matches!(value, Datum::Array(_)) => "{}".to_owned(),
             _ => {
+                // Escapes can double the items of an array, and so can the growth of the buffer.
+                self.budget.hold(4 * value.heap_bytes())?;
                 let mut text = Vec::new();
                 encode(kind.announced(), Format::Text, value, &self.objects.facts.zone, &mut text)?;
                 String::from_utf8_lossy(&text).into_owned()
             }
-        })
+        };
+        // An OID or a number can be far shorter than its spelling, which the caller copies.
+        self.budget.hold(2 * text.len())?;
+        Ok(text)
     }
 }

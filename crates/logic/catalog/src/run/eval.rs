@@ -4,12 +4,15 @@ use super::budget::{BYTES_PER_STEP, ROW_BYTES};
 use super::cast::fit;
 use super::machine::Machine;
 use crate::cell::{Cell, Read, compare};
-use crate::error::{Result, fail, unsupported};
+use crate::error::{Result, fail, too_complex, unsupported};
 use crate::kind::Kind;
 use crate::tree::{Node, Op, QueryId};
 use isotherm_pgtypes::Datum;
 use isotherm_plan::value::{Exact, Value};
 use std::collections::HashSet;
+
+/// The binder limits each expression, but one can read a query of `WITH`, which reads the next one.
+const DEPTH_MAX: usize = 512;
 
 pub(super) fn array(items: Vec<Datum>, kind: Kind) -> Result<Datum> {
     if kind == Kind::Opaque && !items.is_empty() {
@@ -37,7 +40,12 @@ fn connect(
 impl Machine<'_> {
     pub fn eval(&mut self, node: &Node) -> Result<Datum> {
         let mark = self.budget.held;
+        if self.depth == DEPTH_MAX {
+            return Err(too_complex());
+        }
+        self.depth += 1;
         let value = self.operate(node)?;
+        self.depth -= 1;
         self.budget.held = mark;
         self.budget.spend(1 + value.heap_bytes() / BYTES_PER_STEP)?;
         Ok(value)

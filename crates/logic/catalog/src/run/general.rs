@@ -1,6 +1,5 @@
 //! Functions of texts and arrays.
 
-use super::cast::fit;
 use super::machine::Machine;
 use crate::cell::{Cell, Read, compare};
 use crate::error::{Result, fail, unsupported};
@@ -9,7 +8,7 @@ use crate::schema::names::{quote, split};
 use crate::schema::types;
 use crate::tree::Node;
 use isotherm_pgtypes::Datum;
-use isotherm_plan::value::{Exact, Value};
+use isotherm_plan::value::Value;
 
 fn quote_literal(text: &str) -> String {
     let prefix = if text.contains('\\') { "E" } else { "" };
@@ -43,12 +42,6 @@ impl Machine<'_> {
             "concat_ws" => self.concat(&args[1..], &node.args[1..], text(0))?,
             "format" => self.format(text(0), &args[1..], &node.args[1..])?,
             "format_type" => types::format(args[0].oid(), args[1].integer()).cell(),
-            "array_position" => args[0]
-                .items()
-                .iter()
-                .position(|item| item == args[1].value())
-                .map(|at| at + 1)
-                .cell(),
             "string_to_array" => {
                 Datum::Array(self.pieces(text(0), &args[1])?.into_iter().map(Value::text).collect())
             }
@@ -99,10 +92,6 @@ impl Machine<'_> {
             "parse_ident" => {
                 Datum::Array(split(text(0), '.')?.into_iter().map(Value::text).collect())
             }
-            "abs" => {
-                let number = args[0].value().to_number().unwrap_or(Exact::ZERO);
-                fit(number.negated().max(number), node.kind)?
-            }
             "[]" => {
                 usize::try_from(number(1) - 1).ok().and_then(|at| args[0].items().get(at)).cell()
             }
@@ -121,17 +110,6 @@ impl Machine<'_> {
                     .filter(|item| !item.is_null())
                     .map(|item| self.spell(&item.cell(), kind));
                 parts.collect::<Result<Vec<_>>>()?.join(text(1)).cell()
-            }
-            "@>" | "<@" | "&&" => {
-                let (all, some) =
-                    (args[usize::from(name == "<@")].items(), &args[usize::from(name != "<@")]);
-                self.budget.spend(all.len() * some.heap_bytes() / 64)?;
-                let found = some
-                    .items()
-                    .iter()
-                    .filter(|item| !item.is_null() && all.contains(item))
-                    .count();
-                (found >= if name == "&&" { 1 } else { some.items().len() }).cell()
             }
             _ => self.system(name, args)?,
         })
@@ -159,7 +137,7 @@ impl Machine<'_> {
         Ok(parts.collect::<Result<Vec<_>>>()?.join(separator).cell())
     }
 
-    fn format(&self, mut rest: &str, args: &[Datum], nodes: &[Node]) -> Result<Datum> {
+    fn format(&mut self, mut rest: &str, args: &[Datum], nodes: &[Node]) -> Result<Datum> {
         let (mut result, mut args) = (String::new(), args.iter().zip(nodes));
         while let Some((before, after)) = rest.split_once('%') {
             let style = after.get(..1).unwrap_or("");

@@ -5,7 +5,7 @@ use super::machine::{Frame, Machine, Rows};
 use crate::cell::{Cell, Read};
 use crate::error::{Result, fail};
 use crate::schema::functions::{Class, FUNCTIONS};
-use crate::tree::{Join, Op, Slot, Source, Step, each};
+use crate::tree::{Join, Op, Slot, Source, Step};
 use isotherm_pgtypes::Datum;
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -36,7 +36,7 @@ impl<'r> Machine<'r> {
                 is_matched = true;
                 proceed(machine)
             })?;
-            each(step.slots).for_each(|slot| self.slots[slot] = None);
+            self.clear(step.slots);
             return if is_matched { Ok(()) } else { proceed(self) };
         }
         let (slot, before) = (step.slots.trailing_zeros() as Slot, self.budget.held);
@@ -47,6 +47,7 @@ impl<'r> Machine<'r> {
             self.slots[slot] = Some(row.clone());
             proceed(self)?;
         }
+        self.clear(step.slots);
         // Then no frame has kept any of the rows.
         if self.budget.held == with_rows {
             self.budget.held = before;

@@ -22,6 +22,8 @@ pub(super) struct Machine<'r> {
     pub budget: Budget<'r>,
     /// `None` where an outer join has found no row.
     pub slots: Vec<Option<Row>>,
+    /// Of the expression that is being evaluated.
+    pub depth: usize,
     pub effects: Vec<Effect>,
     pub memory: Memory,
 }
@@ -50,6 +52,11 @@ impl Machine<'_> {
         self.budget.spend(frame.len())?;
         self.budget.hold(ROW_BYTES + 2 * size_of_val(&frame[..]))?;
         Ok(frame)
+    }
+
+    /// Drops rows that the budget no longer counts.
+    pub fn clear(&mut self, slots: Slots) {
+        each(slots).for_each(|slot| self.slots[slot] = None);
     }
 
     pub fn enter(&mut self, frame: &Frame) -> Result<()> {

@@ -25,6 +25,7 @@ pub(crate) fn execute(
         objects,
         budget,
         slots,
+        depth: 0,
         effects: Vec::new(),
         memory: Memory::default(),
     };
@@ -60,7 +61,9 @@ impl Machine<'_> {
         let mut rows = self.compute(query)?;
         for (at, (&(_, from), &to)) in query.columns.iter().zip(kinds).enumerate() {
             for row in rows.iter_mut().filter(|_| from != to) {
+                let mark = self.budget.held;
                 let cell = self.cast(row[at].clone(), from, to)?;
+                self.budget.held = mark;
                 self.budget.hold(cell.heap_bytes())?;
                 Rc::make_mut(row)[at] = cell;
             }
@@ -73,7 +76,11 @@ impl Machine<'_> {
         let kinds: Vec<_> = query.columns.iter().map(|column| column.1).collect();
         let mut seen = HashSet::new();
         let rows = match query.body {
-            Body::Select(ref select) => self.select(select)?,
+            Body::Select(ref select) => {
+                let rows = self.select(select)?;
+                self.clear(select.slots);
+                rows
+            }
             Body::Values(ref rows) => {
                 rows.iter().map(|row| Ok(self.cells(row)?.into())).collect::<Result<_>>()?
             }
@@ -97,6 +104,7 @@ impl Machine<'_> {
                 loop {
                     round.retain(|row| keeps_all || seen.insert(row.clone()));
                     if round.is_empty() {
+                        self.memory.rounds.remove(&slot);
                         break rows;
                     }
                     rows.extend_from_slice(&round);

@@ -1,6 +1,6 @@
 //! What a `SELECT` does with the rows of its join.
 
-use super::budget::ROW_BYTES;
+use super::budget::{ROW_BYTES, row_bytes};
 use super::eval::array;
 use super::machine::{Frame, Machine, Row};
 use crate::cell::{Cell, Read, compare};
@@ -30,7 +30,7 @@ impl Machine<'_> {
         }
         let mut chosen: Vec<_> = (0..frames.len()).collect();
         if !select.order.keys.is_empty() {
-            chosen = self.sort(&frames, &chosen, &select.order)?.0;
+            chosen = self.sort(&frames, &chosen, &select.order)?;
         }
         if let Some(keys) = &select.distinct {
             chosen = self.partition(&frames, chosen, keys)?.iter().map(|equal| equal[0]).collect();
@@ -69,13 +69,8 @@ impl Machine<'_> {
         Ok(parts)
     }
 
-    /// The positions in order, and their keys.
-    fn sort(
-        &mut self,
-        frames: &[Frame],
-        chosen: &[usize],
-        order: &Order,
-    ) -> Result<(Vec<usize>, Vec<Vec<Datum>>)> {
+    /// The positions in order.
+    fn sort(&mut self, frames: &[Frame], chosen: &[usize], order: &Order) -> Result<Vec<usize>> {
         let mut keyed = Vec::new();
         for at in chosen {
             self.enter(&frames[*at])?;
@@ -94,7 +89,7 @@ impl Machine<'_> {
             );
             orderings.find(|ordering| ordering.is_ne()).unwrap_or(Ordering::Equal)
         });
-        Ok(keyed.into_iter().unzip())
+        Ok(keyed.into_iter().map(|(at, _)| at).collect())
     }
 
     fn group(&mut self, select: &Select, keys: &[Node], frames: &[Frame]) -> Result<Vec<Frame>> {
@@ -112,6 +107,7 @@ impl Machine<'_> {
             group.push((select.aggregates.slot, Some(self.row(totals)?)));
             self.enter(&group)?;
             if self.accepts(&select.having)? {
+                self.budget.hold(ROW_BYTES + 2 * size_of_val(&group[..]))?;
                 groups.push(group);
             }
         }
@@ -120,7 +116,7 @@ impl Machine<'_> {
 
     fn aggregate(&mut self, call: &Call, frames: &[Frame], members: &[usize]) -> Result<Datum> {
         let (mark, mut rows, mut seen) = (self.budget.held, Vec::new(), HashSet::new());
-        for at in self.sort(frames, members, &call.order)?.0 {
+        for at in self.sort(frames, members, &call.order)? {
             self.enter(&frames[at])?;
             if self.accepts(&call.filter)? {
                 let row = Row::from(self.cells(&call.args)?);
@@ -139,12 +135,11 @@ impl Machine<'_> {
             "count" => rows.len().cell(),
             _ if rows.is_empty() => Datum::NULL,
             "array_agg" => array(values.collect(), call.args[0].kind.array())?,
-            "string_agg" => rows
-                .iter()
-                .flat_map(|row| [row[1].text(), row[0].text()])
-                .skip(1)
-                .collect::<String>()
-                .cell(),
+            "string_agg" => {
+                self.budget.hold(2 * rows.iter().map(|row| row_bytes(row)).sum::<usize>())?;
+                let parts = rows.iter().flat_map(|row| [row[1].text(), row[0].text()]);
+                parts.skip(1).collect::<String>().cell()
+            }
             "sum" => values
                 .filter_map(|one| one.value().to_number())
                 .fold(Exact::ZERO, |sum, one| sum.plus(&one))
@@ -157,26 +152,16 @@ impl Machine<'_> {
         Ok(total)
     }
 
+    /// `row_number` is the only function over a window.
     fn add_windows(&mut self, calls: &Calls, frames: &mut [Frame]) -> Result<()> {
         let mut results = vec![Vec::new(); frames.len()];
         for call in &calls.all {
             for members in self.partition(frames, (0..frames.len()).collect(), &call.partition)? {
-                let (members, keys) = self.sort(frames, &members, &call.order)?;
-                let mut start = 0;
-                for (peers, dense_rank) in keys.chunk_by(|a, b| a == b).zip(1_usize..) {
-                    let end = start + peers.len();
-                    let shared = match call.name {
-                        "row_number" => None,
-                        "rank" => Some((start + 1).cell()),
-                        "dense_rank" => Some(dense_rank.cell()),
-                        _ => Some(self.aggregate(call, frames, &members[..end])?),
-                    };
-                    for (at, number) in members[start..end].iter().zip(start + 1..) {
-                        let value = shared.clone().unwrap_or(number.cell());
-                        self.budget.hold(ROW_BYTES + value.heap_bytes())?;
-                        results[*at].push(value);
-                    }
-                    start = end;
+                for (at, number) in
+                    self.sort(frames, &members, &call.order)?.into_iter().zip(1_usize..)
+                {
+                    self.budget.hold(ROW_BYTES)?;
+                    results[at].push(number.cell());
                 }
             }
         }

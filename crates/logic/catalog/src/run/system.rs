@@ -15,12 +15,12 @@ use isotherm_plan::value::{Time, Value};
 /// Drivers read the number after the first word.
 const VERSION: &str = concat!("PostgreSQL 15.0 (Isotherm ", env!("CARGO_PKG_VERSION"), ")");
 /// The caller may send a request to another node for each.
-const EFFECTS_MAX: usize = 1024;
+const EFFECTS_MAX: usize = 32;
 
 impl Machine<'_> {
     /// No argument is null.
     pub fn system(&mut self, name: &str, args: &[Datum]) -> Result<Datum> {
-        self.budget.spend(8 + self.effects.len() / 8)?;
+        self.budget.spend(8)?;
         let (objects, facts) = (&self.objects, self.objects.facts);
         Ok(match name {
             "version" => VERSION.cell(),
@@ -48,15 +48,17 @@ impl Machine<'_> {
             "pg_backend_pid" => facts.pid.cell(),
             "pg_cancel_backend" | "pg_terminate_backend" => {
                 let pid = args[0].integer().and_then(|pid| pid.try_into().ok()).unwrap_or(0);
-                self.cause(
-                    if name == "pg_cancel_backend" {
-                        Effect::Cancel(pid)
-                    } else {
-                        Effect::Terminate(pid)
-                    },
-                    args,
-                )?;
-                facts.backends.iter().any(|backend| backend.pid == pid).cell()
+                let effect = if name == "pg_cancel_backend" {
+                    Effect::Cancel(pid)
+                } else {
+                    Effect::Terminate(pid)
+                };
+                // `DISTINCT` and `ORDER BY` evaluate an output again, and a second signal would find the connection gone.
+                if !self.effects.contains(&effect) {
+                    self.cause(effect, args)?;
+                }
+                // The caller fails the statement if the signal reaches no connection.
+                true.cell()
             }
             "pg_client_encoding" | "getdatabaseencoding" => "UTF8".cell(),
             "pg_encoding_to_char" if args[0].oid() == 6 => "UTF8".cell(),

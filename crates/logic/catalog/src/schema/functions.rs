@@ -76,7 +76,6 @@ const GENERAL: &[Entry] = &[
     ("array_to_string", "array text", "text"),
     ("array_lower array_upper array_length", "array int4", "int4"),
     ("cardinality", "array", "int4"),
-    ("abs", "number", "same"),
     // Only its type is known. SQLAlchemy calls it for sequences.
     ("json_build_object", "any*", "json"),
 ];
@@ -85,12 +84,12 @@ const AGGREGATES: &[Entry] = &[
     ("count", "any?", "int8"),
     ("sum", "number", "numeric"),
     ("min max", "any", "same"),
-    ("bool_and bool_or every", "bool", "bool"),
+    ("bool_and bool_or", "bool", "bool"),
     ("string_agg", "text text", "text"),
     ("array_agg", "any", "array"),
 ];
 
-const WINDOWS: &[Entry] = &[("row_number rank dense_rank", "", "int8")];
+const WINDOWS: &[Entry] = &[("row_number", "", "int8")];
 
 const SETS: &[Entry] = &[
     ("unnest", "array", "item"),

@@ -28,6 +28,10 @@ fn deep_and_long_statements_end_without_an_overflow() {
             nested("", "1", "+1", 4000),
             nested("", "1", ",1", 5000),
             nested("nullif(", "1", ", 2)", 40),
+            format!(
+                "1 FROM {}",
+                nested("(", &format!("SELECT 1 {}", "a".repeat(60_000)), " LIMIT 1)", 30)
+            ),
             nested("*,", "* FROM pg_class", "", 4000),
             nested("", "1 FROM pg_am", ",pg_am", 200),
             nested("", "1 FROM pg_am", " JOIN a", 4000),
@@ -35,6 +39,14 @@ fn deep_and_long_statements_end_without_an_overflow() {
             assert_eq!(ask(&format!("SELECT {expr}")).unwrap_err().state.0, "54001", "{expr:.40}");
         }
         for expr in [
+            nested("* FROM ((SELECT ", "", "", 30),
+            nested("INTERVAL ", "1", "", 7000),
+            // The errors of these print the whole tree.
+            nested("", "1", " NOTNULL", 8000) + " SIMILAR TO 1",
+            nested("", "(SELECT 1", " UNION SELECT 1", 2700) + ") SIMILAR TO 1",
+            nested("", "1 FROM t", " PIVOT(f() FOR b IN(1))", 670),
+            format!("1::{}", nested("ARRAY<", "int", " >", 2700)),
+            format!("1 FROM t MATCH_RECOGNIZE(PATTERN({}a) DEFINE a AS 1)", "a|".repeat(4000)),
             nested("CAST(", "", "", 50),
             nested("* FROM (((SELECT ", "", "", 13),
             nested("", "1::int", "[]", 4000),
@@ -75,4 +87,31 @@ fn a_run_that_holds_little_notices_that_its_caller_has_gone() {
     let error =
         ask_about(&usual_tables(), sql, &|_| checks.replace(checks.get() + 1) < 5).unwrap_err();
     assert_eq!(error.state.0, "53200");
+}
+
+#[test]
+fn the_depths_of_queries_that_read_each_other_add_up() {
+    let chain = " NOTNULL".repeat(190);
+    let next = |at| format!(", q{} AS (SELECT (SELECT * FROM q{at}){chain})", at + 1);
+    let queries: String = (0..2).map(next).collect();
+    let read = |last| ask(&format!("WITH q0 AS (SELECT 1){queries} SELECT * FROM q{last}"));
+    assert_eq!(read(1).unwrap().rows, ["|t|"]);
+    assert_eq!(read(2).unwrap_err().state.0, "54001");
+}
+
+#[test]
+fn a_row_before_a_list_is_bound_once() {
+    // Each binding would take one of the 127 slots.
+    let sql =
+        format!("SELECT ((SELECT count(*) FROM pg_am), 1) IN ({}(2, 1))", "(2, 0), ".repeat(200));
+    assert_eq!(ask(&sql).unwrap().rows, ["|t|"]);
+}
+
+#[test]
+fn the_text_of_a_statement_is_not_counted_but_spellings_are() {
+    let (name, admits) = ("t".repeat(2000), |bytes| bytes < 1 << 20);
+    let run = |sql: String| ask_about(&tables(&name), &sql, &admits);
+    run(format!("SELECT version() -- {}", "x".repeat(60_000))).unwrap();
+    let sql = format!("SELECT concat(r{})::bool FROM to_regclass('{name}') r", ", r".repeat(1000));
+    assert_eq!(run(sql).unwrap_err().state.0, "53200");
 }

@@ -15,6 +15,10 @@ fn the_statements_of_users_go_to_the_planner() {
         "SELECT * FROM public.pg_class, pg_x, tables, pg_catalog.generate_series(1, 2) AS version(n)",
         "WITH pg_type AS (SELECT 1 AS user) SELECT * FROM pg_type",
         "WITH version(n) AS (SELECT 1) SELECT * FROM version, (VALUES (1)) version(m)",
+        "WITH a AS (SELECT 1), version(n, m) AS (SELECT 1, 2) SELECT * FROM version",
+        "WITH pg_type(n) AS (SELECT 1), pg_am AS NOT MATERIALIZED (SELECT 1) SELECT * FROM pg_type, pg_am",
+        "SELECT * FROM releases version(n)",
+        "SELECT user FROM X'ff00'",
         "DESCRIBE user",
         "SHOW TABLES FROM user",
         "SELECT 'unfinished",
@@ -24,6 +28,7 @@ fn the_statements_of_users_go_to_the_planner() {
     for sql in [
         "select PG_CATALOG.VERSION()",
         "SELECT user",
+        "SELECT quote_ident(a) AS materialized FROM (VALUES ('a')) v(a)",
         "SELECT CAST('t' AS regclass)",
         "SELECT 1 FROM (SELECT 1) a, ((\"pg_class\" JOIN t ON true))",
         "SELECT 1 FROM t JOIN u ON f(a, b), isotherm.information_schema.nothing",
@@ -46,6 +51,18 @@ fn what_is_not_interpreted_is_refused() {
         ("SELECT (SELECT max(typlen)) FROM pg_type", "outer query"),
         ("SELECT typname::varchar(2) FROM pg_type", "varchar(2)"),
         ("SELECT 'a' ~ '\\ba'", "\\b"),
+        ("SELECT 1 FROM pg_am WITH (nolock)", "nolock"),
+        ("SELECT * FROM pg_am WITH ORDINALITY", "ORDINALITY"),
+        ("SELECT * FROM pg_am a(n text)", "the alias"),
+        ("SELECT 1 FROM pg_am GLOBAL JOIN pg_type ON true", "GLOBAL"),
+        ("SELECT * FROM generate_series(1, 9) g TABLESAMPLE SYSTEM (1)", "TABLESAMPLE"),
+        ("SELECT row_number() FILTER (WHERE false) OVER ()", "FILTER"),
+        ("SELECT count(*) OVER () FROM pg_am", "OVER"),
+        ("WITH RECURSIVE r AS (SELECT 1 UNION SELECT 2 FROM pg_am FOR UPDATE) SELECT 1", "FOR"),
+        ("WITH a AS (SELECT 1), a AS (SELECT 2) SELECT * FROM a", "more than once"),
+        ("SELECT pg_cancel_backend(n) FROM generate_series(1, 33) n", "only 32 times"),
+        ("SELECT * FROM pg_am ORDER BY 'amname'", "double quotes"),
+        ("SELECT pg_typeof(price) FROM events", "gdesc"),
         ("SELECT $2 FROM pg_am", "parameters is 2"),
     ] {
         let message = ask(sql).unwrap_err().message;
@@ -57,6 +74,7 @@ fn what_is_not_interpreted_is_refused() {
 fn only_accepted_rows_have_effects() {
     let set = Effect::Set { name: "jit".to_owned(), value: Some("on".to_owned()), is_local: true };
     for (sql, row, effect) in [
+        ("SELECT DISTINCT pg_terminate_backend(99) ORDER BY 1", "|t|", Effect::Terminate(99)),
         (
             "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = '8'",
             "|t|",
