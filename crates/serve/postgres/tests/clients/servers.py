@@ -76,7 +76,7 @@ def temporary_postgres() -> Iterator[Server]:
             argv = [*program(name, root), "--pgdata=data", *arguments]
             subprocess.run(argv, cwd=folder, user=user, stdout=subprocess.DEVNULL, timeout=120, check=True)
 
-        run("initdb", "--locale=C", "--encoding=UTF8", "--auth=trust", "--no-sync", f"--username={USER}")
+        run("initdb", "--locale=C", "--lc-ctype=C.UTF-8", "--encoding=UTF8", "--auth=trust", "--no-sync", f"--username={USER}")
         settings = f"-h {HOST} -p {port} -k '' -c fsync=off -c jit=off -c timezone=UTC"
         run("pg_ctl", "--log=log", f"--options={settings}", "start")
         try:

@@ -1,11 +1,11 @@
 """Statements that mean something else in Isotherm's own dialect, or that depend on the zone of the session."""
 
-import psycopg
 import pytest
 from compare import ZONES, Alike, answer
-from servers import Server
 
 TRAPS = [
+    "SELECT extract(epoch FROM ts)::bigint / 86400 * 86400, count(*) / 5, -7 / 2 FROM events GROUP BY 1 ORDER BY 1",
+    "SELECT upper(name), lower(name), name ILIKE '%ZÜRICH' FROM customers ORDER BY name",
     "SELECT count(*) FROM events WHERE paid = 't'",
     r"SELECT DISTINCT note, 'a_b' LIKE 'a\_b' FROM events WHERE note LIKE 'a\_b' OR note LIKE '%\%' ORDER BY 1",
     'SELECT sum(price), max(units) AS Total, min(units) AS "Least", count(*) + 1, max(day)::text FROM events',
@@ -44,8 +44,3 @@ def test_trap(alike: Alike, sql: str) -> None:
 @pytest.mark.parametrize("columns", TIMES)
 def test_times(alike: Alike, columns: str, zone: str) -> None:
     alike(lambda server: answer(server, f"SELECT {columns} FROM events ORDER BY events.ts, id", zone=zone))
-
-
-def test_division_of_an_integer_cast_is_refused(isotherm: Server) -> None:
-    with pytest.raises(psycopg.Error, match="floor"):
-        answer(isotherm, "SELECT extract(epoch FROM ts)::bigint / 86400 * 86400, count(*) FROM events GROUP BY 1")
