@@ -18,15 +18,18 @@ PORTS_PER_BLOCK, HTTP_PORT_OFFSET = 32, 1000
 
 
 @contextmanager
-def free_ports() -> Iterator[int]:
-    """The first port of a block, which is locked as in the testkit's `ports.rs`, so that all tests can run side by side."""
+def free_ports(blocks: int = 1) -> Iterator[int]:
+    """The first port of adjacent blocks, which are locked as in the testkit's `ports.rs`, so that all tests can run side by side."""
     locks = Path(tempfile.gettempdir(), "isotherm-test-ports")
     locks.mkdir(exist_ok=True)
-    for base in range(10_000, 10_000 + HTTP_PORT_OFFSET - PORTS_PER_BLOCK, PORTS_PER_BLOCK):
-        with (locks / f"{base}.lock").open("a") as lock:
+    count = blocks * PORTS_PER_BLOCK
+    for base in range(10_000, 10_000 + HTTP_PORT_OFFSET - count, PORTS_PER_BLOCK):
+        with ExitStack() as held:
             try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                for port in range(base, base + PORTS_PER_BLOCK):
+                for block in range(base, base + count, PORTS_PER_BLOCK):
+                    lock = held.enter_context((locks / f"{block}.lock").open("a"))
+                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                for port in range(base, base + count):
                     socket.create_server(("127.0.0.1", port)).close()
                     socket.create_server(("127.0.0.1", port + HTTP_PORT_OFFSET)).close()
             except OSError:
@@ -42,7 +45,8 @@ def temporary_cluster(*flags: object, members: int = 1) -> Iterator[Cluster]:
     # The processes are detached, and would outlive a test that a signal ends without unwinding.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     binary = Path(os.environ["ISOTHERM_BIN"])
-    with free_ports() as port, ExitStack() as stack:
+    # The ports for PostgreSQL's clients begin 30 above the first.
+    with free_ports(2 if "--postgres" in flags else 1) as port, ExitStack() as stack:
         folder = Path(tempfile.mkdtemp(prefix="isotherm-test."))
         if os.environ.get("ISOTHERM_KEEP_DIR", "0") == "0":
             stack.callback(shutil.rmtree, folder)
