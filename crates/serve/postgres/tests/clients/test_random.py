@@ -10,7 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from decimal import Decimal
-from typing import Any
+from typing import Any, TypeAlias
 
 import psycopg
 from compare import ZONES, assert_same, fetched
@@ -25,7 +25,7 @@ REFUSALS = ("0A", "22", "42")
 TOLERANCE = 1e-13
 EXAMPLES = 3
 
-Outcome = dict[str, Any] | psycopg.Error
+Outcome: TypeAlias = dict[str, Any] | psycopg.Error
 Groups = defaultdict[str, list[str]]
 
 
