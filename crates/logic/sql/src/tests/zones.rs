@@ -21,7 +21,7 @@ fn program(sql: &str, postgres: Option<Postgres>) -> Vec<Expr> {
 fn a_session_in_utc_has_the_native_programs() {
     for key in [
         "date_trunc('day', ts)",
-        "date_trunc('month', d)",
+        "date_trunc('month', ts)",
         "ts::date",
         "extract(hour FROM ts)",
         "floor(extract(epoch FROM ts) / 300) * 300",
@@ -40,7 +40,10 @@ fn a_comparison_converts_its_constant_and_not_its_column() {
             &sql("ts >= date '2026-01-02' AND d < timestamptz '2026-07-01 22:00Z'"),
             Some(session(Some("Europe/Berlin")))
         ),
-        program(&sql("ts >= '2026-01-01 23:00' AND d < '2026-07-02 00:00'"), None)
+        program(
+            &sql("ts >= '2026-01-01 23:00' AND d < timestamp '2026-07-02 00:00'"),
+            Some(session(None))
+        )
     );
 }
 
