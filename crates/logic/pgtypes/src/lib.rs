@@ -29,5 +29,5 @@ pub use error::{PgError, SqlState};
 pub use format::Format;
 pub use interval::interval_parts;
 pub use rows::RowEncoder;
-pub use types::{Column, Description, Scalar, Type};
+pub use types::{Column, Description, Places, Scalar, Type};
 pub use zone::Zone;

@@ -81,6 +81,17 @@ impl Scalar {
     }
 }
 
+/// What is known about the places that PostgreSQL gives the numbers of a [`Type`]. Each says more than the one before.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Places {
+    /// Nothing.
+    Unknown,
+    /// None ends with a zero beyond the scale.
+    Padded,
+    /// All have exactly the scale, and are whole without one.
+    Fixed,
+}
+
 /// The type of a column or a parameter. It is displayed as SQL spells it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Type {
@@ -92,11 +103,13 @@ pub struct Type {
     pub precision: Option<u16>,
     /// The places with which a `numeric` is shown at least.
     pub scale: Option<u16>,
+    /// Only the planner uses it, so it is unknown in a [`Column`].
+    pub places: Places,
 }
 
 impl From<Scalar> for Type {
     fn from(scalar: Scalar) -> Self {
-        Self { scalar, is_array: false, precision: None, scale: None }
+        Self { scalar, is_array: false, precision: None, scale: None, places: Places::Unknown }
     }
 }
 

@@ -287,7 +287,10 @@ impl<'g> Emitter<'g> {
             }
             (Node::Spelling(field), _) => match (self.translate(*field)?, self.keys) {
                 (Expr::Column(column), None) => Expr::Spelling(column),
-                _ => Expr::Call(Op::CastText, vec![self.emit(*field)?]),
+                _ => {
+                    graph.check_places(*field)?;
+                    Expr::Call(Op::CastText, vec![self.emit(*field)?])
+                }
             },
             (Node::Aggregate(function, argument), Some(keys)) => {
                 Expr::Column(keys.len() + self.aggregates.insert_full((*function, *argument)).0)

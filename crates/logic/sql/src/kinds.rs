@@ -1,6 +1,6 @@
 //! How PostgreSQL's types relate to each other.
 
-use isotherm_pgtypes::{Scalar, Type};
+use isotherm_pgtypes::{Column, Places, Scalar, Type};
 use isotherm_plan::expr::{Op, TimeOp};
 use isotherm_plan::sink::{Function, Measure, Statistic};
 use isotherm_plan::value::{Conversion, Value};
@@ -39,6 +39,38 @@ pub(crate) fn numeric(scale: Option<u16>) -> Type {
     Type { scale: scale.filter(|own| (1..=SCALE_MAX).contains(own)), ..Scalar::Numeric.into() }
 }
 
+/// A `numeric` with exactly so many places, if they are known. Rounding to tens leaves none.
+pub(crate) fn fixed(scale: Option<i64>) -> Type {
+    let scale =
+        scale.and_then(|own| u16::try_from(own.max(0)).ok()).filter(|own| *own <= SCALE_MAX);
+    Type { places: scale.map_or(Places::Unknown, |_| Places::Fixed), ..numeric(scale) }
+}
+
+pub(crate) fn places(kind: Type) -> Places {
+    if is_integer(kind.scalar) { Places::Fixed } else { kind.places }
+}
+
+fn scale(kind: Type) -> u16 {
+    kind.scale.unwrap_or(0)
+}
+
+/// The type of the same values after a conversion.
+pub(crate) fn converted(kind: Option<Type>, to: Scalar) -> Type {
+    match (kind, to) {
+        (Some(own), Scalar::Numeric) => Type { places: places(own), ..numeric(own.scale) },
+        (Some(own), Scalar::Float8) => {
+            let most = if scale(own) == 0 { Places::Fixed } else { Places::Padded };
+            Type { places: places(own).min(most), ..to.into() }
+        }
+        _ => to.into(),
+    }
+}
+
+/// Its type does not change with what only the planner knows.
+pub(crate) fn column(name: String, kind: Type) -> Column {
+    Column { name, kind: Type { places: Places::Unknown, ..kind } }
+}
+
 /// What makes values of this type of text or of stored cells. `None` if they are text.
 pub(crate) fn conversion(scalar: Scalar) -> Option<Op> {
     Some(match scalar {
@@ -59,6 +91,9 @@ pub(crate) fn common(a: Type, b: Type) -> Option<Type> {
     };
     Some(match wider(&NUMBERS).or_else(|| wider(&TIMES)) {
         _ if a == b => a,
+        Some(scalar) if scale(a) == scale(b) => {
+            converted(Some(if places(a) < places(b) { a } else { b }), scalar)
+        }
         Some(Scalar::Numeric) => numeric(a.scale.min(b.scale)),
         Some(scalar) => scalar.into(),
         None if is_text(b.scalar) && is_integer(a.scalar) => numeric(None),
@@ -103,14 +138,16 @@ pub(crate) fn of_arithmetic(op: Op, a: Option<Type>, b: Option<Type>) -> Type {
         _ => {}
     }
     let (a, b) = (as_number(a.or(b)), as_number(b.or(a)));
+    let is_fixed = op != Op::Divide && places(a).min(places(b)) == Places::Fixed;
+    let scale =
+        if op == Op::Multiply { scale(a).saturating_add(scale(b)) } else { scale(a).max(scale(b)) };
     match (common(a, b).unwrap_or(a).scalar, op) {
+        (Scalar::Float8, _) if is_fixed && scale == 0 => converted(Some(a), Scalar::Float8),
         (Scalar::Float4, _) if a == b => a,
         (Scalar::Float4 | Scalar::Float8, _) => Scalar::Float8.into(),
         (_, Op::Divide) => numeric(None),
-        (Scalar::Numeric, Op::Multiply) => {
-            numeric(a.scale.unwrap_or(0).checked_add(b.scale.unwrap_or(0)))
-        }
-        (Scalar::Numeric, _) => numeric(a.scale.max(b.scale)),
+        (Scalar::Numeric, _) if is_fixed => fixed(Some(scale.into())),
+        (Scalar::Numeric, _) => numeric(Some(scale)),
         (integer, _) => integer.into(),
     }
 }
@@ -122,8 +159,8 @@ pub(crate) fn of_aggregate(function: Function, argument: Option<Type>) -> Type {
         F::Sum | F::Statistic(Statistic { measure: Measure::Sum, .. }) => {
             match as_number(argument).scalar {
                 Scalar::Int2 | Scalar::Int4 => Scalar::Int8.into(),
-                Scalar::Int8 | Scalar::Oid => numeric(None),
-                _ => as_number(argument),
+                Scalar::Int8 | Scalar::Oid => fixed(Some(0)),
+                _ => of_arithmetic(Op::Add, argument, argument),
             }
         }
         F::Statistic(Statistic { measure: Measure::Continuous(_), .. }) => Scalar::Float8.into(),

@@ -4,7 +4,7 @@
 use crate::error::excerpt;
 use crate::kinds;
 use indexmap::IndexMap;
-use isotherm_pgtypes::{Column, Scalar, Type};
+use isotherm_pgtypes::{Column, Places, Scalar, Type};
 use isotherm_plan::batch::{Cell, Field, Records, Step, members};
 use isotherm_plan::remarks::Need;
 use isotherm_plan::similar;
@@ -46,6 +46,8 @@ pub(crate) struct Seen {
     pub has_ids: bool,
     /// The type of all values so far.
     kind: Option<Type>,
+    /// The most places of a value that ends with a zero.
+    padding: usize,
     /// Whether a number has places such as `.05` or `.00`, which no version has.
     has_cents: bool,
     /// Whether any value is more than digits in a JSON string, which is how an import stores ids.
@@ -66,7 +68,7 @@ fn column_type(cell: Cell<'_>) -> Type {
     Type::from(match (cell, value.ordinal()) {
         (Cell::Json([b'{' | b'[', ..]), _) => Scalar::Json,
         (_, Value::Number(_)) if !text.iter().any(u8::is_ascii_alphabetic) => {
-            return kinds::numeric(places(&text).and_then(|own| own.try_into().ok()));
+            return kinds::fixed(places(&text).unwrap_or(0).try_into().ok());
         }
         (_, Value::Number(_)) => Scalar::Numeric,
         (_, Value::Time(_)) if value.to_time().is_some_and(|time| time.is_date()) => Scalar::Date,
@@ -89,12 +91,22 @@ impl Seen {
         // As a number, the version 1.10 would be 1.1.
         let has_versions = self.has_ids && !self.has_cents && self.places.iter().eq(&[1, 2]);
         let has_only_ids = self.kind.is_some() && !self.has_amounts;
-        if has_versions || has_only_ids { Some(Scalar::Text.into()) } else { self.kind }
+        Some(match self.kind? {
+            _ if has_versions || has_only_ids => Scalar::Text.into(),
+            own if own.scalar == Scalar::Numeric
+                && self.padding <= own.scale.unwrap_or(0).into() =>
+            {
+                Type { places: own.places.max(Places::Padded), ..own }
+            }
+            own => own,
+        })
     }
 
     fn read(&mut self, cell: Cell<'_>) {
         self.kind = self.kind.into_iter().chain([column_type(cell)]).reduce(covering);
         self.has_amounts |= !matches!(cell, Cell::Json([b'"', text @ .., b'"']) if text.iter().all(u8::is_ascii_digit));
+        let text = cell.spelling().to_text().filter(|own| own.ends_with(b"0"));
+        self.padding = self.padding.max(text.and_then(|own| places(&own)).unwrap_or(0));
         let value = cell.value().ordinal();
         self.readings.insert(match value {
             Value::Number(_) => Some(Need::Number),
@@ -252,7 +264,7 @@ impl Sample {
 
     /// The columns of `SELECT *` in PostgreSQL's dialect.
     pub fn typed_columns(&self) -> Vec<Column> {
-        let column = |(name, field)| Column { name, kind: self.type_of(&field) };
+        let column = |(name, field)| kinds::column(name, self.type_of(&field));
         self.columns().into_iter().map(column).collect()
     }
 

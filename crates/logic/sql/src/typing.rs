@@ -7,7 +7,6 @@ use crate::kinds;
 use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::expr::Op;
 use isotherm_plan::sink::window::WindowFunction;
-use isotherm_plan::value::Value;
 
 impl Origin {
     pub fn of_type(kind: Type) -> Self {
@@ -115,32 +114,18 @@ impl Graph {
 
     /// See [`Self::as_text`]. A field gives its spelling also where it does not fit its type.
     pub fn typed_text(&mut self, id: NodeId, kind: Type) -> NodeId {
-        match (self.node(id), kind.scale) {
-            (Node::Field(..), _) if kind.scalar == Scalar::Bool => {
+        match self.node(id) {
+            _ if kinds::is_number(kind.scalar) => self.number_text(id, kind),
+            Node::Field(..) if kind.scalar == Scalar::Bool => {
                 let text = self.add(Node::Spelling(id));
                 let truth = self.call(Op::And, &[text]);
                 let any = [self.call(Op::CastText, &[truth]), text];
                 self.call(Op::Coalesce, &any)
             }
-            (Node::Field(..), _) if kinds::conversion(kind.scalar).is_some() => {
+            Node::Field(..) if kinds::conversion(kind.scalar).is_some() => {
                 self.add(Node::Spelling(id))
             }
-            (_, Some(scale @ 1..)) => self.padded(id, scale),
             _ => id,
         }
-    }
-
-    /// The text of a number with at least so many places.
-    fn padded(&mut self, number: NodeId, scale: u16) -> NodeId {
-        let point = self.literal(Value::text("."));
-        let [whole, places] = [1, 2].map(|part| {
-            let arguments = [number, point, self.literal(part)];
-            self.call(Op::SplitPart, &arguments)
-        });
-        let fraction = self.call(Op::Concat, &[point, places]);
-        let zeros = self.literal(Value::text("0".repeat(scale.into())));
-        let missing = [zeros, self.call(Op::Length, &[fraction])];
-        let parts = [self.call(Op::Concat, &[whole, fraction]), self.call(Op::Substring, &missing)];
-        self.call(Op::Concat, &parts)
     }
 }

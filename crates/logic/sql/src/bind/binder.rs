@@ -4,11 +4,12 @@ use super::output_names::SubqueryNames;
 use crate::depth::{DEPTH_MAX, TOKENS_MAX, TOO_DEEP};
 use crate::error::{Result, excerpt, refuse, refuse_as};
 use crate::graph::{Node, NodeId, SourceId, Sources, StageId};
+use crate::kinds;
 use crate::lower::Lowering;
 use crate::span::Keys;
 use crate::stages::{Block, Source, Stage, Stages, Work};
 use crate::syntax::{Select, Subquery, Usage};
-use isotherm_pgtypes::{Column, Description, SqlState};
+use isotherm_pgtypes::{Description, SqlState};
 use isotherm_plan::value::Value;
 use std::collections::HashMap;
 use std::mem::take;
@@ -52,10 +53,8 @@ impl<'a> Binder<'a> {
         bound.block.outputs.iter_mut().for_each(|id| *id = self.lowering.graph.shown(*id));
         self.stage_of("the result", &bound);
         let Lowering { graph, sources, context, empty_is_value, warnings, .. } = &mut self.lowering;
-        let column = |(name, id): (&String, &NodeId)| Column {
-            name: name.clone(),
-            kind: graph.column_type(&[*id]),
-        };
+        let column =
+            |(name, id): (&String, &NodeId)| kinds::column(name.clone(), graph.column_type(&[*id]));
         let columns = bound.names.iter().zip(&bound.block.outputs).map(column).collect();
         Ok(Stages {
             description: Description { columns, parameters: Vec::new() },

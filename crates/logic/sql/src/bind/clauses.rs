@@ -10,7 +10,7 @@ use crate::syntax::{FromItem, Item, Select, Table, Term};
 use isotherm_pgtypes::SqlState;
 use isotherm_plan::expr::Op;
 use isotherm_types::limits::{SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX, cut_to};
-use sqlparser::ast::{Expr, Ident};
+use sqlparser::ast::{Expr, Ident, Value};
 use std::mem::take;
 
 impl<'a> Binder<'a> {
@@ -35,10 +35,33 @@ impl<'a> Binder<'a> {
         bound.block.conditions.extend(self.conditions(select.condition)?);
         self.lowering.aliases = aliases;
 
-        bound.group_and_order(select, &mut self.lowering)?;
+        let keys = bound.group_and_order(select, &mut self.lowering)?;
+        self.group(select, &mut bound.block, keys)?;
         self.windows(select, &mut bound)?;
         bound.drop_duplicates(select, &self.lowering)?;
         self.distinct_on(select.distinct_on.len(), bound)
+    }
+
+    fn group(&mut self, select: &Select<'_>, block: &mut Block, keys: Vec<NodeId>) -> Result<()> {
+        let mut shown = block.outputs.iter().chain(block.order.iter().map(|(id, _)| id));
+        let has_totals =
+            block.having.is_some() || shown.any(|id| self.lowering.graph.has_aggregate(*id));
+        if block.inputs.is_empty() && has_totals && self.lowering.is_postgres() {
+            // Without `FROM` there is one row to count, unless `WHERE` removes it.
+            block.inputs = self.values(&[&[Expr::value(Value::Null)]])?.block.inputs;
+        }
+        if block.inputs.is_empty() {
+            // The one group of no rows is the one row of the result.
+            let conditions =
+                Vec::from_iter(block.conditions.drain(..).map(|part| part.id).chain(block.having));
+            (block.keys, block.having) =
+                (Some(Vec::new()), Some(self.lowering.graph.call(Op::And, &conditions)));
+        } else if has_totals || !keys.is_empty() {
+            block.keys = Some(keys);
+        } else if !select.group_by.is_empty() {
+            block.keys = Some(block.outputs.clone());
+        }
+        Ok(())
     }
 }
 
@@ -148,7 +171,12 @@ impl Bound {
         }
     }
 
-    fn group_and_order(&mut self, select: &Select<'_>, lowering: &mut Lowering) -> Result<()> {
+    /// Returns the keys of `GROUP BY`.
+    fn group_and_order(
+        &mut self,
+        select: &Select<'_>,
+        lowering: &mut Lowering,
+    ) -> Result<Vec<NodeId>> {
         lowering.names.prefers_aliases = true;
         self.block.having = select.having.map(|having| lowering.condition(having)).transpose()?;
         let in_having = take(&mut lowering.names.preferred);
@@ -183,31 +211,14 @@ impl Bound {
         for name in &ambiguous {
             lowering.hide_field(name);
         }
-        let (block, graph) = (&mut self.block, &mut lowering.graph);
-        block.aliases.extend(
+        self.block.aliases.extend(
             lowering
                 .aliases
                 .iter()
                 .filter(|alias| !alias.yields_to_field)
                 .map(|alias| alias.name.clone()),
         );
-        let ordered = block.order.iter().map(|(id, _)| id);
-        let has_aggregate = block.outputs.iter().chain(ordered).any(|id| graph.has_aggregate(*id));
-        if block.inputs.is_empty() {
-            // `HAVING` makes one group, even if `WHERE` leaves no row for it.
-            if lowering.context.postgres.is_some() && block.having.is_some() && keys.is_empty() {
-                block.conditions.clear();
-            }
-            // The one group of no rows is the one row of the result.
-            let conditions =
-                Vec::from_iter(block.conditions.drain(..).map(|part| part.id).chain(block.having));
-            (block.keys, block.having) = (Some(Vec::new()), Some(graph.call(Op::And, &conditions)));
-        } else if has_aggregate || block.having.is_some() || !keys.is_empty() {
-            block.keys = Some(keys);
-        } else if !select.group_by.is_empty() {
-            block.keys = Some(block.outputs.clone());
-        }
-        Ok(())
+        Ok(keys)
     }
 
     fn drop_duplicates(&mut self, select: &Select<'_>, lowering: &Lowering) -> Result<()> {

@@ -139,7 +139,7 @@ impl Lowering {
         }
         self.aliases = aliases;
         refuse_present(&[
-            (self.names.relations.is_empty(), "an aggregate without FROM"),
+            (self.names.relations.is_empty() && !self.is_postgres(), "an aggregate without FROM"),
             (
                 self.graph.has_aggregate(id) && !self.is_windowed(),
                 "an aggregate within an aggregate",

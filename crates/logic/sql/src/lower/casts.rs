@@ -1,11 +1,10 @@
 //! The casts that a statement spells, with PostgreSQL's rules in its dialect.
 
-use super::numbers::written_type;
 use super::state::Lowering;
 use crate::error::{Result, excerpt, refuse, refuse_as};
 use crate::graph::{Node, NodeId};
 use crate::kinds::{self, is_float, is_integer, is_number, is_text, is_time};
-use isotherm_pgtypes::{Scalar, SqlState, Type};
+use isotherm_pgtypes::{Places, Scalar, SqlState, Type};
 use isotherm_plan::expr::Op;
 use isotherm_plan::value::{Exact, Rounding, Value};
 use sqlparser::ast::DataType;
@@ -77,22 +76,18 @@ impl Lowering {
                 format!("cannot cast type {from} to {}: cast it to text first", Type::from(to)),
             );
         }
-        let mut scale = from.and_then(|own| own.scale);
-        if let Some(Value::Text(text)) = self.graph.constant(id) {
-            scale =
-                written_type(String::from_utf8_lossy(text).trim()).scale.filter(|_| from.is_none());
+        if let Some(Value::Text(_)) = self.graph.constant(id) {
             id = self.convert(id, to)?;
         }
         id = self.coerce(id, to)?;
-        let (from, mut kind) = (self.graph.scalar(id).unwrap_or(to), Type::from(to));
+        let (from, mut kind) =
+            (self.graph.scalar(id).unwrap_or(to), kinds::converted(self.type_of(id), to));
         let new = match (to, &numbers[..]) {
-            (Scalar::Numeric, []) => {
-                kind = kinds::numeric(scale);
-                self.graph.call(Op::CastNumber, &[id])
-            }
+            (Scalar::Numeric | Scalar::Float8, []) => self.graph.call(Op::CastNumber, &[id]),
             (Scalar::Numeric, [precision] | [precision, _]) => {
                 let scale = numbers.get(1).copied().unwrap_or(0);
                 (kind.precision, kind.scale) = (Some(*precision as u16), Some(scale as u16));
+                kind.places = Places::Fixed;
                 self.cast_decimal(id, *precision as u64, scale)?
             }
             (Scalar::Text | Scalar::Varchar, []) if is_text(from) => id,
@@ -114,7 +109,6 @@ impl Lowering {
             }
             (_, []) if from == to => id,
             (Scalar::Uuid, []) => self.graph.call(Op::CastUuid, &[id]),
-            (Scalar::Float8, []) => self.graph.call(Op::CastNumber, &[id]),
             (Scalar::Float4, []) => {
                 let bounds = [-34_028_236, 34_028_236].map(|own| Exact::of_big(own.into(), 31));
                 let [low, high] = bounds.map(|bound| self.graph.literal(Value::Number(bound)));

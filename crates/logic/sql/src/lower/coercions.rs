@@ -1,5 +1,6 @@
 //! The conversions that PostgreSQL makes without a cast. In the native dialect, these functions leave all nodes as they are.
 
+use super::numbers::written_type;
 use super::state::Lowering;
 use crate::error::{Result, refuse_as};
 use crate::graph::{Node, NodeId};
@@ -58,6 +59,10 @@ impl Lowering {
         if is_time(target) {
             return self.convert_time(id, target);
         }
+        let kind = self.type_of(id).or_else(|| {
+            let text = self.graph.constant(id)?.to_text().unwrap_or_default();
+            Some(written_type(String::from_utf8_lossy(&text).trim()))
+        });
         let op = kinds::conversion(target).or((target == Scalar::Uuid).then_some(Op::CastUuid));
         let new = match (self.graph.constant(id), own, op) {
             (Some(Value::Text(text)), ..) => match self.decoded(text, target.into())? {
@@ -67,7 +72,7 @@ impl Lowering {
             (_, Some(own), Some(op)) if !is_number(own) => self.graph.call(op, &[id]),
             _ => id,
         };
-        let new = self.graph.with_type(new, target);
+        let new = self.graph.with_type(new, kinds::converted(kind, target));
         Ok(self.graph.label_like(new, id))
     }
 

@@ -4,7 +4,7 @@ use super::state::Lowering;
 use crate::error::{Result, refuse_as};
 use crate::graph::NodeId;
 use crate::kinds::{self, is_float, is_integer, is_number, is_text};
-use isotherm_pgtypes::{Scalar, SqlState, Type};
+use isotherm_pgtypes::{Places, Scalar, SqlState, Type};
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::{Exact, Rounding, Value};
 use sqlparser::ast::{self, Expr};
@@ -13,7 +13,7 @@ use sqlparser::ast::{self, Expr};
 pub(super) fn written_type(digits: &str) -> Type {
     let (digits, exponent) = digits.split_once(['e', 'E']).unwrap_or((digits, "0"));
     let places = digits.split_once('.').map_or(0, |(_, places)| places.len() as i64);
-    kinds::numeric(places.saturating_sub(exponent.parse().unwrap_or(0)).try_into().ok())
+    kinds::fixed(Some(places.saturating_sub(exponent.parse().unwrap_or(0))))
 }
 
 /// The digits of a literal.
@@ -92,7 +92,7 @@ impl Lowering {
         let graph = &mut self.graph;
         let places = graph.literal(0);
         let rounded = graph.call(Op::Round(rounding), &[id, places]);
-        match graph.scalar(id) {
+        let (rounded, scalar) = match graph.scalar(id) {
             Some(own) if is_float(own) && rounding == Rounding::Nearest => {
                 let sides = [id, graph.literal(2)];
                 let rest = graph.call(Op::Remainder, &sides);
@@ -102,20 +102,17 @@ impl Lowering {
                 });
                 let cases =
                     [graph.call(Op::Or, &any), graph.call(Op::Subtract, &[id, rest]), rounded];
-                graph.call(Op::Case, &cases)
+                (graph.call(Op::Case, &cases), Scalar::Float8)
             }
-            Some(own) if is_number(own) && own != Scalar::Numeric => {
-                graph.with_type(rounded, Scalar::Float8)
-            }
-            _ => rounded,
-        }
+            Some(own) if is_number(own) && own != Scalar::Numeric => (rounded, Scalar::Float8),
+            _ => (rounded, Scalar::Numeric),
+        };
+        graph.with_type(rounded, Type { places: Places::Fixed, ..scalar.into() })
     }
 
     /// `round` with places. Only a literal decides the scale, which must not depend on the value of a parameter.
     pub(super) fn round(&mut self, number: &Expr, places: &Expr) -> Result<NodeId> {
         let id = self.apply(Op::Round(Rounding::Nearest), &[number, places])?;
-        Ok(self
-            .graph
-            .with_type(id, kinds::numeric(digits(places).and_then(|own| own.parse().ok()))))
+        Ok(self.graph.with_type(id, kinds::fixed(places.to_string().parse().ok())))
     }
 }

@@ -102,7 +102,7 @@ impl Lowering {
     }
 
     pub(super) fn text(&mut self, expr: &Expr) -> Result<NodeId> {
-        self.expr(expr).map(|id| self.spelled(id))
+        self.expr(expr).and_then(|id| self.spelled(id))
     }
 
     pub(super) fn constant(&mut self, expr: &Expr, what: &str) -> Result<Value> {

@@ -1,7 +1,7 @@
 //! The functions of texts and numbers that only PostgreSQL's dialect has, or that mean something else there.
 
 use super::state::Lowering;
-use crate::error::{Result, refuse_as, refuse_present};
+use crate::error::{Result, refuse_as, refuse_present, unsupported};
 use crate::graph::NodeId;
 use crate::kinds::{self, is_number, is_text};
 use isotherm_pgtypes::{Scalar, SqlState};
@@ -12,6 +12,8 @@ use sqlparser::ast::{BinaryOperator, Expr};
 
 /// As in PostgreSQL. Each makes the expression deeper.
 const ARGUMENTS_MAX: usize = 100;
+/// The filling of `lpad` is a constant of the plan.
+const PADDING_MAX: u64 = 256;
 
 impl Lowering {
     /// `None` if the call means what it does in the native dialect.
@@ -33,6 +35,9 @@ impl Lowering {
             ("left" | "right", [text, count]) => self.end_of(text, count, name == "left")?,
             ("split_part", [text, separator, number]) => {
                 self.split_part(text, separator, number)?
+            }
+            ("lpad" | "rpad", [text, length, fill @ ..]) if fill.len() < 2 => {
+                self.pad(text, length, fill.first().copied(), name == "lpad")?
             }
             ("strpos", [text, wanted]) => self.position(text, wanted)?,
             ("concat", [_, ..]) => self.concat(None, arguments)?,
@@ -66,7 +71,7 @@ impl Lowering {
                 let both = [Rounding::Ceiling, Rounding::Floor]
                     .map(|to| self.graph.call(Op::Round(to), &sides));
                 let id = self.by_sign(sides[0], Less, both);
-                self.graph.with_type(id, kinds::numeric(written.to_string().parse().ok()))
+                self.graph.with_type(id, kinds::fixed(written.to_string().parse().ok()))
             }
             _ => return Ok(None),
         }))
@@ -160,6 +165,36 @@ impl Lowering {
         Ok(self.graph.call(Op::Substring, &[text, start, length]))
     }
 
+    /// `lpad` or `rpad`, which also cut a longer text.
+    fn pad(
+        &mut self,
+        text: &Expr,
+        length: &Expr,
+        fill: Option<&Expr>,
+        is_left: bool,
+    ) -> Result<NodeId> {
+        let (text, length) =
+            (self.text(text)?, self.count_as(length, "the padded length", Scalar::Int4)?);
+        if length > PADDING_MAX {
+            return unsupported(format_args!("padding to more than {PADDING_MAX} characters"));
+        }
+        let fill = fill.map_or(Ok(Value::text(" ")), |own| {
+            self.constant_as(own, "the filling", Scalar::Text, " ")
+        })?;
+        let fill = fill.to_text().map_or(Value::Null, |own| {
+            Value::text(String::from_iter(
+                String::from_utf8_lossy(&own).chars().cycle().take(length as usize),
+            ))
+        });
+        let graph = &mut self.graph;
+        let [fill, one, length] = [fill, 1.into(), length.into()].map(|own| graph.literal(own));
+        let text = graph.call(Op::Substring, &[text, one, length]);
+        let sides = [length, graph.call(Op::Length, &[text])];
+        let missing = [fill, one, graph.call(Op::Subtract, &sides)];
+        let fill = graph.call(Op::Substring, &missing);
+        Ok(graph.call(Op::Concat, &if is_left { [fill, text] } else { [text, fill] }))
+    }
+
     /// With an empty separator, the text is its only part.
     fn split_part(&mut self, text: &Expr, separator: &Expr, number: &Expr) -> Result<NodeId> {
         let (text, separator) = (self.text(text)?, self.text(separator)?);
@@ -192,7 +227,7 @@ impl Lowering {
         let mut all = empty;
         for part in parts {
             let id = self.expr(part)?;
-            let mut text = self.spelled(id);
+            let mut text = self.spelled(id)?;
             // Unlike a cast, it writes `t` and `f`.
             if self.graph.scalar(id) == Some(Scalar::Bool) {
                 text = self.graph.call(Op::Substring, &[id, one, one]);

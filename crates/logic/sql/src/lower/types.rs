@@ -49,7 +49,7 @@ impl Lowering {
             | T::CharVarying(_)
             | T::CharacterVarying(_)
             | T::String(None) => {
-                let text = self.spelled(id);
+                let text = self.spelled(id)?;
                 return Ok(self.graph.call(Op::CastText, &[text]));
             }
             T::Uuid => {

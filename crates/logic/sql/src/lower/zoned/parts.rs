@@ -4,7 +4,7 @@ use super::periods::{DAY, flat};
 use super::places::Place;
 use crate::error::{Result, excerpt, refuse_as};
 use crate::graph::{Node, NodeId};
-use crate::kinds::numeric;
+use crate::kinds::fixed;
 use crate::lower::state::Lowering;
 use crate::lower::types::time_unit;
 use isotherm_pgtypes::{Scalar, SqlState};
@@ -99,12 +99,12 @@ impl Lowering {
             _ => (start, &[], 0),
         };
         let id = steps.iter().fold(start, |id, (op, by)| self.with_number(*op, id, *by));
-        Ok(self.graph.with_type(id, numeric(Some(places))))
+        Ok(self.graph.with_type(id, fixed((unit != "julian").then_some(places))))
     }
 
     fn epoch(&mut self, expr: &Expr) -> Result<NodeId> {
         if self.is_interval(expr) {
-            return self.seconds(expr).map(|id| self.graph.with_type(id, numeric(Some(6))));
+            return self.seconds(expr).map(|id| self.graph.with_type(id, fixed(Some(6))));
         }
         let id = self.measured(expr)?;
         let seconds = match self.in_seconds(id, false) {
@@ -116,7 +116,7 @@ impl Lowering {
                 .map(|time| self.graph.call(Op::Extract(TimeUnit::Epoch), &[time]))?,
         };
         let places = (self.graph.scalar(id) != Some(Scalar::Date)).then_some(6);
-        Ok(self.graph.with_type(seconds, numeric(places)))
+        Ok(self.graph.with_type(seconds, fixed(places.or(Some(0)))))
     }
 
     pub(super) fn truncated(

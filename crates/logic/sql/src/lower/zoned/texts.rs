@@ -31,9 +31,13 @@ impl Lowering {
     }
 
     /// The node as the argument of a text function. A timestamp with a type gets PostgreSQL's spelling.
-    pub fn spelled(&mut self, id: NodeId) -> NodeId {
+    pub fn spelled(&mut self, id: NodeId) -> Result<NodeId> {
+        let is_field = matches!(self.graph.node(id), Node::Field(..));
+        if !is_field {
+            self.graph.check_places(id)?;
+        }
         let Some(kind @ (Scalar::Timestamp | Scalar::TimestampTz)) = self.graph.scalar(id) else {
-            return self.graph.as_text(id);
+            return Ok(self.graph.as_text(id));
         };
         let (local, trim) = (self.local(id), Op::Trim { start: false, end: true });
         let steps = [(FORMAT, "%F %T.%f"), (trim, "0"), (trim, ".")];
@@ -42,12 +46,12 @@ impl Lowering {
             let parts = [text, self.offset_text(id)];
             text = self.graph.call(Op::Concat, &parts);
         }
-        if !matches!(self.graph.node(id), Node::Field(..)) {
-            return text;
+        if !is_field {
+            return Ok(text);
         }
         // This cast is the way to see a stored value that is no time.
         let any = [text, self.graph.as_text(id)];
-        self.graph.call(Op::Coalesce, &any)
+        Ok(self.graph.call(Op::Coalesce, &any))
     }
 
     /// Such as `+01` or `-03:30`.
@@ -121,6 +125,22 @@ impl Lowering {
         // The condition is invalid if the rest is no offset, such as `PM`.
         let cases = [graph.call(EQUAL, &[instant, instant]), local, graph.literal(Value::Null)];
         Ok(graph.call(Op::Case, &cases))
+    }
+
+    /// `make_date`.
+    pub(super) fn date_of(&mut self, parts: &[&Expr]) -> Result<NodeId> {
+        let mut text = self.graph.literal(Value::text(""));
+        for (part, (end, separator)) in parts.iter().zip([(10_000, "-"), (100, "-"), (100, "")]) {
+            let [zero, end] = [0, end].map(|own| self.graph.literal(own));
+            let bounded = [self.expr_as(part, Scalar::Int4)?, zero, end];
+            // After its first digit, the sum has the part with leading zeros.
+            let sides = [self.graph.call(Op::Within, &bounded), end];
+            let sum = self.graph.call(Op::Add, &sides);
+            let digits = self.with_number(Op::Substring, sum, 2_i64);
+            let sides = [text, self.with_text(Op::Concat, digits, separator)];
+            text = self.graph.call(Op::Concat, &sides);
+        }
+        Ok(self.graph.call(Op::CastDate, &[text]))
     }
 
     fn pattern(&mut self, pattern: &Expr) -> Result<String> {
