@@ -52,6 +52,9 @@ impl Interval {
             *rest = rest.trim_ascii_start();
             is_iso_date = is_iso_date && take_one_of(rest, b"t").is_none();
             let is_negative = (take_one_of(rest, b"+-") == Some(b'-')) != past.is_some();
+            if !is_iso {
+                *rest = rest.trim_ascii_start();
+            }
             let start = *rest;
             let digits = take_while(rest, |byte| matches!(byte, b'.' | b'0'..=b'9'));
             let (count, length, units) = if rest.starts_with(b":") {

@@ -1,6 +1,6 @@
 //! Rewrites the tokens of PostgreSQL's dialect into those that mean the same to the parser of the native one.
 
-use crate::error::{Result, excerpt, refuse_as, unsupported};
+use crate::error::{Result, excerpt, refuse_as, refuse_feature, unsupported};
 use isotherm_pgtypes::SqlState;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -13,6 +13,7 @@ const OF_SESSION: &str =
     "user current_user session_user current_role current_catalog current_schema";
 /// They all order text by its bytes.
 const COLLATIONS: &str = "C POSIX default ucs_basic";
+const EXPLAIN_OPTIONS: &str = "analyze buffers costs format settings summary timing verbose wal";
 
 fn is_among(list: &str, word: &str) -> bool {
     list.split(' ').any(|own| own == word)
@@ -75,6 +76,34 @@ fn replace(before: &Token, next: [&Token; 4]) -> Result<(usize, Vec<Token>)> {
         ["table", ..] => (1, vec![word("select"), Token::Mul, word("from")]),
         ["only", ..] if matches!(bare(before), "from" | "join") || *before == Token::Comma => {
             (1, Vec::new())
+        }
+        ["explain", _, option, _]
+            if *before == Token::EOF
+                && *next[1] == Token::LParen
+                && is_among(EXPLAIN_OPTIONS, option) =>
+        {
+            if option != "analyze" || *next[3] != Token::RParen {
+                return refuse_feature(
+                    "these options of EXPLAIN are not supported: write EXPLAIN or EXPLAIN ANALYZE",
+                );
+            }
+            (4, vec![next[0].clone(), next[2].clone()])
+        }
+        _ if matches!(
+            next[0],
+            Token::Tilde
+                | Token::TildeAsterisk
+                | Token::ExclamationMarkTilde
+                | Token::ExclamationMarkTildeAsterisk
+        ) =>
+        {
+            return refuse_feature(
+                "regular expressions and the operator ~ are not supported: use LIKE, ILIKE or split_part",
+            );
+        }
+        // As in `EXISTS (SELECT FROM …)`, whose columns do not matter.
+        ["exists", _, "select", "from"] => {
+            (3, vec![next[0].clone(), next[1].clone(), next[2].clone(), word("null")])
         }
         ["isnull", ..] => (1, vec![word("is"), word("null")]),
         // The library takes only a literal for the count of `FETCH`.

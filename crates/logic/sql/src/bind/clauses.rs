@@ -2,7 +2,7 @@
 
 use super::binder::{Binder, Bound};
 use super::output_names::{SubqueryNames, output_name};
-use crate::error::{Result, excerpt, refuse, refuse_as, unsupported};
+use crate::error::{Result, excerpt, refuse, refuse_as, refuse_feature, unsupported};
 use crate::graph::NodeId;
 use crate::lower::{Alias, Lowering, is_called};
 use crate::stages::Block;
@@ -90,8 +90,16 @@ impl Bound {
                         }
                         _ => expr.to_string(),
                     };
-                    // In PostgreSQL no expression can use an alias.
-                    if alias.is_some() && !lowering.is_postgres() {
+                    if lowering.is_postgres() {
+                        let is_new = !lowering
+                            .names
+                            .mentioned
+                            .contains(name.to_ascii_lowercase().as_bytes());
+                        lowering
+                            .names
+                            .unusable
+                            .extend(alias.filter(|_| is_new).map(ToString::to_string));
+                    } else if alias.is_some() {
                         let (size, mentioned) =
                             (lowering.names.expanded - before, take(&mut lowering.names.mentioned));
                         let mut alias = Alias {
@@ -269,6 +277,13 @@ impl Bound {
         let mut expr = &**expr;
         while let Expr::Nested(inner) = expr {
             expr = inner;
+        }
+        if lowering.is_postgres()
+            && matches!(expr, Expr::Rollup(_) | Expr::Cube(_) | Expr::GroupingSets(_))
+        {
+            return refuse_feature(
+                "ROLLUP, CUBE and GROUPING SETS are not supported: write a query for each grouping, with UNION ALL between them",
+            );
         }
         if let Expr::Identifier(name) = expr
             && lowering.is_postgres()

@@ -5,7 +5,7 @@ use crate::error::{Result, excerpt, refuse, refuse_as};
 use crate::graph::{Node, NodeId};
 use crate::kinds::{self, is_float, is_integer, is_number, is_text, is_time};
 use isotherm_pgtypes::{Places, Scalar, SqlState, Type};
-use isotherm_plan::expr::Op;
+use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::{Exact, Rounding, Value};
 use sqlparser::ast::DataType;
 
@@ -130,18 +130,18 @@ impl Lowering {
         Ok(self.graph.with_type(new, kind))
     }
 
-    /// A float has its own rounding, and a text with a fraction is no integer.
+    /// A float has its own rounding, and a text with a point or an exponent is no integer.
     fn before_integer(&mut self, id: NodeId, from: Scalar) -> NodeId {
         if !is_text(from) {
             return if is_float(from) { self.rounded(id, Rounding::Nearest) } else { id };
         }
-        let (number, one) = (self.graph.call(Op::CastNumber, &[id]), self.graph.literal(1));
-        let [floor, ceiling] =
-            [Rounding::Floor, Rounding::Ceiling].map(|to| self.rounded(number, to));
-        // With a fraction, the lower bound is the number itself.
-        let gap = self.graph.call(Op::Subtract, &[ceiling, floor]);
-        let middle = self.graph.call(Op::Add, &[number, gap]);
-        let [low, high] = [Op::Subtract, Op::Add].map(|op| self.graph.call(op, &[middle, one]));
-        self.graph.call(Op::Within, &[number, low, high])
+        let graph = &mut self.graph;
+        let [allowed, empty] =
+            ["0123456789+- \t\r\n", ""].map(|own| graph.literal(Value::text(own)));
+        let sides = [graph.call(Op::Trim { start: true, end: true }, &[id, allowed]), empty];
+        let number = graph.call(Op::CastNumber, &[id]);
+        let invalid = graph.call(Op::Within, &[number; 3]);
+        let cases = [graph.call(Op::Compare(Comparison::Equal), &sides), number, invalid];
+        graph.call(Op::Case, &cases)
     }
 }

@@ -16,9 +16,14 @@ fn are_alike(a: Scalar, b: Scalar) -> bool {
 }
 
 fn mismatch<T>(a: Type, b: Type) -> Result<T> {
+    let quotes = if is_time(a.scalar) && b.scalar == Scalar::Int4 {
+        "write a date in quotes, as in '2026-01-10', or "
+    } else {
+        ""
+    };
     refuse_as(
         SqlState::DATATYPE_MISMATCH,
-        format!("the types {a} and {b} cannot be matched: cast one of them"),
+        format!("the types {a} and {b} cannot be matched: {quotes}cast one of them"),
     )
 }
 

@@ -73,6 +73,14 @@ impl Lowering {
         }
         if start == 1 || found.len() == path.len() {
             self.scan(table).described.insert(field(path));
+        } else if found.is_empty() && sample.rows() > 0 && self.names.unusable.contains(&written) {
+            return refuse_as(
+                SqlState::UNDEFINED_COLUMN,
+                format!(
+                    "the column {written} does not exist in {}; an alias only works as a whole entry of ORDER BY or GROUP BY: repeat its expression, or write _value.{written} for a field",
+                    relation.shown()
+                ),
+            );
         } else if found.is_empty() && sample.rows() > 0 && !sample.is_partial() {
             let state =
                 if path.len() > 1 { SqlState::UNDEFINED_TABLE } else { SqlState::UNDEFINED_COLUMN };

@@ -15,6 +15,19 @@ const ARGUMENTS_MAX: usize = 100;
 /// The filling of `lpad` is a constant of the plan.
 const PADDING_MAX: u64 = 256;
 
+fn remedy(name: &str) -> Option<&'static str> {
+    Some(match name {
+        "generate_series" => "SELECT n FROM generate_series(…) AS n",
+        "age" => "b::date - a::date or extract(epoch FROM b - a)",
+        "make_interval" => "n * INTERVAL '1 day'",
+        "power" | "pow" => "x * x",
+        "div" => "trunc(a / b)",
+        "width_bucket" => "floor(x / width)",
+        "variance" | "var_samp" => "stddev(x) * stddev(x)",
+        _ => return None,
+    })
+}
+
 impl Lowering {
     /// `None` if the call means what it does in the native dialect.
     pub(super) fn postgres_function(
@@ -72,6 +85,12 @@ impl Lowering {
                     .map(|to| self.graph.call(Op::Round(to), &sides));
                 let id = self.by_sign(sides[0], Less, both);
                 self.graph.with_type(id, kinds::fixed(written.to_string().parse().ok()))
+            }
+            _ if let Some(other) = remedy(name) => {
+                return refuse_as(
+                    SqlState::UNDEFINED_FUNCTION,
+                    format!("the function {name} is not supported here: write {other}"),
+                );
             }
             _ => return Ok(None),
         }))

@@ -3,6 +3,7 @@
 use super::state::{Lowering, Relation};
 use crate::error::{Result, excerpt, refuse, refuse_as, refuse_feature};
 use crate::graph::{Node, NodeId, SourceId};
+use crate::kinds::is_text;
 use crate::sample::Sample;
 use crate::stages::{Scan, Source};
 use crate::warning::Warning;
@@ -245,6 +246,16 @@ impl Lowering {
         let earlier = self.owner(&steps, name)?;
         let sides = [self.read(&earlier, &steps, name)?, self.read(next, &steps, name)?];
         let sides = sides.map(|id| self.label(id, name));
+        // PostgreSQL would give the shared column the wider type, and here it is the earlier one.
+        if let Some(own) = self.type_of(sides[0]).filter(|own| !is_text(own.scalar))
+            && !self.graph.scalar(sides[1]).is_none_or(is_text)
+            && self.common_type(&sides)? != Some(own.scalar)
+        {
+            return refuse_feature(format!(
+                "USING ({}) is not supported between {own} and a wider type: join with ON, or cast the column",
+                excerpt(name)
+            ));
+        }
         self.equal(sides)
     }
 }

@@ -88,6 +88,8 @@ pub(crate) struct Names {
     pub relations: Vec<Rc<Relation>>,
     /// The columns that were used, in lower case and without their tables.
     pub mentioned: HashSet<Vec<u8>>,
+    /// In PostgreSQL's dialect no expression can use an alias, so they only explain an error.
+    pub unusable: Vec<String>,
     /// Set for `GROUP BY`, `HAVING` and `ORDER BY`.
     pub prefers_aliases: bool,
     /// The aliases that these clauses have used.

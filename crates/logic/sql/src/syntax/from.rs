@@ -199,7 +199,7 @@ impl<'a> Syntax<'a> {
             _ => refuse_as(
                 SqlState::UNDEFINED_TABLE,
                 format!(
-                    "the table {} does not exist: all stored tables are in the schema public",
+                    r#"the table {} does not exist: all stored tables are in the schema public, and a longer prefix needs double quotes, as in "shop/eu""#,
                     excerpt(name)
                 ),
             ),

@@ -64,11 +64,13 @@ OPERATIONS = split(
     number="""({number} + {amount}); ({amount} - {number}); ({number} * {amount}); ({number} % {small}); (- {number});
         abs({number}); round({number}); round({number}, {small}); round({number}, -1); floor({number}); ceil({number});
         ({int})::numeric; price::numeric(12, 2); coalesce({int}, {number}); extract({date_part} FROM {time});
-        extract({unit} FROM {instant}); extract(epoch FROM {instant} - {time}); floor(extract(epoch FROM {instant}) / 3600)""",
+        extract({unit} FROM {instant}); extract(epoch FROM {instant} - {time}); floor(extract(epoch FROM {instant}) / 3600);
+        extract(day FROM {instant} - {time}); extract(hour FROM {instant} - {time})""",
     text="""({text} || {text}); ({text} || {int}); lower({text}); upper({text}); trim({text}); rtrim({text}, 'sy');
         substr({text}, {small} - 3); substr({text}, {small} - 2, {small}); substring({text} FROM {small} FOR {small});
         split_part({text}, {word}, {small}); ({int})::text; ({bool})::text; ({time})::text; coalesce({text}, {word});
-        to_char({time}, 'YYYY-MM-DD HH24:MI'); to_char({time}, 'Dy DD Mon')""",
+        to_char({time}, 'YYYY-MM-DD HH24:MI'); to_char({time}, 'Dy DD Mon'); price::text; (discount || 'x');
+        round({number}, {small})::text; (units * 0.50)::text; lpad({text}, {small}, {word})""",
     bool="""({bool} AND {bool}); ({bool} OR {bool}); (NOT {bool}); ({any} IS {no} NULL); ({bool} IS {no} TRUE);
         ({bool} = 't'); ({amount} {compare} {amount}); ({number} {compare} '40.5'); ({text} {compare} {text});
         ({text} {compare} {word}); ({time} {compare} {time}); ({time} {compare} {moment});
@@ -77,7 +79,7 @@ OPERATIONS = split(
         ({text} {no} IN ({word}, {word})); ({amount} {no} IN (0, 0.05, NULL)); ({text} = ANY(ARRAY[{word}, 'c2']));
         ({text} IS {no} DISTINCT FROM {text}); ({time} IS DISTINCT FROM {time});
         (customer {no} IN (SELECT id FROM customers WHERE plan = 'pro'))""",
-    date="({time})::date; ({date} + {small}); ({date} - {small})",
+    date="({time})::date; ({date} + {small}); ({date} - {small}); make_date(2026, {small}, units::int % 28 + 1)",
     local="""({time})::timestamp; ({instant} AT TIME ZONE {zone}); ({local} + {interval}); ({date} - {interval});
         date_trunc('{unit}', {local})""",
     instant="""({time})::timestamptz; ({local} AT TIME ZONE {zone}); ({instant} + {interval});

@@ -58,7 +58,11 @@ impl Lowering {
         if unit == "epoch" {
             return self.epoch(expr);
         }
-        let time = self.time(expr)?;
+        let id = self.expr(expr)?;
+        if let Some(part) = self.part_of_difference(&unit, id) {
+            return Ok(part);
+        }
+        let time = self.any_time(id)?;
         let local = self.local(time);
         let has_zone = self.graph.scalar(time) == Some(Scalar::TimestampTz);
         let start = match &*unit {
@@ -100,6 +104,23 @@ impl Lowering {
         };
         let id = steps.iter().fold(start, |id, (op, by)| self.with_number(*op, id, *by));
         Ok(self.graph.with_type(id, fixed((unit != "julian").then_some(places))))
+    }
+
+    /// Only a plain difference has no months and less than 24 hours beside its days.
+    fn part_of_difference(&mut self, unit: &str, id: NodeId) -> Option<NodeId> {
+        let Node::Call(Op::Subtract, sides) = self.graph.node(id) else { return None };
+        self.graph.is_timestamp(sides[1]).then_some(())?;
+        let seconds = self.in_seconds(id, false)?;
+        let [of_day, of_hour, of_minute] =
+            [DAY / SECOND, 3600, 60].map(|length| self.with_number(Op::Remainder, seconds, length));
+        let (part, places) = match unit {
+            "day" => (self.whole_units(seconds, DAY / SECOND), 0),
+            "hour" => (self.whole_units(of_day, 3600), 0),
+            "minute" => (self.whole_units(of_hour, 60), 0),
+            "second" => (of_minute, 6),
+            _ => return None,
+        };
+        Some(self.graph.with_type(part, fixed(Some(places))))
     }
 
     fn epoch(&mut self, expr: &Expr) -> Result<NodeId> {
