@@ -26,12 +26,16 @@ impl Graph {
         }
         let stored = self.add(Node::Spelling(id));
         let number = self.call(Op::ToNumber, &[stored]);
-        let sides = [self.call(Op::Lower, &[stored]), self.literal(Value::text("%e%"))];
-        let cases = [self.call(Op::Like, &sides), self.call(Op::CastText, &[number]), stored];
+        let cases = [self.has_exponent(stored), self.call(Op::CastText, &[number]), stored];
         let without_exponent = self.call(Op::Case, &cases);
         // The key of a group has lost its zeros.
         let cases = [self.call(Op::IsNull, &[number]), stored, self.padded(without_exponent, kind)];
         self.call(Op::Case, &cases)
+    }
+
+    fn has_exponent(&mut self, number: NodeId) -> NodeId {
+        let sides = [self.call(Op::Lower, &[number]), self.literal(Value::text("%e%"))];
+        self.call(Op::Like, &sides)
     }
 
     /// The text of a number with at least the places of its type.
@@ -46,6 +50,12 @@ impl Graph {
         let zeros = self.literal(Value::text("0".repeat(scale.into())));
         let missing = [zeros, self.call(Op::Length, &[fraction])];
         let parts = [self.call(Op::Concat, &[whole, fraction]), self.call(Op::Substring, &missing)];
-        self.call(Op::Concat, &parts)
+        // The evaluator writes extreme numbers with an exponent, which zeros would change.
+        let cases = [
+            self.has_exponent(number),
+            self.call(Op::CastText, &[number]),
+            self.call(Op::Concat, &parts),
+        ];
+        self.call(Op::Case, &cases)
     }
 }

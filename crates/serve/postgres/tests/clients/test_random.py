@@ -1,6 +1,6 @@
-"""Random statements mean what they mean in PostgreSQL, or are refused.
+"""Random statements mean what they mean in PostgreSQL, and none is refused.
 
-`ISOTHERM_STATEMENTS` is their number, and `ISOTHERM_FIRST_SEED` the seed of the first. `pytest -s` also shows the refusals.
+`ISOTHERM_STATEMENTS` is their number, and `ISOTHERM_FIRST_SEED` the seed of the first.
 """
 
 import math
@@ -18,7 +18,6 @@ from random_statements import ROUNDED, Statement
 from servers import Server
 
 COUNT, FIRST = int(os.environ.get("ISOTHERM_STATEMENTS", "300")), int(os.environ.get("ISOTHERM_FIRST_SEED", "0"))
-REFUSED_SHARE_MAX, INVALID_SHARE_MAX = 0.15, 0.02
 # The classes of SQLSTATEs that blame the statement or its data.
 REFUSALS = ("0A", "22", "42")
 # PostgreSQL gives a quotient at least 16 digits. Its doubles lose some more in sums.
@@ -95,7 +94,7 @@ def show(groups: Groups) -> int:
     return sum(map(len, groups.values()))
 
 
-def test_random_statements_are_answered_alike_or_refused(postgres: Server, isotherm: Server) -> None:
+def test_random_statements_are_answered_alike(postgres: Server, isotherm: Server) -> None:
     statements = [Statement(seed) for seed in range(FIRST, FIRST + COUNT)]
     found: dict[Statement, tuple[str, str]] = {}
     refused: Groups = defaultdict(list)
@@ -113,6 +112,4 @@ def test_random_statements_are_answered_alike_or_refused(postgres: Server, isoth
                 refused[f"refused with {ours.sqlstate}: {reason}"].append(f"{statement}\n      {ours}")
     invalid_count, refused_count, different_count = map(show, [invalid, refused, by_suspect(statements, found)])
     print(f"Of {COUNT} statements, {different_count} differ, {refused_count} are refused and {invalid_count} are invalid.")
-    assert different_count == 0
-    assert refused_count <= REFUSED_SHARE_MAX * COUNT
-    assert invalid_count <= INVALID_SHARE_MAX * COUNT
+    assert (different_count, refused_count, invalid_count) == (0, 0, 0)
