@@ -1,110 +1,18 @@
 //! All expressions of a statement. Equal ones are one node, and constant ones are computed at once.
 
 use crate::clock::Clock;
+pub(crate) use crate::node::{Node, NodeId, Origin, SourceId, Sources, StageId};
 use crate::sample::Sample;
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::batch::{Field, Step};
-use isotherm_plan::expr::{Comparison, Extreme, Op, Set, TextOrder, Texts, TimeOp};
-use isotherm_plan::sink::Function;
-use isotherm_plan::sink::window::Window;
+use isotherm_plan::expr::{Comparison, Extreme, Op, TextOrder, Texts, TimeOp};
 use isotherm_plan::value::{Conversion, Interval, Value};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 /// Most [cost](Op::cost) of computing constants. The rest is left to the evaluator, which has a limit and can be cancelled.
 const FOLDING_MAX: usize = 256 << 10;
-
-pub(crate) type NodeId = usize;
-/// The position of something that `FROM` reads, among all of the statement.
-pub(crate) type SourceId = usize;
-/// A bit for each [`SourceId`].
-pub(crate) type Sources = u128;
-pub(crate) type StageId = usize;
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) enum Node {
-    Constant(Value),
-    /// One without a value, in a statement that is only described.
-    Parameter(usize),
-    Key(SourceId),
-    Field(SourceId, Field),
-    /// The stored text of a [`Node::Field`], or of those in a [`Node::Branch`].
-    Spelling(NodeId),
-    /// The times of a node, with another meaning. It computes nothing.
-    Clocked(NodeId, Clock),
-    Call(Op, Vec<NodeId>),
-    Aggregate(Function, NodeId),
-    /// A column of the result of a stage.
-    Column(SourceId, usize, Origin),
-    /// The number of a row among those that the coordinator keeps of a source.
-    Position(SourceId),
-    /// A column of a union of stored tables, with its expression for each.
-    Branch(SourceId, Vec<NodeId>),
-    /// The value of a subquery, until that has run.
-    Scalar(StageId, Origin),
-    /// `IN` with a subquery, until that has run.
-    In(Op, NodeId, StageId),
-    Among(Op, NodeId, Set),
-    /// A call with `OVER` and its operands, until it has become a column of a stage.
-    Window(Box<Window>, Vec<NodeId>),
-}
-
-impl Node {
-    pub fn arguments(&self) -> &[NodeId] {
-        match self {
-            Self::Call(_, all) | Self::Branch(_, all) | Self::Window(_, all) => all,
-            Self::Spelling(one)
-            | Self::Clocked(one, _)
-            | Self::Aggregate(_, one)
-            | Self::In(_, one, _)
-            | Self::Among(_, one, _) => std::slice::from_ref(one),
-            _ => &[],
-        }
-    }
-
-    fn arguments_mut(&mut self) -> &mut [NodeId] {
-        match self {
-            Self::Call(_, all) | Self::Branch(_, all) | Self::Window(_, all) => all,
-            Self::Spelling(one)
-            | Self::Clocked(one, _)
-            | Self::Aggregate(_, one)
-            | Self::In(_, one, _)
-            | Self::Among(_, one, _) => std::slice::from_mut(one),
-            _ => &mut [],
-        }
-    }
-
-    fn source(&self) -> Option<SourceId> {
-        match self {
-            Self::Key(source)
-            | Self::Field(source, _)
-            | Self::Column(source, ..)
-            | Self::Position(source)
-            | Self::Branch(source, _) => Some(*source),
-            _ => None,
-        }
-    }
-
-    /// Whether only its source can compute it. It is null for a row that has no partner there.
-    pub fn is_leaf(&self) -> bool {
-        self.source().is_some() || matches!(self, Self::Spelling(_))
-    }
-}
-
-/// What is known about the values of a node before any row is read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Origin {
-    /// Some can be the unconverted values of a field.
-    Field,
-    /// All are times or null.
-    Time(Clock),
-    /// Some are the results of text functions.
-    Text,
-    /// All are keys, or were cast to text, so their reader expects the order of bytes.
-    Bytes,
-    Other,
-}
 
 /// Whether `CASE` or `coalesce` can return its argument at this position.
 pub(crate) fn is_result(op: Op, arguments: &[NodeId], at: usize) -> bool {
@@ -458,6 +366,10 @@ impl Graph {
             Node::Field(..) | Node::Branch(..) if self.is_field(id) => self.add(Node::Spelling(id)),
             _ => self.shown(id),
         }
+    }
+
+    pub fn nodes(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().map(|own| &own.0)
     }
 
     pub fn node(&self, id: NodeId) -> &Node {

@@ -23,6 +23,7 @@ mod graph;
 mod kinds;
 mod layout;
 mod lower;
+mod node;
 mod number_text;
 mod parse;
 mod planner;

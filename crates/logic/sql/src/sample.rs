@@ -52,6 +52,10 @@ pub(crate) struct Seen {
     has_cents: bool,
     /// Whether any value is more than digits in a JSON string, which is how an import stores ids.
     has_amounts: bool,
+    /// How many of those are numbers.
+    numbers: u64,
+    /// Whether a value has a leading zero, as a postal code can.
+    has_codes: bool,
     types: BTreeSet<&'static str>,
     values: u64,
     pub example: Option<String>,
@@ -103,8 +107,15 @@ impl Seen {
     }
 
     fn read(&mut self, cell: Cell<'_>) {
-        self.kind = self.kind.into_iter().chain([column_type(cell)]).reduce(covering);
-        self.has_amounts |= !matches!(cell, Cell::Json([b'"', text @ .., b'"']) if text.iter().all(u8::is_ascii_digit));
+        let kind = column_type(cell);
+        self.kind = self.kind.into_iter().chain([kind]).reduce(covering);
+        let is_id = matches!(cell, Cell::Json([b'"', text @ .., b'"']) if text.iter().all(u8::is_ascii_digit));
+        self.has_amounts |= !is_id;
+        self.numbers += u64::from(!is_id && kind.scalar == Scalar::Numeric);
+        self.has_codes |= matches!(
+            cell,
+            Cell::Plain([b'0', b'0'..=b'9', ..]) | Cell::Json([b'"', b'0', b'0'..=b'9', ..])
+        );
         let text = cell.spelling().to_text().filter(|own| own.ends_with(b"0"));
         self.padding = self.padding.max(text.and_then(|own| places(&own)).unwrap_or(0));
         let value = cell.value().ordinal();
@@ -260,6 +271,18 @@ impl Sample {
             .iter()
             .filter(|(path, _)| path.len() == steps.len() && steps.iter().zip(*path).all(fits));
         found.filter_map(|(_, seen)| seen.kind()).reduce(covering).unwrap_or(Scalar::Text.into())
+    }
+
+    /// Why a field that is text in PostgreSQL's dialect may be meant as numbers.
+    pub(crate) fn doubt(&self, field: &Field) -> Option<&'static str> {
+        match self.seen(field).filter(|seen| seen.kind.is_some()) {
+            Some(seen) => (seen.kind == Some(Scalar::Text.into())
+                && !seen.has_codes
+                && 2 * seen.numbers > seen.values)
+                .then_some("although most of its sampled values are numbers"),
+            None => (self.is_partial() && matches!(field, Field::Path(..)))
+                .then_some("only because no sampled row has a value"),
+        }
     }
 
     /// The columns of `SELECT *` in PostgreSQL's dialect.

@@ -52,6 +52,9 @@ impl<'a> Binder<'a> {
         let mut bound = self.select(select)?;
         bound.block.outputs.iter_mut().for_each(|id| *id = self.lowering.graph.shown(*id));
         self.stage_of("the result", &bound);
+        if self.lowering.is_postgres() {
+            self.lowering.check_orders(&self.stages)?;
+        }
         let Lowering { graph, sources, context, empty_is_value, warnings, .. } = &mut self.lowering;
         let column =
             |(name, id): (&String, &NodeId)| kinds::column(name.clone(), graph.column_type(&[*id]));

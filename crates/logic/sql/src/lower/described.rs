@@ -140,6 +140,7 @@ impl Lowering {
         }
         self.scan(table).described.insert(field(&path));
         let id = self.graph.add(Node::Field(table, field(&path)));
-        Ok(self.graph.with_type(id, Scalar::Text))
+        let text = self.graph.with_type(id, Scalar::Text);
+        Ok(self.meant_as_text(text))
     }
 }

@@ -7,6 +7,7 @@ mod columns;
 mod comparisons;
 mod described;
 mod differences;
+mod doubtful;
 mod frames;
 mod functions;
 mod intervals;

@@ -12,7 +12,7 @@ pub enum Record<'a> {
     /// It only changes how the later cases are read.
     Dialect,
     Include(&'a str),
-    Case(Case<'a>),
+    Case(Box<Case<'a>>),
 }
 
 /// Each record, with the number of its first line.
@@ -60,7 +60,7 @@ fn record<'a>(
             Record::Dialect
         }
         ("include", name) => Record::Include(name),
-        _ => Record::Case(case(first, more, context.clone())?),
+        _ => Record::Case(case(first, more, context.clone())?.into()),
     })
 }
 

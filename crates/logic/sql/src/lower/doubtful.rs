@@ -1,0 +1,99 @@
+//! In PostgreSQL's dialect, refuses to order a field that is text only by chance.
+//!
+//! One sampled `N/A` makes a field of numbers text, and so does a sample without its values. A dashboard's `max` would then
+//! change from 10 to 9 without an error.
+
+use super::state::Lowering;
+use crate::error::{Result, excerpt, refuse_as};
+use crate::graph::{Node, NodeId};
+use crate::stages::{Source, Stage, Work};
+use isotherm_pgtypes::{Scalar, SqlState};
+use isotherm_plan::expr::{Comparison, Op};
+use isotherm_plan::sink::window::WindowFunction;
+use std::collections::HashSet;
+
+/// The expressions that give a column of a stage.
+fn origins(stages: &[Stage], stage: usize, at: usize) -> Vec<NodeId> {
+    match &stages[stage].work {
+        Work::Select(block) => Vec::from_iter(block.outputs.get(at).copied()),
+        Work::Windows { input, .. } => origins(stages, *input, at),
+        Work::UnionAll(all) => all.iter().flat_map(|one| origins(stages, *one, at)).collect(),
+        Work::Values(_) | Work::Series { .. } => Vec::new(),
+    }
+}
+
+impl Lowering {
+    fn doubt(&mut self, id: NodeId) -> Option<&'static str> {
+        let Node::Field(table, field) = self.graph.node(id).clone() else { return None };
+        self.sample(table).doubt(&field)
+    }
+
+    /// A text that the statement has asked for, and that may be ordered.
+    pub(super) fn meant_as_text(&mut self, id: NodeId) -> NodeId {
+        let is_plain = match self.graph.node(id) {
+            Node::Field(..) => self.doubt(id).is_none(),
+            Node::Column(..) | Node::Branch(..) => false,
+            _ => self.graph.choices(id).is_empty(),
+        };
+        if is_plain { id } else { self.graph.call(Op::CastText, &[id]) }
+    }
+
+    /// The arguments whose order decides the value of a node.
+    fn ordered_by<'a>(&'a self, node: &'a Node) -> &'a [NodeId] {
+        match node {
+            Node::Aggregate(function, argument) if function.sorts() => {
+                match self.graph.node(*argument) {
+                    Node::Call(Op::Pair, pair) => &pair[..1],
+                    _ => node.arguments(),
+                }
+            }
+            Node::Call(Op::Compare(Comparison::Equal | Comparison::NotEqual), _) => &[],
+            Node::Call(Op::Compare(_) | Op::Extreme(_), all) => all,
+            Node::Window(window, all) => window.split(all)[2],
+            _ => &[],
+        }
+    }
+
+    /// To be called when all `stages` are bound.
+    pub fn check_orders(&mut self, stages: &[Stage]) -> Result<()> {
+        let mut open =
+            Vec::from_iter(self.graph.nodes().flat_map(|node| self.ordered_by(node)).copied());
+        for node in self.graph.nodes() {
+            if let Node::Window(window, all) = node
+                && matches!(window.function, WindowFunction::Aggregate(own) if own.sorts())
+            {
+                open.extend(window.split(all)[0]);
+            }
+        }
+        for stage in stages {
+            if let Work::Select(block) = &stage.work {
+                open.extend(block.order.iter().map(|(id, _)| id));
+            }
+        }
+        let mut seen = HashSet::new();
+        while let Some(id) = open.pop() {
+            if self.graph.scalar(id) != Some(Scalar::Text) || !seen.insert(id) {
+                continue;
+            }
+            if let Some(why) = self.doubt(id) {
+                let name = excerpt(self.graph.labels.get(&id).map_or("column", String::as_str));
+                return refuse_as(
+                    SqlState::DATATYPE_MISMATCH,
+                    format!(
+                        "{name} is text {why}, so 9 would come after 10: write TRY_CAST({name} AS numeric) for the order of numbers, or {name}::text for that of texts"
+                    ),
+                );
+            }
+            open.extend(match self.graph.node(id) {
+                Node::Column(source, at, ..)
+                    if let Source::Stage(stage) = self.sources[*source] =>
+                {
+                    origins(stages, stage, *at)
+                }
+                Node::Branch(_, all) => all.clone(),
+                _ => self.graph.choices(id),
+            });
+        }
+        Ok(())
+    }
+}
