@@ -49,3 +49,15 @@ async fn connections_are_limited_by_the_memory_of_the_node() {
     open.pop();
     eventually(PATIENCE, async || connect().await.map(drop)).await;
 }
+
+pub async fn slow_cursor_outlasts_the_idle_limit(wire: &mut Wire) {
+    wire.rows("BEGIN; DECLARE slow CURSOR FOR SELECT * FROM wide").await;
+    wire.rows("SAVEPOINT s; DECLARE young CURSOR FOR SELECT 1; ROLLBACK TO s").await;
+    for _ in 0..25 {
+        wire.rows("FETCH slow").await;
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+    }
+    assert!(wire.rows("MOVE 4975 slow; FETCH slow").await.starts_with("wide/05000 "));
+    wire.refuses("FETCH young", "34000").await;
+    wire.rows("ROLLBACK").await;
+}

@@ -6,6 +6,7 @@ mod interruptions;
 mod limits;
 mod protocol;
 mod rights;
+mod schemas;
 mod snapshots;
 mod wire;
 
@@ -26,6 +27,10 @@ async fn one_node_keeps_to_the_protocol_and_its_limits() {
     protocol::portals_go_on_until_their_transaction_ends(wire).await;
     protocol::error_skips_only_to_the_next_sync(wire).await;
     limits::statements_and_portals_are_counted(wire).await;
+    tokio::join!(
+        limits::slow_cursor_outlasts_the_idle_limit(wire),
+        schemas::new_field_outdates_statements_but_no_snapshot(&operator)
+    );
     limits::long_message_fails_alone(wire).await;
     database_is_a_prefix_whose_tables_can_be_declared(&operator).await;
     snapshots::idle_portal_gives_up_its_history(cluster).await;
