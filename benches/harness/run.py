@@ -15,7 +15,7 @@ from harness.cluster import Cluster
 from harness.process import FAILURES, Failed, require
 from harness.results import BASELINE, CURRENT, Figures, Series
 
-PORTS_EACH = 30
+PORTS_EACH = 40
 IDLE_CORES, IDLE_WINDOW_S = 0.2, 0.2
 
 

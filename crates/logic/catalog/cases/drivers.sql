@@ -186,8 +186,8 @@ SELECT quote_literal($1::"pg_catalog"."text"::text), $2::"pg_catalog"."interval"
 $1 text, $2 interval, $3 integer[], $4 boolean, quote_literal text, text text, text text, pg_get_constraintdef text, pg_get_indexdef text
 |'it''s'|1 day|{1,2}|NULL|NULL|
 
-SELECT name, context, substr(name, '2') FROM pg_settings WHERE name IN ('jit', 'search_path', 'server_version_num') AND name NOT LIKE ALL (ARRAY['j%', 'x'])
+SELECT name, context, substr(name, '8') FROM pg_settings WHERE name IN ('jit', 'search_path', 'server_version_num') AND name NOT LIKE ALL (ARRAY['j%', 'x'])
 ----
 name text, context text, substr text
-|search_path|user|earch_path|
-|server_version_num|internal|erver_version_num|
+|search_path|user|path|
+|server_version_num|internal|version_num|

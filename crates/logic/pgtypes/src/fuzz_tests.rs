@@ -1,5 +1,7 @@
 //! Clients choose the bytes of parameters and zones, and writers those of stored values.
 
+#![allow(clippy::unwrap_used)]
+
 use crate::Format::{Binary, Text};
 use crate::tests::{encoded, recorded};
 use crate::{Scalar, Type, Zone, decode, encode};

@@ -1,5 +1,7 @@
 //! Compares with the recorded answers of PostgreSQL, and checks what is refused.
 
+#![allow(clippy::unwrap_used)]
+
 use crate::Format::{Binary, Text};
 use crate::{
     Column, CopyOptions, Datum, Format, PgError, RowEncoder, Scalar, Type, Zone, decode, encode,

@@ -16,7 +16,7 @@ pub(super) const ROW_BYTES: usize = 80;
 
 pub(crate) struct Budget<'a> {
     admits: &'a dyn Fn(usize) -> bool,
-    /// Whoever drops what was allocated since some point sets this back.
+    /// Code that drops what was allocated since some point sets this back.
     pub held: usize,
     /// For what is reused until the end.
     kept: usize,

@@ -19,7 +19,7 @@ fn fields_may_be_named_like_writes() {
         "(VALUES (1))",
         "SHOW TABLES",
         "DESCRIBE t",
-        "SELEKT",
+        "CHOOSE",
     ] {
         assert_eq!(Command::parse(&format!("/**/ {sql};")), Ok(Command::Query(sql.into())));
     }

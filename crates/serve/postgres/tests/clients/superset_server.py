@@ -24,7 +24,7 @@ def main() -> None:
         appbuilder.add_permissions(update_perms=True)
         security = appbuilder.sm
         security.sync_role_definitions()
-        security.add_user("admin", "Ada", "Admin", "admin@localhost", security.find_role("Admin"), "admin")
+        security.add_user("admin", "Superset", "Admin", "admin@localhost", security.find_role("Admin"), "admin")
         db.session.commit()
     app.run("127.0.0.1", int(sys.argv[1]))
 
