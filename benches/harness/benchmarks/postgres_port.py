@@ -22,6 +22,8 @@ from harness.sql.queries import Query
 from harness.sql.sockets import Connection, Grpc, Port
 
 TURN_S, PAUSE_S, FETCH_ROWS = 0.4, 1, 10_000
+# After this time a node reads the sample of a table again.
+STALE_S = 5.1
 ALLOCATED = "process_allocated_memory_bytes"
 BERLIN, DAYS = "Europe/Berlin", "days in Berlin"
 BY_DAY = "select {}, sum(units) from events group by 1 order by 1"
@@ -56,6 +58,13 @@ def total(connect: Callable[[], Connection], query: Query, seconds: float = TURN
         return connection.measure(query, seconds)
 
 
+def after_a_pause(connect: Callable[[], Connection], query: Query) -> Figures:
+    with closing(connect()) as connection:
+        connection.ask(query.text)
+        time.sleep(STALE_S)
+        return connection.measure(query, 0)
+
+
 def totals(run: Run, node: Json) -> Iterator[Variant]:
     """Also asks each once, which fills the columns."""
     grpc = partial(Grpc, node["address"])
@@ -71,6 +80,10 @@ def totals(run: Run, node: Json) -> Iterator[Variant]:
         yield Variant(f"{name}: simple query", partial(total, port, own), base)
         yield Variant(base, partial(total, grpc, query))
         yield Variant(f"{name}: extended query", partial(total, partial(port, is_extended=True), own), base)
+        if name == events.BY_CUSTOMER:
+            base = f"{name}, after a pause: gRPC"
+            yield Variant(f"{name}, after a pause: simple query", partial(after_a_pause, port, own), base)
+            yield Variant(base, partial(after_a_pause, grpc, query))
 
 
 def by_cursor(port: Port, query: str) -> int:

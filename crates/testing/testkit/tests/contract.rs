@@ -201,7 +201,7 @@ fn interrupt(row: &Row, script: &Script, dir: &Path) -> CommandOutput {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_on_a_cluster_match_the_contract() {
-    let options = ClusterOptions { ranges: 2, postgres: true, ..ClusterOptions::default() };
+    let options = ClusterOptions { ranges: 2, ..ClusterOptions::default() };
     let mut cluster = ProcessCluster::start(&options).unwrap();
     cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
     let script = Script { meta: cluster.meta_addresses().join(",") };
@@ -217,8 +217,6 @@ async fn commands_on_a_cluster_match_the_contract() {
     let gone = script.until(&["get", "k", "--at", "1"], |output| output.code == 8);
     assert_eq!(gone.code, 8, "{gone:?}");
     run(HISTORY);
-    // Here, because a cluster of its own would wait for that minute again.
-    crate::postgres::idle_transaction_loses_its_snapshot(&cluster).await;
 
     let interrupted = INTERRUPTED.iter();
     let interrupted =

@@ -37,7 +37,7 @@ impl Machines {
         let mut ports = PortBlock::take().unwrap();
         let mut addresses = BTreeMap::new();
         for machine in 1..=3 {
-            for port in [7400, 7410, 7420] {
+            for port in [7400, 7410, 7420, 7430] {
                 addresses.insert(format!("10.0.0.{machine}:{port}"), ports.next_address().unwrap());
             }
         }

@@ -45,9 +45,11 @@ fn field_after_the_sample_is_reported() {
     assert_eq!(table.ask("SELECT a AS b FROM t WHERE b = 2").as_deref(), Ok("2|ambiguous_name 0"));
 
     let context = Context { postgres: Some(Postgres::default()), ..Context::default() };
+    let ordered = table.run("SELECT max(b) FROM t", context.clone(), WHOLE);
+    assert!(ordered.is_err_and(|error| error.to_string().contains("no sampled row has a value")));
     for (sql, expected) in [
-        ("SELECT max(b) FROM t", "0"),
-        ("SELECT max(c) FROM t", "NULL|unknown_column 1001"),
+        ("SELECT sum(b) FROM t", "0"),
+        ("SELECT sum(c) FROM t", "NULL|unknown_column 1001"),
         ("SELECT a AS b FROM t GROUP BY b", "1|2|ambiguous_name 0"),
     ] {
         assert_eq!(table.run(sql, context.clone(), WHOLE).as_deref(), Ok(expected));

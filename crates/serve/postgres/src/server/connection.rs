@@ -8,7 +8,7 @@ use crate::session::Session;
 use crate::socket::{End, Socket};
 use isotherm_gateway::Gateway;
 use isotherm_pgtypes::SqlState;
-use isotherm_types::metrics::POSTGRES_DISCONNECTS;
+use isotherm_types::metrics as names;
 use pgwire::messages::PgWireFrontendMessage;
 use pgwire::messages::startup::{BackendKeyData, SecretKey};
 use std::sync::Arc;
@@ -35,7 +35,7 @@ pub(super) async fn serve(mut socket: Socket, shared: Arc<Shared>, stop: Cancell
         ended = run(&mut socket, &shared) => ended.err().unwrap_or(End::Closed),
     };
     if let Some(reason) = end.reason() {
-        metrics::counter!(POSTGRES_DISCONNECTS, "reason" => reason).increment(1);
+        metrics::counter!(names::POSTGRES_DISCONNECTS, "reason" => reason).increment(1);
         tracing::debug!(client = %socket.client().caller().address(), ?end, "PostgreSQL connection closed");
     }
     socket.close(end).await;

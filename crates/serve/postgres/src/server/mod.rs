@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use isotherm_gateway::Gateway;
 use isotherm_memory::BufferBudget;
 use isotherm_net::{Connections, Listener, Protocol};
-use isotherm_types::metrics::POSTGRES_CONNECTIONS;
+use isotherm_types::metrics as names;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -49,7 +49,7 @@ impl PostgresServer {
         }
         let mut connections = Connections::new(listener, connections_max, Protocol::Postgres);
         let (budget, mut tasks) = (BufferBudget::new(&bytes), JoinSet::new());
-        let open = metrics::gauge!(POSTGRES_CONNECTIONS);
+        let open = metrics::gauge!(names::POSTGRES_CONNECTIONS);
         loop {
             open.set(tasks.len() as f64);
             tokio::select! {

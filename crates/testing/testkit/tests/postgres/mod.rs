@@ -14,7 +14,6 @@ use crate::common::client;
 use crate::common::operated::Operated;
 use fixture::{FIRST, TABLES, connect, fill, one_node, try_connect, wait_for_rows};
 use isotherm_testkit::ClusterOptions;
-pub use snapshots::idle_transaction_loses_its_snapshot;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_node_keeps_to_the_protocol_and_its_limits() {
@@ -36,17 +35,27 @@ async fn one_node_keeps_to_the_protocol_and_its_limits() {
     snapshots::idle_portal_gives_up_its_history(cluster).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn three_nodes_answer_wholly_or_with_an_error() {
+async fn three_nodes() -> Operated {
     let options = ClusterOptions { ranges: 1, postgres: true, ..ClusterOptions::default() };
-    let mut operator = Operated::start_empty(options).await;
+    let operator = Operated::start_empty(options).await;
     for key in ["bank/1", "bank/2", "wide/10000", "wide/19000"] {
         operator.eventually_ok(&format!("range split {key}"));
     }
     fill(&client(&operator.cluster)).await;
+    operator
+}
+
+/// It has its own cluster, because the scan threads still finish their costly batches afterwards.
+#[tokio::test(flavor = "multi_thread")]
+async fn interrupted_statement_ends_its_scans() {
+    interruptions::scan_ends_with_its_statement(&three_nodes().await.cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn three_nodes_answer_wholly_or_with_an_error() {
+    let mut operator = three_nodes().await;
     snapshots::only_repeatable_read_hides_transfers(&operator.cluster).await;
     interruptions::cancel_needs_the_secret_at_any_node(&operator.cluster).await;
-    interruptions::scan_ends_with_its_statement(&operator.cluster).await;
     interruptions::killed_node_never_shortens_a_result(&mut operator).await;
 }
 

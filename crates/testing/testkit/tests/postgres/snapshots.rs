@@ -1,8 +1,8 @@
 //! What a transaction sees, and how long the cluster keeps that for it.
 
-use super::fixture::{FIRST, WIDE, connect, wait_for_gauge};
+use super::fixture::{FIRST, WIDE, connect, one_node, wait_for_gauge};
 use super::wire::Wire;
-use crate::common::operated::PATIENCE;
+use crate::common::operated::{Operated, PATIENCE};
 use crate::common::{client, eventually};
 use isotherm_client::{ErrorKind, Sql};
 use isotherm_testkit::ProcessCluster;
@@ -61,20 +61,23 @@ pub async fn idle_portal_gives_up_its_history(cluster: &ProcessCluster) {
     assert_eq!(wire.rows("ROLLBACK; SELECT count(*) FROM small").await, "5");
 }
 
-/// The cluster must have a short retention, and be old enough to raise its safe point.
-pub async fn idle_transaction_loses_its_snapshot(cluster: &ProcessCluster) {
+/// A new cluster keeps all history for a minute.
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_transaction_loses_its_snapshot() {
     const READ: &str = "SELECT _value FROM idle";
+    let operator = Operated::start_empty(one_node()).await;
+    operator.ok("config set history.retention 1s");
+    let cluster = &operator.cluster;
     let (client, wire) = (client(cluster), &mut connect(cluster, FIRST).await);
     client.put("idle/1", "old").await.unwrap();
     assert_eq!(wire.rows(&format!("{REPEATABLE}; {READ}")).await, "old");
     client.put("idle/1", "new").await.unwrap();
     let later = client.timestamp().await.unwrap();
-    eventually(PATIENCE, async || match client.query(Sql::new(READ).at(later)).await {
+    eventually(2 * PATIENCE, async || match client.query(Sql::new(READ).at(later)).await {
         Err(error) if error.kind == ErrorKind::SnapshotTooOld => Ok(()),
         other => Err(format!("the history is kept: {other:?}")),
     })
     .await;
     wire.refuses(READ, "72000").await;
     assert_eq!(wire.rows(&format!("ROLLBACK; {READ}")).await, "new");
-    client.delete("idle/1").await.unwrap();
 }
