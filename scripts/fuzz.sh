@@ -14,7 +14,8 @@ host=$(rustc -vV | sed -n 's/^host: //p')
 
 # The packages with targets.
 packages="isotherm-aggregate isotherm-backup isotherm-catalog isotherm-net isotherm-pgtypes isotherm-plan isotherm-proto isotherm-redis isotherm-sql isotherm-storage
-    isotherm-raft isotherm-rangestate isotherm-rangestore isotherm-meta isotherm-node isotherm-client isotherm-postgres isotherm"
+    isotherm-raft isotherm-rangestate isotherm-rangestore isotherm-meta isotherm-node isotherm-client isotherm-postgres isotherm
+    isotherm-columns isotherm-recovery isotherm-tables isotherm-values"
 
 # The flags of cargo-fuzz without a sanitizer, which would need a nightly compiler. With --target they do not apply
 # to build scripts and macros. Debug assertions check more, for example the size of every encoded record.
@@ -41,9 +42,12 @@ run() {
         cd "$package" && CARGO_MANIFEST_DIR=$PWD ISOTHERM_FUZZ=$target ISOTHERM_FUZZ_DIR=$inputs \
             ISOTHERM_FUZZ_FLAGS="-max_total_time=$seconds -timeout=10 -rss_limit_mb=2048 -max_len=4096 -len_control=20
                 -print_final_stats=1 -artifact_prefix=$cache/failures/$target-" \
-            "$file" --test-threads=1 --nocapture fuzz_tests:: model_tests:: object::tests::changed_file_is_refused
+            "$file" --test-threads=1 --nocapture fuzz_tests:: model_tests:: object::tests::changed_file_is_refused \
+            frames::tests::any_bytes bounds::tests::any_footer parse_tests::any_input_is_refused
     ) >"$log" 2>&1
     local code=$?
+    # If the filter misses the test of a target, nothing runs and nothing fails.
+    grep -q ' cov: ' "$log" || code=1
     awk -v target="$target" '
         / cov: / { for (i = 1; i < NF; i++) if ($i == "cov:") { last = $(i + 1); if (!first) first = last } }
         /stat::number_of_executed_units/ { runs = $2 }
