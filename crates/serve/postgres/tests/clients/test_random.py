@@ -51,7 +51,11 @@ def asking(server: Server) -> Iterator[Callable[[Statement], Outcome]]:
 
 def is_close(name: str, ours: Any, theirs: Any) -> bool:
     is_rounded = isinstance(theirs, float) or (name == ROUNDED and isinstance(theirs, Decimal))
-    return is_rounded and type(ours) is type(theirs) and math.isclose(ours, theirs, rel_tol=TOLERANCE, abs_tol=1e-15)
+    if not is_rounded or type(ours) is not type(theirs):
+        return False
+    # PostgreSQL gives a standard deviation the places of its variance, which can leave it fewer than 16 digits.
+    exponent = int(theirs.as_tuple().exponent) if isinstance(theirs, Decimal) else 0
+    return math.isclose(ours, theirs, rel_tol=TOLERANCE, abs_tol=max(1e-15, 10.0**exponent / 2 if exponent <= -4 else 0))
 
 
 def difference(ours: Outcome, theirs: Outcome) -> tuple[str, str] | None:
