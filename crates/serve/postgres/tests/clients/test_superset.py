@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import requests  # type: ignore[import-untyped]
+import requests  # type: ignore[import-untyped, unused-ignore]
 from compare import Alike, answer, assert_same
 from harness.cluster import Cluster
 from harness.process import ROOT, wait_until
