@@ -74,7 +74,7 @@ impl Interval {
                 let (count, at) = Exact::parse(digits).zip(at).ok_or(Fault::Syntax)?;
                 (count, UNITS[at].1, 1 << at)
             };
-            // PostgreSQL rounds a fraction of a year to months, which nobody means.
+            // PostgreSQL rounds a fraction of a year to months, which would surprise the user.
             if seen & units != 0
                 || (length[0] > 1 && count.times(&length[0].into()).to_i64().is_none())
             {

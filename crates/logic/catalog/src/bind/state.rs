@@ -104,7 +104,7 @@ impl Binder {
                 (Some(_), ..) => {
                     fail!(AMBIGUOUS_COLUMN, "column reference \"{name}\" is ambiguous")
                 }
-                // Nobody knows the columns of an unknown function.
+                // An unknown function has no declared columns.
                 (.., Some((_, field)))
                     if field.node.kind == Kind::Opaque && field.name == field.table =>
                 {

@@ -74,7 +74,7 @@ async fn open(socket: &mut Socket, shared: &Shared) -> Result<Login, End> {
                         "the cancel request has reached no session",
                     );
                 }
-                // There is no reply, so that nobody learns whether a guess was right.
+                // There is no reply, so that the client cannot tell whether a guess was right.
                 return Err(End::Closed);
             }
             Opening::Startup(startup) => {

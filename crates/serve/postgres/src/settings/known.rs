@@ -210,7 +210,7 @@ pub(super) fn milliseconds(value: &str) -> Option<u64> {
         "us" => 0.001,
         unit => MILLISECONDS.iter().find(|(name, _)| *name == unit)?.1 as f64,
     };
-    // PostgreSQL would read it in base 8, which nobody means.
+    // PostgreSQL would read it in base 8, which would surprise the user.
     let is_octal = matches!(number.as_bytes(), [b'0', b'0'..=b'9', ..]);
     let count = (number.trim_end().parse::<f64>().ok()? * factor).round_ties_even();
     (!is_octal && (0.0..=f64::from(i32::MAX)).contains(&count)).then_some(count as u64)
