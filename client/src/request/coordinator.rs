@@ -82,6 +82,14 @@ pub(super) struct Request {
     is_waiting: bool,
 }
 
+impl Request {
+    /// The range of its first span without a result.
+    fn open_route(&self) -> Option<&Arc<Route>> {
+        let span = self.open.values().next()?;
+        self.routes.values().find(|route| route.descriptor.span.contains(span.start()))
+    }
+}
+
 pub(super) struct Coordinator {
     connection: Arc<Connection>,
     /// What every request has beside its parts.
@@ -93,6 +101,8 @@ pub(super) struct Coordinator {
     /// Spans that are currently not part of a request.
     open: Vec<KeyRange>,
     requests: HashMap<u64, Request>,
+    /// A range that the last failed request has left without a result.
+    failed_route: Option<Arc<Route>>,
     streams: JoinSet<()>,
     next_request: u64,
     events: mpsc::Sender<(u64, Event)>,
@@ -127,6 +137,7 @@ impl Coordinator {
                 query: query.clone(),
                 open: vec![span.clone()],
                 requests: HashMap::new(),
+                failed_route: None,
                 streams: JoinSet::new(),
                 next_request: 0,
                 events,
@@ -259,7 +270,10 @@ impl Coordinator {
             self.connection.note_trouble(request.node, Some(why));
         }
         let message = "no part of the aggregate got a response within the time limit";
-        last_error.unwrap_or_else(|| ClientError::new(ErrorKind::Unavailable, message))
+        match last_error {
+            Some(error) => self.connection.give_up(self.failed_route.as_deref(), error),
+            None => ClientError::new(ErrorKind::Unavailable, message),
+        }
     }
 
     fn into_sum(mut self) -> Sum {
@@ -443,6 +457,7 @@ impl Coordinator {
             return Ok(None);
         }
         self.repeated += 1;
+        self.failed_route = request.open_route().cloned();
         let mut next = request.next.unwrap_or(Next::PAUSE);
         let kind = ErrorKind::Unavailable;
         let mut shown = match request.refused.filter(|refused| !refused.0.message.is_empty()) {

@@ -134,7 +134,7 @@ impl RowReader {
             let mut attempts = connection.attempts();
             loop {
                 let route = connection.route_to(Target::Key(&self.keys[0]), &mut attempts).await?;
-                let (error, next) = match self.ask(route, at, &attempts).await {
+                let (error, next) = match self.ask(route.clone(), at, &attempts).await {
                     None if self.has_next() => return Ok(()),
                     None => return Err(unexpected_response()),
                     // An older node takes the unknown request for an invalid one, or for one that needs all rights.
@@ -148,7 +148,7 @@ impl RowReader {
                     Some(failed) => retry_read(failed)?,
                 };
                 if !attempts.again(next).await {
-                    return Err(error);
+                    return Err(connection.give_up(Some(&route), error));
                 }
             }
         })

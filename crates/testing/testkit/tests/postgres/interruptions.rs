@@ -2,7 +2,7 @@
 
 use super::fixture::{FIRST, WIDE_ROWS, begin_wide, connect, end_wide, total, wait_for_gauge};
 use super::wire::{Wire, cancel_request, query};
-use crate::common::operated::Operated;
+use crate::common::operated::{Operated, PATIENCE};
 use isotherm_net::Credentials;
 use isotherm_testkit::{Member, ProcessCluster};
 
@@ -70,9 +70,16 @@ pub async fn killed_node_never_shortens_a_result(operator: &mut Operated) {
     assert!(!end_wide(lost).await);
     end_wide(other).await;
 
-    // Now every range loses its quorum.
+    // Now every range loses its quorum. The node has the sample of the table, so the total itself fails.
+    let panel = &mut connect(&operator.cluster, SECOND).await;
+    assert_eq!(panel.rows("SELECT sum(n) FROM small").await, "15");
     begin_wide(other).await;
     operator.kill(&[Member::Node(2)]);
-    end_wide(other).await;
+    // A lease can outlast the quorum.
+    let refused = tokio::time::timeout(PATIENCE, async {
+        while panel.try_rows("SELECT sum(n) FROM small").await.is_ok() {}
+    });
+    tokio::join!(refused, end_wide(other)).0.expect("an error");
+    assert!(panel.error.contains("see `isotherm status`"), "{}", panel.error);
     assert_eq!(other.rows("SHOW TimeZone").await, "UTC");
 }
