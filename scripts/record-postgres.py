@@ -39,6 +39,9 @@ def main() -> None:
     for zone, is_extended in [("UTC", False), ("Europe/Berlin", True)] * int(rounds):
         with closing(Port(address, zone, is_extended=is_extended)) as port:
             load(port)
+        with closing(Port(address, zone, is_extended=True, parameter="events/n")) as port:
+            for _ in range(20):
+                require(port.rows(port.ask(SMALL.replace("'events/n'", "$1"))), "no rows with a parameter")
 
 
 if __name__ == "__main__":

@@ -25,6 +25,7 @@ TURN_S, PAUSE_S, FETCH_ROWS = 0.4, 1, 10_000
 # After this time a node reads the sample of a table again.
 STALE_S = 5.1
 ALLOCATED = "process_allocated_memory_bytes"
+SMALL = "100 events"
 BERLIN, DAYS = "Europe/Berlin", "days in Berlin"
 BY_DAY = "select {}, sum(units) from events group by 1 order by 1"
 
@@ -34,7 +35,7 @@ def first(count: int) -> str:
 
 
 QUERIES = {
-    "100 events": f"select count(*), sum(units) {first(100)}",
+    SMALL: f"select count(*), sum(units) {first(100)}",
     **{name: events.QUERIES[name] for name in ("last hour", "quoted amounts", events.HOURLY, "hours by epochs", events.BY_CUSTOMER)},
     DAYS: BY_DAY.format(f"date_trunc('day', ts at time zone '{BERLIN}') at time zone '{BERLIN}'"),
 }
@@ -80,6 +81,10 @@ def totals(run: Run, node: Json) -> Iterator[Variant]:
         yield Variant(f"{name}: simple query", partial(total, port, own), base)
         yield Variant(base, partial(total, grpc, query))
         yield Variant(f"{name}: extended query", partial(total, partial(port, is_extended=True), own), base)
+        if name == SMALL:
+            start, key, _ = text.split("'")
+            bound = partial(port, is_extended=True, parameter=key)
+            yield Variant(f"{name}: with a parameter", partial(total, bound, replace(own, text=f"{start}$1")), base)
         if name == events.BY_CUSTOMER:
             base = f"{name}, after a pause: gRPC"
             yield Variant(f"{name}, after a pause: simple query", partial(after_a_pause, port, own), base)

@@ -132,16 +132,17 @@ def message(tag: str, body: str) -> bytes:
 
 
 class Port(Connection):
-    """An extended query is parsed, bound, described and run anew each time, in one round trip."""
+    """An extended query is parsed, bound, described and run anew each time, in one round trip. It can have one short parameter."""
 
-    def __init__(self, address: str, zone: str = "UTC", *, is_extended: bool = False) -> None:
+    def __init__(self, address: str, zone: str = "UTC", *, is_extended: bool = False, parameter: str | None = None) -> None:
         super().__init__(address)
         self.is_extended = is_extended
+        self.values = "\0\0" if parameter is None else f"\0\1{len(parameter.encode()).to_bytes(4, 'big').decode()}{parameter}"
         startup = message("", f"\0\3\0\0user\0isotherm\0database\0isotherm\0TimeZone\0{zone}\0\0")
         self.timed(startup, self.collect)
 
     def ask(self, statement: str) -> Answer:
-        extended = {"P": f"\0{statement}\0\0\0", "B": "\0" * 8, "D": "P\0", "E": "\0" * 5, "S": ""}
+        extended = {"P": f"\0{statement}\0\0\0", "B": f"\0\0\0\0{self.values}\0\0", "D": "P\0", "E": "\0" * 5, "S": ""}
         parts = extended if self.is_extended else {"Q": f"{statement}\0"}
         return self.timed(b"".join(itertools.starmap(message, parts.items())), self.collect)
 

@@ -12,6 +12,7 @@ use isotherm_plan::value::Value;
 use isotherm_types::limits::SQL_NAME_BYTES_MAX;
 use isotherm_types::{KeyRange, ValueKind};
 use std::collections::{BTreeSet, HashMap};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 const BYTES_MAX: usize = 8 << 20;
@@ -24,7 +25,7 @@ const FIELD_BYTES: usize = 640;
 pub type Samples = HashMap<KeyRange, Arc<Sample>>;
 
 /// What the first rows of a span contain.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Sample {
     rows: u64,
     bytes: usize,
@@ -34,9 +35,11 @@ pub struct Sample {
     /// By their path, which is empty for values that are no records.
     fields: IndexMap<Vec<Vec<u8>>, Seen>,
     has_left_out: bool,
+    /// The hash and the sample of the rows of [`Self::begin_renewal`].
+    beginning: Option<Arc<(u64, Sample)>>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Seen {
     /// What the values are or spell. `None` stands for other text.
     pub readings: BTreeSet<Option<Need>>,
@@ -67,12 +70,11 @@ pub(crate) fn places(number: &[u8]) -> Option<usize> {
 }
 
 /// Hashes have only text, and JSON has no times, so what a text spells counts. An id such as `007` spells no number.
-fn column_type(cell: Cell<'_>) -> Type {
-    let (value, text) = (cell.value(), cell.spelling().to_text().unwrap_or_default());
-    Type::from(match (cell, value.ordinal()) {
+fn column_type(cell: Cell<'_>, value: &Value, ordinal: &Value, text: &[u8]) -> Type {
+    Type::from(match (cell, ordinal) {
         (Cell::Json([b'{' | b'[', ..]), _) => Scalar::Json,
         (_, Value::Number(_)) if !text.iter().any(u8::is_ascii_alphabetic) => {
-            return kinds::fixed(places(&text).unwrap_or(0).try_into().ok());
+            return kinds::fixed(places(text).unwrap_or(0).try_into().ok());
         }
         (_, Value::Number(_)) => Scalar::Numeric,
         (_, Value::Time(_)) if value.to_time().is_some_and(|time| time.is_date()) => Scalar::Date,
@@ -106,8 +108,9 @@ impl Seen {
         })
     }
 
-    fn read(&mut self, cell: Cell<'_>) {
-        let kind = column_type(cell);
+    fn read(&mut self, cell: Cell<'_>, value: &Value, text: &[u8]) {
+        let ordinal = value.ordinal();
+        let kind = column_type(cell, value, &ordinal, text);
         self.kind = self.kind.into_iter().chain([kind]).reduce(covering);
         let is_id = matches!(cell, Cell::Json([b'"', text @ .., b'"']) if text.iter().all(u8::is_ascii_digit));
         self.has_amounts |= !is_id;
@@ -116,32 +119,30 @@ impl Seen {
             cell,
             Cell::Plain([b'0', b'0'..=b'9', ..]) | Cell::Json([b'"', b'0', b'0'..=b'9', ..])
         );
-        let text = cell.spelling().to_text().filter(|own| own.ends_with(b"0"));
-        self.padding = self.padding.max(text.and_then(|own| places(&own)).unwrap_or(0));
-        let value = cell.value().ordinal();
-        self.readings.insert(match value {
+        if text.ends_with(b"0") {
+            self.padding = self.padding.max(places(text).unwrap_or(0));
+        }
+        self.readings.insert(match ordinal {
             Value::Number(_) => Some(Need::Number),
             Value::Time(_) => Some(Need::Time),
-            _ => value.to_bool().map(|_| Need::Bool),
+            _ => ordinal.to_bool().map(|_| Need::Bool),
         });
-        if let (Cell::Plain(text), Value::Number(_)) = (cell, value) {
+        if let (Cell::Plain(text), Value::Number(_)) = (cell, ordinal) {
             self.places.extend(places(text));
             self.has_ids |= cell.may_be_id();
             self.has_cents |= matches!(text, [.., b'.', b'0', _]);
         }
     }
 
-    fn add(&mut self, kind: &'static str, text: &Value) {
+    fn add(&mut self, kind: &'static str, text: &[u8]) {
         self.types.insert(kind);
         self.values += 1;
-        self.example.get_or_insert_with(|| {
-            excerpt(String::from_utf8_lossy(&text.to_text().unwrap_or_default()))
-        });
+        self.example.get_or_insert_with(|| excerpt(String::from_utf8_lossy(text)));
     }
 }
 
-fn type_of(cell: Cell<'_>) -> Option<&'static str> {
-    Some(match (cell, cell.value()) {
+fn type_of(cell: Cell<'_>, value: &Value) -> Option<&'static str> {
+    Some(match (cell, value) {
         (_, Value::Null) => return None,
         (Cell::Json([b'{', ..]), _) => "object",
         (Cell::Json([b'[', ..]), _) => "array",
@@ -194,6 +195,28 @@ impl Sample {
         self.fields.len() * FIELD_BYTES + self.paths().flatten().map(Vec::len).sum::<usize>()
     }
 
+    /// The same with what it keeps for its renewal.
+    pub fn kept_bytes(&self) -> usize {
+        self.size_bytes() + self.beginning.as_ref().map_or(0, |own| own.1.size_bytes())
+    }
+
+    /// A sample of `rows`, which is to replace this one. The first rows of a large table rarely change, and hashing them
+    /// takes far less time than parsing them again.
+    pub fn begin_renewal<'a>(
+        &self,
+        rows: impl Iterator<Item = (&'a [u8], &'a [u8], ValueKind)> + Clone,
+    ) -> Self {
+        let mut hasher = DefaultHasher::new();
+        rows.clone().for_each(|row| row.hash(&mut hasher));
+        let hash = hasher.finish();
+        let beginning = self.beginning.clone().filter(|own| own.0 == hash).unwrap_or_else(|| {
+            let mut sample = Self::default();
+            rows.for_each(|(key, value, kind)| sample.add(key, value, kind));
+            Arc::new((hash, sample))
+        });
+        Self { beginning: Some(beginning.clone()), ..beginning.1.clone() }
+    }
+
     /// Adds the next row. Its key lacks the namespace.
     pub fn add(&mut self, key: &[u8], value: &[u8], kind: ValueKind) {
         if self.is_full() {
@@ -201,7 +224,7 @@ impl Sample {
         }
         self.rows += 1;
         self.bytes += value.len();
-        self.keys.add("text", &Value::text(key));
+        self.keys.add("text", key);
         if !members(value, kind, |name, cell| self.add_field(vec![name.to_vec()], cell)) {
             self.add_field(Vec::new(), Cell::Plain(value));
         }
@@ -211,14 +234,19 @@ impl Sample {
         // Nested fields leave room for the top-level ones, which `*` needs.
         let has_room = self.fields.len() < FIELDS_MAX / path.len().clamp(1, 2)
             && path.iter().all(|name| name.len() <= SQL_NAME_BYTES_MAX);
-        if !has_room && !self.fields.contains_key(&path) {
-            self.has_left_out = true;
-            return;
-        }
-        let seen = self.fields.entry(path.clone()).or_default();
-        if let Some(kind) = type_of(cell) {
-            seen.add(kind, &cell.spelling());
-            seen.read(cell);
+        let seen = match self.fields.get_index_of(&path) {
+            Some(at) => &mut self.fields[at],
+            None if has_room => self.fields.entry(path.clone()).or_default(),
+            None => {
+                self.has_left_out = true;
+                return;
+            }
+        };
+        let value = cell.value();
+        if let Some(kind) = type_of(cell, &value) {
+            let text = cell.spelling().to_text().unwrap_or_default();
+            seen.add(kind, &text);
+            seen.read(cell, &value, &text);
         }
         if let Cell::Json(json) = cell
             && path.len() < DEPTH_MAX

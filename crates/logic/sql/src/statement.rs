@@ -108,6 +108,11 @@ impl Statement {
         ))
     }
 
+    /// The spans whose samples every plan needs, so that a caller can read them first.
+    pub fn schemas(&self) -> Vec<KeyRange> {
+        if self.context.postgres.is_some() { self.sampled() } else { Vec::new() }
+    }
+
     /// Plans the statement. In the native dialect, most need no sample.
     pub fn plan(&self, samples: &Samples) -> Result<Planning> {
         let Some(postgres) = &self.context.postgres else {

@@ -70,19 +70,19 @@ impl SchemaReader {
             Some((known, is_fresh)) if is_fresh || view.at.is_some() => return Ok(known),
             Some((old, _)) => {
                 // The other panels of a dashboard need not read it too.
-                recent.insert(&view, &old, old.size_bytes(), REFRESH_TIMEOUT);
-                match tokio::time::timeout(REFRESH_TIMEOUT, self.read(&view)).await {
+                recent.insert(&view, &old, old.kept_bytes(), REFRESH_TIMEOUT);
+                match tokio::time::timeout(REFRESH_TIMEOUT, self.read(&view, Some(&old))).await {
                     Ok(Ok(new)) => new.into(),
                     _ => old,
                 }
             }
-            None => self.read(&view).await?.into(),
+            None => self.read(&view, None).await?.into(),
         };
-        recent.insert(&view, &schema, schema.size_bytes(), FRESH_FOR);
+        recent.insert(&view, &schema, schema.kept_bytes(), FRESH_FOR);
         Ok(schema)
     }
 
-    async fn read(&self, view: &View) -> Result<Sample, GatewayError> {
+    async fn read(&self, view: &View, old: Option<&Arc<Sample>>) -> Result<Sample, GatewayError> {
         let mut sample = Sample::default();
         for (reverse, rows) in [(false, Sample::ROWS_MAX), (true, LAST_ROWS)] {
             let (mut spans, wanted) = (view.spans.clone(), sample.rows() + rows);
@@ -95,9 +95,9 @@ impl SchemaReader {
                     let (limit, at) = (Some(wanted - sample.rows()), view.at);
                     let options =
                         ScanOptions { span, limit, reverse, at, ..ScanOptions::default() };
+                    let (skipped, old) = (self.namespace.len(), old.cloned());
                     sample =
-                        Box::pin(add_rows(&self.gateway, sample, options, self.namespace.len()))
-                            .await?;
+                        Box::pin(add_rows(&self.gateway, sample, options, skipped, old)).await?;
                 }
             }
             if !sample.is_full() {
@@ -126,12 +126,13 @@ impl Gateway {
     }
 }
 
-/// Adds the rows of a scan until the sample is full. So many bytes of each key are `skipped`.
+/// Adds the rows of a scan until the sample is full. So many bytes of each key are `skipped`. It may replace an `old` one.
 pub(crate) async fn add_rows(
     gateway: &Gateway,
     mut sample: Sample,
     options: ScanOptions,
     skipped: usize,
+    mut old: Option<Arc<Sample>>,
 ) -> Result<Sample, GatewayError> {
     let mut scan = gateway.client.scan(options);
     while !sample.is_full()
@@ -139,10 +140,14 @@ pub(crate) async fn add_rows(
     {
         let bytes = page.entries.iter().map(|(key, row)| key.len() + row.value.len());
         let _memory = gateway.try_reserve(bytes.sum(), 0)?;
+        let old = old.take_if(|_| sample.rows() == 0 && !page.entries.is_empty());
         let add = move || {
-            page.entries
-                .iter()
-                .for_each(|(key, row)| sample.add(&key[skipped..], &row.value, row.kind));
+            let rows =
+                page.entries.iter().map(|(key, row)| (&key[skipped..], &row.value[..], row.kind));
+            match old {
+                Some(old) => sample = old.begin_renewal(rows),
+                None => rows.for_each(|(key, value, kind)| sample.add(key, value, kind)),
+            }
             Ok(sample)
         };
         sample = off_thread(add).await?;

@@ -197,6 +197,7 @@ impl Gateway {
 
 impl SqlRun {
     async fn plan(&mut self, statement: Statement) -> Result<Cursor, GatewayError> {
+        self.sample(statement.schemas()).await?;
         let mut unplanned = Some(statement);
         loop {
             let (statement, samples) = (unplanned.ok_or_else(interrupted)?, self.samples.clone());
@@ -397,7 +398,7 @@ impl SqlRun {
                     ScanOptions { span: span.clone(), limit, at, ..ScanOptions::default() };
                 let skipped = self.text.context.namespace.len();
                 let reading =
-                    Box::pin(add_rows(&self.gateway, Sample::default(), options, skipped));
+                    Box::pin(add_rows(&self.gateway, Sample::default(), options, skipped, None));
                 self.reader.protect_during(reading).await??.into()
             };
             let before = self.samples_memory.iter().map(BytesHeld::bytes).sum();

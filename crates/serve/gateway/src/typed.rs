@@ -70,7 +70,13 @@ impl Gateway {
             search.restrict(std::iter::empty());
         }
         let (mut schemas, mut schemas_memory) = (Samples::default(), self.read_memory());
+        let mut tables = statement.schemas();
         loop {
+            for table in tables {
+                let schema = reader.existing(&table, &declared).await?;
+                schemas_memory.grow_to(schemas_memory.bytes() + schema.size_bytes())?;
+                schemas.insert(table, schema);
+            }
             let samples = schemas.clone();
             let plan = move || {
                 Ok(match statement.plan(&samples)? {
@@ -80,14 +86,7 @@ impl Gateway {
             };
             match off_thread(plan).await? {
                 Ok(description) => return Ok(description),
-                Err((unplanned, tables)) => {
-                    for table in tables {
-                        let schema = reader.existing(&table, &declared).await?;
-                        schemas_memory.grow_to(schemas_memory.bytes() + schema.size_bytes())?;
-                        schemas.insert(table, schema);
-                    }
-                    statement = unplanned;
-                }
+                Err(unplanned) => (statement, tables) = unplanned,
             }
         }
     }

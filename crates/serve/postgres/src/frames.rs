@@ -111,6 +111,19 @@ pub(crate) fn message_size(header: &[u8]) -> Result<usize, PgError> {
     Ok(length + 1)
 }
 
+/// Whether `input` begins with the whole messages that bind the unnamed statement to the unnamed portal, and execute that.
+pub(crate) fn executes_unnamed(mut input: &[u8]) -> bool {
+    let mut skip = |tag: u8, names: &[u8]| {
+        let parts = message_size(input).ok().and_then(|size| input.split_at_checked(size));
+        let found =
+            parts.filter(|(frame, _)| frame[0] == tag && frame[HEADER_BYTES..].starts_with(names));
+        found.inspect(|(_, rest)| input = rest).is_some()
+    };
+    let is_bound = skip(b'B', b"\0\0");
+    skip(b'D', b"P\0");
+    is_bound && skip(b'E', b"\0")
+}
+
 pub(crate) fn too_long(size: usize) -> PgError {
     SqlState::PROGRAM_LIMIT_EXCEEDED.error(format!(
         "the message has {size} bytes, but the limit is {MESSAGE_BYTES_MAX}: shorten the statement or its parameters"
@@ -165,6 +178,25 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn only_whole_messages_execute_the_unnamed_statement() {
+        let [bind, describe, execute] =
+            [framed("B", &[0; 8]), framed("D", b"P\0"), framed("E", &[0; 5])];
+        let whole = [&bind[..], &describe, &execute].concat();
+        assert!(executes_unnamed(&whole) && executes_unnamed(&[&bind[..], &execute].concat()));
+        assert!((0..whole.len()).all(|end| !executes_unnamed(&whole[..end])));
+        for other in [
+            framed("B", b"p\0\0"),
+            framed("B", b"\0s\0"),
+            framed("E", b"p\0"),
+            framed("S", b""),
+            framed("C", b"P\0"),
+        ] {
+            assert!(!executes_unnamed(&[&other[..], &execute].concat()));
+            assert!(!executes_unnamed(&[&bind[..], &other, &execute].concat()));
+        }
+    }
+
+    #[test]
     fn any_bytes_before_the_login_are_refused_or_hold_the_parameters() {
         let bodies: [&[u8]; 3] = [
             b"\0\x03\0\0options\0\0user\0ada\0\0",
@@ -208,6 +240,7 @@ pub(crate) mod tests {
         }
         fuzz("message", samples, |input| {
             assert!(message_size(input).unwrap_or(HEADER_BYTES) >= HEADER_BYTES);
+            assert!(!executes_unnamed(input) || input[0] == b'B');
             if let Some(PgWireFrontendMessage::Query(query)) = read(input) {
                 assert_eq!(format!("Q{}\0", query.query).as_bytes(), input);
             }

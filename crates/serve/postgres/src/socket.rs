@@ -19,6 +19,8 @@ pub(crate) const STALE_STATEMENT: &str = "cached plan must not change result typ
 const UNSENT_BYTES_MAX: usize = 64 << 10;
 /// Errors quote what the client has sent, and libpq takes a very long one for a broken connection.
 const REPORT_BYTES_MAX: usize = 8 << 10;
+/// Enough for Bind, Describe and Execute without parameters.
+const LOOKAHEAD_BYTES: usize = 256;
 /// Time for the rest of a message, and for the memory that it needs.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time for a client to send or to read while others lack the memory that it holds.
@@ -175,6 +177,12 @@ impl Socket {
             self.take(READ_BYTES.min(size - skipped)).await?;
         }
         Ok(Err((header[0], frames::too_long(size))))
+    }
+
+    /// Whether the next messages have arrived, and execute the unnamed statement.
+    pub fn executes_unnamed_next(&self) -> bool {
+        let input = self.buffers.peek(self.buffers.input_bytes().min(LOOKAHEAD_BYTES));
+        input.is_some_and(|input| frames::executes_unnamed(&input))
     }
 
     /// Tells the client why its connection ends, unless it does not read.

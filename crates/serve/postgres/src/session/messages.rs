@@ -93,7 +93,7 @@ impl Session {
         metrics::counter!(names::POSTGRES_STATEMENTS, "outcome" => "error").increment(1);
         tracing::debug!(code = error.state.0, why = ?error.message, "PostgreSQL statement failed");
         self.state.fail();
-        self.has_failed = true;
+        (self.has_failed, self.started) = (true, None);
         socket.send_error(error);
     }
 
@@ -121,7 +121,8 @@ impl Session {
     async fn extended(&mut self, message: Message, socket: &mut Socket) -> Result<(), Halt> {
         match message {
             Message::Parse(parse) => {
-                while_connected(socket, self.parse(parse)).await?;
+                let is_executed = socket.executes_unnamed_next();
+                while_connected(socket, self.parse(parse, is_executed)).await?;
                 socket.send(&ParseComplete::new());
             }
             Message::Bind(bind) => {
@@ -163,7 +164,7 @@ impl Session {
         Ok(())
     }
 
-    async fn parse(&mut self, parse: Parse) -> Result<(), PgError> {
+    async fn parse(&mut self, parse: Parse, is_executed: bool) -> Result<(), PgError> {
         let name = parse.name.unwrap_or_default();
         if name.is_empty() {
             self.portals.deallocate("");
@@ -176,8 +177,13 @@ impl Session {
                     .error("a prepared statement has only one command: send them one by one"));
             }
         };
-        let types = parse.type_oids.into_iter().map(declared_type).collect::<Result<_, _>>()?;
-        let statement = self.prepare(text, types).await?;
+        let may_have_parameters = !parse.type_oids.is_empty() || text.contains('$');
+        let statement = if is_executed && name.is_empty() && !may_have_parameters {
+            self.prepare_and_start(text).await?
+        } else {
+            let types = parse.type_oids.into_iter().map(declared_type).collect::<Result<_, _>>()?;
+            self.prepare(text, types).await?
+        };
         self.portals.prepare(name, statement)
     }
 

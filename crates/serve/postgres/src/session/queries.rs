@@ -77,6 +77,26 @@ impl Session {
         Ok(Prepared { command, text_bytes: text.len(), description, is_simple: false })
     }
 
+    /// Prepares a statement without parameters whose Execute has arrived. A query starts now, as a simple one would, so that it
+    /// is planned only once.
+    pub(super) async fn prepare_and_start(&mut self, text: &str) -> Result<Prepared, PgError> {
+        let command = Command::parse(text)?;
+        // Functions of the catalog have effects, which must not come before a Bind that fails.
+        if !matches!(&command, Command::Query(sql) if !isotherm_catalog::concerns(sql)) {
+            return self.prepare(text, Vec::new()).await;
+        }
+        self.state.admit(&command)?;
+        // The Bind replaces that portal, and this statement may need its memory.
+        self.portals.open.remove("");
+        let description = Description::default();
+        let mut statement =
+            Prepared { command, text_bytes: text.len(), description, is_simple: true };
+        let rows = self.start(&statement, Vec::new()).await?;
+        (statement.description.columns, statement.is_simple) = (rows.columns.clone(), false);
+        self.started = Some(rows.into());
+        Ok(statement)
+    }
+
     /// `None` for a statement that returns no rows.
     pub(super) fn columns(&self, statement: &Prepared) -> Result<Option<Vec<Column>>, PgError> {
         Ok(match &statement.command {
@@ -95,6 +115,9 @@ impl Session {
         statement: &Prepared,
         values: Vec<Datum>,
     ) -> Result<Rows, PgError> {
+        if let Some(rows) = self.started.take() {
+            return Ok(*rows);
+        }
         let Prepared { command, description, is_simple, .. } = statement;
         if let Command::Show(name) = command {
             return self.show(name.as_deref());

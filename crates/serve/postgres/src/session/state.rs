@@ -2,6 +2,7 @@
 
 use super::halt::Interrupts;
 use super::portals::Portals;
+use super::rows::Rows;
 use crate::backends::Registration;
 use crate::host::Host;
 use crate::login::Login;
@@ -20,6 +21,8 @@ pub(crate) struct Session {
     pub(super) backend: Registration,
     pub(super) state: State,
     pub(super) portals: Portals,
+    /// The result of [`Self::prepare_and_start`], until its Execute or an error.
+    pub(super) started: Option<Box<Rows>>,
     /// For the messages since the client last waited for responses.
     pub(super) cancel: Option<CancellationToken>,
     /// After an error, messages are skipped up to the next Sync.
@@ -44,6 +47,7 @@ impl Session {
             backend,
             state,
             portals,
+            started: None,
             cancel: None,
             has_failed: false,
             is_in_script: false,

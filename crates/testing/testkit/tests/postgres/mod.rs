@@ -20,15 +20,18 @@ async fn one_node_keeps_to_the_protocol_and_its_limits() {
     let env = [("ISOTHERM_STREAM_IDLE".to_owned(), "4s".to_owned())].into();
     let operator = Operated::start_empty(ClusterOptions { env, ..one_node() }).await;
     let cluster = &operator.cluster;
-    fill(&client(cluster)).await;
+    let client = client(cluster);
+    fill(&client).await;
     let wire = &mut connect(cluster, FIRST).await;
     protocol::statements_are_described_and_closed(wire).await;
     protocol::portals_go_on_until_their_transaction_ends(wire).await;
     protocol::error_skips_only_to_the_next_sync(wire).await;
+    protocol::unnamed_statement_reads_the_rows_of_its_execute(&operator).await;
     limits::statements_and_portals_are_counted(wire).await;
     tokio::join!(
         limits::slow_cursor_outlasts_the_idle_limit(wire),
-        schemas::new_field_outdates_statements_but_no_snapshot(&operator)
+        schemas::new_field_outdates_statements_but_no_snapshot(&operator),
+        schemas::renewed_sample_sees_changes_at_both_ends(&operator, &client)
     );
     limits::long_message_fails_alone(wire).await;
     database_is_a_prefix_whose_tables_can_be_declared(&operator).await;

@@ -1,6 +1,8 @@
 //! The order of messages, which is that of PostgreSQL 15. The table `small` has the numbers 1 to 5 in `n`.
 
+use super::fixture::{FIRST, connect};
 use super::wire::{Wire, bind, close, describe, execute, flush, parse, query, sync};
+use crate::common::operated::Operated;
 
 pub const ABOVE: &str = "SELECT n FROM small WHERE n > $1 ORDER BY n";
 
@@ -84,6 +86,38 @@ pub async fn error_skips_only_to_the_next_sync(wire: &mut Wire) {
     wire.check(
         &[query("SELECT count(*) FROM small; SELECT * FROM absent; BEGIN")],
         "columns(count:20), row 5, SELECT 1, error 42P01, ready I",
+    )
+    .await;
+}
+
+/// Such a statement starts at its Parse if its Execute has arrived too.
+pub async fn unnamed_statement_reads_the_rows_of_its_execute(operator: &Operated) {
+    let wire = &mut connect(&operator.cluster, FIRST).await;
+    let total = || parse("", "SELECT sum(n) FROM changing");
+    let put = |n: u32| operator.ok(&format!(r#"put changing/1 {{"n":{n}}}"#));
+    let again = [bind("", "", &[]), execute("", 0), sync()];
+    put(1);
+    wire.check(
+        &[total(), bind("", "", &[]), describe(b'P', ""), execute("", 0), sync()],
+        "parsed, bound, columns(sum:1700), row 1, SELECT 1, ready I",
+    )
+    .await;
+    put(2);
+    wire.check(&again, "bound, row 2, SELECT 1, ready I").await;
+    wire.check(&[total(), flush()], "parsed").await;
+    put(3);
+    wire.check(&again, "bound, row 3, SELECT 1, ready I").await;
+    wire.check(
+        &[total(), bind("", "", &["1"]), execute("", 0), sync()],
+        "parsed, error 08P01, ready I",
+    )
+    .await;
+    put(4);
+    wire.check(&again, "bound, row 4, SELECT 1, ready I").await;
+    wire.check(&[parse("above", ABOVE), sync()], "parsed, ready I").await;
+    wire.check(
+        &[total(), bind("", "above", &["4"]), execute("", 0), sync()],
+        "parsed, bound, row 5, SELECT 1, ready I",
     )
     .await;
 }

@@ -3,6 +3,7 @@
 use super::fixture::{FIRST, connect, wait_for_rows};
 use super::wire::{bind, execute, parse, sync};
 use crate::common::operated::Operated;
+use isotherm_client::{Client, Write};
 
 pub async fn new_field_outdates_statements_but_no_snapshot(operator: &Operated) {
     const ALL: &str = "SELECT * FROM grown";
@@ -23,4 +24,20 @@ pub async fn new_field_outdates_statements_but_no_snapshot(operator: &Operated) 
     let first_row =
         [parse("", "SELECT _value, absent FROM wide"), bind("", "", &[]), execute("", 1), sync()];
     wire.check(&first_row, "parsed, bound, error 42703, ready I").await;
+}
+
+pub async fn renewed_sample_sees_changes_at_both_ends(operator: &Operated, client: &Client) {
+    const ROW: &str = "SELECT * FROM long WHERE _key = 'long/0001'";
+    let rows = (0..1500).map(|n| Write::put(format!("long/{n:04}"), r#"{"a":1}"#));
+    client.write_all(rows.collect()).await.unwrap();
+    let wire = &mut connect(&operator.cluster, FIRST).await;
+    assert_eq!(wire.rows(ROW).await, "long/0001 1");
+    for (change, expected) in [
+        (r#"put long/1500 {"b":1}"#, "long/0001 1 null"),
+        (r#"put long/1500 {"a":1}"#, "long/0001 1"),
+        (r#"put long/0999 {"c":1}"#, "long/0001 1 null"),
+    ] {
+        operator.ok(change);
+        wait_for_rows(wire, ROW, expected).await;
+    }
 }
