@@ -8,7 +8,7 @@ from contextlib import closing
 from functools import partial
 
 from harness.process import require
-from harness.sql.sockets import Port
+from harness.sql.sockets import Port, messages
 
 SMALL = "select count(*), sum(units) from events where _key between 'events/n' and 'events/n0000000200'"
 TOTALS = (
@@ -23,8 +23,9 @@ STREAMS = ("select * from events limit 5000", "select * from orders limit 5000")
 
 def load(port: Port) -> None:
     for statement in (CATALOG, *TOTALS, *[SMALL] * 50, *STREAMS):
-        tags = {tag for tag, _ in port.replies(port.ask(statement).unparsed)}
-        require(b"D" in tags, f"no rows for {statement}")
+        # The random keys of other steps look like thousands of tables, so the catalog adds a notice.
+        replies = dict(messages(port.ask(statement).unparsed, 1))
+        require(b"D" in replies and b"E" not in replies, f"no rows for {statement}: {replies.get(b'E')!r}")
     for query in STREAMS:
         counts = {port.count(f"copy ({query}) to stdout (format {name})") for name in ("text", "csv")}
         for kind in ("cursor", "binary cursor"):
