@@ -99,6 +99,8 @@ step "$BIN" index create groups "${totals[@]}" "${groups[@]}"
 bench 5 put --prefix row/ --numbers --clients 64
 bench 8 aggregate "${totals[@]}" --no-load --clients 2
 bench 3 aggregate "${totals[@]}" "${groups[@]}" --no-load --clients 1
+# The random keys above fill the list of tables before the search comes to this one.
+step "$BIN" config set sql.tables events/
 step scripts/record-sql.sh "$BIN"
 PYTHONPATH=benches step python3 scripts/record-postgres.py "$(scaled 5)" 127.0.0.1:$((PORT + 30))
 step "$BIN" backup create "$SCRATCH/backup" --prefix row/
