@@ -137,7 +137,7 @@ impl ReplicaState {
         }
         let known = here.get(id.session, id.seq);
         let remembered = || self.remembered(id.session, id.seq, rules);
-        let done = known.or_else(remembered).cloned().map(WriteReply::Done);
+        let done = known.cloned().or_else(remembered).map(WriteReply::Done);
         done.or_else(|| entry.may_have_missed(id).then_some(WriteReply::Expired))
     }
 
@@ -150,7 +150,7 @@ impl ReplicaState {
     /// still hold, so those must not be used. Versions before [`ClusterVersion::CONDITIONAL_REMOVALS`] do not
     /// check this. They need not: there, a write is always issued before its first attempt, so its result is
     /// newer than the floor.
-    fn remembered(&self, session: SessionId, seq: u64, rules: ApplyRules) -> Option<&WriteOutcome> {
+    fn remembered(&self, session: SessionId, seq: u64, rules: ApplyRules) -> Option<WriteOutcome> {
         let is_exact = self.applied.apply_version >= ClusterVersion::CONDITIONAL_REMOVALS
             && !rules.use_expired_results;
         let floor = if is_exact { self.applied.memory.floor } else { Timestamp::default() };
@@ -174,11 +174,11 @@ impl ReplicaState {
         let earlier = {
             let known = |op: &WriteOp| {
                 let seq = seq(op);
-                let outcome =
-                    entry.here.get(session, seq).or_else(|| self.remembered(session, seq, rules));
+                let here = entry.here.get(session, seq).cloned();
+                let outcome = here.or_else(|| self.remembered(session, seq, rules));
                 let outcome = outcome.filter(|_| !rules.no_dedup)?;
                 let at = Position { ts: outcome.ts, index: outcome.index };
-                let mut result = outcome.results.first()?.clone();
+                let mut result = outcome.results.into_iter().next()?;
                 entry.update_result(session, op, at, &mut result);
                 Some(OpResult::Earlier { ts: at.ts, result: Box::new(result) })
             };

@@ -9,11 +9,10 @@
 use super::evaluate::met;
 use crate::command::{OpResult, TooLarge, WriteOutcome};
 use crate::ops::{Op, Row};
-use bytes::Bytes;
 use isotherm_storage::{Overlay, StorageError};
 use isotherm_types::limits::VALUE_BYTES_MAX;
 use isotherm_types::{ClusterVersion, Timestamp};
-use isotherm_values::{Stored, ValueResult, scan_work};
+use isotherm_values::{Stored, scan_work};
 use std::collections::HashMap;
 
 /// Maximum of the current values, in bytes, that the failed conditions of one request can return together. A
@@ -160,21 +159,9 @@ fn check_value_ops(
 /// condition returned is included only if it is small. A retry whose value is not remembered learns only that
 /// the condition failed. The same limit holds for the values of other results.
 pub fn remembered(mut outcome: WriteOutcome) -> WriteOutcome {
-    for result in &mut outcome.results {
-        let is_whole = is_remembered_whole(result);
-        // Values are copied, because they share memory with the block that they were read from.
-        match result {
-            OpResult::Cas { .. } if !is_whole => *result = OpResult::CasLost,
-            _ if !is_whole => *result = OpResult::Forgotten,
-            OpResult::Got { value: Some(value), .. }
-            | OpResult::Cas { current: Some(value), .. } => *value = Bytes::copy_from_slice(value),
-            OpResult::Value(returned) => {
-                if let ValueResult::Value(value) = &mut **returned {
-                    *value = Bytes::copy_from_slice(value);
-                }
-            }
-            _ => {}
-        }
+    for result in outcome.results.iter_mut().filter(|result| !is_remembered_whole(result)) {
+        let is_cas = matches!(result, OpResult::Cas { .. });
+        *result = if is_cas { OpResult::CasLost } else { OpResult::Forgotten };
     }
     outcome
 }

@@ -27,7 +27,7 @@ impl Entry<'_> {
         if let Some(request) = request.filter(|_| !self.rules.no_dedup) {
             let needs_record = self.rules.txn_faults.missing_record_aborts;
             let known = self.recall(request.session, request.seq);
-            match known.map(|known| (known.ts, known.results.first().cloned())) {
+            match known.map(|known| (known.ts, known.results.into_iter().next())) {
                 Some((_, Some(OpResult::Settled(first)))) if first.digest != digest => {
                     return self.refuse_mismatch(attempt, request, *first).map(Some);
                 }

@@ -38,8 +38,8 @@ pub(super) struct Entry<'a> {
 
 impl Entry<'_> {
     /// What an earlier request has left under an identity, in this entry or before.
-    pub fn recall(&self, session: SessionId, seq: u64) -> Option<&WriteOutcome> {
-        self.here.get(session, seq).or_else(|| self.sessions.get(session, seq, self.floor))
+    pub fn recall(&self, session: SessionId, seq: u64) -> Option<WriteOutcome> {
+        self.here.get(session, seq).cloned().or_else(|| self.sessions.get(session, seq, self.floor))
     }
 
     /// Whether undecided intents and shared queues have separate budgets (`locks/room.rs`).
@@ -61,7 +61,7 @@ impl Entry<'_> {
     /// The remembered result of an operation in an intent.
     pub fn recall_result(&self, id: ResultId) -> Option<OpResult> {
         let (session, seq) = id.remembered_as();
-        self.recall(session, seq)?.results.first().cloned()
+        self.recall(session, seq)?.results.into_iter().next()
     }
 
     /// Keeps the result of an operation in an intent, for the request that waits and for repetitions.

@@ -10,7 +10,7 @@
 //! | `applied.rs` | the persisted progress |
 //! | `row_count.rs` | the number of rows, which is stored beside it |
 //! | `deadlines.rs`, `deadlines_stored.rs` | the earliest deadlines of the rows, and their stored lower bound |
-//! | `sessions.rs`, `session_memory.rs` | remembered results of writes, and which of them count |
+//! | `sessions.rs`, `result_queue.rs`, `session_memory.rs` | remembered results of writes, and which of them count |
 //! | `large_results.rs` | results that are too large to remember, which each node keeps for a while |
 //! | `step.rs`, `apply.rs` | decoded entries, and applying them in order |
 //! | `applied_entry.rs` | what an observer learns about each entry |
@@ -48,6 +48,7 @@ mod members;
 mod model_tests;
 mod queued_writes;
 mod replica_state;
+mod result_queue;
 mod row_count;
 mod session_memory;
 mod sessions;
@@ -65,9 +66,10 @@ pub use deadlines_stored::EarliestDeadline;
 pub use large_results::LargeResults;
 pub use members::{descriptor_after, is_joint, uniform};
 pub use replica_state::ReplicaState;
+pub use result_queue::DedupRow;
 pub use row_count::CountedRows;
 pub use session_memory::{ORIGINS_MAX, Origin, SessionMemory};
-pub use sessions::{DedupRow, Sessions};
+pub use sessions::Sessions;
 pub use step::{ApplyRules, Step, Structural, TxnFaults, Work};
 pub use survey_stored::StoredSurvey;
 pub use value_sizes::{SMALL_VALUE_BYTES_MAX, ValueSizes};

@@ -1,16 +1,13 @@
 //! Remembered results of writes, so that a retry gets the earlier result and is not evaluated again.
 //!
-//! On disk they are one `local` row per entry under `(origin range, ts)`, in memory a map that is
-//! rebuilt at start. A split copies nothing: the parent's map becomes an immutable layer that parent and
+//! On disk they are one `local` row per entry under `(origin range, ts)`, in memory a queue that is
+//! rebuilt at start. A split copies nothing: the parent's queue becomes an immutable layer that parent and
 //! child share.
 
+use super::result_queue::{DedupRow, ResultQueue};
 use crate::command::WriteOutcome;
 use isotherm_types::{SessionId, Timestamp};
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-
-/// Results of one entry: `(session, seq, outcome)` per write.
-pub type DedupRow = Vec<(SessionId, u64, WriteOutcome)>;
 
 /// The remembered results of one replica.
 ///
@@ -18,77 +15,41 @@ pub type DedupRow = Vec<(SessionId, u64, WriteOutcome)>;
 /// may remain on some replicas and not on others, so they must not be used (`apply_writes.rs`, `remembered`).
 #[derive(Debug, Default)]
 pub struct Sessions {
-    own: Layer,
-    frozen: Vec<Arc<Layer>>,
-}
-
-#[derive(Debug, Default)]
-struct Layer {
-    /// Not a hash table: removals leave tombstones in one, and after some minutes of steady writes it doubles its
-    /// memory although the number of results stays the same.
-    results: BTreeMap<(SessionId, u64), WriteOutcome>,
-    by_age: VecDeque<(Timestamp, SessionId, u64)>,
-    newest: Timestamp,
-}
-
-impl Layer {
-    /// Releases memory after the number of results has dropped.
-    fn shrink(&mut self) {
-        let enough = self.by_age.len() * 2 + 64;
-        if self.by_age.capacity() > enough * 4 {
-            self.by_age.shrink_to(enough);
-        }
-    }
+    own: ResultQueue,
+    frozen: Vec<Arc<ResultQueue>>,
 }
 
 impl Sessions {
     /// The remembered result of `(session, seq)` that is newer than `floor`. Older results are skipped: they
     /// may remain in some layers, and which ones differs between replicas.
-    pub fn get(&self, session: SessionId, seq: u64, floor: Timestamp) -> Option<&WriteOutcome> {
-        let key = (session, seq);
+    pub fn get(&self, session: SessionId, seq: u64, floor: Timestamp) -> Option<WriteOutcome> {
         let layers = self.frozen.iter().map(|layer| &**layer).chain([&self.own]);
-        let known = layers.filter_map(|layer| layer.results.get(&key));
+        let known = layers.filter_map(|layer| layer.get(session, seq));
         known.filter(|outcome| outcome.ts > floor).max_by_key(|outcome| outcome.ts)
     }
 
     /// Adds the results of the entry at `ts`.
     pub fn insert(&mut self, ts: Timestamp, row: DedupRow) {
-        self.own.newest = self.own.newest.max(ts);
-        for (session, seq, outcome) in row {
-            self.own.by_age.push_back((ts, session, seq));
-            self.own.results.insert((session, seq), outcome);
-        }
+        self.own.push(ts, row);
     }
 
     /// Removes results at or below `floor`.
     pub fn forget(&mut self, floor: Timestamp) {
-        while let Some((ts, session, seq)) = self.own.by_age.front().copied() {
-            if ts > floor {
-                break;
-            }
-            self.own.by_age.pop_front();
-            // A later entry can have the same (session, seq), if it was applied when this result was not
-            // valid any more.
-            let key = (session, seq);
-            if self.own.results.get(&key).is_some_and(|outcome| outcome.ts <= floor) {
-                self.own.results.remove(&key);
-            }
-        }
-        self.own.shrink();
-        self.frozen.retain(|layer| layer.newest > floor);
+        self.own.pop_up_to(floor);
+        self.frozen.retain(|layer| layer.newest() > floor);
     }
 
     /// Number of remembered results.
     #[inline]
     pub fn count(&self) -> usize {
-        let frozen: usize = self.frozen.iter().map(|layer| layer.results.len()).sum();
-        self.own.results.len() + frozen
+        let frozen: usize = self.frozen.iter().map(|layer| layer.count()).sum();
+        self.own.count() + frozen
     }
 
     /// Timestamp of the newest result.
     pub fn newest(&self) -> Timestamp {
-        let frozen = self.frozen.iter().map(|layer| layer.newest);
-        frozen.fold(self.own.newest, Timestamp::max)
+        let frozen = self.frozen.iter().map(|layer| layer.newest());
+        frozen.fold(self.own.newest(), Timestamp::max)
     }
 
     /// Adds the results of an absorbed range.
@@ -97,7 +58,7 @@ impl Sessions {
         // Both halves of a split have its layers, which would otherwise double with each split and merge.
         right.frozen.retain(|layer| !self.frozen.iter().any(|known| Arc::ptr_eq(known, layer)));
         self.frozen.append(&mut right.frozen);
-        if !own.results.is_empty() {
+        if own.count() > 0 {
             self.frozen.push(Arc::new(own));
         }
     }
@@ -105,10 +66,10 @@ impl Sessions {
     /// Creates the results of a child of a split. It shares all results so far.
     pub fn fork(&mut self) -> Sessions {
         let own = std::mem::take(&mut self.own);
-        if !own.results.is_empty() {
+        if own.count() > 0 {
             self.frozen.push(Arc::new(own));
         }
-        Sessions { own: Layer::default(), frozen: self.frozen.clone() }
+        Sessions { own: ResultQueue::default(), frozen: self.frozen.clone() }
     }
 }
 
