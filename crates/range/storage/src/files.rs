@@ -2,14 +2,28 @@
 
 use rocksdb::Options;
 use rustix::process::{Resource, getrlimit};
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
 
 const TEXT_LOG_FILES: usize = 4;
 const TEXT_LOG_FILE_BYTES: usize = 2 << 20;
 
-/// Options with which flushes and compactions give the disk one small piece of a file at a time. A sync of the log waits for all
-/// writes that the disk has queued, and a whole file would take tens of milliseconds.
+/// What background work gives the disk at a time. A sync of the log waits for all writes that the disk has queued, and a whole
+/// file would take tens of milliseconds.
+const PIECE_BYTES: u64 = 256 << 10;
+
+/// Writes a file to the disk piece by piece. Left to itself, the kernel writes all files of half a minute at once.
+pub(crate) fn write_paced(path: &Path, content: &[u8]) -> io::Result<()> {
+    let mut file = File::create(path)?;
+    content.chunks(PIECE_BYTES as usize).try_for_each(|piece| {
+        file.write_all(piece)?;
+        file.sync_data()
+    })
+}
+
+/// Options with which flushes and compactions write piece by piece.
 pub(crate) fn with_paced_writes() -> Options {
-    const PIECE_BYTES: u64 = 256 << 10;
     let strict = Options::default().get_options_from_string("strict_bytes_per_sync=true");
     let mut options = strict.expect("RocksDB has this option");
     // A buffer is written before it is quite full.

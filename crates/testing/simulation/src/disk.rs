@@ -15,6 +15,8 @@ use std::sync::LazyLock;
 /// Number of attempts to copy a directory in which RocksDB flushes or compacts meanwhile.
 const ATTEMPTS: usize = 1000;
 
+const COLUMNS: &str = "data/columns";
+
 /// Size of each file when it was synced the last time, by its inode.
 static SYNCED: LazyLock<Mutex<HashMap<u64, u64>>> = LazyLock::new(Default::default);
 
@@ -23,13 +25,18 @@ static SYNCED: LazyLock<Mutex<HashMap<u64, u64>>> = LazyLock::new(Default::defau
 pub enum Crash {
     /// What was written to files remains.
     Process,
-    /// What was synced remains, and so do most files of stored columns, which are never synced.
+    /// What was synced remains, except for some new files of stored columns.
     Power,
 }
 
 /// Replaces fsync(2). All files are in memory, so it only notes how long the file is, and whether it fits.
 #[unsafe(no_mangle)]
 pub extern "C" fn fsync(file: libc::c_int) -> libc::c_int {
+    let path = std::fs::read_link(format!("/proc/self/fd/{file}")).unwrap_or_default();
+    // These syncs only pace the writes. A node must survive the loss of the files, and a lack of space for them.
+    if path.parent().is_some_and(|dir| dir.ends_with(COLUMNS)) {
+        return 0;
+    }
     let mut status = MaybeUninit::<libc::stat>::uninit();
     // SAFETY: `status` is writable and has the type that the function expects.
     if unsafe { libc::fstat(file, status.as_mut_ptr()) } != 0 {
@@ -38,7 +45,7 @@ pub extern "C" fn fsync(file: libc::c_int) -> libc::c_int {
     // SAFETY: the call succeeded, so it has written the whole structure.
     let status = unsafe { status.assume_init() };
     SYNCED.lock().insert(status.st_ino, status.st_size as u64);
-    space::note_sync(file);
+    space::note_sync(&path);
     0
 }
 
@@ -110,7 +117,7 @@ fn copy_files(from: &Path, to: &Path, files: &[(PathBuf, u64)], crash: Crash) ->
             let inode = std::fs::metadata(&source)?.ino();
             let synced = length.min(SYNCED.lock().get(&inode).copied().unwrap_or(0));
             let copy = File::options().write(true).open(&target)?;
-            let is_new_chunk = synced < length && file.starts_with("data/columns");
+            let is_new_chunk = synced < length && file.starts_with(COLUMNS);
             match is_new_chunk.then(|| rng.u8(..12)) {
                 None => length = synced,
                 Some(0) => {

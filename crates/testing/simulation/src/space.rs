@@ -8,7 +8,6 @@ use anyhow::bail;
 use isotherm_storage::DiskSpace;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
 
 const BLOCK_BYTES: u64 = 4096;
@@ -32,13 +31,9 @@ pub fn pass_on(dir: &Path, copy: &Path) {
     }
 }
 
-/// Notes whether `file` fits. A compaction syncs its output before it deletes its input, so this sees the peak.
-pub fn note_sync(file: RawFd) {
-    if SIZES.lock().is_empty() {
-        return;
-    }
-    let Ok(path) = std::fs::read_link(format!("/proc/self/fd/{file}")) else { return };
-    let Some((dir, size)) = disk_of(&path).filter(|_| is_counted(&path)) else { return };
+/// Notes whether a file fits. A compaction syncs its output before it deletes its input, so this sees the peak.
+pub fn note_sync(path: &Path) {
+    let Some((dir, size)) = disk_of(path).filter(|_| is_counted(path)) else { return };
     let used = used_bytes(&dir);
     if used > size {
         let why = format!("with {} it needs {used} bytes of {size}", path.display());

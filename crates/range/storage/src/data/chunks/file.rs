@@ -1,8 +1,9 @@
 //! The file of a chunk: a table, and then its sections.
 //!
 //! The table has the length and the checksum of each section, both as little-endian `u64`. The header has the checksum of the
-//! table. So no file is synced: one that a power loss has cut or mixed up is recognized.
+//! table. So a file that is cut or mixed up is recognized, and the directory needs no sync.
 
+use crate::files::write_paced;
 use crate::{Result, StorageError};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -42,7 +43,7 @@ pub(super) fn write(path: &Path, sections: &[Vec<u8>]) -> Result<Fingerprint> {
     }
     let checksum = xxh3_64(&content);
     sections.iter().for_each(|section| content.extend_from_slice(section));
-    std::fs::write(path, content)?;
+    write_paced(path, &content)?;
     Ok(Fingerprint { bytes, sections: count, checksum })
 }
 
