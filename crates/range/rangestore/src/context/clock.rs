@@ -3,6 +3,7 @@
 use isotherm_task::PauseGate;
 use isotherm_types::RaftTiming;
 use parking_lot::Mutex;
+use rustix::time::{ClockId, clock_gettime};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -35,12 +36,22 @@ fn suspended_ns() -> i128 {
     if isotherm_task::is_simulated() {
         return 0;
     }
-    use rustix::time::{ClockId, clock_gettime};
-    let ns = |id| {
+    clock_difference_ns(|id| {
         let t = clock_gettime(id);
         i128::from(t.tv_sec) * 1_000_000_000 + i128::from(t.tv_nsec)
-    };
-    ns(ClockId::Boottime) - ns(ClockId::Monotonic)
+    })
+}
+
+/// Reads again if the thread was preempted between the clocks, which would look like a suspension, or could hide one.
+fn clock_difference_ns(mut read_ns: impl FnMut(ClockId) -> i128) -> i128 {
+    let mut before = read_ns(ClockId::Monotonic);
+    loop {
+        let (boot, after) = (read_ns(ClockId::Boottime), read_ns(ClockId::Monotonic));
+        if after - before <= TOLERANCE_NS / 10 {
+            return boot - after;
+        }
+        before = after;
+    }
 }
 
 impl Clock {
@@ -85,5 +96,24 @@ impl Clock {
         let trusted = if was_suspended { None } else { i64::try_from(last.suspended_ns).ok() };
         self.trusted_ns.store(trusted.unwrap_or(i64::MIN), Ordering::Release);
         was_suspended
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_preempted_thread_sees_the_same_suspended_time() {
+        const SUSPENDED_NS: i128 = 7_000_000_000;
+        for preempted_at in 1..=3 {
+            let (mut now, mut reads) = (0, 0);
+            let difference = clock_difference_ns(|id| {
+                reads += 1;
+                now += if reads == preempted_at { 5 * TOLERANCE_NS } else { 0 };
+                now + if id == ClockId::Boottime { SUSPENDED_NS } else { 0 }
+            });
+            assert_eq!(difference, SUSPENDED_NS, "preempted before read {preempted_at}");
+        }
     }
 }
