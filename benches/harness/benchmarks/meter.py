@@ -35,8 +35,8 @@ def chosen_loads(run: Run, parts: list[str]) -> Iterator[Load]:
         yield Load(PACED_CLIENTS, rate=run.count("BENCH_RATE", 300))
 
 
-def earlier_events(run: Run) -> int:
-    text = run.text("BENCH_ROWS", "1000000")
+def earlier_events(run: Run, default: int = 1_000_000) -> int:
+    text = run.text("BENCH_ROWS", str(default))
     require(text.isdecimal(), "BENCH_ROWS takes a whole number from 0, such as 1000000")
     return int(text)
 

@@ -34,6 +34,8 @@ SUMMARIES: Summaries = {
 # The samples of the lag must not keep step with the segments, which come every 5 seconds.
 MEMORY_PERIOD_S, LAG_PERIOD_S, DOWN_S = 1, 7, 10
 LOGICAL_BITS = 18
+# Enough for several ranges. Fewer would share one with their counters, at a top rate that the first split halves.
+EARLIER_EVENTS = 4_000_000
 # The last check scans all events of the hour.
 PATIENCE = ("--timeout", "10min")
 
@@ -126,7 +128,7 @@ def top_rate(run: Run, cluster: Cluster) -> float:
     seconds = run.count("BENCH_WARM_UP", 20)
     load = ("meter", "--clients", meter.CLIENTS, "--report-seconds", seconds)
     # The scheduler adapts the ranges to the load.
-    loads.bench(cluster, seconds, *load, "--earlier-events", meter.earlier_events(run))
+    loads.bench(cluster, seconds, *load, "--earlier-events", meter.earlier_events(run, EARLIER_EVENTS))
     measured = loads.bench(cluster, seconds, *load, "--resume")
     report(run, "top rate, alone", speed(measured))
     return float(measured["ops_per_s"])
