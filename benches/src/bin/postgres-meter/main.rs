@@ -118,9 +118,9 @@ impl Load {
     }
 }
 
-/// From 1 µs to 1 minute, with three significant digits.
+/// From 1 µs to a million seconds, with three significant digits.
 fn histogram() -> Result<Histogram<u64>> {
-    Ok(Histogram::<u64>::new_with_bounds(1, 60_000_000, 3)?)
+    Ok(Histogram::<u64>::new_with_bounds(1, 1_000_000_000_000, 3)?)
 }
 
 /// The fields of `isotherm bench` that the harness reads.

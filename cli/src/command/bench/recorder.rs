@@ -8,8 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// Number of recorders of a load: a histogram takes 140 KB, too much for each of 10,000 clients.
+/// Number of recorders of a load: a histogram takes 250 KB, too much for each of 10,000 clients.
 const PARTS: usize = 16;
+/// The longest run in microseconds. At a fixed rate, a backlog can grow for all of it.
+const LATENCY_MAX: u64 = 1_000_000_000_000;
 
 /// When an operation was scheduled, began and ended: as durations until the end.
 #[derive(Debug, Clone, Copy)]
@@ -40,8 +42,8 @@ pub struct Recorder {
 
 impl Recorder {
     pub fn new() -> Self {
-        // From 1 µs to 1 minute, with three significant digits.
-        let latencies = Histogram::new_with_bounds(1, 60_000_000, 3);
+        // With three significant digits.
+        let latencies = Histogram::new_with_bounds(1, LATENCY_MAX, 3);
         let latencies = latencies.expect("the bounds are in order");
         Self {
             responses: latencies.clone(),
@@ -119,5 +121,18 @@ impl Recorders {
             total.add(&part.lock().unwrap_or_else(PoisonError::into_inner));
         }
         total
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backlog_of_an_hour_is_reported_in_full() {
+        let timing = Timing { response: Duration::from_secs(3600), service: Duration::ZERO };
+        let recorders = Recorders::new();
+        recorders.with(0, |recorder| recorder.record(timing, Ok(Lookup::Miss)));
+        assert_eq!(recorders.total().responses.max() / 60_000_000, 60);
     }
 }
