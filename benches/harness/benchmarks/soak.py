@@ -1,8 +1,8 @@
 """An hour of usage events at half the top rate, with a dashboard, a continuous backup and kills.
 
-The cluster has the default ranges and settings. Latencies count from the scheduled start, so they include the backlog after a
-kill. A failed delivery is repeated. Memory is the peak of anonymous memory; one node is never killed, so that a leak would
-show. The [method](README.md#an-hour-with-kills) has the details.
+The cluster has the default ranges and settings. Latencies count from the scheduled start, so they include any backlog. All
+processes share the cores, and the dashboard reads a growing table. A failed delivery is repeated. Memory is the peak of anonymous
+memory; one node is never killed, so that a leak would show. The [method](README.md#an-hour-with-kills) has the details.
 """
 
 import itertools
