@@ -11,7 +11,7 @@ use authority::Authority;
 use isotherm_net::{Grant, Peer, Role, User};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
-    KeyUsagePurpose, SanType,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
 };
 use serde_json::{Map, Value, json};
 use std::fmt::Display;
@@ -153,10 +153,16 @@ fn valid_for(days: u32) -> CertificateParams {
     params
 }
 
+/// A key on the curve P-256, which is as strong as the key exchange by X25519. The library's default is P-384, whose
+/// handshakes take much more CPU time, also when all clients connect again after a restart.
+fn new_key() -> Result<KeyPair, Failure> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(unexpected)
+}
+
 /// Creates an authority in `dir`.
 pub fn create_authority(dir: &Path) -> Result<(), Failure> {
     fs::create_dir_all(dir)?;
-    let key = KeyPair::generate().map_err(unexpected)?;
+    let key = new_key()?;
     write_new(&dir.join("ca.key"), &key.serialize_pem(), 0o600)?;
     let certificate = authority().self_signed(&key).map_err(unexpected)?;
     write_new(&dir.join("ca.crt"), &certificate.pem(), 0o644)
@@ -189,7 +195,7 @@ pub fn create(new: &NewCert, peer: &Peer, hosts: Vec<String>) -> Result<(), Fail
     if peer.role == Role::Node {
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
     }
-    let key = KeyPair::generate().map_err(unexpected)?;
+    let key = new_key()?;
     let certificate = params.signed_by(&key, &issuer).map_err(unexpected)?;
     fs::create_dir_all(&new.out)?;
     write_new(&new.out.join("tls.key"), &key.serialize_pem(), 0o600)?;

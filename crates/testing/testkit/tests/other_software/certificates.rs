@@ -3,7 +3,8 @@
 use super::Machine;
 use rcgen::ExtendedKeyUsagePurpose::{self, ClientAuth, ServerAuth};
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType,
+    BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, SanType,
 };
 use std::time::{Duration, SystemTime};
 
@@ -146,6 +147,27 @@ fn authority_of_another_tool_issues_a_valid_certificate_or_none() {
         let refused = machine.run(&format!("cert create-client --ca {ca} --out none shop"));
         assert!(refused.code == 2 && refused.err.contains(why), "{refused:?}");
         assert!(!machine.path("none/tls.key").exists());
+    }
+}
+
+#[test]
+fn new_keys_are_p256_and_work_beside_p384() {
+    let mut machine = Machine::new();
+    let issuer = authority(&machine, "old", "Isotherm CA", SystemTime::now() + DAY);
+    issue(&machine, "old", &issuer, &[ClientAuth, ServerAuth]);
+    machine.ok("cert create-ca new");
+    machine.ok("cert create-node --ca old --out live 127.0.0.1");
+    machine.ok("cert create-client --ca old --out admin --admin root");
+    let algorithm = |file: &str| KeyPair::from_pem(&machine.read(file)).unwrap().algorithm();
+    for file in ["old/ca.key", "old/tls.key"] {
+        assert_eq!(algorithm(file), &PKCS_ECDSA_P384_SHA384, "{file}");
+    }
+    for file in ["new/ca.key", "live/tls.key", "admin/tls.key"] {
+        assert_eq!(algorithm(file), &PKCS_ECDSA_P256_SHA256, "{file}");
+    }
+    machine.cluster("--certs live");
+    for client in ["old", "admin"] {
+        assert_eq!(machine.ok(&format!("get k --certs {client}")).out, "1\n");
     }
 }
 
