@@ -15,14 +15,16 @@ from pathlib import Path
 from statistics import mean
 
 from harness import loads
-from harness.overload import neighbours
+from harness.overload import neighbours, statements
 from harness.overload.nodes import FAULT_S, Nodes
 from harness.overload.offers import RANGES, Load, finish, percent, recovery
 from harness.process import require
 from harness.results import Figures
 from harness.run import Run, Variant
 
-PARTS = ("burst", "kill", "stall", "quiet", "analysts", "joins", "import")
+# These need no CPU quota, so they run once and not in each layout.
+STATEMENTS = {"memory": ("statements in 512 MiB", statements.memory), "cancel": ("cancelled joins", statements.cancel)}
+PARTS = ("burst", "kill", "stall", "quiet", "analysts", "joins", "import", *STATEMENTS)
 WORKLOADS = ("events", "puts", "gets", "transfers", "redis")
 BEFORE_S, SECONDS, AFTER_S = 3, 15, 35
 QUIET_RATE, LOUD_FACTOR = 10, 4
@@ -124,22 +126,27 @@ def cases(run: Run) -> Iterator[tuple[str, Callable[[Run, Path, bool], Figures]]
             yield "a quiet client", quiet
         elif part in ("kill", "stall"):
             yield f"a {part} at 70 %", partial(fault, part=part)
-        else:
+        elif part not in STATEMENTS:
             yield f"beside {part}", partial(beside, part=part)
 
 
 def variants(run: Run, binary: Path) -> Iterator[Variant]:
-    def turn(case: Callable[[Run, Path, bool], Figures], layout: str) -> Figures:
+    def turn(case: Callable[[], Figures]) -> Figures:
         with run.stack:
-            return case(run, binary, layout == "quotas")
+            return case()
 
     for layout in run.choices("BENCH_LAYOUTS", ("quotas", "cores"), "quotas"):
         for name, case in cases(run):
-            yield Variant(f"{name}: {layout}", partial(turn, case, layout))
+            yield Variant(f"{name}: {layout}", partial(turn, partial(case, run, binary, layout == "quotas")))
+    for part in run.choices("BENCH_PARTS", PARTS):
+        if part in STATEMENTS:
+            name, once = STATEMENTS[part]
+            yield Variant(name, partial(turn, partial(once, run, binary)))
 
 
 def measure(run: Run) -> None:
-    run.required_tool("open-load")
+    if any(cases(run)):
+        run.required_tool("open-load")
     run.keeps_going = True
     builds = run.choices("BENCH_BUILDS", list(run.binaries))
     run.take_turns({build: variants(run, run.binaries[build]) for build in builds}, run.count("BENCH_ROUNDS", 1))
