@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import os
 import re
 import select
 import socket
@@ -13,7 +14,7 @@ from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
-from functools import partial, reduce
+from functools import partial
 from pathlib import Path
 
 from harness import peaks, quota, resp
@@ -24,7 +25,7 @@ from harness.results import Figures
 from harness.run import Run
 from harness.sql.sockets import READY, Port, message, messages
 
-MEMORY_MIB, REPORTED_ROWS = 512, 100_000
+MEMORY_MIB, REPORTED_ROWS, OLD_ROWS = 512, 100_000, 100_000
 TABLES = {
     "notes": [f"Grüße {n} " * 20 for n in range(8000)],
     "rules": [f"word{n}" for n in range(900)],
@@ -35,13 +36,13 @@ JOINS = {
     "stage": """WITH g AS (SELECT t FROM notes GROUP BY 1)
         SELECT count(*) FROM g a JOIN g b ON a.t ILIKE '%' || substr(b.t, 1, 12) || 'x%'""",
 }
-# Of a term, these make a text of 13 MB and a row of 2 MB.
-DOUBLED, WIDE = reduce(lambda text, _: f"({text}||{text})", range(7), "t"), ",".join("t" * 20)
+# Of one term, these make texts of 50 MB together, and a row of 2 MB.
+COPIES, WIDE = ",".join(f"(t||t||t||t||t||t||t||t||t||t||'{n}') IS NULL" for n in range(50)), ",".join("t" * 20)
 MIXTURE = {
     "texts": """SELECT sum(length(customer || (SELECT t FROM terms WHERE n = 0)))
         FROM (SELECT customer FROM reported GROUP BY 1) g""",
-    "doubled": f"SELECT max(length({DOUBLED})) FROM terms",
-    "doubled-stage": f"SELECT max(length({DOUBLED})) FROM (SELECT t FROM terms GROUP BY 1) g",
+    "copies": f"SELECT {COPIES} FROM terms",
+    "copies-stage": f"SELECT {COPIES} FROM (SELECT t FROM terms GROUP BY 1) g",
     "self-joins": neighbours.JOIN,
     "windows": "SELECT max(s) FROM (SELECT sum(units) OVER (PARTITION BY customer ORDER BY units) AS s FROM reported) w",
     "sorts": f"SELECT customer, units FROM reported ORDER BY 2, 1 LIMIT 10 OFFSET {REPORTED_ROWS - 10}",
@@ -82,6 +83,18 @@ def prepare(run: Run, cluster: Cluster) -> Json:
     if cluster.run("range", "list")[0]["leader"] != node["id"]:
         cluster.lead("notes/", node)
     return node
+
+
+def fill_caches(run: Run, cluster: Cluster, node: Json) -> None:
+    """Statements have less room on a node that has run for long."""
+    path = run.folder() / "old.tsv"
+    with path.open("w") as file:
+        for n in range(OLD_ROWS):
+            file.write(f"old/{n:06}\t{json.dumps({'n': n, 't': os.urandom(500).hex()})}\n")
+    neighbours.import_rows(cluster, path)
+    with closing(Port(node["postgres"])) as port:
+        for _ in range(3):
+            port.count("SELECT max(t) FROM old")
 
 
 def mix(run: Run, cluster: Cluster, node: Json) -> Figures:
@@ -151,6 +164,7 @@ def memory(run: Run, binary: Path) -> Figures:
         quota.restart_in(cluster, groups)
         neighbours.import_rows(cluster, neighbours.generate(run, REPORTED_ROWS))
         first = prepare(run, cluster)
+        fill_caches(run, cluster, first)
         try:
             with peaks.sampled(first) as sampled:
                 figures = mix(run, cluster, first)
