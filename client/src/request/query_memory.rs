@@ -84,8 +84,9 @@ enum Phase {
 }
 
 impl Pooled {
-    fn release(&mut self) {
-        (self.charge, self.kept, self.reserved) = (self.pool.tiers.charge(), 0, 0);
+    fn release(&mut self) -> Charge {
+        (self.kept, self.reserved) = (0, 0);
+        std::mem::replace(&mut self.charge, self.pool.tiers.charge())
     }
 
     fn admits(&mut self, bytes: usize) -> bool {
@@ -280,15 +281,16 @@ impl StatementMemory {
         own.charge.set(bytes.max(own.reserved));
     }
 
-    /// Notes that its rows were taken, and that it keeps so many `bytes` for its next read.
-    pub fn keep(&mut self, bytes: usize) {
-        let Memory::Pooled(own) = &mut self.memory else { return };
+    /// Notes that its rows were taken, and that it keeps so many `bytes` for its next read. Returns what it no longer needs,
+    /// which covers those rows until another pool does.
+    pub fn keep(&mut self, bytes: usize) -> Option<Charge> {
+        let Memory::Pooled(own) = &mut self.memory else { return None };
         if own.phase == Phase::OnePlan || (own.phase == Phase::Returning && bytes <= FREE_BYTES) {
             own.phase = Phase::OnePlan;
-            own.release();
-        } else {
-            own.kept = bytes;
+            return Some(own.release());
         }
+        own.kept = bytes;
+        None
     }
 
     /// Notes that its last rows have gone to a file, and that so many `bytes` are left.
@@ -299,9 +301,12 @@ impl StatementMemory {
         }
     }
 
-    /// Releases everything after the last row.
-    pub fn end(&mut self) {
-        self.memory = Memory::Unlimited;
+    /// The same after the last row, when it needs nothing.
+    pub fn end(&mut self) -> Option<Charge> {
+        match std::mem::replace(&mut self.memory, Memory::Unlimited) {
+            Memory::Pooled(own) => Some(own.charge),
+            _ => None,
+        }
     }
 
     pub(super) fn for_read(&mut self, copies: usize) -> &mut Memory {

@@ -9,7 +9,7 @@ use crate::error::GatewayError;
 use crate::metrics as names;
 use crate::pools::{self, wait_for};
 use futures::{FutureExt, Stream};
-use isotherm_memory::{ByteBudget, BytesHeld, Pool};
+use isotherm_memory::{ByteBudget, BytesHeld, Charge, Pool};
 use isotherm_task::AbortOnDropHandle;
 use parking_lot::Mutex;
 use std::pin::Pin;
@@ -180,8 +180,28 @@ impl<T: Send + 'static, E: From<GatewayError> + Send + 'static> ResponseSender<T
 
     /// The same for a message whose memory `held` is released when the message is sent.
     pub async fn send_held(&self, message: T, bytes: usize, held: Option<BytesHeld>) -> bool {
+        self.send_counted(message, bytes, held, None).await
+    }
+
+    /// The same for a message that keeps its `charge` in another pool for as long as it waits for the memory of streams.
+    pub(crate) async fn send_charged(
+        &self,
+        message: T,
+        bytes: usize,
+        charge: Option<Charge>,
+    ) -> bool {
+        self.send_counted(message, bytes, None, charge).await
+    }
+
+    async fn send_counted(
+        &self,
+        message: T,
+        bytes: usize,
+        held: Option<BytesHeld>,
+        charge: Option<Charge>,
+    ) -> bool {
         tokio::select! {
-            is_sent = self.queue_up(message, bytes, held) => is_sent,
+            is_sent = self.queue_up(message, bytes, held, charge) => is_sent,
             () = self.items.closed() => false,
         }
     }
@@ -207,7 +227,13 @@ impl<T: Send + 'static, E: From<GatewayError> + Send + 'static> ResponseSender<T
         }
     }
 
-    async fn queue_up(&self, message: T, bytes: usize, held: Option<BytesHeld>) -> bool {
+    async fn queue_up(
+        &self,
+        message: T,
+        bytes: usize,
+        held: Option<BytesHeld>,
+        charge: Option<Charge>,
+    ) -> bool {
         let permits = |max: usize| u32::try_from(bytes.min(max)).unwrap_or(u32::MAX);
         let memory = match self.limits.memory.as_ref().filter(|_| bytes > pools::SMALL_BYTES) {
             None => None,
@@ -225,6 +251,7 @@ impl<T: Send + 'static, E: From<GatewayError> + Send + 'static> ResponseSender<T
                 }
             }
         };
+        drop(charge);
         let reserved = async {
             let bytes = self.bytes.clone().acquire_many_owned(permits(self.limits.bytes)).await;
             let slot = self.items.reserve().await;
@@ -398,6 +425,22 @@ mod tests {
         assert!(late.send("c", 80_000).await);
         assert!(matches!(unread.next().await, Some(Err(GatewayError::NotRead(_)))));
         assert!(idle.send("d", 1).await && read.next().await.unwrap().is_ok());
+    }
+
+    #[tokio::test]
+    async fn message_keeps_its_charge_until_the_memory_of_streams_covers_it() {
+        let (streams, queries) =
+            (ByteBudget::new(100_000), isotherm_memory::Tiers::new(Pool::Queries, 1 << 20, 0));
+        let limits = StreamLimits { memory: Some(streams.clone()), ..limits() };
+        let (sender, _responses) = response_channel::<_, GatewayError>(limits);
+        let (other, mut charge) = (streams.take(80_000), queries.charge());
+        charge.set(80_000);
+        let mut sending = Box::pin(sender.send_charged("a", 80_000, Some(charge)));
+        assert!(futures::poll!(&mut sending).is_pending());
+        assert_eq!(queries.large().used(), 80_000);
+        drop(other);
+        assert!(sending.await);
+        assert_eq!((queries.large().used(), streams.used()), (0, 80_000));
     }
 
     #[tokio::test]

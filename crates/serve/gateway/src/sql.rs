@@ -19,7 +19,7 @@ use futures::FutureExt;
 use isotherm_client::{
     Client, ErrorKind, PlanReader, PlanResult, QueryTag, ScanOptions, StatementMemory,
 };
-use isotherm_memory::BytesHeld;
+use isotherm_memory::{BytesHeld, Charge};
 use isotherm_pacer::{Account, Class};
 use isotherm_plan::value::Value;
 use isotherm_sql::{
@@ -283,8 +283,9 @@ impl SqlRun {
         (message, bytes): (T, usize),
     ) -> bool {
         let (running, plans) = (self.running.clone(), self.memory.budget().clone());
+        let charge = self.take_page_charge(bytes);
         let sending = async {
-            let mut sending = pin!(responses.send(message, bytes));
+            let mut sending = pin!(responses.send_charged(message, bytes, charge));
             if let Some(is_sent) = self.spill_during(&mut sending).await {
                 return is_sent;
             }
@@ -300,6 +301,13 @@ impl SqlRun {
                 false
             }
         }
+    }
+
+    /// What covers the `bytes` of the last [`Self::next_rows`], unless the statement goes on counting them.
+    pub(crate) fn take_page_charge(&mut self, bytes: usize) -> Option<Charge> {
+        let mut charge = self.execution.as_mut()?.page.take()?;
+        charge.set(bytes.min(charge.bytes()));
+        Some(charge)
     }
 
     fn holds_rows(&self) -> bool {
@@ -402,6 +410,7 @@ impl SqlRun {
         convert: fn(Vec<Vec<Value>>) -> T,
     ) -> Result<Step<T>, GatewayError> {
         let mut execution = self.execution.take().ok_or_else(interrupted)?;
+        execution.page = None;
         let Execution { cursor, memory, .. } = &mut *execution;
         let mut read = match cursor.next_read().filter(|_| !cursor.has_rows()) {
             Some((plan, Some(span))) => {

@@ -2,6 +2,7 @@
 
 use crate::spill::{SpillSpace, Spilled};
 use isotherm_client::{PlanResult, StatementMemory};
+use isotherm_memory::Charge;
 use isotherm_pgtypes::SqlState;
 use isotherm_plan::value::Value;
 use isotherm_sql::{Allowance, Cursor, SqlError};
@@ -12,6 +13,8 @@ use std::sync::Weak;
 pub(crate) struct Execution {
     pub cursor: Cursor,
     pub memory: StatementMemory,
+    /// Covers the rows that were taken last, until the memory of streams does.
+    pub page: Option<Charge>,
     spilled: Option<Spilled>,
 }
 
@@ -25,7 +28,7 @@ pub(crate) enum Step<T> {
 
 impl Execution {
     pub fn new(cursor: Cursor, memory: StatementMemory) -> Box<Self> {
-        Self { cursor, memory, spilled: None }.into()
+        Self { cursor, memory, page: None, spilled: None }.into()
     }
 
     /// Moves its last rows to a file. If the disk has no room or fails, they stay in memory.
@@ -45,12 +48,15 @@ impl Execution {
         caller: &Weak<()>,
         convert: fn(Vec<Vec<Value>>) -> T,
     ) -> Result<Step<T>, SqlError> {
-        let Self { cursor, memory, spilled } = &mut *self;
+        let Self { cursor, memory, page, spilled } = &mut *self;
         if !cursor.has_rows() {
             let (bytes_max, shared) = (memory.allowed_bytes(), RefCell::new(&mut *memory));
             let admits = |bytes| {
-                isotherm_pacer::checkpoint();
-                caller.strong_count() > 0 && shared.borrow_mut().admits(bytes)
+                // It is charged first, because it keeps its memory while it is paused.
+                shared.borrow_mut().admits(bytes) && {
+                    isotherm_pacer::checkpoint();
+                    caller.strong_count() > 0
+                }
             };
             let allowance = Allowance { bytes_max, admits: &admits };
             let advanced = match read {
@@ -74,9 +80,9 @@ impl Execution {
         }
         let rows = cursor.take_rows()?;
         if cursor.is_done() {
-            memory.end();
+            *page = memory.end();
         } else if !cursor.has_rows() {
-            memory.keep(cursor.size_bytes());
+            *page = memory.keep(cursor.size_bytes());
         }
         Ok(Step::Advanced(self, (!rows.is_empty()).then(|| convert(rows))))
     }

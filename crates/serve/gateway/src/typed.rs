@@ -145,11 +145,12 @@ async fn send_pages(
             return Ok(());
         }
     };
+    let charge = run.take_page_charge(last.bytes);
     let warnings = run.summary().await?.warnings;
     if let Some(error) = warnings.iter().find_map(Warning::error) {
         return Err(error);
     }
     let (notices, bytes) = (warnings.into_iter().map(|own| own.message).collect(), last.bytes);
-    responses.send(TypedPage { is_last: true, notices, ..last }, bytes).await;
+    responses.send_charged(TypedPage { is_last: true, notices, ..last }, bytes, charge).await;
     Ok(())
 }

@@ -71,10 +71,10 @@ impl Session {
             let memory = RefCell::new(gateway.read_memory());
             let run = move |sql: &str| {
                 let admits = |bytes| {
-                    isotherm_pacer::checkpoint();
-                    caller.strong_count() > 0
-                        && bytes <= bytes_max
-                        && memory.borrow_mut().grow_to(bytes).is_ok()
+                    bytes <= bytes_max && memory.borrow_mut().grow_to(bytes).is_ok() && {
+                        isotherm_pacer::checkpoint();
+                        caller.strong_count() > 0
+                    }
                 };
                 Ok((isotherm_catalog::run(sql, &types, &values, &facts, &admits)?, facts))
             };
