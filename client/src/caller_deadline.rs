@@ -106,6 +106,18 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn only_the_task_with_a_reservation_holds_keys_and_only_while_that_lasts() {
+        for (hold, expected) in [(Duration::from_secs(3600), true), (Duration::ZERO, false)] {
+            let work = async {
+                assert!(!holds_keys());
+                note_reservation(hold);
+                (holds_keys(), with_deadline(None, async { holds_keys() }).await)
+            };
+            assert_eq!(with_deadline(None, work).await, (expected, false));
+        }
+    }
+
+    #[tokio::test]
     async fn deadline_is_exceeded_only_if_it_was_the_shorter_limit() {
         for (seconds, expected) in [(10, false), (1000, true)] {
             let work = async {

@@ -38,6 +38,8 @@ use std::time::{Duration, Instant};
 
 /// Time limit for refreshing the node addresses after a failed connection.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
+/// The pause of a throttled operation before it asks for the budget.
+const THROTTLED_PAUSE: Duration = Duration::from_millis(100);
 
 /// What to do while the meta service has no leader that responds.
 const WITHOUT_META: &str = "Only reads of single keys work without the meta service, with the address of a node in \
@@ -50,6 +52,8 @@ pub(crate) struct Connection {
     pub meta: Arc<MetaLink>,
     pub router: Arc<Router>,
     pub budget: Budget,
+    /// For the steps of transactions, which must not wait for what refused calls have spent.
+    pub step_budget: Budget,
     /// The node in whose process this client runs, if any.
     pub local: OnceLock<Arc<dyn LocalNode>>,
     pub shared_reads: Arc<SharedReads>,
@@ -98,6 +102,7 @@ impl Connection {
             router: Arc::new(Router::new(meta.clone())),
             meta,
             budget: Budget::new(),
+            step_budget: Budget::new(),
             local: OnceLock::new(),
             shared_reads: Arc::default(),
             relays: Relays::default(),
@@ -189,13 +194,8 @@ impl Connection {
         let silent = range.voters().filter(|voter| troubles.contains_key(&voter.node));
         let silent: Vec<String> = silent.map(|voter| voter.node.to_string()).collect();
         if !silent.is_empty() {
-            let lacking = if silent.len() * 2 >= range.voters().count() {
-                "quorum"
-            } else {
-                "leader with a quorum"
-            };
             error.message = format!(
-                "{}. {} may have no {lacking}, because {} did not answer: see `isotherm status`",
+                "{}. Of the nodes of {}, {} did not answer, and may be down or overloaded: see `isotherm status`",
                 error.message,
                 range.id,
                 silent.join(" and ")
@@ -321,6 +321,12 @@ impl Connection {
         attempts.mark(TracePart::Routing);
         let node = route.target();
         let started = Instant::now();
+        // A gateway throttles each of its callers by itself.
+        if self.local.get().is_none() && needs_admission(&body) && attempts.is_throttled(started) {
+            let why = "the cluster is overloaded, so this attempt was not sent: send less at a time, or see `isotherm status --why-slow`";
+            let error = WireError::new(Code::Busy, why).into();
+            return Err(Failed::Definite { error, next: Next::WithBudget(THROTTLED_PAUSE) });
+        }
         let timeout = attempts.left().min(self.options.attempt_timeout);
         let d = &route.descriptor;
         let timed = attempts.tracer.is_some();
@@ -371,7 +377,7 @@ impl Connection {
             }
             Ok(body) => {
                 route.served_by(node);
-                self.budget.succeeded(attempts.was_overloaded);
+                attempts.note_success();
                 if let Some(tracer) = attempts.tracer {
                     let is_write = matches!(
                         body,
@@ -517,11 +523,19 @@ impl Connection {
         }
         if !nodes.is_empty() {
             let each: Vec<_> = nodes.iter().map(|(node, why)| format!("{node}: {why}")).collect();
-            let quorum = if nodes.len() * 2 > known { "there may be no quorum: " } else { "" };
             let (silent, each) = (nodes.len(), each.join("; "));
-            all.push(format!("{quorum}{silent} of {known} nodes did not answer ({each})"));
+            all.push(format!("{silent} of {known} nodes did not answer ({each})"));
         }
         all
+    }
+}
+
+/// Whether a request waits at the door of a busy node. The others are paced.
+fn needs_admission(body: &range_request::Body) -> bool {
+    use range_request::Body::{NumberedWrite, Read, ReadMany, Transact, Write};
+    match body {
+        Write(batch) => !batch.bulk,
+        other => matches!(other, Read(_) | ReadMany(_) | NumberedWrite(_) | Transact(_)),
     }
 }
 

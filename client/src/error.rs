@@ -20,7 +20,7 @@ pub enum ErrorKind {
     Condition,
     /// The write may or may not have been applied, and may still be.
     Indeterminate,
-    /// No quorum responded in time; certainly not applied.
+    /// The range did not respond in time, because it has no quorum or is too slow; certainly not applied.
     Unavailable,
     /// A key, a value or a request exceeds its size limit.
     TooLarge,

@@ -106,6 +106,16 @@ impl<'a> Attempts<'a> {
         now.saturating_duration_since(self.began)
     }
 
+    /// Whether the next attempt has to wait for the budget, although no node has refused this operation.
+    pub fn is_throttled(&self, now: Instant) -> bool {
+        !self.was_overloaded && !self.budget.allows_first(now)
+    }
+
+    /// Adds to the budget, because an attempt has succeeded.
+    pub fn note_success(&self) {
+        self.budget.succeeded(self.was_overloaded);
+    }
+
     /// Time until the deadline.
     pub fn left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
@@ -136,7 +146,13 @@ impl<'a> Attempts<'a> {
     pub async fn again(&mut self, next: Next) -> bool {
         match next {
             // Boxed, because it would be a part of the future of every operation.
-            Next::WithBudget(at_least) => Box::pin(self.again_with_budget(at_least)).await,
+            Next::WithBudget(at_least) => {
+                let again = Box::pin(self.again_with_budget(at_least)).await;
+                if !again {
+                    self.budget.throttle(Instant::now());
+                }
+                again
+            }
             _ => self.again_within(next, Duration::MAX).await,
         }
     }
@@ -214,7 +230,9 @@ impl<'a> Attempts<'a> {
 
     fn pause_length(&mut self, at_least: Duration) -> Option<Duration> {
         let usual = self.backoff.next_pause();
-        let pause = if self.budget.take() { usual } else { PAUSE_MAX };
+        // An empty budget delays the retry, but not beyond the time that is left for one.
+        let longest = PAUSE_MAX.min(self.left().saturating_sub(self.reserve) / 2).max(usual);
+        let pause = if self.budget.take() { usual } else { longest };
         let pause = Backoff::jitter(pause, 0.5, fastrand::f64()).max(at_least);
         self.has_time_after(pause).then_some(pause)
     }
@@ -285,6 +303,14 @@ mod tests {
         assert!(retries.iter().sum::<usize>() <= 20, "{retries:?}");
         let mut patient = Attempts::new(&budget, Duration::from_secs(3600));
         assert!(patient.again(Next::WithBudget(PAUSE_MIN)).await);
+    }
+
+    #[test]
+    fn empty_budget_leaves_a_call_with_little_time_its_retry() {
+        let budget = Budget::new();
+        while budget.take() {}
+        let mut attempts = Attempts::new(&budget, Duration::from_millis(200));
+        assert!(attempts.delay(Next::PAUSE).is_some());
     }
 
     #[tokio::test]

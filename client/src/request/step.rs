@@ -25,7 +25,7 @@ impl Client {
     /// The last known span of the range that has `key`.
     #[doc(hidden)]
     pub async fn span_of(&self, key: &[u8], timeout: Duration) -> Result<KeyRange, WireError> {
-        let attempts = Attempts::new(&self.connection.budget, timeout);
+        let attempts = Attempts::new(&self.connection.step_budget, timeout);
         match self.connection.locate(&attempts, key).await {
             Ok(route) => Ok(route.descriptor.span.clone()),
             Err(error) => Err(WireError::new(Code::Unavailable, error.message)),
@@ -41,7 +41,7 @@ impl Client {
     /// The last known leader of the range that has `key`.
     #[doc(hidden)]
     pub async fn last_leader_of(&self, key: &[u8], timeout: Duration) -> Option<NodeId> {
-        let attempts = Attempts::new(&self.connection.budget, timeout);
+        let attempts = Attempts::new(&self.connection.step_budget, timeout);
         let leader = self.connection.locate(&attempts, key).await.ok()?.leader();
         (leader.get() != 0).then_some(leader)
     }
@@ -61,7 +61,7 @@ impl Client {
         Box::pin(async move {
             let connection = &*self.connection;
             connection.meta.refresh_members_soon();
-            let mut attempts = Attempts::new(&connection.budget, timeout);
+            let mut attempts = Attempts::new(&connection.step_budget, timeout);
             let (began, mut is_in_doubt) = (Instant::now(), false);
             loop {
                 let (error, next) = match connection.locate(&attempts, lowest).await {
