@@ -60,6 +60,7 @@ impl ActivityMeter {
             quota_periods,
             throttled_periods,
             refused_no_leader: requests.refused_no_leader + store.take_vain_redirects(),
+            refused_busy: requests.refused_busy + self.door.take_shed_calls(),
             overload,
             ..requests
         }

@@ -28,7 +28,7 @@ impl From<GroupError> for Refusal {
         match error {
             GroupError::NotLeader { leader } => Self::NotLeader(leader),
             GroupError::Indeterminate | GroupError::TimedOut => {
-                Self::Unavailable("no quorum of the meta service answered in time")
+                Self::Unavailable("the meta service did not confirm its leader in time")
             }
             GroupError::DiskFull => Self::Unavailable("the disk of this meta member is full"),
             GroupError::Stopped => Self::Unavailable("this meta member is not running"),

@@ -121,6 +121,10 @@ impl Host for NodeHost {
         self.learned.read().settings.clone()
     }
 
+    fn unloaded_round(&self) -> Duration {
+        self.tallies.store().map_or(Duration::ZERO, |store| store.unloaded_round())
+    }
+
     fn resident_bytes(&self) -> Option<u64> {
         isotherm_telemetry::resident_bytes()
     }

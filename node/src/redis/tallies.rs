@@ -28,6 +28,11 @@ impl OwnTallies {
     }
 
     /// `None`: this node is starting or stopping.
+    pub fn store(&self) -> Option<Arc<Store>> {
+        self.store.get()?.upgrade()
+    }
+
+    /// `None`: this node is starting or stopping.
     pub async fn get(&self, settings: Arc<RedisSettings>) -> Option<KeyTallies> {
         let mut last = self.last.clone().lock_owned().await;
         if let Some((at, tallies)) = &*last
@@ -35,7 +40,7 @@ impl OwnTallies {
         {
             return Some(tallies.clone());
         }
-        let store = self.store.get()?.upgrade()?;
+        let store = self.store()?;
         // The thread keeps the lock, so that callers who give up do not leave more and more threads behind.
         let work = move || {
             let mut tallies = KeyTallies::default();

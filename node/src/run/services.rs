@@ -139,7 +139,9 @@ impl Services {
             PostgresHost::new(identity, process.meta.clone(), peers.clone(), stream_idle);
         let postgres = PostgresServer::new(gateway.clone(), postgres_host.clone());
         let routes = routes.add_service(PostgresRpc::server(identity.cluster, postgres.clone()));
-        let routes = Dispatch::new(routes, Admitted::new(kv, &memory));
+        // Unary calls can take half of this pool, and the requests in progress need some too.
+        let door = Door::new(tuning.memory().bytes(Pool::Requests) / 4);
+        let routes = Dispatch::new(routes, Admitted::new(kv, &memory, door.clone()));
         Ok((
             Self {
                 peers,
@@ -147,8 +149,7 @@ impl Services {
                 redis,
                 postgres,
                 postgres_host,
-                // Unary calls can take half of this pool, and the requests in progress need some too.
-                door: Door::new(tuning.memory().bytes(Pool::Requests) / 4),
+                door,
                 requests: Arc::default(),
                 running: gateway.running().clone(),
                 inbox,

@@ -3,7 +3,7 @@
 use crate::lanes::{LaneId, Lanes};
 use crate::request::{Arrival, Refusal, Resources, Verdict};
 use crate::shares::Shares;
-use crate::window::{Moment, weight};
+use crate::window::{Moment, TARGET, target, weight};
 use foldhash::HashMap;
 use isotherm_types::Origin;
 use isotherm_types::activity::Overload;
@@ -11,12 +11,6 @@ use std::collections::BTreeMap;
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
-/// How long admitted requests should take. It leaves room for full batches and for the pauses of a CPU quota, and is well below
-/// the second after which a transaction counts as abandoned.
-const TARGET: Duration = Duration::from_millis(250);
-/// The target grows by so many unloaded rounds of replication, so that distance is not taken for overload.
-const ROUNDS: u32 = 8;
-const TARGET_MAX: Duration = Duration::from_secs(2);
 /// Longest wait. The node cannot tell whether a caller has left, so a patient one has to ask again.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -122,7 +116,7 @@ impl Controller {
         }
         self.bytes += bytes;
         let place = (now.checked_sub(age).unwrap_or(now), (now + wait, self.next_number()));
-        self.lanes.get(lane, now).queue.push(&origin, place, cost);
+        self.lanes.get(lane, now).queue.push(&origin, place, cost, age >= PAUSE_MIN);
         let waiter = Waiter {
             stream,
             id,
@@ -186,7 +180,7 @@ impl Controller {
 
     /// Notices what is overdue. `round` is the time of a round of replication without load.
     pub fn tick(&mut self, round: Duration, now: Instant) {
-        self.target = (TARGET + round * ROUNDS).min(TARGET_MAX);
+        self.target = target(round);
         let (at, mut overdue) = (self.at(now), Vec::new());
         for request in self.in_progress.values_mut().filter(|request| at.is_overdue(request.began))
         {
@@ -200,7 +194,8 @@ impl Controller {
                 let lane = self.lanes.choose(waiter.lane.0, waiter.resources);
                 if lane != waiter.lane {
                     self.lanes.get(waiter.lane, now).queue.remove(&waiter.origin, &waiter.place, 0);
-                    self.lanes.get(lane, now).queue.push(&waiter.origin, waiter.place, waiter.cost);
+                    let queue = &mut self.lanes.get(lane, now).queue;
+                    queue.push(&waiter.origin, waiter.place, waiter.cost, false);
                     waiter.lane = lane;
                 }
             }
@@ -247,7 +242,7 @@ impl Controller {
         if at.now - arrived > at.target {
             self.lanes.keep_slow(resources, at.now);
             if !self.lanes.is_held_up(lane, at) {
-                self.note_overload(lane, &waiter.origin, cost, at);
+                self.note_overload(lane.0.name(), &waiter.origin, cost, at.now);
             }
         }
         self.begin((stream, id), lane, cost, resources, waiter.timeout, at.now);
@@ -265,15 +260,16 @@ impl Controller {
         if self.lanes.is_held_up(lane, at) {
             return Refusal::Stalled;
         }
-        self.note_overload(lane, origin, cost, at);
+        self.note_overload(lane.0.name(), origin, cost, at.now);
         Refusal::Overloaded(waited.clamp(PAUSE_MIN, WAIT_MAX))
     }
 
-    fn note_overload(&mut self, (kind, _): LaneId, origin: &Origin, cost: u32, at: Moment) {
-        let until = self.overloaded_until.max(at.now + TARGET);
-        self.report.micros += (until - self.overloaded_until.max(at.now)).as_micros() as u64;
+    /// Notes that a request of this `kind` has waited long, or was refused.
+    pub fn note_overload(&mut self, kind: &str, origin: &Origin, cost: u32, now: Instant) {
+        let until = self.overloaded_until.max(now + TARGET);
+        self.report.micros += (until - self.overloaded_until.max(now)).as_micros() as u64;
         self.overloaded_until = until;
-        self.report.kinds.add(kind.name(), cost.into());
+        self.report.kinds.add(kind, cost.into());
         if let Some(user) = &origin.user {
             self.report.users.add(user, cost.into());
         }

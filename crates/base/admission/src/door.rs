@@ -2,11 +2,13 @@
 
 use crate::controller::Controller;
 use crate::request::{Arrival, Verdict};
+use isotherm_types::Origin;
 use isotherm_types::activity::Overload;
 use isotherm_types::metrics as names;
 use parking_lot::Mutex;
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
@@ -17,13 +19,15 @@ pub struct Door {
     controller: Mutex<Controller>,
     /// Starts the ticks, which an idle node does without.
     contended: Notify,
+    /// The calls that the gateway has refused undecoded.
+    shed: AtomicU64,
 }
 
 impl Door {
     /// Waiting requests get about `bytes_max` of memory. Their waits end only while [`Self::run`] runs.
     pub fn new(bytes_max: usize) -> Arc<Self> {
         let controller = Mutex::new(Controller::new(bytes_max, Instant::now()));
-        Arc::new(Self { controller, contended: Notify::new() })
+        Arc::new(Self { controller, contended: Notify::new(), shed: AtomicU64::new(0) })
     }
 
     /// The entrance for a new stream of requests.
@@ -53,6 +57,22 @@ impl Door {
         metrics::gauge!(names::ADMISSION_WAITING).set(controller.waiting() as f64);
         metrics::gauge!(names::OVERLOADED).set(u8::from(is_overloaded));
         (is_overloaded, controller.needs_ticks())
+    }
+
+    /// Counts a call that the gateway has refused undecoded.
+    pub fn note_shed_call(&self) {
+        self.shed.fetch_add(1, Relaxed);
+    }
+
+    /// Notes a call that this node could not even read in time. Its leader may be idle, and so cannot report the overload.
+    pub fn note_late_call(&self, origin: &Origin) {
+        self.controller.lock().note_overload("calls", origin, 1, Instant::now());
+        self.contended.notify_one();
+    }
+
+    /// The number of shed calls since the last call of this function.
+    pub fn take_shed_calls(&self) -> u64 {
+        self.shed.swap(0, Relaxed)
     }
 
     /// The overload since the last call.

@@ -7,19 +7,24 @@ use std::sync::Arc;
 /// The most that a new member waits for. A large request would be refused before its turn, in every attempt.
 const ENTRY_COST_MAX: u32 = 4;
 
+/// A virtual time, and a number by which equal times leave in the order of their arrival.
+type Due = (u64, u64);
+
 /// The members that have something waiting, in the order of a virtual time which advances by the cost that each was served.
 #[derive(Default)]
 struct Turns<K, V> {
-    members: BTreeMap<K, (u64, V)>,
-    order: BTreeSet<(u64, K)>,
+    members: BTreeMap<K, (Due, V)>,
+    order: BTreeSet<(Due, K)>,
     clock: u64,
+    joined: u64,
 }
 
 impl<K: Ord + Clone, V: Default> Turns<K, V> {
     /// A new member first waits for its `cost`. Otherwise one that sends a request at a time would always be next.
     fn join(&mut self, key: K, cost: u32) -> &mut V {
         let (_, member) = self.members.entry(key).or_insert_with_key(|key| {
-            let due = self.clock + u64::from(cost.min(ENTRY_COST_MAX));
+            self.joined += 1;
+            let due = (self.clock + u64::from(cost.min(ENTRY_COST_MAX)), self.joined);
             self.order.insert((due, key.clone()));
             (due, V::default())
         });
@@ -35,8 +40,8 @@ impl<K: Ord + Clone, V: Default> Turns<K, V> {
         let Some((due, member)) = self.members.get_mut(key) else { return };
         self.order.remove(&(*due, key.clone()));
         if served > 0 {
-            self.clock = *due;
-            *due += u64::from(served);
+            self.clock = due.0;
+            due.0 += u64::from(served);
         }
         if change(member) {
             self.order.insert((*due, key.clone()));
@@ -56,8 +61,10 @@ impl<T: Ord> FairQueue<T> {
         Self(Turns::default())
     }
 
-    pub fn push(&mut self, origin: &Origin, item: T, cost: u32) {
-        self.0.join(origin.user.clone(), cost).join(origin.connection, cost).insert(item);
+    /// The connection of an item that `has_waited` in an earlier attempt does not wait for its cost again.
+    pub fn push(&mut self, origin: &Origin, item: T, cost: u32, has_waited: bool) {
+        let connections = self.0.join(origin.user.clone(), cost);
+        connections.join(origin.connection, if has_waited { 0 } else { cost }).insert(item);
     }
 
     pub fn is_empty(&self) -> bool {

@@ -23,6 +23,10 @@ const OVERDUE_PART: u32 = 8;
 /// The kind of the requests, and a hash of their slow resources, which has [`Resources::KEY_BIT`] if any of these has.
 pub(crate) type LaneId = (Kind, u64);
 
+fn has_key((_, resources): LaneId) -> bool {
+    resources & Resources::KEY_BIT != 0
+}
+
 pub(crate) struct Lane<T> {
     pub window: Window,
     pub queue: FairQueue<T>,
@@ -57,10 +61,19 @@ impl<T: Ord> Lanes<T> {
         self.lanes.iter().filter(|(_, lane)| !lane.queue.is_empty()).map(|(id, _)| *id).collect()
     }
 
-    /// Whether the queue of a lane is no sign of overload: nothing succeeds there, or a contended key lets only little through.
+    /// Whether the queue of a lane is no sign of overload: nothing succeeds there, or a contended key lets only little through,
+    /// or holds up none but its own requests.
     pub fn is_held_up(&mut self, id: LaneId, at: Moment) -> bool {
         let window = &mut self.get(id, at.now).window;
-        window.is_stalled(at) || (id.1 & Resources::KEY_BIT != 0 && window.limit(at) < MAIN_FLOOR)
+        window.is_stalled(at)
+            || (has_key(id) && (window.limit(at) < MAIN_FLOOR || self.other_keys_pass(id.0, at)))
+    }
+
+    /// Whether there are requests without slow keys, and none of them waits.
+    fn other_keys_pass(&self, kind: Kind, at: Moment) -> bool {
+        let mut others = self.lanes.iter().filter(|(id, _)| id.0 == kind && !has_key(**id));
+        others.clone().all(|(_, lane)| lane.queue.is_empty())
+            && others.any(|(_, lane)| !lane.window.is_stalled(at))
     }
 
     pub fn has_slow_resources(&self) -> bool {

@@ -9,11 +9,13 @@
 //! | `shares` | how much memory one user or connection may fill |
 //! | `controller` | all decisions, without a clock or a lock |
 //! | `door` | the controller that the request streams of a node share |
+//! | `portions` | how much of a pipeline may begin |
 
 mod controller;
 mod door;
 mod fair_queue;
 mod lanes;
+mod portions;
 mod request;
 mod shares;
 #[cfg(test)]
@@ -21,5 +23,6 @@ mod tests;
 mod window;
 
 pub use door::{Door, Entrance};
+pub use portions::{Backlog, Portion, Portions};
 pub use request::{Arrival, Kind, Refusal, Resources, Verdict};
 pub use shares::Shares;

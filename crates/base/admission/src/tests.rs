@@ -56,6 +56,9 @@ struct Node {
     start: Instant,
     ms: u64,
     capacity: u64,
+    /// The same for the requests of a blocked key; 0: they wait until their timeout.
+    key_capacity: u64,
+    key_work: VecDeque<u64>,
     round_ms: u64,
     sent: Vec<(Sender, u64)>,
     work: VecDeque<u64>,
@@ -66,9 +69,19 @@ struct Node {
 impl Node {
     fn new(capacity: u64) -> Self {
         let start = Instant::now();
-        let (sent, work, endings, outcomes) = Default::default();
-        let controller = Controller::new(8 << 20, start);
-        Self { controller, start, ms: 0, capacity, round_ms: 1, sent, work, endings, outcomes }
+        Self {
+            controller: Controller::new(8 << 20, start),
+            start,
+            ms: 0,
+            capacity,
+            key_capacity: 0,
+            key_work: VecDeque::new(),
+            round_ms: 1,
+            sent: Vec::new(),
+            work: VecDeque::new(),
+            endings: BTreeSet::new(),
+            outcomes: BTreeMap::new(),
+        }
     }
 
     /// The outcomes of these `seconds`, by connection.
@@ -89,6 +102,9 @@ impl Node {
                     self.follow(id, verdict);
                 }
             }
+        }
+        for _ in 0..due(self.key_capacity) {
+            self.work.extend(self.key_work.pop_front());
         }
         for _ in 0..due(self.capacity) {
             self.endings.extend(self.work.pop_front().map(|id| (ms + 4 * self.round_ms, id)));
@@ -114,6 +130,9 @@ impl Node {
         let (sender, sent_ms) = self.sent[id as usize];
         let outcomes = self.outcomes.entry(sender.connection).or_default();
         match verdict {
+            Ok(()) if sender.blocked_on.is_some() && self.key_capacity > 0 => {
+                self.key_work.push_back(id);
+            }
             Ok(()) if sender.blocked_on.is_some() => {
                 self.endings.insert((sent_ms + sender.timeout_ms, id));
             }
@@ -183,6 +202,17 @@ fn waiters_on_a_blocked_key_delay_no_others_and_are_no_overload() {
 }
 
 #[test]
+fn key_that_serves_many_but_not_all_is_no_overload_while_other_keys_pass() {
+    let senders = [sender(1, 1000), Sender { blocked_on: Some("key"), ..sender(2, 4000) }];
+    let mut node = Node { key_capacity: 500, ..Node::new(6000) };
+    node.run(5, &senders);
+    let outcomes = node.run(5, &senders);
+    let (others, of_key) = (outcomes[&1], outcomes[&2]);
+    assert!(others.failed() == 0 && of_key.succeeded > 2000, "{outcomes:?}");
+    assert!(of_key.stalled > 0 && of_key.overloaded == 0, "{outcomes:?}");
+}
+
+#[test]
 fn node_recovers_from_a_stall_under_load() {
     let (mut node, load) = (Node::new(3000), [sender(1, 2100)]);
     for (capacity, seconds) in [(3000, 2), (0, 10), (3000, 2)] {
@@ -217,6 +247,22 @@ fn retry_keeps_its_place() {
     assert_eq!(controller.arrive(STREAM, &retry, now), None);
     controller.finish(STREAM, [(0, false)].into_iter(), now);
     assert_eq!(verdicts(&mut controller, STREAM), [(9999, Ok(()))]);
+}
+
+#[test]
+fn connections_are_served_as_they_came_and_one_that_has_waited_before_goes_first() {
+    let now = Instant::now();
+    let mut controller = Controller::new(8 << 20, now);
+    let mut ids = 0..;
+    while let Some(id) = ids.next().filter(|_| controller.waiting() < 3) {
+        controller.arrive(STREAM, &arrival(id, sender(1000 - id, 0)), now);
+    }
+    let first = ids.start - 4;
+    let retry = Arrival { age: Duration::from_secs(1), ..arrival(9999, sender(9999, 0)) };
+    assert_eq!(controller.arrive(STREAM, &retry, now), None);
+    controller.finish(STREAM, (0..4).map(|id| (id, false)), now);
+    let served: Vec<_> = verdicts(&mut controller, STREAM).iter().map(|(id, _)| *id).collect();
+    assert_eq!(served, [9999, first, first + 1, first + 2]);
 }
 
 #[test]

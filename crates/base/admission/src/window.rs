@@ -5,8 +5,19 @@
 
 use std::time::{Duration, Instant};
 
+/// How long admitted requests should take. It leaves room for full batches and for the pauses of a CPU quota, and is well below
+/// the second after which a transaction counts as abandoned.
+pub(crate) const TARGET: Duration = Duration::from_millis(250);
+/// The target grows by so many unloaded rounds of replication, so that distance is not taken for overload.
+const ROUNDS: u32 = 8;
+const TARGET_MAX: Duration = Duration::from_secs(2);
 /// The most that one request counts. A large one must leave room for others.
 const COST_MAX: u32 = 32;
+
+/// The target time, if a `round` of replication takes so long without load.
+pub(crate) fn target(round: Duration) -> Duration {
+    (TARGET + round * ROUNDS).min(TARGET_MAX)
+}
 
 /// The part of a window that a request of this `cost` takes.
 pub(crate) fn weight(cost: u32) -> u32 {
@@ -66,11 +77,16 @@ impl Window {
         floor + self.succeeded.0 as u32
     }
 
-    /// Overdue requests count only if the others are slow too. Otherwise they wait for a key or a range, and take nothing from
-    /// those. One request is always let through to find that out.
-    pub fn has_room(&mut self, at: Moment) -> bool {
+    /// What is left of so many `times` the limit. Overdue requests count only if the others are slow too. Otherwise they wait
+    /// for a key or a range, and take nothing from those.
+    pub fn room(&mut self, times: u32, at: Moment) -> u32 {
         let overdue = if self.overdue > 0 && self.is_slow(at) { self.overdue } else { 0 };
-        self.recent == 0 || self.recent + overdue < self.limit(at)
+        (times * self.limit(at)).saturating_sub(self.recent + overdue)
+    }
+
+    /// One request is always let through, to find out whether the overdue ones make others slow.
+    pub fn has_room(&mut self, at: Moment) -> bool {
+        self.recent == 0 || self.room(1, at) > 0
     }
 
     /// The time that a request will probably take. A stall that has passed must not make it seem hopeless.

@@ -20,8 +20,8 @@ use std::time::Duration;
 /// The suggested pause before a retry when a request does not fit into the budget.
 pub const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Approximate memory of a unary call, in addition to its message.
-const CALL_BYTES: usize = 16 << 10;
+/// Approximate memory of a unary call, in addition to its message. A small transaction allocates about 10 KB.
+const CALL_BYTES: usize = 12 << 10;
 
 /// The memory budget of requests and responses.
 #[derive(Debug, Clone)]

@@ -36,6 +36,9 @@ pub trait Host: Send + Sync + 'static {
     /// leaders of all its ranges have responded.
     fn count_keys(&self, timeout: Duration) -> BoxFuture<'_, Vec<KeyCount>>;
 
+    /// The time of a round of replication without load.
+    fn unloaded_round(&self) -> Duration;
+
     /// The resident memory of the node, if it is known.
     fn resident_bytes(&self) -> Option<u64>;
 }

@@ -124,7 +124,18 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Executes through the gateway, and reaches other nodes through a trait, which the node implements.
     (
         "isotherm-redis",
-        &["client", "codec", "gateway", "net", "task", "transport", "memory", "types", "values"],
+        &[
+            "admission",
+            "client",
+            "codec",
+            "gateway",
+            "net",
+            "task",
+            "transport",
+            "memory",
+            "types",
+            "values",
+        ],
     ),
     // The same. It plans no statement itself.
     (

@@ -34,6 +34,24 @@ async fn exchange(redis: &mut RedisClient, lines: &str) -> Vec<Reply> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn deep_pipelines_that_take_turns_keep_their_order_and_their_blocks() {
+    const ROUNDS: usize = 400;
+    let operator =
+        start(ClusterOptions { nodes: 1, replicas: 1, ..ClusterOptions::default() }).await;
+    let run = async |own| {
+        let round = format!("INCR n{own}\nMULTI\nINCR n{own}\nINCR n{own}\nEXEC\n");
+        let replies =
+            exchange(&mut operator.cluster.redis(NODE).await, &round.repeat(ROUNDS)).await;
+        for (at, round) in replies.chunks(5).enumerate() {
+            let counts = [1, 2, 3].map(|more| Reply::Integer(3 * at as i64 + more));
+            assert_eq!(round[0], counts[0], "{round:?}");
+            assert_eq!(round[4], Reply::Array(counts[1..].into()), "{round:?}");
+        }
+    };
+    futures::future::join_all((0..24).map(run)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn unconfirmed_write_halts_its_whole_pipeline_but_the_error_of_a_script_does_not() {
     const SKIPPED: &str = "an earlier write";
     let mut operator = start(ClusterOptions { nodes: 3, ..ClusterOptions::default() }).await;

@@ -13,7 +13,7 @@ use isotherm_proto::internal::error::{Code, Reason};
 use isotherm_proto::internal::range_request::Body;
 use isotherm_proto::internal::{RangeRequest, RangeResponse, WriteOp, range_response};
 use isotherm_types::activity::Tallies;
-use isotherm_types::{Key, RangeId, fault};
+use isotherm_types::{Key, Origin, RangeId, fault};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,6 +22,9 @@ use std::time::{Duration, Instant};
 const KEYS_PER_COST: usize = 4;
 const BYTES_PER_COST: usize = 8 << 10;
 const TRANSACTION_COST: usize = 4;
+/// A stream that is behind for less may only have waited for the next period of a CPU quota.
+const LATE_MIN: Duration = Duration::from_millis(250);
+const LATE_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Upper bound of the timeout in a request.
 const TIMEOUT_MAX: Duration = Duration::from_secs(120);
 
@@ -122,6 +125,33 @@ impl Admission {
     }
 }
 
+/// Moves the reads and writes to `refused` that may have spent a quarter of their time in the stream, which has been behind for
+/// `delay`. The door would cost several times as much, and take them for new ones.
+pub(super) fn shed_late(
+    stream: &Served,
+    requests: &mut Vec<RangeRequest>,
+    delay: Duration,
+    refused: &mut Vec<RangeResponse>,
+) {
+    if delay < LATE_MIN {
+        return;
+    }
+    let (refusal, before) = (overloaded(stream, 0, delay.min(LATE_PAUSE_MAX)), refused.len());
+    let is_late = |request: &mut RangeRequest| {
+        timeout_of(request.timeout_ms) < delay * 4 && keys_to_admit(stream, request).is_some()
+    };
+    let late = requests.extract_if(.., is_late);
+    refused.extend(late.map(|request| RangeResponse { id: request.id, ..refusal.clone() }));
+    if refused.len() > before {
+        metrics::counter!(names::REQUESTS_REFUSED, "reason" => "overload")
+            .increment((refused.len() - before) as u64);
+        let peer = stream.sender.peer().filter(|_| !is_node(&stream.sender));
+        stream
+            .door
+            .note_late_call(&Origin { user: peer.map(|peer| peer.name.clone()), connection: 0 });
+    }
+}
+
 /// The timeout of a request; 0: the maximum.
 fn timeout_of(ms: u32) -> Duration {
     if ms == 0 { TIMEOUT_MAX } else { Duration::from_millis(ms.into()).min(TIMEOUT_MAX) }
@@ -132,13 +162,15 @@ fn some_keys(ops: &[WriteOp]) -> impl Iterator<Item = &Key> {
     ops.iter().take(2).chain(ops.iter().skip(2).next_back()).map(|op| &op.key)
 }
 
-/// What the door has to know of `request`; `None` if it needs no admission.
-fn arrival<'a>(stream: &'a Served, request: &'a RangeRequest) -> Option<Arrival<'a>> {
+/// The kind of `request`, and what it reads and writes; `None` if it needs no admission.
+fn keys_to_admit<'a>(
+    stream: &Served,
+    request: &'a RangeRequest,
+) -> Option<(Kind, &'a [Key], &'a [WriteOp])> {
     if (request.holds_keys && is_node(&stream.sender)) || fault!(AdmitAll) {
         return None;
     }
-    let (body, mut resources) = (request.body.as_ref()?, Resources::default());
-    let (kind, reads, writes): (_, &[Key], &[WriteOp]) = match body {
+    Some(match request.body.as_ref()? {
         Body::Read(read) if !read.relay || read.at.is_some() || request.timed => {
             (Kind::Read, std::slice::from_ref(&read.key), &[])
         }
@@ -147,7 +179,13 @@ fn arrival<'a>(stream: &'a Served, request: &'a RangeRequest) -> Option<Arrival<
         Body::NumberedWrite(numbered) => (Kind::Write, &[], &numbered.batch.as_ref()?.ops),
         Body::Transact(transact) => (Kind::Write, &[], &transact.batch.as_ref()?.ops),
         _ => return None,
-    };
+    })
+}
+
+/// What the door has to know of `request`; `None` if it needs no admission.
+fn arrival<'a>(stream: &'a Served, request: &'a RangeRequest) -> Option<Arrival<'a>> {
+    let (kind, reads, writes) = keys_to_admit(stream, request)?;
+    let (body, mut resources) = (request.body.as_ref()?, Resources::default());
     resources.add_range(Some(RangeId(request.range_id)));
     reads.iter().take(1).chain(some_keys(writes)).for_each(|key| resources.add_key(key));
     let bytes = body.encoded_len();

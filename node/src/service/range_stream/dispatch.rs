@@ -19,6 +19,7 @@ use crate::service::write_groups::{WriteGroup, WriteGroups};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use isotherm_admission::Verdict;
+use isotherm_client::with_caller;
 use isotherm_gateway::{Authorized, BUSY_PAUSE};
 use isotherm_proto::UNSUPPORTED;
 use isotherm_proto::internal::{
@@ -29,7 +30,7 @@ use isotherm_rangestore::{
 };
 use isotherm_task::AbortOnDropHandle;
 use isotherm_txn::Transaction;
-use isotherm_types::RangeId;
+use isotherm_types::{Origin, RangeId};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -221,7 +222,8 @@ fn operation(
     writes: &mut WriteGroups,
     scans: &Arc<Pages>,
 ) -> Result<Option<Operation>, RangeError> {
-    let RangeRequest { id, range_id, version, body, timed, .. } = request.into_inner();
+    let RangeRequest { id, range_id, version, body, timed, user, connection, .. } =
+        request.into_inner();
     let range = RangeId(range_id);
     let timer = timed.then(StageTimer::start);
     match body {
@@ -248,7 +250,10 @@ fn operation(
         Some(range_request::Body::Scripts(scripts)) => {
             let context = context.clone();
             let operation = async move {
-                let response = context.stream.redis.run_scripts(scripts).await.ok_or_else(busy);
+                // Only nodes forward scripts, so they may speak for others.
+                let origin = Origin { user: (!user.is_empty()).then(|| user.into()), connection };
+                let running = with_caller(origin, None, context.stream.redis.run_scripts(scripts));
+                let response = running.await.ok_or_else(busy);
                 context.account(
                     id,
                     response.map(range_response::Body::Scripts),

@@ -26,7 +26,7 @@ use super::transactions::{Transactions, is_node, is_step};
 use crate::metrics as names;
 use crate::redis::FrontEnd;
 use crate::request_meter::RequestMeter;
-use admission::{Admission, overloaded};
+use admission::{Admission, overloaded, shed_late};
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, FuturesUnordered};
 use futures::{FutureExt, StreamExt};
@@ -37,6 +37,7 @@ use isotherm_gateway::grpc::ResponseSender;
 use isotherm_memory::{ByteBudget, BytesHeld};
 use isotherm_pacer::{Account, Class};
 use isotherm_proto::WireError;
+use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{
     RangeRequest, RangeRequests, RangeResponse, RangeResponses, range_request, range_response,
 };
@@ -48,7 +49,7 @@ use isotherm_types::{ClusterId, NodeId};
 use pages::Pages;
 use prost::Message;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
@@ -61,8 +62,8 @@ const RESPONSE_BYTES_FREE: usize = 512;
 /// Most responses in one message.
 const RESPONSES_MAX: usize = 512;
 
-/// Most messages that are read before the next response.
-const MESSAGES_MAX: usize = 64;
+/// After reading messages for so long, a stream lets Raft and the other tasks run.
+const READING_MAX: Duration = Duration::from_millis(5);
 
 type Operation = BoxFuture<'static, Completed>;
 
@@ -100,6 +101,12 @@ impl Served {
         self.store
             .pacer()
             .account_of(Class::Scans, self.sender.peer().map_or("", |peer| &peer.name))
+    }
+
+    /// Whether this node and those that answer its pings are no majority.
+    fn is_cut_off(&self) -> bool {
+        let links = self.store.health().links;
+        links.values().filter(|round_trip| round_trip.is_none()).count() * 2 > links.len()
     }
 
     /// For a new stream of `sender`.
@@ -266,7 +273,9 @@ pub async fn serve(
         admission: Admission::new(door.entrance()),
         scans: Pages::new(),
     };
-    let (mut inbound, mut is_open) = (inbound.fuse(), true);
+    let (mut inbound, mut is_open) = (inbound.peekable(), true);
+    // Since when there has always been a further message.
+    let mut behind_since = None;
     while is_open || !running.operations.is_empty() || running.admission.waiting() > 0 {
         let refused = tokio::select! {
             first = inbound.next(), if is_open => {
@@ -275,19 +284,26 @@ pub async fn serve(
                 let mut refused = Vec::new();
                 // Every response costs a turn of the runtime. With one message for each, a busy node would leave
                 // requests and steps in the stream, where their time passes unseen.
-                let more = std::iter::from_fn(|| inbound.next().now_or_never().flatten());
-                for message in first.into_iter().chain(more).take(MESSAGES_MAX) {
+                let (mut next, began) = (first, Instant::now());
+                let since = *behind_since.get_or_insert(began);
+                while let Some(message) = next {
                     // The client disconnected: the operations in progress are dropped.
-                    let Ok(message) = message else { return };
-                    refused.extend(match message.cluster_id {
-                        other if other != 0 && other != cluster.get() => {
-                            refuse_all(message, &other_cluster(*cluster, ClusterId(other)))
-                        }
-                        _ => start(&stream, message, &mut running),
-                    });
-                    if refused.len() >= RESPONSES_MAX {
+                    let Ok(mut message) = message else { return };
+                    if message.cluster_id != 0 && message.cluster_id != cluster.get() {
+                        let error = other_cluster(*cluster, ClusterId(message.cluster_id));
+                        refused.extend(refuse_all(message, &error));
+                    } else {
+                        shed_late(&stream, &mut message.requests, since.elapsed(), &mut refused);
+                        refused.extend(start(&stream, message, &mut running));
+                    }
+                    if refused.len() >= RESPONSES_MAX || began.elapsed() >= READING_MAX {
+                        tokio::task::yield_now().await;
                         break;
                     }
+                    next = inbound.next().now_or_never().flatten();
+                }
+                if std::pin::Pin::new(&mut inbound).peek().now_or_never().is_none() {
+                    behind_since = None;
                 }
                 refused
             }
@@ -296,9 +312,16 @@ pub async fn serve(
             }
             Some(first) = running.operations.next(), if !running.operations.is_empty() => {
                 let (mut responses, held, rest) = running.collect(first).await;
+                let mut is_cut_off = None;
                 for response in &mut responses {
                     if let Some(range_response::Body::Error(error)) = &mut response.body {
                         requests.note_error(error);
+                        // A timeout alone does not tell a missing quorum from overload.
+                        if matches!(error.code(), Code::Indeterminate | Code::Unavailable)
+                            && *is_cut_off.get_or_insert_with(|| stream.is_cut_off())
+                        {
+                            error.message += ". Most nodes do not answer, so there may be no quorum";
+                        }
                         sender.clip_error(error);
                     }
                 }
@@ -368,6 +391,9 @@ fn start(
     running: &mut Running,
 ) -> Vec<RangeResponse> {
     let Served { store, transactions, sender, memory, .. } = &**stream;
+    if message.requests.is_empty() {
+        return Vec::new();
+    }
     if !message.requests.iter().all(is_background) {
         store.note_foreground();
     }

@@ -9,7 +9,7 @@ pub struct Overload {
     pub micros: u64,
     /// The cost of those requests by their user, as far as that is known.
     pub users: Tallies,
-    /// Their cost by their kind: `reads` or `writes`.
+    /// Their cost by their kind: `reads`, `writes`, or `calls` that were not decoded.
     pub kinds: Tallies,
     /// The microseconds of CPU time that each class of the pacer has used, with or without overload.
     pub paced: Tallies,

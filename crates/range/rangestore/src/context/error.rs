@@ -57,7 +57,7 @@ pub enum RangeError {
     TooLarge(#[from] TooLarge),
     /// The write was proposed, and its outcome is unknown.
     #[error(
-        "the write was not confirmed in time, so its outcome is unknown: its range is overloaded, or has no quorum"
+        "the write was not confirmed in time, so its outcome is unknown: see `isotherm status --why-slow`"
     )]
     Indeterminate,
     /// A late duplicate of a write whose response the client has already received.
@@ -135,7 +135,7 @@ impl RangeError {
     /// A read whose timeout has passed.
     pub(crate) fn unconfirmed_read() -> Self {
         Self::Unavailable(
-            "the read was not confirmed in time: its range is overloaded, or has no quorum".into(),
+            "the read was not confirmed in time: see `isotherm status --why-slow`".into(),
         )
     }
 

@@ -48,7 +48,7 @@ impl Store {
         let Ok(confirmed) = tokio::time::timeout(timeout / 2, replica.ensure_leadership()).await
         else {
             return Err(RangeError::Unavailable(format!(
-                "{range} is overloaded, or has no quorum"
+                "{range} did not confirm its leader in time: see `isotherm status --why-slow`"
             )));
         };
         confirmed.map(|_| timeout.saturating_sub(began.elapsed()))

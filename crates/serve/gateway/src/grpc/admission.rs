@@ -9,6 +9,7 @@ use crate::metrics as names;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body::Frame;
+use isotherm_admission::Door;
 use isotherm_client::{has_met_overload, is_deadline_exceeded, with_caller};
 use isotherm_net::Caller;
 use isotherm_proto::v1::Reason;
@@ -19,21 +20,23 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, ready};
-use std::time::Instant;
-use tonic::Status;
+use std::time::{Duration, Instant};
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::server::NamedService;
+use tonic::{Code, Status};
 
 /// These ask no leader, and work that has begun depends on them.
 const NEVER_SHED: [&str; 3] = ["/Timestamp", "/Hold", "/Release"];
+
+/// A shorter wait in the socket is no overload, even if it is too long for a hasty caller.
+const OVERLOAD_DELAY: Duration = Duration::from_millis(250);
 
 /// Whether tonic refused a message above the size limit of the service (tonic, codec/decode.rs). Its code
 /// OUT_OF_RANGE must be replaced, because the public API uses it for timestamps.
 fn is_too_large(response: &http::Response<Body>) -> bool {
     Status::from_header_map(response.headers()).is_some_and(|status| {
-        status.code() == tonic::Code::OutOfRange
-            && status.message().contains("message length too large")
+        status.code() == Code::OutOfRange && status.message().contains("message length too large")
     })
 }
 
@@ -56,7 +59,11 @@ fn overloaded() -> http::Response<Body> {
 
 /// How the call of this task has ended. Only an error has its status in the headers.
 fn ending(response: &http::Response<Body>) -> Ending {
-    match response.headers().contains_key("grpc-status") {
+    let code = response.headers().get("grpc-status").map(|code| Code::from_bytes(code.as_bytes()));
+    // Other errors are answers, even if an earlier attempt was refused.
+    let temporary =
+        [Code::ResourceExhausted, Code::DeadlineExceeded, Code::Unavailable, Code::Unknown];
+    match code.is_some_and(|code| temporary.contains(&code)) {
         true if has_met_overload() => Ending::Overloaded,
         true if is_deadline_exceeded() => Ending::TimedOut,
         _ => Ending::Answered,
@@ -69,17 +76,38 @@ fn origin_of(request: &http::Request<Body>) -> Option<Origin> {
 }
 
 /// A service whose requests take memory from the budget as they arrive, also before they are complete.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Admitted<S> {
     service: S,
     memory: RequestMemory,
     throttle: Arc<Throttle>,
+    door: Arc<Door>,
 }
 
 impl<S> Admitted<S> {
-    /// Wraps `service` so that its unary calls are subject to the budget.
-    pub fn new(service: S, memory: &RequestMemory) -> Self {
-        Self { service, memory: memory.clone(), throttle: Arc::default() }
+    /// Wraps `service` so that its unary calls are subject to the budget. The calls that it sheds are reported to `door`.
+    pub fn new(service: S, memory: &RequestMemory, door: Arc<Door>) -> Self {
+        Self { service, memory: memory.clone(), throttle: Arc::default(), door }
+    }
+
+    /// Whether to refuse a call undecoded, which may have waited in its socket for `delay`.
+    fn sheds(
+        &self,
+        origin: &Origin,
+        deadline: Option<Instant>,
+        delay: Duration,
+        now: Instant,
+    ) -> bool {
+        // It may have spent a quarter of its time there, so the node has to catch up.
+        let is_late = deadline.is_some_and(|deadline| deadline < now + delay * 3);
+        if is_late && delay >= OVERLOAD_DELAY {
+            self.door.note_late_call(origin);
+        }
+        let sheds = is_late || !self.throttle.allows(origin.connection, now);
+        if sheds {
+            self.door.note_shed_call();
+        }
+        sheds
     }
 }
 
@@ -105,14 +133,12 @@ where
         let caller = request.extensions().get::<Caller>();
         let delay = caller.map(|caller| caller.inflow().note_call()).unwrap_or_default();
         let deadline = deadline::of(&request).map(|deadline| deadline - delay);
-        // It may have spent a quarter of its time in the socket, so the node has to catch up.
-        let is_late = deadline.is_some_and(|deadline| deadline < now + delay * 3);
         let connection = origin.connection;
         let is_exempt = NEVER_SHED.iter().any(|method| request.uri().path().ends_with(method));
-        let throttle = (!is_exempt).then(|| self.throttle.clone());
-        if throttle.as_ref().is_some_and(|throttle| is_late || !throttle.allows(connection, now)) {
+        if !is_exempt && self.sheds(&origin, deadline, delay, now) {
             return Box::pin(async { Ok(overloaded()) });
         }
+        let throttle = (!is_exempt).then(|| self.throttle.clone());
         let held = match self.memory.call(&origin) {
             Ok(held) => Arc::new(Mutex::new(held)),
             Err(error) => return Box::pin(async { Ok(Status::from(error).into_http()) }),
@@ -224,25 +250,40 @@ mod tests {
         http::Request::new(Body::new(Pieces(pieces, ends)))
     }
 
-    fn code(response: Option<Result<http::Response<Body>, Infallible>>) -> tonic::Code {
+    fn code(response: Option<Result<http::Response<Body>, Infallible>>) -> Code {
         let response = response.unwrap().unwrap();
-        Status::from_header_map(response.headers()).map_or(tonic::Code::Ok, |status| status.code())
+        Status::from_header_map(response.headers()).map_or(Code::Ok, |status| status.code())
+    }
+
+    #[test]
+    fn shed_calls_are_counted_and_only_a_late_one_is_an_overload_of_this_node() {
+        let (door, origin, now) = (Door::new(0), Origin::default(), Instant::now());
+        let service = Admitted::new(Taker, &RequestMemory::new(20 << 20), door.clone());
+        let call = |delay_ms| {
+            let delay = Duration::from_millis(delay_ms);
+            let deadline = now + Duration::from_secs(2) - delay;
+            let is_shed = service.sheds(&origin, Some(deadline), delay, now);
+            (is_shed, door.take_shed_calls(), door.take_report().kinds.total())
+        };
+        assert_eq!([100, 600].map(call), [(false, 0, 0), (true, 1, 1)]);
+        service.throttle.note(origin.connection, Ending::Overloaded, now);
+        assert_eq!([0, 0].map(call), [(false, 0, 0), (true, 1, 0)]);
     }
 
     #[test]
     fn incomplete_requests_count_toward_the_memory_budget() {
         let memory = RequestMemory::new(20 << 20);
-        let mut service = Admitted::new(Taker, &memory);
+        let mut service = Admitted::new(Taker, &memory, Door::new(0));
         // Unary calls have half of it: after four incomplete requests of 2 MiB there is no room for another.
         let mut arriving: Vec<_> = (0..4).map(|_| service.call(request(2, false))).collect();
         assert!(arriving.iter_mut().all(|call| call.now_or_never().is_none()));
         let refused = service.call(request(2, true)).now_or_never();
-        assert_eq!(code(refused), tonic::Code::ResourceExhausted);
+        assert_eq!(code(refused), Code::ResourceExhausted);
         assert!(memory.stream().try_take(8 << 20).is_some(), "streams have the other half");
         drop(arriving.pop());
-        assert_eq!(code(service.call(request(2, true)).now_or_never()), tonic::Code::Ok);
+        assert_eq!(code(service.call(request(2, true)).now_or_never()), Code::Ok);
         drop(arriving);
         assert_eq!(memory.used(), 0);
-        assert_eq!(code(service.call(request(16, true)).now_or_never()), tonic::Code::Ok, "alone");
+        assert_eq!(code(service.call(request(16, true)).now_or_never()), Code::Ok, "alone");
     }
 }

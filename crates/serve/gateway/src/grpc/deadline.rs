@@ -6,7 +6,7 @@ use tonic::codegen::http;
 /// The response gets a twentieth of the caller's time limit, within these bounds.
 const MARGIN_MIN: Duration = Duration::from_millis(20);
 const MARGIN_MAX: Duration = Duration::from_millis(250);
-/// Shorter limits are left to the caller, because the margin would take too much of them.
+/// Shorter limits get no margin, which would take too much of them.
 const LIMIT_MIN: Duration = Duration::from_millis(200);
 
 /// The time at which `request` gives up, if its caller has a deadline.
@@ -30,8 +30,8 @@ fn time_to_work(header: &str) -> Option<Duration> {
         "n" => Duration::from_nanos(1),
         _ => return None,
     };
-    let limit = unit.checked_mul(count.parse().ok()?).filter(|limit| *limit >= LIMIT_MIN)?;
-    Some(limit - (limit / 20).clamp(MARGIN_MIN, MARGIN_MAX))
+    let limit = unit.checked_mul(count.parse().ok()?)?;
+    Some(if limit < LIMIT_MIN { limit } else { limit - (limit / 20).clamp(MARGIN_MIN, MARGIN_MAX) })
 }
 
 #[cfg(test)]
@@ -43,7 +43,8 @@ mod tests {
         for (header, ms) in [("3S", 2850), ("3000000u", 2850), ("200m", 180), ("1M", 59_750)] {
             assert_eq!(time_to_work(header), Some(Duration::from_millis(ms)), "{header}");
         }
-        for ignored in ["199m", "", "S", "3", "3s", "-3S", "3é", "99999999999H"] {
+        assert_eq!(time_to_work("199m"), Some(Duration::from_millis(199)));
+        for ignored in ["", "S", "3", "3s", "-3S", "3é", "99999999999H"] {
             assert_eq!(time_to_work(ignored), None, "{ignored}");
         }
     }

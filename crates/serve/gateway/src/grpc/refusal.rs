@@ -3,7 +3,7 @@
 
 use crate::error::GatewayError;
 use crate::memory::BUSY_PAUSE;
-use isotherm_client::{ClientError, ErrorKind, is_deadline_exceeded};
+use isotherm_client::{ClientError, ErrorKind, has_met_overload, is_deadline_exceeded};
 use isotherm_proto::v1::Reason;
 use isotherm_types::limits;
 use std::collections::HashMap;
@@ -31,6 +31,9 @@ impl From<GatewayError> for Status {
 /// The gRPC status of an error of the client.
 fn status(error: ClientError) -> Status {
     let ClientError { kind, message, retry_after, safe_point, .. } = error;
+    // A leader that has refused an attempt as overloaded is late, but has its quorum.
+    let is_late = kind == ErrorKind::Unavailable && has_met_overload();
+    let kind = if is_late { ErrorKind::Busy } else { kind };
     let retry_after = match kind {
         ErrorKind::Busy => Some(retry_after.unwrap_or(BUSY_PAUSE)),
         _ => retry_after,

@@ -58,9 +58,7 @@ impl Throttle {
         match (buckets.get_mut(&connection), ending) {
             (Some(bucket), Ending::Answered) => bucket.tokens += EARNED,
             (Some(bucket), Ending::Overloaded) => bucket.until = until,
-            (Some(bucket), Ending::TimedOut) => {
-                (bucket.tokens, bucket.until) = (bucket.tokens + 1.0, until);
-            }
+            (Some(bucket), Ending::TimedOut) => bucket.tokens += 1.0,
             (None, Ending::Overloaded) => {
                 // Closed connections are forgotten before the table grows.
                 if buckets.len() == buckets.capacity() {
@@ -87,6 +85,7 @@ mod tests {
         (0..8).for_each(|_| throttle.note(1, Ending::Answered, now));
         assert_eq!(allowed(1, now), 10);
         assert_eq!(allowed(1, now + Duration::from_secs(1)), 2);
+        throttle.note(1, Ending::TimedOut, now + Duration::from_secs(2));
         assert_eq!(allowed(1, now + LASTS), 100);
     }
 }

@@ -12,6 +12,7 @@ use crate::command::{Command, Script, SessionCommand, Span, lookup};
 use crate::data::Plan;
 use crate::resp::{Reply, Version};
 use bytes::Bytes;
+use isotherm_admission::{Backlog, Portion};
 use isotherm_net::Caller;
 use isotherm_types::Origin;
 use std::collections::VecDeque;
@@ -32,12 +33,19 @@ pub struct Session {
     /// One for each of the first requests without a reply. They are kept so that each is audited only once.
     steps: VecDeque<Step>,
     groups: Groups,
+    backlog: Backlog,
 }
 
 impl Session {
     pub fn new(shared: Arc<Shared>, caller: Caller) -> Self {
         let client = Client::new(shared, caller);
-        Self { client, block: Block::default(), steps: VecDeque::new(), groups: Groups::default() }
+        Self {
+            client,
+            block: Block::default(),
+            steps: VecDeque::new(),
+            groups: Groups::default(),
+            backlog: Backlog::default(),
+        }
     }
 
     pub fn is_authenticated(&self) -> bool {
@@ -72,12 +80,13 @@ impl Session {
         departure: impl Future<Output = ()>,
         replies: &mut Vec<Reply>,
     ) -> bool {
-        if self.steps.is_empty() {
-            self.prepare(requests);
-        }
+        let shared = self.client.shared.clone();
+        let mut portion = self.admit(&shared, requests, is_halted).await;
         let (before, started) = (replies.len(), Instant::now());
         let barrier = self.steps.pop_front_if(|step| matches!(step, Step::Barrier(_)));
         if let Some(Step::Barrier(command)) = barrier {
+            // Its time says nothing about the load, because it can be a long query.
+            portion = None;
             replies.push(
                 Box::pin(self.run(command, is_halted, departure))
                     .await
@@ -93,11 +102,43 @@ impl Session {
             self.groups = Groups::default();
             self.steps.shrink_to(IDLE_STEPS);
         }
-        replies[before..].iter().any(|reply| halts(reply, || started.elapsed()))
+        let halts = replies[before..].iter().any(|reply| halts(reply, || started.elapsed()));
+        if halts {
+            // It has waited for a range, and not for its share.
+            self.backlog = Backlog::default();
+        } else if let Some(portion) = portion {
+            let succeeded = replies[before..]
+                .iter()
+                .filter(|reply| !matches!(reply, Reply::Error(_) | Reply::NotApplied(_)))
+                .count();
+            portion.finish(succeeded, Instant::now().into_std());
+        }
+        halts
+    }
+
+    /// Makes steps of as many `requests` as the node has room for, unless some are left.
+    async fn admit<'a>(
+        &mut self,
+        shared: &'a Shared,
+        requests: &VecDeque<Vec<Bytes>>,
+        is_halted: bool,
+    ) -> Option<Portion<'a>> {
+        let round = || shared.host.unloaded_round();
+        if !self.steps.is_empty() {
+            return shared.portions.resume(self.steps.len(), round);
+        }
+        // Halted requests need no data.
+        let waiting = if is_halted { 0 } else { requests.len() };
+        let mut portion = shared.portions.take(&mut self.backlog, waiting, round).await;
+        self.prepare(requests.iter().take(portion.as_ref().map_or(usize::MAX, Portion::size)));
+        if let Some(portion) = &mut portion {
+            portion.shrink_to(self.steps.len());
+        }
+        portion
     }
 
     /// Makes steps of `requests`, up to the first barrier.
-    fn prepare(&mut self, requests: &VecDeque<Vec<Bytes>>) {
+    fn prepare<'a>(&mut self, requests: impl Iterator<Item = &'a Vec<Bytes>>) {
         let mut bytes = 0;
         for request in requests {
             let step =

@@ -1,0 +1,340 @@
+//! Admission for senders that name no deadline, and whose requests can stay in their socket: Redis pipelines.
+//!
+//! Such a sender is never refused. It begins only a portion of its requests, so that all portions together fit into a window. One
+//! that stays behind for the target time *lags*: it is either patient, or its requests are about to be given up. It waits for the
+//! room that the others leave, so that those keep up, and stop repeating their requests.
+
+use crate::window::{Moment, Window, target};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+/// So few requests are not counted.
+const UNCOUNTED_MAX: usize = 4;
+/// Smaller portions would waste most of their commit.
+const SIZE_MIN: u32 = 64;
+/// A sender that is alone may begin so many at once.
+const FLOOR: u32 = 1024;
+/// A lagging sender waits for this part of the window, so that the portions of all are equal, and stay large.
+const LAGGING_PART: u32 = 8;
+/// After a slow portion of another sender, the lagging ones get only their minimum for so long.
+const CROWDED_FOR: Duration = Duration::from_secs(1);
+/// A sender that waits begins one request in this time. Only the response shows whether its client has left.
+const PROBE_EVERY: Duration = Duration::from_secs(1);
+/// Room also appears when portions become overdue.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// How far one sender is behind.
+#[derive(Default)]
+pub struct Backlog {
+    /// Since when more of its requests have arrived at once than a portion takes.
+    since: Option<Instant>,
+    /// Whether its last portion has left some of them.
+    has_rest: bool,
+    /// Its place among those that wait, which it keeps during a probe.
+    place: Option<u64>,
+}
+
+impl Backlog {
+    fn note(&mut self, taken: usize, waiting: usize, now: impl FnOnce() -> Instant) {
+        if taken < waiting {
+            self.since.get_or_insert_with(now);
+        } else if !self.has_rest {
+            self.since = None;
+        }
+        (self.has_rest, self.place) = (taken < waiting, None);
+    }
+}
+
+/// The requests that the senders of one port have begun.
+pub struct Portions(Mutex<State>);
+
+/// The start of a portion, and a unique number.
+type PortionId = (Instant, u64);
+
+struct State {
+    window: Window,
+    /// The sizes of the portions that are not overdue.
+    recent: BTreeMap<PortionId, u32>,
+    /// The lagging senders that wait, by their place.
+    queue: BTreeMap<u64, Arc<Notify>>,
+    /// The latest portion of a lagging sender.
+    lagging: Option<PortionId>,
+    crowded_until: Instant,
+    numbers: u64,
+}
+
+impl State {
+    fn next_number(&mut self) -> u64 {
+        self.numbers += 1;
+        self.numbers
+    }
+
+    fn wake_first(&self) {
+        if let Some(first) = self.queue.values().next() {
+            first.notify_one();
+        }
+    }
+
+    /// The size of a portion for a lagging sender with this `place`, if it is its turn.
+    fn lagging_size(&mut self, place: Option<u64>, waiting: u32, at: Moment) -> Option<u32> {
+        let (size, room) = match at.now < self.crowded_until {
+            true => (SIZE_MIN, 0),
+            false => {
+                ((self.window.limit(at) / LAGGING_PART).max(SIZE_MIN), self.window.room(1, at))
+            }
+        };
+        let is_first = self.queue.keys().next().is_none_or(|first| Some(*first) == place);
+        // One portion always runs, so that they do not starve.
+        let is_one_running = self.lagging.is_some_and(|id| self.recent.contains_key(&id));
+        (is_first && (room >= size.min(waiting) || !is_one_running)).then_some(size)
+    }
+}
+
+/// A sender in the queue, until this is dropped.
+struct Queued<'a>(&'a Portions, u64);
+
+impl Drop for Queued<'_> {
+    fn drop(&mut self) {
+        let mut state = self.0.0.lock();
+        state.queue.remove(&self.1);
+        state.wake_first();
+    }
+}
+
+impl Portions {
+    /// Nothing has begun.
+    pub fn new(now: Instant) -> Self {
+        let (window, (recent, queue)) = (Window::new(FLOOR, now), Default::default());
+        Self(Mutex::new(State {
+            window,
+            recent,
+            queue,
+            lagging: None,
+            crowded_until: now,
+            numbers: 0,
+        }))
+    }
+
+    /// Begins some of so many `waiting` requests; `None`: all of them, uncounted. `round` is the time of a round of replication
+    /// without load. Cancel-safe.
+    pub async fn take(
+        &self,
+        backlog: &mut Backlog,
+        waiting: usize,
+        round: impl Fn() -> Duration,
+    ) -> Option<Portion<'_>> {
+        if waiting <= UNCOUNTED_MAX {
+            backlog.note(waiting, waiting, Instant::now);
+            return None;
+        }
+        let (began, target) = (Instant::now(), target(round()));
+        if let Some(portion) = self.try_take(backlog, waiting, Moment { now: began, target }) {
+            return Some(portion);
+        }
+        let woken = Arc::new(Notify::new());
+        let _queued = {
+            let mut state = self.0.lock();
+            let place = *backlog.place.get_or_insert_with(|| state.next_number());
+            state.queue.insert(place, woken.clone());
+            Queued(self, place)
+        };
+        loop {
+            let at = Moment { now: Instant::now(), target };
+            if let Some(portion) = self.try_take(backlog, waiting, at) {
+                return Some(portion);
+            }
+            if at.now >= began + PROBE_EVERY {
+                backlog.has_rest = true;
+                return Some(self.begin(&mut self.0.lock(), 1, true, at));
+            }
+            let _ = timeout(LOOK_EVERY, woken.notified()).await;
+        }
+    }
+
+    /// Counts so many `requests` that are left of an earlier portion, and so do not wait again.
+    pub fn resume(&self, requests: usize, round: impl Fn() -> Duration) -> Option<Portion<'_>> {
+        (requests > UNCOUNTED_MAX).then(|| {
+            let at = Moment { now: Instant::now(), target: target(round()) };
+            self.begin(&mut self.0.lock(), requests as u32, true, at)
+        })
+    }
+
+    fn try_take(&self, backlog: &mut Backlog, waiting: usize, at: Moment) -> Option<Portion<'_>> {
+        let state = &mut *self.0.lock();
+        let State { window, recent, .. } = state;
+        while let Some(oldest) = recent.first_entry().filter(|one| at.is_overdue(one.key().0)) {
+            window.mark_overdue(oldest.remove());
+        }
+        let wanted = u32::try_from(waiting).unwrap_or(u32::MAX);
+        // Senders that keep up may fill the window twice.
+        let share = 2 * window.limit(at) / (recent.len() as u32 + 1);
+        let share = share.min(window.room(2, at)).max(SIZE_MIN);
+        let catches_up = wanted <= share && !backlog.has_rest;
+        if catches_up || backlog.since.is_none_or(|since| at.now <= since + at.target) {
+            backlog.note(share.min(wanted) as usize, waiting, || at.now);
+            return Some(self.begin(state, share.min(wanted), false, at));
+        }
+        let size = state.lagging_size(backlog.place, wanted, at)?.min(wanted);
+        (backlog.has_rest, backlog.place) = (size < wanted, None);
+        let portion = self.begin(state, size, true, at);
+        state.lagging = Some(portion.id);
+        Some(portion)
+    }
+
+    fn begin(&self, state: &mut State, size: u32, lags: bool, at: Moment) -> Portion<'_> {
+        let id = (at.now, state.next_number());
+        state.window.begin(size, at.now);
+        state.recent.insert(id, size);
+        Portion { portions: self, id, size, target: at.target, lags }
+    }
+}
+
+/// Requests in progress. Dropping it gives their room to others.
+pub struct Portion<'a> {
+    portions: &'a Portions,
+    id: PortionId,
+    size: u32,
+    target: Duration,
+    lags: bool,
+}
+
+impl Portion<'_> {
+    /// The number of requests that may begin.
+    pub fn size(&self) -> usize {
+        self.size as usize
+    }
+
+    /// Gives back the room for all but so many `requests`.
+    pub fn shrink_to(&mut self, requests: usize) {
+        if requests < self.size() {
+            let State { window, recent, .. } = &mut *self.portions.0.lock();
+            let noted = recent.get_mut(&self.id).map(|size| *size = requests as u32);
+            window.end(self.size - requests as u32, noted.is_none());
+            self.size = requests as u32;
+        }
+    }
+
+    /// Ends it, after so many of its requests have `succeeded`.
+    pub fn finish(self, succeeded: usize, now: Instant) {
+        let (at, weight) = (Moment { now, target: self.target }, succeeded.min(self.size()));
+        let mut state = self.portions.0.lock();
+        state.window.note_success(weight as u32, self.id.0, Duration::MAX, at);
+        if !self.lags && now > self.id.0 + self.target {
+            state.crowded_until = now + CROWDED_FOR;
+        }
+    }
+}
+
+impl Drop for Portion<'_> {
+    fn drop(&mut self) {
+        let mut state = self.portions.0.lock();
+        let was_overdue = state.recent.remove(&self.id).is_none();
+        state.window.end(self.size, was_overdue);
+        state.wake_first();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::window::TARGET;
+    use std::collections::VecDeque;
+
+    /// The size of a portion of `waiting` requests, which then stays in progress.
+    fn begin(
+        portions: &Portions,
+        backlog: &mut Backlog,
+        waiting: usize,
+        now: Instant,
+    ) -> Option<usize> {
+        let portion = portions.try_take(backlog, waiting, Moment { now, target: TARGET })?;
+        Some(std::mem::ManuallyDrop::new(portion).size())
+    }
+
+    #[test]
+    fn endless_pipelines_share_equally_what_a_node_of_any_speed_finishes_soon() {
+        for rate in [4000, 60_000] {
+            let start = Instant::now();
+            let (portions, mut now) = (Portions::new(start), start);
+            let mut waiting: VecDeque<_> = (0..50).map(|_| (Backlog::default(), 0)).collect();
+            let (mut running, mut latency) = (VecDeque::new(), Duration::ZERO);
+            while now < start + Duration::from_secs(30) {
+                while let Some((backlog, _)) = waiting.front_mut()
+                    && let Some(portion) =
+                        portions.try_take(backlog, 1000, Moment { now, target: TARGET })
+                {
+                    running.push_back((portion, waiting.pop_front().unwrap()));
+                }
+                let (portion, (backlog, served)) = running.pop_front().unwrap();
+                let size = portion.size();
+                now += Duration::from_secs(1) * portion.size / rate;
+                latency = now - portion.id.0;
+                portion.finish(size, now);
+                waiting.push_back((backlog, served + size));
+            }
+            assert!(latency < Duration::from_millis(600), "{rate}: {latency:?}");
+            let all = waiting.iter().chain(running.iter().map(|(_, sender)| sender));
+            let served: Vec<_> = all.map(|(_, served)| *served).collect();
+            let fair = rate as usize * 30 / 50;
+            assert!(served.iter().all(|own| (fair / 2..fair * 2).contains(own)), "{served:?}");
+        }
+    }
+
+    #[test]
+    fn lagging_sender_waits_behind_those_that_keep_up_but_does_not_starve() {
+        let start = Instant::now();
+        let (portions, now) = (Portions::new(start), start + TARGET * 2);
+        let lagging = || Backlog { since: Some(start), has_rest: true, place: None };
+        assert_eq!(begin(&portions, &mut Backlog::default(), 1000, now), Some(1000));
+        assert_eq!(begin(&portions, &mut lagging(), 1000, now), Some(128));
+        assert_eq!(begin(&portions, &mut lagging(), 1000, now), None);
+        assert_eq!(begin(&portions, &mut Backlog::default(), 500, now), Some(500));
+        let mut caught_up = Backlog { has_rest: false, ..lagging() };
+        assert_eq!(begin(&portions, &mut caught_up, 50, now), Some(50));
+        assert_eq!(caught_up.since, None);
+    }
+
+    #[tokio::test]
+    async fn room_that_a_portion_does_not_use_goes_to_others() {
+        let (portions, round) = (Portions::new(Instant::now()), || Duration::from_secs(1));
+        let room =
+            || portions.0.lock().window.room(1, Moment { now: Instant::now(), target: TARGET });
+        let mut portion = portions.take(&mut Backlog::default(), 1000, round).await.unwrap();
+        portion.shrink_to(10);
+        let rest = portions.resume(20, round);
+        assert_eq!(room(), FLOOR - 30);
+        drop((portion, rest));
+        assert_eq!(room(), FLOOR);
+    }
+
+    #[tokio::test]
+    async fn sender_that_gets_no_turn_probes_its_client_and_keeps_its_place() {
+        let start = Instant::now();
+        let (portions, round) = (Portions::new(start), || Duration::from_secs(1));
+        let since = Some(start - Duration::from_secs(3));
+        let [mut running, mut first, mut second] =
+            [(); 3].map(|()| Backlog { since, has_rest: true, place: None });
+        let _window = portions.take(&mut Backlog::default(), 2000, round).await;
+        let _minimum = portions.take(&mut running, 1000, round).await;
+        for backlog in [&mut first, &mut second] {
+            assert_eq!(portions.take(backlog, 1000, round).await.unwrap().size(), 1);
+        }
+        assert!(first.place.is_some() && first.place < second.place);
+        assert!(portions.0.lock().queue.is_empty());
+    }
+
+    #[test]
+    fn pipelines_that_wait_for_a_dead_range_leave_their_room_to_others() {
+        let start = Instant::now();
+        let portions = Portions::new(start);
+        let fresh = |now| begin(&portions, &mut Backlog::default(), 1000, now).unwrap();
+        let stuck: Vec<_> = (0..200).map(|_| fresh(start)).collect();
+        assert_eq!((stuck[0], stuck[199]), (1000, SIZE_MIN as usize));
+        assert_eq!(fresh(start + Duration::from_secs(1)), 1000);
+    }
+}
