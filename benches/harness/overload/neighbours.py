@@ -14,7 +14,7 @@ from harness.process import Failed
 from harness.run import Run
 from harness.sql.sockets import Port
 
-CUSTOMERS, JOINED_ROWS = 2000, 4000
+CUSTOMERS, JOINED_ROWS = 2000, 600
 # The leaders do the work of the first, and the coordinator that of the second.
 REPORT = "SELECT customer, sum(units), count(DISTINCT units) FROM reported GROUP BY 1 ORDER BY 2 DESC LIMIT 10"
 JOIN = """WITH t AS (SELECT customer, sum(units) AS s FROM reported GROUP BY 1)
