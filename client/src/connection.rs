@@ -38,8 +38,6 @@ use std::time::{Duration, Instant};
 
 /// Time limit for refreshing the node addresses after a failed connection.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
-/// The pause of a throttled operation before it asks for the budget.
-const THROTTLED_PAUSE: Duration = Duration::from_millis(100);
 
 /// What to do while the meta service has no leader that responds.
 const WITHOUT_META: &str = "Only reads of single keys work without the meta service, with the address of a node in \
@@ -325,7 +323,7 @@ impl Connection {
         if self.local.get().is_none() && needs_admission(&body) && attempts.is_throttled(started) {
             let why = "the cluster is overloaded, so this attempt was not sent: send less at a time, or see `isotherm status --why-slow`";
             let error = WireError::new(Code::Busy, why).into();
-            return Err(Failed::Definite { error, next: Next::WithBudget(THROTTLED_PAUSE) });
+            return Err(Failed::Definite { error, next: Next::Throttled });
         }
         let timeout = attempts.left().min(self.options.attempt_timeout);
         let d = &route.descriptor;

@@ -18,6 +18,8 @@ const RESERVE_PART: u32 = 10;
 const RESERVE_MAX: Duration = Duration::from_millis(500);
 /// A retry stops waiting for the budget when a third of the time limit is left, or this.
 const LAST_RETRY_MAX: Duration = Duration::from_secs(1);
+/// The pause of a first attempt that was held back, but at most a quarter of its time.
+const THROTTLED_PAUSE: Duration = Duration::from_millis(100);
 
 /// When to make the next attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +33,8 @@ pub(crate) enum Next {
     AfterPause(Duration),
     /// The same, and only when the budget has a retry, because the node is overloaded.
     WithBudget(Duration),
+    /// When the budget has a retry, because the client itself has held the first attempt back.
+    Throttled,
 }
 
 impl Next {
@@ -64,8 +68,11 @@ pub(crate) struct Attempts<'a> {
     pause_end: Option<Instant>,
     /// Whether `Connection::ask_leader` has made an attempt that may have been executed, and whose response it did not return.
     pub has_lost_response: bool,
-    /// Whether an overloaded node has refused an attempt.
+    /// Whether an attempt has waited for the budget because of overload, …
     pub was_overloaded: bool,
+    /// … and whether a node has refused one for it.
+    was_refused: bool,
+    is_first: bool,
     /// Records where the time goes, if the caller asked for it.
     pub tracer: Option<&'a Tracer>,
 }
@@ -92,6 +99,8 @@ impl<'a> Attempts<'a> {
             pause_end: None,
             has_lost_response: false,
             was_overloaded: false,
+            was_refused: false,
+            is_first: true,
             tracer: None,
         }
     }
@@ -106,9 +115,10 @@ impl<'a> Attempts<'a> {
         now.saturating_duration_since(self.began)
     }
 
-    /// Whether the next attempt has to wait for the budget, although no node has refused this operation.
+    /// Whether the next attempt has to wait for the budget, although no node has refused this operation. Retries have paid
+    /// already, and those for a dead range would use up the first attempts of all other keys.
     pub fn is_throttled(&self, now: Instant) -> bool {
-        !self.was_overloaded && !self.budget.allows_first(now)
+        self.is_first && !self.budget.allows_first(now)
     }
 
     /// Adds to the budget, because an attempt has succeeded.
@@ -144,17 +154,20 @@ impl<'a> Attempts<'a> {
 
     /// Waits until the next attempt is due; `false` if there is no time for one.
     pub async fn again(&mut self, next: Next) -> bool {
-        match next {
-            // Boxed, because it would be a part of the future of every operation.
-            Next::WithBudget(at_least) => {
-                let again = Box::pin(self.again_with_budget(at_least)).await;
-                if !again {
-                    self.budget.throttle(Instant::now());
-                }
-                again
-            }
-            _ => self.again_within(next, Duration::MAX).await,
+        let at_least = match next {
+            Next::WithBudget(at_least) => at_least,
+            Next::Throttled => THROTTLED_PAUSE.min(self.left() / 4),
+            _ => return self.again_within(next, Duration::MAX).await,
+        };
+        self.is_first = false;
+        self.was_refused |= next != Next::Throttled;
+        // Boxed, because it would be a part of the future of every operation.
+        let again = Box::pin(self.again_with_budget(at_least)).await;
+        // What the throttle has held back must not renew it, or it would outlast the overload.
+        if !again && self.was_refused {
+            self.budget.throttle(Instant::now());
         }
+        again
     }
 
     async fn again_with_budget(&mut self, at_least: Duration) -> bool {
@@ -198,6 +211,7 @@ impl<'a> Attempts<'a> {
         // A caller with several requests cuts the pause of one short when another is redirected. If such a pause counted,
         // two requests could take turns without ever waiting.
         let now = Instant::now();
+        self.is_first = false;
         if self.pause_end.take_if(|end| *end <= now).is_some() {
             self.redirects = 0;
         }
@@ -212,7 +226,7 @@ impl<'a> Attempts<'a> {
                 self.redirects += 1;
                 return self.has_time_after(Duration::ZERO).then_some(Duration::ZERO);
             }
-            Next::AtOnce | Next::AtLeader => Duration::ZERO,
+            Next::AtOnce | Next::AtLeader | Next::Throttled => Duration::ZERO,
             Next::AfterPause(at_least) | Next::WithBudget(at_least) => at_least,
         };
         let pause = self.pause_length(at_least)?;
@@ -332,5 +346,26 @@ mod tests {
         let mut attempts = Attempts::new(&budget, Duration::from_millis(100));
         let busy = Next::AfterPause(Duration::from_secs(1));
         assert_eq!(attempts.again(busy).now_or_never(), Some(false));
+    }
+
+    #[tokio::test]
+    async fn only_a_call_that_a_node_has_refused_throttles_others() {
+        for (next, throttles) in [(Next::Throttled, false), (Next::WithBudget(PAUSE_MIN), true)] {
+            let budget = Budget::new();
+            assert!(!Attempts::new(&budget, Duration::ZERO).again(next).await);
+            let now = Instant::now();
+            assert_eq!((0..10).any(|_| !budget.allows_first(now)), throttles, "{next:?}");
+        }
+    }
+
+    #[test]
+    fn retries_for_a_dead_range_are_no_first_attempts() {
+        let (budget, now) = (Budget::new(), Instant::now());
+        let start = || Attempts::new(&budget, Duration::from_secs(3600));
+        let mut retried = start();
+        assert!(retried.delay(Next::PAUSE).is_some());
+        budget.throttle(now);
+        assert!((0..10).all(|_| !retried.is_throttled(now)));
+        assert_eq!([(); 3].map(|()| start().is_throttled(now)), [false, false, true]);
     }
 }

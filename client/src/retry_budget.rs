@@ -6,7 +6,7 @@
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, Notify};
-use tokio::time::timeout;
+use tokio::time::timeout_at;
 
 /// What a retry takes, and what a success adds.
 const RETRY: i64 = 10;
@@ -24,8 +24,9 @@ const THROTTLED_MS: u64 = 1000;
 #[derive(Debug)]
 pub(crate) struct Budget {
     left: AtomicI64,
-    /// Held by the first of the retries that wait. The others need no timer and no wake-up.
-    front: Mutex<()>,
+    /// Held by the first of the retries that wait. The others need no timer and no wake-up. It has the time of the next probe,
+    /// because in a long queue no retry stays the first for a whole interval.
+    front: Mutex<Instant>,
     refilled: Notify,
     /// The first attempts that may begin while they are throttled.
     first_left: AtomicI64,
@@ -38,7 +39,7 @@ impl Budget {
     pub fn new() -> Self {
         Self {
             left: AtomicI64::new(MAX),
-            front: Mutex::new(()),
+            front: Mutex::new(Instant::now()),
             refilled: Notify::new(),
             first_left: AtomicI64::new(0),
             throttled_until_ms: AtomicU64::new(0),
@@ -61,7 +62,7 @@ impl Budget {
         time.saturating_duration_since(self.created).as_millis() as u64
     }
 
-    /// Notes that an operation has failed because of overload.
+    /// Notes that an operation has failed which an overloaded node had refused.
     pub fn throttle(&self, now: Instant) {
         if self.throttled_until_ms.swap(self.ms_at(now) + THROTTLED_MS, Relaxed) == 0 {
             self.first_left.store(FIRST_EARNED, Relaxed);
@@ -91,13 +92,14 @@ impl Budget {
 
     /// Waits for one retry, in the order of arrival. Cancel-safe.
     pub async fn acquire(&self) {
-        let _front = self.front.lock().await;
+        let mut probe_at = self.front.lock().await;
         let earned = async {
             while !self.take() {
                 self.refilled.notified().await;
             }
         };
-        let _ = timeout(PROBE_INTERVAL, earned).await;
+        let _ = timeout_at((*probe_at).into(), earned).await;
+        *probe_at = Instant::now() + PROBE_INTERVAL;
     }
 }
 
@@ -115,5 +117,16 @@ mod tests {
         (0..10).for_each(|_| budget.succeeded(false));
         assert_eq!(allowed(now), 20);
         assert_eq!(allowed(now + Duration::from_millis(THROTTLED_MS)), 100);
+    }
+
+    #[tokio::test]
+    async fn empty_budget_probes_although_every_waiter_gives_up_soon() {
+        let (budget, mut probes) = (Budget::new(), 0);
+        while budget.take() {}
+        for _ in 0..20 {
+            let waited = tokio::time::timeout(PROBE_INTERVAL / 5, budget.acquire()).await;
+            probes += usize::from(waited.is_ok());
+        }
+        assert!(probes >= 2, "{probes}");
     }
 }
