@@ -14,22 +14,30 @@ const CONTENDED_FOR: Duration = Duration::from_secs(1);
 /// What the nodes have told the calls of [`crate::Client::write_bulk`] that share it.
 #[derive(Debug, Default)]
 pub struct BulkPace {
-    /// `None` before the first response.
-    contended_until: Mutex<Option<Instant>>,
+    reports: Mutex<Reports>,
+}
+
+/// Only a response ends the contention, because the busiest nodes are the slowest to repeat their report.
+#[derive(Debug, Default)]
+struct Reports {
+    contended_at: Option<Instant>,
+    are_idle: bool,
 }
 
 impl BulkPace {
     /// Whether the nodes have other clients, or have not responded yet. Keep at most a few MiB in flight then: a node
     /// holds a request back only for a third of its time limit.
     pub fn is_contended(&self) -> bool {
-        self.contended_until.lock().is_none_or(|until| Instant::now() < until)
+        !self.reports.lock().are_idle
     }
 
     /// Notes the response of a node.
     pub(super) fn note(&self, is_contended: bool) {
-        let lasts = if is_contended { CONTENDED_FOR } else { Duration::ZERO };
-        let mut until = self.contended_until.lock();
-        *until = (*until).max(Some(Instant::now() + lasts));
+        let mut reports = self.reports.lock();
+        if is_contended {
+            reports.contended_at = Some(Instant::now());
+        }
+        reports.are_idle = reports.contended_at.is_none_or(|at| at.elapsed() >= CONTENDED_FOR);
     }
 
     /// How many of the writes at `positions` go into the next request; at least one.

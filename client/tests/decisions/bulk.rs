@@ -3,6 +3,7 @@
 use crate::scripted::{Reply, Scripted, done, range};
 use isotherm_client::{BulkPace, Write};
 use isotherm_proto::internal::range_response::Body;
+use std::time::Duration;
 
 #[tokio::test]
 async fn bulk_requests_are_small_until_a_node_reports_no_other_clients() {
@@ -25,4 +26,25 @@ async fn bulk_requests_are_small_until_a_node_reports_no_other_clients() {
         let keys = received.iter().flat_map(|request| &request.write().ops).map(|op| op.key[0]);
         assert!(keys.eq(0..8_u8));
     }
+}
+
+#[tokio::test]
+async fn silence_of_the_nodes_does_not_end_the_contention() {
+    let cluster = Scripted::start(vec![range(1, "", "", 1)], |_, received| {
+        let mut reply = done(received, 2000);
+        if let Reply::Body(Body::Write(result)) = &mut reply {
+            result.is_contended = received.write().ops[0].key == "beside others";
+        }
+        reply
+    })
+    .await;
+    let pace = BulkPace::default();
+    let write = async |key: &'static str| {
+        cluster.client.write_bulk(vec![Write::put(key, "")], &pace).await.unwrap();
+    };
+    write("beside others").await;
+    tokio::time::sleep(Duration::from_millis(1100)).await;
+    assert!(pace.is_contended());
+    write("alone").await;
+    assert!(!pace.is_contended());
 }
