@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | a stream of a client that routes (`node/src/service/range_stream/mod.rs`) | half of the budget | a message until its last operation is done, a response until it is sent |
 //! | unary calls ([`CallMemory`]) | half of the budget, all together | from the first byte of the request until the response exists |
+//! | unary calls that wait for that memory | an eighth of the budget | while they wait |
 //!
 //! Unary calls of the public API are executed through streams, on this node or on others. Their limit leaves
 //! memory for those streams, so that unary calls cannot block each other.
@@ -16,12 +17,15 @@ use isotherm_types::Origin;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// The suggested pause before a retry when a request does not fit into the budget.
 pub const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Approximate memory of a unary call, in addition to its message. A small transaction allocates about 10 KB.
 const CALL_BYTES: usize = 12 << 10;
+/// The same for a call that has not begun: its stream, headers and task.
+const WAITING_BYTES: usize = 3 << 10;
 
 /// The memory budget of requests and responses.
 #[derive(Debug, Clone)]
@@ -30,6 +34,24 @@ pub struct RequestMemory {
     unary: ByteBudget,
     /// Who holds the last quarter of `unary`.
     shares: Arc<Mutex<Shares>>,
+    waiting: ByteBudget,
+    queue: Arc<Queue>,
+}
+
+/// The calls that wait for memory. In the queue of `unary` they would also stop those who are below their share.
+#[derive(Debug, Default)]
+struct Queue {
+    front: tokio::sync::Mutex<()>,
+    released: Notify,
+}
+
+/// Wakes the first call of the queue when it is dropped.
+struct Release(Arc<Queue>);
+
+impl Drop for Release {
+    fn drop(&mut self) {
+        self.0.released.notify_one();
+    }
 }
 
 impl RequestMemory {
@@ -40,7 +62,8 @@ impl RequestMemory {
             [Pool::Requests.gauge(), metrics::gauge!(names::REQUEST_BYTES)],
         );
         metrics::gauge!(names::REQUEST_LIMIT_BYTES).set(bytes_max as f64);
-        Self { unary: whole.share(bytes_max / 2), whole, shares: Arc::default() }
+        let (unary, waiting) = (whole.share(bytes_max / 2), whole.share(bytes_max / 8));
+        Self { whole, unary, waiting, shares: Arc::default(), queue: Arc::default() }
     }
 
     /// The share of one stream.
@@ -50,15 +73,38 @@ impl RequestMemory {
 
     /// Reserves the memory of a call whose first byte has arrived.
     pub fn call(&self, origin: &Origin) -> Result<CallMemory, GatewayError> {
-        let held = self.unary.try_take(CALL_BYTES).ok_or_else(no_memory)?;
+        self.try_call(origin).ok_or_else(no_memory)
+    }
+
+    /// The same, but a lack of memory is no refusal yet.
+    pub(crate) fn try_call(&self, origin: &Origin) -> Option<CallMemory> {
+        let held = self.unary.try_take(CALL_BYTES)?;
         let free = self.unary.bytes_max().saturating_sub(self.unary.used());
-        if free >= self.unary.bytes_max() / 4 {
-            return Ok(CallMemory { held, share: None });
+        let is_scarce = free < self.unary.bytes_max() / 4;
+        if is_scarce && !self.shares.lock().try_take(origin, CALL_BYTES, free) {
+            return None;
         }
-        if !self.shares.lock().try_take(origin, CALL_BYTES, free) {
-            return Err(no_memory());
-        }
-        Ok(CallMemory { held, share: Some((self.shares.clone(), origin.clone())) })
+        let share = is_scarce.then(|| (self.shares.clone(), origin.clone()));
+        Some(CallMemory { held, share, _release: Release(self.queue.clone()) })
+    }
+
+    /// Waits for the memory of a call, in the order of arrival and for at most `time`.
+    pub(crate) async fn wait_for_call(
+        &self,
+        origin: &Origin,
+        time: Duration,
+    ) -> Result<CallMemory, GatewayError> {
+        let _waiting = self.waiting.try_take(WAITING_BYTES).ok_or_else(no_memory)?;
+        let turn = async {
+            let _front = self.queue.front.lock().await;
+            loop {
+                match self.try_call(origin) {
+                    Some(memory) => return memory,
+                    None => self.queue.released.notified().await,
+                }
+            }
+        };
+        tokio::time::timeout(time, turn).await.or_else(|_| self.call(origin))
     }
 
     #[cfg(test)]
@@ -71,6 +117,8 @@ impl RequestMemory {
 pub struct CallMemory {
     held: BytesHeld,
     share: Option<(Arc<Mutex<Shares>>, Origin)>,
+    /// After `held`, so that the bytes are free when the next call looks.
+    _release: Release,
 }
 
 impl Drop for CallMemory {

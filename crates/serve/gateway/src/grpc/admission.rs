@@ -31,6 +31,8 @@ const NEVER_SHED: [&str; 3] = ["/Timestamp", "/Hold", "/Release"];
 
 /// A shorter wait in the socket is no overload, even if it is too long for a hasty caller.
 const OVERLOAD_DELAY: Duration = Duration::from_millis(250);
+/// A call waits for memory for a quarter of its time, and at most so long.
+const MEMORY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Whether tonic refused a message above the size limit of the service (tonic, codec/decode.rs). Its code
 /// OUT_OF_RANGE must be replaced, because the public API uses it for timestamps.
@@ -68,6 +70,10 @@ fn ending(response: &http::Response<Body>) -> Ending {
         true if is_deadline_exceeded() => Ending::TimedOut,
         _ => Ending::Answered,
     }
+}
+
+fn is_exempt(request: &http::Request<Body>) -> bool {
+    NEVER_SHED.iter().any(|method| request.uri().path().ends_with(method))
 }
 
 fn origin_of(request: &http::Request<Body>) -> Option<Origin> {
@@ -118,6 +124,7 @@ impl<S: NamedService> NamedService for Admitted<S> {
 impl<S> Service<http::Request<Body>> for Admitted<S>
 where
     S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>,
+    S: Clone + Send + 'static,
     S::Future: Send + 'static,
 {
     type Response = http::Response<Body>;
@@ -133,16 +140,38 @@ where
         let caller = request.extensions().get::<Caller>();
         let delay = caller.map(|caller| caller.inflow().note_call()).unwrap_or_default();
         let deadline = deadline::of(&request).map(|deadline| deadline - delay);
-        let connection = origin.connection;
-        let is_exempt = NEVER_SHED.iter().any(|method| request.uri().path().ends_with(method));
-        if !is_exempt && self.sheds(&origin, deadline, delay, now) {
+        if !is_exempt(&request) && self.sheds(&origin, deadline, delay, now) {
             return Box::pin(async { Ok(overloaded()) });
         }
-        let throttle = (!is_exempt).then(|| self.throttle.clone());
-        let held = match self.memory.call(&origin) {
-            Ok(held) => Arc::new(Mutex::new(held)),
-            Err(error) => return Box::pin(async { Ok(Status::from(error).into_http()) }),
-        };
+        if let Some(held) = self.memory.try_call(&origin) {
+            return self.begin(request, origin, deadline, held);
+        }
+        let mut this = self.clone();
+        let time = deadline.map_or(MEMORY_WAIT_MAX, |at| at.saturating_duration_since(now) / 4);
+        Box::pin(async move {
+            match this.memory.wait_for_call(&origin, time.min(MEMORY_WAIT_MAX)).await {
+                Ok(held) => this.begin(request, origin, deadline, held).await,
+                Err(error) => Ok(Status::from(error).into_http()),
+            }
+        })
+    }
+}
+
+impl<S> Admitted<S>
+where
+    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>,
+    S::Future: Send + 'static,
+{
+    fn begin(
+        &mut self,
+        request: http::Request<Body>,
+        origin: Origin,
+        deadline: Option<Instant>,
+        held: CallMemory,
+    ) -> BoxFuture<'static, Result<http::Response<Body>, Infallible>> {
+        let connection = origin.connection;
+        let throttle = (!is_exempt(&request)).then(|| self.throttle.clone());
+        let held = Arc::new(Mutex::new(held));
         let of_body = held.clone();
         let response =
             self.service.call(request.map(|body| Body::new(Counted { body, held: of_body })));
@@ -285,5 +314,19 @@ mod tests {
         drop(arriving);
         assert_eq!(memory.used(), 0);
         assert_eq!(code(service.call(request(16, true)).now_or_never()), Code::Ok, "alone");
+    }
+
+    #[tokio::test]
+    async fn calls_beyond_the_memory_wait_for_a_part_of_their_time() {
+        let memory = RequestMemory::new(32 << 20);
+        let mut service = Admitted::new(Taker, &memory, Door::new(0));
+        let patient: Vec<_> = (0..2048).map(|_| service.call(request(0, true))).collect();
+        let mut hasty = request(0, true);
+        hasty.headers_mut().insert("grpc-timeout", "40m".parse().unwrap());
+        assert_eq!(code(Some(service.call(hasty).await)), Code::ResourceExhausted);
+        // Those that have to wait are polled first.
+        let responses = futures::future::join_all(patient.into_iter().rev()).await;
+        assert!(responses.into_iter().all(|response| code(Some(response)) == Code::Ok));
+        assert_eq!(memory.used(), 0);
     }
 }
