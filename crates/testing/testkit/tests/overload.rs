@@ -2,6 +2,11 @@
 
 use crate::common::{channel, client, eventually};
 use futures::future::{join, join_all};
+use isotherm_proto::internal::error::Reason;
+use isotherm_proto::internal::range_service_client::RangeServiceClient;
+use isotherm_proto::internal::{
+    RangeRequest, RangeRequests, ReadPoint, range_request, range_response,
+};
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_proto::v1::transact_operation::Kind;
 use isotherm_proto::v1::{IncrementWrite, TransactOperation, TransactRequest};
@@ -119,4 +124,53 @@ async fn thousands_of_patient_calls_are_all_applied_once() {
     let send = async |number| kv.clone().transact(transaction(number, 1)).await.unwrap();
     join_all((0..2048).map(send)).await;
     assert_eq!(client(&cluster).incr("count", 0).await.unwrap().value, 2048);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reads_that_have_aged_in_their_stream_are_refused_before_the_door() {
+    const STALL: Duration = Duration::from_millis(400);
+    let mut cluster = one_node().await;
+    // The door ignores a range that the node does not serve, so these reads cannot be refused there.
+    let read = |id| RangeRequest {
+        id,
+        range_id: 999,
+        timeout_ms: 100,
+        body: Some(range_request::Body::Read(ReadPoint {
+            key: "count".into(),
+            ..Default::default()
+        })),
+        ..RangeRequest::default()
+    };
+    let flood = (1..).map(move |n: u64| RangeRequests {
+        cluster_id: 0,
+        requests: (n * 100..(n + 1) * 100).map(read).collect(),
+    });
+    let address = cluster.process(Member::Node(0)).spec().listen;
+    let mut raw = RangeServiceClient::new(channel(address).await.unwrap());
+    let mut responses = raw.stream(futures::stream::iter(flood)).await.unwrap().into_inner();
+    let is_shed = |body: range_response::Body| {
+        matches!(body, range_response::Body::Error(error)
+            if error.reason() == Reason::Overloaded && error.retry_after_ms >= STALL.as_millis() as u64)
+    };
+    let observe = async {
+        while let Some(message) = responses.message().await.unwrap() {
+            if message.responses.into_iter().filter_map(|response| response.body).any(is_shed) {
+                return;
+            }
+        }
+        panic!("the stream has ended");
+    };
+    let stall = async {
+        let node = cluster.process_mut(Member::Node(0));
+        for _ in 0..60 {
+            tokio::time::sleep(STALL / 4).await;
+            node.pause().unwrap();
+            tokio::time::sleep(STALL).await;
+            node.resume().unwrap();
+        }
+    };
+    tokio::select! {
+        () = observe => {}
+        () = stall => panic!("no read was refused for its age"),
+    }
 }

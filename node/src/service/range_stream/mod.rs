@@ -286,6 +286,7 @@ pub async fn serve(
                 // requests and steps in the stream, where their time passes unseen.
                 let (mut next, began) = (first, Instant::now());
                 let since = *behind_since.get_or_insert(began);
+                let mut must_yield = false;
                 while let Some(message) = next {
                     // The client disconnected: the operations in progress are dropped.
                     let Ok(mut message) = message else { return };
@@ -296,14 +297,18 @@ pub async fn serve(
                         shed_late(&stream, &mut message.requests, since.elapsed(), &mut refused);
                         refused.extend(start(&stream, message, &mut running));
                     }
-                    if refused.len() >= RESPONSES_MAX || began.elapsed() >= READING_MAX {
-                        tokio::task::yield_now().await;
+                    must_yield = refused.len() >= RESPONSES_MAX || began.elapsed() >= READING_MAX;
+                    if must_yield {
                         break;
                     }
                     next = inbound.next().now_or_never().flatten();
                 }
                 if std::pin::Pin::new(&mut inbound).peek().now_or_never().is_none() {
                     behind_since = None;
+                }
+                // Only now, because a message that arrives meanwhile has not waited since the start of the backlog.
+                if must_yield {
+                    tokio::task::yield_now().await;
                 }
                 refused
             }
