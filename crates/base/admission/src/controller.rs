@@ -257,10 +257,13 @@ impl Controller {
         waited: Duration,
         at: Moment,
     ) -> Refusal {
-        if self.lanes.is_held_up(lane, at) {
+        if !self.lanes.is_held_up(lane, at) {
+            self.note_overload(lane.0.name(), origin, cost, at.now);
+        }
+        // On an overloaded node a small lane can seem held up too. The retries of its requests must not escape the budget.
+        if !self.is_overloaded(at.now) {
             return Refusal::Stalled;
         }
-        self.note_overload(lane.0.name(), origin, cost, at.now);
         Refusal::Overloaded(waited.clamp(PAUSE_MIN, WAIT_MAX))
     }
 

@@ -202,6 +202,18 @@ fn waiters_on_a_blocked_key_delay_no_others_and_are_no_overload() {
 }
 
 #[test]
+fn waiters_on_a_blocked_key_are_refused_for_overload_only_while_there_is_one() {
+    let blocked = Sender { blocked_on: Some("key"), ..sender(2, 500) };
+    let mut node = Node::new(1000);
+    for (rate, is_overloaded) in [(3000, true), (300, false)] {
+        let senders = [sender(1, rate), blocked];
+        node.run(5, &senders);
+        let of_key = node.run(5, &senders)[&2];
+        assert_eq!((of_key.overloaded > 0, of_key.stalled == 0), (is_overloaded, is_overloaded));
+    }
+}
+
+#[test]
 fn key_that_serves_many_but_not_all_is_no_overload_while_other_keys_pass() {
     let senders = [sender(1, 1000), Sender { blocked_on: Some("key"), ..sender(2, 4000) }];
     let mut node = Node { key_capacity: 500, ..Node::new(6000) };

@@ -23,7 +23,18 @@ const CALLS: u64 = 1500;
 const KEYS: u64 = 100;
 
 async fn one_node() -> ProcessCluster {
-    let options = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
+    one_node_with(&[]).await
+}
+
+async fn one_node_with(args: &[&str]) -> ProcessCluster {
+    let member_args = [(Member::Node(0), args.iter().map(Into::into).collect())].into();
+    let options = ClusterOptions {
+        nodes: 1,
+        replicas: 1,
+        ranges: 1,
+        member_args,
+        ..ClusterOptions::default()
+    };
     let mut cluster = ProcessCluster::start(&options).unwrap();
     cluster.wait_ready(WAIT).await.unwrap();
     client(&cluster).put("count", "0").await.unwrap();
@@ -119,7 +130,7 @@ async fn quiet_connection_does_not_wait_behind_a_loud_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn thousands_of_patient_calls_are_all_applied_once() {
-    let cluster = one_node().await;
+    let cluster = one_node_with(&[&format!("--memory-bytes={}", 512 << 20)]).await;
     let kv = connect(&cluster).await;
     let send = async |number| kv.clone().transact(transaction(number, 1)).await.unwrap();
     join_all((0..2048).map(send)).await;

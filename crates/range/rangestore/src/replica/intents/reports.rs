@@ -12,6 +12,8 @@ use std::time::Instant;
 const UNDECIDED_MS: u64 = 1000;
 /// … and that of a committed record.
 const COMMITTED_MS: u64 = 2000;
+/// An overloaded node waits so many times as long. Its coordinators are only slow, and a recovery would double their steps.
+const OVERLOAD_PATIENCE: u64 = 3;
 /// Most transactions of each kind that a range reports at once.
 const REPORTED_MAX: usize = 4000;
 
@@ -106,11 +108,12 @@ impl Replica {
         if self.leadership().is_none() {
             return;
         }
-        let undecided = self.locks().undecided(now.minus_ms(UNDECIDED_MS), usize::MAX);
+        let patience = if self.ctx.pacer.is_overloaded() { OVERLOAD_PATIENCE } else { 1 };
+        let undecided = self.locks().undecided(now.minus_ms(UNDECIDED_MS * patience), usize::MAX);
         let undecided = reported(undecided, |found| found.prepared_at);
         all.undecided.extend(undecided.into_iter().map(|found| (found.attempt, found.keys)));
         // Separate limits, so that records that wait for a lost range do not hide the aborted ones.
-        let old = now.minus_ms(COMMITTED_MS);
+        let old = now.minus_ms(COMMITTED_MS * patience);
         let committed = self.locks().records(
             |r| r.commit.is_some() && r.decided_at <= old && r.keep_until <= now,
             usize::MAX,
