@@ -18,13 +18,14 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::timeout;
 
 /// The suggested pause before a retry when a request does not fit into the budget.
 pub const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Approximate memory of a unary call, in addition to its message. A small transaction allocates about 10 KB.
 const CALL_BYTES: usize = 12 << 10;
-/// The same for a call that has not begun: its stream, headers and task.
+/// The same for a call that waits: its stream, headers and task.
 const WAITING_BYTES: usize = 3 << 10;
 
 /// The memory budget of requests and responses.
@@ -85,26 +86,32 @@ impl RequestMemory {
             return None;
         }
         let share = is_scarce.then(|| (self.shares.clone(), origin.clone()));
-        Some(CallMemory { held, share, _release: Release(self.queue.clone()) })
+        Some(CallMemory { held, share, _release: Some(Release(self.queue.clone())) })
     }
 
-    /// Waits for the memory of a call, in the order of arrival and for at most `time`.
+    /// Reserves the memory of a call that has to wait.
+    pub(crate) fn waiting_call(&self) -> Result<CallMemory, GatewayError> {
+        let held = self.waiting.try_take(WAITING_BYTES).ok_or_else(no_memory)?;
+        Ok(CallMemory { held, share: None, _release: None })
+    }
+
+    /// Waits for the memory of a call, behind those that wait already and for at most `time`.
     pub(crate) async fn wait_for_call(
         &self,
         origin: &Origin,
         time: Duration,
     ) -> Result<CallMemory, GatewayError> {
-        let _waiting = self.waiting.try_take(WAITING_BYTES).ok_or_else(no_memory)?;
         let turn = async {
             let _front = self.queue.front.lock().await;
             loop {
                 match self.try_call(origin) {
                     Some(memory) => return memory,
-                    None => self.queue.released.notified().await,
+                    // Streams free their part of the budget without a notice.
+                    None => _ = timeout(BUSY_PAUSE, self.queue.released.notified()).await,
                 }
             }
         };
-        tokio::time::timeout(time, turn).await.or_else(|_| self.call(origin))
+        timeout(time, turn).await.or_else(|_| self.call(origin))
     }
 
     #[cfg(test)]
@@ -118,7 +125,7 @@ pub struct CallMemory {
     held: BytesHeld,
     share: Option<(Arc<Mutex<Shares>>, Origin)>,
     /// After `held`, so that the bytes are free when the next call looks.
-    _release: Release,
+    _release: Option<Release>,
 }
 
 impl Drop for CallMemory {

@@ -6,9 +6,9 @@ use super::throttle::{Ending, Throttle};
 use crate::error::GatewayError;
 use crate::memory::{CallMemory, RequestMemory};
 use crate::metrics as names;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
-use http_body::Frame;
+use http_body::{Body as _, Frame};
 use isotherm_admission::Door;
 use isotherm_client::{has_met_overload, is_deadline_exceeded, with_caller};
 use isotherm_net::Caller;
@@ -17,6 +17,7 @@ use isotherm_transport::Principal;
 use isotherm_types::{Origin, limits};
 use parking_lot::Mutex;
 use std::convert::Infallible;
+use std::future::{pending, poll_fn};
 use std::pin::Pin;
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, ready};
@@ -144,14 +145,22 @@ where
             return Box::pin(async { Ok(overloaded()) });
         }
         if let Some(held) = self.memory.try_call(&origin) {
-            return self.begin(request, origin, deadline, held);
+            return self.begin(request, Bytes::new(), origin, deadline, held);
         }
         let mut this = self.clone();
         let time = deadline.map_or(MEMORY_WAIT_MAX, |at| at.saturating_duration_since(now) / 4);
         Box::pin(async move {
-            match this.memory.wait_for_call(&origin, time.min(MEMORY_WAIT_MAX)).await {
-                Ok(held) => this.begin(request, origin, deadline, held).await,
-                Err(error) => Ok(Status::from(error).into_http()),
+            let (mut request, mut read) = (request, BytesMut::new());
+            let held = tokio::select! {
+                biased;
+                refusal = read_ahead(&this.memory, request.body_mut(), &mut read) => Err(refusal),
+                held = this.memory.wait_for_call(&origin, time.min(MEMORY_WAIT_MAX)) => {
+                    held.map_err(Status::from)
+                }
+            };
+            match held {
+                Ok(held) => this.begin(request, read.freeze(), origin, deadline, held).await,
+                Err(refusal) => Ok(refusal.into_http()),
             }
         })
     }
@@ -162,9 +171,11 @@ where
     S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>,
     S::Future: Send + 'static,
 {
+    /// `read` is the start of the body, as far as it was read ahead.
     fn begin(
         &mut self,
         request: http::Request<Body>,
+        read: Bytes,
         origin: Origin,
         deadline: Option<Instant>,
         held: CallMemory,
@@ -174,7 +185,7 @@ where
         let held = Arc::new(Mutex::new(held));
         let of_body = held.clone();
         let response =
-            self.service.call(request.map(|body| Body::new(Counted { body, held: of_body })));
+            self.service.call(request.map(|body| Body::new(Counted { read, body, held: of_body })));
         Box::pin(with_caller(origin, deadline, async move {
             let response = response.await?;
             drop(held);
@@ -186,8 +197,26 @@ where
     }
 }
 
+/// Moves the `body` of a waiting call to `read`, and returns only if the call has to end. Unread bytes would count toward no
+/// budget, and take the window of their connection from the calls that have begun.
+async fn read_ahead(memory: &RequestMemory, body: &mut Body, read: &mut BytesMut) -> Status {
+    let reading = async {
+        let mut held = memory.waiting_call()?;
+        while let Some(frame) = poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await {
+            let data = frame?.into_data().unwrap_or_default();
+            held.grow(data.len())?;
+            read.extend_from_slice(&data);
+        }
+        *body = Body::empty();
+        pending::<Result<Infallible, Status>>().await
+    };
+    let Err(refusal) = reading.await;
+    refusal
+}
+
 /// The body of a request; its bytes are taken from the budget as they arrive.
 struct Counted {
+    read: Bytes,
     body: Body,
     held: Arc<Mutex<CallMemory>>,
 }
@@ -200,7 +229,10 @@ impl http_body::Body for Counted {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
+        let frame = match self.read.is_empty() {
+            true => ready!(Pin::new(&mut self.body).poll_frame(cx)),
+            false => Some(Ok(Frame::data(std::mem::take(&mut self.read)))),
+        };
         let bytes = match &frame {
             Some(Ok(frame)) => frame.data_ref().map_or(0, Bytes::len),
             _ => 0,
@@ -214,7 +246,7 @@ impl http_body::Body for Counted {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        self.read.is_empty() && self.body.is_end_stream()
     }
 }
 
@@ -223,8 +255,6 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use futures::FutureExt;
-    use http_body::Body as _;
-    use std::future::poll_fn;
 
     /// A body of `.0` pieces of 1 MiB, which then ends (`.1`) or stays open.
     struct Pieces(usize, bool);
@@ -327,6 +357,21 @@ mod tests {
         // Those that have to wait are polled first.
         let responses = futures::future::join_all(patient.into_iter().rev()).await;
         assert!(responses.into_iter().all(|response| code(Some(response)) == Code::Ok));
+        assert_eq!(memory.used(), 0);
+    }
+
+    #[tokio::test]
+    async fn bodies_of_waiting_calls_count_toward_the_memory_budget() {
+        let memory = RequestMemory::new(32 << 20);
+        let mut service = Admitted::new(Taker, &memory, Door::new(0));
+        let mut full = service.call(request(16, false));
+        assert!((&mut full).now_or_never().is_none());
+        let mut waiting = service.call(request(3, true));
+        assert!((&mut waiting).now_or_never().is_none());
+        assert!(memory.used() > 19 << 20);
+        assert_eq!(code(service.call(request(3, true)).now_or_never()), Code::ResourceExhausted);
+        drop(full);
+        assert_eq!(code(Some(waiting.await)), Code::Ok);
         assert_eq!(memory.used(), 0);
     }
 }
