@@ -68,10 +68,9 @@ pub(crate) struct Attempts<'a> {
     pause_end: Option<Instant>,
     /// Whether `Connection::ask_leader` has made an attempt that may have been executed, and whose response it did not return.
     pub has_lost_response: bool,
-    /// Whether an attempt has waited for the budget because of overload, …
+    /// Whether an attempt has waited for the budget because of overload.
     pub was_overloaded: bool,
-    /// … and whether a node has refused one for it.
-    was_refused: bool,
+    /// Whether no retry was asked for yet.
     is_first: bool,
     /// Records where the time goes, if the caller asked for it.
     pub tracer: Option<&'a Tracer>,
@@ -99,7 +98,6 @@ impl<'a> Attempts<'a> {
             pause_end: None,
             has_lost_response: false,
             was_overloaded: false,
-            was_refused: false,
             is_first: true,
             tracer: None,
         }
@@ -160,11 +158,10 @@ impl<'a> Attempts<'a> {
             _ => return self.again_within(next, Duration::MAX).await,
         };
         self.is_first = false;
-        self.was_refused |= next != Next::Throttled;
         // Boxed, because it would be a part of the future of every operation.
         let again = Box::pin(self.again_with_budget(at_least)).await;
         // What the throttle has held back must not renew it, or it would outlast the overload.
-        if !again && self.was_refused {
+        if !again && next != Next::Throttled {
             self.budget.throttle(Instant::now());
         }
         again
