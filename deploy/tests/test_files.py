@@ -50,7 +50,7 @@ class FiveNodes(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         kinds = {
-            "v1": ["Service", "ConfigMap"],
+            "v1": ["Service", "ConfigMap", "Pod", "PersistentVolumeClaim"],
             "apps/v1": ["StatefulSet", "Deployment"],
             "policy/v1": ["PodDisruptionBudget"],
         }
@@ -120,6 +120,7 @@ class Chart(unittest.TestCase):
         extras = dict.fromkeys(["extraArgs", "extraEnv", "envFrom", "extraVolumes", "extraVolumeMounts"])
         extras.update(serviceAccountName=None, podAnnotations=None, redis=None, topologySpreadConstraints=None)
         extras.update(nodeSelector=None, tolerations=None, affinity=None, priorityClassName=None, postgres=None)
+        extras.update(removedMembers=None)
         self.assertEqual(Release(**added, meta=extras, node=extras).specs, Release().specs)
 
     def test_only_an_upgrade_that_drops_pods_asks_the_cluster(self) -> None:
@@ -191,8 +192,12 @@ class Chart(unittest.TestCase):
             Release(backup={**backup, "place": "/backups-2"})
 
     def test_restarts_can_be_left_to_the_operator(self):
-        strategy = {"type": "OnDelete"}
-        self.assertEqual(Release(updateStrategy=strategy).specs["StatefulSet", "db-node"]["updateStrategy"], strategy)
+        for given, expected in [
+            ({"type": "OnDelete"}, {"type": "OnDelete", "rollingUpdate": None}),
+            ({"type": "OnDelete", "rollingUpdate": {"partition": 2}}, {"type": "OnDelete", "rollingUpdate": None}),
+            ({"rollingUpdate": {"partition": 2}}, {"type": "RollingUpdate", "rollingUpdate": {"partition": 2}}),
+        ]:
+            self.assertEqual(Release(updateStrategy=given).specs["StatefulSet", "db-node"]["updateStrategy"], expected)
 
     def test_probes_use_the_protocol_of_their_port(self):
         for release, scheme in [(Release(), "HTTP"), (Release(certificates="tls"), "HTTPS")]:

@@ -7,6 +7,8 @@ imagePullSecrets: []
 meta:
   # 1, 3 or 5. README.md says how to change it later.
   members: 3
+  # When members is lowered: the ids that `isotherm meta remove` has removed
+  removedMembers: []
   storage: 4Gi
   resources:
     requests: { cpu: 200m, memory: 512Mi }
@@ -31,6 +33,7 @@ node:
   count: 3
   # When count is lowered: HOST:PORT of the nodes that stay and do not have their address from this chart
   stayingAddresses: []
+  # Of each volume. README.md says how to enlarge them.
   storage: 100Gi
   # Copies of each range, fixed when the cluster is created. With fewer nodes, each node has one.
   replicas: 3
@@ -102,7 +105,7 @@ podMonitor:
   # With certificates: Secret with ca.crt and token, the latter without a newline (README.md)
   tokenSecret: ""
 
-# Storage class of the volumes; empty: the default one
+# Storage class of the volumes, which cannot change later; empty: the default one
 storageClass: ""
 
 # Secret with ca.crt, tls.crt and tls.key, for 127.0.0.1, *.NAME-meta.NAMESPACE.svc and *.NAME-node.NAMESPACE.svc, and the

@@ -8,6 +8,9 @@
 
 {{- define "isotherm.process" -}}
 {{- $name := printf "%s-%s" .root.Release.Name .kind -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .root.Release.Namespace $name -}}
+{{- include "isotherm.checkName" .root -}}
+{{- include "isotherm.checkVolumes" (dict "root" .root "kind" .kind "settings" .settings "set" $set) -}}
 {{- $http := add .port 1000 -}}
 {{- $healthcheck := list "/usr/bin/isotherm" "healthcheck" (printf "127.0.0.1:%d" $http) -}}
 {{- $health := dict "path" "/health" "port" "http" "scheme" (ternary "HTTP" "HTTPS" (empty .root.Values.certificates)) -}}
@@ -76,8 +79,8 @@ spec:
   replicas: {{ .count }}
   ordinals: { start: 1 }
   podManagementPolicy: Parallel
-  {{- with .root.Values.updateStrategy }}
-  updateStrategy: {{ toJson . }}
+  {{- with include "isotherm.updateStrategy" (dict "root" .root "set" $set) }}
+  updateStrategy: {{ . }}
   {{- end }}
   selector:
     matchLabels: { app: {{ $name }} }

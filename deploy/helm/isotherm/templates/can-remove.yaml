@@ -1,6 +1,6 @@
 {{- /* Only an upgrade that drops pods asks the cluster. Any other must also work while the cluster is down. */ -}}
 {{- $nodes := printf "%s-node" .Release.Name -}}
-{{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace $nodes | dig "spec" "replicas" 0 | int -}}
+{{- $present := include "isotherm.presentPods" (dict "root" . "kind" "node") | int -}}
 {{- if gt $present (int .Values.node.count) -}}
 {{- $name := printf "%s-can-remove" .Release.Name -}}
 {{- $args := list "node" "can-remove" "--output=table" "--timeout=30s" -}}

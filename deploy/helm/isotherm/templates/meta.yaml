@@ -1,3 +1,4 @@
+{{- include "isotherm.checkMembers" . -}}
 {{- $join := list -}}
 {{- range $n, $address := splitList "," (include "isotherm.members" .) -}}
 {{- $join = append $join (printf "%d=%s" (add1 $n) $address) -}}
