@@ -172,11 +172,18 @@ test: test-binary tools ## Test: all tests but the long ones; TEST=name selects 
 	fi
 
 # Runs exactly what `make test` leaves out (.config/nextest.toml). SHARE=k/n runs every n-th of these tests, from the k-th on.
+# The first share also runs test-helm.
 .PHONY: test-long
 test-long: test-binary tools ## Test: the long tests; SHARE=k/n runs one of n shares
 	$(CARGO) nextest run $(TESTS) --no-run && sync
 	scripts/count-skips.sh $(CARGO) nextest run $(TESTS) --profile short --ignore-default-filter -E 'not default()' \
 	  $(if $(SHARE),--partition slice:$(SHARE))
+	$(if $(filter 1/%,$(or $(SHARE),1/1)),scripts/test-helm.sh)
+
+# Applies the README of the Helm chart to a real API server from conda-forge. No pod runs. Compiles nothing. TEST=name selects tests.
+.PHONY: test-helm
+test-helm: ## Test: apply the procedures of the Helm chart to an API server
+	@scripts/test-helm.sh $(if $(TEST),-k '$(TEST)')
 
 .PHONY: test-harness
 test-harness: ## Test: unit tests of the benchmark harness and the scripts

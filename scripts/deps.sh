@@ -28,6 +28,8 @@ shellcheck       unpacked    shellcheck
 promtool         unpacked    prometheus promtool
 helm             from_conda  kubernetes-helm
 weed             from_conda  seaweedfs
+kubernetes       conda_environment kubernetes-server kubernetes-client kubernetes-helm etcd
+openssl          programs    openssl
 sql-tools        libraries   crates/logic/sql/tests/reference/requirements.txt
 package-tools    libraries   client/tests/newest.txt client/tests/oldest.txt
 redis-libraries  libraries   crates/serve/redis/tests/clients/requirements.txt crates/serve/redis/tests/clients/package-lock.json
@@ -48,7 +50,7 @@ has() { type -P "$@" >/dev/null; }
 fail() { echo "$*" >&2 && exit 1; }
 lock() { mkdir -p "$1" && exec 9>"$1/lock" && flock 9; }
 npm_ci() { npm ci --loglevel error --ignore-scripts --no-audit --no-fund --prefix "$1"; }
-conda() { has micromamba && micromamba create -y -q -p "$1" --override-channels -c conda-forge "$2"; }
+conda() { has micromamba && micromamba create -y -q -p "$1" --override-channels -c conda-forge "${@:2}"; }
 
 # Sets `build` to a temporary directory, from which a finished program is moved in one step.
 begin_build() {
@@ -191,6 +193,20 @@ from_conda() {
     mv "$build/conda/bin/$name" "$TOOLS/"
 }
 
+conda_dir() { echo "$CACHE/$name/$(digest <<<"$*")"; }
+
+# conda_environment PACKAGE...: for programs that must stay off the PATH, where this etcd would replace that of the benchmarks.
+conda_environment() {
+    dir=$(conda_dir "$@")
+    lock "$CACHE/$name"
+    [ -e "$dir/complete" ] && return
+    has micromamba || fail "please install micromamba, which installs: $*"
+    echo "installing $* into $dir"
+    rm -rf "$dir"
+    conda "$dir" "$@" || fail "micromamba could not install: $*"
+    touch "$dir/complete"
+}
+
 libraries_dir() { echo "$CACHE/$name/$(python3 -V | digest - "$@")"; }
 
 # libraries LIST...: requirements.txt becomes the environment `python`, NAME.txt the environment NAME, and package-lock.json
@@ -257,6 +273,7 @@ case ${1:-} in
     case ${row[0]} in
     tools) echo "$TOOLS" ;;
     postgres_server) postgres_dir ;;
+    conda_environment) conda_dir "${row[@]:1}" ;;
     libraries) libraries_dir "${row[@]:1}" ;;
     *) fail "$0: $name has no directory of its own" ;;
     esac
