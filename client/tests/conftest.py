@@ -2,16 +2,14 @@
 
 import itertools
 from contextlib import ExitStack, closing
-from pathlib import Path
 
 import pytest
 from isotherm_client import Client
 from isotherm_client._stubs import kv_pb2 as pb
 
 from harness.temporary import temporary_cluster
-from installed import NODE_PROJECT, python
 from proxy import Proxy
-from remote import Driver
+from remote import start_driver
 
 CLIENTS = ("blocking", "asyncio", "typescript")
 numbers = itertools.count(1)
@@ -48,16 +46,9 @@ def drivers():
     """Starts a driver when it is first asked for."""
     running = {}
 
-    def start(name):
-        if name == "typescript":
-            return Driver(name, ["node", NODE_PROJECT / "driver.js"])
-        client, _, libraries = name.partition("-")
-        interpreter, env = python(libraries or "newest")
-        return Driver(name, [interpreter, Path(__file__).with_name("driver.py"), client], env)
-
     def driver(name):
         if name not in running:
-            running[name] = stack.enter_context(closing(start(name)))
+            running[name] = stack.enter_context(closing(start_driver(name)))
         return running[name]
 
     with ExitStack() as stack:

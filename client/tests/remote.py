@@ -3,12 +3,15 @@
 import itertools
 import subprocess
 import threading
+from collections.abc import Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 
 import wire
+from installed import NODE_PROJECT, python
 
 WAIT_MAX_S = 150
 
@@ -49,6 +52,15 @@ class Driver:
     def close(self):
         self.process.kill()
         self.process.wait()
+
+
+def start_driver(name: str, wrapper: Sequence[str] = ()) -> Driver:
+    """`wrapper` is a command that runs the rest of its arguments."""
+    if name == "typescript":
+        return Driver(name, [*wrapper, "node", NODE_PROJECT / "driver.js"])
+    client, _, libraries = name.partition("-")
+    interpreter, env = python(libraries or "newest")
+    return Driver(name, [*wrapper, interpreter, Path(__file__).with_name("driver.py"), client], env)
 
 
 class Started:

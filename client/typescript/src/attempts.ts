@@ -3,7 +3,7 @@
 import { randomInt } from 'node:crypto';
 import type { DescMessage, DescMethod, MessageInitShape, MessageShape } from '@bufbuild/protobuf';
 import { RetryBudget } from './budget.js';
-import { ABORTED, caught, type Failure } from './failure.js';
+import { ABORTED, caught, Failure } from './failure.js';
 import type { CallOptions, ClientOptions } from './options.js';
 import { type Method, Transport } from './transport.js';
 import { timeoutMs } from './values.js';
@@ -21,6 +21,8 @@ const LAST_RETRY_MAX_MS = 1500;
 const TIMESTAMP_RENEWAL_MS = 1000;
 const TIMESTAMP_AGE_MAX_MS = 3000;
 const SLOW_MS = 1000;
+// A name gets a new channel this long after a failure, unless any node has answered meanwhile.
+const DOUBT_MAX_MS = 1000;
 const ADDRESS = /^(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}$/;
 
 /** What the calls of a client share. */
@@ -33,6 +35,7 @@ export class Session {
   node: number;
   /** By the address and the method. */
   readonly answeredAt = new Map<string, number>();
+  readonly doubtedSince = new Map<string, number>();
   readonly budget = new RetryBudget();
   #timestamp = { ts: 0n, askedAt: 0 };
   #renewedAt = 0;
@@ -115,18 +118,42 @@ export class Attempts {
   ): Promise<MessageShape<O>> {
     const [limitMs, since] = [Math.min(this.leftMs(), this.session.attemptTimeoutMs), performance.now()];
     const wasAborted = this.signal?.aborted;
+    this.followName();
     try {
       const response = await this.session.transport.call(this, method, request, limitMs);
       this.noteAnswer(method);
       return response;
     } catch (error) {
       if (this.signal?.aborted && !wasAborted) this.noteAborted(method, since);
+      if (error instanceof Failure) this.noteFailure(method, error);
       throw error;
+    }
+  }
+
+  /** To be called before each attempt. gRPC does not look a name up while any server keeps its connection. */
+  followName(): void {
+    const { doubtedSince, transport } = this.session;
+    if (performance.now() - (doubtedSince.get(this.address) ?? Infinity) < DOUBT_MAX_MS) return;
+    doubtedSince.delete(this.address);
+    transport.retire(this.address);
+  }
+
+  noteFailure(method: DescMethod, failure: Failure): void {
+    const { addresses, answeredAt, doubtedSince } = this.session;
+    if (failure.suggestsWrongAddress && !doubtedSince.has(this.address)) {
+      doubtedSince.set(this.address, performance.now());
+    }
+    if (failure.reason === 'UNIMPLEMENTED') {
+      // If no node has ever answered such a call, the address is probably wrong or the cluster too old.
+      failure.isFromStranger = addresses.some((address) => answeredAt.has(`${address}/${method.name}`));
+      this.session.leave(this.#node);
     }
   }
 
   noteAnswer(method: DescMethod): void {
     this.session.answeredAt.set(`${this.address}/${method.name}`, performance.now());
+    // The old channel of a dead node fails at once, whereas a new one would make calls wait while it connects.
+    this.session.doubtedSince.clear();
   }
 
   /** Not every answer is one: a busy node still gives timestamps, and refuses a batch within a response. */

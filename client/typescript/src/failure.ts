@@ -24,9 +24,13 @@ export const EXPIRED = 'REQUEST_EXPIRED';
 export const ABORTED = 'ABORTED';
 // These have no ErrorInfo, but mean that the request was refused before it was executed.
 const REFUSALS = new Set([status.UNAUTHENTICATED, status.PERMISSION_DENIED, status.UNIMPLEMENTED]);
+// A server that is no node can cause these.
+const DOUBTS = new Set(['NO_RESPONSE', ...[...REFUSALS].map((code) => status[code])]);
 
 /** One attempt has failed. `mayBeApplied` is about this attempt alone. */
 export class Failure extends Error {
+  isFromStranger = false;
+
   constructor(
     readonly reason: string,
     message: string,
@@ -38,7 +42,12 @@ export class Failure extends Error {
   }
 
   get isTemporary(): boolean {
-    return TEMPORARY.has(this.reason);
+    return TEMPORARY.has(this.reason) || this.isFromStranger;
+  }
+
+  /** A timeout does not, because a busy node or a slow lookup causes it too. Pings find a dead address. */
+  get suggestsWrongAddress(): boolean {
+    return DOUBTS.has(this.reason) && !this.isTimeout;
   }
 
   /** Only then does a retry need a token, so that a dead node or range does not drain the budget. */

@@ -36,14 +36,19 @@ export class ResumingStream<I extends DescMessage, O extends DescMessage> {
     const { attempts, silenceMs } = this;
     for (;;) {
       const wasAborted = attempts.signal?.aborted;
-      if (!this.stream) this.waitsSince = performance.now();
+      if (!this.stream) {
+        this.waitsSince = performance.now();
+        attempts.followName();
+      }
       try {
         this.stream ??= attempts.session.transport.open(attempts, this.method, this.begin());
         return await this.stream.receive(this.isHealthy ? silenceMs : Math.min(silenceMs, attempts.leftMs()));
       } catch (error) {
         const isIdle = this.isHealthy && ENDLESS.includes(this.method.name);
         if (attempts.signal?.aborted && !wasAborted && !isIdle) attempts.noteAborted(this.method, this.waitsSince);
-        await this.retry(caught(error));
+        const failure = caught(error);
+        attempts.noteFailure(this.method, failure);
+        await this.retry(failure);
       }
     }
   }

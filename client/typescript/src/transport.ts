@@ -1,5 +1,6 @@
 // Single attempts over gRPC.
 
+import { lookup } from 'node:dns';
 import { isIP } from 'node:net';
 import {
   create,
@@ -10,7 +11,7 @@ import {
   type MessageShape,
   toBinary,
 } from '@bufbuild/protobuf';
-import { Client, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { Client, connectivityState, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { type Credentials, secure, type Tls } from './credentials.js';
 import { ABORTED, Failure, noResponse, ofStatus } from './failure.js';
 import { buffer } from './values.js';
@@ -45,20 +46,29 @@ const OPTIONS = {
   // By default, gRPC ignores a node that has returned for up to two minutes.
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1000,
+  // By default, gRPC keeps trying the old address of a name for 30 s.
+  'grpc.dns_min_time_between_resolutions_ms': 1000,
   // Otherwise clients with different tokens would share a connection.
   'grpc.use_local_subchannel_pool': 1,
 };
+const CONNECT_MAX_MS = 5000;
 const LOOPBACK = /^(localhost|127(\.\d+){3}|::1)$/i;
 
 const same = (bytes: Buffer) => bytes;
 const pathOf = (method: DescMethod) => `/${method.parent.typeName}/${method.name}`;
+const hostOf = (address: string) => address.replace(/^\[|\]?:\d+$/g, '');
+const stateOf = (channel: Client) => channel.getChannel().getConnectivityState(false);
 
 export class Transport {
   readonly #tls: Tls;
   readonly #headers = new Metadata();
   readonly #channels = new Map<string, Client>();
-  /** Closing a channel does not end its calls. */
-  readonly #running = new Set<() => void>();
+  /** They are closed after their last call, because the pings of a closed channel fail. */
+  readonly #retired = new Set<Client>();
+  /** How to cancel each call or wait, and its channel. Closing a channel does not end its calls at once. */
+  readonly #running = new Map<() => void, Client | undefined>();
+  /** The channels for which `#limitConnecting` has a timer. */
+  readonly #limited = new WeakSet<Client>();
   #isClosed = false;
 
   constructor(credentials: Credentials | undefined) {
@@ -82,7 +92,7 @@ export class Transport {
         if (error) reject(this.#failure(target, error));
         else resolve(reply ?? Buffer.alloc(0));
       });
-      const release = this.#track(target, call);
+      const release = this.#track(target, call, channel);
     });
     return fromBinary(method.output, response);
   }
@@ -94,10 +104,11 @@ export class Transport {
     request: MessageInitShape<I>,
   ): Stream<O> {
     const bytes = encode(method.input, request);
-    const call = this.#channel(target).makeServerStreamRequest(pathOf(method), same, same, bytes, this.#headers);
+    const channel = this.#channel(target);
+    const call = channel.makeServerStreamRequest(pathOf(method), same, same, bytes, this.#headers);
     // Without a listener, the error of a cancelled call would end the process.
     call.on('error', () => undefined);
-    const release = this.#track(target, call);
+    const release = this.#track(target, call, channel);
     const messages = call[Symbol.asyncIterator]() as AsyncIterator<Buffer>;
     const cancel = () => {
       release();
@@ -149,10 +160,26 @@ export class Transport {
     return this.#isClosed ? new Failure('CLOSED', 'the client is closed: create a new one', mayBeApplied) : undefined;
   }
 
+  /** Further calls to a name get a new channel. Those that run go on. */
+  retire(address: string): void {
+    const channel = this.#channels.get(address);
+    if (!channel || isIP(hostOf(address))) return;
+    this.#channels.delete(address);
+    this.#retired.add(channel);
+    this.#closeIfUnused(channel);
+  }
+
   close(): void {
     this.#isClosed = true;
-    for (const cancel of this.#running) cancel();
-    for (const channel of this.#channels.values()) channel.close();
+    for (const cancel of this.#running.keys()) cancel();
+    for (const channel of [...this.#channels.values(), ...this.#retired]) channel.close();
+    this.#retired.clear();
+  }
+
+  #closeIfUnused(channel: Client): void {
+    if (!this.#retired.has(channel) || [...this.#running.values()].includes(channel)) return;
+    this.#retired.delete(channel);
+    channel.close();
   }
 
   #channel({ address, signal }: Target): Client {
@@ -160,19 +187,40 @@ export class Transport {
     if (stopped) throw stopped;
     const channel = this.#channels.get(address) ?? connect(address, this.#tls);
     this.#channels.set(address, channel);
+    if (stateOf(channel) !== connectivityState.READY) this.#limitConnecting(address, channel);
     return channel;
   }
 
+  /** grpc-js waits for a silent address as long as the kernel does, and meanwhile does not look its name up again. */
+  #limitConnecting(address: string, channel: Client): void {
+    if (this.#limited.has(channel) || isIP(hostOf(address))) return;
+    this.#limited.add(channel);
+    const isConnecting = () => stateOf(channel) === connectivityState.CONNECTING;
+    const end = () => {
+      this.#limited.delete(channel);
+      if (!isConnecting()) return;
+      if (!this.#retired.delete(channel)) this.#channels.delete(address);
+      // The calls that wait for it fail, and are retried.
+      channel.close();
+    };
+    setTimeout(() => {
+      // The state includes the lookup. Waiting for another one keeps a slow name server from using up the limit.
+      if (isConnecting()) lookup(hostOf(address), end);
+      else end();
+    }, CONNECT_MAX_MS).unref();
+  }
+
   /** Lets the signal and `close` cancel a call, until the returned function is called. */
-  #track({ signal }: Target, call: { cancel(): void }): () => void {
+  #track({ signal }: Target, call: { cancel(): void }, channel?: Client): () => void {
     const cancel = () => {
       call.cancel();
     };
-    this.#running.add(cancel);
+    this.#running.set(cancel, channel);
     signal?.addEventListener('abort', cancel);
     return () => {
       this.#running.delete(cancel);
       signal?.removeEventListener('abort', cancel);
+      if (channel) this.#closeIfUnused(channel);
     };
   }
 
@@ -182,7 +230,7 @@ export class Transport {
 }
 
 function connect(address: string, tls: Tls): Client {
-  const host = address.replace(/^\[|\]?:\d+$/g, '');
+  const host = hostOf(address);
   return new Client(address, tls(host), {
     ...OPTIONS,
     // grpc-js always sends a server name. TLS forbids an IP address there, and Node.js 26 enforces that.

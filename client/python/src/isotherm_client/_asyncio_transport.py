@@ -1,7 +1,7 @@
 """Calls that suspend their task."""
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from weakref import WeakSet
 
@@ -11,32 +11,41 @@ from google.protobuf.message import Message
 from . import _failure as failure
 from ._credentials import Credentials
 from ._process import check_fork
-from ._transport import SERVICE, Transport, Work, options, silence
+from ._transport import SERVICE, Channels, Transport, Work, options, silence
 
 
 class AsyncTransport(Transport):
     def __init__(self, credentials: Credentials | None) -> None:
         super().__init__(credentials)
         # A channel belongs to the loop that creates it, and a program may create its client before its loop.
-        self._channels: dict[str, grpc.aio.Channel] = {}
+        self._channels: Channels[grpc.aio.Channel] = Channels()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._streams: WeakSet[AsyncStream] = WeakSet()
         self._tasks: set[asyncio.Task[None]] = set()
+        self._closing: set[asyncio.Task[None]] = set()
 
-    def _channel(self, address: str) -> grpc.aio.Channel:
+    def _connect(self, address: str) -> grpc.aio.Channel:
+        check_fork()
+        if self.tls:
+            return grpc.aio.secure_channel(address, self.tls, options(address))
+        return grpc.aio.insecure_channel(address, options(address))
+
+    def _channel(self, address: str) -> tuple[grpc.aio.Channel, Callable[[], None]]:
+        """The channel for one call, and what to call after it."""
         if self.is_closed:
             raise failure.closed()
         self._loop = self._loop or asyncio.get_running_loop()
         if self._loop is not asyncio.get_running_loop():
             raise RuntimeError("this AsyncClient was used in another event loop: create one for each loop")
-        if address not in self._channels:
-            check_fork()
-            self._channels[address] = (
-                grpc.aio.secure_channel(address, self.tls, options(address))
-                if self.tls
-                else grpc.aio.insecure_channel(address, options(address))
-            )
-        return self._channels[address]
+        for unused in self._channels.take_unused():
+            task = asyncio.create_task(unused.close(None), name="isotherm")
+            self._closing.add(task)
+            task.add_done_callback(self._closing.discard)
+        call = object()
+        return self._channels.begin(call, address, self._connect), lambda: self._channels.end(call)
+
+    def retire(self, address: str) -> None:
+        self._channels.retire(address)
 
     @contextmanager
     def failures(self, address: str) -> Iterator[None]:
@@ -52,13 +61,18 @@ class AsyncTransport(Transport):
             raise
 
     async def call(self, address: str, method: str, request: Message, seconds: float) -> bytes:
-        stub: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = self._channel(address).unary_unary(SERVICE + method)
-        with self.failures(address):
-            return await stub(request.SerializeToString(), timeout=seconds, metadata=self.headers)
+        channel, release = self._channel(address)
+        try:
+            stub: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(SERVICE + method)
+            with self.failures(address):
+                return await stub(request.SerializeToString(), timeout=seconds, metadata=self.headers)
+        finally:
+            release()
 
     def open(self, address: str, method: str, request: Message) -> "AsyncStream":
-        stub: grpc.aio.UnaryStreamMultiCallable[bytes, bytes] = self._channel(address).unary_stream(SERVICE + method)
-        stream = AsyncStream(self, address, stub(request.SerializeToString(), metadata=self.headers))
+        channel, release = self._channel(address)
+        stub: grpc.aio.UnaryStreamMultiCallable[bytes, bytes] = channel.unary_stream(SERVICE + method)
+        stream = AsyncStream(self, address, stub(request.SerializeToString(), metadata=self.headers), release)
         self._streams.add(stream)
         return stream
 
@@ -79,9 +93,9 @@ class AsyncTransport(Transport):
             stream.cancel()
         for task in self._tasks:
             task.cancel()
-        for channel in self._channels.values():
+        for channel in self._channels.all():
             await channel.close(None)
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await asyncio.gather(*self._tasks, *self._closing, return_exceptions=True)
 
 
 class TaskWakeup:
@@ -115,8 +129,14 @@ class BackgroundTask:
 
 
 class AsyncStream:
-    def __init__(self, transport: AsyncTransport, address: str, call: "grpc.aio.UnaryStreamCall[bytes, bytes]") -> None:
-        self._transport, self._address = transport, address
+    def __init__(
+        self,
+        transport: AsyncTransport,
+        address: str,
+        call: "grpc.aio.UnaryStreamCall[bytes, bytes]",
+        release: Callable[[], None],
+    ) -> None:
+        self._transport, self._address, self._release = transport, address, release
         self._call: grpc.aio.UnaryStreamCall[bytes, bytes] | None = call
 
     async def receive(self, seconds: float) -> bytes | None:
@@ -135,3 +155,4 @@ class AsyncStream:
             self._call.cancel()
         # Even a cancelled call keeps its connection open, for as long as an iterator refers to it.
         self._call = None
+        self._release()

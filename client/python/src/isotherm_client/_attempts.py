@@ -23,7 +23,10 @@ LAST_RETRY_PART, LAST_RETRY_MAX_S = 0.75, 1.5
 # One write renews a timestamp of the first age. Meanwhile the others use it, up to the second.
 TIMESTAMP_RENEWAL_S, TIMESTAMP_AGE_MAX_S = 1, 3
 SLOW_S = 1
+# A name gets a new channel this long after a failure, unless any node has answered meanwhile.
+DOUBT_MAX_S = 1
 ADDRESS = re.compile(r"(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}")
+NUMERIC = re.compile(r"(\[.*\]|[0-9.]+):[0-9]+")
 
 
 class Session:
@@ -41,6 +44,7 @@ class Session:
         # A client stays with a node until that fails. The random start spreads many clients over the nodes.
         self.node = random.randrange(len(self.addresses))
         self.answered_at: dict[tuple[int, str], float] = {}
+        self.doubted_since: dict[str, float] = {}
         self._timestamp = (0, 0.0)
         self._renewed_at = 0.0
         self._budgets: dict[int, RetryBudget] = {}
@@ -99,9 +103,11 @@ class Attempts:
     async def send(self, method: str, request: Message, response: type[M]) -> M:
         """One attempt. Raises `Failure`."""
         limit, since = min(self.left(), self.session.attempt_timeout), time.monotonic()
+        self.follow_name()
         try:
             reply = await self.session.transport.call(self.address, method, request, limit)
-        except Failure:
+        except Failure as failure:
+            self.note_failure(method, failure)
             raise
         except BaseException:
             # asyncio, gevent and the handlers of signals each cancel with an exception of their own.
@@ -110,8 +116,28 @@ class Attempts:
         self.note_answer(method)
         return response.FromString(reply)
 
+    def follow_name(self) -> None:
+        """To be called before each attempt.
+
+        gRPC does not look a name up while any server keeps its connection, and after failed lookups it pauses for up
+        to two minutes. A new channel looks it up at once.
+        """
+        doubts, now = self.session.doubted_since, time.monotonic()
+        if now - doubts.get(self.address, now) >= DOUBT_MAX_S and doubts.pop(self.address, None) is not None:
+            self.session.transport.retire(self.address)
+
+    def note_failure(self, method: str, failure: Failure) -> None:
+        if failure.suggests_wrong_address and not NUMERIC.fullmatch(self.address):
+            self.session.doubted_since.setdefault(self.address, time.monotonic())
+        if failure.reason == "UNIMPLEMENTED":
+            # If no node has ever answered such a call, the address is probably wrong or the cluster too old.
+            failure.is_from_stranger = any(method == answered for _, answered in self.session.answered_at.copy())
+            self.session.leave(self._node)
+
     def note_answer(self, method: str) -> None:
         self.session.answered_at[self._node, method] = time.monotonic()
+        # The old channel of a dead node fails at once, whereas a new one would make calls wait while it connects.
+        self.session.doubted_since.clear()
 
     def note_success(self) -> None:
         """Not every answer is one: a busy node still gives timestamps, and refuses a batch within a response."""

@@ -2,7 +2,7 @@
 
 import os
 import threading
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import grpc
@@ -11,7 +11,7 @@ from google.protobuf.message import Message
 from . import _failure as failure
 from ._credentials import Credentials
 from ._process import RunningCall, adapt_to_gevent, check_fork
-from ._transport import SERVICE, Transport, Work, options, silence
+from ._transport import SERVICE, Channels, Transport, Work, options, silence
 
 if TYPE_CHECKING:
     from grpc import _CallIterator
@@ -30,29 +30,36 @@ def complete(coroutine: Coroutine[Any, Any, T]) -> T:
 class BlockingTransport(Transport):
     def __init__(self, credentials: Credentials | None) -> None:
         super().__init__(credentials)
-        self._by_process: dict[int, tuple[threading.Lock, dict[str, grpc.Channel]]] = {}
+        self._by_process: dict[int, tuple[threading.Lock, Channels[grpc.Channel]]] = {}
 
-    def _own(self) -> "tuple[threading.Lock, dict[str, grpc.Channel]]":
+    def _own(self) -> "tuple[threading.Lock, Channels[grpc.Channel]]":
         """A forked child must neither use nor close the connections of its parent, and may find their lock taken."""
-        return self._by_process.setdefault(os.getpid(), (threading.Lock(), {}))
+        return self._by_process.setdefault(os.getpid(), (threading.Lock(), Channels()))
 
-    def _channel(self, address: str) -> grpc.Channel:
-        lock, channels = self._own()
+    def _connect(self, address: str) -> grpc.Channel:
+        check_fork()
+        adapt_to_gevent()
+        if self.tls:
+            return grpc.secure_channel(address, self.tls, options(address))
+        return grpc.insecure_channel(address, options(address))
+
+    def _channel(self, address: str) -> tuple[grpc.Channel, Callable[[], None]]:
+        """The channel for one call, and what to call after it."""
+        (lock, channels), call = self._own(), object()
         with lock:
             if self.is_closed:
                 raise failure.closed()
-            if address not in channels:
-                check_fork()
-                adapt_to_gevent()
-                channels[address] = (
-                    grpc.secure_channel(address, self.tls, options(address))
-                    if self.tls
-                    else grpc.insecure_channel(address, options(address))
-                )
-            return channels[address]
+            for unused in channels.take_unused():
+                unused.close()
+            return channels.begin(call, address, self._connect), lambda: channels.end(call)
+
+    def retire(self, address: str) -> None:
+        lock, channels = self._own()
+        with lock:
+            channels.retire(address)
 
     async def call(self, address: str, method: str, request: Message, seconds: float) -> bytes:
-        channel, running = self._channel(address), RunningCall()
+        (channel, release), running = self._channel(address), RunningCall()
         try:
             stub: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(SERVICE + method)
             return stub(request.SerializeToString(), timeout=seconds, metadata=self.headers)
@@ -65,13 +72,15 @@ class BlockingTransport(Transport):
             raise
         finally:
             running.end()
+            release()
 
     def open(self, address: str, method: str, request: Message) -> "BlockingStream":
-        channel = self._channel(address)
+        channel, release = self._channel(address)
         try:
             stub: grpc.UnaryStreamMultiCallable[bytes, bytes] = channel.unary_stream(SERVICE + method)
-            return BlockingStream(self, address, stub(request.SerializeToString(), metadata=self.headers))
+            return BlockingStream(self, address, stub(request.SerializeToString(), metadata=self.headers), release)
         except ValueError:
+            release()
             if self.is_closed:
                 raise failure.closed() from None
             raise
@@ -86,8 +95,9 @@ class BlockingTransport(Transport):
         lock, channels = self._own()
         with lock:
             self.is_closed = True
+            opened = channels.all()
         self._wake_all()
-        for channel in channels.values():
+        for channel in opened:
             channel.close()
 
 
@@ -116,8 +126,10 @@ class BackgroundThread:
 
 
 class BlockingStream:
-    def __init__(self, transport: Transport, address: str, call: "_CallIterator[bytes]") -> None:
-        self._transport, self._address, self._call = transport, address, call
+    def __init__(
+        self, transport: Transport, address: str, call: "_CallIterator[bytes]", release: Callable[[], None]
+    ) -> None:
+        self._transport, self._address, self._call, self._release = transport, address, call, release
         self._is_cancelled = False
         self._running = RunningCall()
         if not call.add_callback(self._running.end):
@@ -145,3 +157,4 @@ class BlockingStream:
         self._is_cancelled = True
         self._call.cancel()
         self._running.end()
+        self._release()

@@ -27,11 +27,13 @@ TIMEOUTS = {grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED}
 EXPIRED = "REQUEST_EXPIRED"
 # These have no ErrorInfo, but mean that the request was refused before it was executed.
 REFUSALS = {grpc.StatusCode.UNAUTHENTICATED, grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNIMPLEMENTED}
+# A server that is no node can cause these.
+DOUBTS = {"NO_RESPONSE", *(code.name for code in REFUSALS)}
 ERRORS: dict[str, type[NotAppliedError]] = {
     "UNAUTHENTICATED": AccessDeniedError,
     "PERMISSION_DENIED": AccessDeniedError,
     "SNAPSHOT_TOO_OLD": SnapshotTooOldError,
-    **dict.fromkeys([*TEMPORARY, EXPIRED], UnavailableError),
+    EXPIRED: UnavailableError,
 }
 
 
@@ -44,13 +46,19 @@ class Failure(Exception):
     may_be_applied: bool = False
     pause: float = 0
     is_timeout: bool = False
+    is_from_stranger: bool = False
 
     def __str__(self) -> str:
         return self.message
 
     @property
     def is_temporary(self) -> bool:
-        return self.reason in TEMPORARY
+        return self.reason in TEMPORARY or self.is_from_stranger
+
+    @property
+    def suggests_wrong_address(self) -> bool:
+        """A timeout does not, because a busy node or a slow lookup causes it too. Pings find a dead address."""
+        return self.reason in DOUBTS and not self.is_timeout
 
     @property
     def suggests_overload(self) -> bool:
@@ -63,7 +71,8 @@ class Failure(Exception):
             # The message of a refusal can say that nothing was written.
             scope = "" if self.may_be_applied else "an earlier attempt has no result, and only the last was refused: "
             return OutcomeUnknownError(f"the write may have been applied: {scope}{self.message}", self.reason)
-        return ERRORS.get(self.reason, NotAppliedError)(self.message, self.reason)
+        kind = UnavailableError if self.is_temporary else ERRORS.get(self.reason, NotAppliedError)
+        return kind(self.message, self.reason)
 
 
 def no_response(message: str, *, is_timeout: bool = False) -> Failure:

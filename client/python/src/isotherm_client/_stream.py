@@ -49,6 +49,7 @@ class ResumingStream(Generic[M]):
             try:
                 if self._stream is None:
                     self._waits_since = time.monotonic()
+                    attempts.follow_name()
                     self._stream = attempts.session.transport.open(attempts.address, self._method, self._begin())
                 limit = self._silence if self._is_healthy else min(self._silence, attempts.left())
                 message = await self._stream.receive(limit)
@@ -56,6 +57,7 @@ class ResumingStream(Generic[M]):
                     raise no_response(f"the stream from {attempts.address} has ended early")
                 return self._response.FromString(message)
             except Failure as failure:
+                attempts.note_failure(self._method, failure)
                 await self.retry(failure)
             except BaseException:
                 if not (self._is_healthy and self._method in ENDLESS):

@@ -9,13 +9,15 @@ import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Generic, Protocol, TypeAlias, TypeVar
 
 import grpc
 from google.protobuf.message import Message
 
 from . import _failure as failure
 from ._credentials import Credentials
+
+C = TypeVar("C")
 
 OPTIONS = (
     # The API keeps its responses far below this.
@@ -30,6 +32,8 @@ OPTIONS = (
     ("grpc.max_reconnect_backoff_ms", 1000),
     # Despite its name, this is the time limit for connecting.
     ("grpc.min_reconnect_backoff_ms", 5000),
+    # By default, gRPC keeps trying the old address of a name for 30 s.
+    ("grpc.dns_min_time_between_resolutions_ms", 1000),
     # Otherwise clients with different tokens would share a connection.
     ("grpc.use_local_subchannel_pool", 1),
 )
@@ -40,6 +44,37 @@ LOOPBACK = re.compile(r"(localhost|127(\.\d+){3}|\[::1\]):\d+", re.IGNORECASE)
 def options(address: str) -> tuple[tuple[str, int], ...]:
     # The proxy of https_proxy would take a loopback address for one of its own machine.
     return (*OPTIONS, ("grpc.enable_http_proxy", 0 if LOOPBACK.fullmatch(address) else 1))
+
+
+class Channels(Generic[C]):
+    """Closing a channel would end its calls, so a retired one is kept until it has none. Only `end` needs no lock."""
+
+    def __init__(self) -> None:
+        self._current: dict[str, C] = {}
+        self._retired: list[C] = []
+        self._calls: dict[object, C] = {}
+
+    def begin(self, call: object, address: str, connect: Callable[[str], C]) -> C:
+        if address not in self._current:
+            self._current[address] = connect(address)
+        channel = self._calls[call] = self._current[address]
+        return channel
+
+    def end(self, call: object) -> None:
+        self._calls.pop(call, None)
+
+    def retire(self, address: str) -> None:
+        if address in self._current:
+            self._retired.append(self._current.pop(address))
+
+    def take_unused(self) -> list[C]:
+        """The retired channels that the caller has to close."""
+        unused = [channel for channel in self._retired if channel not in self._calls.copy().values()]
+        self._retired = [channel for channel in self._retired if channel not in unused]
+        return unused
+
+    def all(self) -> list[C]:
+        return [*self._current.values(), *self._retired]
 
 
 class Stream(Protocol):
@@ -95,6 +130,10 @@ class Transport(ABC):
     @abstractmethod
     def open(self, address: str, method: str, request: Message) -> Stream:
         """Begins a call with many responses. Raises `Failure`."""
+
+    @abstractmethod
+    def retire(self, address: str) -> None:
+        """Further calls get a new channel. Those that run go on."""
 
     @abstractmethod
     def _new_wakeup(self) -> Wakeup: ...
