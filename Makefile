@@ -449,7 +449,7 @@ package-stubs: ## Check: generate the stubs of the packages for Python and TypeS
 # BIN=FILE tests that binary, and compiles nothing. TEST=name selects tests.
 PACKAGE_TESTS = ISOTHERM_BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) scripts/test-packages.sh
 .PHONY: test-packages test-packages-kills
-test-packages: $(if $(GIVEN_BIN),,test-binary) ## Test: test the packages for Python and TypeScript, and the recipes
+test-packages: network $(if $(GIVEN_BIN),,test-binary) ## Test: test the packages for Python and TypeScript, and the recipes
 	@$(PACKAGE_TESTS) $(if $(TEST),-k '$(TEST)')
 
 test-packages-kills: $(if $(GIVEN_BIN),,test-binary) ## Faults: increments through both packages for SECONDS, under kills

@@ -43,6 +43,8 @@ const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
 const WITHOUT_META: &str = "Only reads of single keys work without the meta service, with the address of a node in \
     --meta or through the gRPC API of a node: start a majority of its members, or run `isotherm recover meta` if \
     their disks are lost";
+const EXPIRED: &str =
+    "A certificate has expired: find it with `isotherm cert verify DIR`, and renew it";
 
 /// The connection of a client to its cluster.
 pub(crate) struct Connection {
@@ -174,9 +176,16 @@ impl Connection {
         let is_silent = matches!(error.kind, ErrorKind::Unreachable | ErrorKind::Unavailable)
             && self.meta.trouble().is_some();
         if is_silent {
-            error.message = format!("{}. {WITHOUT_META}", error.message);
+            error.message = format!("{}. {}", error.message, self.advice());
         }
         error
+    }
+
+    /// What to do while the meta service does not respond. A recovery must not be advised for members that run.
+    fn advice(&self) -> &'static str {
+        let has_expired =
+            |why: String| why.to_lowercase().replace(' ', "").contains("certificateexpired");
+        if self.meta.trouble().is_some_and(has_expired) { EXPIRED } else { WITHOUT_META }
     }
 
     /// The error of a request that has no time left after `error`. A node counts it, because the nodes that should have served
@@ -208,7 +217,7 @@ impl Connection {
         let is_leaderless = last.code() == Code::NotLeader || self.meta.trouble().is_some();
         let mut error = ClientError { kind, ..last.into() };
         if is_leaderless {
-            error.message = format!("{}. {WITHOUT_META}", error.message);
+            error.message = format!("{}. {}", error.message, self.advice());
         }
         error
     }
@@ -252,7 +261,7 @@ impl Connection {
             Some(_) => Via::GatewaySocket(credentials),
             None => Via::Socket(credentials),
         };
-        let link = Arc::new(NodeLink::start(address, self.router.cluster(), via));
+        let link = Arc::new(NodeLink::start(node, address, self.router.cluster(), via));
         // Drop the links of removed nodes.
         links.retain(|(node, _), _| self.router.address(*node).is_some());
         links.insert((node, traffic), link.clone());
@@ -275,7 +284,7 @@ impl Connection {
         let address = address.ok_or_else(|| {
             ClientError::new(ErrorKind::Unreachable, format!("the address of {node} is not known"))
         })?;
-        let channel = self.router.channel(&address);
+        let channel = self.router.channel(node, &address);
         channel.map_err(|e| ClientError::from_source(ErrorKind::Unreachable, e))
     }
 
@@ -535,7 +544,7 @@ impl Connection {
         let known = self.router.nodes().len();
         let mut all: Vec<_> = self.meta.trouble().into_iter().collect();
         if !all.is_empty() {
-            all.push(WITHOUT_META.to_owned());
+            all.push(self.advice().to_owned());
         } else if self.meta.waits_for_clock() {
             // Nodes cannot register meanwhile, so their silence says nothing about a quorum.
             return vec![DOUBTFUL_CLOCK.to_owned()];

@@ -19,10 +19,10 @@ use isotherm_proto::internal::{
     RangeRequest, RangeRequests, RangeResponses, RequestTimes, range_request, range_response,
 };
 use isotherm_transport::{
-    QueueError, QueueReceiver, QueueSender, connect_as, gather_with_pauses, queue,
+    QueueError, QueueReceiver, QueueSender, Recipient, connect_as, gather_with_pauses, queue,
 };
 use isotherm_types::limits;
-use isotherm_types::{Origin, Timestamp};
+use isotherm_types::{NodeId, Origin, Timestamp};
 use parking_lot::Mutex;
 use prost::Message;
 use std::collections::HashMap;
@@ -120,8 +120,8 @@ impl Drop for RemoveOnDrop<'_> {
 }
 
 impl NodeLink {
-    /// Starts to connect to the node of `cluster` at `address` (0: of any cluster).
-    pub fn start(address: String, cluster: u64, via: Via) -> Self {
+    /// Starts to connect to `node` of `cluster` at `address` (0: of any cluster).
+    pub fn start(node: NodeId, address: String, cluster: u64, via: Via) -> Self {
         let (requests, queue) = queue(ByteBudget::new(QUEUE_BYTES_MAX));
         let (waiting, is_down) = (Arc::<Waiting>::default(), Arc::<AtomicBool>::default());
         let (to, table, down) = (address.clone(), waiting.clone(), is_down.clone());
@@ -132,7 +132,7 @@ impl NodeLink {
             of_node.note_lag(lag.note(id, ids.load(Ordering::Relaxed) - 1, now), now);
         };
         isotherm_task::spawn(async move {
-            let why = run(&to, cluster, via, queue, &table, on_answer).await;
+            let why = run(node, &to, cluster, via, queue, &table, on_answer).await;
             // In this order: a request that is entered after `fail_all` sees `is_down`.
             down.store(true, Ordering::SeqCst);
             table.fail_all(&why);
@@ -236,6 +236,7 @@ fn messages(
 
 /// Opens the stream of a link.
 async fn open_stream(
+    recipient: Recipient,
     address: &str,
     via: Via,
     requests: impl Stream<Item = RangeRequests> + Send + 'static,
@@ -246,7 +247,7 @@ async fn open_stream(
         Via::Socket(credentials) | Via::GatewaySocket(credentials) => credentials,
     };
     let channel = connect_as(address, &credentials).await.map_err(NoResponse::from_source)?;
-    let mut client = RangeServiceClient::new(channel)
+    let mut client = RangeServiceClient::new(channel.to(recipient))
         .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
         .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
     let responses = client.stream(requests).await.map_err(refused)?;
@@ -255,6 +256,7 @@ async fn open_stream(
 
 /// Runs a link until it breaks; returns the reason. `on_answer` gets the highest id in each message that was not refused as busy.
 async fn run(
+    node: NodeId,
     address: &str,
     cluster: u64,
     via: Via,
@@ -265,10 +267,11 @@ async fn run(
     let (open, opened) = oneshot::channel();
     let pauses_max = if matches!(via, Via::Socket(_)) { 1 } else { GATEWAY_PAUSES_MAX };
     let requests = messages(queue, waiting.clone(), cluster, pauses_max, opened);
-    let mut responses = match open_stream(address, via, requests).await {
-        Ok(responses) => responses,
-        Err(why) => return why,
-    };
+    let mut responses =
+        match open_stream(Recipient::node(cluster, node), address, via, requests).await {
+            Ok(responses) => responses,
+            Err(why) => return why,
+        };
     let _ = open.send(());
     loop {
         match responses.next().await.transpose() {
@@ -301,7 +304,6 @@ mod tests {
     use futures::future::join_all;
     use isotherm_proto::internal::{WriteBatch, WriteOp, write_op};
     use isotherm_transport::TransportError;
-    use isotherm_types::NodeId;
     use isotherm_types::limits::VALUE_BYTES_MAX;
 
     fn large_write() -> range_request::Body {
@@ -316,7 +318,8 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let free = listener.local_addr().unwrap();
         drop(listener);
-        let link = NodeLink::start(free.to_string(), 0, Via::Socket(Credentials::plain()));
+        let link =
+            NodeLink::start(NodeId(1), free.to_string(), 0, Via::Socket(Credentials::plain()));
         let error = link
             .send(1, 1, Duration::from_secs(10), Duration::ZERO, false, large_write())
             .await
@@ -346,8 +349,12 @@ mod tests {
     #[tokio::test]
     async fn local_write_is_indeterminate_only_if_the_node_has_read_it() {
         for reads in [false, true] {
-            let link =
-                NodeLink::start("own".to_owned(), 0, Via::Local(Arc::new(Failing { reads })));
+            let link = NodeLink::start(
+                NodeId(1),
+                "own".to_owned(),
+                0,
+                Via::Local(Arc::new(Failing { reads })),
+            );
             let sent = link
                 .send(1, 1, Duration::from_secs(10), Duration::ZERO, false, large_write())
                 .await;
@@ -360,6 +367,7 @@ mod tests {
     async fn queue_of_a_node_is_bounded_in_bytes() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let link = NodeLink::start(
+            NodeId(1),
             listener.local_addr().unwrap().to_string(),
             0,
             Via::Socket(Credentials::plain()),

@@ -6,7 +6,7 @@
 use crate::router::Router;
 use isotherm_proto::internal::range_service_client::RangeServiceClient;
 use isotherm_proto::internal::{ListRoutesRequest, ListRoutesResponse};
-use isotherm_transport::{Channel, channel_as};
+use isotherm_transport::{Channel, Recipient, TransportError, channel_as};
 use isotherm_types::{KeyRange, NodeId, RangeDescriptor, limits};
 use std::time::Duration;
 
@@ -17,8 +17,12 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 const ROUTES: u32 = 64;
 
 impl Router {
-    /// The shared channel to `address`. It reconnects automatically.
-    pub fn channel(&self, address: &str) -> Result<Channel, isotherm_transport::TransportError> {
+    /// The shared channel to `node` at `address`. It reconnects automatically.
+    pub fn channel(&self, node: NodeId, address: &str) -> Result<Channel, TransportError> {
+        Ok(self.channel_to_anyone(address)?.to(Recipient::node(self.cluster(), node)))
+    }
+
+    fn channel_to_anyone(&self, address: &str) -> Result<Channel, TransportError> {
         let mut channels = self.channels.lock();
         if let Some(known) = channels.get(address) {
             return Ok(known.clone());
@@ -37,7 +41,8 @@ impl Router {
         let mut nodes = self.addresses();
         fastrand::shuffle(&mut nodes);
         for chunk in nodes.chunks(AT_ONCE) {
-            let requests = chunk.iter().map(|(_, address)| self.list_routes(address, span));
+            let requests =
+                chunk.iter().map(|(node, at)| self.list_routes(self.channel(*node, at), span));
             let responses = futures::future::join_all(requests).await.into_iter().flatten();
             self.learn_routes(responses);
             if self.cached(span.start()).is_some() {
@@ -53,7 +58,7 @@ impl Router {
         let seeds = self.meta.node_seeds();
         let mut requests = Vec::new();
         for seed in &seeds {
-            requests.push(self.list_routes(seed, span));
+            requests.push(self.list_routes(self.channel_to_anyone(seed), span));
         }
         let responses: Vec<_> =
             futures::future::join_all(requests).await.into_iter().flatten().collect();
@@ -65,8 +70,12 @@ impl Router {
         }
     }
 
-    async fn list_routes(&self, address: &str, span: &KeyRange) -> Option<ListRoutesResponse> {
-        let mut rpc = RangeServiceClient::new(self.channel(address).ok()?)
+    async fn list_routes(
+        &self,
+        channel: Result<Channel, TransportError>,
+        span: &KeyRange,
+    ) -> Option<ListRoutesResponse> {
+        let mut rpc = RangeServiceClient::new(channel.ok()?)
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX);
         let cluster_id = self.cluster();
         let request = ListRoutesRequest { cluster_id, span: Some(span.into()), limit: ROUTES };

@@ -8,8 +8,28 @@ tests:
       - { series: isotherm_meta_is_leader, values: 1x700 }
       - { series: isotherm_meta_last_backup_timestamp_seconds, values: 0x700 }
       - { series: isotherm_meta_safe_point_timestamp_seconds, values: 0x700 }
+      - { series: isotherm_meta_token_expiry_timestamp_seconds, values: 0x700 }
     promql_expr_test:
       - { expr: ALERTS, eval_time: 55h, exp_samples: [] }
+
+  - name: a token is announced two weeks ahead, and a full disk one week ahead
+    interval: 5m
+    input_series:
+      - { series: 'isotherm_meta_token_expiry_timestamp_seconds{cluster="soon",instance="m1"}', values: 1000000x12 }
+      - { series: 'isotherm_meta_token_expiry_timestamp_seconds{cluster="soon",instance="m2"}', values: 0x12 }
+      - { series: 'isotherm_meta_token_expiry_timestamp_seconds{cluster="later"}', values: 1300000x12 }
+      - { series: 'isotherm_disk_free_bytes{cluster="soon"}', values: 60000000000x12 }
+      - { series: 'isotherm_disk_growth_bytes_per_second{cluster="soon"}', values: 100000x12 }
+      - { series: 'isotherm_disk_free_bytes{cluster="later"}', values: 70000000000x12 }
+      - { series: 'isotherm_disk_growth_bytes_per_second{cluster="later"}', values: 100000x12 }
+      - { series: 'isotherm_disk_free_bytes{cluster="never"}', values: 60000000000x12 }
+      - { series: 'isotherm_disk_growth_bytes_per_second{cluster="never"}', values: 0x12 }
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertname=~"IsothermTokenExpires|IsothermDiskFillsUp",alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - { labels: '{alertname="IsothermTokenExpires",cluster="soon"}', value: 1 }
+          - { labels: '{alertname="IsothermDiskFillsUp",cluster="soon"}', value: 1 }
 
   - name: a critical zone raises an alert, unless that passes
     interval: 1m

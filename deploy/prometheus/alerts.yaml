@@ -122,6 +122,30 @@ groups:
         annotations:
           summary: "only {{ $value | humanize1024 }}B are free"
           runbook: docs/book/operating/troubleshooting.md#isothermdisknearlyfull
+      - alert: IsothermDiskFillsUp
+        expr: min by (cluster, namespace, instance) (isotherm_disk_free_bytes / isotherm_disk_growth_bytes_per_second) < 7 * 86400
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the disk is full in {{ $value | humanizeDuration }} at its present growth"
+          runbook: docs/book/operating/troubleshooting.md#isothermdiskfillsup
+      - alert: IsothermDiskFailing
+        expr: max by (cluster, namespace, instance) (isotherm_damaged_files) >= 3
+        for: 0s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} files were damaged within a day"
+          runbook: docs/book/operating/troubleshooting.md#isothermdiskfailing
+      - alert: IsothermTokenExpires
+        expr: min by (cluster, namespace) (isotherm_meta_token_expiry_timestamp_seconds > 0) - time() < 14 * 86400
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "a token expires in {{ $value | humanizeDuration }}: isotherm status names it"
+          runbook: docs/book/operating/troubleshooting.md#isothermtokenexpires
       - alert: IsothermCertificateExpires
         expr: min by (cluster, namespace, instance) (isotherm_certificate_expiry_timestamp_seconds - time()) < 14 * 86400
         for: 10m

@@ -55,6 +55,7 @@ mod node_logs;
 mod nodes;
 mod operations;
 mod oracle;
+mod outlook;
 mod parts;
 mod problems;
 mod process;

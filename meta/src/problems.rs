@@ -11,7 +11,7 @@ use crate::state::{MetaState, NodeIntent};
 use isotherm_transport::Peers;
 use isotherm_types::limits::SHOWN_KEY_BYTES_MAX;
 use isotherm_types::{NodeId, RangeId, Timestamp};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -242,6 +242,39 @@ impl Nodes<'_> {
         })
     }
 
+    /// Ranges whose intact replicas are no quorum. They mend only while the damaged ones can follow.
+    fn unmendable_ranges(&self) -> Option<String> {
+        let reported = &self.view.reports.damaged_ranges;
+        let is_stuck = |id: &RangeId| {
+            let is_damaged = |node| reported.get(&node).is_some_and(|ranges| ranges.contains(id));
+            self.view.state.ranges().get(*id).is_some_and(|range| {
+                let damaged = range.voters().filter(|voter| is_damaged(voter.node)).count();
+                damaged > 0 && 2 * damaged >= range.voters().count()
+            })
+        };
+        let stuck: BTreeSet<_> = reported.values().flatten().copied().filter(is_stuck).collect();
+        let named: Vec<_> = stuck.iter().take(10).collect();
+        (!stuck.is_empty()).then(|| {
+            format!(
+                "half or more of the replicas of {} are damaged: if that lasts, run `isotherm recover plan`, or \
+                 restore a backup if none is intact",
+                names(&named, stuck.len() as u64)
+            )
+        })
+    }
+
+    fn waiting_repairs(&self) -> impl Iterator<Item = String> {
+        let waits = |id: &NodeId| {
+            self.view.reports.nodes.heartbeat(*id).is_some_and(|(_, node)| node.repair_waits)
+        };
+        self.in_state(NodeState::Up).into_iter().filter(waits).map(|id| {
+            format!(
+                "node {id} cannot mend a damaged file yet, and its reads get slower meanwhile: have its disk checked; \
+                 the repair needs three replicas of each range, and no obstacle in `isotherm node can-stop {id}`"
+            )
+        })
+    }
+
     fn read_only(&self) -> impl Iterator<Item = String> {
         let nodes = self.in_state(NodeState::ReadOnly).into_iter();
         nodes.map(|id| format!("node {id} is read-only: its disk is nearly full; free space, or move its replicas away with \
@@ -315,7 +348,9 @@ impl Problems {
             problems.extend(degraded_problem(ranges, &settings));
             problems.extend(catch_up_problem(ranges));
         }
+        problems.extend(nodes.unmendable_ranges());
         problems.extend(nodes.damaged_ranges());
+        problems.extend(nodes.waiting_repairs());
         problems.extend(nodes.read_only());
         problems.extend(nodes.full(settings.scheduler.disk_full));
         problems.extend(self.disk_problem());

@@ -1,11 +1,13 @@
 //! What operators should know although the cluster is healthy. Clients can cause these, or they may be intended, so unlike problems they change
-//! no exit code and raise no alert.
+//! no exit code.
 
 use crate::clock_watch::ClockWatch;
 use crate::diagnosis::overloaded_nodes;
 use crate::health::Kind;
 use crate::history::holder_warnings;
-use crate::member::LinkWatch;
+use crate::member::{LinkWatch, Roster};
+use crate::oracle::wall_us;
+use crate::outlook::outlook;
 use crate::registry::View;
 use isotherm_types::limits::CLOCK_SKEW_MAX;
 use isotherm_types::{NodeId, Timestamp};
@@ -16,6 +18,7 @@ pub(crate) fn warnings(
     view: &View<'_>,
     clocks: &ClockWatch,
     links: &LinkWatch,
+    roster: &Roster,
     oldest_read: Option<Timestamp>,
 ) -> Vec<String> {
     let slow_members = links.view().warnings(Kind::Members);
@@ -23,6 +26,7 @@ pub(crate) fn warnings(
         .into_iter()
         .chain(view.reports.health.warnings(Kind::Nodes))
         .chain(slow_members)
+        .chain(outlook(view, &roster.certificates_until(), wall_us() / 1_000_000))
         .chain(overload(view))
         .chain(refused_scripts(view))
         .chain(holder_warnings(view, oldest_read))

@@ -8,6 +8,7 @@
 //! | below the reserve | deletes, and log entries from other leaders; the node transfers its leaderships |
 //! | below a quarter of the reserve | sweeps and the ends of transactions: otherwise the replicas fall behind until garbage is collected or space is freed |
 
+use crate::disk_growth::DiskGrowth;
 use crate::disk_usage::allocated_bytes;
 use crate::metrics as names;
 use isotherm_rangestore::{DiskRoom, Store, disk_margin};
@@ -16,7 +17,7 @@ use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -83,6 +84,7 @@ pub struct Disk {
     total_bytes: AtomicU64,
     free_bytes: AtomicU64,
     used_bytes: AtomicU64,
+    growth: Mutex<DiskGrowth>,
     level: Mutex<DiskRoom>,
 }
 
@@ -100,13 +102,24 @@ impl Disk {
         self.used_bytes.load(Ordering::Relaxed)
     }
 
-    /// Measures the size of `dir` until it is dropped. It is apart from [`watch`], which many files must not delay.
+    /// How fast the free space has shrunk lately.
+    pub fn growth_bytes_per_second(&self) -> f64 {
+        self.growth.lock().bytes_per_second()
+    }
+
+    /// Measures the size of `dir` and the growth until it is dropped. It is apart from [`watch`], which many files must not delay.
     pub async fn watch_usage(&self, dir: &Path) {
         loop {
             let dir = dir.to_owned();
             if let Ok(bytes) = isotherm_task::blocking(move || allocated_bytes(&dir)).await {
                 self.used_bytes.store(bytes, Ordering::Relaxed);
             }
+            // The first measurement may be missing yet.
+            if let DiskSpace { total_bytes: 1.., free_bytes } = self.space() {
+                self.growth.lock().note(free_bytes, Instant::now());
+            }
+            metrics::gauge!(names::DISK_GROWTH_BYTES_PER_SECOND)
+                .set(self.growth_bytes_per_second());
             tokio::time::sleep(USAGE_INTERVAL).await;
         }
     }

@@ -177,6 +177,7 @@ impl Heartbeat {
         let Collected { replicas, leaders, reports, has_more, mut changes } =
             reports.collect(&self.store, count).await;
         let (space, waits) = (self.disk.space(), self.store.transaction_waits());
+        let repairs = self.store.repairs();
         // The memory of the machine would make two simulations differ.
         let memory_bytes = (!isotherm_task::is_simulated()).then(resident_bytes).flatten();
         let request = HeartbeatRequest {
@@ -189,6 +190,10 @@ impl Heartbeat {
             disk_total_bytes: space.total_bytes,
             disk_free_bytes: space.free_bytes,
             data_dir_bytes: self.disk.used_bytes(),
+            disk_growth_bytes_per_second: self.disk.growth_bytes_per_second(),
+            certificate_until: isotherm_net::valid_until_secs(),
+            damaged_files: repairs.damaged_files,
+            repair_waits: repairs.is_waiting,
             read_only: self.disk.is_full(),
             draining: self.state.draining.load(Ordering::Acquire),
             seeded: self.state.seeded.load(Ordering::Acquire),

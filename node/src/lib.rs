@@ -28,6 +28,7 @@ mod channels;
 mod config;
 mod damage;
 mod disk;
+mod disk_growth;
 mod disk_usage;
 mod error;
 mod exclusions;

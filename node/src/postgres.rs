@@ -35,7 +35,7 @@ impl PostgresHost {
         peers: Peers,
         stream_idle: Duration,
     ) -> Arc<Self> {
-        let (channels, tables) = (Channels::default(), watch::Sender::new(None));
+        let (channels, tables) = (Channels::new(identity.cluster), watch::Sender::new(None));
         Arc::new(Self { identity, meta, peers, stream_idle, channels, tables })
     }
 
@@ -72,7 +72,7 @@ impl Host for PostgresHost {
         let known = self.peers.addresses();
         let others = known.iter().filter(|(node, _)| *node != self.id() && signal.is_for(*node));
         let channels: Vec<_> =
-            others.filter_map(|(_, address)| self.channels.at(address, &known).ok()).collect();
+            others.filter_map(|(node, _)| self.channels.to(*node, &known).ok()).collect();
         let Signal { pid, proof, terminates } = signal;
         let proof = Some(match proof {
             Proof::Secret(secret) => session_signal::Proof::Secret(secret),

@@ -14,6 +14,7 @@ use isotherm_types::labels::zone_of;
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -212,6 +213,9 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
     };
     let ended =
         serve(args.security, &own, &data_dir, |stop| isotherm_node::run(config, stop)).await?;
+    if let Err(NodeError::Damaged { needs_restart: true, .. }) = &ended {
+        restart();
+    }
     ended.map_err(|error| {
         let code = match &error {
             NodeError::Config(_) | NodeError::Address(_) => USAGE,
@@ -220,6 +224,18 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
         };
         Failure::new(code, chain(&error))
     })
+}
+
+/// Replaces this process by a new one with the same id and arguments. If it returns, whatever has started the process has to.
+fn restart() {
+    // systemd was told that the service stops, and would kill the new process.
+    if std::env::var_os("NOTIFY_SOCKET").is_none()
+        && let Ok(program) = std::env::current_exe()
+    {
+        let (mut command, mut args) = (std::process::Command::new(program), std::env::args_os());
+        // After an error, the process ends with that of its damage.
+        let _ = command.arg0(args.next().unwrap_or_default()).args(args).exec();
+    }
 }
 
 fn labels(given: &[String]) -> Result<BTreeMap<String, String>, Failure> {

@@ -1,6 +1,6 @@
 //! The certificates of the processes.
 
-use super::{Admin, META_TIMEOUT, ProcessVersion};
+use super::{Admin, META_TIMEOUT, ProcessKind, ProcessVersion};
 use crate::call_error::NoResponse;
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
@@ -8,6 +8,7 @@ use futures::{StreamExt, stream};
 use isotherm_net::Credentials;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::process_service_client::ProcessServiceClient;
+use isotherm_transport::Recipient;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Processes that are asked at the same time.
@@ -36,21 +37,28 @@ impl Admin<'_> {
             let why = "the processes of this cluster have no certificates: start them with --certs";
             return Err(ClientError::new(ErrorKind::Condition, why));
         }
-        let reloads =
-            stream::iter(processes).map(|process| reload(process, credentials.clone(), deadline));
+        let cluster = self.connection.meta.cluster();
+        let reloads = stream::iter(processes)
+            .map(|process| reload(process, cluster, credentials.clone(), deadline));
         Ok(reloads.buffered(AT_ONCE).collect().await)
     }
 }
 
 fn reload(
     process: ProcessVersion,
+    cluster: u64,
     credentials: Credentials,
     deadline: Instant,
 ) -> BoxFuture<'static, ReloadedCertificates> {
     Box::pin(async move {
         let limit = META_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
+        let recipient = match process.kind {
+            ProcessKind::Meta => Recipient::member(cluster, process.id),
+            _ => Recipient::node(cluster, process.id),
+        };
         let response =
-            tokio::time::timeout(limit, request_reload(&process.address, &credentials)).await;
+            tokio::time::timeout(limit, request_reload(recipient, &process.address, &credentials))
+                .await;
         let response = response.unwrap_or_else(|_| Err(NoResponse::timed_out(&process.address)));
         let (has_changed, valid_until) = match response {
             Ok(pb::ReloadCertificatesResponse { changed, refusal, valid_until }) => {
@@ -64,6 +72,7 @@ fn reload(
 }
 
 async fn request_reload(
+    recipient: Recipient,
     address: &str,
     credentials: &Credentials,
 ) -> Result<pb::ReloadCertificatesResponse, NoResponse> {
@@ -71,6 +80,7 @@ async fn request_reload(
         .await
         .map_err(NoResponse::from_source)?;
     let request = pb::ReloadCertificatesRequest {};
-    let response = ProcessServiceClient::new(channel).reload_certificates(request).await?;
+    let response =
+        ProcessServiceClient::new(channel.to(recipient)).reload_certificates(request).await?;
     Ok(response.into_inner())
 }

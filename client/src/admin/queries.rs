@@ -112,7 +112,7 @@ impl Admin<'_> {
         let limit = META_TIMEOUT.min(self.connection.timeout() / 2);
         let (router, mut calls) = (&self.connection.router, Vec::new());
         for node in nodes {
-            let channel = router.channel(&node.address).map_err(|error| error.to_string());
+            let channel = router.channel(node.id, &node.address).map_err(|error| error.to_string());
             let call =
                 channel.map(|channel| ask(QueryServiceClient::new(channel), router.cluster()));
             calls.push(async move { (node.id, answer_of(call, limit).await) });

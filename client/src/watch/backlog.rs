@@ -3,6 +3,7 @@
 //! A watch sorts by timestamp, so it scans the ranges again for each part of a backlog that fits into its memory.
 
 use super::history::check_history;
+use super::recording::Recording;
 use super::round::Round;
 use super::types::{Change, WatchOptions};
 use crate::ClientError;
@@ -26,13 +27,36 @@ pub struct Backlog {
     open: Vec<(KeyRange, Timestamp)>,
     /// Whether the last call has succeeded.
     is_reading: bool,
+    recording: Recording,
 }
 
 impl Backlog {
     /// The changes above `after` and up to `until`, which must have been issued.
     pub fn new(client: Client, span: KeyRange, after: Timestamp, until: Timestamp) -> Self {
         let options = WatchOptions::new(span.clone()).with_previous();
-        Self { client, options, after, until, open: vec![(span, after)], is_reading: false }
+        let (open, recording) = (vec![(span, after)], Recording::default());
+        Self { client, options, after, until, open, is_reading: false, recording }
+    }
+
+    /// The changes above `after` and up to now. All leaders record their later changes, so however long this backlog takes, the
+    /// next one needs no scan.
+    pub async fn until_now(
+        client: Client,
+        span: KeyRange,
+        after: Timestamp,
+    ) -> Result<Self, ClientError> {
+        let before = client.timestamp().await?;
+        let mut empty = Self::new(client.clone(), span.clone(), before, before);
+        while !empty.open.is_empty() {
+            empty.read_pages().await?;
+        }
+        let until = client.timestamp().await?.max(after.next());
+        Ok(Self::new(client, span, after, until))
+    }
+
+    /// The timestamp of its last changes.
+    pub fn until(&self) -> Timestamp {
+        self.until
     }
 
     /// The next changes. Only the final `None` proves that no recovery has dropped any. After a call that has failed or was
@@ -52,6 +76,7 @@ impl Backlog {
     }
 
     async fn read_pages(&mut self) -> Result<Vec<Change>, ClientError> {
+        self.recording.renew(&self.client.connection, &self.options.span);
         let (connection, options, until) = (&*self.client.connection, &self.options, self.until);
         let (mut open, mut reads) = (self.open.clone(), Vec::new());
         while let Some((span, after)) = open.pop_if(|_| reads.len() < REQUESTS_MAX) {

@@ -8,6 +8,7 @@ use super::history::check_history;
 use super::memory::{RoundMemory, WatchPool};
 use super::quiet::Quiet;
 use super::ready::{Ready, Source};
+use super::recording::Recording;
 use super::round::{Gathered, Round, SORTED_BYTES_MAX, Sorted};
 use super::types::{Change, ChangeKind, Changes, WatchOptions, WatchStart};
 use crate::client::Client;
@@ -31,6 +32,9 @@ const RANGES_WITHOUT_PAUSE: usize = 16;
 const PAUSE_PER_RANGE: Duration = Duration::from_micros(1250);
 /// The same for a quiet range, at which only the wait for a hint looks.
 const PAUSE_PER_QUIET_RANGE: Duration = Duration::from_micros(20);
+
+/// A watch that begins further back may have to scan.
+const BACKLOG_MS: u64 = 10_000;
 
 /// The history after a snapshot is kept for at most this time after its last row. A slow consumer must not fill the disks.
 const CATCH_UP_MAX: Duration = Duration::from_secs(600);
@@ -64,6 +68,7 @@ pub struct Watch {
     /// With the time at which the last message was taken.
     ready: Option<(Ready, Instant)>,
     hints: Hints,
+    recording: Recording,
     quiet: Quiet,
     /// Ranges that no recovery after `after` has created.
     known: BTreeSet<RangeId>,
@@ -90,6 +95,7 @@ impl Client {
         Watch {
             client: self.clone(),
             hints: Hints::new(self.connection.clone(), options.span.clone()),
+            recording: Recording::default(),
             options,
             memory: RoundMemory::default(),
             message_bytes: CHANGE_PAGE_BYTES,
@@ -177,6 +183,7 @@ impl Watch {
             }
             self.memory.release();
             self.hold.take_if(|(_, end)| end.is_some_and(|end| end < Instant::now()));
+            self.recording.renew(&self.client.connection, &self.options.span);
             let is_complete = self.options.until.is_some_and(|until| until <= self.after);
             match self.phase {
                 Phase::Begin => self.begin().await?,
@@ -217,15 +224,16 @@ impl Watch {
             }
             self.check_until(after)?;
             check_history(&connection, after).await?;
+            if after < now.minus_ms(BACKLOG_MS) {
+                // The changes during a scan of one range must not cost the others a second one.
+                self.read_nothing(now).await?;
+            }
             (self.after, self.phase) = (after, Phase::Behind(u64::MAX));
             return Ok(());
         }
         self.check_until(now)?;
         // An empty round makes the leaders record their changes, so that the first real one scans nothing.
-        let round =
-            Round { connection: &connection, options: &self.options, after: now, until: now };
-        let all = vec![self.options.span.clone()];
-        if let Gathered::Sorted(sorted) = round.gather(all, &mut self.memory).await? {
+        if let Gathered::Sorted(sorted) = self.read_nothing(now).await? {
             self.quiet.add(sorted.promises);
         }
         let at = self.now().await?.min(self.options.until.unwrap_or(Timestamp::MAX));
@@ -234,13 +242,18 @@ impl Watch {
             (self.after, self.phase) = (at, self.snapshot(self.options.span.clone(), at));
         } else {
             // Only a timestamp that the leaders have seen is sure to lie below their later writes (ADR 0001).
-            let round =
-                Round { connection: &connection, options: &self.options, after: at, until: at };
-            round.gather(vec![self.options.span.clone()], &mut self.memory).await?;
+            self.read_nothing(at).await?;
             self.set_ready(Vec::new(), Some(at), Source::ByTime);
             (self.after, self.phase) = (at, Phase::Live(Instant::now()));
         }
         Ok(())
+    }
+
+    /// An empty round at all leaders.
+    async fn read_nothing(&mut self, at: Timestamp) -> Result<Gathered, ClientError> {
+        let connection = &self.client.connection;
+        let round = Round { connection, options: &self.options, after: at, until: at };
+        round.gather(vec![self.options.span.clone()], &mut self.memory).await
     }
 
     fn check_until(&self, begin: Timestamp) -> Result<(), ClientError> {

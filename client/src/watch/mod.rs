@@ -24,6 +24,7 @@ mod live_query;
 mod memory;
 mod quiet;
 mod ready;
+mod recording;
 mod round;
 mod types;
 

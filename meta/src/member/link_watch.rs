@@ -9,6 +9,7 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use isotherm_raft::failure_detector::PingOutcome;
+use isotherm_transport::Recipient;
 use isotherm_types::health::{HealthReport, Impairment};
 use isotherm_types::{Backoff, NodeId};
 use parking_lot::{Mutex, MutexGuard};
@@ -24,7 +25,11 @@ const HAND_OVER_PAUSE: Backoff = Backoff::new(Duration::from_secs(2), Duration::
 /// Pings members over lasting connections.
 pub(crate) trait MemberPings: Send {
     /// Has no time limit. The answer of older software has no report, and an error means that there is no connection.
-    fn ping(&mut self, address: &str) -> BoxFuture<'static, Result<Option<HealthReport>, String>>;
+    fn ping(
+        &mut self,
+        member: Recipient,
+        address: &str,
+    ) -> BoxFuture<'static, Result<Option<HealthReport>, String>>;
 }
 
 /// The health of the members, as one of them sees it.
@@ -59,7 +64,7 @@ impl LinkWatch {
                 _ = ticks.tick() => {
                     self.update();
                     for (id, address) in self.meta.others() {
-                        running.push(self.note_ping(id, pings.ping(&address)));
+                        running.push(self.note_ping(id, pings.ping(self.meta.recipient(id), &address)));
                     }
                 }
             }

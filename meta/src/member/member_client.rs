@@ -36,6 +36,8 @@ pub(crate) struct MemberReport {
     pub uptime: Option<Duration>,
     /// Its wall clock, as a Unix time. Only in the report of another member, unless that has older software.
     pub clock_ms: Option<u64>,
+    /// When its certificate expires, in seconds since 1970; 0: not reported.
+    pub certificate_until: u64,
 }
 
 impl MemberReport {

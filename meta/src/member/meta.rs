@@ -6,6 +6,7 @@ use crate::settings::Settings;
 use crate::state::{Command, MemberTable, MetaState, Reply};
 use isotherm_raft::{Group, GroupError, Leadership};
 use isotherm_telemetry::build_info;
+use isotherm_transport::Recipient;
 use isotherm_types::limits::META_COMMAND_BYTES_MAX;
 use isotherm_types::{ClusterId, ClusterVersion, NodeId};
 use parking_lot::{Mutex, RwLockReadGuard};
@@ -271,6 +272,11 @@ impl Meta {
         self.serving.store(term, Ordering::Release);
     }
 
+    /// How a request names the member `id` of this cluster.
+    pub(crate) fn recipient(&self, id: NodeId) -> Recipient {
+        Recipient::member(self.cluster().map_or(0, ClusterId::get), id)
+    }
+
     /// Refuses requests for another cluster. `requested`: `None` if the request names none.
     pub(crate) fn check_cluster(&self, requested: Option<ClusterId>) -> Result<(), RequestError> {
         let Some(requested) = requested else { return Ok(()) };
@@ -333,6 +339,7 @@ impl Meta {
             zone: None,
             uptime: None,
             clock_ms: None,
+            certificate_until: 0,
         }
     }
 }

@@ -1,8 +1,8 @@
-//! The zone of each member, and when it started; in memory only.
+//! The zone of each member, when it started, and when its certificate expires; in memory only.
 //!
 //! Followers ask too, so that a new leader knows the zone of the one that has failed.
 
-use super::member_client::{MemberClient, ask_all};
+use super::member_client::{MemberClient, MemberReport, ask_all};
 use super::meta::Meta;
 use isotherm_types::NodeId;
 use parking_lot::Mutex;
@@ -19,6 +19,7 @@ struct Heard {
     asked: Instant,
     zone: Option<String>,
     uptime: Option<Duration>,
+    certificate_until: u64,
 }
 
 /// What this member knows of itself and the others.
@@ -61,7 +62,8 @@ impl Roster {
             let report = report
                 .ok()
                 .filter(|r| r.member == id && r.cluster.is_none_or(|c| Some(c) == cluster))?;
-            Some((id, Heard { asked, zone: report.zone, uptime: report.uptime }))
+            let MemberReport { zone, uptime, certificate_until, .. } = report;
+            Some((id, Heard { asked, zone, uptime, certificate_until }))
         }));
     }
 
@@ -74,6 +76,13 @@ impl Roster {
             self.heard.lock().get(&id)?.zone.clone()
         };
         self.meta.members().into_iter().filter_map(|(id, _)| Some((id, zone(id)?))).collect()
+    }
+
+    /// When the certificate of each member expires, in seconds since 1970; 0: unknown.
+    pub(crate) fn certificates_until(&self) -> Vec<(NodeId, u64)> {
+        let own = (self.meta.me(), isotherm_net::valid_until_secs());
+        let heard = self.heard.lock();
+        heard.iter().map(|(id, last)| (*id, last.certificate_until)).chain([own]).collect()
     }
 
     /// Whether another member has certainly started after `then`.

@@ -262,6 +262,7 @@ mod tests {
             zone: None,
             uptime: None,
             clock_ms: None,
+            certificate_until: 0,
         }
     }
 

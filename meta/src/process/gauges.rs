@@ -1,6 +1,8 @@
 //! The metrics that alerts are based on. Only the leader knows them; on other members they are 0.
 
 use crate::metrics as names;
+use crate::oracle::wall_us;
+use crate::outlook::token_ends;
 use crate::parts::Parts;
 use crate::registry::{NodeState, RangeCounts};
 use crate::state::NodeIntent;
@@ -19,6 +21,8 @@ pub(super) struct HealthGauges {
     members_not_voting: usize,
     tolerated_member_failures: u64,
     problems: usize,
+    /// When the first valid token expires; 0: there is none.
+    token_expiry: u64,
 }
 
 impl HealthGauges {
@@ -47,6 +51,9 @@ impl HealthGauges {
             members_not_voting: not_voting.len(),
             tolerated_member_failures: parts.voters.tolerated_failures(not_voting.len()),
             problems: parts.problems.find(&view, &states, &ranges, &not_voting).len(),
+            token_expiry: token_ends(&view.state, wall_us() / 1_000_000, u64::MAX)
+                .first()
+                .map_or(0, |first| first.expires),
             ranges,
         }
     }
@@ -65,6 +72,7 @@ impl HealthGauges {
             (names::ZONES_CRITICAL_FOR_MEMBERS, self.zones.meta.critical.len() as u64),
             (names::PROCESSES_WITHOUT_ZONE, self.zones.without_zone as u64),
             (names::PROBLEMS, self.problems as u64),
+            (names::TOKEN_EXPIRY_SECONDS, self.token_expiry),
         ] {
             metrics::gauge!(name).set(value as f64);
         }

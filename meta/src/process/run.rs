@@ -23,7 +23,9 @@ use isotherm_raft_transport::{Inbox, Outbox};
 use isotherm_storage::{DataDir, Identity, LogEngine};
 use isotherm_task::{JoinHandle, TaskTracker, guarded, until};
 use isotherm_telemetry::{FileLimit, Health, MetricsHandle, notify_service_manager, serve_http};
-use isotherm_transport::{Incarnations, Listener, Peers, PeersOptions, bind, raft_server, serve};
+use isotherm_transport::{
+    Dispatch, Incarnations, Listener, Peers, PeersOptions, bind, raft_server, serve,
+};
 use isotherm_types::{ClusterId, Incarnation, RaftTiming};
 use parking_lot::RwLock;
 use std::net::SocketAddr;
@@ -31,7 +33,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
 
 /// Entries between two snapshots of the state.
 const SNAPSHOT_EVERY: u64 = 5_000;
@@ -240,7 +241,7 @@ impl Member {
         ended
     }
 
-    fn routes(&self) -> Result<Routes, MetaError> {
+    fn routes(&self) -> Result<Dispatch, MetaError> {
         let service = Service::new(self.parts.clone(), self.work.clone());
         let health = MemberHealth(self.parts.meta.clone());
         let mut routes = routes(service, move || health.ready().is_ok(), self.servers.clone())?;
@@ -250,7 +251,8 @@ impl Member {
         let (cluster, me) = (self.cluster.clone(), self.parts.meta.me());
         let (incarnations, servers) = (Incarnations::default(), self.servers.clone());
         routes.add_service(raft_server(Arc::new(frames), cluster, me, incarnations, servers));
-        Ok(routes.routes())
+        let meta = self.parts.meta.clone();
+        Ok(Dispatch::from(routes.routes()).only_for(move || meta.recipient(me)))
     }
 
     /// Writes the cluster id into the data directory once the group knows it. Returns only with an

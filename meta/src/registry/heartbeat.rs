@@ -86,6 +86,14 @@ pub struct Heartbeat {
     pub data_dir_bytes: u64,
     /// How long the current write of the log has taken so far.
     pub log_waiting_ms: u64,
+    /// How fast the free space has shrunk lately.
+    pub disk_growth_bytes_per_second: f64,
+    /// When its certificate expires, in seconds since 1970; 0: not reported.
+    pub certificate_until: u64,
+    /// Number of files that were found to be damaged within the last day.
+    pub damaged_files: u64,
+    /// Whether the repair of a file waits until ranges can do without their replicas on the node.
+    pub repair_waits: bool,
 }
 
 /// A replica as its node reports it.

@@ -45,6 +45,7 @@ impl Service {
             voters: report.voters.into_iter().map(NodeId::get).collect(),
             is_learning: report.is_learning,
             clock_ms: Some(wall_us() / 1000),
+            certificate_until: isotherm_net::valid_until_secs(),
             waits_for_clock: report.leader == Some(report.member)
                 && self.parts.oracle.check_clock().is_err(),
         }

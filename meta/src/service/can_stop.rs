@@ -5,7 +5,7 @@ use crate::parts::Parts;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::meta_service_client::MetaServiceClient;
-use isotherm_transport::connect;
+use isotherm_transport::{Recipient, connect};
 use isotherm_types::limits::cut_text;
 use isotherm_types::{Incarnation, NodeId};
 use std::time::Duration;
@@ -14,10 +14,10 @@ use std::time::Duration;
 const COPY_TIMEOUT: Duration = Duration::from_millis(750);
 
 /// Failures are ignored: a member that is down, or has older software, must not hold up every restart.
-async fn send_copy(address: String, copy: pb::CanStopRequest) {
+async fn send_copy(member: Recipient, address: String, copy: pb::CanStopRequest) {
     let send = async {
         if let Ok(channel) = connect(&address).await {
-            let _ = MetaServiceClient::new(channel).can_stop(copy).await;
+            let _ = MetaServiceClient::new(channel.to(member)).can_stop(copy).await;
         }
     };
     let _ = tokio::time::timeout(COPY_TIMEOUT, send).await;
@@ -45,8 +45,8 @@ impl Service {
             let start = meta.state().nodes().get(&id).map_or(0, |node| node.incarnation.get());
             let copy = pb::CanStopRequest { granted_to_start: Some(start), ..request };
             let mut copies = Vec::new();
-            for (_, address) in meta.others() {
-                copies.push(send_copy(address, copy));
+            for (other, address) in meta.others() {
+                copies.push(send_copy(meta.recipient(other), address, copy));
             }
             futures::future::join_all(copies).await;
         }

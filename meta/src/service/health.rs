@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::membership_service_client::MembershipServiceClient;
-use isotherm_transport::{Channel, channel};
+use isotherm_transport::{Channel, Recipient, channel};
 use isotherm_types::NodeId;
 use isotherm_types::health::{HealthReport, Impairment};
 use isotherm_types::limits::MEMBERS_MAX;
@@ -20,7 +20,11 @@ use std::collections::BTreeMap;
 pub(crate) struct GrpcPings(BTreeMap<String, Result<Channel, String>>);
 
 impl MemberPings for GrpcPings {
-    fn ping(&mut self, address: &str) -> BoxFuture<'static, Result<Option<HealthReport>, String>> {
+    fn ping(
+        &mut self,
+        member: Recipient,
+        address: &str,
+    ) -> BoxFuture<'static, Result<Option<HealthReport>, String>> {
         if self.0.len() > 2 * MEMBERS_MAX {
             // Most of them are of former members.
             self.0.clear();
@@ -28,7 +32,9 @@ impl MemberPings for GrpcPings {
         let open = || channel(address).map_err(|error| error.to_string());
         let channel = self.0.entry(address.to_owned()).or_insert_with(open).clone();
         async move {
-            match MembershipServiceClient::new(channel?).ping_member(pb::PingMemberRequest {}).await
+            match MembershipServiceClient::new(channel?.to(member))
+                .ping_member(pb::PingMemberRequest {})
+                .await
             {
                 Ok(response) => Ok(response.into_inner().health.map(Into::into)),
                 // With certificates, older software denies the methods that it does not know.

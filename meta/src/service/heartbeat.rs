@@ -77,6 +77,10 @@ fn node_report(request: pb::HeartbeatRequest) -> Result<NodeReport, WireError> {
         memory_bytes: request.memory_bytes,
         data_dir_bytes: request.data_dir_bytes,
         log_waiting_ms: request.log_waiting_ms,
+        disk_growth_bytes_per_second: request.disk_growth_bytes_per_second,
+        certificate_until: request.certificate_until,
+        damaged_files: request.damaged_files,
+        repair_waits: request.repair_waits,
     };
     let replicas = request.reports.into_iter().map(|report| replica_report(node, report));
     let damaged = request.damaged_ranges.into_iter().take(DAMAGED_RANGES_MAX);

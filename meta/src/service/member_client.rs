@@ -32,6 +32,7 @@ impl From<pb::MembersResponse> for MemberReport {
             voters: response.voters.into_iter().map(NodeId).collect(),
             is_learning: response.is_learning,
             clock_ms: response.clock_ms,
+            certificate_until: response.certificate_until,
         }
     }
 }

@@ -9,8 +9,8 @@ use isotherm_proto::internal as pb;
 use isotherm_proto::internal::merge_service_client::MergeServiceClient;
 use isotherm_proto::internal::range_service_client::RangeServiceClient;
 use isotherm_proto::internal::replica_service_client::ReplicaServiceClient;
-use isotherm_transport::{NameGeneration, channel};
-use isotherm_types::{RangeDescriptor, RangeId};
+use isotherm_transport::{NameGeneration, Recipient, channel};
+use isotherm_types::{ClusterId, NodeId, RangeDescriptor, RangeId};
 use std::future::Future;
 use std::sync::Arc;
 use tonic::service::interceptor::InterceptedService;
@@ -23,10 +23,11 @@ pub(crate) struct GrpcNodes(pub Arc<Meta>);
 type Channel = InterceptedService<isotherm_transport::Channel, NameGeneration>;
 
 impl GrpcNodes {
-    fn connect(&self, address: &str) -> Result<Channel, NodeError> {
+    fn connect(&self, node: NodeId, address: &str) -> Result<Channel, NodeError> {
         let channel = channel(address)
             .map_err(|e| NodeError::new(NodeErrorReason::Unavailable, e.to_string()))?;
-        Ok(InterceptedService::new(channel, NameGeneration(self.0.generation())))
+        let node = Recipient::node(self.0.cluster().map_or(0, ClusterId::get), node);
+        Ok(InterceptedService::new(channel.to(node), NameGeneration(self.0.generation())))
     }
 }
 
@@ -115,22 +116,24 @@ async fn request(
 impl NodeClient for GrpcNodes {
     fn execute<'a>(
         &'a self,
+        node: NodeId,
         address: &'a str,
         range: &'a RangeDescriptor,
         step: &'a Step,
     ) -> BoxFuture<'a, Result<StepResult, NodeError>> {
-        async move { request(self.connect(address)?, range, step).await }.boxed()
+        async move { request(self.connect(node, address)?, range, step).await }.boxed()
     }
 
     fn await_frozen<'a>(
         &'a self,
+        node: NodeId,
         address: &'a str,
         range: RangeId,
         version: u64,
     ) -> BoxFuture<'a, Result<(), NodeError>> {
         let request = pb::AwaitFrozenRequest { range_id: range.get(), version };
         async move {
-            let mut merges = MergeServiceClient::new(self.connect(address)?);
+            let mut merges = MergeServiceClient::new(self.connect(node, address)?);
             merge(merges.await_frozen(request)).await.map(drop)
         }
         .boxed()

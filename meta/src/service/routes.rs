@@ -7,9 +7,7 @@ use crate::error::MetaError;
 use isotherm_proto::DESCRIPTORS;
 use isotherm_proto::internal::meta_service_server::MetaServiceServer;
 use isotherm_proto::internal::range_recovery_service_server::RangeRecoveryServiceServer;
-use isotherm_transport::{
-    check_named_cluster, check_named_generation, health_service, process_service,
-};
+use isotherm_transport::{check_named_generation, health_service, process_service};
 use isotherm_types::limits::MESSAGE_BYTES_MAX;
 use tokio_util::sync::CancellationToken;
 use tonic::Request;
@@ -34,10 +32,7 @@ pub(crate) fn routes(
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let check = move |request: Request<()>| {
-        let generation = meta.generation();
-        check_named_cluster(&request, meta.cluster())
-            .and_then(|()| check_named_generation(&request, generation))
-            .map(|()| request)
+        check_named_generation(&request, meta.generation()).map(|()| request)
     };
     let service = InterceptedService::new(service, check.clone());
     let reflection = tonic_reflection::server::Builder::configure()

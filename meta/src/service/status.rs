@@ -68,6 +68,7 @@ impl Service {
             &view,
             &self.parts.clocks,
             &self.parts.links,
+            &self.parts.roster,
             self.parts.safe_point.oldest_read(),
         );
         warnings.extend(zones.iter().flat_map(ZoneReport::warnings));

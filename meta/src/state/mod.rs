@@ -34,7 +34,7 @@ mod stored_tests;
 mod tests;
 mod window;
 
-pub use catalog::{Catalog, CatalogCommand, Kind, StoredGrant};
+pub use catalog::{Catalog, CatalogCommand, Entry, Kind, StoredGrant};
 pub use clock_leads::ClockLeads;
 pub use command::{Command, Founding};
 pub use copy::NextGeneration;

@@ -54,9 +54,10 @@ impl From<RequestError> for NodeError {
 
 /// Sends requests to nodes. Has no time limits of its own.
 pub(crate) trait NodeClient: Send + Sync {
-    /// Asks the node at `address` to execute `step` as the leader of `range`.
+    /// Asks `node` at `address` to execute `step` as the leader of `range`.
     fn execute<'a>(
         &'a self,
+        node: NodeId,
         address: &'a str,
         range: &'a RangeDescriptor,
         step: &'a Step,
@@ -65,6 +66,7 @@ pub(crate) trait NodeClient: Send + Sync {
     /// Returns when the replica of the frozen `range` on that node has synced `version`.
     fn await_frozen<'a>(
         &'a self,
+        node: NodeId,
         address: &'a str,
         range: RangeId,
         version: u64,

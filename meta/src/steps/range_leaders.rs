@@ -92,7 +92,7 @@ impl RangeLeaders {
         step: &Step,
     ) -> Result<StepResult, NodeError> {
         let address = self.address(node)?;
-        self.client.execute(&address, range, step).await
+        self.client.execute(node, &address, range, step).await
     }
 
     /// Waits until all replicas have synced the freeze. A node that does not host its replica yet, as right
@@ -103,7 +103,7 @@ impl RangeLeaders {
             let address = self.address(replica.node)?;
             let confirmed = async {
                 loop {
-                    match self.client.await_frozen(&address, range, version).await {
+                    match self.client.await_frozen(replica.node, &address, range, version).await {
                         Err(error) if error.reason == NodeErrorReason::RangeNotFound => {
                             tokio::time::sleep(HOST_PAUSE).await;
                         }

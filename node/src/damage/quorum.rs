@@ -15,10 +15,36 @@ use std::time::{Duration, Instant};
 const LEADERS_WITHIN: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Waits until every range of the node is known to have a quorum without it. The error says why one is not.
-pub(super) async fn confirm(meta: &[String], identity: Identity) -> Result<(), String> {
-    let unknown = |error: ClientError| {
-        format!("the meta service does not say whether other nodes have a quorum: {error}")
+/// What a range with two voters needs on the other node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Needed {
+    /// The replicas of this node keep their rows, and can vote again.
+    Leader,
+    /// They never start again, so such a range would be lost.
+    Majority,
+}
+
+/// Why a range is not known to have a quorum without the node.
+pub(super) struct Lack {
+    pub why: String,
+    /// Whether waiting cannot help.
+    pub is_lasting: bool,
+}
+
+/// Whether the other replicas of `range` are a quorum, if they are intact.
+pub(super) fn survives(range: &RangeDescriptor, node: NodeId) -> bool {
+    is_quorum(range, |replica| replica.node != node)
+}
+
+/// Waits until every range of the node is known to have a quorum without it, and returns them.
+pub(super) async fn confirm(
+    meta: &[String],
+    identity: Identity,
+    needed: Needed,
+) -> Result<Vec<RangeDescriptor>, Lack> {
+    let unknown = |error: ClientError| Lack {
+        why: format!("the meta service does not say whether other nodes have a quorum: {error}"),
+        is_lasting: false,
     };
     let options = ClientOptions { meta: meta.to_vec(), ..ClientOptions::default() };
     let client = Client::connect(options).map_err(unknown)?;
@@ -29,29 +55,43 @@ pub(super) async fn confirm(meta: &[String], identity: Identity) -> Result<(), S
     loop {
         let mut others = heard_since(&client, since).await.map_err(unknown)?;
         others.remove(&node);
-        let mut lacking = client.admin().ranges(&KeyRange::all()).await.map_err(unknown)?;
-        lacking.retain(|range| {
-            range.descriptor.replica_on(node).is_some() && !has_quorum_on(range, &others)
-        });
-        let Some(first) = lacking.first() else { return Ok(()) };
-        let mut descriptors = lacking.iter().map(|range| &range.descriptor);
-        if let Some(range) =
-            descriptors.find(|d| !is_pair(d) && !is_quorum(d, |replica| replica.node != node))
-        {
-            return Err(format!(
+        let mut own = client.admin().ranges(&KeyRange::all()).await.map_err(unknown)?;
+        own.retain(|range| range.descriptor.replica_on(node).is_some());
+        // After the list: a recovery excludes a node before it replaces its ranges, of which it may have the newest copies.
+        if needed == Needed::Majority && !is_member(&client, node).await.map_err(unknown)? {
+            return Err(Lack {
+                why: "it is no longer a part of the cluster".to_owned(),
+                is_lasting: true,
+            });
+        }
+        let is_possible = |range: &RangeDescriptor| {
+            survives(range, node) || (needed == Needed::Leader && is_pair(range))
+        };
+        if let Some(range) = own.iter().map(|range| &range.descriptor).find(|d| !is_possible(d)) {
+            let why = format!(
                 "{} has no quorum without this node, because it has too few other replicas",
                 range.id
-            ));
+            );
+            return Err(Lack { why, is_lasting: true });
         }
+        let Some(first) = own.iter().find(|range| !has_quorum_on(range, &others)) else {
+            return Ok(own.into_iter().map(|range| range.descriptor).collect());
+        };
         if Instant::now() >= since + LEADERS_WITHIN {
-            return Err(format!(
+            let why = format!(
                 "{} has no quorum without this node. Start the nodes that are down, wait until \
                  `isotherm status` counts no unavailable ranges, and try again",
                 first.descriptor.id
-            ));
+            );
+            return Err(Lack { why, is_lasting: false });
         }
         tokio::time::sleep(PAUSE).await;
     }
+}
+
+async fn is_member(client: &Client, id: NodeId) -> Result<bool, ClientError> {
+    let nodes = client.admin().nodes().await?;
+    Ok(nodes.iter().any(|node| node.id == id && node.state != NodeState::Decommissioned))
 }
 
 /// The nodes whose last heartbeat arrived after `since`.

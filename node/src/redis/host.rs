@@ -59,16 +59,13 @@ impl NodeHost {
             high_water,
             learned,
             tallies,
-            channels: Channels::default(),
+            channels: Channels::new(identity.cluster),
             probed_at: Mutex::new(Instant::now()),
         }
     }
 
     fn channel_to(&self, node: NodeId) -> Result<Channel, String> {
-        let known = self.peers.addresses();
-        let found = known.iter().find(|(id, _)| *id == node);
-        let (_, address) = found.ok_or_else(|| format!("node {node} is unknown"))?;
-        self.channels.at(address, &known)
+        self.channels.to(node, &self.peers.addresses())
     }
 
     /// Asks all nodes, and not the meta service for the leaders: it may be down, and its list can be very long.
@@ -79,8 +76,8 @@ impl NodeHost {
         // Older nodes do not know the method, and with certificates they would audit each call as a refusal.
         if self.cluster_version() >= ClusterVersion::CONTAINMENT {
             let (known, cluster_id) = (self.peers.addresses(), self.identity.cluster.get());
-            for (node, address) in known.iter().filter(|(node, _)| *node != self.identity.node) {
-                let Ok(channel) = self.channels.at(address, &known) else { continue };
+            for (node, _) in known.iter().filter(|(node, _)| *node != self.identity.node) {
+                let Ok(channel) = self.channels.to(*node, &known) else { continue };
                 let call = RedisCall { cluster_id, node_id: node.get(), body: Bytes::new() };
                 calls.push(Box::pin(async move {
                     let mut peer = RedisServiceClient::new(channel);

@@ -42,7 +42,7 @@ pub fn run(
         let meta = config.meta.clone();
         let ended = run_until(config, stop).await;
         if let Err(
-            NodeError::Damaged { identity: Some(identity), what, .. }
+            NodeError::Damaged { identity: Some(identity), what, needs_restart: false, .. }
             | NodeError::DamageNotCleared { identity, what, .. },
         ) = &ended
         {

@@ -67,7 +67,8 @@ impl Opened {
             let (dir, reserve) = (dir.clone(), config.tuning.disk_reserve_bytes);
             blocking(move || DiskPlan::prepare(&dir, reserve)).await?
         };
-        damage::check(&dir, config.clear_damage)?;
+        let starts_over = damage::awaits_start_over(&dir)?;
+        damage::check(&dir, config.clear_damage || starts_over)?;
         let meta = Arc::new(MetaLink::new(config.meta.clone()));
         meta.pin(dir.identity().map_or(0, |identity| identity.cluster.get()));
         crate::meta_members::attach(&dir, &meta, &mut config.meta);
@@ -81,10 +82,16 @@ impl Opened {
         let console = console.map_err(|e| NodeError::Config(e.to_string()))?;
         let http = serve_http(http, health.clone(), metrics, console, servers.clone());
         isotherm_task::spawn(until("HTTP server", servers.clone(), http));
-        damage::check_quorums(&dir, &config.meta, stop).await?;
+        let accepts_loss = config.clear_damage && dir.damage()?.is_some();
+        if accepts_loss {
+            damage::check_quorums(&dir, &config.meta, stop).await?;
+        }
         // Reading the log may take long: health checks get responses meanwhile.
-        let log = open_log(&config, &dir, disk_plan).await;
+        let log = open_log(&config, &dir, disk_plan, accepts_loss).await;
         let log = log.map_err(|error| damage::mark_if_damage(&dir, error))?;
+        if starts_over {
+            damage::start_over(&dir, &log, &config.meta, stop).await?;
+        }
         let http_address = config.http_address(http_address, &address);
         let pacer = isotherm_pacer::Pacer::new(isotherm_telemetry::cpu_capacity());
         let process = Process {
@@ -169,6 +176,7 @@ async fn open_log(
     config: &NodeConfig,
     dir: &Arc<DataDir>,
     disk_plan: DiskPlan,
+    accepts_loss: bool,
 ) -> Result<Arc<RocksLog>, NodeError> {
     let options = LogOptions {
         write_buffer_bytes: config.tuning.log_file_bytes.min(disk_plan.file_bytes),
@@ -177,15 +185,14 @@ async fn open_log(
         // A simulated power failure cuts files to their synced length, so it would take nothing from a prepared file.
         prepares_files: !isotherm_task::is_simulated(),
         sync_delay: Duration::from_micros(config.tuning.log_sync_delay_us),
-        accepts_loss: dir.damage()?.is_some(),
+        accepts_loss,
         on_fatal: damage::on_fatal(dir.clone()),
         ..LogOptions::default()
     };
-    let rebuilds_all = options.accepts_loss;
     let raft_dir = dir.raft_dir().to_owned();
     blocking(move || {
         let log = RocksLog::open(&raft_dir, options)?;
-        if rebuilds_all {
+        if accepts_loss {
             let replicas = distrust_all(&log)?;
             tracing::warn!(replicas, "damage cleared by the operator: every replica is rebuilt");
         }

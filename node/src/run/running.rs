@@ -43,13 +43,12 @@ impl Running {
     pub async fn wait(&mut self, stop: &CancellationToken) -> End {
         let mut damage = self.store.damage();
         let incarnations = self.server.services.incarnations.clone();
+        let me = self.process.dir.identity().map(|identity| identity.node).unwrap_or_default();
         tokio::select! {
             () = announce_stop(&self.process, &self.store, stop) => End::Stopped,
             () = self.server.ended() => End::Stopped,
-            () = incarnations.own_exclusion() => {
-                let me = self.process.dir.identity().map(|identity| identity.node);
-                End::Refused(NodeError::Refused(exclusion_of(me.unwrap_or_default())))
-            }
+            () = incarnations.own_exclusion() => End::Refused(NodeError::Refused(exclusion_of(me))),
+            what = damage::total_loss(&self.store, &self.process.meta, me) => End::Damaged(what),
             Ok(damage) = damage.wait_for(Option::is_some) => {
                 damage.clone().map_or(End::Stopped, End::Damaged)
             }

@@ -34,8 +34,8 @@ use isotherm_rangestore::Store;
 use isotherm_storage::Identity;
 use isotherm_telemetry::Health;
 use isotherm_transport::{
-    Dispatch, Generation, Incarnations, Peers, PeersOptions, health_service, process_service,
-    raft_server,
+    Dispatch, Generation, Incarnations, Peers, PeersOptions, Recipient, health_service,
+    process_service, raft_server,
 };
 use isotherm_types::{Incarnation, limits};
 use std::sync::atomic::AtomicU64;
@@ -141,7 +141,8 @@ impl Services {
         let routes = routes.add_service(PostgresRpc::server(identity.cluster, postgres.clone()));
         // Unary calls can take half of this pool, and the requests in progress need some too.
         let door = Door::new(tuning.memory().bytes(Pool::Requests) / 4);
-        let routes = Dispatch::new(routes, Admitted::new(kv, &memory, door.clone()));
+        let routes = Dispatch::new(routes, Admitted::new(kv, &memory, door.clone()))
+            .only_for(move || Recipient::node(identity.cluster.get(), identity.node));
         Ok((
             Self {
                 peers,

@@ -67,7 +67,7 @@ pools! {
     Queries = "queries", 48, 0..=ANY, "statements, and the merged groups and rows of queries";
     Watches = "watches", 12, 0..=128, "the changes that watches have read";
     LiveResults = "live_results", 12, 20..=64, "the results of live totals";
-    ChangedKeys = "changed_keys", 4, 0..=64, "recently changed keys, for watches";
+    ChangedKeys = "changed_keys", 4, 0..=256, "recently changed keys, for watches";
     Interpreters = "interpreters", 56, 56..=224, "running and idle interpreters of Lua";
     Scripts = "scripts", 10, 10..=112, "cached and waiting scripts";
     Cursors = "cursors", 2, 1..=64, "the cursors of Redis clients";

@@ -52,7 +52,7 @@ pub use right::Right;
 pub use security::{
     LOOKUP_TIMEOUT, check_certificates, connect, connect_within, connection_age, is_secured,
     own_identity, own_token, reload_certificates, renew_certificates, secure, serve_as,
-    valid_until,
+    valid_until, valid_until_secs,
 };
 pub use users::{Token, TokenDigest, User};
 

@@ -129,6 +129,12 @@ pub fn own_token() -> Option<HeaderValue> {
     SECURITY.get().and_then(Security::token)
 }
 
+/// [`valid_until`] in seconds since 1970; 0 without a certificate.
+pub fn valid_until_secs() -> u64 {
+    let since_1970 = valid_until().and_then(|at| at.duration_since(SystemTime::UNIX_EPOCH).ok());
+    since_1970.map_or(0, |since| since.as_secs())
+}
+
 /// When the certificate of this process, or one of those that it depends on, expires; `None` without one.
 pub fn valid_until() -> Option<SystemTime> {
     SECURITY.get().and_then(|security| security.certificates.load().valid_until)

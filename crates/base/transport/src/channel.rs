@@ -2,13 +2,21 @@
 
 use crate::TransportError;
 use crate::error::innermost;
+use crate::recipient::{Recipient, is_misdirected};
+use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
 use hyper_util::rt::TokioIo;
 use isotherm_net::{Credentials, LOOKUP_TIMEOUT, Protocol, Stream, simulated};
+use parking_lot::Mutex;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
+use tokio::time::Instant;
+use tonic::body::Body;
 use tonic::codegen::Service;
-use tonic::codegen::http::Uri;
+use tonic::codegen::http::{self, Uri};
 use tonic::metadata::MetadataValue;
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
@@ -27,9 +35,96 @@ pub(crate) const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// A host that disappears without closing its connections is detected after interval + timeout.
 pub(crate) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Least time between two lookups of an address that leads to the wrong process.
+const RENEW_AFTER: Duration = Duration::from_secs(1);
 
-/// Sends requests to one address, with the token of its credentials if they have one.
-pub type Channel = InterceptedService<transport::Channel, ShowToken>;
+/// Connects again after a failure, but keeps a connection that works, even to the wrong process.
+type Connection = InterceptedService<transport::Channel, ShowToken>;
+
+/// Sends requests to one address, with the token of its credentials if they have one. Its clones share one connection. If
+/// that leads to another process than a request was for, the address is looked up again for the following ones.
+#[derive(Debug, Clone)]
+pub struct Channel {
+    shared: Arc<Shared>,
+    /// The connection that was last found ready, and its number.
+    ready: (Connection, u64),
+    recipient: Option<Recipient>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    address: String,
+    credentials: Credentials,
+    current: Mutex<Current>,
+}
+
+#[derive(Debug)]
+struct Current {
+    connection: Connection,
+    number: u64,
+    since: Instant,
+}
+
+impl Channel {
+    fn new(address: &str, credentials: &Credentials, connection: Connection) -> Self {
+        let ready = (connection.clone(), 0);
+        let current = Mutex::new(Current { connection, number: 0, since: Instant::now() });
+        let shared =
+            Shared { address: address.to_owned(), credentials: credentials.clone(), current };
+        Self { shared: Arc::new(shared), ready, recipient: None }
+    }
+
+    /// The same channel, whose requests every process but `recipient` refuses.
+    #[must_use]
+    pub fn to(self, recipient: Recipient) -> Self {
+        Self { recipient: Some(recipient), ..self }
+    }
+
+    /// Looks the address up again for the following requests. Running ones keep their connection.
+    pub(crate) fn renew(&self) {
+        self.shared.renew();
+    }
+}
+
+impl Shared {
+    fn renew(&self) {
+        let mut current = self.current.lock();
+        if current.since.elapsed() >= RENEW_AFTER
+            && let Ok(connection) = lazy_connection(&self.address, &self.credentials)
+        {
+            *current = Current { connection, number: current.number + 1, since: Instant::now() };
+        }
+    }
+}
+
+impl Service<http::Request<Body>> for Channel {
+    type Response = <Connection as Service<http::Request<Body>>>::Response;
+    type Error = transport::Error;
+    type Future = BoxFuture<'static, Result<Self::Response, Self::Error>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        {
+            let current = self.shared.current.lock();
+            if current.number != self.ready.1 {
+                self.ready = (current.connection.clone(), current.number);
+            }
+        }
+        Service::<http::Request<Body>>::poll_ready(&mut self.ready.0, cx)
+    }
+
+    fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
+        if let Some(recipient) = self.recipient {
+            recipient.name_in(request.headers_mut());
+        }
+        let shared = self.shared.clone();
+        let check = move |response: &Self::Response| {
+            if is_misdirected(response.headers()) {
+                shared.renew();
+            }
+        };
+        self.ready.0.call(request).inspect_ok(check).boxed()
+    }
+}
 
 /// Adds the token of a channel to each request.
 #[derive(Debug, Clone)]
@@ -126,13 +221,17 @@ pub fn channel(address: &str) -> Result<Channel, TransportError> {
 
 /// As [`channel()`], with these `credentials`.
 pub fn channel_as(address: &str, credentials: &Credentials) -> Result<Channel, TransportError> {
+    Ok(Channel::new(address, credentials, lazy_connection(address, credentials)?))
+}
+
+fn lazy_connection(address: &str, credentials: &Credentials) -> Result<Connection, TransportError> {
     let has_tls = credentials.is_secured();
     let endpoint = endpoint(address, has_tls)?;
     let channel = match needs_connector(address, has_tls) {
         true => endpoint.connect_with_connector_lazy(connector(credentials.clone())),
         false => endpoint.connect_lazy(),
     };
-    Ok(Channel::new(channel, ShowToken::new(credentials, has_tls)))
+    Ok(Connection::new(channel, ShowToken::new(credentials, has_tls)))
 }
 
 /// A connected channel to `address`. After an error nothing was sent.
@@ -151,12 +250,12 @@ pub async fn connect_as(
         true => endpoint.connect_with_connector(connector(credentials.clone())).await,
         false => endpoint.connect().await,
     };
-    connected.map(|channel| Channel::new(channel, ShowToken::new(credentials, has_tls))).map_err(
-        |e| {
-            let why = innermost(&e).unwrap_or_else(|| e.to_string());
-            TransportError::Unreachable(format!("{address}: {why}"))
-        },
-    )
+    let connected = connected.map_err(|e| {
+        let why = innermost(&e).unwrap_or_else(|| e.to_string());
+        TransportError::Unreachable(format!("{address}: {why}"))
+    })?;
+    let connection = Connection::new(connected, ShowToken::new(credentials, has_tls));
+    Ok(Channel::new(address, credentials, connection))
 }
 
 #[cfg(test)]

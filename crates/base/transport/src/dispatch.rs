@@ -1,6 +1,7 @@
 //! Passes each request of a server to its service.
 
-use futures::future::{BoxFuture, Either};
+use crate::recipient::Recipient;
+use futures::future::{BoxFuture, Either, ready};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -19,6 +20,8 @@ pub struct Dispatch {
     routes: Routes,
     /// The name of that service, and its handler.
     direct: Option<(&'static str, Handler)>,
+    /// Says which process this is.
+    own: Option<Arc<dyn Fn() -> Recipient + Send + Sync>>,
 }
 
 impl Dispatch {
@@ -29,13 +32,19 @@ impl Dispatch {
         S: NamedService + Clone + Send + Sync + 'static,
     {
         let handler: Handler = Arc::new(move |request| direct.clone().call(request));
-        Self { routes: routes.prepare(), direct: Some((S::NAME, handler)) }
+        Self { routes: routes.prepare(), direct: Some((S::NAME, handler)), own: None }
+    }
+
+    /// Refuses the requests that name another process than `own`.
+    #[must_use]
+    pub fn only_for(self, own: impl Fn() -> Recipient + Send + Sync + 'static) -> Self {
+        Self { own: Some(Arc::new(own)), ..self }
     }
 }
 
 impl From<Routes> for Dispatch {
     fn from(routes: Routes) -> Self {
-        Self { routes: routes.prepare(), direct: None }
+        Self { routes: routes.prepare(), direct: None, own: None }
     }
 }
 
@@ -49,6 +58,11 @@ impl Service<Request<Body>> for Dispatch {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
+        if let Some(own) = &self.own
+            && let Err(refusal) = Recipient::check(request.headers(), &**own)
+        {
+            return Either::Left(Box::pin(ready(Ok(refusal.into_http()))));
+        }
         match &self.direct {
             Some((name, handler)) if service_of(request.uri().path()) == Some(*name) => {
                 Either::Left(handler(request))

@@ -4,6 +4,7 @@
 //!   streams of all Raft groups (`isotherm.internal.v1.RaftService`);
 //! * [`raft_server`], [`FrameHandler`]: the server side of links;
 //! * [`channel()`]: a gRPC channel with the settings that all of our connections share;
+//! * [`Recipient`]: the process that a request is for, which no other accepts;
 //! * [`MetaLink`]: requests to the meta service's leader, for nodes and clients;
 //! * [`bind`], [`serve`]: a gRPC server with the same settings.
 //!
@@ -37,6 +38,7 @@ mod peers;
 mod principal;
 mod process;
 mod queue;
+mod recipient;
 mod rights;
 mod server;
 mod session;
@@ -47,7 +49,7 @@ mod yielding_reads;
 use isotherm_types::metrics;
 
 pub use accept::{FrameHandler, raft_server};
-pub use channel::{Channel, ShowToken, channel, channel_as, check_reachable, connect, connect_as};
+pub use channel::{Channel, channel, channel_as, check_reachable, connect, connect_as};
 pub use dispatch::Dispatch;
 pub use error::{TransportError, status_text};
 pub use gather::{gather, gather_with_pauses};
@@ -56,11 +58,12 @@ pub use health::health_service;
 pub use incarnations::{Incarnations, exclusion_of};
 pub use isotherm_net::Listener;
 pub use isotherm_proto::internal::Header;
-pub use meta_link::{DOUBTFUL_CLOCK, MetaClient, MetaLink, NameCluster, check_named_cluster};
+pub use meta_link::{DOUBTFUL_CLOCK, MetaClient, MetaLink, NameCluster};
 pub use options::PeersOptions;
 pub use peers::Peers;
 pub use principal::Principal;
 pub use process::process_service;
 pub use queue::{QueueClosed, QueueError, QueueReceiver, QueueSender, queue};
+pub use recipient::Recipient;
 pub use server::{bind, serve};
 pub use session::{StreamReceiver, StreamSender};

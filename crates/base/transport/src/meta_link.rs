@@ -2,7 +2,7 @@
 //!
 //! A link belongs to one cluster. The address of a member can pass to another cluster at any time, for example when the
 //! member starts empty and without `--join`. So the search for the leader skips members of other clusters (`search.rs`), and
-//! every request names its cluster (`named_cluster.rs`).
+//! every other request names its cluster (`named_cluster.rs`) and its member.
 
 mod can_stop;
 mod members;
@@ -11,10 +11,11 @@ mod refresh;
 mod search;
 mod through_node;
 
-pub use named_cluster::{NameCluster, check_named_cluster};
+pub use named_cluster::NameCluster;
 
 use crate::channel::{Channel, channel_as};
 use crate::error::status_text;
+use crate::recipient::Recipient;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -73,7 +74,7 @@ pub struct MetaLink {
 #[derive(Default)]
 struct State {
     channels: BTreeMap<String, Channel>,
-    leader: Option<String>,
+    leader: Option<pb::MemberAddress>,
     /// Nodes that can be asked for the members, when that was last done, and whose turn it is.
     nodes: BTreeMap<NodeId, String>,
     nodes_asked: Option<Instant>,
@@ -129,15 +130,23 @@ impl MetaLink {
         NameCluster(self.cluster.clone(), self.generation())
     }
 
-    /// A client whose requests only a member of this link's cluster accepts.
-    fn client(&self, address: &str) -> Result<MetaClient, WireError> {
-        self.client_naming(address, self.naming())
+    fn client(&self, member: &pb::MemberAddress) -> Result<MetaClient, WireError> {
+        self.member_channel(member).map(meta_client)
     }
 
-    fn client_naming(&self, address: &str, name: NameCluster) -> Result<MetaClient, WireError> {
-        Ok(MetaServiceClient::new(InterceptedService::new(self.channel(address)?, name))
-            .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(limits::MESSAGE_BYTES_MAX))
+    /// A client for the search, which any member of any cluster answers.
+    fn client_of_anyone(&self, address: &str) -> Result<MetaClient, WireError> {
+        Ok(meta_client(InterceptedService::new(self.channel(address)?, NameCluster::default())))
+    }
+
+    /// A channel whose requests only this member of this link's cluster accepts.
+    fn member_channel(
+        &self,
+        member: &pb::MemberAddress,
+    ) -> Result<InterceptedService<Channel, NameCluster>, WireError> {
+        let recipient = Recipient::member(self.cluster(), NodeId(member.id));
+        let channel = self.channel(&member.address)?.to(recipient);
+        Ok(InterceptedService::new(channel, self.naming()))
     }
 
     /// A client of the remembered leader for changes of the members. For the `call` of [`Self::ask`].
@@ -153,7 +162,7 @@ impl MetaLink {
 
     fn leader_channel(&self) -> Option<InterceptedService<Channel, NameCluster>> {
         let leader = self.state.lock().leader.clone()?;
-        Some(InterceptedService::new(self.channel(&leader).ok()?, self.naming()))
+        self.member_channel(&leader).ok()
     }
 
     fn channel(&self, address: &str) -> Result<Channel, WireError> {
@@ -192,7 +201,7 @@ impl MetaLink {
         let Some(error) = error else { return Ok(()) };
         if error.code() == Code::NotLeader {
             let leader = self.members().members.into_iter().find(|m| m.id == error.leader_node);
-            self.state.lock().leader = leader.map(|member| member.address);
+            self.state.lock().leader = leader;
         }
         Err(error.into())
     }
@@ -210,8 +219,8 @@ impl MetaLink {
     async fn find_leader(&self) -> Result<MetaClient, WireError> {
         let known = self.state.lock().leader.clone();
         // Requests that name no cluster would be accepted by any that has the address by now.
-        if let Some(address) = known.filter(|_| self.cluster() != 0) {
-            return self.client(&address);
+        if let Some(leader) = known.filter(|_| self.cluster() != 0) {
+            return self.client(&leader);
         }
         self.ask_nodes();
         let addresses = self.addresses();
@@ -234,13 +243,13 @@ impl MetaLink {
     /// Remembers the members and the leader that `search` has found.
     fn adopt(&self, search: &Search<'_>) -> Result<MetaClient, WireError> {
         self.state.lock().waits_for_clock = search.waits_for_clock();
-        let Found { cluster, table, leader } =
+        let Found { cluster, table, leader_id, leader } =
             search.result().map_err(|error| self.with_advice(error))?;
         if !self.pin(cluster) {
             return Err(WireError::new(Code::Unavailable, "another cluster responded meanwhile"));
         }
         self.set_members(table);
-        let leader = leader?;
+        let leader = pb::MemberAddress { id: leader_id, address: leader? };
         let client = self.client(&leader)?;
         let mut state = self.state.lock();
         (state.leader, state.is_searching) = (Some(leader), false);
@@ -309,7 +318,7 @@ impl MetaLink {
         let State { channels, leader, .. } = &mut *state;
         channels.retain(|address, _| {
             self.seeds.contains(address)
-                || leader.as_ref() == Some(address)
+                || leader.as_ref().is_some_and(|leader| leader.address == *address)
                 || members.iter().any(|member| member.address == *address)
         });
         state.has_found = true;
@@ -320,13 +329,32 @@ impl MetaLink {
         &self,
         address: &'a str,
     ) -> Result<(&'a str, pb::MembersResponse), WireError> {
-        let mut client = self.client_naming(address, NameCluster::default())?;
-        let response = client.members(MembersRequest {}).await;
+        let response = self.client_of_anyone(address)?.members(MembersRequest {}).await;
         if response.as_ref().is_err_and(|status| self.is_node_seed(address, status)) {
             return Ok((address, self.ask_through_node(address).await?));
         }
-        Ok((address, response.map_err(|status| failure(address, &status))?.into_inner()))
+        let response = response.map_err(|status| failure(address, &status))?.into_inner();
+        if self.is_stranger(address, &response) {
+            self.channel(address)?.renew();
+        }
+        Ok((address, response))
     }
+
+    /// Whether `response` may be from another process than the one that `address` stands for.
+    fn is_stranger(&self, address: &str, response: &pb::MembersResponse) -> bool {
+        let table = self.members.borrow();
+        let generation = response.table.as_ref().map_or(0, |table| table.generation);
+        let expected = table.members.iter().find(|member| member.address == address);
+        response.cluster_id != self.cluster()
+            || generation < table.generation
+            || expected.is_some_and(|member| member.id != response.answered_by)
+    }
+}
+
+fn meta_client(channel: InterceptedService<Channel, NameCluster>) -> MetaClient {
+    MetaServiceClient::new(channel)
+        .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(limits::MESSAGE_BYTES_MAX)
 }
 
 /// The error of a request to `whom`. A refusal of this client would be the same at any other member.

@@ -1,12 +1,11 @@
 //! The service for the administration of one process, which nodes and members of the meta service have in common.
 
-use isotherm_net::{reload_certificates, valid_until};
+use isotherm_net::{reload_certificates, valid_until_secs};
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::process_service_server::{ProcessService, ProcessServiceServer};
 use isotherm_types::limits;
-use std::time::UNIX_EPOCH;
 use tonic::{Request, Response, Status};
 
 /// The service of this process.
@@ -31,8 +30,7 @@ impl ProcessService for ThisProcess {
             Err(error) => (false, error.to_string()),
         };
         limits::cut_text(&mut refusal);
-        let valid_until = valid_until().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-        let valid_until = valid_until.map_or(0, |since| since.as_secs());
+        let valid_until = valid_until_secs();
         Ok(Response::new(pb::ReloadCertificatesResponse { changed, refusal, valid_until }))
     }
 }

@@ -45,6 +45,8 @@ catalogue! {
             "Connections whose certificates were replaced or have expired; they are closed soon";
         Gauge DISK_FREE_BYTES = "isotherm_disk_free_bytes",
             "Free space of the file system of the data directory";
+        Gauge DISK_GROWTH_BYTES_PER_SECOND = "isotherm_disk_growth_bytes_per_second",
+            "How fast a node's free space has shrunk, over up to a day; 0 if it no longer does";
         Gauge DISK_STALLED = "isotherm_disk_stalled",
             "1 while a write to the disk hangs, otherwise 0";
         Counter CONNECTIONS_REFUSED = "isotherm_connections_refused_total",
@@ -131,6 +133,8 @@ catalogue! {
             "Times that all rows of a replica were read to find its garbage";
         Histogram COLLECTION_SECONDS = "isotherm_collection_seconds",
             "Time of one collection of history";
+        Gauge DAMAGED_FILES = "isotherm_damaged_files",
+            "Files of rows that were found to be damaged within the last day";
         Gauge SCRUB_COMPLETED_TIMESTAMP_SECONDS = "isotherm_scrub_completed_timestamp_seconds",
             "When the last scrub of all replicas ended, in Unix time";
         Gauge SCRUB_DAMAGED_REPLICAS = "isotherm_scrub_damaged_replicas",
@@ -321,6 +325,8 @@ catalogue! {
             "Members, and nodes with replicas, whose zone is unknown; 0 if no process has a zone";
         Gauge PROBLEMS = "isotherm_meta_problems",
             "Problems that `isotherm status` lists";
+        Gauge TOKEN_EXPIRY_SECONDS = "isotherm_meta_token_expiry_timestamp_seconds",
+            "When the first valid token expires, in Unix time; 0 if there is none";
         Gauge PROTECTED_TIMESTAMPS = "isotherm_meta_holds",
             "Protected timestamps of long reads, for which history is kept";
         Gauge PROTECTED_AGE_SECONDS = "isotherm_meta_protected_age_seconds",

@@ -29,8 +29,8 @@ mod store;
 mod testing;
 
 pub use context::{
-    DiskRoom, OracleError, Progress, RangeError, SpanOverlap, StoreError, StoreEvent, StoreOptions,
-    StoreTuning, TimestampSource, Wait, WakePosition, disk_margin,
+    DiskRoom, OracleError, Progress, RangeError, Repairs, SpanOverlap, StoreError, StoreEvent,
+    StoreOptions, StoreTuning, TimestampSource, Wait, WakePosition, disk_margin,
 };
 pub use isotherm_rangestate::command::{OpResult, Refusal, WriteOp, WriteOutcome, WriteRequest};
 pub use isotherm_rangestate::ops::Op;
@@ -42,5 +42,5 @@ pub use replica::{
 pub use stage_timer::{Stage, StageTimer};
 pub use store::{
     Awaited, DeletedPage, ForcedRange, HeldRequests, LoadMeter, RangeAdmin, RangeLoadRates,
-    SpanDelete, Store, StoreSnapshot, distrust_all,
+    SpanDelete, Store, StoreSnapshot, distrust_all, start_over,
 };

@@ -7,7 +7,9 @@ use crate::context::Ping;
 use crate::replica::{
     ABSORBED_REPLICAS_MAX, DedupRecord, InstallMarker, Preamble, STAGED_FILES_MAX, Tombstone,
 };
-use crate::store::{CreationRecord, Refused, SleepOrders};
+use crate::store::{
+    CreationRecord, DamageRecord, RECORDED_MAX, Refused, ScrubPosition, SleepOrders,
+};
 use isotherm_codec::{list_bytes, sized_bytes};
 use isotherm_raft::sizes::{DESCRIPTOR, OPTION_LOG_ID, READ_BYTES_MAX, SNAPSHOT_META, VOTE};
 use isotherm_rangestate::sizes::{
@@ -50,6 +52,8 @@ isotherm_codec::records! {
         "`RangeDescriptor` and `AppliedState`: the first chunk of a snapshot";
     Timestamp = VERSION + U64, "a number: the safe point, on disk and in a snapshot";
     u64 = VERSION + U64, "a number: the time of the last complete check of all replicas (`store/scrub.rs`), the last flush (`context/data_flushes.rs`)";
+    ScrubPosition = VERSION + U64 + sized_bytes(KEY_BYTES_MAX), "a time, and the first key of a range (`store/scrub.rs`)";
+    DamageRecord = VERSION + list_bytes(RECORDED_MAX, 1 + 2 * U64), "the numbers of 40 damaged files, each with a time (`store/mend/record.rs`)";
     CreationRecord = VERSION + DESCRIPTOR, "`RangeDescriptor`";
     Tombstone = VERSION + U64 + 1, "numbers";
     Ping = VERSION + U64, "a number";

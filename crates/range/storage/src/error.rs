@@ -145,8 +145,15 @@ pub(crate) fn tells_of_damage(text: &str) -> bool {
         || (text.starts_with("IO error") && text.contains(EIO_TEXT) && !is_failed_write(text))
 }
 
+/// The same, or a missing table file.
+pub(crate) fn tells_of_unreadable_table(text: &str) -> bool {
+    tells_of_damage(text) || text.contains(MISSING_FILE)
+}
+
+/// RocksDB opens most files only when it needs them.
+const MISSING_FILE: &str = "No such file or directory: While open a file for random read";
 const ENOSPC_TEXT: &str = "No space left on device";
-const EIO_TEXT: &str = "Input/output error";
+pub(crate) const EIO_TEXT: &str = "Input/output error";
 
 /// How RocksDB's errors name the calls that change files (`env/io_posix.cc`, `env/fs_posix.cc`).
 const WRITING_CALLS: &[&str] = &[

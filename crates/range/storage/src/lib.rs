@@ -26,9 +26,10 @@ use isotherm_types::metrics;
 pub use data::{
     COMPACTION_BYTES_MAX, Change, ChangeWindow, Changes, Checksum, ChunkBuild, ChunkFile,
     ChunkStore, ChunkUsage, ChunkView, CompactionSizer, DataBatch, DataEngine, DataOptions,
-    DataSnapshot, DeadlineChange, DropReason, Family, Garbage, InMemory, LockRow, MvccScan,
-    Overlay, PatchCount, Row, RowBuffer, RowCount, RowTally, Scanned, SizedCompaction, SnapshotCf,
-    SnapshotExport, SnapshotFile, StepHook, StoredChunk, VerifyPosition, Visited,
+    DataSnapshot, DeadlineChange, DropReason, Extent, Family, Garbage, InMemory, LockRow, Loss,
+    MvccScan, Overlay, PatchCount, Row, RowBuffer, RowCount, RowTally, Scanned, SizedCompaction,
+    SnapshotCf, SnapshotExport, SnapshotFile, StepHook, StoredChunk, TableNumber, VerifyPosition,
+    Visited,
 };
 pub use dir::{
     Damage, DataDir, DiskSpace, HistoryFile, Identity, KnownPeer, LastStart, Place, free_space,

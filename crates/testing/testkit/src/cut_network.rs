@@ -13,7 +13,7 @@ use crate::slow_links::SlowLinks;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 #[derive(Debug)]
@@ -51,6 +51,7 @@ fn remove(number: u16) {
     }
     let _ = run(&format!("ip link del iso{number}"));
     let _ = run(&format!("nft delete table bridge iso{number}"));
+    let _ = run(&format!("nft delete table ip iso{number}"));
 }
 
 /// Whether a process runs in a namespace of this network.
@@ -183,6 +184,39 @@ impl CutNetwork {
             senders.insert(self.hosts[member].namespace.as_str(), vec![self.gateway]);
         }
         SlowLinks::start(&senders, delay)
+    }
+
+    /// Lets new connections to each of two addresses reach the other one, as if their processes had exchanged addresses, and their
+    /// names had not followed yet. Such a connection keeps its wrong end after [`CutNetwork::end_swap`].
+    pub fn swap(&self, one: SocketAddr, other: SocketAddr) -> Result<(), NetworkError> {
+        let table = format!("ip iso{}", self.number);
+        let rule = |from: SocketAddr, to: SocketAddr| {
+            format!(
+                "add rule {table} swap ip daddr {} tcp dport {} dnat to {to}",
+                from.ip(),
+                from.port()
+            )
+        };
+        // The kernel forgets the translations unless some rule tracks connections.
+        self.run_everywhere(&format!(
+            "nft add table {table}; add chain {table} swap {{ type nat hook output priority 0; }}; \
+             add chain {table} track; add rule {table} track ct state new counter; {}; {}",
+            rule(one, other),
+            rule(other, one)
+        ))
+    }
+
+    /// Lets new connections reach the right processes again.
+    pub fn end_swap(&self) -> Result<(), NetworkError> {
+        self.run_everywhere(&format!("nft flush chain ip iso{} swap", self.number))
+    }
+
+    /// Runs a command for the clients, and in the namespace of each member.
+    fn run_everywhere(&self, line: &str) -> Result<(), NetworkError> {
+        let members = self.hosts.values().map(|host| inside(&host.namespace));
+        members
+            .chain([String::new()])
+            .try_for_each(|prefix| run(&format!("{prefix} {line}")).map(drop))
     }
 
     /// Ends every loss of packets.

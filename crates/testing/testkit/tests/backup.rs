@@ -2,6 +2,7 @@
 
 mod after_recovery;
 mod bucket;
+mod catch_up;
 mod deadlines;
 mod directory;
 mod failed_create;

@@ -230,7 +230,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-local-net", &["raft", "task", "types"]),
     ("isotherm-fuzz", &["codec"]),
     ("isotherm-compat", &["codec"]),
-    ("isotherm-jepsen", &["backup", "client", "copier", "load", "testkit", "types"]),
+    (
+        "isotherm-jepsen",
+        &["backup", "client", "copier", "load", "proto", "testkit", "transport", "types"],
+    ),
     // Runs whole clusters inside of one process, and sends some requests as other processes would.
     (
         "isotherm-simulation",

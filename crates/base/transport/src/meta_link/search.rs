@@ -24,7 +24,8 @@ pub(super) struct Found {
     /// 0: the cluster is not founded yet.
     pub cluster: u64,
     pub table: MemberTable,
-    /// Address of the leader.
+    /// Id and address of the leader.
+    pub leader_id: u64,
     pub leader: Result<String, WireError>,
 }
 
@@ -105,6 +106,7 @@ impl<'a> Search<'a> {
         Ok(Found {
             cluster: best.cluster_id,
             table: table_of(best),
+            leader_id: best.leader,
             leader: leader_of(best).cloned().ok_or_else(|| self.error()),
         })
     }

@@ -1,6 +1,6 @@
 //! Seeds that are nodes: such an address stands for the members that the node knows.
 
-use super::{MetaLink, NameCluster, failure};
+use super::{MetaLink, failure};
 use crate::generation::is_superseded;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -61,8 +61,7 @@ impl MetaLink {
         cluster: u64,
         generation: u64,
     ) -> Result<MembersResponse, WireError> {
-        let mut client = self.client_naming(&address, NameCluster::default())?;
-        let response = client.members(MembersRequest {}).await;
+        let response = self.client_of_anyone(&address)?.members(MembersRequest {}).await;
         let response = response.map_err(|status| failure(&address, &status))?.into_inner();
         let why = if response.cluster_id != cluster {
             "it does not belong to the cluster of the node"
@@ -76,6 +75,7 @@ impl MetaLink {
         } else {
             return Ok(response);
         };
+        self.channel(&address)?.renew();
         Err(WireError::new(Code::Unavailable, format!("{address}: {why}")))
     }
 }

@@ -33,7 +33,6 @@ pub(super) enum Advance {
 struct Pass {
     backlog: Backlog,
     open: OpenSegment,
-    until: Timestamp,
 }
 
 /// It keeps a backlog that it has begun when a call fails or is dropped, because that can be hours of work.
@@ -130,8 +129,8 @@ impl Position {
         let now = self.client.timestamp().await?.max(after.next());
         let mut open = OpenSegment::new(self.segments.folder().clone(), self.next.clone());
         if std::mem::take(&mut self.is_behind) || later_by(after, interval) < now {
-            let backlog = Backlog::new(self.client.clone(), span, after, now);
-            self.pass = Some(Pass { backlog, open, until: now });
+            let backlog = Backlog::until_now(self.client.clone(), span, after).await?;
+            self.pass = Some(Pass { backlog, open });
             return self.continue_pass().await;
         }
         // A watch resolves its end in time even if nothing changes.
@@ -155,7 +154,7 @@ impl Position {
         while let Some(pass) = self.pass.as_mut().filter(|_| Instant::now() < end) {
             pass.open.flush().await?;
             let Some(changes) = pass.backlog.next_changes().await? else {
-                let segment = pass.open.finish(pass.until).await?;
+                let segment = pass.open.finish(pass.backlog.until()).await?;
                 self.pass = None;
                 return Ok(Some(segment));
             };

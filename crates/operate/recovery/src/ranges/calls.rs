@@ -8,7 +8,7 @@ use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::range_recovery_service_client::RangeRecoveryServiceClient;
 use isotherm_proto::internal::survivor_service_client::SurvivorServiceClient;
-use isotherm_transport::{Channel, MetaClient, MetaLink, channel_as, status_text};
+use isotherm_transport::{Channel, MetaClient, MetaLink, Recipient, channel_as, status_text};
 use isotherm_types::limits::{MESSAGE_BYTES_MAX, RANGES_MAX};
 use isotherm_types::{Key, NodeId, RangeDescriptor, RangeId, RangeMap, ReplicaId, Timestamp};
 use std::time::Duration;
@@ -44,9 +44,14 @@ async fn within<T>(
     Err(WireError::new(code, format!("{address}: {why}")))
 }
 
-fn connect(link: &MetaLink, address: &str) -> Result<Channel, WireError> {
+fn connect(link: &MetaLink, recipient: Recipient, address: &str) -> Result<Channel, WireError> {
     channel_as(address, link.credentials())
+        .map(|channel| channel.to(recipient))
         .map_err(|error| WireError::new(Code::Unavailable, error.to_string()))
+}
+
+fn connect_node(link: &MetaLink, node: &pb::RecoveryNode) -> Result<Channel, WireError> {
+    connect(link, Recipient::node(link.cluster(), NodeId(node.id)), &node.address)
 }
 
 /// A request to the leader of the meta service.
@@ -80,7 +85,8 @@ pub(super) async fn ask_meta(
         link.forget_leader();
         return Err(WireError::new(Code::Unavailable, "no leader of the meta service is known"));
     };
-    let named = InterceptedService::new(connect(link, &leader.address)?, link.naming());
+    let member = Recipient::member(link.cluster(), NodeId(leader.id));
+    let named = InterceptedService::new(connect(link, member, &leader.address)?, link.naming());
     let mut client = RangeRecoveryServiceClient::new(named);
     let name = pb::RecoveryName { cluster_id: link.cluster(), plan };
     let response = async move {
@@ -168,7 +174,7 @@ async fn replicas_of(
             "node {id} is not known to be down, but cannot be asked: {why}"
         ))),
     };
-    let mut client = match connect(link, &node.address) {
+    let mut client = match connect_node(link, node) {
         Ok(channel) => {
             SurvivorServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
         }
@@ -251,7 +257,7 @@ pub(super) async fn attempts(
     node: &pb::RecoveryNode,
     after: Option<pb::AttemptPlace>,
 ) -> Result<Vec<pb::AttemptCopy>, RecoveryError> {
-    let mut client = SurvivorServiceClient::new(connect(link, &node.address)?)
+    let mut client = SurvivorServiceClient::new(connect_node(link, node)?)
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let call = client.list_attempts(pb::ListAttemptsRequest { cluster_id: link.cluster(), after });
     let page = within(NODE_TIMEOUT, &node.address, call).await?;
@@ -266,7 +272,7 @@ pub(super) async fn force(
     node: &pb::RecoveryNode,
     batches: Vec<Vec<pb::ForcedRange>>,
 ) -> Result<(), WireError> {
-    let mut client = SurvivorServiceClient::new(connect(link, &node.address)?);
+    let mut client = SurvivorServiceClient::new(connect_node(link, node)?);
     let name = Some(pb::RecoveryName { cluster_id: link.cluster(), plan });
     for ranges in batches {
         let call = client.force_ranges(pb::ForceRangesRequest { name, node_id: node.id, ranges });

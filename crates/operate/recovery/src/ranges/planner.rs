@@ -210,8 +210,14 @@ fn intact_of(
                 parent.is_some_and(|parent| parent.can_elect(|_| false))
             })
         };
-        // Such a range has lost nothing, even if its replicas are damaged.
+        // Such a range has lost nothing. If all its replicas are damaged, a recovery could only empty it.
+        let has = |is_wanted: fn(&Replica) -> bool| {
+            range.replicas.iter().any(|replica| is_wanted(replica))
+        };
+        let is_partly_damaged =
+            has(|replica| replica.is_damaged) && has(|replica| replica.has_rows);
         let is_complete = !range.replicas.is_empty()
+            && !is_partly_damaged
             && range.nodes().all(|node| survey.responding.contains(&node))
             && range
                 .newest

@@ -229,6 +229,16 @@ fn damaged_replica_is_part_of_a_quorum_only_if_it_runs_and_is_not_ahead() {
 }
 
 #[test]
+fn range_whose_damaged_majority_has_stopped_continues_from_the_intact_replica() {
+    let range = whole(&[1, 2, 3]);
+    for (time, survivor) in [(0, Some(NodeId(1))), (9, None)] {
+        let mut replicas = vec![replica(&range, NodeId(1), 9)];
+        replicas.extend([2, 3].map(|node| damaged(&range, NodeId(node), time)));
+        assert_eq!(survivor_among(range.clone(), replicas), survivor, "{time}");
+    }
+}
+
+#[test]
 fn damaged_copy_is_deleted_only_by_a_plan_that_names_it() {
     let (range, mut map) = (whole(&[1, 2, 3]), RangeMap::default());
     let replicas = vec![damaged(&range, NodeId(1), 9)];

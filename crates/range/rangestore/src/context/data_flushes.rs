@@ -50,6 +50,11 @@ impl DataFlushes {
         Ok(())
     }
 
+    /// Expects no flush any more, because the data engine is about to be deleted. Blocking.
+    pub fn forget(log: &dyn LogEngine) -> Result<(), StorageError> {
+        log.put_node_state(RECORD, codec::encode(&0_u64))
+    }
+
     /// Makes all earlier writes to the data engine durable. On a full disk it waits for space until the store stops,
     /// because a split or an install cannot be left half done. Blocking.
     pub fn flush(&self) -> Result<(), StorageError> {

@@ -69,7 +69,7 @@ pub use rounds::{BaseTime, Rounds};
 pub use safe_point::{RECORD as SAFE_POINT_RECORD, SafePoint};
 pub use slices::run_slice;
 pub use span_table::{SpanOverlap, SpanTable};
-pub use store_context::StoreContext;
+pub use store_context::{Repairs, StoreContext};
 pub use store_method::StoreMethod;
 pub use vote_checks::{VoteCheck, VoteChecks, answer_vote_checks};
 pub use wakes::{WakePosition, Wakes};

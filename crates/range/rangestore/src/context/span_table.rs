@@ -13,6 +13,8 @@ use thiserror::Error;
 #[derive(Debug, Default)]
 pub struct SpanTable {
     by_start: Mutex<BTreeMap<Key, (KeyRange, RangeId)>>,
+    /// No range may gain a part of these, because a damaged file has lost their rows. Locked after `by_start`.
+    closed: Mutex<Vec<KeyRange>>,
 }
 
 /// A span that was added for a replica which does not exist yet. Releases it on drop, unless it is kept.
@@ -40,14 +42,17 @@ impl Drop for SpanReservation<'_> {
 
 /// The span overlaps that of another range on this node.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("span {span} of {range} overlaps {local_span} of {local} on this node")]
+#[error(
+    "span {span} of {range} overlaps {local_span} of {} on this node",
+    .local.map_or_else(|| "a damaged file".to_owned(), |local| local.to_string())
+)]
 pub struct SpanOverlap {
     /// Range that requested the span.
     pub range: RangeId,
     /// The requested span.
     pub span: KeyRange,
-    /// Range that has a part of the span.
-    pub local: RangeId,
+    /// Range that has a part of the span; `None`: that part is closed.
+    pub local: Option<RangeId>,
     /// The whole span of that range.
     pub local_span: KeyRange,
 }
@@ -65,7 +70,7 @@ fn check_overlap(
     let inside = spans.range(span.start().clone()..).take_while(|(k, _)| span.is_before_end(k));
     for (_, (local_span, local)) in before.into_iter().chain(inside) {
         if *local != range && !over.contains(local) && local_span.overlaps(span) {
-            let (local, local_span) = (*local, local_span.clone());
+            let (local, local_span) = (Some(*local), local_span.clone());
             return Err(SpanOverlap { range, span: span.clone(), local, local_span });
         }
     }
@@ -95,6 +100,7 @@ impl SpanTable {
     ) -> Result<SpanReservation<'_>, SpanOverlap> {
         let mut spans = self.by_start.lock();
         check_overlap(&spans, span, range, &[])?;
+        self.check_open(&spans, range, span)?;
         // A range keeps its first key for ever, so that this finds any span that it has: its rows may exist.
         let is_new = !spans.contains_key(span.start());
         add(&mut spans, range, span);
@@ -111,8 +117,37 @@ impl SpanTable {
     ) -> Result<(), SpanOverlap> {
         let mut spans = self.by_start.lock();
         check_overlap(&spans, span, range, over)?;
+        self.check_open(&spans, range, span)?;
         add(&mut spans, range, span);
         Ok(())
+    }
+
+    /// Replaces the closed spans. From then on, one without [`SpanTable::owners`] gets none.
+    pub fn set_closed(&self, spans: Vec<KeyRange>) {
+        *self.closed.lock() = spans;
+    }
+
+    /// Whether a part of `span` is closed.
+    pub fn is_closed(&self, span: &KeyRange) -> bool {
+        self.closed.lock().iter().any(|closed| closed.overlaps(span))
+    }
+
+    fn check_open(
+        &self,
+        spans: &Spans,
+        range: RangeId,
+        span: &KeyRange,
+    ) -> Result<(), SpanOverlap> {
+        let is_own = spans.get(span.start()).is_some_and(|(own, _)| own.covers(span));
+        match self.closed.lock().iter().find(|closed| !is_own && closed.overlaps(span)) {
+            Some(closed) => Err(SpanOverlap {
+                range,
+                span: span.clone(),
+                local: None,
+                local_span: closed.clone(),
+            }),
+            None => Ok(()),
+        }
     }
 
     /// The range whose span ends at `key`. From the moment at which a split is applied that is a child, although its
@@ -240,6 +275,21 @@ mod tests {
         table.restore(RangeId(2), &span("m", "t"));
         let owner =
             table.reserve(RangeId(4), &span("n", "o")).expect_err("the span belongs to range 1");
-        assert_eq!(owner.local, RangeId(1));
+        assert_eq!(owner.local, Some(RangeId(1)));
+    }
+
+    #[test]
+    fn closed_span_gets_no_further_owner() {
+        let table = SpanTable::default();
+        table.reserve(RangeId(1), &span("", "g")).expect("free");
+        table.set_closed(vec![span("f", "h")]);
+        table.reserve(RangeId(1), &span("", "g")).expect("a snapshot of its owner");
+        assert!(table.reserve(RangeId(1), &span("", "m")).is_err());
+        assert!(table.reserve_new(RangeId(2), &span("g", "m")).is_err());
+        table.reserve(RangeId(3), &span("m", "")).expect("beside it");
+        table.release(RangeId(1));
+        assert!(table.reserve_new(RangeId(1), &span("", "g")).is_err());
+        table.set_closed(Vec::new());
+        table.reserve(RangeId(1), &span("", "g")).expect("open again");
     }
 }

@@ -17,7 +17,7 @@ use isotherm_storage::{DataEngine, LogEngine, StorageError};
 use isotherm_task::TaskTracker;
 use isotherm_types::activity::TimedMeter;
 use isotherm_types::{ClusterVersion, Fault, NodeId, RaftTiming};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
@@ -114,6 +114,8 @@ pub struct StoreContext {
     pub stop: CancellationToken,
     /// Why this node cannot write any more; `None` while it can.
     pub damage: watch::Sender<Option<String>>,
+    /// The state of the repairs of files.
+    pub repairs: Mutex<Repairs>,
     /// The cluster version that the meta service last reported.
     pub cluster_version: AtomicU16,
     /// The free disk space.
@@ -200,6 +202,7 @@ impl StoreContext {
             tasks,
             stop,
             damage: watch::Sender::new(None),
+            repairs: Mutex::default(),
             cluster_version: AtomicU16::new(ClusterVersion::FIRST.0),
             disk_room: RwLock::default(),
             read_quorum: AtomicBool::new(false),
@@ -250,4 +253,15 @@ impl StoreContext {
             is_new
         });
     }
+}
+
+/// The state of the repairs of a node's files.
+#[derive(Debug, Clone, Default)]
+pub struct Repairs {
+    /// Number of files that were found to be damaged within the last day.
+    pub damaged_files: u64,
+    /// Whether a repair takes long, because it waits for ranges.
+    pub is_waiting: bool,
+    /// The error of a file whose repair costs all replicas. They serve until the node calls [`crate::start_over`].
+    pub total_loss: Option<String>,
 }

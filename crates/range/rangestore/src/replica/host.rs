@@ -1,6 +1,7 @@
 //! What a replica needs of the store that hosts it.
 
 use super::Replica;
+use super::feed::RecordedChanges;
 use isotherm_rangestate::state::ReplicaState;
 use isotherm_types::{RangeDescriptor, RangeId};
 use std::sync::Arc;
@@ -11,6 +12,8 @@ pub struct AppliedSplit {
     pub parent: RangeId,
     /// States of this node's replicas of the children, which do not run yet.
     pub children: Vec<ReplicaState>,
+    /// Those of the parent, so that the split costs a watch no scan.
+    pub changes: RecordedChanges,
 }
 
 /// The store that hosts a replica. A replica uses it only for changes that concern other replicas on the same

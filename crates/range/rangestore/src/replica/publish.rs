@@ -154,7 +154,11 @@ pub fn publish_split(
         children = children.len(),
         "range split applied"
     );
-    let split = AppliedSplit { parent: parent.id, children: remaining };
+    let split = AppliedSplit {
+        parent: parent.id,
+        children: remaining,
+        changes: replica.recorded_changes(),
+    };
     ctx.events
         .publish(StoreEvent::DescriptorChanged { descriptor: parent, split_children: children });
     if let Some(host) = replica.host() {

@@ -40,7 +40,9 @@ impl Replica {
         if !self.is_replay_postponed.swap(false, Ordering::AcqRel) {
             return built;
         }
-        tracing::info!(range_id = %self.range, "the rest of the log is applied when the disk has space for it");
+        if !self.is_damaged() {
+            tracing::info!(range_id = %self.range, "the rest of the log is applied when the disk has space for it");
+        }
         Box::pin(self.try_build_instance(ticks, false)).await
     }
 

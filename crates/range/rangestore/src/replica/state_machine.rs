@@ -76,6 +76,10 @@ impl RangeStateMachine {
     /// Applies `steps` together, or on a tight disk one by one: the cost of each depends on those before it.
     async fn apply_within_space(&mut self, steps: Vec<Step>, bytes: usize) -> io::Result<()> {
         let replica = self.replica.clone();
+        if let Some(first) = steps.first() {
+            let is_replay = first.log_id.index <= self.replayed_index;
+            replica.hold_if_unable_to_apply(self.generation, is_replay).await?;
+        }
         let reserved =
             replica.reserve_bound(steps.iter().flat_map(|step| step.work.writes()), Purpose::Write);
         if reserved.is_some() {

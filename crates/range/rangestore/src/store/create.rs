@@ -93,7 +93,7 @@ impl Store {
         let synced = self.ctx.put_record(key, StateKind::Creation, codec::encode(&record)).await;
         synced.map_err(|error| format!("the creation record was not synced: {error}"))?;
         let state = ReplicaState::empty((*descriptor).clone());
-        if let Err(error) = self.start_replica(me, state).await {
+        if let Err(error) = self.start_replica(me, state).await.map(|new| new.expect_watches()) {
             // As long as the record exists, the next start of the store starts the replica, and its span must
             // not belong to another range.
             if self.ctx.delete_record(key, StateKind::Creation).await.is_err() {

@@ -1,7 +1,8 @@
 //! The requests of watches.
 
 use super::Store;
-use crate::context::{RangeError, WakePosition};
+use super::replica_table::ReplicaTable;
+use crate::context::{RangeError, StoreContext, WakePosition};
 use crate::replica::{ChangePage, ChangeRead};
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::time::Duration;
@@ -13,6 +14,30 @@ const DEADLINE_WAIT_MIN: Duration = Duration::from_millis(10);
 const UNKNOWN_DEADLINE_WAIT: Duration = Duration::from_secs(1);
 /// The pause for a watcher that cannot be registered.
 const BUSY_PAUSE: Duration = Duration::from_millis(200);
+
+/// This fraction of the pool `changed_keys` is kept free. In a full pool each replica drops its own keys, however new they are.
+const FREE_DIVISOR: usize = 8;
+/// One step of a trim frees at most this fraction of the recorded time, and there are at most as many steps.
+const TRIM_STEPS: u64 = 16;
+
+/// Frees the recorded keys that no watch needs, and the oldest ones of the node while their pool is nearly full.
+pub(super) fn trim_changed_keys(ctx: &StoreContext, replicas: &ReplicaTable) {
+    let (pool, mut upto) = (&ctx.changed_keys, Timestamp::ZERO);
+    if pool.used() == 0 {
+        return;
+    }
+    let replicas = replicas.all();
+    for _ in 0..TRIM_STEPS {
+        let left = replicas.iter().filter_map(|replica| replica.trim_recent_changes(upto));
+        let Some((oldest, newest)) = left.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))) else {
+            return;
+        };
+        if pool.used() <= pool.bytes_max() - pool.bytes_max() / FREE_DIVISOR {
+            return;
+        }
+        upto = Timestamp(oldest.get() + (newest.get() - oldest.get()) / TRIM_STEPS);
+    }
+}
 
 /// Why a wait for changes has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,7 +8,9 @@
 use super::create::CreationRecord;
 use super::destroy::finish_destructions;
 use crate::context::{StoreContext, StoreError};
-use crate::replica::{InstallMarker, clear_away, has_tombstone, is_install_error, roll_forward};
+use crate::replica::{
+    DAMAGED, InstallMarker, clear_away, has_tombstone, is_install_error, roll_forward,
+};
 use isotherm_codec as codec;
 use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::{LocalKey, ReplicaKey, StateKind, StorageError};
@@ -65,13 +67,17 @@ impl Search<'_> {
         &mut self,
         id: ReplicaId,
         descriptor: RangeDescriptor,
-        why: &StorageError,
+        why: &dyn std::fmt::Display,
     ) -> Result<(), StoreError> {
         let range = descriptor.id;
         self.ctx.spans.reserve(range, &descriptor.span)?;
         let state = ReplicaState::empty(descriptor);
         self.found.insert(range, Found { id, state, damage: Some(why.to_string()) });
         Ok(())
+    }
+
+    fn is_marked_damaged(&self, key: ReplicaKey) -> Result<bool, StorageError> {
+        Ok(self.ctx.log.state(key, StateKind::Lost)?.as_deref() == Some(&[DAMAGED]))
     }
 
     /// Finishes the install of a snapshot, if one was interrupted.
@@ -160,7 +166,12 @@ impl Search<'_> {
             }
         }
         for (id, descriptor) in created {
-            self.add(id, ReplicaState::empty(descriptor))?;
+            let key = ReplicaKey { range: descriptor.id, replica: id };
+            match self.is_marked_damaged(key)? {
+                // Its log may be for rows that it no longer has.
+                true => self.add_damaged(id, descriptor, &"it has no data")?,
+                false => self.add(id, ReplicaState::empty(descriptor))?,
+            }
         }
         Ok(())
     }

@@ -4,6 +4,7 @@
 //! the persisted read tier: only this id says what survives a crash. Logs are purged up to it at most; some
 //! more entries are kept for slow followers, until all of them have these entries (`purge.rs`).
 
+use super::feed::trim_changed_keys;
 use super::replica_table::ReplicaTable;
 use crate::context::{DiskRoom, StoreContext, StoreTuning};
 use crate::replica::Replica;
@@ -52,6 +53,7 @@ impl Flusher {
                 // On an error the metric is updated the next time.
                 let _ = isotherm_task::blocking(move || ctx.note_memory()).await;
             }
+            trim_changed_keys(&self.ctx, &self.replicas);
             let is_disk_low = self.ctx.disk_room() != DiskRoom::Enough;
             if is_disk_low && !std::mem::replace(&mut was_disk_low, is_disk_low) {
                 self.flush_and_purge().await;
@@ -82,7 +84,6 @@ impl Flusher {
         let (ctx, all) = (self.ctx.clone(), self.replicas.all());
         let flush = move || {
             for replica in all {
-                replica.trim_recent_changes();
                 if let Err(error) = replica.rows().write_and_trim() {
                     replica.reload_after(&error);
                 }

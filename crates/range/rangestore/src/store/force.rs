@@ -149,6 +149,16 @@ impl Store {
             }
         }
 
+        // The damage of a file is removed soon after the last replica that it touches.
+        let emptied = || ranges.iter().filter(|range| range.source.is_none());
+        let deadline = Instant::now() + ADMIN_TIMEOUT;
+        while emptied().any(|range| self.ctx.spans.is_closed(&range.descriptor.span)) {
+            if Instant::now() > deadline {
+                return Err(RangeError::Unavailable("a damaged file is not mended yet".into()));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+
         let (ctx, replaced) = (self.ctx.clone(), old.clone());
         let states = blocking(move || replace(&ctx, &replaced, &ranges, now)).await?;
         for replica in &old {

@@ -23,6 +23,7 @@
 //! | `campaign.rs` | has new ranges elect a leader |
 //! | `reconcile.rs`, `raise.rs`, `forget.rs` | background work of leaders |
 //! | `flush.rs`, `purge.rs`, `collect.rs`, `compaction_watch.rs`, `scrub.rs`, `stall.rs` | data and disk |
+//! | `mend/` | removes the damage of files |
 //! | `indexes/` | builds indexes, limits their memory, compares them with the rows |
 //! | `expiry/` | deletes expired rows, and keeps the next deadlines in memory |
 //! | `hibernation/` | puts idle groups to sleep, and wakes them when a node fails or returns |
@@ -52,6 +53,7 @@ mod indexes;
 mod intents;
 mod leader_search;
 mod load_meter;
+mod mend;
 mod open;
 mod purge;
 mod raise;
@@ -82,6 +84,9 @@ pub use force::ForcedRange;
 pub(crate) use hibernation::{Refused, SleepOrders};
 pub use hold::HeldRequests;
 pub use load_meter::{LoadMeter, RangeLoadRates};
+pub use mend::start_over;
+pub(crate) use mend::{DamageRecord, RECORDED_MAX};
+pub(crate) use scrub::ScrubPosition;
 pub use status::StoreSnapshot;
 
 use crate::context::{RangeError, StoreContext, StoreEvent};

@@ -15,6 +15,7 @@ use super::flush::Flusher;
 use super::forget::Forgetter;
 use super::hibernation::{Hibernator, LivenessWatch};
 use super::indexes::{Indexer, verify_indexes};
+use super::mend::Mender;
 use super::purge::{purge_logs, shrink_log};
 use super::raise::raise_ranges;
 use super::reconcile::reconcile_ranges;
@@ -79,6 +80,7 @@ impl Store {
             }
             damaged.iter().for_each(|(replica, why)| replica.found_damage(why));
             let starts = hosted.into_iter().map(|(replica, queue)| async move {
+                replica.expect_watches();
                 match replica.start(queue, may_tick(count)).await {
                     // Only this replica is damaged: the node starts without it.
                     Err(error @ StoreError::Damaged { .. }) => {
@@ -130,6 +132,7 @@ impl Store {
         });
         let (ctx, replicas) = (&self.ctx, &self.replicas);
         self.spawn_until_stop("flushes", Flusher::new(ctx, replicas).run());
+        self.spawn_until_stop("repair of files", Mender::new(ctx, replicas).run());
         self.spawn_until_stop("purges", purge_logs(ctx.clone(), replicas.clone()));
         self.spawn_until_stop("compaction of the log", shrink_log(ctx.clone()));
         self.spawn_until_stop("reconciliation of ranges", reconcile_ranges(self.admin.clone()));

@@ -34,7 +34,15 @@ impl Store {
         state: ReplicaState,
         count: usize,
     ) -> Result<Arc<Replica>, StoreError> {
-        let (replica, queue) = self.host(id, state);
+        self.start_hosted(self.host(id, state), count).await
+    }
+
+    /// Starts a replica that [`Self::host`] has added, or removes it again.
+    pub(super) async fn start_hosted(
+        &self,
+        (replica, queue): (Arc<Replica>, ProposalQueue),
+        count: usize,
+    ) -> Result<Arc<Replica>, StoreError> {
         let started = replica.start(queue, may_tick(count)).await;
         if started.is_err() {
             self.replicas.remove(replica.range);
@@ -86,7 +94,9 @@ impl Store {
             if self.replica(range).is_some() {
                 continue;
             }
-            if let Err(error) = self.start_replica(me, state).await {
+            let (child, queue) = self.host(me, state);
+            child.inherit_changes(split.changes.clone());
+            if let Err(error) = self.start_hosted((child, queue), 1).await {
                 tracing::error!(range_id = %range, error = %error, "cannot start a child of a split");
                 continue;
             }

@@ -1,6 +1,7 @@
 //! What the process reports about the replicas of a store.
 
 use super::Store;
+use crate::context::Repairs;
 use crate::replica::{ReplicaStatus, StatusVersion};
 use isotherm_index::IndexStatus;
 use isotherm_types::load::{HotKey, KeySample};
@@ -80,10 +81,15 @@ impl Store {
         damaged
     }
 
-    /// Why this node cannot write any more, for example because a compaction failed on a damaged block. The
+    /// Why this node cannot write any more, for example because it cannot read its list of files. The
     /// process must then end and must not be restarted on this data.
     pub fn damage(&self) -> watch::Receiver<Option<String>> {
         self.ctx.damage.subscribe()
+    }
+
+    /// The state of the repairs of damaged files.
+    pub fn repairs(&self) -> Repairs {
+        self.ctx.repairs.lock().clone()
     }
 
     /// Approximate size of a span in bytes, including data that is still in memory.

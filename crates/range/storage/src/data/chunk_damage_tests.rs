@@ -147,14 +147,15 @@ fn damaged_patches_end_storing_until_the_next_start() {
 }
 
 #[test]
-fn compaction_of_damaged_rows_still_stops_the_engine() {
+fn compaction_of_damaged_rows_names_their_file_and_keeps_the_columns() {
     let tmp = tempfile::tempdir().unwrap();
     let engine = patched(tmp.path());
     flip(&tables(&engine, LIVE)[0], 5);
     engine.collect_tombstones(&KeyRange::all());
     let mut batch = DataBatch::new();
     batch.put_local(&LocalKey::LastFlush, b"1");
-    assert!(engine.write(batch).unwrap_err().stops_engine());
+    engine.write(batch).unwrap();
+    assert_eq!(engine.suspects().len(), 1);
     assert!(!engine.chunks().is_damaged());
 }
 

@@ -8,6 +8,7 @@ use super::DataEngine;
 use super::collector::Family;
 use super::database::{HISTORY, LIVE};
 use super::engine::{COMPACTION_BYTES_MAX, ROW_OVERHEAD_BYTES, STEP_FILES};
+use super::suspects::FAMILIES;
 use crate::Result;
 use crate::key::bounds;
 use isotherm_types::KeyRange;
@@ -225,13 +226,26 @@ impl DataEngine {
 
     /// Sets whether RocksDB starts compactions of rows by itself. Running ones go on. Blocking.
     pub fn set_compacts(&self, compacts: bool) -> Result<()> {
-        if self.compacts.swap(compacts, Ordering::Relaxed) == compacts {
-            return Ok(());
+        self.compacts.store(compacts, Ordering::Relaxed);
+        self.adjust_pauses()
+    }
+
+    /// Pauses the compactions that lack space, or that have failed on a suspect, and resumes the others. RocksDB would repeat
+    /// a failed one every second, and stop all writes when level 0 is full. Blocking.
+    pub fn adjust_pauses(&self) -> Result<()> {
+        let (mut paused, mut result) = (self.paused.lock(), Ok(()));
+        for family in FAMILIES {
+            let lacks_space =
+                matches!(family, LIVE | HISTORY) && !self.compacts.load(Ordering::Relaxed);
+            let pauses = lacks_space || self.suspects.blocks(family);
+            let is_change = if pauses { paused.insert(family) } else { paused.remove(family) };
+            if is_change {
+                // The option takes effect even if the disk has no space to record it, so the other calls are made in any case.
+                let option = [("disable_auto_compactions", if pauses { "true" } else { "false" })];
+                result = result.and(self.db.set_options_cf(self.cf(family), &option));
+            }
         }
-        let option = [("disable_auto_compactions", if compacts { "false" } else { "true" })];
-        // The option takes effect even if the disk has no space to record it, so the second call is made in any case.
-        let live = self.db.set_options_cf(self.cf(LIVE), &option);
-        Ok(self.db.set_options_cf(self.cf(HISTORY), &option).and(live)?)
+        Ok(result?)
     }
 
     /// Whether a compaction is running.

@@ -7,6 +7,7 @@ use super::deleted_runs::DeletedRuns;
 use super::export::{SnapshotCf, SnapshotFile};
 use super::row::{Kind, RawRow};
 use super::row_memory::{RowMemory, RowMemoryTotal};
+use super::suspects::{self, Suspects};
 use super::unflushed::Unflushed;
 use super::{DataBatch, DataSnapshot, Garbage, tables};
 use crate::key::{LocalKey, bounds};
@@ -14,11 +15,13 @@ use crate::metrics as names;
 use crate::{Result, StorageError};
 use isotherm_memory::Pool;
 use isotherm_types::{Fault, KeyRange, RangeId, Timestamp};
+use parking_lot::Mutex;
 use rocksdb::{
     Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType,
     FlushOptions, IngestExternalFileOptions, IteratorMode, Options, ReadOptions, ReadTier,
     WriteBatch,
 };
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -91,6 +94,9 @@ pub struct DataEngine {
     flushed: Arc<AtomicU64>,
     pub(super) file_bytes: u64,
     pub(super) compacts: Arc<AtomicBool>,
+    /// The column families that RocksDB does not compact by itself.
+    pub(super) paused: Arc<Mutex<BTreeSet<&'static str>>>,
+    pub(super) suspects: Arc<Suspects>,
     pub(super) step_hook: HookSlot,
     deleted_runs: Arc<DeletedRuns>,
     chunks: Arc<ChunkStore>,
@@ -105,11 +111,18 @@ pub struct VerifyPosition {
 }
 
 /// What the engine shares with the threads of RocksDB.
-#[derive(Default)]
 struct Callbacks {
     safe_point: Arc<AtomicU64>,
     step_hook: HookSlot,
     patch_damage: Arc<PatchDamage>,
+    suspects: Arc<Suspects>,
+}
+
+impl Callbacks {
+    fn new(dir: &Path) -> Self {
+        let (safe_point, step_hook, patch_damage) = Default::default();
+        Self { safe_point, step_hook, patch_damage, suspects: Arc::new(Suspects::new(dir)) }
+    }
 }
 
 /// What the database is opened for.
@@ -194,7 +207,7 @@ impl DataEngine {
             Err(error) => return Err(error),
         }
         // Nothing else removes files of level 0 without reading them. The next open creates the family, and checks the others.
-        Self::open_database(dir, options, Access::Repair, &Callbacks::default())?.drop_cf(AGG)?;
+        Self::open_database(dir, options, Access::Repair, &Callbacks::new(dir))?.drop_cf(AGG)?;
         let engine = Self::open_with(dir, options, Access::Write)?;
         engine.chunks.load()?;
         Ok(engine)
@@ -211,11 +224,13 @@ impl DataEngine {
         access: Access,
         callbacks: &Callbacks,
     ) -> Result<DB> {
-        let Callbacks { safe_point, step_hook, patch_damage } = callbacks;
+        let Callbacks { safe_point, step_hook, patch_damage, suspects } = callbacks;
         let cache = tables::block_cache(options.block_cache_bytes);
-        // A compaction would allocate a whole file in advance, even if it writes a single row.
-        let mut db =
-            crate::files::with_paced_writes().get_options_from_string("allow_fallocate=false")?;
+        // A compaction would allocate a whole file in advance, even if it writes a single row. A file with a blanked block has
+        // fewer rows than its properties say (ADR 0058).
+        let mut db = crate::files::with_paced_writes().get_options_from_string(
+            "allow_fallocate=false;compaction_verify_record_count=false",
+        )?;
         db.create_if_missing(true);
         db.create_missing_column_families(true);
         db.set_atomic_flush(true);
@@ -223,7 +238,7 @@ impl DataEngine {
         crate::files::limit_text_log(&mut db);
         db.set_max_open_files(crate::files::open_files_max(4096));
         db.set_paranoid_checks(access != Access::Repair);
-        patch_damage.listen(&mut db);
+        suspects::listen(&mut db, patch_damage.clone(), suspects.clone());
         let opened = ALL.into_iter().filter(|name| access != Access::Read || *name != AGG);
         let families = opened.map(|name| {
             let mut family = cf_options(name, options, &cache, safe_point, step_hook);
@@ -240,9 +255,10 @@ impl DataEngine {
     }
 
     fn open_with(dir: &Path, options: &DataOptions, access: Access) -> Result<Self> {
-        let callbacks = Callbacks::default();
+        let callbacks = Callbacks::new(dir);
         let db = Database::new(Self::open_database(dir, options, access, &callbacks)?);
-        let Callbacks { safe_point, step_hook, patch_damage } = callbacks;
+        let Callbacks { safe_point, step_hook, patch_damage, suspects } = callbacks;
+        let paused = [LIVE, HISTORY].into_iter().filter(|_| !options.compacts).collect();
         let chunks =
             ChunkStore::new(db.clone(), dir.join("columns"), patch_damage, options.chunk_fault);
         let row_memory = RowMemoryTotal::new(options.row_memory_bytes);
@@ -257,6 +273,8 @@ impl DataEngine {
             buffered: RowMemoryTotal::new(usize::MAX),
             file_bytes: options.file_bytes,
             compacts: Arc::new(AtomicBool::new(options.compacts)),
+            paused: Arc::new(Mutex::new(paused)),
+            suspects,
             step_hook,
             deleted_runs: Arc::default(),
         })
@@ -357,6 +375,18 @@ impl DataEngine {
     /// Whether a [`DataSnapshot`] exists.
     pub fn has_snapshots(&self) -> bool {
         self.is_positive(rocksdb::properties::NUM_SNAPSHOTS)
+    }
+
+    /// The number of the last write.
+    pub fn sequence(&self) -> u64 {
+        self.db.latest_sequence_number()
+    }
+
+    /// Whether a [`DataSnapshot`] exists that lacks the write with this number.
+    pub fn has_snapshot_before(&self, sequence: u64) -> bool {
+        let oldest = self.db.property_int_value("rocksdb.oldest-snapshot-sequence");
+        // 0: there is none.
+        oldest.ok().flatten().is_some_and(|oldest| (1..sequence).contains(&oldest))
     }
 
     pub(super) fn is_positive(&self, property: &rocksdb::properties::PropName) -> bool {

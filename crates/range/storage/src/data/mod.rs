@@ -29,6 +29,7 @@ mod chunks;
 mod collector;
 mod compaction_space;
 mod cursor;
+mod damage;
 mod database;
 mod deleted_runs;
 #[cfg(test)]
@@ -56,6 +57,7 @@ mod row_tally;
 mod scan;
 mod snapshot;
 mod step_hook;
+mod suspects;
 mod tables;
 #[cfg(test)]
 mod tables_tests;
@@ -74,6 +76,7 @@ pub use chunks::{
 };
 pub use collector::Family;
 pub use compaction_space::{CompactionSizer, SizedCompaction};
+pub use damage::{Extent, Loss};
 pub use engine::{COMPACTION_BYTES_MAX, DataEngine, DataOptions, VerifyPosition};
 pub use export::{SnapshotCf, SnapshotExport, SnapshotFile};
 pub use garbage::Garbage;
@@ -86,4 +89,5 @@ pub use row_tally::RowTally;
 pub use scan::{MvccScan, Scanned};
 pub use snapshot::{Checksum, DataSnapshot, LockRow};
 pub use step_hook::StepHook;
+pub use suspects::TableNumber;
 pub use visit::Visited;

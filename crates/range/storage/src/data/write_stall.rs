@@ -21,6 +21,7 @@ impl DataEngine {
             || self.db.property_int_value_cf(self.cf(family), "rocksdb.num-files-at-level0");
         while !isotherm_task::is_simulated()
             && self.compacts.load(Ordering::Relaxed)
+            && !self.suspects.blocks(family)
             && files().ok().flatten().is_some_and(|files| files + STEP_FILES >= LEVEL_0_FILES)
             && begun.elapsed() < COMPACTION_WAIT_MAX
         {
@@ -38,7 +39,9 @@ impl DataEngine {
             self.db.property_int_value_cf(self.cf(family), property).ok().flatten().unwrap_or(0)
         };
         // Its files stay in level 0, where they stall nothing.
-        let is_given_up = |family: &str| family == AGG && self.chunks().is_damaged();
+        let is_given_up = |family: &str| {
+            (family == AGG && self.chunks().is_damaged()) || self.suspects.blocks(family)
+        };
         int(LIVE, "rocksdb.is-write-stopped") > 0
             || int(LIVE, "rocksdb.actual-delayed-write-rate") > 0
             || ALL.into_iter().filter(|family| !is_given_up(family)).any(|family| {

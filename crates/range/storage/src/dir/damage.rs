@@ -2,6 +2,7 @@
 
 use isotherm_types::limits::cut_text;
 use serde::{Deserialize, Serialize};
+use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Format version that this software writes.
@@ -29,6 +30,14 @@ impl Damage {
     /// Whether only a write or sync has failed. That is no damage, but earlier versions recorded it as such.
     pub fn is_failed_write(&self) -> bool {
         crate::error::is_failed_write(&self.what)
+    }
+
+    /// Whether `what` names changed or missing bytes of the database in `dir`. An input/output error may pass, and so is neither.
+    pub fn is_corruption_in(what: &str, dir: &Path) -> bool {
+        let is_corrupt = what.contains("Corruption") || what.contains("No such file or directory");
+        is_corrupt
+            && !what.contains(crate::error::EIO_TEXT)
+            && what.contains(&format!("{}/", dir.display()))
     }
 
     /// Decodes the file. An unreadable one counts as damage too.

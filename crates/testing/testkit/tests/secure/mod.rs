@@ -2,6 +2,7 @@
 
 mod console;
 mod identities;
+mod outlook;
 mod policy;
 mod reads;
 mod renewal;

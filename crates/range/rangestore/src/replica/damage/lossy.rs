@@ -3,6 +3,7 @@
 //! A leader keeps the set of such followers until they are removed from the range. A replica that is itself
 //! one of them may have forgotten votes as well: it takes no part in elections.
 
+use super::{DAMAGED, LOG_LOSS};
 use crate::metrics as names;
 use crate::replica::Replica;
 use isotherm_types::{ReplicaDescriptor, ReplicaId};
@@ -14,19 +15,25 @@ impl Replica {
     pub(crate) fn note_log_loss(self: &Arc<Self>, follower: ReplicaId) {
         let why = "a replica lost log entries that it had acknowledged: its disk dropped synced \
                    data, or is an older copy; it is removed and rebuilt";
-        self.mark_lossy(follower, why);
+        self.mark_lossy(follower, LOG_LOSS, why);
     }
 
     /// Called when a follower has reported that it cannot be read: it is removed and rebuilt.
     pub(crate) fn note_reported_damage(self: &Arc<Self>, follower: ReplicaId) {
         let why = "a replica cannot be read: have the disk of its node checked; it is removed and \
                    rebuilt";
-        self.mark_lossy(follower, why);
+        self.mark_lossy(follower, DAMAGED, why);
     }
 
-    fn mark_lossy(self: &Arc<Self>, follower: ReplicaId, why: &str) {
-        if !self.damage.lossy.lock().insert(follower) {
-            return;
+    fn mark_lossy(self: &Arc<Self>, follower: ReplicaId, kind: u8, why: &str) {
+        {
+            let mut lossy = self.damage.lossy.lock();
+            if let Some(known) = lossy.get_mut(&follower) {
+                // A lost log counts for more, because it makes votes and acknowledgements invalid.
+                *known = kind.min(*known);
+                return;
+            }
+            lossy.insert(follower, kind);
         }
         metrics::counter!(names::REPLICAS_LOST).increment(1);
         let node = self.descriptor().replica(follower).map(|r| r.node);
@@ -43,12 +50,17 @@ impl Replica {
 
     /// Whether `follower` lost entries that it had acknowledged to this leader, or cannot be read.
     pub(crate) fn is_lossy(&self, follower: ReplicaId) -> bool {
-        self.damage.lossy.lock().contains(&follower)
+        self.damage.lossy.lock().contains_key(&follower)
     }
 
     /// Whether any follower is lossy.
     pub(crate) fn has_lossy(&self) -> bool {
         !self.damage.lossy.lock().is_empty()
+    }
+
+    /// Whether all lossy followers have kept their logs, so that their votes and acknowledgements are valid.
+    pub(crate) fn are_lossy_only_damaged(&self) -> bool {
+        self.damage.lossy.lock().values().all(|kind| *kind == DAMAGED)
     }
 
     /// Number of lossy followers.
@@ -60,8 +72,8 @@ impl Replica {
     pub(crate) fn lossy_members(&self) -> Vec<ReplicaDescriptor> {
         let descriptor = self.descriptor();
         let mut lossy = self.damage.lossy.lock();
-        lossy.retain(|id| descriptor.replica(*id).is_some());
-        lossy.iter().filter_map(|id| descriptor.replica(*id)).copied().collect()
+        lossy.retain(|id, _| descriptor.replica(*id).is_some());
+        lossy.keys().filter_map(|id| descriptor.replica(*id)).copied().collect()
     }
 
     /// Called when `follower` was removed from the range, or must keep its vote.
@@ -76,7 +88,7 @@ impl Replica {
             state.applied.membership.membership().get_joint_config().clone()
         };
         let others = self.damage.lossy.lock();
-        let is_intact = |id: &&u64| **id != lossy.get() && !others.contains(&ReplicaId(**id));
+        let is_intact = |id: &&u64| **id != lossy.get() && !others.contains_key(&ReplicaId(**id));
         sets.iter().all(|set| {
             !set.contains(&lossy.get()) || set.iter().filter(is_intact).count() > set.len() / 2
         })
@@ -109,6 +121,6 @@ impl Replica {
     /// Counts `follower` as lossy, without having it removed.
     #[cfg(test)]
     pub fn count_as_lossy(&self, follower: ReplicaId) {
-        self.damage.lossy.lock().insert(follower);
+        self.damage.lossy.lock().insert(follower, LOG_LOSS);
     }
 }

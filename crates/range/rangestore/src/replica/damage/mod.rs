@@ -7,10 +7,10 @@
 //! of the store) → the replica no longer campaigns, also after a restart → it transfers its leadership, or
 //! reports the damage to its leader (`store/admin/remove_lossy_replica.rs`) → the leader removes it from the
 //! range → its node destroys it when the meta service confirms the removal, and drops whole files unread →
-//! the range gets a new replica, on the same node if there is no other.
+//! the node removes the damage from files that others share (`store/mend`) → the range gets a new replica, on
+//! the same node if there is no other.
 //!
-//! Some errors affect the whole node, for example a failed compaction. The store reports them, and the
-//! process ends.
+//! Some errors affect the whole node, for example a failed flush. The store reports them, and the process ends.
 
 mod lossy;
 
@@ -20,10 +20,13 @@ use crate::metrics as names;
 use isotherm_storage::{ReplicaKey, StateKind, StorageError};
 use isotherm_types::ReplicaId;
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+const HOLD_PAUSE: Duration = Duration::from_millis(100);
 
 /// Value of [`StateKind::Lost`] for a replica that lost acknowledged log entries …
 pub const LOG_LOSS: u8 = 1;
@@ -35,11 +38,14 @@ pub const DAMAGED: u8 = 2;
 pub struct Damage {
     /// A block of the replica's rows or log cannot be read.
     damaged: AtomicBool,
+    /// Apply has met such a block, and would meet it again.
+    cannot_apply: AtomicBool,
     /// The replica lost entries that it had acknowledged, and may have forgotten votes as well. It grants
     /// none until its leader finds that the range has no quorum without it.
     is_voting_disabled: AtomicBool,
-    /// Followers that lost entries which they had acknowledged to this leader, or that cannot be read.
-    lossy: Mutex<BTreeSet<ReplicaId>>,
+    /// Followers that lost entries which they had acknowledged to this leader, or that cannot be read: [`LOG_LOSS`] or
+    /// [`DAMAGED`].
+    lossy: Mutex<BTreeMap<ReplicaId, u8>>,
 }
 
 /// Records that a replica lost acknowledged log entries, or may have lost some.
@@ -76,6 +82,9 @@ impl Replica {
             self.ctx.engine_stopped(error);
         } else if error.is_damage() {
             self.found_damage(error);
+        } else {
+            // A file may be missing.
+            self.ctx.data.note_damage(&error.to_string());
         }
     }
 
@@ -93,11 +102,33 @@ impl Replica {
     /// Handles a storage error of applying entries and returns the error that ends the instance.
     pub(super) fn apply_failed(self: &Arc<Self>, error: StorageError) -> io::Error {
         self.disk_failed(&error);
+        if error.is_damage() && self.is_damaged() {
+            self.damage.cannot_apply.store(true, Ordering::Release);
+        }
         io::Error::other(error)
+    }
+
+    /// Returns at once unless apply has failed on damage. From then on the instance of `generation` applies nothing, but keeps
+    /// its log, so that the range has its quorum until the replica is removed.
+    pub(super) async fn hold_if_unable_to_apply(
+        &self,
+        generation: u64,
+        is_replay: bool,
+    ) -> io::Result<()> {
+        if !self.damage.cannot_apply.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        self.is_replay_postponed.fetch_or(is_replay, Ordering::AcqRel);
+        while !is_replay
+            && self.generation.load(Ordering::Acquire) == generation
+            && self.until_end(tokio::time::sleep(HOLD_PAUSE)).await.is_some()
+        {}
+        Err(io::Error::other("this replica is damaged, and applies no more entries"))
     }
 
     /// Marks the replica as damaged, also for later starts, and has it removed from its range.
     pub(crate) fn found_damage(self: &Arc<Self>, why: &dyn std::fmt::Display) {
+        self.ctx.data.note_damage(&why.to_string());
         if !self.set_damaged() {
             return;
         }

@@ -17,7 +17,7 @@ use super::Replica;
 use isotherm_rangestate::state::{ChangeConsumer, ReplicaState};
 use isotherm_types::{KeyRange, RowChange, Timestamp, fault};
 use parking_lot::Mutex;
-use recent::{Batch, KEPT_MS, Recent};
+use recent::{Batch, Recent};
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -27,17 +27,32 @@ const DEADLINES_MAX: usize = 64;
 /// Most batches that are examined for a hint, because apply waits meanwhile.
 const BATCHES_MAX: usize = 256;
 
+/// Longer than an idle watch waits between two reads.
+const WATCHED_MS: u64 = 30_000;
+/// A watch that pauses for up to this time, or whose program is restarted, needs no scan.
+const RECORDED_MS: u64 = 300_000;
+
 /// The state of one replica for watches.
 pub struct Feed {
-    /// Changes are recorded until this time of the store's clock.
+    /// A watch waits for changes until this time of the store's clock.
     watched_until_ms: AtomicU64,
+    /// Changes are recorded until this time.
+    recorded_until_ms: AtomicU64,
     recent: Mutex<Recent>,
 }
 
 impl Feed {
     pub fn new(state: &ReplicaState) -> Self {
-        Self { watched_until_ms: 0.into(), recent: Mutex::new(Recent::new(state.applied.last_ts)) }
+        let recent = Mutex::new(Recent::new(state.applied.last_ts));
+        Self { watched_until_ms: 0.into(), recorded_until_ms: 0.into(), recent }
     }
+}
+
+/// The changes that a replica had recorded when it was split.
+#[derive(Clone)]
+pub struct RecordedChanges {
+    until_ms: u64,
+    recent: Recent,
 }
 
 /// Follows one apply.
@@ -74,7 +89,7 @@ impl Replica {
     /// Begins an apply, under the lock of the state. `gains_rows`: the range gets rows whose changes it has not seen.
     pub(super) fn record_changes(&self, gains_rows: bool) -> Recorder<'_> {
         let gains_rows = gains_rows && !fault!(WatchIgnoresMerges);
-        let is_recording = !gains_rows && self.is_watched();
+        let is_recording = !gains_rows && self.is_recording();
         if !is_recording {
             // Before the apply, because a read goes on as soon as an intent or a deadline is gone.
             *self.feed.recent.lock() = Recent::new(Timestamp::MAX);
@@ -95,14 +110,42 @@ impl Replica {
         until > 0 && self.ctx.clock.now_ms() < until
     }
 
-    /// Has the replica record its changes for a while.
-    pub(crate) fn note_watched(&self) {
-        self.feed.watched_until_ms.store(self.ctx.clock.now_ms() + KEPT_MS, Ordering::Relaxed);
+    fn is_recording(&self) -> bool {
+        let until = self.feed.recorded_until_ms.load(Ordering::Relaxed);
+        until > 0 && self.ctx.clock.now_ms() < until
     }
 
-    /// Frees recent changes that no further apply has pushed out.
-    pub(crate) fn trim_recent_changes(&self) {
-        self.feed.recent.lock().trim(self.ctx.oracle.newest().minus_ms(KEPT_MS));
+    /// Has the replica record its changes for a while.
+    pub(crate) fn note_watched(&self) {
+        let now = self.ctx.clock.now_ms();
+        self.feed.watched_until_ms.store(now + WATCHED_MS, Ordering::Relaxed);
+        self.feed.recorded_until_ms.store(now + RECORDED_MS, Ordering::Relaxed);
+    }
+
+    /// Has a replica that starts record its changes until the watches of its range can have found it.
+    pub(crate) fn expect_watches(&self) {
+        let until = self.ctx.clock.now_ms() + WATCHED_MS;
+        self.feed.recorded_until_ms.fetch_max(until, Ordering::Relaxed);
+    }
+
+    /// For the children of a split that was just applied, under the lock of the state.
+    pub(super) fn recorded_changes(&self) -> RecordedChanges {
+        let until_ms = self.feed.recorded_until_ms.load(Ordering::Relaxed);
+        RecordedChanges { until_ms, recent: self.feed.recent.lock().clone() }
+    }
+
+    /// Takes the changes of the parent, before this child of a split applies anything.
+    pub(crate) fn inherit_changes(&self, RecordedChanges { until_ms, recent }: RecordedChanges) {
+        *self.feed.recent.lock() = recent;
+        self.feed.recorded_until_ms.fetch_max(until_ms, Ordering::Relaxed);
+    }
+
+    /// Frees the recorded changes up to `upto`, or all if no watch needs them. Returns the end of the oldest batch that is left,
+    /// and that of the newest.
+    pub(crate) fn trim_recent_changes(&self, upto: Timestamp) -> Option<(Timestamp, Timestamp)> {
+        let mut recent = self.feed.recent.lock();
+        recent.trim(if self.is_recording() { upto } else { Timestamp::MAX });
+        Some((recent.oldest()?, recent.newest()))
     }
 
     /// An issued timestamp up to which `span` may have changed after `after`. A running apply reports its changes itself.

@@ -14,6 +14,8 @@ use isotherm_query::SliceBudget;
 use isotherm_storage::{Change, ChangeWindow, Changes, DataSnapshot, StorageError};
 use isotherm_types::limits::CHANGE_PAGE_BYTES;
 use isotherm_types::{Key, KeyRange, Timestamp, fault};
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -49,6 +51,7 @@ pub struct ChangePage {
 /// Keys among which all changed ones are.
 struct Candidates {
     written: Vec<Arc<Batch>>,
+    /// Ascending.
     expired: Vec<Key>,
     /// No change is below this timestamp.
     from: Timestamp,
@@ -61,16 +64,26 @@ impl Candidates {
 
     /// The first ones in ascending order, and whether others follow.
     fn first<'a>(&'a self, span: &'a KeyRange) -> (Vec<&'a [u8]>, bool) {
-        let written = self.written.iter().flat_map(|batch| batch.keys_in(span));
-        let mut keys: Vec<&[u8]> = written.chain(self.expired.iter().map(|key| &key[..])).collect();
-        let has_more = keys.len() > PAGE_KEYS_MAX;
-        if has_more {
-            keys.select_nth_unstable(PAGE_KEYS_MAX);
-            keys.truncate(PAGE_KEYS_MAX);
+        let mut batches: Vec<_> = self.written.iter().map(|batch| batch.keys_in(span)).collect();
+        let mut expired = self.expired.iter().map(|key| &key[..]);
+        let sources = batches.len() + 1;
+        let mut next = |source: usize| {
+            let key = batches.get_mut(source).map_or_else(|| expired.next(), Iterator::next)?;
+            Some(Reverse((key, source)))
+        };
+        // A merge, so that a page of a long backlog costs its own keys, and not all that follow.
+        let mut heads: BinaryHeap<_> = (0..sources).filter_map(&mut next).collect();
+        let mut keys = Vec::new();
+        while let Some(Reverse((key, source))) = heads.pop() {
+            if keys.last() != Some(&key) {
+                if keys.len() == PAGE_KEYS_MAX {
+                    return (keys, true);
+                }
+                keys.push(key);
+            }
+            heads.extend(next(source));
         }
-        keys.sort_unstable();
-        keys.dedup();
-        (keys, has_more)
+        (keys, false)
     }
 }
 
@@ -152,6 +165,7 @@ impl Replica {
             if horizon <= window.until || examined == DEADLINES_MAX {
                 return None;
             }
+            found.expired.sort_unstable();
         }
         // Copied first, because apply waits for the lock.
         found.written = self.feed.recent.lock().after(window.after)?.cloned().collect();

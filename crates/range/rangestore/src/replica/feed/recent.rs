@@ -6,14 +6,12 @@
 use isotherm_memory::{ByteBudget, BytesHeld};
 use isotherm_types::{KeyRange, RowChange, Timestamp, fault};
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::sync::Arc;
 
-const REPLICA_BYTES_MAX: usize = 8 << 20;
 /// The memory of a batch beside its keys and their places.
 const BATCH_BYTES: usize = 160;
-/// Longer than an idle watch waits between two reads.
-pub const KEPT_MS: u64 = 30_000;
+/// Older batches are merged into runs of so many keys. Each page of a backlog looks at all batches, and a hot key is in all of them.
+const RUN_KEYS: usize = 4096;
 
 /// The keys of some changes.
 pub struct Batch {
@@ -23,8 +21,8 @@ pub struct Batch {
     pub upto: Timestamp,
     /// Copies, because the key of a change shares memory with its whole entry.
     bytes: Vec<u8>,
-    /// The places of the keys in `bytes`, in the order of the keys.
-    places: Vec<Range<usize>>,
+    /// The start and the end of each key in `bytes`, in the order of the keys.
+    places: Vec<(u32, u32)>,
     memory: BytesHeld,
 }
 
@@ -33,22 +31,22 @@ impl Batch {
     pub fn of(changes: &[RowChange], memory: &ByteBudget) -> Option<Self> {
         let times = changes.iter().map(|change| change.ts);
         let (from, upto) = (times.clone().min()?, times.max()?);
-        let mut keys: Vec<&[u8]> = changes.iter().map(|change| &change.key[..]).collect();
+        Some(Self::new(changes.iter().map(|change| &change.key[..]).collect(), from, upto, memory))
+    }
+
+    fn new(mut keys: Vec<&[u8]>, from: Timestamp, upto: Timestamp, memory: &ByteBudget) -> Self {
         keys.sort_unstable();
         keys.dedup();
         let mut end = 0;
         let place = |key: &&[u8]| {
-            end += key.len();
-            end - key.len()..end
+            let start = end;
+            end += u32::try_from(key.len()).expect("a key has a few KiB");
+            (start, end)
         };
-        let (bytes, places) = (keys.concat(), keys.iter().map(place).collect());
-        let mut batch = Self { from, upto, bytes, places, memory: memory.none() };
-        batch.memory.grow(batch.size_bytes());
-        Some(batch)
-    }
-
-    fn size_bytes(&self) -> usize {
-        BATCH_BYTES + self.bytes.len() + size_of_val(&self.places[..])
+        let (bytes, places) = (keys.concat(), keys.iter().map(place).collect::<Vec<_>>());
+        let mut memory = memory.none();
+        memory.grow(BATCH_BYTES + bytes.len() + size_of_val(&places[..]));
+        Self { from, upto, bytes, places, memory }
     }
 
     /// The number of its keys.
@@ -56,11 +54,15 @@ impl Batch {
         self.places.len()
     }
 
+    fn key(&self, (start, end): (u32, u32)) -> &[u8] {
+        &self.bytes[start as usize..end as usize]
+    }
+
     /// Its keys in `span`, ascending.
     pub fn keys_in<'a>(&'a self, span: &'a KeyRange) -> impl Iterator<Item = &'a [u8]> {
-        let key = move |place: &Range<usize>| &self.bytes[place.clone()];
-        let first = self.places.partition_point(|place| key(place) < &span.start()[..]);
-        self.places[first..].iter().map(key).take_while(move |key| span.is_before_end(key))
+        let first = self.places.partition_point(|place| self.key(*place) < &span.start()[..]);
+        let keys = self.places[first..].iter().map(|place| self.key(*place));
+        keys.take_while(move |key| span.is_before_end(key))
     }
 
     pub fn concerns(&self, span: &KeyRange) -> bool {
@@ -68,18 +70,22 @@ impl Batch {
     }
 }
 
-/// The recent changes of a replica.
+/// The recent changes of a replica. A clone shares their memory.
+#[derive(Clone)]
 pub struct Recent {
     /// [`Timestamp::MAX`] while rows change that are not recorded.
     since: Timestamp,
     batches: VecDeque<Arc<Batch>>,
-    bytes: usize,
+    /// So many of the first batches are runs.
+    runs: usize,
+    /// The keys of the others.
+    fresh_keys: usize,
 }
 
 impl Recent {
     /// For rows that have no change above `since`.
     pub fn new(since: Timestamp) -> Self {
-        Self { since, batches: VecDeque::new(), bytes: 0 }
+        Self { since, batches: VecDeque::new(), runs: 0, fresh_keys: 0 }
     }
 
     /// No change is above it.
@@ -87,26 +93,51 @@ impl Recent {
         self.batches.back().map_or(self.since, |last| last.upto.max(self.since))
     }
 
+    /// The end of the oldest batch.
+    pub fn oldest(&self) -> Option<Timestamp> {
+        self.batches.front().map(|first| first.upto)
+    }
+
     pub fn push(&mut self, mut batch: Batch) -> Arc<Batch> {
         // A transaction can change a row below the timestamps of earlier entries.
         batch.upto = self.batches.back().map_or(batch.upto, |last| last.upto.max(batch.upto));
         let batch = Arc::new(batch);
-        self.bytes += batch.size_bytes();
+        self.fresh_keys += batch.count();
         self.batches.push_back(batch.clone());
-        self.trim(batch.upto.minus_ms(KEPT_MS));
+        // The newest batches stay apart, so that a live watch examines only the keys of its round.
+        while self.fresh_keys >= 2 * RUN_KEYS {
+            self.merge_run();
+        }
+        self.trim(Timestamp::ZERO);
         batch
     }
 
-    /// Drops the batches below `before`, and the oldest ones beyond the limits of memory.
-    pub fn trim(&mut self, before: Timestamp) {
+    fn merge_run(&mut self) {
+        let (mut end, mut count) = (self.runs, 0);
+        while count < RUN_KEYS {
+            (count, end) = (count + self.batches[end].count(), end + 1);
+        }
+        let parts: Vec<_> = self.batches.drain(self.runs..end).collect();
+        let (last, from) = (&parts[parts.len() - 1], parts.iter().map(|part| part.from).min());
+        let keys = parts.iter().flat_map(|part| part.places.iter().map(|place| part.key(*place)));
+        let run =
+            Batch::new(keys.collect(), from.unwrap_or(last.from), last.upto, last.memory.budget());
+        self.batches.insert(self.runs, Arc::new(run));
+        (self.runs, self.fresh_keys) = (self.runs + 1, self.fresh_keys - count);
+    }
+
+    /// Drops the batches up to `upto`, and the oldest ones while the node has too many.
+    pub fn trim(&mut self, upto: Timestamp) {
         while let Some(first) = self.batches.front() {
             let node = first.memory.budget();
-            let is_full = self.bytes > REPLICA_BYTES_MAX || node.used() > node.bytes_max();
-            if !is_full && first.upto >= before {
+            if first.upto > upto && node.used() <= node.bytes_max() {
                 return;
             }
-            (self.since, self.bytes) =
-                (self.since.max(first.upto), self.bytes - first.size_bytes());
+            self.since = self.since.max(first.upto);
+            match self.runs {
+                0 => self.fresh_keys -= first.count(),
+                _ => self.runs -= 1,
+            }
             self.batches.pop_front();
         }
     }
@@ -157,9 +188,26 @@ mod tests {
     }
 
     #[test]
-    fn dropped_batch_is_a_gap_and_returns_its_memory() {
+    fn keys_of_many_hours_are_kept_in_few_runs() {
         let (memory, mut recent) = (ByteBudget::new(64 << 20), Recent::new(Timestamp::ZERO));
-        let key = vec![b'k'; REPLICA_BYTES_MAX / 2];
+        let (at, count) = (|n: u64| Timestamp::from_physical_ms(1000 * n).get(), 50_000_u64);
+        for n in 1..=count {
+            recent.push(batch(&[(&n.to_be_bytes(), at(n)), (b"hot", at(n))], &memory));
+        }
+        assert!(recent.batches.len() < RUN_KEYS + 30 && memory.used() < 2 << 20);
+        let events = KeyRange::new("", "h").unwrap();
+        for after in [0, 12_345, count - 10] {
+            let keys = keys_after(&recent, at(after), &events).unwrap();
+            let changed: Vec<_> = (after + 1..=count).map(|n| n.to_be_bytes().to_vec()).collect();
+            let more = if after == 12_345 { RUN_KEYS } else { 0 };
+            assert!(keys.ends_with(&changed) && keys.len() <= changed.len() + more, "{after}");
+        }
+    }
+
+    #[test]
+    fn dropped_batch_is_a_gap_and_returns_its_memory() {
+        let (memory, mut recent) = (ByteBudget::new(8 << 10), Recent::new(Timestamp::ZERO));
+        let key = vec![b'k'; 4 << 10];
         recent.push(batch(&[(&key, 1)], &memory));
         recent.push(batch(&[(&key, 2)], &memory));
         assert_eq!(keys_after(&recent, 0, &KeyRange::all()), None);

@@ -170,17 +170,19 @@ impl Export<'_> {
         self.send(SAFE_POINT, &codec::encode(&safe_point))?;
         let mut files = 0u32;
         for file in export {
-            let file = file.map_err(|error| {
-                let replica = self.host.upgrade().and_then(|host| host.neighbour(descriptor.id));
-                replica.inspect(|replica| replica.disk_failed(&error));
-                io::Error::other(error)
-            })?;
+            let file = file.map_err(|error| self.read_failed(descriptor.id, error))?;
             self.send_file(&file)?;
             std::fs::remove_file(&file.path)?;
             files += 1;
         }
         self.send_results(descriptor.id, applied, data)?;
         self.send(DONE, &files.to_be_bytes())
+    }
+
+    fn read_failed(&self, range: RangeId, error: isotherm_storage::StorageError) -> io::Error {
+        let replica = self.host.upgrade().and_then(|host| host.neighbour(range));
+        replica.inspect(|replica| replica.disk_failed(&error));
+        io::Error::other(error)
     }
 
     fn send_file(&self, file: &SnapshotFile) -> io::Result<()> {
@@ -212,7 +214,7 @@ impl Export<'_> {
         let mut bytes = 0;
         for (origin, upto) in memory.origins.iter().map(|o| (o.range, o.upto)).chain([own]) {
             for row in data.dedup_rows(origin, memory.floor) {
-                let (ts, row) = row.map_err(io::Error::other)?;
+                let (ts, row) = row.map_err(|error| self.read_failed(range, error))?;
                 if ts > upto {
                     break;
                 }

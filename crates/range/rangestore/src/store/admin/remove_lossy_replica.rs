@@ -15,6 +15,9 @@
 //! voting was disabled while the range had more voters, the leader enables it again
 //! ([`StoreMethod::EnableVoting`]). Learners do not matter for a quorum: a lossy one is removed at once and
 //! its voting is never disabled.
+//!
+//! A damaged replica has lost no vote and no entry. So an intact leader removes one also beside other damaged ones, as long as
+//! these follow closely, and the range mends one after the other.
 
 use super::RangeAdmin;
 use crate::context::{RangeError, StoreContext, StoreMethod};
@@ -130,7 +133,11 @@ async fn remove_lossy_replicas(replica: &Arc<Replica>) {
     lossy.sort_by_key(|r| r.role != ReplicaRole::Learner);
     for r in &lossy {
         let is_voter = r.role.votes();
-        if is_voter && !replica.has_quorum_without(r.id).await {
+        // A damaged leader cannot tell that an intact copy is left.
+        let has_copy = !replica.is_damaged();
+        let has_valid_votes =
+            replica.are_lossy_only_damaged() && replica.descriptor().voters().count() > 2;
+        if is_voter && !(has_copy && (has_valid_votes || replica.has_quorum_without(r.id).await)) {
             keep_voting(replica, r).await;
             continue;
         }

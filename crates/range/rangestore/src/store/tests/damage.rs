@@ -169,52 +169,51 @@ async fn scrub_finds_damaged_rows() {
     cluster.stop().await;
 }
 
-/// A failed compaction cannot be repaired by replacing one replica: the whole node must stop.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn failed_compaction_is_reported_as_node_damage() {
-    let (cluster, node) = with_rows_damaged_at(false, false).await;
-    let store = cluster.store(node).clone();
-    assert_eq!(*store.damage().borrow(), None);
+/// Waits until the damaged replica of `node` is replaced, and its file can be compacted.
+async fn assert_mended(cluster: &Cluster, node: u64, old_id: ReplicaId) {
+    assert_replaced(cluster, node, old_id).await;
+    let store = cluster.store(node);
+    cluster.wait_for("the damage is removed", || store.ctx.data.suspects().is_empty()).await;
     let data = store.ctx.data.clone();
     isotherm_task::blocking(move || data.collect_tombstones(&KeyRange::all())).await.unwrap();
-    // One of the next writes gets the error.
-    let mut n = 0;
-    while store.damage().borrow().is_none() {
-        cluster.write(vec![put(&format!("z{n:03}"), "v")]).await;
-        n += 1;
-        assert!(n < 500, "the damage was not reported");
-    }
-    let why = store.damage().borrow().clone().unwrap();
-    assert!(why.contains("Corruption") && why.contains("takes no writes"), "{why}");
-    drop(store);
+    store.ctx.data.write(DataBatch::new()).unwrap();
+    assert!(store.ctx.data.suspects().is_empty() && store.damage().borrow().is_none());
+    assert_eq!(store.repairs().damaged_files, 1);
+    cluster.add_learner(R, node).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_compaction_costs_only_the_replica() {
+    let (cluster, node) = with_rows_damaged_at(false, false).await;
+    let old_id = cluster.locate(b"k").replica_on(NodeId(node)).unwrap().id;
+    let data = cluster.store(node).ctx.data.clone();
+    isotherm_task::blocking(move || data.collect_tombstones(&KeyRange::all())).await.unwrap();
+    assert_mended(&cluster, node, old_id).await;
     cluster.stop().await;
 }
 
-/// The node writes its damage mark only if the error of the start says that the disk is damaged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn compaction_that_fails_during_the_start_is_reported_as_node_damage() {
+async fn repair_of_a_file_waits_for_the_range_and_continues_after_a_crash() {
     let (mut cluster, node) = with_rows_damaged_at(false, false).await;
-    // More than one, because a node knows after a restart that an entry is committed only if a later one says so.
-    for i in 0..20 {
-        cluster.write(vec![put(&format!("z{i}"), "only in the log")]).await;
-    }
+    let old_id = cluster.locate(b"k").replica_on(NodeId(node)).unwrap().id;
+    let leader = cluster.leader(R).await;
+    let third = 6 - leader - node;
+    cluster.stop_node(third).await;
+    let live = || cluster.store(leader).replica(R).unwrap().status().live_replicas.len();
+    cluster.wait_for("the leader misses the third replica", || live() == 2).await;
     cluster.crash_node(node).await;
-    let stop_engine = |data: &DataEngine| {
-        data.collect_tombstones(&KeyRange::all());
-        let is_stopped = (0..1000).any(|_| {
-            std::thread::sleep(Duration::from_millis(5));
-            data.write(DataBatch::new()).is_err()
-        });
-        assert!(is_stopped, "the engine still takes writes");
-    };
-    match cluster.try_start_node(node, stop_engine).await {
-        Err(error) => assert!(error.is_damage(), "{error}"),
-        // The replica applied its first entry only after its start.
-        Ok(()) => {
-            let damage = cluster.store(node).damage();
-            cluster.wait_for("the damage is reported", || damage.borrow().is_some()).await;
-        }
-    }
+    let fail_compaction = |data: &DataEngine| data.collect_tombstones(&KeyRange::all());
+    cluster.try_start_node(node, fail_compaction).await.unwrap();
+    let is_damaged = || cluster.store(node).replica(R).unwrap().is_damaged();
+    cluster.wait_for("the replica is marked", is_damaged).await;
+    cluster.write(vec![put("z", "needs the damaged replica")]).await;
+    let snapshot = cluster.store(node).ctx.data.snapshot();
+    assert!(snapshot.get(b"k07", None).is_err(), "the block was removed under a replica");
+    drop(snapshot);
+    cluster.crash_node(node).await;
+    cluster.start_node(node).await;
+    cluster.start_node(third).await;
+    assert_mended(&cluster, node, old_id).await;
     cluster.stop().await;
 }
 
