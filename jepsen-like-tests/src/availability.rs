@@ -54,7 +54,9 @@ fn longest_interruption(fault: Fault, meta_nodes: usize) -> Interruption {
         F::MetaKill | F::MetaPause | F::CutMeta | F::ClockRate if meta_nodes == 1 => {
             SinceEnd(RESTART_MAX)
         }
-        F::Kill | F::Pause | F::MetaKill | F::MetaPause | F::Flip => SinceStart(FAILOVER_MAX),
+        F::Kill | F::Pause | F::MetaKill | F::MetaPause | F::Flip | F::Rot => {
+            SinceStart(FAILOVER_MAX)
+        }
         F::CutOne | F::CutMajority | F::CutOneWay | F::CutMeta | F::ClockRate => {
             SinceStart(FAILOVER_MAX)
         }
@@ -67,6 +69,8 @@ fn longest_interruption(fault: Fault, meta_nodes: usize) -> Interruption {
         F::DiskError | F::DiskFull => SinceEnd(FAILOVER_MAX),
         // A leader that only clients cannot reach is not replaced, and TCP retransmits after growing pauses.
         F::CutClient | F::BlackHole | F::DropResponses => SinceEnd(RESTART_MAX),
+        // It ends when every range has served through every node.
+        F::Swap => SinceEnd(FAILOVER_MAX),
         F::KillAll | F::PowerLoss | F::PowerLossAll | F::DiskLies => SinceEnd(RESTART_MAX),
     }
 }

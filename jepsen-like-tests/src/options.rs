@@ -157,7 +157,8 @@ impl RunOptions {
 
     /// Data is written to tables soon if tables are to be damaged.
     fn env(&self) -> BTreeMap<String, String> {
-        let damages = self.nemesis.iter().any(|f| matches!(f, Fault::Flip | Fault::DiskError));
+        let damages =
+            self.nemesis.iter().any(|f| matches!(f, Fault::Flip | Fault::Rot | Fault::DiskError));
         let interval = ("ISOTHERM_FLUSH_INTERVAL".to_owned(), "1s".to_owned());
         damages.then_some(interval).into_iter().collect()
     }

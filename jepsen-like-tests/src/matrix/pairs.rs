@@ -113,7 +113,7 @@ impl Pair {
         use Fault as F;
         use Workload as W;
         let [fault] = self.faults else { return None };
-        let is_of_disk = fault.needs_disks() || matches!(fault, F::Flip | F::SlowDisk);
+        let is_of_disk = fault.needs_disks() || matches!(fault, F::Flip | F::Rot | F::SlowDisk);
         match (self.workload, fault) {
             (_, F::MetaKill) => Some("kill also chooses members of the meta service"),
             (_, F::DiskLies) => Some("the store must lose data under it"),

@@ -7,7 +7,7 @@ use isotherm_testkit::{ActiveDiskFault, Ballast, DiskFault, Member, alarms_in, t
 use tokio::task::block_in_place;
 use tokio::time::sleep;
 
-use super::file_damage::damage_one_file;
+use super::file_damage::{damage_one_file, rot_one_table};
 use super::repair::LAST_LINES;
 use super::{Fault, FaultOutcome, Nemesis};
 
@@ -41,6 +41,7 @@ impl Nemesis<'_> {
             Fault::DiskLies => self.lying_disks().await,
             _ => match self.next_suspect().await {
                 Ok(member) if fault == Fault::Flip => self.damage_file(member).await,
+                Ok(member) if fault == Fault::Rot => self.rot_table(member),
                 Ok(member) => self.disk_error(member).await,
                 Err(why) => Ok((String::new(), FaultOutcome::Skipped(why))),
             },
@@ -56,6 +57,20 @@ impl Nemesis<'_> {
         Ok(match damage {
             Some(damage) => (format!("{member}: {damage}; {after}"), FaultOutcome::Installed),
             None => (member.to_string(), FaultOutcome::Skipped("it has no files".to_owned())),
+        })
+    }
+
+    /// Flips a bit in a table of the running node.
+    fn rot_table(&mut self, member: Member) -> anyhow::Result<(String, FaultOutcome)> {
+        let data_dir = self.cluster.process(member).spec().data_dir.clone();
+        Ok(match rot_one_table(&data_dir, &mut self.rng) {
+            Ok(Some(damage)) => (format!("{member}: {damage}"), FaultOutcome::Installed),
+            Ok(None) => (member.to_string(), FaultOutcome::Skipped("it has no tables".to_owned())),
+            // A compaction has just replaced the file.
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+                (member.to_string(), FaultOutcome::Skipped(error.to_string()))
+            }
+            Err(error) => return Err(error.into()),
         })
     }
 

@@ -9,12 +9,14 @@ use super::Fault;
 const DAMAGE: &[&str] = &[
     "Corruption: ",
     "the data engine takes no writes: ",
+    "a file is damaged: check the disk",
     "a node does not start because its data are damaged",
     "a replica cannot be read: have the disk of its node checked",
     "a replica lost log entries that it had acknowledged",
     "the data of this node are damaged: the process ends",
     "the data of this replica is damaged",
     "the log of this replica ends before its applied state",
+    "this replica is damaged, and applies no more entries",
     "this replica lost acknowledged log entries",
     "writing the log failed: the process ends",
 ];
@@ -44,7 +46,7 @@ pub fn is_expected(faults: &[Fault], has_stalled: bool, alarm: &LogAlarm) -> boo
 
 fn errors_of(fault: Fault) -> &'static [&'static [&'static str]] {
     match fault {
-        Fault::Flip => &[DAMAGE],
+        Fault::Flip | Fault::Rot => &[DAMAGE],
         Fault::DiskError => &[DAMAGE, WRITE_ERROR],
         Fault::DiskFull => &[FULL],
         Fault::SlowDisk => &[STALL],

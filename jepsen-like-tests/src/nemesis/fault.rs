@@ -74,6 +74,10 @@ pub enum Fault {
     MetaPause,
     /// Other clients offer several times the top rate, and then half of it, at which the cluster must recover.
     Overload,
+    /// Two nodes, or two members of the meta service, return at each other's addresses, and their names follow late.
+    Swap,
+    /// A bit flips in a table file of a running node, which has to mend it without an operator.
+    Rot,
 }
 
 impl Fault {
@@ -125,6 +129,7 @@ impl Fault {
                 | Fault::BlackHole
                 | Fault::DropResponses
                 | Fault::ClockRate
+                | Fault::Swap
         )
     }
 
@@ -179,6 +184,8 @@ impl Fault {
             Fault::ClockRate => "clock-rate",
             Fault::MetaPause => "meta-pause",
             Fault::Overload => "overload",
+            Fault::Swap => "swap",
+            Fault::Rot => "rot",
         }
     }
 }

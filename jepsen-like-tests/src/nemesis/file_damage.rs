@@ -38,6 +38,22 @@ pub(super) fn damage_one_file(data_dir: &Path, rng: &mut Rng) -> io::Result<Opti
     Ok(None)
 }
 
+/// Flips one bit in the first half of a table of the data engine, which is in its rows unless it has very few. Returns what was
+/// done, or `None` if there is no table.
+pub(super) fn rot_one_table(data_dir: &Path, rng: &mut Rng) -> io::Result<Option<String>> {
+    let mut tables = Vec::new();
+    find(&data_dir.join("data"), ".sst", &mut tables)?;
+    tables.sort();
+    let Some(path) = rng.choice(tables) else { return Ok(None) };
+    let bytes = fs::read(&path)?;
+    let at = place(bytes.len().div_ceil(2) as u64, rng);
+    File::options().write(true).open(&path)?.write_all_at(&[bytes[at as usize] ^ 1], at)?;
+    Ok(Some(format!(
+        "flipped a bit at {at} in {}",
+        path.strip_prefix(data_dir).unwrap_or(&path).display()
+    )))
+}
+
 /// Adds the files below `dir` that are not empty and whose name begins or ends with `name`.
 fn find(dir: &Path, name: &str, found: &mut Vec<PathBuf>) -> io::Result<()> {
     if !dir.exists() {

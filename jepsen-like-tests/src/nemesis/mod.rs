@@ -13,6 +13,7 @@ mod network;
 mod overload;
 mod processes;
 mod repair;
+mod swap;
 
 use std::time::{Duration, Instant};
 
@@ -58,7 +59,7 @@ pub struct Nemesis<'a> {
 pub struct NemesisReport {
     /// The faults in the order of their injection.
     pub records: Vec<FaultRecord>,
-    /// Processes that ended by themselves, each with the end of its log, damage that was not repaired, and overload that lasted.
+    /// Processes that ended by themselves, each with the end of its log, damage that was not repaired, and overload or a swap whose effect lasted.
     pub crashes: Vec<String>,
 }
 
@@ -156,7 +157,9 @@ impl<'a> Nemesis<'a> {
                 return Ok(());
             }
             Fault::Overload => self.overload().await?,
+            Fault::Swap => self.swap_addresses().await?,
             Fault::Flip
+            | Fault::Rot
             | Fault::DiskError
             | Fault::DiskFull
             | Fault::SlowDisk

@@ -82,7 +82,9 @@ impl Nemesis<'_> {
     /// Whether `member` ended because of its damaged disk, as designed.
     pub(super) fn ended_by_disk(&self, member: Member) -> bool {
         let log = tail(self.cluster.process(member).log(), LAST_LINES);
-        self.suspect.as_ref().is_some_and(|suspect| suspect.member == member)
+        // Under `rot` alone no operator may be needed.
+        (self.records.is_empty() || self.records.iter().any(|record| record.fault != Fault::Rot))
+            && self.suspect.as_ref().is_some_and(|suspect| suspect.member == member)
             && DISK_ENDED_IT.iter().any(|text| log.contains(text))
     }
 
