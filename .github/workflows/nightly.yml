@@ -28,6 +28,10 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: ./.github/actions/prepare
+      # For the API server on which the chart is tested.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
       # Without root, the tests that cut networks and mount disks would be skipped.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ISOTHERM_PRIVILEGED=1 make test-long
 
