@@ -197,7 +197,7 @@ async fn two_nodes_that_cannot_read_their_descriptors_keep_their_rows_until_and_
     });
     let plan = m.operator.path("plan.json").display().to_string();
     m.operator.eventually_ok(&format!("recover plan {plan}"));
-    m.operator.ok(&format!("recover apply {plan} --timeout 60s"));
+    m.operator.ok(&format!("recover apply {plan} --yes --timeout 60s"));
     assert_eq!(m.operator.ok("scan --timeout 30s").out.lines().count(), 3 * ROWS);
     for node in nodes {
         assert_eq!(m.operator.exit_code(node).await, Some(1));

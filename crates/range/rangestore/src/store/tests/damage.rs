@@ -199,8 +199,10 @@ async fn repair_of_a_file_waits_for_the_range_and_continues_after_a_crash() {
     let leader = cluster.leader(R).await;
     let third = 6 - leader - node;
     cluster.stop_node(third).await;
-    let live = || cluster.store(leader).replica(R).unwrap().status().live_replicas.len();
-    cluster.wait_for("the leader misses the third replica", || live() == 2).await;
+    // Until then the leader would begin the removal, which needs the third replica.
+    let third_id = cluster.locate(b"k").replica_on(NodeId(third)).unwrap().id;
+    let live = || cluster.store(leader).replica(R).unwrap().status().live_replicas;
+    cluster.wait_for("the leader misses the third replica", || !live().contains(&third_id)).await;
     cluster.crash_node(node).await;
     let fail_compaction = |data: &DataEngine| data.collect_tombstones(&KeyRange::all());
     cluster.try_start_node(node, fail_compaction).await.unwrap();
