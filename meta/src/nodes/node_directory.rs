@@ -286,6 +286,19 @@ impl NodeDirectory {
         intent: NodeIntent,
         allows_zone_risk: bool,
     ) -> Result<(), RequestError> {
+        let changed = self.change_intent(node, intent, allows_zone_risk).await;
+        // An earlier order can be carried out at any moment, also between the check of its repeat and the proposal.
+        let is_carried_out = intent == NodeIntent::Decommissioning
+            && self.meta.state().intent(node) == NodeIntent::Decommissioned;
+        if is_carried_out { Ok(()) } else { changed }
+    }
+
+    async fn change_intent(
+        &self,
+        node: NodeId,
+        intent: NodeIntent,
+        allows_zone_risk: bool,
+    ) -> Result<(), RequestError> {
         let _in_turn = self.intents.lock().await;
         self.check_intent(node, intent, allows_zone_risk)?;
         match self.meta.propose(Command::SetIntent { node, intent }, None).await? {

@@ -55,6 +55,8 @@ async fn replicas_of_decommissioned_and_killed_nodes_are_replaced() {
     assert!(ranges(&client).await.iter().all(|r| r.descriptor.replica_on(leaving).is_none()));
     let error = client.admin().set_intent(leaving, NodeIntent::Active).await.unwrap_err();
     assert!(error.message.contains("for good"), "{error}");
+    let repeated = client.admin().set_intent(leaving, NodeIntent::Decommissioning).await;
+    assert!(repeated.is_ok(), "an order that was carried out is refused: {repeated:?}");
 
     // Its data directory is refused at every later start.
     cluster.kill(&[leaving_member]).unwrap();
