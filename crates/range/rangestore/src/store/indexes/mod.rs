@@ -136,7 +136,13 @@ impl Indexer {
             });
             match end {
                 WorkEnd::Done => {}
-                WorkEnd::Costly => drop(self.resting.insert(replica.range, Instant::now() + REST)),
+                WorkEnd::Costly => {
+                    // A known number of rows lets more changes wait for the next build, which begins right after the rest.
+                    if replica.is_count_due() {
+                        self.count(&replica).await;
+                    }
+                    self.resting.insert(replica.range, Instant::now() + REST);
+                }
                 WorkEnd::Refused => {
                     let range_id = replica.range;
                     tracing::warn!(%range_id, "an index has too many groups: the rows of this range are scanned");
@@ -155,10 +161,7 @@ impl Indexer {
             if begun.elapsed() >= COUNT_TIME {
                 return true;
             }
-            if let Err(error) = self.count(&replica).await {
-                tracing::debug!(range_id = %replica.range, %error, "rows were not counted");
-            }
-            replica.rows().note_counted(0);
+            self.count(&replica).await;
             if !replica.rows().is_counted() {
                 self.resting.insert(replica.range, Instant::now() + REST);
             }
@@ -166,7 +169,14 @@ impl Indexer {
         false
     }
 
-    async fn count(&mut self, replica: &Arc<Replica>) -> Result<(), RangeError> {
+    async fn count(&mut self, replica: &Arc<Replica>) {
+        if let Err(error) = self.try_count(replica).await {
+            tracing::debug!(range_id = %replica.range, %error, "rows were not counted");
+        }
+        replica.rows().note_counted(0);
+    }
+
+    async fn try_count(&mut self, replica: &Arc<Replica>) -> Result<(), RangeError> {
         let of = replica.clone();
         match blocking(move || of.next_count()).await? {
             Some(work) => self.read_rows(replica, work).await.map(drop),

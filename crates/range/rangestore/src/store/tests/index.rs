@@ -12,6 +12,7 @@ use isotherm_types::request::Write;
 use isotherm_types::{Key, KeyRange, RangeDescriptor, Timestamp};
 use std::cell::Cell;
 use std::sync::Arc;
+use std::sync::mpsc::RecvTimeoutError;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -241,6 +242,33 @@ async fn index_is_built_for_existing_rows_and_dropped_with_its_definition() {
     cluster.store(1).set_indexes(Vec::new());
     cluster.wait_for("the end of the index", || replica.index_status().is_empty()).await;
     assert_eq!(compare(&cluster, &range).await.unwrap(), 0);
+    cluster.stop().await;
+}
+
+/// The number of rows decides how many changes may wait for a build.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn builds_that_keep_failing_leave_time_to_count_the_rows() {
+    let cluster = Cluster::start(1, StoreTuning::default()).await;
+    let range = cluster.seed(&[("", "")]).await.remove(0).id;
+    let rows = (0..50_000).map(|n| put(&format!("{n:05}"), "1")).collect::<Vec<_>>();
+    for some in rows.chunks(500) {
+        cluster.write(some.to_vec()).await;
+    }
+    let replica = cluster.store(1).replica(range).unwrap();
+    let (running, stopped) = std::sync::mpsc::channel::<()>();
+    let disturbed = replica.clone();
+    // As a flood of writes does.
+    let flood = std::thread::spawn(move || {
+        while stopped.recv_timeout(Duration::from_micros(200)) == Err(RecvTimeoutError::Timeout) {
+            disturbed.indexes().abandon_builds();
+        }
+    });
+    create_index(&cluster);
+    cluster.wait_for("the definition", || !replica.index_status().is_empty()).await;
+    cluster.split("4", 2).await;
+    cluster.wait_for("the count", || replica.rows().is_counted()).await;
+    drop(running);
+    flood.join().unwrap();
     cluster.stop().await;
 }
 
