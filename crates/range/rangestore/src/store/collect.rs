@@ -310,7 +310,7 @@ impl Collector {
     async fn collect(&mut self, family: Family, replicas: &[Arc<Replica>], round: Round) {
         let (mut garbage, mut descriptors) = (Vec::new(), Vec::new());
         for replica in replicas {
-            // A compaction that reads a damaged block stops the engine.
+            // A compaction that reads a damaged block fails.
             let known = self.found.get(&replica.range).filter(|_| !replica.is_damaged());
             let due = known.map(|known| known.due(family, round)).unwrap_or_default();
             garbage.push(due.history_bytes + due.tombstone_bytes + due.hidden_bytes);
@@ -369,8 +369,11 @@ impl Collector {
     }
 
     /// The garbage of a range, by a survey if its span is new or the sizes of its values are unknown. Returns `None` if
-    /// the replica is busy: the next round tries again.
+    /// the replica is busy or damaged: the next round tries again.
     async fn updated(&self, replica: &Arc<Replica>, round: Round) -> Option<RangeGarbage> {
+        if replica.is_damaged() {
+            return None;
+        }
         let descriptor = replica.descriptor();
         let version = descriptor.epoch.version;
         let ((counter, last_ts), value_survey) = {

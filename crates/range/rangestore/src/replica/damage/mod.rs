@@ -126,6 +126,12 @@ impl Replica {
         Err(io::Error::other("this replica is damaged, and applies no more entries"))
     }
 
+    /// Stops applying entries as after damage, without reporting any.
+    #[cfg(test)]
+    pub fn stop_applying(&self) {
+        self.damage.cannot_apply.store(true, Ordering::Release);
+    }
+
     /// Marks the replica as damaged, also for later starts, and has it removed from its range.
     pub(crate) fn found_damage(self: &Arc<Self>, why: &dyn std::fmt::Display) {
         self.ctx.data.note_damage(&why.to_string());

@@ -96,12 +96,29 @@ async fn report_log_loss(admin: &RangeAdmin, replica: &Arc<Replica>) {
     // A damaged replica may have no running instance and then does not know its leader: it sends the
     // report to all voters, and the leader accepts it.
     let is_recipient = |id| replica.is_damaged() || Some(id) == status.leader_replica;
-    for other in others().filter(|v| is_recipient(v.id)) {
+    for other in known_voters(replica).iter().filter(|v| v.id != replica.id && is_recipient(v.id)) {
         let response = replica.request(other, StoreMethod::ReportLogLoss, payload.clone());
         if let Err(error) = response.await {
             tracing::debug!(range_id = %replica.range, error = %error, "cannot report log loss yet");
         }
     }
+}
+
+/// The voters of the descriptor and of the log. A replica that cannot apply finds only there those that have joined since.
+fn known_voters(replica: &Replica) -> Vec<ReplicaDescriptor> {
+    let descriptor = replica.descriptor();
+    let mut voters: Vec<_> = descriptor.voters().copied().collect();
+    let Some(instance) = replica.instance() else { return voters };
+    let status = instance.status();
+    for id in status.membership().voter_ids() {
+        if let Some(host) = status.membership().get_node(&id)
+            && voters.iter().all(|voter| voter.id.get() != id)
+        {
+            let (id, node) = (ReplicaId(id), host.node());
+            voters.push(ReplicaDescriptor { id, node, role: ReplicaRole::Voter });
+        }
+    }
+    voters
 }
 
 /// Enables voting again, by order of the leader that this replica follows.

@@ -219,6 +219,24 @@ async fn repair_of_a_file_waits_for_the_range_and_continues_after_a_crash() {
     cluster.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_that_cannot_apply_reports_to_a_leader_that_has_joined_since() {
+    let cluster = Cluster::start(4, without_background_work()).await;
+    cluster.seed_on(&[1, 2, 3], &[("", "")], 1).await;
+    cluster.lead(R, 1).await;
+    cluster.write(vec![put("k", "v")]).await;
+    let damaged = cluster.store(2).replica(R).unwrap();
+    damaged.stop_applying();
+    cluster.move_replica(R, 3, 4).await;
+    cluster.lead(R, 4).await;
+    assert!(damaged.descriptor().replica_on(NodeId(4)).is_none());
+    damaged.found_damage(&"a bad block");
+    let is_removed = || cluster.store(4).replica(R).unwrap().descriptor().has_passed(damaged.id);
+    cluster.wait_for("the replica is removed from the range", is_removed).await;
+    drop(damaged);
+    cluster.stop().await;
+}
+
 /// The log ends before the applied state: votes may be lost, too, so that the replica must not vote.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replica_with_truncated_log_stops_voting() {
