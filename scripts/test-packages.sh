@@ -64,7 +64,17 @@ wait $typescript || code=$?
 # What the compiler wrote is synced first: its writeback would stall the logs of the clusters.
 sync
 installed=$(echo "$out"/newest/lib/*/site-packages)
+run_tests() {
+    PYTHONPATH=$installed:$root/benches:$root/crates/testing/testkit/tests/api_pages \
+        timeout --foreground $((900 + ${ISOTHERM_KILL_SECONDS:-0})) "$tools/newest/bin/python" -m pytest \
+        -p no:cacheprovider --quiet --tb=short "$@"
+}
 # The tests wait for their clusters most of the time, so two files run at once, each process with its own clusters.
-PYTHONPATH=$installed:$root/benches:$root/crates/testing/testkit/tests/api_pages \
-    timeout --foreground $((900 + ${ISOTHERM_KILL_SECONDS:-0})) "$tools/newest/bin/python" -m pytest client/tests \
-    -p no:cacheprovider --quiet --tb=short --basetemp "$out/tests" --numprocesses 2 --dist loadfile --no-loadscope-reorder "$@"
+names=client/tests/test_names.py
+others_code=0 names_code=0
+run_tests client/tests --ignore $names --basetemp "$out/tests" --numprocesses 2 --dist loadfile --no-loadscope-reorder "$@" ||
+    others_code=$?
+# These need a process of their own: the threads that gRPC starts meanwhile stay in their network.
+run_tests $names --basetemp "$out/names" "$@" || names_code=$?
+# 5 means that no test was selected.
+case $others_code,$names_code in 0,0 | 0,5 | 5,0) ;; *) exit 1 ;; esac
