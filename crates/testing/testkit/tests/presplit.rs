@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn presplit_import_leaves_a_healthy_and_balanced_cluster() {
-    let options = ClusterOptions { ranges: 1, ..ClusterOptions::default() };
+    // A size lacks the last rows that wait in its replica's buffer, which would be most of so small a range.
+    let env = [("ISOTHERM_ROW_MEMORY_BYTES".to_owned(), "65536".to_owned())].into();
+    let options = ClusterOptions { ranges: 1, env, ..ClusterOptions::default() };
     let mut cluster = ProcessCluster::start(&options).unwrap();
     cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
     let meta = cluster.meta_addresses().join(",");
