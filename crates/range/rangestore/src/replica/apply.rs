@@ -160,6 +160,7 @@ pub fn apply_structural(
     {
         // No further attempt could pass this entry.
         replica.found_damage(error);
+        replica.stop_applying();
     }
     let (replies, structural) = applied.map_err(|e| replica.apply_failed(e))?;
     recorder.end(&state);

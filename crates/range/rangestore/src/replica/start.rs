@@ -23,7 +23,12 @@ impl Replica {
         queue: ProposalQueue,
         ticks: bool,
     ) -> Result<(), StoreError> {
-        self.build_instance(ticks).await.inspect_err(|_| self.set_ended())?;
+        let mut built = self.build_instance(ticks).await;
+        if built.is_err() && self.cannot_apply() {
+            // The replay has met damage. The range may still need the log and the vote of this replica.
+            built = Box::pin(self.rebuild(None)).await;
+        }
+        built.inspect_err(|_| self.set_ended())?;
         let proposer = Proposer::new(self.clone(), queue);
         self.ctx.tasks.spawn(guarded("proposals of a range", proposer.run()));
         let supervised = self.clone();

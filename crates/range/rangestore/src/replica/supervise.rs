@@ -45,7 +45,7 @@ impl Replica {
             if self.until_end(tokio::time::sleep(pause)).await.is_none() {
                 return;
             }
-            if let Err(error) = self.rebuild(&instance).await {
+            if let Err(error) = self.rebuild(Some(&instance)).await {
                 tracing::error!(range_id = %self.range, error = %error, "cannot rebuild a consensus instance");
                 if error.is_damage() {
                     self.found_damage(&error);
@@ -76,11 +76,16 @@ impl Replica {
     /// Rebuilds the instance after a failure. It first raises the generation, so that work of the old
     /// instance is refused, then waits for running work on the state and for the log queue, and only then
     /// reads the state from disk.
-    async fn rebuild(self: &Arc<Self>, old: &Instance) -> Result<(), StoreError> {
+    pub(super) async fn rebuild(
+        self: &Arc<Self>,
+        old: Option<&Instance>,
+    ) -> Result<(), StoreError> {
         self.generation.fetch_add(1, Ordering::AcqRel);
         let (replica, failed) = (self.clone(), |e: JoinError| StoreError::Corrupt(e.to_string()));
         isotherm_task::blocking(move || replica.refuse_changes()).await.map_err(failed)?;
-        old.shutdown().await;
+        if let Some(old) = old {
+            old.shutdown().await;
+        }
         self.ctx.wait_for_log().await;
         let replica = self.clone();
         let load = move || match finish_install(&replica) {

@@ -127,6 +127,10 @@ impl Store {
         if self.ctx.disk_room() != DiskRoom::Enough && !replica.expects_smaller_snapshot() {
             return Err("the disk of this node is nearly full".into());
         }
+        // It would wait behind the entry that cannot be applied, and keep its slot.
+        if replica.cannot_apply() {
+            return Err("this replica is damaged".into());
+        }
         if replica.is_installing_snapshot() {
             return Err("an earlier snapshot is being installed".into());
         }

@@ -103,7 +103,7 @@ impl Replica {
     pub(super) fn apply_failed(self: &Arc<Self>, error: StorageError) -> io::Error {
         self.disk_failed(&error);
         if error.is_damage() && self.is_damaged() {
-            self.damage.cannot_apply.store(true, Ordering::Release);
+            self.stop_applying();
         }
         io::Error::other(error)
     }
@@ -115,7 +115,7 @@ impl Replica {
         generation: u64,
         is_replay: bool,
     ) -> io::Result<()> {
-        if !self.damage.cannot_apply.load(Ordering::Acquire) {
+        if !self.cannot_apply() {
             return Ok(());
         }
         self.is_replay_postponed.fetch_or(is_replay, Ordering::AcqRel);
@@ -126,10 +126,14 @@ impl Replica {
         Err(io::Error::other("this replica is damaged, and applies no more entries"))
     }
 
-    /// Stops applying entries as after damage, without reporting any.
-    #[cfg(test)]
-    pub fn stop_applying(&self) {
+    /// Notes that no attempt could apply the next entry.
+    pub(crate) fn stop_applying(&self) {
         self.damage.cannot_apply.store(true, Ordering::Release);
+    }
+
+    /// Whether the replica only keeps its log until it is removed.
+    pub(crate) fn cannot_apply(&self) -> bool {
+        self.damage.cannot_apply.load(Ordering::Acquire)
     }
 
     /// Marks the replica as damaged, also for later starts, and has it removed from its range.

@@ -52,6 +52,14 @@ impl RangeAdmin {
             );
             return Err(RangeError::Condition(why));
         }
+        // A damaged replica may never apply the split, and the children need a quorum to get new replicas.
+        for lossy in replica.lossy_members() {
+            if !replica.has_quorum_without(lossy.id).await {
+                let why =
+                    format!("replicas of {range} are rebuilt: split it when that is complete");
+                return Err(RangeError::Condition(why));
+            }
+        }
         let replicas: Vec<_> = (1..=descriptor.replicas.len() as u64).map(ReplicaId).collect();
         let child = |range| SplitChild { range, replicas: replicas.clone() };
         let children = children.into_iter().map(child).collect();

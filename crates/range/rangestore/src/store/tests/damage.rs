@@ -237,6 +237,47 @@ async fn replica_that_cannot_apply_reports_to_a_leader_that_has_joined_since() {
     cluster.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_that_cannot_apply_keeps_the_quorum_after_a_restart() {
+    let (mut cluster, node) = with_damaged_rows(false).await;
+    let old_id = cluster.locate(b"k").replica_on(NodeId(node)).unwrap().id;
+    let leader = cluster.leader(R).await;
+    let third = 6 - leader - node;
+    let third_id = cluster.locate(b"k").replica_on(NodeId(third)).unwrap().id;
+    cluster.stop_node(third).await;
+    let live = || cluster.store(leader).replica(R).unwrap().status().live_replicas;
+    cluster.wait_for("the leader misses the third replica", || !live().contains(&third_id)).await;
+    cluster.write(vec![put("k07", "value-07")]).await;
+    let is_damaged = || cluster.store(node).replica(R).unwrap().is_damaged();
+    cluster.wait_for("apply fails", is_damaged).await;
+    // An append stores the commit index, up to which the next start replays.
+    for key in ["w", "x", "y"] {
+        cluster.write(vec![put(key, "needs the damaged replica")]).await;
+    }
+    cluster.stop_node(node).await;
+    cluster.start_node(node).await;
+    cluster.write(vec![put("z", "needs it again")]).await;
+    cluster.start_node(third).await;
+    assert_replaced(&cluster, node, old_id).await;
+    cluster.stop().await;
+}
+
+/// They would never start its children, which could then elect no leader.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn range_with_a_majority_of_lossy_replicas_is_not_split() {
+    let cluster = Cluster::start(3, without_background_work()).await;
+    cluster.seed(&[("", "")]).await;
+    let store = cluster.store(cluster.leader(R).await);
+    let replica = store.replica(R).unwrap();
+    let descriptor = replica.descriptor();
+    let followers = descriptor.voters().filter(|voter| voter.id != replica.id);
+    followers.for_each(|follower| replica.count_as_lossy(follower.id));
+    let split = store.admin().split(R, descriptor.epoch, vec!["m".into()], vec![RangeId(2)]).await;
+    assert!(split.unwrap_err().to_string().contains("are rebuilt"));
+    drop(replica);
+    cluster.stop().await;
+}
+
 /// The log ends before the applied state: votes may be lost, too, so that the replica must not vote.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replica_with_truncated_log_stops_voting() {
