@@ -125,7 +125,7 @@ class Tree:
 def check_itself(tree: Tree) -> None:
     """Shows that each kind of wrong name is found, and that no file to check has moved away."""
     document = Path(FOR_ENGINEERS[0])
-    wrong = ["`no_test_has_this_name`", "`crates_have_…`", "`node/src/missing.rs`", "`missing.rs`", "`missing/folder`"]
+    wrong = ["`no_test_has_this_name`", "`crates_have_…`", "`node/src/missing.rs`", "`no_such_file.rs`", "`missing/folder`"]
     wrong += ["`MissingType`", "[a link](missing.md)", "[a link](#missing)", "`make missing`", "isotherm_missing_total"]
     for text in [*wrong, "`NodeConfig` in `crates/base/codec`"]:
         assert len(list(tree.faults(document, text))) == 1, f"{text} is not reported once"

@@ -163,6 +163,12 @@ struct FileForm {
     /// Format of dates in records, such as '%d/%m/%Y', or 'paid=%d/%m/%Y' for one column. Can be repeated
     #[arg(long, help_heading = FORM, value_name = "FORMAT")]
     date_format: Vec<tables::DateFormat>,
+    /// Store cells with exactly this text as null in records, such as '' or NULL. Can be repeated
+    #[arg(long, help_heading = FORM, value_name = "TEXT", allow_negative_numbers = true)]
+    null: Vec<String>,
+    /// Keep other empty cells and placeholders as text, without a warning
+    #[arg(long, help_heading = FORM)]
+    no_null: bool,
     /// Add empty cells to rows that are shorter than the header
     #[arg(long, help_heading = FORM)]
     fill_rows: bool,
@@ -274,6 +280,7 @@ impl Import {
             ("--field-names", form.field_names.is_some()),
             ("--type", !form.r#type.is_empty()),
             ("--date-format", !form.date_format.is_empty()),
+            ("--null or --no-null", !form.null.is_empty() || form.no_null),
             ("--fill-rows", form.fill_rows),
             ("--rows-at", form.rows_at.is_some()),
         ];
@@ -295,6 +302,9 @@ impl Import {
         }
         if !(self.record || (form.r#type.is_empty() && form.date_format.is_empty())) {
             return Err(Failure::usage("--type and --date-format need --record"));
+        }
+        if !(self.record || form.null.is_empty()) {
+            return Err(Failure::usage("--null needs --record"));
         }
         let choice = |yes: bool, no: bool| (yes || no).then_some(yes);
         Ok(tables::Options {
@@ -333,6 +343,8 @@ impl Import {
             rows_at: form.rows_at.clone(),
             types: form.r#type.clone(),
             date_formats: form.date_format.clone(),
+            nulls: form.null.clone(),
+            keeps_missing: form.no_null,
             survey: tables::Survey::default(),
         })
     }

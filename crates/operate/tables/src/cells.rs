@@ -198,8 +198,15 @@ impl<'a> Cells<'a> {
             json.push(b':');
             let text = utf8(field)?;
             self.check_edges(number, fields, at, sink);
+            if sink.options.is_null(text) {
+                json.extend_from_slice(b"null");
+                continue;
+            }
             match self.columns[at].store(number, text, &self.numbers, sink) {
-                Stored::AsWritten => push_string(&mut json, text)?,
+                Stored::AsWritten => {
+                    self.columns[at].check_missing(number, text, sink);
+                    push_string(&mut json, text)?
+                }
                 Stored::Number(plain) => json.extend_from_slice(plain.as_bytes()),
                 Stored::Time(time) => write!(json, "\"{time}\"").map_err(|e| e.to_string())?,
             }

@@ -12,6 +12,8 @@ const PLACEHOLDERS: [&str; 24] = [
     "", "-", "--", "\u{2013}", "\u{2014}", ".", "..", "?", "\\N", "NA", "N/A", "n.a.", "<NA>", "#N/A", "#DIV/0!", "#VALUE!",
     "NaN", "NaT", "nil", "none", "null", "missing", "unknown", "TBD",
 ];
+/// Those of them that hardly mean anything else among words.
+const NULLS: [&str; 9] = ["\\N", "NA", "N/A", "n.a.", "<NA>", "#N/A", "NaN", "NaT", "null"];
 /// Names of a last row that adds up the others.
 pub const TOTALS: [&str; 7] =
     ["Total", "Totals", "Grand total", "Subtotal", "Sum", "Summe", "Gesamt"];
@@ -23,6 +25,15 @@ pub fn is_placeholder(text: &str) -> bool {
     let text = text.trim_ascii();
     !text.starts_with(|c: char| c.is_ascii_digit())
         && PLACEHOLDERS.iter().chain(&TOTALS).any(|known| known.eq_ignore_ascii_case(text))
+}
+
+/// If SQL takes this cell for a value although it probably stands for none: a number that tells it from other placeholders.
+pub fn missing(text: &str, choice: Choice) -> Option<usize> {
+    let is_text = matches!(choice, Choice::Text | Choice::Open | Choice::Doubtful(_));
+    let is = |known: &&str| known.eq_ignore_ascii_case(text);
+    // Beside numbers and dates, SQL reads an empty text as null.
+    let is_missing = if text.is_empty() { is_text } else { !is_text || NULLS.iter().any(is) };
+    PLACEHOLDERS.iter().position(is).filter(|_| is_missing)
 }
 
 /// Whether it is like `007`, `a81f` or `309944e2`. A number such as `25e3` is shorter.

@@ -59,6 +59,9 @@ pub fn read(
             "JSON keeps its own types: leave out --type and --date-format, and use CAST or strptime in SQL",
         ));
     }
+    if format == Format::Jsonl && !options.nulls.is_empty() {
+        return Err(problem("JSON has its own null: leave out --null, and use nullif in SQL"));
+    }
     if format != Format::Jsonl && options.rows_at.is_some() {
         return Err(problem("--rows-at is for JSON: leave it out, or use --format jsonl"));
     }

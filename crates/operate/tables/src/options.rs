@@ -70,6 +70,10 @@ pub struct Options {
     pub types: Vec<NamedType>,
     /// Formats of dates in records.
     pub date_formats: Vec<DateFormat>,
+    /// The cells that records store as null.
+    pub nulls: Vec<String>,
+    /// Whether other missing cells stay text without a warning.
+    pub keeps_missing: bool,
     /// What [`survey`](crate::survey) has found. By default, the first rows decide the types.
     pub survey: Survey,
 }
@@ -81,6 +85,11 @@ impl Options {
             Some(template) => template.has_row_number(),
             None => self.record && self.key.is_none(),
         }
+    }
+
+    /// Whether the user has said that this cell stands for null.
+    pub(crate) fn is_null(&self, text: &str) -> bool {
+        self.nulls.iter().any(|null| null == text)
     }
 
     /// All columns that the user has selected.

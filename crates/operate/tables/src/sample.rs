@@ -59,7 +59,9 @@ pub fn gather(
             for (at, (column, cell)) in columns.iter_mut().zip(fields.iter()).enumerate() {
                 if !named(at) && (is_in_sample || !column.is_sufficient()) {
                     let text = str::from_utf8(cell).unwrap_or_default();
-                    column.add(text, &numbers, &options.date_formats);
+                    if !options.is_null(text) {
+                        column.add(text, &numbers, &options.date_formats);
+                    }
                     wants_more = wants_more || !holds || column.awaits_order();
                 }
             }

@@ -2,7 +2,7 @@
 
 use crate::column_type::ColumnType;
 use crate::dates::{ORDERS, Order, Spelling, resembles_date};
-use crate::evidence::{Choice, Evidence, is_code, is_placeholder};
+use crate::evidence::{Choice, Evidence, is_code, is_placeholder, missing};
 use crate::numbers::{Numbers, is_decorated};
 use crate::sink::Sink;
 use isotherm_plan::value::Time;
@@ -66,6 +66,21 @@ impl TypedColumn {
             Choice::Dates(_) | Choice::Formatted(_) => "date",
         };
         ColumnType { name, kind, date_format: self.date_format, other_cells: self.other_cells }
+    }
+
+    /// To be called for a cell that was stored as it is written.
+    pub fn check_missing(&self, line: u64, text: &str, sink: &mut Sink<'_>) {
+        if !sink.options.keeps_missing
+            && let Some(topic) = missing(text, self.choice).map(|at| ("missing", at))
+            && sink.is_new(topic)
+        {
+            // No placeholder has a quote, so a shell reads the advice as it is.
+            let why = format!(
+                "in the column {} is stored as text, which IS NULL may not find: --null '{text}' stores null, --no-null keeps it",
+                self.label
+            );
+            sink.warn(topic, line, text.as_bytes(), &why);
+        }
     }
 
     pub fn store<'t>(

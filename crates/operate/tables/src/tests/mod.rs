@@ -6,6 +6,7 @@ mod bounds;
 mod doubts;
 mod forms;
 mod json_lines;
+mod missing;
 mod numbered;
 mod parquet_files;
 mod plain_tables;

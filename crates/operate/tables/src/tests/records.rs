@@ -12,7 +12,7 @@ fn numbers_keep_every_digit_and_codes_stay_text() {
     let file = "id,a,b,c,d,e\n007,2.50,98765432109876543210.1,+41,,\"x\"\"\n\"\n";
     let row =
         r#"007={"id":"007","a":2.50,"b":98765432109876543210.1,"c":"+41","d":"","e":"x\"\n"}"#;
-    expect(of_csv("id"), file, &[row], "");
+    expect(of_csv("id"), file, &[row], "--null ''");
 }
 
 #[test]
@@ -89,7 +89,12 @@ fn short_rows_are_filled_on_request() {
     let file = "id,a,b\n1,2\n";
     let bad = "line 2: it has 2 of 3 columns: if its last cells are empty, use --fill-rows";
     expect(of_csv("id"), file, &[bad], "");
-    expect(Options { fill_rows: true, ..of_csv("id") }, file, &[r#"1={"id":1,"a":2,"b":""}"#], "");
+    expect(
+        Options { fill_rows: true, ..of_csv("id") },
+        file,
+        &[r#"1={"id":1,"a":2,"b":""}"#],
+        "--null ''",
+    );
 }
 
 #[test]

@@ -48,16 +48,16 @@ fn ids_and_words_are_text_in_every_cell() {
         "10001|02134|94105",
         &("Emma|Dune|".repeat(10) + "1984"),
         "May 10-15|June 3 - 20",
-        "t|f|",
         "1.13.10|2024.1.5",
     ] {
         expect_text(&[], cells, "");
     }
+    expect_text(&[], "t|f|", "--null ''");
 }
 
 #[test]
 fn numbers_stay_numbers_beside_other_cells() {
-    expect_cells(&[], "N/A|null|-||2.50|1e5", "'N/A'|'null'|'-'|''|2.50|1e5", "");
+    expect_cells(&[], "N/A|null|-||2.50|1e5", "'N/A'|'null'|'-'|''|2.50|1e5", "--null 'N/A'");
     expect_cells(&[], "1|open|2", "1|'open'|2", "--type 'a=text'");
     expect_cells(&[], "open|open|2.5", "'open'|'open'|2.5", "--type 'a=text'");
     expect_text(&[], "open|free|2.5", "--type 'a=number'");

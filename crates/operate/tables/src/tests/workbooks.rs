@@ -23,6 +23,67 @@ fn sheet_with_title_gaps_errors_and_dates_from_1904() {
     assert!(rows.len() == 4 && notes.contains("count twice"), "{rows:?} {notes}");
 }
 
+/// A workbook with a label and an amount in each row. An amount can be a formula and its result, as in `B2+1=11`.
+fn amounts(rows: &[(&str, &str)]) -> Vec<u8> {
+    const SHEET: &str = "xl/worksheets/sheet1.xml";
+    let text =
+        |at: String, text: &str| format!(r#"<c r="{at}" t="inlineStr"><is><t>{text}</t></is></c>"#);
+    let mut xml =
+        format!(r#"<row r="1">{}{}</row>"#, text("A1".into(), "who"), text("B1".into(), "amount"));
+    for (n, (label, amount)) in (2..).zip(rows) {
+        let value = match amount.split_once('=') {
+            Some((formula, result)) => format!("<f>{formula}</f><v>{result}</v>"),
+            None => format!("<v>{amount}</v>"),
+        };
+        xml += &format!(
+            r#"<row r="{n}">{}<c r="B{n}">{value}</c></row>"#,
+            text(format!("A{n}"), label)
+        );
+    }
+    let mut old = zip::ZipArchive::new(Cursor::new(fixture("pandas.xlsx"))).unwrap();
+    let mut new = zip::ZipWriter::new(Cursor::new(Vec::new()));
+    for at in 0..old.len() {
+        let file = old.by_index(at).unwrap();
+        if file.name().unwrap() != SHEET {
+            new.raw_copy_file(file).unwrap();
+        }
+    }
+    new.start_file(SHEET, zip::write::SimpleFileOptions::default()).unwrap();
+    write!(new, "<worksheet><sheetData>{xml}</sheetData></worksheet>").unwrap();
+    new.finish().unwrap().into_inner()
+}
+
+#[test]
+fn row_that_adds_up_its_column_is_a_total_whatever_its_name() {
+    let plain = |skip_total| Options {
+        skip_total,
+        key: Some("who".into()),
+        value: Some("amount".into()),
+        ..piped()
+    };
+    let file = amounts(&[("a", "10"), ("b", "B2+15=25"), ("All (USD)", "SUM(B2:B3)=35")]);
+    expect(plain(None), &file, &["a=10", "b=25", "All (USD)=35"], "may count twice");
+    expect(plain(Some(true)), &file, &["a=10", "b=25"], "a total in line 4");
+    let file = amounts(&[
+        ("a", "10"),
+        ("a Total", "SUBTOTAL(9,B2:B2)=10"),
+        ("b", "5"),
+        ("Grand Total", "SUBTOTAL(9,B2:B4)=15"),
+    ]);
+    expect(
+        plain(Some(true)),
+        &file,
+        &["a=10", "a Total=10", "b=5"],
+        "warning: line 3: \"=SUM(…)\" adds up the rows above",
+    );
+    expect(
+        plain(Some(false)),
+        &file,
+        &["a=10", "a Total=10", "b=5", "Grand Total=15"],
+        "the sheet",
+    );
+}
+
 #[test]
 fn formula_without_a_result_is_a_bad_line() {
     let rows = outcome_of(&sheet("1"), &fixture("openpyxl.xlsx")[..]).0;

@@ -35,6 +35,7 @@ impl StoredColumn {
         let named = self.texts.as_ref().filter(|_| self.is_named).map(TypedColumn::choice);
         let cell = match (cell, named) {
             (Value::Null, _) => return Ok(Value::Null),
+            (Value::Text(text), _) if sink.options.is_null(&text) => return Ok(Value::Null),
             (Value::Text(text), _) => self.convert(line, text, numbers, sink),
             (cell, Some(Choice::Number)) if cell.type_name() == Some("number") => cell,
             (cell @ (Value::Date(_) | Value::Time(_)), Some(Choice::Formatted(_)))
@@ -106,7 +107,13 @@ impl StoredColumn {
             Some(Stored::Number(plain)) => Value::Number(plain.into_owned()),
             Some(Stored::Time(time)) if time.is_date() => Value::Date(time.to_string()),
             Some(Stored::Time(time)) => Value::Time(time.to_string()),
-            Some(Stored::AsWritten) | None => Value::Text(text),
+            Some(Stored::AsWritten) | None => {
+                // These formats have a null, so an empty text is meant as text.
+                if let Some(texts) = self.texts.as_ref().filter(|_| !text.is_empty()) {
+                    texts.check_missing(line, &text, sink);
+                }
+                Value::Text(text)
+            }
         }
     }
 

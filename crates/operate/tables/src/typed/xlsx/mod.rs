@@ -2,6 +2,7 @@
 
 mod archive;
 mod sheet;
+mod sums;
 mod table;
 
 use crate::columns::position_of;

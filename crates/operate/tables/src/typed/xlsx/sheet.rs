@@ -1,8 +1,9 @@
 //! Reads the rows of a sheet that are not empty, one at a time.
 
+use super::sums::adds_own_column;
 use crate::typed::damage::{damaged, guarded};
 use crate::typed::value::{DAY_NS, ROW_BYTES_MAX, Value, clock};
-use calamine::{DataRef, ExcelDateTime, Xlsx, XlsxCellReader};
+use calamine::{DataRef, ExcelDateTime, Xlsx, XlsxCellReader, XlsxFormulaMetadata};
 use std::fs::File;
 use std::io::{self, BufReader};
 
@@ -17,6 +18,8 @@ pub struct Row {
     /// From column A up to the last filled cell.
     pub cells: Vec<Value>,
     pub bytes: usize,
+    /// Whether a formula adds up the cells above it.
+    pub is_sum: bool,
 }
 
 pub struct Sheet<'a> {
@@ -49,7 +52,15 @@ impl<'a> Sheet<'a> {
             }
             let number = u64::from(cell.pos.0) + 1;
             let complete = self.row.take_if(|row| row.number < number);
-            let row = self.row.get_or_insert(Row { number, cells: Vec::new(), bytes: 0 });
+            let row =
+                self.row.get_or_insert(Row { number, cells: Vec::new(), bytes: 0, is_sum: false });
+            if let Some(
+                XlsxFormulaMetadata::Normal { formula }
+                | XlsxFormulaMetadata::Shared { formula, .. },
+            ) = &cell.formula
+            {
+                row.is_sum |= adds_own_column(formula, cell.pos);
+            }
             row.bytes += value.bytes().len();
             row.cells.resize(cell.pos.1 as usize, Value::Null);
             row.cells.push(if row.bytes > ROW_BYTES_MAX { Value::TOO_LARGE } else { value });

@@ -13,6 +13,8 @@ use std::io;
 
 /// How far the header is searched for.
 const SAMPLE_ROWS_MAX: usize = 50;
+/// Stands for the name of a row that only its formula shows to be a total.
+const SUM: &str = "=SUM(…)";
 
 fn filled(row: &Row) -> impl Iterator<Item = &Value> {
     row.cells.iter().filter(|cell| **cell != Value::Null)
@@ -56,15 +58,20 @@ pub fn read(sheet: Sheet<'_>, sink: &mut Sink<'_>) -> io::Result<()> {
     let mut timed = BTreeSet::new();
     sample.iter_mut().for_each(|row| add_midnights(row, &mut timed));
     // A row that is named like a total waits here with its footnotes, until a further row shows that it is none.
-    let (mut total, mut held) = (None, Vec::new());
+    let (mut total, mut is_sum, mut held) = (None, false, Vec::new());
     for row in sample.into_iter().map(Ok).chain(rest) {
         let mut row = row?;
         add_midnights(&mut row, &mut timed);
-        let name = total_in(first(&row));
+        let name = total_in(first(&row)).or(row.is_sum.then_some(SUM));
         let is_footnote = header.len() > 1 && filled(&row).count() == 1 && is_text(&row);
         if name.is_some() || !is_footnote || held.len() > FOOTNOTES_MAX {
+            if let Some((number, _)) = total.filter(|_| is_sum && options.skip_total != Some(false))
+            {
+                let why = "adds up the rows above it, and is imported, so sums count them twice: remove the subtotals, or confirm them with `--total-row keep`";
+                sink.warn(("subtotal", 0), number, SUM.as_bytes(), why);
+            }
             held.drain(..).for_each(|(number, parsed)| sink.send(number, parsed));
-            total = name.map(|name| (row.number, name));
+            (total, is_sum) = (name.map(|name| (row.number, name)), row.is_sum);
         }
         if row.number > line + 1 && name.is_none() && is_text(&row) {
             let why = "begins a row of text below a gap, and is imported: move a note or a second table to another sheet";
