@@ -22,6 +22,7 @@ mod fuzz_tests;
 mod graph;
 mod kinds;
 mod layout;
+mod likeness;
 mod lower;
 mod node;
 mod number_text;

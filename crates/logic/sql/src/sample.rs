@@ -3,6 +3,7 @@
 
 use crate::error::excerpt;
 use crate::kinds;
+use crate::likeness::{Doubt, Likeness};
 use indexmap::IndexMap;
 use isotherm_pgtypes::{Column, Places, Scalar, Type};
 use isotherm_plan::batch::{Cell, Field, Records, Step, members};
@@ -55,10 +56,7 @@ pub(crate) struct Seen {
     has_cents: bool,
     /// Whether any value is more than digits in a JSON string, which is how an import stores ids.
     has_amounts: bool,
-    /// How many of those are numbers.
-    numbers: u64,
-    /// Whether a value has a leading zero, as a postal code can.
-    has_codes: bool,
+    likeness: Likeness,
     types: BTreeSet<&'static str>,
     values: u64,
     pub example: Option<String>,
@@ -114,11 +112,7 @@ impl Seen {
         self.kind = self.kind.into_iter().chain([kind]).reduce(covering);
         let is_id = matches!(cell, Cell::Json([b'"', text @ .., b'"']) if text.iter().all(u8::is_ascii_digit));
         self.has_amounts |= !is_id;
-        self.numbers += u64::from(!is_id && kind.scalar == Scalar::Numeric);
-        self.has_codes |= matches!(
-            cell,
-            Cell::Plain([b'0', b'0'..=b'9', ..]) | Cell::Json([b'"', b'0', b'0'..=b'9', ..])
-        );
+        self.likeness.add(text, &ordinal);
         if text.ends_with(b"0") {
             self.padding = self.padding.max(places(text).unwrap_or(0));
         }
@@ -301,15 +295,14 @@ impl Sample {
         found.filter_map(|(_, seen)| seen.kind()).reduce(covering).unwrap_or(Scalar::Text.into())
     }
 
-    /// Why a field that is text in PostgreSQL's dialect may be meant as numbers.
-    pub(crate) fn doubt(&self, field: &Field) -> Option<&'static str> {
+    /// Why a field that is text in PostgreSQL's dialect may be meant as something else.
+    pub(crate) fn doubt(&self, field: &Field) -> Option<Doubt> {
         match self.seen(field).filter(|seen| seen.kind.is_some()) {
-            Some(seen) => (seen.kind == Some(Scalar::Text.into())
-                && !seen.has_codes
-                && 2 * seen.numbers > seen.values)
-                .then_some("although most of its sampled values are numbers"),
-            None => (self.is_partial() && matches!(field, Field::Path(..)))
-                .then_some("only because no sampled row has a value"),
+            _ if *field == Field::Key || self.type_of(field).scalar != Scalar::Text => None,
+            Some(seen) => seen.likeness.doubt(),
+            None => {
+                (self.is_partial() && matches!(field, Field::Path(..))).then_some(Doubt::Unsampled)
+            }
         }
     }
 

@@ -1,11 +1,12 @@
 //! In PostgreSQL's dialect, refuses to order a field that is text only by chance.
 //!
-//! One sampled `N/A` makes a field of numbers text, and so does a sample without its values. A dashboard's `max` would then
+//! One sampled `N/A` makes a field of numbers or times text, and so does a sample without its values. A dashboard's `max` would then
 //! change from 10 to 9 without an error.
 
 use super::state::Lowering;
 use crate::error::{Result, excerpt, refuse_as};
 use crate::graph::{Node, NodeId};
+use crate::likeness::Doubt;
 use crate::stages::{Source, Stage, Work};
 use isotherm_pgtypes::{Scalar, SqlState};
 use isotherm_plan::expr::{Comparison, Op};
@@ -22,8 +23,25 @@ fn origins(stages: &[Stage], stage: usize, at: usize) -> Vec<NodeId> {
     }
 }
 
+fn advice(doubt: Doubt, name: &str) -> String {
+    let numbers = format!(
+        "so 9 would come after 10: write TRY_CAST({name} AS numeric) for the order of numbers"
+    );
+    let why = match doubt {
+        Doubt::Unsampled => format!("only because no sampled row has a value, {numbers}"),
+        Doubt::Numbers => format!("although most of its sampled values are numbers, {numbers}"),
+        Doubt::Times => format!(
+            "although most of its sampled values are times, so their spelling would decide: write TRY_CAST({name} AS timestamptz) for the order of times"
+        ),
+        Doubt::LocalDates => format!(
+            "although its sampled values look like dates, so the year would count last: write to_date({name}, 'MM/DD/YYYY') or the like for the order of dates"
+        ),
+    };
+    format!("{name} is text {why}, or {name}::text for that of texts")
+}
+
 impl Lowering {
-    fn doubt(&mut self, id: NodeId) -> Option<&'static str> {
+    fn doubt(&mut self, id: NodeId) -> Option<Doubt> {
         let Node::Field(table, field) = self.graph.node(id).clone() else { return None };
         self.sample(table).doubt(&field)
     }
@@ -75,14 +93,9 @@ impl Lowering {
             if self.graph.scalar(id) != Some(Scalar::Text) || !seen.insert(id) {
                 continue;
             }
-            if let Some(why) = self.doubt(id) {
+            if let Some(doubt) = self.doubt(id) {
                 let name = excerpt(self.graph.labels.get(&id).map_or("column", String::as_str));
-                return refuse_as(
-                    SqlState::DATATYPE_MISMATCH,
-                    format!(
-                        "{name} is text {why}, so 9 would come after 10: write TRY_CAST({name} AS numeric) for the order of numbers, or {name}::text for that of texts"
-                    ),
-                );
+                return refuse_as(SqlState::DATATYPE_MISMATCH, advice(doubt, &name));
             }
             open.extend(match self.graph.node(id) {
                 Node::Column(source, at, ..)

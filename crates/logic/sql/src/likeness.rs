@@ -1,0 +1,89 @@
+//! What the sampled texts of a field look like, and so whether their order by bytes would surprise.
+
+use isotherm_plan::value::{Exact, Value};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
+/// Why a field that is text may be meant as something else.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Doubt {
+    Unsampled,
+    Numbers,
+    Times,
+    /// Such as `9/2/2023`.
+    LocalDates,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Likeness {
+    numbers: u32,
+    times: u32,
+    local_dates: u32,
+    others: u32,
+    /// The length of the last number, and whether one has another length or more than digits.
+    width: usize,
+    are_uneven: bool,
+    /// Whether a number has a leading zero, as a postal code can.
+    has_codes: bool,
+    /// The hashes of the first other texts. So few can be placeholders, however often they occur.
+    words: [Option<u64>; 2],
+    has_more_words: bool,
+}
+
+/// Whether it begins with three numbers between equal marks, of which the last is a year.
+fn is_local_date(text: &[u8]) -> bool {
+    let date = text.split(|byte| *byte == b' ').next().unwrap_or_default();
+    b"/.-".iter().any(|mark| {
+        let parts = date.splitn(4, |byte| byte == mark);
+        let widths =
+            parts.map(|part| if part.iter().all(u8::is_ascii_digit) { part.len() } else { 0 });
+        // With a short year, points are those of a version.
+        match Vec::from_iter(widths)[..] {
+            [1 | 2, 1 | 2, year] => year == 4 || (year, *mark) == (2, b'/'),
+            _ => false,
+        }
+    })
+}
+
+impl Likeness {
+    /// Takes a value that is spelled `text`, with its [ordinal](Value::ordinal).
+    pub fn add(&mut self, text: &[u8], ordinal: &Value) {
+        let is_digits = text.iter().all(u8::is_ascii_digit);
+        match ordinal {
+            _ if text.is_empty() => {}
+            Value::Time(_) => self.times += 1,
+            _ if is_digits
+                || matches!(ordinal, Value::Number(_))
+                || Exact::parse(text).is_some() =>
+            {
+                self.are_uneven |= !is_digits || (self.numbers > 0 && self.width != text.len());
+                self.has_codes |= matches!(text, [b'0', b'0'..=b'9', ..]);
+                (self.numbers, self.width) = (self.numbers + 1, text.len());
+            }
+            _ if text[0].is_ascii_digit() && is_local_date(text) => self.local_dates += 1,
+            _ if self.has_more_words => self.others += 1,
+            _ => {
+                self.others += 1;
+                let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(text);
+                match self.words.iter_mut().find(|word| word.is_none_or(|own| own == hash)) {
+                    Some(word) => *word = Some(hash),
+                    None => self.has_more_words = true,
+                }
+            }
+        }
+    }
+
+    pub fn doubt(&self) -> Option<Doubt> {
+        let all = self.numbers + self.times + self.local_dates + self.others;
+        let prevails = |count: u32| {
+            2 * count > all || (count > 1 && !self.has_more_words && count + self.others == all)
+        };
+        // Digits of one length have the order of their numbers.
+        let differ = self.are_uneven || (self.numbers < all && !self.has_codes);
+        let doubts = [
+            (differ && prevails(self.numbers), Doubt::Numbers),
+            (prevails(self.times), Doubt::Times),
+            (prevails(self.local_dates), Doubt::LocalDates),
+        ];
+        doubts.into_iter().find_map(|(holds, doubt)| holds.then_some(doubt))
+    }
+}
