@@ -21,6 +21,7 @@ redis            programs    redis-cli=redis-tools redis-benchmark=redis-tools
 redis-server     redis_server
 postgres         postgres_server
 jdbc             jdbc
+rails            rails
 node             node_js     20.19
 go               go_with_grpc
 tools            tools
@@ -125,6 +126,10 @@ postgres_server() {
 jdbc() {
     programs javac=default-jdk-headless openssl
     [ -e /usr/share/java/postgresql.jar ] || debian libpostgresql-jdbc-java
+}
+
+rails() {
+    ruby -e 'require "active_record"; require "pg"' 2>/dev/null || debian ruby ruby-activerecord ruby-pg
 }
 
 # node_js OLDEST_VERSION

@@ -20,10 +20,10 @@ sample)
         exit
     }
     environment=$(scripts/deps.sh --dir postgres-sample)/sample
-    tests=("$CLIENTS"/test_{psql,psycopg3,asyncpg,random}.py)
+    tests=("$CLIENTS"/test_{psql,psycopg3,asyncpg,fdw,reporting_tools,random}.py)
     ;;
 all)
-    scripts/deps.sh postgres postgres-clients jdbc node
+    scripts/deps.sh postgres postgres-clients jdbc node rails
     environment=$(scripts/deps.sh --dir postgres-clients)/python
     tests=("$CLIENTS" --ignore "$CLIENTS/test_superset.py")
     javac -Xlint:all -Werror -d "$out" $CLIENTS/Jdbc.java

@@ -212,6 +212,13 @@ pub(crate) const CONTENTS: &[Content] = &[
         ..EMPTY
     },
     Content {
+        relation: "character_sets",
+        given: "default_collate_catalog",
+        rows: |all| Ok(vec![row![&all.facts.database]]),
+        fixed: "character_set_name,form_of_use=UTF8 character_repertoire=UCS",
+        ..EMPTY
+    },
+    Content {
         relation: "columns",
         given: "- table_catalog udt_catalog table_schema table_name",
         rows: |all| {

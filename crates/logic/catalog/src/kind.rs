@@ -9,15 +9,17 @@ pub(crate) enum Reg {
     Class,
     Namespace,
     Proc,
+    Procedure,
     Role,
     Type,
 }
 
 /// In the order of [`Reg`].
-const REGS: [(Reg, &str); 5] = [
+const REGS: [(Reg, &str); 6] = [
     (Reg::Class, "regclass"),
     (Reg::Namespace, "regnamespace"),
     (Reg::Proc, "regproc"),
+    (Reg::Procedure, "regprocedure"),
     (Reg::Role, "regrole"),
     (Reg::Type, "regtype"),
 ];

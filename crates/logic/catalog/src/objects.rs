@@ -1,11 +1,11 @@
 //! The names and OIDs of objects, and which facts about them were missed.
 
-use crate::error::{Result, fail};
+use crate::error::{Result, fail, unsupported};
 use crate::facts::{Facts, Outcome};
 use crate::kind::{Kind, Reg};
 use crate::schema::names::{quote, split};
 use crate::schema::relations::{CATALOG, PUBLIC, RELATIONS, Relation, SCHEMAS, schema_oid};
-use crate::schema::types::PROCS;
+use crate::schema::types::{PROCS, PSEUDO_TYPES};
 use isotherm_pgtypes::Type;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,8 +28,9 @@ impl Table<'_> {
     }
 
     /// Whether its name needs no schema.
-    pub fn is_visible(&self) -> bool {
-        self.schema == CATALOG || self.schema == PUBLIC && Relation::find(None, self.name).is_none()
+    pub fn is_visible(&self, facts: &Facts) -> bool {
+        let is_hidden = || Relation::find(None, self.name).is_some() || !searches(facts, PUBLIC);
+        self.schema == CATALOG || self.schema == PUBLIC && !is_hidden()
     }
 }
 
@@ -40,6 +41,13 @@ pub(crate) struct Objects<'f> {
     oids: BTreeMap<&'f str, u32>,
     lacks_tables: Cell<bool>,
     lacks_columns: RefCell<BTreeSet<&'f str>>,
+}
+
+/// Whether `search_path` names the schema. Without the setting, it has only `public`.
+pub(crate) fn searches(facts: &Facts, schema: &str) -> bool {
+    let path = facts.settings.iter().find(|(name, _)| name == "search_path");
+    let mut names = path.map_or(PUBLIC, |(_, path)| path).split(',');
+    names.any(|name| name.trim().trim_matches('"').eq_ignore_ascii_case(schema))
 }
 
 /// FNV-1a. A client can bring an OID to a node of another release, so this must not change.
@@ -124,8 +132,12 @@ impl<'f> Objects<'f> {
             let text = modified.map_or(text.clone(), |(open, close)| [open.0, close.1].concat());
             return Ok(match Kind::spelled(&text) {
                 Some(kind @ (Kind::One(_) | Kind::Array(_))) => Some(kind.announced().oid()),
-                _ => None,
+                _ => PSEUDO_TYPES.iter().find(|one| one.1 == text).map(|one| one.0),
             });
+        }
+        if reg == Reg::Procedure {
+            // No two functions of the catalog have the same name.
+            return text.split_once('(').map_or(Ok(None), |(name, _)| self.find(Reg::Proc, name));
         }
         let parts = split(text, '.')?;
         let (schema, name) = match &parts[..] {
@@ -157,7 +169,9 @@ impl<'f> Objects<'f> {
             (Some(oid), _) => Ok(oid),
             (_, Reg::Class) => fail!(UNDEFINED_TABLE, "relation \"{text}\" does not exist"),
             (_, Reg::Namespace) => fail!(INVALID_SCHEMA_NAME, "schema \"{text}\" does not exist"),
-            (_, Reg::Proc) => fail!(UNDEFINED_FUNCTION, "function \"{text}\" does not exist"),
+            (_, Reg::Proc | Reg::Procedure) => {
+                fail!(UNDEFINED_FUNCTION, "function \"{text}\" does not exist")
+            }
             (_, Reg::Role) => fail!(UNDEFINED_OBJECT, "role \"{text}\" does not exist"),
             (_, Reg::Type) => fail!(UNDEFINED_OBJECT, "type \"{text}\" does not exist"),
         }
@@ -166,14 +180,17 @@ impl<'f> Objects<'f> {
     /// The reverse of `find`.
     pub fn name(&self, reg: Reg, oid: u32) -> Result<Option<String>> {
         Ok(match reg {
-            Reg::Class => self.table(oid)?.map(|table| match table.is_visible() {
+            Reg::Class => self.table(oid)?.map(|table| match table.is_visible(self.facts) {
                 true => quote(table.name),
                 false => format!("{}.{}", table.schema, quote(table.name)),
             }),
             Reg::Namespace => SCHEMAS.iter().find(|one| one.0 == oid).map(|one| one.1.to_owned()),
             Reg::Proc => PROCS.iter().find(|one| one.0 == oid).map(|one| one.1.clone()),
+            Reg::Procedure => return Err(unsupported("regprocedure as text")),
             Reg::Role => (oid == ROLE).then(|| quote(&self.facts.user)),
-            Reg::Type => Type::of_oid(oid).map(|one| one.to_string()),
+            Reg::Type => Type::of_oid(oid).map(|one| one.to_string()).or_else(|| {
+                PSEUDO_TYPES.iter().find(|one| one.0 == oid).map(|one| one.1.to_owned())
+            }),
         })
     }
 }

@@ -137,7 +137,9 @@ impl Dialect for Bounded {
                 Precedence::DoubleColon
             }
             Token::StringConcat => Precedence::PlusMinus,
-            Token::Arrow | Token::LongArrow if self.is_postgres => Precedence::PlusMinus,
+            Token::Arrow | Token::LongArrow | Token::HashArrow | Token::HashLongArrow => {
+                Precedence::PlusMinus
+            }
             Token::Eq
             | Token::DoubleEq
             | Token::Neq

@@ -197,7 +197,7 @@ pub(crate) fn of_call(op: Op, first: Option<Type>, last: Option<Type>) -> Option
             return Some(of_arithmetic(op, first, last));
         }
         Op::Abs | Op::ToNumber | Op::OnlyNumber | Op::CastNumber => return Some(as_number(first)),
-        Op::Round(_) => return Some(fractional(first)),
+        Op::Round(_) | Op::Root => return Some(fractional(first)),
         Op::And | Op::Or | Op::Not | Op::IsNull | Op::CastBool => Scalar::Bool,
         Op::Compare(_) | Op::CompareChecked(_) | Op::CompareTyped(_) => Scalar::Bool,
         Op::Like | Op::LikeEscaped(_) | Op::StartsWith => Scalar::Bool,

@@ -4,9 +4,9 @@ use super::budget::row_bytes;
 use super::machine::Machine;
 use crate::cell::{Cell, Read};
 use crate::error::{Result, fail, unsupported};
-use crate::facts::Effect;
+use crate::facts::{Effect, Facts};
 use crate::kind::Reg;
-use crate::objects::ROLE;
+use crate::objects::{ROLE, searches};
 use crate::schema::names::quote;
 use crate::schema::relations::{CATALOG, PUBLIC};
 use isotherm_pgtypes::Datum;
@@ -29,11 +29,12 @@ impl Machine<'_> {
                 .into(),
             "current_user" | "current_role" | "session_user" | "user" => facts.user.as_str().cell(),
             "current_database" | "current_catalog" => facts.database.as_str().cell(),
-            // Tables are found in `public` whatever `search_path` says.
-            "current_schema" => PUBLIC.cell(),
+            "current_schema" => current_schema(facts).cell(),
             "current_schemas" => {
-                let schemas = &[CATALOG, PUBLIC][usize::from(args[0].truth() != Some(true))..];
-                Datum::Array(schemas.iter().map(Value::text).collect())
+                let own = current_schema(facts);
+                let implicit = args[0].truth() == Some(true) && own != Some(CATALOG);
+                let schemas = implicit.then_some(CATALOG).into_iter().chain(own);
+                Datum::Array(schemas.map(Value::text).collect())
             }
             "current_setting" => {
                 match (self.setting(args[0].text()), args.get(1).and_then(Read::truth)) {
@@ -71,7 +72,7 @@ impl Machine<'_> {
             }
             "pg_my_temp_schema" => 0.cell(),
             "pg_table_is_visible" => {
-                objects.table(args[0].oid())?.map(|table| table.is_visible()).cell()
+                objects.table(args[0].oid())?.map(|table| table.is_visible(facts)).cell()
             }
             "pg_type_is_visible" => objects.name(Reg::Type, args[0].oid())?.map(|_| true).cell(),
             "pg_function_is_visible" => {
@@ -153,6 +154,11 @@ impl Machine<'_> {
                 .any(|right| matches!(right.trim(), "select" | "usage" | "connect" | "member"))
         }))
     }
+}
+
+/// The port accepts only paths that have `public`, or else no other schema than the catalog.
+fn current_schema(facts: &Facts) -> Option<&'static str> {
+    [PUBLIC, CATALOG].into_iter().find(|schema| searches(facts, schema))
 }
 
 /// In the smallest unit that keeps the number below 10,240.

@@ -8,6 +8,9 @@ const DIRECTIONS: [&str; 4] = ["in", "out", "recv", "send"];
 /// PostgreSQL gives no object an OID from here to 9999.
 const FIRST_PROC: u32 = 9000;
 
+/// Types without values, by which clients filter functions.
+pub(crate) const PSEUDO_TYPES: [(u32, &str); 2] = [(2279, "trigger"), (3838, "event_trigger")];
+
 pub(crate) fn all() -> impl Iterator<Item = Type> {
     S::all().map(Type::from).chain(S::all().map(S::array))
 }

@@ -131,6 +131,8 @@ pub enum Op {
     OnlyNumber,
     /// Converts only an ISO date without a time of day.
     OnlyDate,
+    /// The square root. Only results of aggregates get it, so no plan carries it to an older node.
+    Root,
 }
 
 impl Op {
@@ -150,6 +152,7 @@ impl Op {
                 | Self::CastUuid
                 | Self::OnlyNumber
                 | Self::OnlyDate
+                | Self::Root
                 | Self::Pair
                 | Self::LengthChecked
                 | Self::ArrayLength
@@ -309,6 +312,7 @@ impl Op {
             Self::Divide => computed(number(0)?.divided_by(&number(1)?)?),
             Self::Remainder => computed(number(0)?.remainder(&number(1)?)?),
             Self::Abs => number(0).map(|number| Value::Number(number.negated().max(number))),
+            Self::Root => computed(number(0)?.root()?),
             Self::Round(rounding) => computed(number(0)?.rounded(integer(1)?, rounding)),
             Self::Within => {
                 (number(1)? < number(0)? && number(0)? < number(2)?).then(|| arguments[0].clone())

@@ -96,7 +96,7 @@ fn ops() -> Vec<Op> {
         Op::Ordinal,
         Op::Extract(Epoch),
     ]);
-    ops.extend([Op::Nanoseconds, Op::CastUuid, Op::OnlyNumber, Op::OnlyDate]);
+    ops.extend([Op::Nanoseconds, Op::CastUuid, Op::OnlyNumber, Op::OnlyDate, Op::Root]);
     for texts in [Texts::Checked, Texts::Typed] {
         ops.extend([false, true].map(|is_least| Op::Extreme(Extreme { is_least, texts })));
     }

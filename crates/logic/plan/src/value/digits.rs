@@ -12,12 +12,17 @@ pub fn quotient(numerator: &BigInt, denominator: &BigInt, exponent: i64) -> (Big
 /// 10^(2 × exponent).
 pub fn stddev(n: &BigInt, sum: &BigInt, squares: BigInt, exponent: i64) -> (BigInt, i64) {
     let (numerator, denominator) = variance(n, sum, squares);
-    let near = magnitude(&numerator, &denominator).div_euclid(2) + exponent;
+    root(numerator, &denominator, exponent)
+}
+
+/// `√(numerator / denominator) × 10^exponent`. The denominator is positive, and the numerator is not negative.
+pub fn root(numerator: BigInt, denominator: &BigInt, exponent: i64) -> (BigInt, i64) {
+    let near = magnitude(&numerator, denominator).div_euclid(2) + exponent;
     // The radicand is in units whose root is the unit of `place`. One more bit decides the rounding.
     let numerator: BigInt = numerator << 2;
     rounded(near, |place| {
         let (above, below) = powers(2 * (exponent - place));
-        let radicand: BigInt = &numerator * above / (&denominator * below);
+        let radicand: BigInt = &numerator * above / (denominator * below);
         (radicand.sqrt() + 1_u8) >> 1
     })
 }

@@ -307,6 +307,16 @@ impl Exact {
         Some(Self::of_big(units, exponent))
     }
 
+    /// The square root, unless the number is negative.
+    pub(crate) fn root(&self) -> Option<Self> {
+        let scale = self.scale().div_ceil(2);
+        self.sign().is_ge().then(|| {
+            let (units, exponent) =
+                digits::root(self.units_at(2 * scale), &1.into(), -i64::from(scale));
+            Self::of_big(units, exponent)
+        })
+    }
+
     /// The number as an integer, if it is one that fits.
     pub fn to_i64(&self) -> Option<i64> {
         if let Form::Small(units, 0) = self.0 {

@@ -1,5 +1,6 @@
 //! Calls of aggregates.
 
+use super::deviations::Deviation;
 use super::state::Lowering;
 use crate::error::{Result, refuse, refuse_present};
 use crate::graph::{Node, NodeId};
@@ -53,7 +54,7 @@ impl Lowering {
             ("avg", [_], true) => (of_all(Measure::Mean), number(self)?),
             ("min", [_], _) => (Function::MinTyped, value(self)?),
             ("max", [_], _) => (Function::MaxTyped, value(self)?),
-            ("bool_and" | "every" | "bool_or", [_], _) if self.is_postgres() => {
+            ("bool_and" | "every" | "bool_or", [_], _) => {
                 let function =
                     if name == "bool_or" { Function::MaxTyped } else { Function::MinTyped };
                 let id = value(self)?;
@@ -64,6 +65,9 @@ impl Lowering {
             ("median", [_], true) => (of_all(Measure::Continuous(Fraction::HALF)), number(self)?),
             ("stddev" | "stddev_samp", [_], false) => (Function::Stddev, number(self)?),
             ("stddev" | "stddev_samp", [_], true) => (of_all(Measure::Stddev), number(self)?),
+            (_, [_], false) if let Some(deviation) = Deviation::named(name) => {
+                return number(self).map(|id| Some(self.deviation(deviation, id)));
+            }
             ("approx_count_distinct", [_], _) => (Function::ApproxCountDistinct, value(self)?),
             ("approx_quantile", [_, at], false) => {
                 (Function::ApproxQuantile(self.millionths(at)?), number(self)?)

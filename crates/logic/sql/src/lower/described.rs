@@ -2,12 +2,11 @@
 
 use super::scope::{field, is_built_in, is_named, step};
 use super::state::{Lowering, Relation};
-use crate::error::{Result, excerpt, refuse_as, unsupported};
+use crate::error::{Result, excerpt, refuse_as};
 use crate::graph::{Node, NodeId, SourceId};
 use isotherm_pgtypes::{Scalar, SqlState};
 use isotherm_plan::batch::{Field, Step};
-use isotherm_plan::value::Value;
-use sqlparser::ast::{BinaryOperator, DataType, Expr, Ident};
+use sqlparser::ast::Ident;
 use std::fmt::Display;
 
 fn exact(step: &Step) -> Step {
@@ -91,56 +90,5 @@ impl Lowering {
             );
         }
         Ok(steps)
-    }
-
-    /// `json ->> key`, which is a nested field as text.
-    pub(super) fn member_text(&mut self, mut json: &Expr, key: &Expr) -> Result<NodeId> {
-        let mut keys = vec![key];
-        loop {
-            json = match json {
-                Expr::Nested(inner) | Expr::Cast { expr: inner, data_type: DataType::JSON, .. } => {
-                    inner
-                }
-                Expr::BinaryOp { left, op: BinaryOperator::Arrow, right } => {
-                    keys.push(right);
-                    left
-                }
-                _ => break,
-            };
-        }
-        let root = self.expr(json)?;
-        let (table, mut path) = match (self.graph.node(root).clone(), self.graph.scalar(root)) {
-            (Node::Field(table, Field::Value), _) => (table, Vec::new()),
-            // A path does not lead into a text that spells JSON.
-            (Node::Field(table, Field::Path(path, _)), kind)
-                if kind == Some(Scalar::Json) || self.sample(table).rows() == 0 =>
-            {
-                (table, path)
-            }
-            _ => {
-                return unsupported(format_args!(
-                    "->> on {json}, unlike on _value or a stored column of type json,"
-                ));
-            }
-        };
-        for key in keys.into_iter().rev() {
-            path.push(
-                match self.constant_as(key, "the key after an arrow", Scalar::Text, "key")? {
-                    Value::Text(name) => Step::Exact(name.to_vec()),
-                    Value::Number(at) if let Some(at @ 0..) = at.to_i64() => {
-                        Step::Index(at as usize)
-                    }
-                    _ => {
-                        return unsupported(format_args!(
-                            "the key {key}, unlike a text or a position from 0 on,"
-                        ));
-                    }
-                },
-            );
-        }
-        self.scan(table).described.insert(field(&path));
-        let id = self.graph.add(Node::Field(table, field(&path)));
-        let text = self.graph.with_type(id, Scalar::Text);
-        Ok(self.meant_as_text(text))
     }
 }

@@ -32,6 +32,12 @@ const USAGE: &[&str] = &[
     "quantile_cont(x, fraction)",
     "quantile_disc(x, fraction)",
     "stddev(x)",
+    "stddev_pop(x)",
+    "variance(x)",
+    "var_samp(x)",
+    "var_pop(x)",
+    "bool_and(condition)",
+    "bool_or(condition)",
     "approx_count_distinct(x)",
     "approx_quantile(x, fraction)",
     "coalesce(x, …)",
@@ -42,6 +48,10 @@ const USAGE: &[&str] = &[
     "floor(x)",
     "ceil(x)",
     "abs(x)",
+    "sign(x)",
+    "trunc(x [, places])",
+    "mod(x, divisor)",
+    "power(x, exponent)",
     "lower(text)",
     "upper(text)",
     "trim(text [, characters])",
@@ -53,6 +63,15 @@ const USAGE: &[&str] = &[
     "substr(text, start [, length])",
     "split_part(text, separator, number)",
     "starts_with(text, prefix)",
+    "strpos(text, part)",
+    "left(text, count)",
+    "right(text, count)",
+    "lpad(text, length [, filling])",
+    "rpad(text, length [, filling])",
+    "concat(x, …)",
+    "concat_ws(separator, x, …)",
+    "date(time)",
+    "make_date(year, month, day)",
     "date_trunc('unit', time [, zone])",
     "time_bucket(width, time [, origin | offset | zone])",
     "date_bin(width, time, origin)",
@@ -207,6 +226,9 @@ impl Lowering {
         if let Some(id) = self.postgres_function(name, arguments)? {
             return Ok(id);
         }
+        if let Some(id) = self.composed_function(name, arguments)? {
+            return Ok(id);
+        }
         let (op, arguments) = match (name, arguments) {
             ("coalesce", [_, ..]) | ("ifnull", [_, _]) => {
                 return self.apply(Op::Coalesce, arguments);
@@ -260,6 +282,8 @@ impl Lowering {
             }
             ("to_timestamp", [seconds]) => (Op::FromEpoch, vec![self.expr(seconds)?]),
             ("now" | "current_timestamp", []) => return Ok(self.time_of(self.context.at)),
+            ("date", [time]) => (Op::CastDate, vec![self.expr(time)?]),
+            ("make_date", [_, _, _]) => return self.date_of(arguments),
             ("current_date", []) => (Op::CastDate, vec![self.time_of(self.context.at)]),
             _ => return unknown(name),
         };

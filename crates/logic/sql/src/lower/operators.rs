@@ -196,7 +196,7 @@ impl Lowering {
             ),
             // Only the collations that order by bytes get this far.
             Expr::Collate { expr, collation: _ } if self.is_postgres() => self.expr(expr),
-            Expr::Position { expr, r#in } if self.is_postgres() => self.position(r#in, expr),
+            Expr::Position { expr, r#in } => self.position(r#in, expr),
             Expr::Substring { expr, substring_from, substring_for, special: _, shorthand }
                 if self.is_postgres() =>
             {
@@ -376,8 +376,10 @@ impl Lowering {
                     .expr(left)
                     .and_then(|id| self.compare(Comparison::GreaterOrEqual, (id, left), right));
             }
-            (_, B::LongArrow, _) if self.is_postgres() => return self.member_text(left, right),
-            (_, B::Arrow | B::LongArrow, _) => {
+            (_, B::LongArrow | B::HashLongArrow, _) => {
+                return self.member_text(left, operator, right);
+            }
+            (_, B::Arrow | B::HashArrow, _) => {
                 return refuse_feature(format!(
                     "the operator {operator} is not supported: write a nested field as a.b[0]"
                 ));

@@ -101,7 +101,7 @@ impl Lowering {
     }
 
     /// Those of an array, which are of the type `expected` unless they have their own. A null array has one, which is null.
-    fn elements(&mut self, mut array: &Expr, expected: Scalar) -> Result<Vec<NodeId>> {
+    pub(super) fn elements(&mut self, mut array: &Expr, expected: Scalar) -> Result<Vec<NodeId>> {
         let mut casts = Vec::new();
         let literal = loop {
             match array {

@@ -1,7 +1,7 @@
-//! The functions of texts and numbers that only PostgreSQL's dialect has, or that mean something else there.
+//! PostgreSQL's functions of texts and numbers, which are composed of simpler operations. The native dialect has those whose names it does not use otherwise.
 
 use super::state::Lowering;
-use crate::error::{Result, refuse_as, refuse_present, unsupported};
+use crate::error::{Result, excerpt, refuse_as, refuse_present, unsupported};
 use crate::graph::NodeId;
 use crate::kinds::{self, is_number, is_text};
 use isotherm_pgtypes::{Scalar, SqlState};
@@ -14,16 +14,16 @@ use sqlparser::ast::{BinaryOperator, Expr};
 const ARGUMENTS_MAX: usize = 100;
 /// The filling of `lpad` is a constant of the plan.
 const PADDING_MAX: u64 = 256;
+/// Each bit of an exponent makes the expression deeper.
+const EXPONENT_MAX: u64 = 100;
 
 fn remedy(name: &str) -> Option<&'static str> {
     Some(match name {
         "generate_series" => "SELECT n FROM generate_series(…) AS n",
         "age" => "b::date - a::date or extract(epoch FROM b - a)",
         "make_interval" => "n * INTERVAL '1 day'",
-        "power" | "pow" => "x * x",
         "div" => "trunc(a / b)",
         "width_bucket" => "floor(x / width)",
-        "variance" | "var_samp" => "stddev(x) * stddev(x)",
         _ => return None,
     })
 }
@@ -36,19 +36,39 @@ impl Lowering {
         arguments: &[&Expr],
     ) -> Result<Option<NodeId>> {
         Ok(Some(match (name, arguments) {
-            _ if !self.is_postgres() || arguments.len() > ARGUMENTS_MAX => return Ok(None),
-            ("length" | "char_length" | "character_length", [text]) => {
-                let text = self.characters(text)?;
-                self.graph.call(Op::Length, &[text])
-            }
+            _ if !self.is_postgres() => return Ok(None),
+            ("length", [_]) => return self.composed_function("char_length", arguments),
             ("trim" | "btrim" | "ltrim" | "rtrim", [text]) => {
                 let sides = [self.text(text)?, self.graph.literal(Value::text(" "))];
                 self.graph.call(Op::Trim { start: name != "rtrim", end: name != "ltrim" }, &sides)
             }
-            ("left" | "right", [text, count]) => self.end_of(text, count, name == "left")?,
             ("split_part", [text, separator, number]) => {
                 self.split_part(text, separator, number)?
             }
+            _ if let Some(other) = remedy(name) => {
+                return refuse_as(
+                    SqlState::UNDEFINED_FUNCTION,
+                    format!("the function {name} is not supported here: write {other}"),
+                );
+            }
+            _ => return Ok(None),
+        }))
+    }
+
+    /// `None` unless the call is of a function that both dialects have, and that is no operation of its own.
+    pub(super) fn composed_function(
+        &mut self,
+        name: &str,
+        arguments: &[&Expr],
+    ) -> Result<Option<NodeId>> {
+        Ok(Some(match (name, arguments) {
+            _ if arguments.len() > ARGUMENTS_MAX => return Ok(None),
+            ("char_length" | "character_length", [text]) => {
+                let text = self.characters(text)?;
+                self.graph.call(Op::Length, &[text])
+            }
+            ("left" | "right", [text, count]) => self.end_of(text, count, name == "left")?,
+            ("power" | "pow", [base, exponent]) => self.power(base, exponent)?,
             ("lpad" | "rpad", [text, length, fill @ ..]) if fill.len() < 2 => {
                 self.pad(text, length, fill.first().copied(), name == "lpad")?
             }
@@ -86,14 +106,46 @@ impl Lowering {
                 let id = self.by_sign(sides[0], Less, both);
                 self.graph.with_type(id, kinds::fixed(written.to_string().parse().ok()))
             }
-            _ if let Some(other) = remedy(name) => {
-                return refuse_as(
-                    SqlState::UNDEFINED_FUNCTION,
-                    format!("the function {name} is not supported here: write {other}"),
-                );
-            }
             _ => return Ok(None),
         }))
+    }
+
+    /// Other exponents than whole ones would have no exact result.
+    fn power(&mut self, base: &Expr, written: &Expr) -> Result<NodeId> {
+        let base = self.expr_as(base, Scalar::Float8)?;
+        let exponent = self.constant_as(written, "the exponent", Scalar::Float8, "1")?.to_number();
+        let exponent = exponent.and_then(|own| own.to_i64());
+        let Some(exponent) = exponent.filter(|own| own.unsigned_abs() <= EXPONENT_MAX) else {
+            return unsupported(format_args!(
+                "the exponent {}, unlike a whole number from -{EXPONENT_MAX} to {EXPONENT_MAX},",
+                excerpt(written)
+            ));
+        };
+        let kinds = [Some(base), self.expr(written).ok()].map(|id| self.graph.scalar(id?));
+        let is_exact = kinds.contains(&Some(Scalar::Numeric))
+            && !kinds.into_iter().flatten().any(kinds::is_float);
+        let graph = &mut self.graph;
+        let (base, [zero, one]) =
+            (graph.call(Op::ToNumber, &[base]), [0, 1].map(|n| graph.literal(n)));
+        let mut power = base;
+        match exponent.unsigned_abs() {
+            // A null stays one.
+            0 => power = graph.call(Op::Multiply, &[base, zero]),
+            count => {
+                for bit in (0..count.ilog2()).rev() {
+                    power = graph.call(Op::Multiply, &[power, power]);
+                    if count >> bit & 1 == 1 {
+                        power = graph.call(Op::Multiply, &[power, base]);
+                    }
+                }
+            }
+        }
+        let id = match exponent {
+            0 => graph.call(Op::Add, &[power, one]),
+            ..0 => graph.call(Op::Divide, &[one, power]),
+            _ => power,
+        };
+        Ok(graph.with_type(id, if is_exact { kinds::numeric(None) } else { Scalar::Float8.into() }))
     }
 
     fn integer(&mut self, number: i64) -> NodeId {

@@ -40,6 +40,10 @@ const AGGREGATES: &[&str] = &[
     "quantile_disc",
     "stddev",
     "stddev_samp",
+    "stddev_pop",
+    "variance",
+    "var_samp",
+    "var_pop",
     "approx_count_distinct",
     "approx_quantile",
 ];

@@ -32,6 +32,8 @@ pub(super) enum Rule {
     FixedFlag,
     /// Drivers set it unasked, so both values are accepted, but it keeps saying what is true.
     IgnoredFlag,
+    /// The same for these values.
+    Ignored(&'static [&'static str]),
     Duration,
     Label,
     Encoding,
@@ -81,7 +83,8 @@ pub(super) const SETTINGS: &[Setting] = &[
     quiet("idle_session_timeout", "0", Rule::Duration),
     reported("in_hot_standby", "off", Rule::Fixed),
     reported("integer_datetimes", "on", Rule::Fixed),
-    reported("IntervalStyle", "postgres", Rule::Only(&["postgres"])),
+    // Rails sets the second, and no column of a table is an interval.
+    reported("IntervalStyle", "postgres", Rule::Ignored(&["postgres", "iso_8601"])),
     reported("is_superuser", "off", Rule::Fixed),
     quiet("jit", "off", Rule::Flag),
     quiet("lc_collate", "C", Rule::Fixed),
@@ -168,6 +171,9 @@ impl Setting {
             Rule::FixedFlag if as_flag()? != default => return Err(refused(default)),
             Rule::Flag | Rule::FixedFlag => as_flag()?,
             Rule::IgnoredFlag => as_flag().map(|_| default)?,
+            Rule::Ignored(values) => {
+                among(values, value).map(|_| default).ok_or_else(|| refused(default))?
+            }
             Rule::Duration => {
                 return milliseconds(value)
                     .map(spell_duration)
@@ -175,7 +181,7 @@ impl Setting {
             }
             Rule::Encoding => encoding(value).ok_or_else(|| refused("UTF8"))?,
             Rule::DateStyle => date_style(value, old).ok_or_else(|| refused("ISO"))?,
-            Rule::SearchPath if finds_tables(value) => value,
+            Rule::SearchPath if finds_tables(value) || finds_only_catalog(value) => value,
             Rule::SearchPath => {
                 return Err(refused(
                     "public, which has all tables, and qualify names of other schemas",
@@ -241,6 +247,12 @@ fn date_style<'a>(value: &str, old: &'a str) -> Option<&'a str> {
         "ymd" => Some("ISO, YMD"),
         _ => None,
     })
+}
+
+/// Clients that qualify all names set such a path, so that no table can hide a name of the catalog.
+fn finds_only_catalog(path: &str) -> bool {
+    let mut names = path.split(',').map(|part| part.trim().trim_matches('"'));
+    names.all(|name| matches!(name, "" | "pg_catalog" | "pg_temp"))
 }
 
 /// Whether names mean under `path` what they mean by default. Schemas that do not exist are skipped.

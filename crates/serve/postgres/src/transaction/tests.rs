@@ -97,7 +97,7 @@ fn reset_returns_to_the_startup_message() {
 fn values_that_would_change_answers_are_refused_by_name() {
     for (name, value) in [
         ("DateStyle", "German"),
-        ("IntervalStyle", "iso_8601"),
+        ("IntervalStyle", "sql_standard"),
         ("client_encoding", "LATIN1"),
         ("standard_conforming_strings", "off"),
         ("extra_float_digits", "0"),

@@ -49,7 +49,6 @@ impl Lowering {
                 let id = self.unit_name(unit).and_then(|unit| self.part(&unit, time))?;
                 self.convert(id, Scalar::Float8)?
             }
-            ("make_date", [_, _, _]) => self.date_of(arguments)?,
             ("epoch", [time]) => self.part(name, time)?,
             ("date_bin", [width, time, origin]) => self.bin(width, time, origin)?,
             ("to_char", [time, pattern]) => self.written_by(time, pattern)?,

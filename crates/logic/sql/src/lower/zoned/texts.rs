@@ -128,7 +128,7 @@ impl Lowering {
     }
 
     /// `make_date`.
-    pub(super) fn date_of(&mut self, parts: &[&Expr]) -> Result<NodeId> {
+    pub fn date_of(&mut self, parts: &[&Expr]) -> Result<NodeId> {
         let mut text = self.graph.literal(Value::text(""));
         for (part, (end, separator)) in parts.iter().zip([(10_000, "-"), (100, "-"), (100, "")]) {
             let [zero, end] = [0, end].map(|own| self.graph.literal(own));
