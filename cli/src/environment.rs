@@ -26,7 +26,7 @@ pub const PROCESS_VARIABLES: [&str; 12] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 32] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 37] = [
     ("put", "ttl"),
     ("cas", "ttl"),
     ("incr", "ttl"),
@@ -35,6 +35,12 @@ const COMMAND_LINE_ONLY: [(&str, &str); 32] = [
     // With one id for all transactions, only the first would be applied.
     ("txn", "request-id"),
     ("txn", "request-since"),
+    // The variable of the first would be that of `import --key`.
+    ("create", "key"),
+    ("create", "column"),
+    ("alter", "key"),
+    ("alter", "column"),
+    ("alter", "drop-column"),
     ("decommission", "allow-zone-risk"),
     ("can-stop", "no-reserve"),
     ("apply", "yes"),

@@ -30,8 +30,16 @@ const SELECTING: &[&str] = &[
 ];
 
 /// These would store or remove other data than was meant. Other commands only warn, because scripts override flags.
-const REFUSING: [&str; 6] =
-    ["backup create", "backup follow", "delete", "index create", "restore", "undo"];
+const REFUSING: [&str; 8] = [
+    "backup create",
+    "backup follow",
+    "delete",
+    "index create",
+    "restore",
+    "table alter",
+    "table create",
+    "undo",
+];
 
 /// Fails or warns if `args`, which clap has parsed to `matches`, have different values for such a flag.
 pub fn check(

@@ -38,6 +38,7 @@ mod settings;
 mod split;
 mod statement_costs;
 mod status;
+mod tables;
 mod transfer_leader;
 mod upgrade;
 mod users;

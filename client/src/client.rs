@@ -21,6 +21,8 @@ pub struct Client {
     pub(crate) tracer: Option<Arc<Tracer>>,
     /// For whom a process of the cluster runs queries.
     user: Option<Arc<str>>,
+    /// See [`Self::with_tables`].
+    pub(crate) tables: Option<u64>,
 }
 
 impl Client {
@@ -47,6 +49,7 @@ impl Client {
             connection: Arc::new(Connection::new(options, credentials)),
             tracer: None,
             user: None,
+            tables: None,
         })
     }
 
@@ -62,6 +65,12 @@ impl Client {
     #[doc(hidden)]
     pub fn for_user(&self, user: Option<Arc<str>>) -> Self {
         Self { user, ..self.clone() }
+    }
+
+    /// A client with the same connections, whose statements run only while the declared tables have this `digest`.
+    #[doc(hidden)]
+    pub fn with_tables(&self, digest: u64) -> Self {
+        Self { tables: Some(digest), ..self.clone() }
     }
 
     /// The tag of a new query.

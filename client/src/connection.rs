@@ -276,7 +276,7 @@ impl Connection {
         Box::pin(self.connect(node))
     }
 
-    async fn channel(&self, node: NodeId) -> Result<Channel, ClientError> {
+    pub(crate) async fn channel(&self, node: NodeId) -> Result<Channel, ClientError> {
         if self.router.address(node).is_none() {
             self.router.get_ranges(None, 0, 1).await?;
         }

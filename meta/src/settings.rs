@@ -7,9 +7,11 @@ use crate::request_error::{Reason, RequestError};
 use crate::state::Founding;
 use isotherm_index::IndexDefinition;
 use isotherm_net::{Policy, Token, User};
+use isotherm_schema::Table;
 use isotherm_types::HistoryProtection;
 use isotherm_types::limits::{
-    CATALOG_VALUE_BYTES_MAX, INDEXES_MAX, PROTECTIONS_MAX, TOKENS_MAX, USERS_MAX,
+    CATALOG_VALUE_BYTES_MAX, INDEXES_MAX, PROTECTIONS_MAX, TABLE_BYTES_MAX, TABLES_MAX, TOKENS_MAX,
+    USERS_MAX,
 };
 use isotherm_types::settings::{
     BACKUP_LAST, DEFINITIONS, DURATION_MAX, Definition, EXPIRY_DOWNTIME_MAX, EXPIRY_IN_USE,
@@ -36,7 +38,7 @@ struct Kind {
     check: fn(&str, &str) -> Result<(), String>,
 }
 
-static KINDS: [Kind; 4] = [
+static KINDS: [Kind; 5] = [
     Kind {
         prefix: IndexDefinition::SETTING,
         what: "index",
@@ -46,6 +48,17 @@ static KINDS: [Kind; 4] = [
             IndexDefinition::check_name(name).map_err(|e| e.to_string())?;
             let definition = (!value.is_empty()).then(|| value.parse::<IndexDefinition>());
             definition.transpose().map(drop).map_err(|e| e.to_string())
+        },
+    },
+    Kind {
+        prefix: Table::SETTING,
+        what: "table",
+        count_max: TABLES_MAX,
+        is_changeable: true,
+        check: |name, value| match value.len() {
+            0 => Table::check_name(name),
+            1..=TABLE_BYTES_MAX => Table::check_name(name).and(value.parse::<Table>().map(drop)),
+            _ => Err(format!("a declaration has at most {TABLE_BYTES_MAX} bytes")),
         },
     },
     Kind {
@@ -91,7 +104,9 @@ fn kind_of(name: &str) -> Option<(&'static Kind, &str)> {
 /// Refuses unknown names and invalid values.
 pub fn check(name: &str, value: &str) -> Result<(), RequestError> {
     let invalid = |why| RequestError::new(Reason::Invalid, why);
-    let is_list = name == Policy::REVOKED || name.starts_with(User::SETTING);
+    let is_list = name == Policy::REVOKED
+        || name.starts_with(User::SETTING)
+        || name.starts_with(Table::SETTING);
     if name.len() > TEXT_MAX || (value.len() > TEXT_MAX && !is_list) {
         let why = format!("a setting has at most {TEXT_MAX} bytes, in its name and in its value");
         return Err(invalid(why));

@@ -27,6 +27,11 @@ fn family(kind: &Kind) -> [String; 4] {
             "[`index`](commands.md#index)",
             count.to_string(),
         ),
+        "table." => (
+            "The pattern and the columns of a declared table, in up to 4 KiB",
+            "[`table`](commands.md#table)",
+            count.to_string(),
+        ),
         "user." => (
             "The role and the grants of a user",
             "[`user`](commands.md#user), [`grant`](commands.md#grant), [`revoke`](commands.md#revoke)",

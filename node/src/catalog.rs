@@ -4,16 +4,18 @@ use bytes::Bytes;
 use isotherm_index::IndexDefinition;
 use isotherm_net::Policy;
 use isotherm_proto::internal::{HeartbeatResponse, KeptMetaCopy};
+use isotherm_schema::Table;
 use isotherm_types::{ClusterVersion, HistoryProtection};
 use std::collections::{BTreeMap, HashMap};
 
-/// The policy and the indexes of the cluster, as settings.
+/// The policy, the indexes and the tables of the cluster, as settings.
 #[derive(Debug, Default)]
 pub struct CatalogCopy {
     /// What the meta service calls this content; empty if it has sent no catalog.
     pub digest: Bytes,
     pub policy: BTreeMap<String, String>,
     pub indexes: BTreeMap<String, String>,
+    pub tables: BTreeMap<String, String>,
     protections: BTreeMap<String, String>,
     /// Of the last copy of the state that the meta service has sent.
     pub revision: u64,
@@ -45,7 +47,8 @@ impl CatalogCopy {
     pub fn complete_copy(&mut self, response: &HeartbeatResponse) -> Option<KeptMetaCopy> {
         let copy = response.copy.clone()?;
         self.revision = copy.revision;
-        let entries = self.policy.iter().chain(&self.indexes).chain(&self.protections);
+        let entries =
+            self.policy.iter().chain(&self.indexes).chain(&self.tables).chain(&self.protections);
         let entries = entries.filter(|(name, _)| name.as_str() != Policy::AUDITED);
         let catalog = entries.map(|(name, value)| (name.clone(), value.clone())).collect();
         Some(KeptMetaCopy { copy: Some(copy), catalog })
@@ -66,6 +69,8 @@ impl CatalogCopy {
             &mut self.policy
         } else if name.starts_with(IndexDefinition::SETTING) {
             &mut self.indexes
+        } else if name.starts_with(Table::SETTING) {
+            &mut self.tables
         } else if name.starts_with(HistoryProtection::SETTING) {
             &mut self.protections
         } else {

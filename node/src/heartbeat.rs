@@ -16,7 +16,7 @@ use crate::reports::{Collected, ReportedChanges, Reports};
 use crate::request_meter::RequestMeter;
 use crate::witness::Witness;
 use isotherm_admission::Door;
-use isotherm_gateway::RunningQueries;
+use isotherm_gateway::{Declarations, RunningQueries};
 use isotherm_net::Policy;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
@@ -72,6 +72,7 @@ pub struct Heartbeat {
     pub requests: Arc<RequestMeter>,
     pub door: Arc<Door>,
     pub running: RunningQueries,
+    pub declarations: Declarations,
     pub state: Arc<HeartbeatState>,
 }
 
@@ -260,6 +261,10 @@ impl Heartbeat {
     /// Learns the other nodes, the settings and the version of the cluster.
     async fn learn(&self, response: &HeartbeatResponse, catalog: &mut CatalogCopy) {
         let has_changed = catalog.learn(response);
+        // Without a digest, the cluster has no catalog yet.
+        if response.catalog.is_some() || catalog.digest.is_empty() {
+            self.declarations.learn(&catalog.tables);
+        }
         // Before the policy: what this node has begun to refuse stays refused after a recovery.
         if let Some(copy) = catalog.complete_copy(response) {
             self.witness.offer(copy);

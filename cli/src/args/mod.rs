@@ -14,6 +14,7 @@ mod recover;
 mod recover_meta;
 mod span;
 mod sql;
+mod table;
 mod txn;
 mod user;
 
@@ -33,6 +34,7 @@ pub use recover::RecoverCommand;
 pub use recover_meta::RecoverMeta;
 pub use span::{Aggregate, Delete, Scan, Span, Top};
 pub use sql::{QueryCommand, Sql};
+pub use table::TableCommand;
 pub use txn::Txn;
 pub use user::{ChangeRight, Right, TokenCommand, UserCommand};
 
@@ -318,6 +320,11 @@ pub enum Command {
         /// Port on the address 127.0.0.1
         #[arg(long, default_value_t = 7480)]
         port: u16,
+    },
+    /// Declare tables for SQL, with fixed columns and types
+    Table {
+        #[command(subcommand)]
+        command: TableCommand,
     },
     /// Create and drop indexes for aggregates
     Index {

@@ -39,6 +39,7 @@ mod redis_prefixes;
 mod scan;
 mod signals;
 mod sql;
+mod table;
 mod top;
 mod trace;
 mod transaction_waits;
@@ -51,7 +52,7 @@ mod watch;
 mod why_slow;
 mod zones;
 
-use crate::args::{Args, CertCommand, Command, DebugCommand, Global, Output};
+use crate::args::{Args, CertCommand, Command, DebugCommand, Global, Output, TableCommand};
 use crate::failure::{Failure, UNKNOWN, UNREACHABLE};
 use crate::output;
 use clap::CommandFactory;
@@ -167,7 +168,12 @@ fn limit(command: &Command, global: &Global) -> Option<(Duration, u8)> {
             _ => UNKNOWN,
         },
         Command::Heatmap { .. } | Command::Cert { command: CertCommand::Reload } => UNREACHABLE,
+        Command::Table { command: TableCommand::Check { .. } } => return None,
+        Command::Table {
+            command: TableCommand::List | TableCommand::Show { .. } | TableCommand::Suggest { .. },
+        } => UNREACHABLE,
         Command::Operation { .. }
+        | Command::Table { .. }
         | Command::Upgrade { .. }
         | Command::Index { .. }
         | Command::User { .. }
@@ -253,6 +259,7 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Hot { once, limit } => hot::hot(global, once, limit).await,
         Command::Heatmap { since, html } => heatmap::run(global, since, html.as_deref()).await,
         Command::Console { port } => console::run(global, port).await,
+        Command::Table { command } => table::run(global, command).await,
         Command::Index { command } => index::run(global, command).await,
         Command::Top(top) => top::run(global, top).await,
         Command::Config { command } => admin::config(global, command).await,

@@ -147,6 +147,18 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
     ("heatmap", &["heatmap", "heatmap --since 6h --html heat.html"]),
     ("console", &["console --certs cluster/certs/admin"]),
     (
+        "table create",
+        &[
+            "table create events --key 'usage/{customer}/{month}/event/{id}' --column sent:timestamptz --column units:bigint",
+        ],
+    ),
+    ("table suggest", &["table suggest usage/"]),
+    ("table check", &["table check events"]),
+    ("table list", &["table list"]),
+    ("table show", &["table show events"]),
+    ("table alter", &["table alter events --column units:numeric --drop-column sent"]),
+    ("table drop", &["table drop events"]),
+    (
         "index create",
         &[
             "index create sales --prefix orders/ --fn sum --value json:amount --group-by json:region",

@@ -68,8 +68,9 @@ impl Admin<'_> {
     }
 
     /// Changes a setting that has the value `expected`. Fails with [`crate::ErrorKind::Condition`] if it has
-    /// another one.
-    pub(super) async fn replace_setting(
+    /// another one. Not a stable API.
+    #[doc(hidden)]
+    pub async fn replace_setting(
         &self,
         name: &str,
         value: &str,

@@ -12,10 +12,10 @@ use crate::retry::Next;
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
 use isotherm_plan::PlanError;
-use isotherm_proto::QUERY_TAG_HEADER;
 use isotherm_proto::internal::QueryTag;
 use isotherm_proto::v1::query_response::Part;
 use isotherm_proto::v1::{self, Reason};
+use isotherm_proto::{QUERY_TAG_HEADER, TABLES_HEADER};
 use isotherm_types::{NodeId, Timestamp};
 use prost::Message;
 use std::time::{Duration, Instant};
@@ -286,6 +286,9 @@ impl QueryStream {
         request
             .metadata_mut()
             .insert_bin(QUERY_TAG_HEADER, MetadataValue::from_bytes(&self.tag.encode_to_vec()));
+        if let Some(digest) = self.client.tables {
+            request.metadata_mut().insert(TABLES_HEADER, digest.into());
+        }
         match timeout(SILENCE_MAX, rpc.query(request)).await.map_err(|_| silent(node))? {
             Ok(responses) => {
                 self.responses = Some((node, responses.into_inner()));

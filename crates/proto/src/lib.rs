@@ -32,3 +32,5 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descrip
 
 /// The header in which the Rust client sends the [`internal::QueryTag`] of a statement, so that its retries stay one query.
 pub const QUERY_TAG_HEADER: &str = "isotherm-query-bin";
+/// The header with the digest of the declared tables that a statement was authorized by. A node runs it only with the same ones.
+pub const TABLES_HEADER: &str = "isotherm-tables";

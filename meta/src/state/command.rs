@@ -8,6 +8,7 @@ use super::moves::MoveCommand;
 use super::nodes::{LogPosition, NodeDetails, NodeIntent, NodeRecord};
 use super::recovery::RecoveryCommand;
 use isotherm_codec as codec;
+use isotherm_schema::Table;
 use isotherm_types::settings::{EXPIRY_IN_USE, REDIS_PREFIXES, REDIS_SCRIPTS, REPLICA_COUNT};
 use isotherm_types::{
     ClusterId, ClusterVersion, HighWater, HistoryProtection, KeyRange, NodeId, RaftTiming,
@@ -122,6 +123,11 @@ impl Command {
             Self::Recovery(_) => ClusterVersion::RANGE_RECOVERY,
             Self::NoteClockLeads(_) => ClusterVersion::CONTAINMENT,
             Self::NoteLogPositions { .. } => ClusterVersion::NODE_LOGS,
+            Self::Catalog(CatalogCommand::Set { name, .. }) | Self::SetSetting { name, .. }
+                if name.starts_with(Table::SETTING) =>
+            {
+                ClusterVersion::DECLARED_TABLES
+            }
             Self::Catalog(_) | Self::MarkAutomatic { .. } => ClusterVersion::CATALOG,
             Self::SkipTo(_) | Self::AdoptNode { .. } => ClusterVersion::OLDER_COPIES,
             // An older member can apply it, but would not observe it as the leader.

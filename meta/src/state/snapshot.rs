@@ -2,7 +2,7 @@
 //! the cluster version allows is written, so that members with older software can read it until the upgrade
 //! is finalized.
 
-use super::catalog::{Catalog, Entry};
+use super::catalog::{Catalog, Entry, Kind};
 use super::clock_leads::ClockLeads;
 use super::command::Founding;
 use super::ledger::Ledger;
@@ -21,8 +21,8 @@ use isotherm_types::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The newest layout.
-const FORMAT: u8 = 8;
+/// The newest layout. It is layout 8 with declared tables among the entries of the catalog, which older software cannot decode.
+const FORMAT: u8 = 9;
 
 /// Layout 1.
 #[derive(Serialize, Deserialize)]
@@ -165,7 +165,8 @@ impl MetaState {
         if self.version < ClusterVersion::CONTAINMENT {
             return layout(7, codec::encode(&base));
         }
-        layout(FORMAT, codec::encode(&V8 { base, clock_leads: self.clock_leads.clone() }))
+        let format = if self.catalog.of_kind(Kind::Table).next().is_some() { FORMAT } else { 8 };
+        layout(format, codec::encode(&V8 { base, clock_leads: self.clock_leads.clone() }))
     }
 
     pub(super) fn from_snapshot(bytes: &[u8]) -> Result<Self, String> {
@@ -192,8 +193,8 @@ impl MetaState {
             4 => V5::from(codec::decode::<V4, _>(rest).map_err(|e| e.to_string())?).into(),
             5 => codec::decode::<V5, _>(rest).map_err(|e| e.to_string())?.into(),
             6 => codec::decode::<V6, _>(rest).map_err(|e| e.to_string())?,
-            7 | FORMAT => {
-                let (seventh, since) = if *format == FORMAT {
+            7..=FORMAT => {
+                let (seventh, since) = if *format >= 8 {
                     let eighth = codec::decode::<V8, _>(rest).map_err(|e| e.to_string())?;
                     clock_leads = eighth.clock_leads;
                     (eighth.base, ClusterVersion::CONTAINMENT)

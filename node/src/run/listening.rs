@@ -89,6 +89,7 @@ impl Listening {
             door: services.door.clone(),
             requests: services.requests.clone(),
             running: services.running.clone(),
+            declarations: services.declarations.clone(),
             state: health.state.clone(),
         };
         let reporting = report(heartbeat, self.registrar, registered, servers.clone());

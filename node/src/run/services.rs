@@ -17,7 +17,7 @@ use crate::step_sender::StepSender;
 use isotherm_admission::Door;
 use isotherm_client::{Client, ClientOptions};
 use isotherm_gateway::grpc::{Admitted, IndexGateway, KvGateway};
-use isotherm_gateway::{Gateway, RequestMemory, RunningQueries};
+use isotherm_gateway::{Declarations, Gateway, RequestMemory, RunningQueries};
 use isotherm_memory::Pool;
 use isotherm_postgres::PostgresServer;
 use isotherm_proto::DESCRIPTORS;
@@ -62,6 +62,7 @@ pub struct Services {
     pub door: Arc<Door>,
     pub requests: Arc<RequestMeter>,
     pub running: RunningQueries,
+    pub declarations: Declarations,
     /// Receives the messages of replicas on other nodes.
     inbox: Inbox,
     range_rpc: RangeRpc,
@@ -153,6 +154,7 @@ impl Services {
                 door,
                 requests: Arc::default(),
                 running: gateway.running().clone(),
+                declarations: gateway.declarations().clone(),
                 inbox,
                 range_rpc,
                 client,

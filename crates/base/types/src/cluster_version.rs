@@ -70,13 +70,15 @@ impl ClusterVersion {
     pub const LARGE_RANGES: Self = Self::CONTAINMENT;
     /// Replicas store columns. Older software would change their rows without writing patches.
     pub const STORED_COLUMNS: Self = Self(11);
+    /// The catalog can have declared tables, and nodes run their plans.
+    pub const DECLARED_TABLES: Self = Self(12);
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
-    pub const REHEARSAL: Self = Self(12);
+    pub const REHEARSAL: Self = Self(13);
     /// The oldest version that this software can run at.
     pub const OLDEST: Self = Self::FIRST;
     /// The newest version that a release can run at.
-    pub const CURRENT: Self = Self::STORED_COLUMNS;
+    pub const CURRENT: Self = Self::DECLARED_TABLES;
 
     /// The newest version that this process can run at.
     pub fn newest() -> Self {

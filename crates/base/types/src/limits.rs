@@ -119,7 +119,7 @@ pub const SETTINGS_MAX: usize =
 /// The state machine enforces the limits of the catalog, also [`GRANTS_MAX`], [`INDEXES_MAX`] and [`PROTECTIONS_MAX`]: other
 /// values need a new cluster version.
 pub const CATALOG_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Size up to which users and tokens may fill the catalog, in bytes. The rest is for revoked certificates, indexes and
+/// Size up to which users and tokens may fill the catalog, in bytes. The rest is for revoked certificates, indexes, tables and
 /// protected timestamps, and for the names of removed entries in an update.
 pub const CATALOG_USERS_BYTES_MAX: usize = 7 * 1024 * 1024;
 /// Longest text of the rights of a user, and longest list of revoked certificates, in bytes.
@@ -128,6 +128,10 @@ pub const CATALOG_VALUE_BYTES_MAX: usize = 256 * 1024;
 pub const GRANTS_MAX: usize = 1000;
 /// Most indexes.
 pub const INDEXES_MAX: usize = 51;
+/// Most declared tables. The state machine enforces it.
+pub const TABLES_MAX: usize = 100;
+/// Longest declaration of a table, in bytes.
+pub const TABLE_BYTES_MAX: usize = 4096;
 /// Most users of a cluster that has no catalog yet.
 pub const USERS_MAX: usize = 64;
 /// Most tokens of all users of such a cluster.

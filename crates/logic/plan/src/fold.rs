@@ -1,6 +1,7 @@
 //! Folds batches into a partial.
 
 use crate::batch::{Batch, BatchBuilder, Cell, Column, Field};
+use crate::broken;
 use crate::computed::in_batches;
 use crate::error::{PlanError, Result};
 use crate::expr::{Evaluation, ExprId, Input, Review, Role};
@@ -121,7 +122,7 @@ impl Fold {
         }
         let Sink::Page { key, outputs, limit } = &plan.sink else {
             if let Input::Batch(batch) = input {
-                self.note_fields(plan, batch, &rows, part);
+                self.note_fields(plan, batch, &rows, part)?;
             }
             self.join(plan, rows, &mut filter, tally)?;
             return tally.keep(self.size_bytes(), 0);
@@ -137,7 +138,7 @@ impl Fold {
         let outputs = Outputs::of(outputs, &mut rows, &mut review)?;
         part.end = self.fill_page(&batch.columns[*key], part.end, (&rows, &outputs), *limit)?;
         self.note_conditions(&mut filter, part.end);
-        self.note_fields(plan, batch, &rows, part);
+        self.note_fields(plan, batch, &rows, part)?;
         tally.keep(self.size_bytes(), 0)
     }
 
@@ -247,7 +248,7 @@ impl Fold {
         batch: &Batch,
         accepted: &Evaluation<'_>,
         passed: Range<usize>,
-    ) {
+    ) -> Result<()> {
         let (findings, mut buffer) = (&mut self.partial.findings, Vec::new());
         let visible_before =
             |end: usize| end - batch.hidden.partition_point(|row| usize::from(*row) < end);
@@ -258,7 +259,10 @@ impl Fold {
                 continue;
             }
             if *field == Field::Broken {
-                for row in visible() {
+                let rows = visible().filter(|row| column.cell(*row, &mut buffer) != Cell::Missing);
+                for row in
+                    broken::that_may_count(plan, batch, rows.map(|row| row as u16).collect())?
+                {
                     if let Some(key) = column.cell(row, &mut buffer).bytes() {
                         findings.remarks.broken_rows += 1;
                         findings.remarks.note(at, Topic::Broken, key);
@@ -282,6 +286,7 @@ impl Fold {
                 );
             }
         }
+        Ok(())
     }
 
     /// The partial of all added rows.

@@ -13,6 +13,7 @@
 //! [`Finish`] makes rows of their groups. No result depends on how the rows were divided into spans and batches.
 
 pub mod batch;
+mod broken;
 mod byte_set;
 mod computed;
 mod error;

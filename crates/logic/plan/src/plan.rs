@@ -16,6 +16,8 @@ use serde::{Deserialize, Serialize};
 const FIRST_FORMAT: u8 = 1;
 /// It has further operations. A plan is followed by its checks and joins, and a partial by its remarks.
 const SECOND_FORMAT: u8 = 2;
+/// Only of plans, and only with further operations.
+const THIRD_FORMAT: u8 = 3;
 /// A fold recurses through the joins.
 const JOINS_MAX: usize = 128;
 /// So many rounds of joins count as one for the size of a batch. Most of them end at a quick condition.
@@ -86,11 +88,11 @@ pub(crate) fn encode(value: &impl Serialize, appendix: Option<&impl Serialize>) 
 pub(crate) fn decode<T: DeserializeOwned, A: DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<(T, Option<A>)> {
-    let [format @ (FIRST_FORMAT | SECOND_FORMAT), rest @ ..] = bytes else {
+    let [format @ FIRST_FORMAT..=THIRD_FORMAT, rest @ ..] = bytes else {
         return Err(PlanError::TooNew);
     };
     let (value, read) = decode_prefix(rest, MEMORY_MAX).map_err(PlanError::malformed)?;
-    let appendix = (*format == SECOND_FORMAT).then(|| decode_prefix(&rest[read..], MEMORY_MAX));
+    let appendix = (*format >= SECOND_FORMAT).then(|| decode_prefix(&rest[read..], MEMORY_MAX));
     let (appendix, more) = appendix.transpose().map_err(PlanError::malformed)?.unzip();
     require(read + more.unwrap_or(0) == rest.len(), "bytes follow its end")
         .map(|()| (value, appendix))
@@ -128,8 +130,12 @@ impl Plan {
 
     /// The form in which it is sent.
     pub fn encode(&self) -> Result<Vec<u8>> {
-        let bytes =
+        let mut bytes =
             encode(self, self.checks.as_ref().map(|checks| (checks, &self.joins)).as_ref())?;
+        let is_newer = |expr: &Expr| matches!(expr, Expr::Call(op, _) if op.needs_third_format());
+        if self.checks.is_some() && self.program.0.iter().any(is_newer) {
+            bytes[0] = THIRD_FORMAT;
+        }
         check_size(&bytes, self.table_bytes()).map(|()| bytes)
     }
 

@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 const EXAMPLE_BYTES_MAX: usize = 80;
+/// A user has to find the row by it.
+const KEY_BYTES_MAX: usize = 300;
 
 /// What a value lacks for an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -25,6 +27,9 @@ pub enum Need {
     Zone,
     /// A difference of timestamps has none.
     Unit,
+    Integer,
+    /// An object or an array.
+    Json,
 }
 
 /// What a remark says. Partials contain the position of a variant, so new ones go to the end.
@@ -66,6 +71,8 @@ pub enum Topic {
     FirstLayout,
     /// One with the greatest. It is the same text if all have one layout.
     LastLayout,
+    /// The key of a row for which an expression is invalid. Only the plans of declared tables report it.
+    Row,
 }
 
 /// The example is the least of its lowest rank, so that it does not depend on the order of the rows.
@@ -103,7 +110,9 @@ impl Remarks {
     }
 
     pub(crate) fn note_ranked(&mut self, about: (usize, Topic), rank: u64, example: &[u8]) {
-        let example = &example[..example.len().min(EXAMPLE_BYTES_MAX)];
+        let is_key = matches!(about.1, Topic::Broken | Topic::Row);
+        let example =
+            &example[..example.len().min(if is_key { KEY_BYTES_MAX } else { EXAMPLE_BYTES_MAX })];
         if self.all.get(&about).is_none_or(|known| (rank, example) < (known.rank, &known.example)) {
             self.all.insert(about, Evidence { rank, example: example.to_vec() });
         }

@@ -2,7 +2,6 @@
 
 use crate::error::{Result, refuse_as};
 use crate::graph::{Graph, Node, NodeId, SourceId};
-use crate::kinds;
 use indexmap::{IndexMap, IndexSet};
 use isotherm_pgtypes::{Scalar, SqlState};
 use isotherm_plan::PlanError;
@@ -167,14 +166,14 @@ impl<'g> Emitter<'g> {
     fn typed_field(&mut self, id: NodeId) -> Option<usize> {
         let (graph, is_stored) =
             (self.graph, self.keys.is_none() && !self.places.contains_key(&id));
-        let (Node::Field(table, field), Some(scalar), true) =
-            (graph.node(id), graph.scalar(id), is_stored)
+        let (Node::Field(table, field), Some(_), true) =
+            (graph.node(id), graph.stored_type(id), is_stored)
         else {
             return None;
         };
         let column = self.field(field.clone(), graph.labels.get(&id));
         self.expected.push((*table, column));
-        self.converted.extend(kinds::conversion(scalar).map(|_| (*table, column)));
+        self.converted.extend(graph.conversion_of(id).map(|_| (*table, column)));
         Some(column)
     }
 
@@ -197,8 +196,15 @@ impl<'g> Emitter<'g> {
         };
         let mut all = Vec::new();
         for id in arguments {
-            let scalar = self.graph.scalar(*id);
+            let scalar = self.graph.stored_type(*id);
+            let is_declared = self.graph.declared_type(self.graph.node(*id)).is_some();
             let is_strict = match scalar {
+                // An equality would take a value of another type for unequal.
+                Some(Scalar::TimestampTz) if is_declared => {
+                    !op.comparison().is_some_and(Comparison::is_equality)
+                }
+                Some(Scalar::Int8 | Scalar::Json) if is_declared => op == Op::IsNull,
+                Some(Scalar::Text) if is_declared => false,
                 // The others take a time of day for a date, or any number for a flag.
                 Some(Scalar::Date | Scalar::Bool) => op == Op::IsNull,
                 // A comparison takes true for 1, and the id 007 for 7.
@@ -235,9 +241,11 @@ impl<'g> Emitter<'g> {
             (Node::Constant(value), _) => Expr::Constant(value.clone()),
             (Node::Parameter(_), _) => Expr::Constant(Value::Null),
             (Node::Field(..), _) if let Some(column) = self.typed_field(id) => {
-                match graph.scalar(id).and_then(kinds::conversion) {
+                match graph.conversion_of(id) {
                     // Shown or grouped as a number, an id would lose its zeros.
-                    Some(Op::ToNumber) => Expr::Call(Op::OnlyNumber, vec![self.cells(column, id)]),
+                    Some(Op::ToNumber) if graph.declared_type(graph.node(id)).is_none() => {
+                        Expr::Call(Op::OnlyNumber, vec![self.cells(column, id)])
+                    }
                     Some(op) => Expr::Call(op, vec![self.cells(column, id)]),
                     None => Expr::Spelling(column),
                 }
@@ -253,7 +261,11 @@ impl<'g> Emitter<'g> {
                 );
             }
             (Node::Call(Op::Or, any), _) => self.any_of(any)?,
-            (Node::Call(op, arguments), _) => self.call(*op, arguments)?,
+            (Node::Call(op, arguments), keys)
+                if keys.is_none() || !matches!(op, Op::KeyPart { .. }) =>
+            {
+                self.call(*op, arguments)?
+            }
             (Node::Among(op, left, set), _) => Expr::In(*op, self.emit(*left)?, set.clone()),
             (Node::Branch(_, each), None) => {
                 let each = self.all(each)?;
@@ -303,11 +315,12 @@ impl<'g> Emitter<'g> {
             }
             (
                 Node::Key(_)
+                | Node::Call(..)
                 | Node::Field(..)
                 | Node::Column(..)
                 | Node::Position(_)
                 | Node::Branch(..),
-                Some(_),
+                _,
             ) => {
                 let name = label.map_or("a column", String::as_str);
                 return refuse_as(

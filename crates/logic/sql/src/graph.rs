@@ -1,6 +1,7 @@
 //! All expressions of a statement. Equal ones are one node, and constant ones are computed at once.
 
 use crate::clock::Clock;
+use crate::declared::scalar_of;
 pub(crate) use crate::node::{Node, NodeId, Origin, SourceId, Sources, StageId};
 use crate::sample::Sample;
 use indexmap::IndexSet;
@@ -8,6 +9,7 @@ use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::batch::{Field, Step};
 use isotherm_plan::expr::{Comparison, Extreme, Op, TextOrder, Texts, TimeOp};
 use isotherm_plan::value::{Conversion, Interval, Value};
+use isotherm_schema::ColumnType;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -45,6 +47,8 @@ pub(crate) struct Graph {
     nodes: IndexSet<(Node, Option<Type>)>,
     /// Set in PostgreSQL's dialect.
     pub typing: Option<Typing>,
+    /// The types of the fields of declared tables.
+    pub declared: HashMap<SourceId, HashMap<Field, ColumnType>>,
     traits: Vec<Traits>,
     /// The nodes with unquoted names in lower case, so that `GROUP BY region` covers `SELECT Region`.
     shapes: IndexSet<Node>,
@@ -103,13 +107,16 @@ impl Graph {
 
     fn origin_of(&self, node: &Node) -> Origin {
         match node {
+            _ if let Some(kind) = self.declared_type(node) => {
+                Origin::of_type(scalar_of(kind).into())
+            }
             Node::Field(..) => Origin::Field,
             Node::Window(window, operands) if window.function.passes_values_on() => {
                 self.common_origin(window.split(operands)[0].iter().copied())
             }
             Node::Column(.., origin) | Node::Scalar(_, origin) => *origin,
             Node::Branch(_, all) => self.column_origin(all),
-            Node::Key(_) | Node::Call(Op::CastText, _) => Origin::Bytes,
+            Node::Key(_) | Node::Call(Op::CastText | Op::KeyPart { .. }, _) => Origin::Bytes,
             Node::Call(Op::Concat | Op::Lower | Op::Upper | Op::Substring | Op::SplitPart, _) => {
                 Origin::Text
             }
@@ -147,7 +154,7 @@ impl Graph {
             {
                 Clock::Local
             }
-            Op::CastDate | Op::ParseTime => Clock::Plain,
+            Op::CastDate | Op::OnlyDate | Op::ParseTime => Clock::Plain,
             Op::CastTimestamp => match own() {
                 Some(Clock::Instant) if self.is_time(first) => Clock::Plain,
                 None if self.origin(first) == Origin::Other => Clock::Plain,
@@ -363,7 +370,8 @@ impl Graph {
     pub fn as_text(&mut self, id: NodeId) -> NodeId {
         match self.node(id) {
             _ if let Some(kind) = self.type_of(id) => self.typed_text(id, kind),
-            Node::Field(..) | Node::Branch(..) if self.is_field(id) => self.add(Node::Spelling(id)),
+            Node::Field(..) => self.add(Node::Spelling(id)),
+            Node::Branch(..) if self.is_field(id) => self.add(Node::Spelling(id)),
             _ => self.shown(id),
         }
     }

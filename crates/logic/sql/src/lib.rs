@@ -11,6 +11,7 @@ mod bind;
 mod checks;
 mod clock;
 mod condition;
+mod declared;
 pub mod depth;
 mod dialect;
 mod emit;
@@ -43,6 +44,7 @@ mod typing;
 mod warning;
 mod zones;
 
+pub use declared::declared_columns;
 pub use error::SqlError;
 pub use execute::{Allowance, Cursor};
 pub use lower::{Context, Postgres};

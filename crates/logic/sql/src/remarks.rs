@@ -62,6 +62,10 @@ fn advice(need: Need, example: &[u8]) -> &'static str {
         }
         Need::Bool => "is no boolean: compare it with the values that mean true",
         Need::Uuid => "is no UUID: correct it, or leave such values out with TRY_CAST(… AS UUID)",
+        Need::Integer => {
+            "is no bigint: correct it, or leave such values out with TRY_CAST(… AS bigint)"
+        }
+        Need::Json => "is no JSON object or array: correct it, or write …::text",
         Need::Array => "is no JSON array: correct it, or leave its row out",
         Need::Format => {
             "does not fit the format: change that, or leave such values out with try_strptime"
@@ -250,12 +254,20 @@ impl<'a> Reviewed<'a> {
             Some(Need::Range) => SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
             Some(Need::Time | Need::Format) => SqlState::INVALID_DATETIME_FORMAT,
             Some(Need::Zone | Need::Array) => SqlState::INVALID_PARAMETER_VALUE,
-            Some(Need::Number | Need::Bool | Need::Uuid) => SqlState::INVALID_TEXT_REPRESENTATION,
+            Some(Need::Number | Need::Integer | Need::Bool | Need::Uuid | Need::Json) => {
+                SqlState::INVALID_TEXT_REPRESENTATION
+            }
             Some(Need::Unit) | None => SqlState::DATA_EXCEPTION,
         };
-        let cause = cause
+        let mut cause = cause
             .map(|(need, example)| format!("; {} {}", quoted(example), self.advice(need, example)))
             .unwrap_or_default();
+        if let Some(key) = self.findings.remarks.example(id, Topic::Row) {
+            let key = String::from_utf8_lossy(key);
+            cause += &format!(
+                "; it fails at the key '{key}', and `isotherm table check` lists all rows that do not fit"
+            );
+        }
         let (label, values) =
             (self.labels.get(&id).map_or("an expression", String::as_str), counted(count, "value"));
         Warning::new(
@@ -275,6 +287,8 @@ impl<'a> Reviewed<'a> {
         samples: &[Arc<Sample>],
     ) -> Option<Warning> {
         const CASTS: &str = "write TRY_CAST(… AS DECIMAL) or TRY_CAST(… AS TIMESTAMP), or …::TEXT if bytes are meant";
+        const BROKEN: &str =
+            "look for NaN, a raw tab or a missing end in its _value, and write it again";
         let (remarks, value, name, field) = (
             &self.findings.remarks,
             quoted(example),
@@ -286,10 +300,16 @@ impl<'a> Reviewed<'a> {
             Topic::Spellings | Topic::IdAsNumber if self.has_types => return None,
             Topic::Broken => {
                 let message = format!(
-                    "all fields counted as null in {} without valid JSON, such as {value}: look for NaN, a raw tab or a missing end in its _value, and write it again",
+                    "all fields counted as null in {} without valid JSON, such as {value}: {BROKEN}",
                     counted(remarks.broken_rows, "row")
                 );
-                return Some(Warning::new("broken_records", remarks.broken_rows, message));
+                let error = SqlState::INVALID_TEXT_REPRESENTATION.error(format!(
+                    "the row '{}' has no valid JSON: {BROKEN}, or leave it out by a condition on _key",
+                    String::from_utf8_lossy(example)
+                ));
+                return Some(
+                    Warning::new("broken_records", remarks.broken_rows, message).or_error(error),
+                );
             }
             // Among numbers, times or flags it is a gap.
             Topic::EmptyText
@@ -412,6 +432,7 @@ impl<'a> Reviewed<'a> {
             | Topic::Spelled
             | Topic::Placeholder
             | Topic::Word
+            | Topic::Row
             | Topic::LastLayout => return None,
         };
         Some(Warning::new(code, 0, message))

@@ -1,14 +1,18 @@
 //! Which keys a statement reads.
 
 use crate::condition::Condition;
+use crate::declared;
 use crate::error::{Result, refuse};
 use crate::graph::{Graph, Node, NodeId};
+use crate::lower::Context;
 use crate::table_name::prefix_of;
 use isotherm_plan::expr::{Comparison, Op, Pattern};
 use isotherm_plan::value::Value;
+use isotherm_schema::Table;
 use isotherm_types::KeyRange;
 use isotherm_types::limits::KEY_BYTES_MAX;
 use sqlparser::ast::Ident;
+use std::sync::Arc;
 
 /// The keys of a table that its condition can accept.
 #[derive(Debug, Clone, Default)]
@@ -20,11 +24,20 @@ pub(crate) struct Keys {
     /// The span before it was narrowed.
     pub whole: Option<KeyRange>,
     pub is_narrowed: bool,
+    /// With its name.
+    pub declared: Option<(String, Arc<Table>)>,
 }
 
 impl Keys {
-    pub fn of(table: &Ident, namespace: &[u8]) -> Result<Self> {
-        let prefix = prefix_of(table);
+    pub fn of(table: &Ident, Context { namespace, tables, .. }: &Context) -> Result<Self> {
+        let Some(declared) = tables.get(&table.value).and_then(|own| own.within(namespace)) else {
+            return Self::of_prefix(prefix_of(table), namespace);
+        };
+        let keys = Self::of_prefix(declared.key().prefix(), namespace)?;
+        Ok(Self { declared: Some((table.value.clone(), declared.into())), ..keys })
+    }
+
+    pub fn of_prefix(prefix: Vec<u8>, namespace: &[u8]) -> Result<Self> {
         if namespace.len() + prefix.len() > KEY_BYTES_MAX {
             return refuse(format!(
                 "the name of the table is longer than a key, which has at most {KEY_BYTES_MAX} bytes"
@@ -36,12 +49,17 @@ impl Keys {
             whole,
             table: Some(String::from_utf8_lossy(&prefix).into_owned()),
             is_narrowed: false,
+            declared: None,
         })
     }
 
     /// Narrows the span by conditions on this table, and removes those that it then implies. If none is left, an index can answer.
     pub fn narrow(&mut self, graph: &Graph, conditions: &mut Vec<Condition>, namespace: &[u8]) {
         let (whole, table) = (self.span.clone(), self.table.as_deref().unwrap_or_default());
+        if let Some((_, table)) = &self.declared {
+            let keys = declared::span(table, graph, conditions, namespace);
+            self.span = self.span.take().and_then(|span| span.intersect(&keys));
+        }
         conditions.retain(|condition| {
             let (keys, is_exact) =
                 accepted(graph, condition.id, namespace, table).unwrap_or((KeyRange::all(), false));

@@ -23,6 +23,8 @@ pub(crate) struct Stages {
     pub namespace: Key,
     /// What `SETTINGS empty_text` says.
     pub empty_is_value: Option<bool>,
+    /// See [`Lowering::reads_declared`](crate::lower::Lowering::reads_declared).
+    pub reads_declared: bool,
     /// About the statement itself, whatever the rows are.
     pub warnings: Vec<Warning>,
 }
@@ -40,6 +42,7 @@ pub(crate) struct Scan {
     /// They lie within `authorized`.
     pub keys: Keys,
     /// Also the keys of its sample. In PostgreSQL's dialect they are the whole table, so that no parameter changes a type.
+    /// A declared table has no sample.
     pub authorized: Option<KeyRange>,
     /// What `*` stands for, if that is a part of a result.
     pub starred: Vec<Field>,
@@ -169,8 +172,9 @@ impl Stages {
 
     /// For messages.
     pub fn name(&self, source: SourceId) -> String {
-        let table = |(_, scan): (SourceId, &Scan)| {
-            format!("\"{}\"", scan.keys.table.as_deref().unwrap_or_default())
+        let table = |(_, scan): (SourceId, &Scan)| match &scan.keys.declared {
+            Some((name, _)) => name.clone(),
+            None => format!("\"{}\"", scan.keys.table.as_deref().unwrap_or_default()),
         };
         excerpt(match self.stage_of(source) {
             Some(stage) => self.list[stage].name.clone(),

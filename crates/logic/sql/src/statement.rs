@@ -1,6 +1,7 @@
 //! A statement whose spans are known.
 
 use crate::bind::{Binder, spans};
+use crate::declared;
 use crate::depth::on_own_stack;
 use crate::error::{Result, refuse, refuse_as};
 use crate::execute::Cursor;
@@ -64,13 +65,18 @@ impl Statement {
                 syntax.query(query)?;
                 spans(&syntax, &context)?
             }
-            Parsed::Describe(table) | Parsed::ShowTables(table) => {
-                vec![Keys::of(table, &context.namespace)?]
+            Parsed::Describe(table) => {
+                let keys = Keys::of(table, &context)?;
+                vec![Keys { span: keys.span.clone().filter(|_| keys.declared.is_none()), ..keys }]
+            }
+            Parsed::ShowTables(parent) => {
+                vec![Keys::of_prefix(prefix_of(parent), &context.namespace)?]
             }
         };
         let search = match &parsed {
             Parsed::ShowTables(parent) => {
-                Some(TableSearch::new(&context.namespace, &prefix_of(parent)).into())
+                let search = TableSearch::new(&context.namespace, &prefix_of(parent));
+                Some(search.with_declared(&context.tables, &context.namespace).into())
             }
             _ => None,
         };
@@ -97,12 +103,22 @@ impl Statement {
         ))
     }
 
+    /// For each declared table that it names, all keys of that table, and those that the name would mean otherwise.
+    pub fn declared_spans(&self) -> impl Iterator<Item = (KeyRange, KeyRange)> {
+        self.tables.iter().filter_map(|keys| {
+            let (name, _) = keys.declared.as_ref()?;
+            let prefix = [&self.context.namespace, name.as_bytes(), b"/"].concat();
+            Some((keys.whole.clone()?, KeyRange::prefix(&prefix)))
+        })
+    }
+
     /// The spans whose samples it can ask for. In PostgreSQL's dialect they are those of whole tables.
     pub(crate) fn sampled(&self) -> Vec<KeyRange> {
         if self.context.postgres.is_none() {
             return self.spans();
         }
-        let tables = self.tables.iter().filter(|_| self.search.is_none());
+        let tables =
+            self.tables.iter().filter(|keys| self.search.is_none() && keys.declared.is_none());
         Vec::from_iter(IndexSet::<KeyRange>::from_iter(
             tables.filter_map(|keys| keys.whole.clone()),
         ))
@@ -164,11 +180,13 @@ impl Statement {
     ) -> Result<Planning> {
         let mut syntax =
             Syntax::new(self.context.postgres.is_some(), self.context.namespace.clone());
-        let (select, empty_is_value) = (syntax.query(query)?, syntax.empty_is_value);
+        let select = syntax.query(query)?;
+        let reads_declared = self.tables.iter().any(|keys| keys.declared.is_some());
+        let empty_is_value = syntax.empty_is_value.or(reads_declared.then_some(true));
         let (mut context, samples) = (self.context.clone(), samples.clone());
         context.postgres.iter_mut().for_each(|own| own.types = types.into());
         let mut binder = Binder::new(
-            Lowering { samples, empty_is_value, ..Lowering::new(context) },
+            Lowering { samples, empty_is_value, reads_declared, ..Lowering::new(context) },
             &self.tables,
         );
         let stages = binder.statement(&select);
@@ -204,6 +222,10 @@ fn value_bytes(value: &Datum) -> usize {
 }
 
 fn describe(keys: &Keys, samples: &Samples) -> Planning {
+    if let Some((_, table)) = &keys.declared {
+        let rows = declared::description(table);
+        return Planning::Ready(Cursor::of_list(&Sample::DESCRIPTION, rows, Vec::new()).into());
+    }
     let Some(sample) = keys.span.as_ref().and_then(|span| samples.get(span)) else {
         return Planning::NeedsSamples(Vec::from_iter(keys.span.clone()));
     };

@@ -6,6 +6,7 @@
 use crate::table_name::name_of;
 use crate::warning::Warning;
 use isotherm_plan::value::Value;
+use isotherm_schema::Tables;
 use isotherm_types::{Key, KeyRange};
 
 /// Most tables in a list, and about the most bytes of their prefixes.
@@ -31,6 +32,8 @@ pub struct TableSearch {
     /// Without the namespace.
     found: Vec<Key>,
     found_bytes: usize,
+    /// The name and the prefix of each declared table, and its keys with the namespace.
+    declared: Vec<(String, Key, KeyRange)>,
     flat_keys: usize,
     /// The flat keys since the last table or leap.
     run: usize,
@@ -53,6 +56,16 @@ impl TableSearch {
             left: vec![(KeyRange::prefix(&parent), parent.len())],
             ..Self::default()
         }
+    }
+
+    /// The same search, which also lists those of the `tables` that can have keys in its spans.
+    pub(crate) fn with_declared(mut self, tables: &Tables, namespace: &[u8]) -> Self {
+        for (name, table) in tables.within(namespace) {
+            let prefix = table.key().prefix();
+            let span = KeyRange::prefix(&[namespace, &prefix].concat());
+            self.declared.push((name.clone(), prefix.into(), span));
+        }
+        self
     }
 
     /// Before the first read, leaves only the keys with these prefixes. A prefix within a table is listed in its place.
@@ -139,9 +152,24 @@ impl TableSearch {
         }
     }
 
-    /// For each table in the order of the keys, what to write after `FROM`, and its prefix within the namespace.
+    /// For each table, what to write after `FROM`, and its prefix within the namespace. The declared ones come first, and then the
+    /// others in the order of their keys.
     pub fn tables(&self) -> impl Iterator<Item = (String, &Key)> {
-        self.found.iter().map(|prefix| (name_of(prefix), prefix))
+        let declared = self
+            .declared
+            .iter()
+            .filter(|(.., span)| self.spans.iter().any(|own| own.overlaps(span)));
+        let declared =
+            declared.map(|(name, prefix, _)| match name_of(format!("{name}/").as_bytes()) {
+                plain if plain == *name => (plain, prefix),
+                _ => (format!("\"{name}\""), prefix),
+            });
+        declared.chain(self.found.iter().map(|prefix| match name_of(prefix) {
+            taken if self.declared.iter().any(|own| own.0 == taken) => {
+                (format!("\"{taken}/\""), prefix)
+            }
+            name => (name, prefix),
+        }))
     }
 
     /// The same as the result of `SHOW TABLES`.

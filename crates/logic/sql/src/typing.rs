@@ -2,6 +2,7 @@
 //! values are equal, and whatever looks for a field or a constant still finds it.
 
 use crate::clock::Clock;
+use crate::declared::scalar_of;
 use crate::graph::{Graph, Node, NodeId, Origin, is_result};
 use crate::kinds;
 use isotherm_pgtypes::{Scalar, Type};
@@ -80,6 +81,7 @@ impl Graph {
         let [first, last] = [all.first(), all.last()].map(|id| self.type_of(*id?));
         Some(match node {
             Node::Constant(value) => kinds::of_value(value)?,
+            _ if let Some(kind) = self.declared_type(node) => scalar_of(kind).into(),
             Node::Field(table, field) if let Some(sample) = typing.samples.get(table) => {
                 sample.type_of(field)
             }
@@ -122,9 +124,7 @@ impl Graph {
                 let any = [self.call(Op::CastText, &[truth]), text];
                 self.call(Op::Coalesce, &any)
             }
-            Node::Field(..) if kinds::conversion(kind.scalar).is_some() => {
-                self.add(Node::Spelling(id))
-            }
+            Node::Field(..) if self.conversion_of(id).is_some() => self.add(Node::Spelling(id)),
             _ => id,
         }
     }

@@ -63,7 +63,7 @@ impl Warning {
 
     /// For a statement that has found no rows. That is usual within a part of a table.
     pub(crate) fn empty(keys: &Keys) -> Option<Self> {
-        let table = excerpt(keys.table.as_ref()?);
+        let table = excerpt(keys.table.as_ref().filter(|_| keys.declared.is_none())?);
         let message = match (&keys.span, keys.is_narrowed) {
             (None, _) => format!(
                 "no key can meet the condition; _key is the whole key, which begins with \"{table}\""
@@ -142,7 +142,7 @@ impl Warning {
 
     pub(crate) fn column_hidden_by_alias(name: &str) -> Self {
         let message = format!(
-            "{name} was taken for the alias, but a subquery also has such a column: rename the alias, or write the name of the subquery before the column"
+            "{name} was taken for the alias, but a subquery or a declared table also has such a column: rename the alias, or write the name of that table before the column"
         );
         Self::new("ambiguous_name", 0, message)
     }

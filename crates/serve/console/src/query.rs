@@ -188,21 +188,22 @@ struct Statement {
 impl Statement {
     async fn run(&mut self) -> Result<Shown, GatewayError> {
         let (began, at) = (Instant::now(), self.client.timestamp().await?);
-        let mut parsed =
+        let (mut parsed, declared) =
             authorize_statement(&self.client, self.sql.clone(), at, &self.viewer).await?;
         let (spans, tables) =
             (parsed.spans(), parsed.table_search().map(|all| Shown::of_tables(all, at)));
         drop(parsed);
         let shown = match tables {
             Some(tables) => tables,
-            None => self.ask_a_node(at).await?,
+            None => self.ask_a_node(at, declared).await?,
         };
         self.refresh.note(&spans, at, began.elapsed());
         Ok(shown)
     }
 
-    async fn ask_a_node(&mut self, at: Timestamp) -> Result<Shown, GatewayError> {
-        let mut result = self.client.query_stream(Sql::new(&self.sql).at(at)).await?;
+    async fn ask_a_node(&mut self, at: Timestamp, declared: u64) -> Result<Shown, GatewayError> {
+        let mut result =
+            self.client.with_tables(declared).query_stream(Sql::new(&self.sql).at(at)).await?;
         let mut shown = Shown { at, columns: result.columns().to_vec(), ..Shown::default() };
         while !shown.is_cut
             && let Some(rows) = result.next_rows().await?

@@ -5,6 +5,7 @@
 //! the client can repeat the write at any node, and it is still applied only once.
 
 use crate::authorize::Authorized;
+use crate::declarations::Declarations;
 use crate::error::GatewayError;
 use crate::memory::RequestMemory;
 use crate::pools::{Pools, exhausted};
@@ -74,6 +75,7 @@ pub struct Gateway {
     pub(crate) pools: Arc<Pools>,
     pub(crate) schemas: Arc<Recent<Sample>>,
     pub(crate) table_lists: Arc<Recent<TableSearch>>,
+    pub(crate) declarations: Declarations,
     pub(crate) spill: Option<Arc<SpillSpace>>,
     idle: Duration,
     running: RunningQueries,
@@ -96,6 +98,7 @@ impl Gateway {
             pools,
             schemas,
             table_lists,
+            declarations: Declarations::default(),
             spill: None,
             idle,
             running: RunningQueries::default(),
@@ -109,6 +112,11 @@ impl Gateway {
         let space = SpillSpace::new(dir, self.pools.plan.bytes(Pool::Queries));
         // A simulation must not depend on the real disk.
         Self { spill: (!isotherm_task::is_simulated()).then(|| space.into()), ..self }
+    }
+
+    /// It runs no statement until these have learned the tables of the cluster.
+    pub fn declarations(&self) -> &Declarations {
+        &self.declarations
     }
 
     /// A gateway with the same memory over another client.

@@ -9,6 +9,7 @@
 //! 5. long results go through a [`ResponseStream`], which is bounded in bytes and time.
 
 mod authorize;
+mod declarations;
 mod error;
 mod execute;
 mod explain;
@@ -36,6 +37,7 @@ mod write_kind;
 use isotherm_types::metrics;
 
 pub use authorize::Authorized;
+pub use declarations::Declarations;
 pub use error::GatewayError;
 pub use execute::{Gateway, ReadMemory, TtlSet};
 pub use isotherm_plan::value::Value as SqlValue;

@@ -45,7 +45,7 @@ impl SchemaReader {
         let name = String::from_utf8_lossy(&table.start()[self.namespace.len()..]);
         let name = name.strip_suffix('/').unwrap_or(&name);
         Err(GatewayError::Statement(SqlState::UNDEFINED_TABLE.error(format!(
-            "relation \"{name:.100}\" does not exist: no key begins with \"{prefix:.100}\"; capital letters need double quotes, SHOW TABLES lists the tables, and the setting sql.tables declares those that may be empty"
+            "relation \"{name:.100}\" does not exist: no key begins with \"{prefix:.100}\"; capital letters need double quotes, SHOW TABLES lists the tables, and `isotherm table create` or the setting sql.tables declares one that may be empty"
         ))))
     }
 

@@ -1,6 +1,7 @@
 //! Runs SQL statements: plans them, authorizes their keys, and reads what their cursor asks for.
 
 use crate::authorize::Authorized;
+use crate::declarations::check_visible;
 use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::explain::WorkDone;
@@ -22,6 +23,7 @@ use isotherm_client::{
 use isotherm_memory::{BytesHeld, Charge};
 use isotherm_pacer::{Account, Class};
 use isotherm_plan::value::Value;
+use isotherm_schema::Tables;
 use isotherm_sql::{
     Context, Cursor, Mode, Planning, Postgres, Sample, Samples, Statement, Warning,
 };
@@ -57,6 +59,8 @@ pub struct SqlRequest {
     pub postgres: Option<Postgres>,
     /// In that dialect, the prefixes that are tables even if no key has them.
     pub declared: Vec<Key>,
+    /// The digest of the declared tables, if the statement must run with certain ones.
+    pub tables: Option<u64>,
 }
 
 /// What is known after the last row.
@@ -107,19 +111,24 @@ fn interrupted() -> GatewayError {
 
 /// Authorizes a statement without parameters that another process will run for `sender`. It must run at `at`, because its keys can
 /// depend on the time. That process would list tables by its own rights, so the search of `SHOW TABLES` is completed here.
+/// Also returns the digest of the declared tables, which decide about its keys too.
 pub async fn authorize_statement(
     client: &Client,
     sql: String,
     at: Timestamp,
     sender: &Principal,
-) -> Result<Statement, GatewayError> {
+) -> Result<(Statement, u64), GatewayError> {
     Authorized::precheck(&Now, sender)?;
-    let context = Context { at, ..Context::default() };
+    let settings = client.admin().settings_without_users().await?;
+    let tables = Arc::new(Tables::of_settings(settings.iter().map(|own| (&own.name, &own.value))));
+    let (digest, context) = (tables.digest(), Context { at, tables, ..Context::default() });
     let mut statement = off_thread(move || Statement::parse(&sql, context)).await?;
+    check_visible(&statement, sender)?;
     match statement.table_search() {
-        Some(search) => find_tables(client, search, at, sender).await.map(|()| statement),
-        None => Ok(Authorized::new(statement, sender)?.into_inner()),
+        Some(search) => find_tables(client, search, at, sender).await?,
+        None => statement = Authorized::new(statement, sender)?.into_inner(),
     }
+    Ok((statement, digest))
 }
 
 impl Gateway {
@@ -155,8 +164,17 @@ impl Gateway {
         sender: &Principal,
         running: Arc<Running>,
     ) -> Result<SqlRun, GatewayError> {
-        let SqlRequest { sql, parameters, at, no_index, timeout, namespace, postgres, declared } =
-            request;
+        let SqlRequest {
+            sql,
+            parameters,
+            at,
+            no_index,
+            timeout,
+            namespace,
+            postgres,
+            declared,
+            tables,
+        } = request;
         Authorized::precheck(&Now, sender)?;
         let schemas: Option<Box<SchemaReader>> = postgres.is_some().then(|| {
             SchemaReader {
@@ -167,13 +185,13 @@ impl Gateway {
             }
             .into()
         });
-        let mut text =
-            Text { sql, context: Context { parameters, at: Timestamp::ZERO, namespace, postgres } };
         let reader = PlanReader::new(self.client.clone(), at, no_index, timeout).await?;
-        text.context.at = reader.at();
-        let text = Arc::new(text);
+        let tables = self.declarations.get(tables).await?;
+        let context = Context { parameters, at: reader.at(), namespace, postgres, tables };
+        let text = Arc::new(Text { sql, context });
         let memory = self.tree_memory(&text.sql, text.parameter_bytes()).await?;
         let (mut statement, mut memory) = text.clone().parse(memory).await?;
+        check_visible(&statement, sender)?;
         match statement.table_search() {
             Some(search) => {
                 // It has no syntax tree, and can wait for a dead range.

@@ -6,7 +6,8 @@ use crate::execute::Gateway;
 use crate::recent::View;
 use crate::request::{Access, UsesData};
 use isotherm_client::{Client, ScanOptions};
-use isotherm_sql::{TableSearch, Warning, relation_name};
+use isotherm_pgtypes::Column;
+use isotherm_sql::{TableSearch, Warning, declared_columns, relation_name};
 use isotherm_transport::Principal;
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::collections::BTreeMap;
@@ -24,6 +25,8 @@ const FRESH_MAX: Duration = Duration::from_secs(30);
 pub struct Relations {
     /// The prefix of each name, within the namespace.
     pub prefixes: BTreeMap<String, Key>,
+    /// The columns of the declared tables, which have other names.
+    pub declared: BTreeMap<String, Vec<Column>>,
     /// Why some may be missing.
     pub warning: Option<Warning>,
 }
@@ -49,11 +52,11 @@ impl Gateway {
         find_tables(&self.client, search, at, sender).await
     }
 
-    /// The tables of `namespace` that `sender` may read: those that a search finds, and the `declared` ones.
+    /// The tables of `namespace` that `sender` may read: the declared ones, those that a search finds, and the `listed` prefixes.
     pub async fn relations(
         &self,
         namespace: &[u8],
-        declared: &[Key],
+        listed: &[Key],
         sender: &Principal,
     ) -> Result<Relations, GatewayError> {
         let mut search = TableSearch::new(namespace, b"");
@@ -74,11 +77,20 @@ impl Gateway {
         };
         let is_visible =
             |prefix: &&Key| view.spans.iter().any(|span| span.covers(&KeyRange::prefix(prefix)));
-        let declared =
-            declared.iter().filter(is_visible).map(|prefix| prefix.slice(namespace.len()..));
-        let all = list.tables().map(|(_, prefix)| prefix.clone()).chain(declared);
-        let prefixes = all.filter_map(|prefix| Some((relation_name(&prefix)?, prefix))).collect();
-        Ok(Relations { prefixes, warning: list.warning() })
+        let listed = listed.iter().filter(is_visible).map(|prefix| prefix.slice(namespace.len()..));
+        let all = list.tables().map(|(_, prefix)| prefix.clone()).chain(listed);
+        let mut prefixes =
+            BTreeMap::from_iter(all.filter_map(|prefix| Some((relation_name(&prefix)?, prefix))));
+        let (tables, mut declared) = (self.declarations.get(None).await?, BTreeMap::new());
+        for (name, table) in tables.within(namespace) {
+            let hidden = prefixes.remove(name);
+            prefixes.extend(hidden.map(|prefix| (format!("{name}/"), prefix)));
+            let keys = KeyRange::prefix(&[namespace, &table.key().prefix()].concat());
+            if view.spans.iter().any(|span| span.overlaps(&keys)) {
+                declared.insert(name.clone(), declared_columns(&table));
+            }
+        }
+        Ok(Relations { prefixes, declared, warning: list.warning() })
     }
 }
 

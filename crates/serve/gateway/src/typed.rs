@@ -1,6 +1,7 @@
 //! Statements in PostgreSQL's dialect: their types are known before they run, and a warning about a wrong answer is an error.
 
 use crate::authorize::Authorized;
+use crate::declarations::check_visible;
 use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::request::Now;
@@ -63,10 +64,12 @@ impl Gateway {
             namespace: namespace.clone(),
             at,
         };
+        let tables = self.declarations.get(None).await?;
         let memory = self.tree_memory(&sql, 0).await?;
-        let context = Context { namespace, postgres, ..Context::default() };
+        let context = Context { namespace, postgres, tables, ..Context::default() };
         let text = Arc::new(Text { sql, context });
         let parsed = text.clone().parse(memory).await?;
+        check_visible(&parsed.0, sender)?;
         let mut tables = parsed.0.schemas();
         let (mut statement, _memory) =
             self.admit_statement(&text, parsed, Box::pin(reader.prefetch(&tables))).await?;

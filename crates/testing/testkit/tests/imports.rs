@@ -24,7 +24,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-plan", &["codec", "types", "values"]),
     ("isotherm-aggregate", &["codec", "plan", "types", "values"]),
     // Only the gateway and the catalog import it, so that programs link no parser.
-    ("isotherm-sql", &["pgtypes", "plan", "types"]),
+    ("isotherm-sql", &["pgtypes", "plan", "schema", "types"]),
+    // Has no parser of SQL, so that the meta service and the commands can check a declaration.
+    ("isotherm-schema", &["plan", "types"]),
     // Knows the formats of PostgreSQL's values, and no connection.
     ("isotherm-pgtypes", &["plan"]),
     // Gets names and types from its caller, and can never read the rows of users.
@@ -113,6 +115,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "pgtypes",
             "plan",
             "proto",
+            "schema",
             "sql",
             "pacer",
             "task",
@@ -171,6 +174,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "rangestate",
             "rangestore",
             "recovery",
+            "schema",
             "storage",
             "pacer",
             "task",
@@ -194,6 +198,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "net",
             "raft",
             "scheduler",
+            "schema",
             "storage",
             "task",
             "transport",
@@ -218,6 +223,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "proto",
             "rangestore",
             "recovery",
+            "schema",
             "storage",
             "tables",
             "telemetry",

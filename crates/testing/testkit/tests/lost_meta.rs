@@ -40,9 +40,12 @@ async fn with_one_node() -> Operated {
 #[tokio::test(flavor = "multi_thread")]
 async fn state_is_rebuilt_from_restarted_nodes_after_an_emptied_member_founded_a_cluster() {
     let mut operator = with_one_node().await;
-    for line in
-        ["config set scheduler.enabled false", "index create rows --fn count", "range split m"]
-    {
+    for line in [
+        "config set scheduler.enabled false",
+        "index create rows --fn count",
+        "table create t --key t/{id}",
+        "range split m",
+    ] {
         operator.ok(line);
     }
     operator.status_when(|status| status["ranges"]["total"] == 3);

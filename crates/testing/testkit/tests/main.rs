@@ -22,6 +22,7 @@ mod contract;
 mod cut_meta;
 mod damage;
 mod debian_package;
+mod declared_tables;
 mod decommission;
 mod delete;
 mod deploy_files;

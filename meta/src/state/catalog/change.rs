@@ -5,6 +5,7 @@ use super::entry::{Entry, Kind, StoredGrant};
 use isotherm_net::{Right, User};
 use isotherm_types::limits::{
     CATALOG_USERS_BYTES_MAX, CATALOG_VALUE_BYTES_MAX, GRANTS_MAX, INDEXES_MAX, PROTECTIONS_MAX,
+    TABLES_MAX,
 };
 use serde::{Deserialize, Serialize};
 
@@ -92,6 +93,9 @@ impl Catalog {
             }
             Entry::Index { .. } if is_full(Kind::Index, INDEXES_MAX) => {
                 Err(too_many(INDEXES_MAX, "index"))
+            }
+            Entry::Table { .. } if is_full(Kind::Table, TABLES_MAX) => {
+                Err(too_many(TABLES_MAX, "table"))
             }
             Entry::Protection { .. } if is_full(Kind::Protection, PROTECTIONS_MAX) => {
                 Err(too_many(PROTECTIONS_MAX, "protected timestamp"))

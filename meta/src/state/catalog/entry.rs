@@ -2,6 +2,7 @@
 
 use isotherm_index::IndexDefinition;
 use isotherm_net::{Grant, Peer, Policy, Role, Token, TokenDigest, User};
+use isotherm_schema::Table;
 use isotherm_types::{HistoryProtection, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, UNIX_EPOCH};
@@ -12,14 +13,15 @@ pub enum Kind {
     Revoked,
     Index,
     Protection,
+    Table,
     Token,
     User,
 }
 
 impl Kind {
     /// In the order of their prefixes.
-    pub const ALL: [Self; 5] =
-        [Self::Revoked, Self::Index, Self::Protection, Self::Token, Self::User];
+    pub const ALL: [Self; 6] =
+        [Self::Revoked, Self::Index, Self::Protection, Self::Table, Self::Token, Self::User];
 
     /// `None` for the name of an ordinary setting.
     pub fn of(name: &str) -> Option<Self> {
@@ -33,6 +35,7 @@ impl Kind {
             Self::Revoked => Policy::REVOKED,
             Self::Index => IndexDefinition::SETTING,
             Self::Protection => HistoryProtection::SETTING,
+            Self::Table => Table::SETTING,
             Self::Token => Token::SETTING,
             Self::User => User::SETTING,
         }
@@ -76,6 +79,8 @@ pub enum Entry {
     Index { from: String, to: String, functions: String, value: String, group_by: String },
     /// See [`HistoryProtection`].
     Protection { at: Timestamp, until: Timestamp, owner: String },
+    /// The text of a [`Table`]. From cluster version 12 on.
+    Table { declaration: String },
 }
 
 impl Entry {
@@ -101,6 +106,8 @@ impl Entry {
                 let [from, to, functions, value, group_by] = IndexDefinition::fields_of(text)?;
                 Some(Self::Index { from, to, functions, value, group_by })
             }
+            // Not parsed, so that members with different software store the same.
+            Kind::Table => (!text.is_empty()).then(|| Self::Table { declaration: text.to_owned() }),
             Kind::Protection => {
                 let HistoryProtection { at, until, owner } =
                     HistoryProtection::of_setting(name, text)?;
@@ -119,6 +126,7 @@ impl Entry {
                 Token { user: user.clone(), digest, expires }.to_string()
             }
             Self::Revoked { names } => names.join(","),
+            Self::Table { declaration } => declaration.clone(),
             Self::Index { from, to, functions, value, group_by } => {
                 IndexDefinition::text_of([from, to, functions, value, group_by].map(String::as_str))
             }

@@ -1,4 +1,4 @@
-//! The catalog: users with their grants, tokens, revoked certificates, indexes, and the protected timestamps of backups
+//! The catalog: users with their grants, tokens, revoked certificates, indexes, declared tables, and the protected timestamps of backups
 //! (ADR 0028). Before [`isotherm_types::ClusterVersion::CATALOG`] it is empty, and all of these are settings.
 
 mod change;

@@ -4,6 +4,7 @@
 //! The two numbers share one byte if they are small. The first entry of a block follows the empty key, so reading can start there.
 
 use super::cell::{Cell, Cells};
+use super::key_shapes::KnownShapes;
 use super::layout::{Input, put_all, put_count};
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -23,6 +24,7 @@ pub struct KeyColumn {
     count: u32,
     longest: u32,
     text_bytes: u32,
+    pub(super) shapes: KnownShapes,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -167,6 +169,7 @@ impl KeyColumn {
             count: rows as u32,
             longest: longest as u32,
             text_bytes: text_bytes as u32,
+            shapes: KnownShapes::default(),
         })
     }
 
@@ -304,6 +307,7 @@ impl Writer {
             count: self.count,
             longest: self.longest as u32,
             text_bytes: self.text_bytes as u32,
+            shapes: KnownShapes::default(),
         }
     }
 }

@@ -145,6 +145,8 @@ pub(super) fn culprit(op: Op, arguments: &[Value]) -> (Need, &Value) {
         Op::ParseTime => Some((Need::Format, first)),
         Op::Concat | Op::Like | Op::LikeEscaped(_) => None,
         Op::OnlyNumber => Some((Need::Number, first)),
+        Op::OnlyInteger => Some((Need::Integer, first)),
+        Op::OnlyJson => Some((Need::Json, first)),
         Op::OnlyDate => Some((Need::Time, first)),
         Op::CastUuid => Some((Need::Uuid, first)),
         Op::Extreme(_) => model(arguments).and_then(|model| {

@@ -7,7 +7,7 @@ use super::positions::{positions, without};
 use super::program::{Expr, ExprId, Program};
 use super::set::Set;
 use super::vector::{Integers, Vector, truth, truth_of};
-use super::{arithmetic, comparisons, loops, time_op_loops};
+use super::{arithmetic, comparisons, key_shape, loops, time_op_loops};
 use crate::batch::{Batch, Cell, Column, IntegerColumn, Meaning};
 use crate::error::{PlanError, Result};
 use crate::progress::Tally;
@@ -300,6 +300,7 @@ impl<'a> Evaluation<'a> {
                 (Op::Ordinal, _) | (Op::CastTimestamp, Some(_)) | (Op::OnlyNumber, None) => {
                     own.ordinal()
                 }
+                (Op::OnlyInteger, None) if own == Meaning::Scaled(0) => own,
                 (Op::OnlyDate, Some((step, is_date @ true))) => Meaning::Time { step, is_date },
                 _ => return None,
             };
@@ -400,7 +401,7 @@ impl<'a> Evaluation<'a> {
     fn compare_in_place(&self, op: Op, arguments: &[ExprId]) -> Option<Vector> {
         let comparison = op.comparison().filter(|_| self.selection.is_none())?;
         let Expr::Constant(constant) = &self.program.0[arguments[1]] else { return None };
-        if let (Expr::Call(Op::OnlyNumber, _), Value::Number(_))
+        if let (Expr::Call(Op::OnlyNumber | Op::OnlyInteger, _), Value::Number(_))
         | (Expr::Call(Op::OnlyDate, _), Value::Time(_)) =
             (&self.program.0[arguments[0]], constant)
         {
@@ -449,7 +450,24 @@ impl<'a> Evaluation<'a> {
         Ok(arithmetic::apply(op, &[&left, &right], self.rows()))
     }
 
+    /// An operation on the stored keys of a declared table.
+    fn read_keys(&self, op: Op, arguments: &[ExprId]) -> Option<Vector> {
+        let (Op::KeyMatches | Op::KeyPart { .. }, Input::Batch(batch)) = (op, self.input) else {
+            return None;
+        };
+        let Expr::Key { column, skipped } = self.program.0[arguments[0]] else { return None };
+        let shape = match arguments.get(1).map(|id| &self.program.0[*id]) {
+            Some(Expr::Constant(Value::Text(shape))) => Some(&shape[..]),
+            Some(_) => return None,
+            None => None,
+        };
+        key_shape::apply(op, (&batch.columns[column], skipped), shape, self.selection())
+    }
+
     fn call(&mut self, id: ExprId, op: Op, arguments: &[ExprId]) -> Result<Rc<Vector>> {
+        if let Some(result) = self.read_keys(op, arguments) {
+            return Ok(Rc::new(result));
+        }
         if let Some(result) = self.calculate_spelled(op, arguments)? {
             return Ok(Rc::new(result));
         }

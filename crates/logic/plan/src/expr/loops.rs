@@ -14,6 +14,7 @@ pub(super) fn passes_on(op: Op, first: &Vector) -> bool {
             Op::ToNumber | Op::OnlyNumber | Op::CastNumber | Op::Ordinal,
             Vector::Integers(Integers { meaning: Meaning::Scaled(_), .. }) | Vector::Wide(_),
         ) => true,
+        (Op::OnlyInteger, Vector::Integers(Integers { meaning: Meaning::Scaled(0), .. })) => true,
         (Op::Coalesce, Vector::Integers(integers)) => integers.nulls.is_none(),
         (Op::Coalesce, Vector::Wide(wide)) => wide.nulls.is_none(),
         (Op::Coalesce, Vector::Stored(stored)) => {

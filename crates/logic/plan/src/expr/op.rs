@@ -1,6 +1,7 @@
 //! Operations. [`Op::apply`] defines what each one means; the typed loops must agree with it.
 
 use super::extreme::Extreme;
+use super::key_shape;
 use super::pattern::Pattern;
 use super::text;
 use super::time_op::TimeOp;
@@ -131,32 +132,54 @@ pub enum Op {
     OnlyNumber,
     /// Converts only an ISO date without a time of day.
     OnlyDate,
-    /// The square root. Only results of aggregates get it, so no plan carries it to an older node.
+    /// The square root.
     Root,
+    /// Converts only a whole number of 64 bits.
+    OnlyInteger,
+    /// Passes on only the text of an object or an array.
+    OnlyJson,
+    /// Whether a key has the [shape](key_shape) in the second argument.
+    KeyMatches,
+    /// A segment of a key, counted from 0, without its first bytes and its escapes.
+    KeyPart {
+        segment: u16,
+        skipped: u16,
+    },
 }
 
 impl Op {
     /// Whether the first format of plans has it.
     pub fn is_in_first_format(self) -> bool {
-        !matches!(
+        !self.needs_third_format()
+            && !matches!(
+                self,
+                Self::LikeEscaped(_)
+                    | Self::StartsWith
+                    | Self::CompareChecked(_)
+                    | Self::CompareTyped(_)
+                    | Self::Time(_)
+                    | Self::Ordinal
+                    | Self::Nanoseconds
+                    | Self::Extreme(_)
+                    | Self::Trim { .. }
+                    | Self::CastUuid
+                    | Self::OnlyNumber
+                    | Self::OnlyDate
+                    | Self::Pair
+                    | Self::LengthChecked
+                    | Self::ArrayLength
+                    | Self::ParseTime
+            )
+    }
+
+    pub(crate) fn needs_third_format(self) -> bool {
+        matches!(
             self,
-            Self::LikeEscaped(_)
-                | Self::StartsWith
-                | Self::CompareChecked(_)
-                | Self::CompareTyped(_)
-                | Self::Time(_)
-                | Self::Ordinal
-                | Self::Nanoseconds
-                | Self::Extreme(_)
-                | Self::Trim { .. }
-                | Self::CastUuid
-                | Self::OnlyNumber
-                | Self::OnlyDate
-                | Self::Root
-                | Self::Pair
-                | Self::LengthChecked
-                | Self::ArrayLength
-                | Self::ParseTime
+            Self::Root
+                | Self::OnlyInteger
+                | Self::OnlyJson
+                | Self::KeyMatches
+                | Self::KeyPart { .. }
         )
     }
 
@@ -218,6 +241,7 @@ impl Op {
             | Self::LikeEscaped(_)
             | Self::StartsWith
             | Self::Pair
+            | Self::KeyMatches
             | Self::Concat => count == 2,
             Self::Substring => matches!(count, 2 | 3),
             Self::Within | Self::SplitPart => count == 3,
@@ -322,6 +346,14 @@ impl Op {
                 Some(arguments[0].ordinal()).filter(|own| matches!(own, Value::Number(_)))
             }
             Self::OnlyDate => time().filter(|own| own.is_date()).map(Value::Time),
+            Self::OnlyInteger => number(0).filter(|own| own.to_i64().is_some()).map(Value::Number),
+            Self::OnlyJson => text(0)
+                .filter(|own| matches!(own.trim_ascii(), [b'{', .., b'}'] | [b'[', .., b']']))
+                .map(Value::Text),
+            Self::KeyMatches => Some(Value::Bool(key_shape::matches(&text(0)?, &text(1)?))),
+            Self::KeyPart { segment, skipped } => {
+                Some(key_shape::part(&text(0)?, segment, skipped))
+            }
             Self::CastNumber => arguments[0]
                 .to_number_or_bit()
                 .or_else(|| Exact::parse(text(0)?.trim_ascii()))

@@ -149,9 +149,14 @@ impl<'a> Review<'a> {
             _ if values.invalid(count) == 0 => Vec::new(),
             _ => (0..count).filter(|at| *values.get(*at) == Value::Invalid).collect(),
         };
+        let key = (!invalid.is_empty()).then(|| rows.program.declared_key()).flatten();
+        let keys = key.map(|key| rows.vector(key)).transpose()?;
         for at in invalid {
             let (need, value) = cause(rows, id, at);
             note(rows.row(at), &Remark { subject: id, topic: Topic::Invalid(need), value });
+            if let Some(value) = keys.as_ref().map(|keys| keys.get(at).into_owned()) {
+                note(rows.row(at), &Remark { subject: id, topic: Topic::Row, value });
+            }
         }
         Ok(())
     }

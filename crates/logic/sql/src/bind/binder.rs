@@ -55,7 +55,8 @@ impl<'a> Binder<'a> {
         if self.lowering.is_postgres() {
             self.lowering.check_orders(&self.stages)?;
         }
-        let Lowering { graph, sources, context, empty_is_value, warnings, .. } = &mut self.lowering;
+        let Lowering { graph, sources, context, empty_is_value, warnings, reads_declared, .. } =
+            &mut self.lowering;
         let column =
             |(name, id): (&String, &NodeId)| kinds::column(name.clone(), graph.column_type(&[*id]));
         let columns = bound.names.iter().zip(&bound.block.outputs).map(column).collect();
@@ -67,6 +68,7 @@ impl<'a> Binder<'a> {
             columns: bound.names,
             namespace: context.namespace.clone(),
             empty_is_value: *empty_is_value,
+            reads_declared: *reads_declared,
             warnings: take(warnings),
         })
     }

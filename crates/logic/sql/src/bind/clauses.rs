@@ -161,8 +161,7 @@ impl Bound {
                     self.names.push(name);
                 }
             }
-            self.is_blank |= relation.is_blank
-                || relation.table.is_some_and(|table| lowering.sample(table).rows() == 0);
+            self.is_blank |= relation.is_blank || lowering.is_empty_table(relation);
             self.is_sampled |= relation.is_sampled;
             self.stars.extend(&relation.stars);
         }

@@ -63,6 +63,12 @@ impl<'a> Binder<'a> {
         let mut relation =
             Relation { name, shared, is_optional: item.is_left, ..Relation::default() };
         let Bound { block, mut names, stars, is_blank, is_sampled, .. } = match &item.table {
+            Table::Stored(table) if let Some((_, declared)) = &self.tables[*table].declared => {
+                let scan = Scan { keys: self.tables[*table].clone(), ..Scan::default() };
+                let source = self.source(Source::Table(scan.into()))?;
+                let conditions = self.lowering.declare(source, declared, &mut relation);
+                return Ok((Block { conditions, ..Block::of(source, Vec::new()) }, relation));
+            }
             Table::Stored(table) => {
                 let keys = self.tables[*table].clone();
                 let sampled = if self.lowering.is_postgres() { &keys.whole } else { &keys.span };

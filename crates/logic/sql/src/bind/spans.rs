@@ -9,7 +9,7 @@ use crate::syntax::{Syntax, Table, conjuncts};
 
 /// For each mention of a table, what the conditions of its own `SELECT` leave of it.
 pub(crate) fn spans(syntax: &Syntax<'_>, context: &Context) -> Result<Vec<Keys>> {
-    let all = syntax.tables.iter().map(|name| Keys::of(name, &context.namespace));
+    let all = syntax.tables.iter().map(|name| Keys::of(name, context));
     let mut all: Vec<Keys> = all.collect::<Result<_>>()?;
     let sources = vec![Source::Table(Box::default())];
     let mut lowering = Lowering { sources, ..Lowering::new(context.clone()) };
@@ -18,8 +18,13 @@ pub(crate) fn spans(syntax: &Syntax<'_>, context: &Context) -> Result<Vec<Keys>>
             let Table::Stored(table) = item.table else { continue };
             // The columns of other tables pass for fields here, and a `_key` that is ambiguous is refused later.
             let name = item.name.map(|name| name.value.clone());
-            lowering.names.relations =
-                vec![Relation { name, table: Some(0), ..Relation::default() }.into()];
+            let mut relation = Relation { name, table: Some(0), ..Relation::default() };
+            if let Some((_, declared)) = &all[table].declared {
+                relation.columns = lowering.key_parts(0, declared);
+                relation.shared = item.using.iter().map(|name| (*name).clone()).collect();
+            }
+            lowering.names.relations = vec![relation.into()];
+            let mut parts = Vec::new();
             // A later left join keeps the rows that fail its condition.
             let later = select.from[at + 1..].iter().filter(|item| !item.is_left);
             let conditions = later.chain([item]).filter_map(|item| item.on).chain(select.condition);
@@ -27,10 +32,10 @@ pub(crate) fn spans(syntax: &Syntax<'_>, context: &Context) -> Result<Vec<Keys>>
                 (lowering.depth, lowering.names.expanded) = (0, 0);
                 // An error is reported when the names are known.
                 if let Ok(id) = lowering.labelled(expr) {
-                    let mut parts = Condition::parts(&lowering.graph, id, "");
-                    all[table].narrow(&lowering.graph, &mut parts, &context.namespace);
+                    parts.extend(Condition::parts(&lowering.graph, id, ""));
                 }
             }
+            all[table].narrow(&lowering.graph, &mut parts, &context.namespace);
         }
     }
     Ok(all)

@@ -139,9 +139,20 @@ impl Cursor {
     /// Does the work before the first read or the first rows, unless that was done. It can take long.
     pub fn begin(&mut self, allowance: Allowance<'_>) -> Result<()> {
         match self.state {
-            State::Between => on_own_stack(|| self.advance(allowance)),
-            _ => Ok(()),
+            State::Between => on_own_stack(|| self.advance(allowance))?,
+            _ => return Ok(()),
         }
+        self.check_values()
+    }
+
+    /// A statement on a declared table fails where another would count a value as null.
+    fn check_values(&self) -> Result<()> {
+        if !(self.space.stages.reads_declared && self.is_returning()) {
+            return Ok(());
+        }
+        let mut all = self.runs().flat_map(|run| run.warnings(&Samples::default()));
+        let failure = all.find(|own| matches!(own.code, "invalid_values" | "broken_records"));
+        failure.and_then(|own| own.error()).map_or(Ok(()), |error| Err(error.into()))
     }
 
     /// The plan to run next, and its keys, if there are any. For a [page](isotherm_plan::Sink::Page), any beginning of them is enough.
@@ -169,7 +180,10 @@ impl Cursor {
         let held = self.space.size_bytes();
         let Some(run) = self.run_mut() else { return Ok(()) };
         run.accept(read, partial, held, allowance)?;
-        if self.is_returning() { Ok(()) } else { on_own_stack(|| self.advance(allowance)) }
+        if !self.is_returning() {
+            on_own_stack(|| self.advance(allowance))?;
+        }
+        self.check_values()
     }
 
     fn advance(&mut self, allowance: Allowance<'_>) -> Result<()> {
@@ -236,7 +250,10 @@ impl Cursor {
     /// As many of the next rows as fit into a message. No value in them is [`Value::Invalid`].
     pub fn take_rows(&mut self) -> Result<Vec<Vec<Value>>> {
         match (self.is_returning(), &mut self.state) {
-            (true, State::Running(run, _)) => run.take_rows(),
+            (true, State::Running(run, _)) => {
+                let rows = run.take_rows()?;
+                self.check_values().map(|()| rows)
+            }
             (_, State::Listing(rows)) => {
                 let mut bytes = 0;
                 let fills = |row: &Vec<Value>| {

@@ -52,15 +52,15 @@ impl Lowering {
                 && self.decoded(text, scalar.into()).is_err()
             {
                 id = self.graph.literal(Value::Null);
-            } else if let (Node::Field(..), Some(own)) = (self.graph.node(id), self.type_of(id))
-                && let Some(op) = kinds::conversion(own.scalar)
-                && self.names.relations.len() > 1
-            {
-                // A join fetches the field itself first, and would report its invalid values then.
-                let text = self.graph.add(Node::Spelling(id));
-                let value = self.graph.call(op, &[text]);
-                id = self.graph.with_type(value, own);
             }
+        }
+        if let (Node::Field(..), Some(op)) = (self.graph.node(id), self.graph.conversion_of(id))
+            && self.names.relations.len() > 1
+        {
+            // A join fetches the field itself first, and would report its invalid values then.
+            let text = self.graph.add(Node::Spelling(id));
+            let value = self.graph.call(op, &[text]);
+            id = self.graph.typed_like(value, id);
         }
         self.written_cast(id, target).map(|id| self.quietly(id))
     }

@@ -128,16 +128,17 @@ impl Lowering {
 
     /// Whether a node can be invalid without that being reported, if it is then taken for null.
     fn can_hide_errors(&self, id: NodeId) -> bool {
-        self.is_postgres()
+        (self.is_postgres() || self.reads_declared)
             && match self.graph.node(id) {
-                Node::Field(..) => self.graph.scalar(id).and_then(kinds::conversion).is_some(),
+                Node::Field(..) => self.graph.conversion_of(id).is_some(),
+                Node::Clocked(inner, _) => self.can_hide_errors(*inner),
                 node => matches!(node, Node::Call(..) | Node::Branch(..)),
             }
     }
 
     /// True for a value, and invalid for an invalid one.
     fn is_present(&mut self, id: NodeId) -> NodeId {
-        if self.graph.scalar(id) == Some(Scalar::Bool) {
+        if self.graph.stored_type(id) == Some(Scalar::Bool) {
             // Only this form has a typed loop for them.
             let any = [id, self.graph.call(Op::Not, &[id])];
             return self.graph.call(Op::Or, &any);

@@ -37,7 +37,7 @@ impl Lowering {
         for relation in self.names.relations.clone() {
             if !relation.columns_named(&step(alias)).is_empty() {
                 self.warn(Warning::column_hidden_by_alias(&excerpt(alias)));
-            } else if let Some(table) = relation.table {
+            } else if let Some(table) = relation.table.filter(|_| !relation.is_declared) {
                 self.scan(table).hidden.entry(field(&[step(alias)])).or_insert_with(warning);
             }
         }

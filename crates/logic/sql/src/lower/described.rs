@@ -3,9 +3,9 @@
 use super::scope::{field, is_built_in, is_named, step};
 use super::state::{Lowering, Relation};
 use crate::error::{Result, excerpt, refuse_as};
-use crate::graph::{Node, NodeId, SourceId};
-use isotherm_pgtypes::{Scalar, SqlState};
-use isotherm_plan::batch::{Field, Step};
+use crate::graph::SourceId;
+use isotherm_pgtypes::SqlState;
+use isotherm_plan::batch::Step;
 use sqlparser::ast::Ident;
 use std::fmt::Display;
 

@@ -37,7 +37,9 @@ fn advice(doubt: Doubt, name: &str) -> String {
             "although its sampled values look like dates, so the year would count last: write to_date({name}, 'MM/DD/YYYY') or the like for the order of dates"
         ),
     };
-    format!("{name} is text {why}, or {name}::text for that of texts")
+    format!(
+        "{name} is text {why}, or {name}::text for that of texts; `isotherm table suggest` helps to declare its type"
+    )
 }
 
 impl Lowering {

@@ -32,11 +32,14 @@ impl Lowering {
             };
         }
         let root = self.expr(json)?;
-        let (table, mut path) = match (self.graph.node(root).clone(), self.graph.scalar(root)) {
+        let is_declared = self.graph.declared_type(self.graph.node(root)).is_some();
+        let (table, mut path) = match (self.graph.node(root).clone(), self.graph.stored_type(root))
+        {
             (Node::Field(table, Field::Value), _) => (table, Vec::new()),
             // A path does not lead into a text that spells JSON.
             (Node::Field(table, Field::Path(path, _)), kind)
-                if kind.is_none_or(|own| own == Scalar::Json) || self.sample(table).rows() == 0 =>
+                if kind.is_none_or(|own| own == Scalar::Json)
+                    || (!is_declared && self.sample(table).rows() == 0) =>
             {
                 (table, path)
             }

@@ -5,6 +5,7 @@ mod casts;
 mod coercions;
 mod columns;
 mod comparisons;
+mod declared;
 mod described;
 mod deviations;
 mod differences;

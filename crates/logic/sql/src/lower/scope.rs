@@ -75,6 +75,11 @@ impl Lowering {
         })
     }
 
+    /// Whether it is a table whose columns are unknown, because it has no rows.
+    pub fn is_empty_table(&mut self, relation: &Relation) -> bool {
+        !relation.is_declared && relation.table.is_some_and(|table| self.sample(table).rows() == 0)
+    }
+
     pub(super) fn is_sampled(&mut self, table: SourceId, path: &[Step]) -> bool {
         let fits = |(step, name): (&Step, &Vec<u8>)| is_named(step, &String::from_utf8_lossy(name));
         self.sample(table)
@@ -114,9 +119,7 @@ impl Lowering {
                 );
             }
         }
-        let empty = own.iter().find(|one| {
-            one.is_blank || one.table.is_some_and(|table| self.sample(table).rows() == 0)
-        });
+        let empty = own.iter().find(|one| one.is_blank || self.is_empty_table(one));
         // Whatever the name means, an inner join with an empty table has no rows.
         let can_have_rows = empty.is_none_or(|one| one.is_optional);
         if names_outer || (can_have_rows && outer.iter().any(|one| self.has(one, &steps[0]))) {
@@ -127,7 +130,7 @@ impl Lowering {
         match (empty, &own[..]) {
             (_, [only]) => Ok(only.clone()),
             (Some(empty), _) => {
-                for table in own.iter().filter_map(|one| one.table) {
+                for table in own.iter().filter(|one| !one.is_declared).filter_map(|one| one.table) {
                     let warning = Warning::taken_for_empty_table(&written, &empty.shown());
                     self.scan(table).hidden.entry(field(&steps[..1])).or_insert(warning);
                 }
@@ -186,18 +189,19 @@ impl Lowering {
     ) -> Result<NodeId> {
         let mut named = relation.columns_named(&steps[0]);
         // `*` has a column for each letter case of a field, and a name without quotes means them all.
-        if !is_built_in(&steps[0]) && self.are_own_fields(relation, &steps[0]) {
+        let table = relation.table.filter(|_| !relation.is_declared || is_built_in(&steps[0]));
+        if !is_built_in(&steps[0]) && table.is_some() && self.are_own_fields(relation, &steps[0]) {
             named.clear();
         } else if relation.is_sampled && relation.table.is_none() && !self.is_postgres() {
             let all = relation.columns.iter().filter(|(name, _)| is_named(&steps[0], name));
             named = all.map(|(_, id)| *id).collect();
         }
-        let steps = match relation.table.filter(|_| named.is_empty() && self.is_postgres()) {
+        let steps = match table.filter(|_| named.is_empty() && self.is_postgres()) {
             Some(table) => &self.described(relation, table, steps, written)?[..],
             None => steps,
         };
         let rest = &steps[1..];
-        let node = match (named.first(), relation.table) {
+        let node = match (named.first(), table) {
             (Some(id), _) if named.iter().any(|other| other != id) => {
                 return refuse_as(
                     SqlState::AMBIGUOUS_COLUMN,

@@ -7,11 +7,13 @@ use crate::warning::Warning;
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Datum, Type};
 use isotherm_plan::value::Value;
+use isotherm_schema::Tables;
 use isotherm_types::limits::SQL_WARNINGS_MAX;
 use isotherm_types::{Key, KeyRange, Timestamp};
 use sqlparser::ast::{Ident, NamedWindowDefinition, Query};
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// What a statement depends on beside its text.
 #[derive(Debug, Clone, Default)]
@@ -24,6 +26,8 @@ pub struct Context {
     pub namespace: Key,
     /// With it, the statement means what it does in PostgreSQL, or is refused.
     pub postgres: Option<Postgres>,
+    /// Their names come before the prefixes of keys.
+    pub tables: Arc<Tables>,
 }
 
 /// What a statement in PostgreSQL's dialect depends on.
@@ -66,10 +70,12 @@ pub(crate) struct Relation {
     pub name: Option<String>,
     /// That is no alias, so it was not chosen to differ from the fields.
     pub name_can_be_field: bool,
-    /// Those of a subquery. A stored table has none.
+    /// Those of a subquery or a declared table.
     pub columns: Vec<(String, NodeId)>,
     /// Any other name is a field of this table.
     pub table: Option<SourceId>,
+    /// Then only `_key` and `_value` reach beyond its columns.
+    pub is_declared: bool,
     /// The tables whose `*` is among the columns, as long as no stage lies between.
     pub stars: Vec<SourceId>,
     /// It has the `*` of a table without rows, so any other name is null.
@@ -119,6 +125,8 @@ pub(crate) struct Lowering {
     pub names: Names,
     /// What `SETTINGS empty_text` says.
     pub empty_is_value: Option<bool>,
+    /// Whether the statement reads a declared table, and so fails at an invalid value in both dialects.
+    pub reads_declared: bool,
     /// Set within `epoch`, and in what is compared with an interval.
     pub wants_seconds: bool,
     /// The quotients that may be rounded, and with `true` their multiples.

@@ -7,6 +7,7 @@ mod join_keys;
 mod misfits;
 mod names;
 mod nesting;
+mod odd_rows;
 mod patterns;
 mod refusals;
 mod results;

@@ -5,11 +5,11 @@ use crate::execute::Gateway;
 use crate::responses::{ResponseSender, ResponseStream, response_channel};
 use crate::sql::{SqlRequest, SqlRun, SqlSummary};
 use isotherm_plan::value::{Exact, Time, Value};
-use isotherm_proto::QUERY_TAG_HEADER;
 use isotherm_proto::internal::QueryTag;
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::query_response::Part;
 use isotherm_proto::v1::sql_value::Kind;
+use isotherm_proto::{QUERY_TAG_HEADER, TABLES_HEADER};
 use isotherm_sql::Warning;
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
@@ -29,11 +29,13 @@ pub(super) fn start(
 ) -> ResponseStream<pb::QueryResponse, Status> {
     let tag = request.metadata().get_bin(QUERY_TAG_HEADER);
     let tag = tag.and_then(|tag| QueryTag::decode(tag.to_bytes().ok()?).ok()).unwrap_or_default();
+    let tables =
+        request.metadata().get(TABLES_HEADER).and_then(|own| own.to_str().ok()?.parse().ok());
     let (sender, request) = (Principal::of(&request), request.into_inner());
     let (responses, stream) = response_channel(gateway.stream_limits());
     isotherm_task::spawn(async move {
         let sent = tokio::select! {
-            sent = send_all(&gateway, request, &sender, tag, &responses) => sent,
+            sent = send_all(&gateway, (request, tables), &sender, tag, &responses) => sent,
             () = keep_alive(&responses) => Ok(()),
         };
         if let Err(error) = sent {
@@ -58,12 +60,13 @@ fn sized(part: Part) -> (pb::QueryResponse, usize) {
 
 async fn send_all(
     gateway: &Gateway,
-    request: pb::QueryRequest,
+    (request, tables): (pb::QueryRequest, Option<u64>),
     sender: &Principal,
     tag: QueryTag,
     responses: &Responses,
 ) -> Result<(), GatewayError> {
-    let mut run = gateway.tagged_query(sql_request(request)?, sender, tag.into()).await?;
+    let request = SqlRequest { tables, ..sql_request(request)? };
+    let mut run = gateway.tagged_query(request, sender, tag.into()).await?;
     let mut next = Some(header(&run));
     while let Some(part) = next {
         if !run.send(responses, sized(part)).await {

@@ -9,7 +9,7 @@ use isotherm_pgtypes::{Column, Datum, Description, PgError, SqlState, Type};
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
@@ -85,13 +85,14 @@ impl Session {
                 Outcome::NeedsTables => {
                     relations =
                         gateway.relations(namespace, &self.host.declared_tables(), sender).await?;
-                    facts.tables = Some(relations.prefixes.keys().cloned().collect());
+                    let names = relations.prefixes.keys().chain(relations.declared.keys());
+                    facts.tables = Some(BTreeSet::from_iter(names).into_iter().cloned().collect());
                 }
                 Outcome::NeedsColumns(tables) => {
                     for table in tables {
                         let columns = match relations.prefixes.get(&table) {
                             Some(prefix) => gateway.columns(namespace, prefix, sender).await?,
-                            None => Vec::new(),
+                            None => relations.declared.get(&table).cloned().unwrap_or_default(),
                         };
                         let bytes = columns.iter().map(|own| size_of::<Column>() + own.name.len());
                         facts_memory.grow_to(facts_memory.bytes() + bytes.sum::<usize>())?;

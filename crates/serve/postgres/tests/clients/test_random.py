@@ -99,6 +99,10 @@ def show(groups: Groups) -> int:
 
 
 def test_random_statements_are_answered_alike(postgres: Server, isotherm: Server) -> None:
+    compare_random_statements(postgres, isotherm)
+
+
+def compare_random_statements(postgres: Server, isotherm: Server, *allowed_refusals: str) -> None:
     statements = [Statement(seed) for seed in range(FIRST, FIRST + COUNT)]
     found: dict[Statement, tuple[str, str]] = {}
     refused: Groups = defaultdict(list)
@@ -111,7 +115,7 @@ def test_random_statements_are_answered_alike(postgres: Server, isotherm: Server
             elif isinstance(theirs, psycopg.Error):
                 if not isinstance(theirs, psycopg.DataError):
                     invalid[f"refused by PostgreSQL: {theirs.diag.message_primary}"].append(str(statement))
-            elif isinstance(ours, psycopg.Error):
+            elif isinstance(ours, psycopg.Error) and not str(ours).startswith(allowed_refusals):
                 reason = re.sub(r"""\d+|".*?"|'.*?'|\(.*\)""", "_", str(ours))[:80]
                 refused[f"refused with {ours.sqlstate}: {reason}"].append(f"{statement}\n      {ours}")
     invalid_count, refused_count, different_count = map(show, [invalid, refused, by_suspect(statements, found)])

@@ -4,7 +4,9 @@ use super::case::{Case, EMPTY, Expected, TYPES, has_type};
 use crate::{Context, Postgres};
 use isotherm_pgtypes::Scalar;
 use isotherm_plan::value::{Exact, Time, Value};
+use isotherm_schema::{Table, Tables};
 use isotherm_types::{Timestamp, ValueKind};
+use std::collections::BTreeMap;
 
 pub enum Record<'a> {
     Put(&'a str, Vec<u8>, ValueKind),
@@ -18,12 +20,25 @@ pub enum Record<'a> {
 /// Each record, with the number of its first line.
 pub fn records(text: &str) -> impl Iterator<Item = (usize, Result<Record<'_>, String>)> {
     let mut lines = (1..).zip(text.lines());
-    let mut context = Context::default();
+    let (mut context, mut declared) = (Context::default(), BTreeMap::new());
     std::iter::from_fn(move || {
         let (number, first) = lines.find(|(_, line)| !line.is_empty() && !line.starts_with('#'))?;
         let mut more = lines.by_ref().map(|(_, line)| line).take_while(|line| !line.is_empty());
+        if let Some(declaration) = first.strip_prefix("table ") {
+            let setting = setting(declaration).map(|(name, value)| declared.insert(name, value));
+            context.tables = Tables::of_settings(&declared).into();
+            return Some((number, setting.map(|_| Record::Dialect)));
+        }
         Some((number, record(first, &mut more, &mut context)))
     })
+}
+
+/// Of a name, a pattern and columns.
+fn setting(declaration: &str) -> Result<(String, String), String> {
+    let (name, rest) = first_word(declaration);
+    let (key, columns) = first_word(rest);
+    let columns = columns.split_whitespace().map(str::parse).collect::<Result<_, _>>()?;
+    Ok((format!("{}{name}", Table::SETTING), Table::new(key.parse()?, columns)?.to_string()))
 }
 
 fn first_word(line: &str) -> (&str, &str) {

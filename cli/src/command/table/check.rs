@@ -1,0 +1,105 @@
+//! `table check`: lists the rows that do not fit.
+
+use crate::args::Global;
+use crate::command::limit_step;
+use crate::failure::{Failure, UNHEALTHY};
+use crate::output::{self, Format};
+use isotherm_client::{Client, ScanOptions};
+use isotherm_schema::{Misfit, Table};
+use isotherm_types::{Key, KeyRange};
+use serde_json::{Map, Value, json};
+use std::time::Instant;
+
+/// So much of a value is shown.
+const SHOWN_BYTES: usize = 100;
+
+/// A value that does not fit.
+struct Listed<'t> {
+    key: Key,
+    column: &'t str,
+    expected: &'static str,
+    value: Vec<u8>,
+}
+
+#[derive(Default)]
+struct Report<'t> {
+    rows: usize,
+    bad_rows: usize,
+    /// Those with its prefix that do not fit its pattern.
+    other_keys: usize,
+    listed: Vec<Listed<'t>>,
+}
+
+pub async fn run(
+    global: &Global,
+    client: &Client,
+    table: &Table,
+    limit: usize,
+) -> Result<(), Failure> {
+    let (span, started) = (KeyRange::prefix(&table.key().prefix()), Instant::now());
+    let mut scan = client.scan(ScanOptions { span, ..ScanOptions::default() });
+    let mut report = Report::default();
+    loop {
+        limit_step(global, client, started);
+        let Some(page) = scan.next_entries().await? else { break };
+        for (key, row) in page.entries {
+            if !table.has_key(&key) {
+                report.other_keys += 1;
+                continue;
+            }
+            let misfits = table.misfits(&key, &row.value, row.kind);
+            report.rows += 1;
+            report.bad_rows += usize::from(!misfits.is_empty());
+            for misfit in misfits.iter().take(limit - report.listed.len()) {
+                let (column, expected, value) = match misfit {
+                    Misfit::Value(column, value) => {
+                        (&column.name[..], column.kind.name(), &value[..])
+                    }
+                    Misfit::NoRecord => ("_value", "record", &row.value[..]),
+                };
+                let value = value[..value.len().min(SHOWN_BYTES)].to_vec();
+                // A copy, because the key shares the memory of its page.
+                report.listed.push(Listed {
+                    key: Key::copy_from_slice(&key),
+                    column,
+                    expected,
+                    value,
+                });
+            }
+        }
+    }
+    print(global, &report)?;
+    if report.bad_rows == 0 { Ok(()) } else { Err(Failure::silent(UNHEALTHY)) }
+}
+
+fn print(global: &Global, report: &Report<'_>) -> Result<(), Failure> {
+    let (encoding, Report { rows, bad_rows, other_keys, listed }) = (global.encoding(), report);
+    if global.format() == Format::Json {
+        let misfit = |Listed { key, column, expected, value }: &Listed<'_>| {
+            let mut fields = Map::new();
+            encoding.field(&mut fields, "key", key);
+            fields.insert("column".to_owned(), (*column).into());
+            fields.insert("expected".to_owned(), (*expected).into());
+            encoding.field(&mut fields, "value", value);
+            Value::from(fields)
+        };
+        let misfits = Value::from_iter(listed.iter().map(misfit));
+        return output::json(
+            &json!({"rows": rows, "bad_rows": bad_rows, "other_keys": other_keys, "misfits": misfits}),
+        );
+    }
+    if !listed.is_empty() {
+        let row = |Listed { key, column, expected, value }: &Listed<'_>| {
+            vec![
+                encoding.show(key),
+                (*column).to_owned(),
+                (*expected).to_owned(),
+                encoding.show(value),
+            ]
+        };
+        output::table(&["KEY", "COLUMN", "EXPECTED", "VALUE"], listed.iter().map(row).collect())?;
+    }
+    output::line(&format!(
+        "rows: {rows}; rows that do not fit: {bad_rows}; keys of other shapes with the same prefix: {other_keys}"
+    ))
+}

@@ -1,0 +1,86 @@
+//! `table …`: declared tables.
+
+mod change;
+mod check;
+mod suggest;
+
+use super::client;
+use crate::args::{Global, TableCommand};
+use crate::failure::{Failure, NOT_FOUND};
+use crate::output::{self, Format};
+use isotherm_client::{Client, Setting};
+use isotherm_schema::{Column, Table, Tables};
+use serde_json::{Value, json};
+
+pub async fn run(global: &Global, command: TableCommand) -> Result<(), Failure> {
+    let client = &client(global)?;
+    match command {
+        TableCommand::Create { name, key, column } => {
+            change::create(client, &name, Table::new(key, column).map_err(Failure::usage)?).await
+        }
+        TableCommand::Alter { name, key, column, drop_column } => {
+            change::alter(client, &name, key, column, &drop_column).await
+        }
+        TableCommand::Drop { name } => change::drop(client, &name).await,
+        TableCommand::Suggest { prefix } => suggest::run(global, client, &prefix).await,
+        TableCommand::Check { name, limit } => {
+            check::run(global, client, &find(client, &name).await?.0, limit).await
+        }
+        TableCommand::List => list(global, &declared(client).await?),
+        TableCommand::Show { name } => show(global, &name, &find(client, &name).await?.0),
+    }
+}
+
+fn tables_of(settings: &[Setting]) -> Tables {
+    Tables::of_settings(settings.iter().map(|own| (&own.name, &own.value)))
+}
+
+async fn declared(client: &Client) -> Result<Tables, Failure> {
+    Ok(tables_of(&client.admin().settings_without_users().await?))
+}
+
+fn setting_of(name: &str) -> String {
+    format!("{}{name}", Table::SETTING)
+}
+
+/// A table, and the text of its setting.
+async fn find(client: &Client, name: &str) -> Result<(Table, String), Failure> {
+    let mut settings = client.admin().settings_without_users().await?.into_iter();
+    let Some(Setting { value, .. }) = settings.find(|own| own.name == setting_of(name)) else {
+        return Err(Failure::new(NOT_FOUND, format!("there is no declared table {name}")));
+    };
+    let unknown =
+        |_| Failure::usage(format!("the table {name} needs a newer version of this command"));
+    Ok((value.parse().map_err(unknown)?, value))
+}
+
+fn describe(name: &str, table: &Table) -> Value {
+    let columns = table.columns().map(|(Column { name, kind }, part)| {
+        json!({"name": name, "type": kind.name(), "in_key": part.is_some()})
+    });
+    json!({"name": name, "key": table.key().to_string(), "columns": Value::from_iter(columns)})
+}
+
+fn list(global: &Global, tables: &Tables) -> Result<(), Failure> {
+    let all = tables.within(b"");
+    match global.format() {
+        Format::Json => output::json(&all.map(|(name, table)| describe(name, &table)).collect()),
+        Format::Table => {
+            let row = |(name, table): (&String, Table)| {
+                vec![name.clone(), table.key().to_string(), table.columns().count().to_string()]
+            };
+            output::table(&["TABLE", "KEY", "COLUMNS"], all.map(row).collect())
+        }
+    }
+}
+
+fn show(global: &Global, name: &str, table: &Table) -> Result<(), Failure> {
+    if global.format() == Format::Json {
+        return output::json(&describe(name, table));
+    }
+    let rows = table.columns().map(|(Column { name, kind }, part)| {
+        let source = if part.is_some() { table.key().to_string() } else { "the value".to_owned() };
+        vec![name.clone(), kind.name().to_owned(), source]
+    });
+    output::table(&["COLUMN", "TYPE", "FROM"], rows.collect())
+}

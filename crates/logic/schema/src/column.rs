@@ -1,0 +1,126 @@
+//! The columns of a table, and their types.
+
+use isotherm_plan::batch::{Cell, Field, Records, Step};
+use isotherm_plan::expr::Op;
+use isotherm_plan::value::Value;
+use std::fmt;
+use std::str::FromStr;
+
+const NAME_BYTES_MAX: usize = 128;
+
+/// What the values of a column are, under PostgreSQL's names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum ColumnType {
+    Text,
+    Bigint,
+    Numeric,
+    Boolean,
+    Date,
+    Timestamptz,
+    /// Objects and arrays.
+    Json,
+}
+
+impl ColumnType {
+    /// All types.
+    pub const ALL: [Self; 7] = {
+        use ColumnType::{Bigint, Boolean, Date, Json, Numeric, Text, Timestamptz};
+        [Text, Bigint, Numeric, Boolean, Date, Timestamptz, Json]
+    };
+
+    /// How a declaration spells it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Text => "text",
+            Self::Bigint => "bigint",
+            Self::Numeric => "numeric",
+            Self::Boolean => "boolean",
+            Self::Date => "date",
+            Self::Timestamptz => "timestamptz",
+            Self::Json => "json",
+        }
+    }
+
+    /// What makes its values of stored ones, and is invalid for those that do not fit. Everything is text.
+    pub fn conversion(self) -> Option<Op> {
+        Some(match self {
+            Self::Text => return None,
+            Self::Bigint => Op::OnlyInteger,
+            Self::Numeric => Op::ToNumber,
+            // Unlike a cast, it does not take 5 for true.
+            Self::Boolean => Op::And,
+            Self::Date => Op::OnlyDate,
+            Self::Timestamptz => Op::CastTimestamp,
+            Self::Json => Op::OnlyJson,
+        })
+    }
+
+    /// Whether every statement can use this cell.
+    pub fn fits(self, cell: Cell<'_>) -> bool {
+        match (self, cell.value()) {
+            (_, Value::Null) => true,
+            // A comparison takes fewer spellings than the conversion does.
+            (Self::Timestamptz, value) => value.to_time().is_some(),
+            (_, value) => self.conversion().is_none_or(|op| op.apply(&[value]) != Value::Invalid),
+        }
+    }
+}
+
+/// A field of the rows, a part of their keys, or their whole value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Column {
+    /// The exact name of the field or the part, or [`Self::VALUE`].
+    pub name: String,
+    /// Its type.
+    pub kind: ColumnType,
+}
+
+impl Column {
+    /// The name of the whole value.
+    pub const VALUE: &str = "_value";
+
+    /// Refuses a name that no column can have.
+    pub fn check_name(name: &str) -> Result<(), String> {
+        if !(1..=NAME_BYTES_MAX).contains(&name.len()) || name.contains(char::is_control) {
+            return Err(format!(
+                "the name of a column has 1 to {NAME_BYTES_MAX} bytes, and no control character"
+            ));
+        }
+        if name.eq_ignore_ascii_case("_key")
+            || (name != Self::VALUE && name.eq_ignore_ascii_case(Self::VALUE))
+        {
+            return Err(format!("every table has {name} already: leave it out"));
+        }
+        Ok(())
+    }
+
+    /// What it reads of a row, unless it is a part of the key.
+    pub fn field(&self) -> Field {
+        match self.name.as_str() {
+            Self::VALUE => Field::Value,
+            name => Field::Path(vec![Step::Exact(name.into())], Records::All),
+        }
+    }
+}
+
+impl FromStr for Column {
+    type Err = String;
+
+    /// Reads `NAME:TYPE`.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (name, written) = text.rsplit_once(':').unwrap_or((text, ""));
+        let kind = ColumnType::ALL.into_iter().find(|own| own.name().eq_ignore_ascii_case(written));
+        let Some(kind) = kind else {
+            let all = ColumnType::ALL.map(ColumnType::name).join(", ");
+            return Err(format!("write a column as NAME:TYPE, with one of the types {all}"));
+        };
+        Self::check_name(name).map(|()| Self { name: name.to_owned(), kind })
+    }
+}
+
+impl fmt::Display for Column {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.name, self.kind.name())
+    }
+}

@@ -1,0 +1,16 @@
+//! Declared tables (ADR 0059). A declaration is a view of stored rows: a [`KeyPattern`] selects them, and each [`Column`] has a type.
+//! No I/O.
+//!
+//! The meta service stores each [`Table`] as a setting, and SQL finds it among the [`Tables`]. Errors are sentences for the user.
+
+mod column;
+mod pattern;
+mod suggestion;
+mod table;
+#[cfg(test)]
+mod tests;
+
+pub use column::{Column, ColumnType};
+pub use pattern::KeyPattern;
+pub use suggestion::{Suggestion, suggest};
+pub use table::{Misfit, Table, Tables};

@@ -1,0 +1,160 @@
+//! Which keys belong to a table, and what their parts are called.
+
+use crate::column::Column;
+use bytes::Bytes;
+use isotherm_plan::expr::{Op, key_shape};
+use isotherm_types::KeyRange;
+use isotherm_types::limits::KEY_BYTES_MAX;
+use std::fmt;
+use std::str::FromStr;
+
+const BYTES_MAX: usize = 512;
+const FORM: &str = "write the key as in 'usage/{customer}/{id}': each name in braces is followed by a slash or the end, and {{ and }} stand for braces";
+
+/// A text such as `usage/{customer}/event/{id}`. A part in braces has at least one byte, and reaches to the next slash.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyPattern {
+    segments: Vec<Segment>,
+}
+
+/// What lies between two slashes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Segment {
+    literal: String,
+    /// The name of what follows the literal.
+    part: Option<String>,
+}
+
+/// How a pattern spells a literal text.
+pub(crate) fn with_doubled_braces(literal: &str) -> String {
+    literal.replace('{', "{{").replace('}', "}}")
+}
+
+fn hull(a: KeyRange, b: KeyRange) -> KeyRange {
+    let end = [a.end(), b.end()].into_iter().max_by_key(|end| (end.is_empty(), *end));
+    KeyRange::new(a.start().min(b.start()).clone(), end.cloned().unwrap_or_default())
+        .unwrap_or_else(|_| KeyRange::all())
+}
+
+/// The keys that begin with `start`, or only that key.
+fn keys_of(start: &[u8], is_whole: bool) -> KeyRange {
+    match start.len() {
+        ..=KEY_BYTES_MAX if is_whole => KeyRange::point(start),
+        length => KeyRange::prefix(&start[..length.min(KEY_BYTES_MAX)]),
+    }
+}
+
+impl KeyPattern {
+    fn parse(text: &str) -> Result<Self, String> {
+        let (mut segments, mut last, mut chars) = (Vec::new(), Segment::default(), text.chars());
+        while let Some(c) = chars.next() {
+            match c {
+                '/' => segments.push(std::mem::take(&mut last)),
+                _ if last.part.is_some() => return Err(FORM.to_owned()),
+                '{' | '}' if chars.as_str().starts_with(c) => last.literal.extend(chars.next()),
+                '{' => {
+                    let (name, rest) = chars.as_str().split_once('}').ok_or(FORM)?;
+                    if name.is_empty() || name.contains(['{', '/']) {
+                        return Err(FORM.to_owned());
+                    }
+                    (last.part, chars) = (Some(name.to_owned()), rest.chars());
+                }
+                '}' => return Err(FORM.to_owned()),
+                _ => last.literal.push(c),
+            }
+        }
+        segments.push(last);
+        Ok(Self { segments })
+    }
+
+    /// The name of each part, and the operation that takes it from a key.
+    pub fn parts(&self) -> impl Iterator<Item = (&str, Op)> {
+        (0..self.segments.len()).filter_map(|at| self.part(at))
+    }
+
+    fn part(&self, at: usize) -> Option<(&str, Op)> {
+        let Segment { literal, part } = &self.segments[at];
+        Some((part.as_deref()?, Op::KeyPart { segment: at as u16, skipped: literal.len() as u16 }))
+    }
+
+    /// The second argument of [`Op::KeyMatches`].
+    pub fn shape(&self) -> Vec<u8> {
+        let of_segment = |Segment { literal, part }: &Segment| {
+            Vec::from_iter(literal.bytes().chain(part.as_ref().map(|_| key_shape::PART)))
+        };
+        Vec::from_iter(self.segments.iter().map(of_segment)).join(&b'/')
+    }
+
+    /// What all its keys begin with.
+    pub fn prefix(&self) -> Vec<u8> {
+        self.shape().into_iter().take_while(|byte| *byte != key_shape::PART).collect()
+    }
+
+    /// The pattern for the rest of the keys, if they all begin with `namespace`.
+    pub fn within(&self, namespace: &[u8]) -> Option<Self> {
+        let namespace = str::from_utf8(namespace).ok()?;
+        self.prefix().starts_with(namespace.as_bytes()).then_some(())?;
+        Self::parse(self.to_string().strip_prefix(&with_doubled_braces(namespace))?).ok()
+    }
+
+    /// A span with all its keys after `namespace` whose leading parts have `allowed` values. `None` allows a part any value.
+    pub fn span(&self, namespace: &[u8], allowed: impl Fn(Op) -> Option<Vec<Bytes>>) -> KeyRange {
+        let mut start = namespace.to_vec();
+        for (at, segment) in self.segments.iter().enumerate() {
+            let is_last = at + 1 == self.segments.len();
+            let slash: &[u8] = if is_last { b"" } else { b"/" };
+            start.extend(segment.literal.bytes());
+            let of_value = |value: &Bytes| match value.iter().position(|byte| *byte == b'%') {
+                // A key can spell it with or without its escape.
+                Some(at) => {
+                    keys_of(&[&start, &key_shape::escaped(&value[..at])[..], b"%"].concat(), false)
+                }
+                None => keys_of(&[&start, &key_shape::escaped(value)[..], slash].concat(), is_last),
+            };
+            match self.part(at).map(|(_, part)| allowed(part).unwrap_or_default()).as_deref() {
+                None => {}
+                Some([only]) if !only.contains(&b'%') => start.extend(key_shape::escaped(only)),
+                Some(any) => {
+                    let all = any.iter().map(of_value).reduce(hull);
+                    return all.unwrap_or_else(|| keys_of(&start, false));
+                }
+            }
+            start.extend(slash);
+        }
+        keys_of(&start, true)
+    }
+}
+
+impl FromStr for KeyPattern {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text.len() > BYTES_MAX || text.contains(char::is_control) {
+            return Err(format!(
+                "a pattern has at most {BYTES_MAX} bytes, and no control character"
+            ));
+        }
+        let pattern = Self::parse(text)?;
+        if pattern.prefix().is_empty() || pattern.parts().next().is_none() {
+            return Err("a pattern needs a prefix and then a name in braces, as in 'orders/{id}'"
+                .to_owned());
+        }
+        for (name, _) in pattern.parts() {
+            Column::check_name(name)?;
+            if name == Column::VALUE {
+                return Err(format!("{name} is the whole value: give the part another name"));
+            }
+        }
+        Ok(pattern)
+    }
+}
+
+impl fmt::Display for KeyPattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (at, Segment { literal, part }) in self.segments.iter().enumerate() {
+            write!(f, "{}{}", if at == 0 { "" } else { "/" }, with_doubled_braces(literal))?;
+            part.iter().try_for_each(|name| write!(f, "{{{name}}}"))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,117 @@
+use crate::{Column, KeyPattern, Misfit, Table, suggest};
+use bytes::Bytes;
+use isotherm_plan::expr::Op;
+use isotherm_plan::value::Value;
+use isotherm_types::ValueKind;
+use proptest::prelude::*;
+
+fn table(key: &str, columns: &[&str]) -> Result<Table, String> {
+    Table::new(key.parse()?, columns.iter().map(|own| own.parse()).collect::<Result<_, _>>()?)
+}
+
+#[test]
+fn mistakes_in_a_declaration_say_what_to_write() {
+    for (key, columns, why) in [
+        ("usage/", &[][..], "a name in braces"),
+        ("{id}", &[], "needs a prefix"),
+        ("u/{a}-{b}", &[], "followed by a slash"),
+        ("u/{a", &[], "followed by a slash"),
+        ("u/{}", &[], "followed by a slash"),
+        ("u/{a}/{A}", &[], "two columns are called A"),
+        ("u/{_value}", &[], "another name"),
+        ("u/\n{a}", &[], "control character"),
+        ("u/{a}", &["n:int"], "one of the types text, bigint"),
+        ("u/{a}", &["n"], "NAME:TYPE"),
+        ("u/{a}", &["_key:text"], "has _key already"),
+        ("u/{a}", &["a:date", "a:text"], "two columns"),
+    ] {
+        let error = table(key, columns).expect_err(key);
+        assert!(error.contains(why), "{key}: {error}");
+    }
+    let wide = Vec::from_iter((0..400).map(|n| format!("column{n}:text")));
+    let error = table("u/{a}", &Vec::from_iter(wide.iter().map(String::as_str))).expect_err("wide");
+    assert!(error.contains("use fewer columns"));
+}
+
+/// The meta service stores this text.
+#[test]
+fn declaration_keeps_its_text() {
+    let text = r#"{"key":"{{a}}:{n}/e/{id}","columns":["n:bigint","a:b:json","_value:text"]}"#;
+    let parsed: Table = text.parse().expect("valid");
+    assert_eq!((parsed.to_string().as_str(), &parsed.key().prefix()[..]), (text, &b"{a}:"[..]));
+    let inner = parsed.within(b"{a}:").expect("its prefix");
+    assert!(inner.has_key(b"7/e/1") && parsed.within(b"{a}:7").is_none());
+}
+
+#[test]
+fn any_text_is_refused_or_comes_back() {
+    let seeds = ["usage/{customer}/{month}/event/{id}", "{{a}}:{b}/c{d}/"];
+    isotherm_fuzz::fuzz("key_pattern", seeds, |input| {
+        let text = String::from_utf8_lossy(input);
+        let Ok(pattern) = text.parse::<KeyPattern>() else { return };
+        assert_eq!(pattern.to_string(), text);
+        if let Ok(table) = Table::new(pattern, Vec::new()) {
+            assert_eq!(table.to_string().parse(), Ok(table));
+        }
+    });
+}
+
+#[test]
+fn rows_that_do_not_fit_are_named_with_their_values() {
+    let table = table("u/{n}", &["n:bigint", "at:timestamptz", "ok:boolean"]).expect("valid");
+    let shown = |key: &str, value: &str| {
+        let show = |misfit: Misfit<'_>| match misfit {
+            Misfit::Value(Column { name, .. }, text) => format!("{name}={}", text.escape_ascii()),
+            Misfit::NoRecord => "no record".to_owned(),
+        };
+        let all = table.misfits(key.as_bytes(), value.as_bytes(), ValueKind::String);
+        Vec::from_iter(all.into_iter().map(show)).join(" ")
+    };
+    assert_eq!(shown("u/1", r#"{"at":"2026-03-01","ok":1,"other":0}"#), "");
+    assert_eq!(shown("u/1", r#"{"at":"","ok":null}"#), "");
+    assert_eq!(shown("u/1.5", r#"{"at":1772323200,"ok":5}"#), "n=1.5 at=1772323200 ok=5");
+    assert_eq!(shown("u/1", r#"{"ok":NaN}"#), "no record");
+}
+
+#[test]
+fn counters_beside_events_get_a_table_of_their_own() {
+    let rows = [
+        (
+            "usage/acme/2026-03/event/1",
+            r#"{"who":"acme","units":2,"price":1,"zip":"02134","id":7}"#,
+        ),
+        ("usage/acme/2026-03/event/2", r#"{"who":"acme","units":"N/A","at":"2026-03-01"}"#),
+        ("usage/acme/2026-03/event/3", r#"{"units":NaN}"#),
+        ("usage/acme/2026-03/used", "9"),
+        ("usage/bolt/2026-03/used", "100"),
+        (
+            "usage/bolt/2026-04/event/1",
+            r#"{"who":"bolt","units":3,"price":"0.5","at":"2026-04-01T10:00Z"}"#,
+        ),
+    ];
+    let rows = rows.map(|(key, value)| (key.as_bytes(), value.as_bytes(), ValueKind::String));
+    let all = suggest("usage/", rows).into_iter().map(|own| format!("{} {}", own.name, own.table));
+    let expected = [
+        r#"usage_event {"key":"usage/{who}/{month}/event/{key_id}","columns":["units:bigint","price:numeric","zip:text","id:bigint","at:timestamptz"]}"#,
+        r#"usage_used {"key":"usage/{part1}/{month}/used","columns":["_value:bigint"]}"#,
+    ];
+    assert_eq!(Vec::from_iter(all), expected);
+}
+
+proptest! {
+    #[test]
+    fn span_has_every_key_whose_parts_are_allowed(
+        segments in prop::array::uniform2("(a|!|0|%|%25|%2F|2F){1,3}"),
+        others in prop::collection::vec("[a/%0]{0,3}", 0..3),
+    ) {
+        let table = table("u/{a}/e{b}", &[]).expect("valid");
+        let key = format!("u/{}/e{}", segments[0], segments[1]);
+        let allowed = |part: Op| {
+            let own = part.apply(&[Value::text(&key)]).to_text()?;
+            Some(others.iter().cloned().map(Bytes::from).chain([own]).collect())
+        };
+        prop_assert!(table.has_key(key.as_bytes()));
+        let whole = format!("ns/{key}");
+        prop_assert!(table.key().span(b"ns/", allowed).contains(whole.as_bytes()));
+    }
+}

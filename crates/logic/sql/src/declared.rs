@@ -1,0 +1,91 @@
+//! Declared tables: their names, the types of their columns, and the keys that conditions on their parts leave.
+
+use crate::condition::Condition;
+use crate::graph::{Graph, Node, NodeId};
+use crate::kinds;
+use isotherm_pgtypes::{Column, Scalar};
+use isotherm_plan::expr::{Comparison, Op};
+use isotherm_plan::value::Value;
+use isotherm_schema::{ColumnType, Table};
+use isotherm_types::{Key, KeyRange};
+
+pub(crate) fn scalar_of(kind: ColumnType) -> Scalar {
+    match kind {
+        ColumnType::Text => Scalar::Text,
+        ColumnType::Bigint => Scalar::Int8,
+        ColumnType::Numeric => Scalar::Numeric,
+        ColumnType::Boolean => Scalar::Bool,
+        ColumnType::Date => Scalar::Date,
+        ColumnType::Timestamptz => Scalar::TimestampTz,
+        ColumnType::Json => Scalar::Json,
+    }
+}
+
+/// The columns of a declared table in PostgreSQL's catalog.
+pub fn declared_columns(table: &Table) -> Vec<Column> {
+    let all = table.columns().map(|(own, _)| (own.name.clone(), scalar_of(own.kind).into()));
+    all.map(|(name, kind)| Column { name, kind }).collect()
+}
+
+/// The rows of `DESCRIBE`, which reads none of the table's.
+pub(crate) fn description(table: &Table) -> Vec<Vec<Value>> {
+    let texts = table.columns().map(|(own, _)| [&own.name, own.kind.name()].map(Value::text));
+    texts.map(|[name, kind]| vec![name, kind, Value::Null, Value::Null]).collect()
+}
+
+/// The texts of which a condition demands one of a `part` of the key.
+fn demanded(graph: &Graph, condition: NodeId, part: Op) -> Option<Vec<Key>> {
+    match graph.node(condition) {
+        Node::Call(Op::Or, any) => {
+            let each: Option<Vec<_>> = any.iter().map(|id| demanded(graph, *id, part)).collect();
+            Some(each?.concat())
+        }
+        Node::Call(Op::Compare(Comparison::Equal), sides)
+            if matches!(graph.node(sides[0]), Node::Call(op, _) if *op == part)
+                && let Some(Value::Text(text)) = graph.constant(sides[1]) =>
+        {
+            Some(vec![text.clone()])
+        }
+        _ => None,
+    }
+}
+
+/// A span with all rows that meet the `conditions` on the table.
+pub(crate) fn span(
+    table: &Table,
+    graph: &Graph,
+    conditions: &[Condition],
+    namespace: &[u8],
+) -> KeyRange {
+    table.key().span(namespace, |part| {
+        conditions.iter().filter_map(|own| demanded(graph, own.id, part)).min_by_key(Vec::len)
+    })
+}
+
+impl Graph {
+    /// That of a field which is a declared column.
+    pub fn declared_type(&self, node: &Node) -> Option<ColumnType> {
+        let Node::Field(table, field) = node else { return None };
+        self.declared.get(table)?.get(field).copied()
+    }
+
+    /// The type in which a field is read; `None` if each value keeps its own.
+    pub fn stored_type(&self, id: NodeId) -> Option<Scalar> {
+        match (self.scalar(id), self.declared_type(self.node(id)).map(scalar_of)) {
+            // A whole number is checked even where a wider type is needed.
+            (Some(own), Some(declared)) if [own, declared].into_iter().all(kinds::is_number) => {
+                Some(declared)
+            }
+            (own, declared) => own.or(declared),
+        }
+    }
+
+    /// What gives the cells of a field that type; `None` for text.
+    pub fn conversion_of(&self, id: NodeId) -> Option<Op> {
+        let scalar = self.stored_type(id)?;
+        match self.declared_type(self.node(id)) {
+            Some(declared) if scalar_of(declared) == scalar => declared.conversion(),
+            _ => kinds::conversion(scalar),
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! The columns and the rows of a declared table.
+
+use super::state::{Lowering, Relation};
+use crate::clock::Clock;
+use crate::condition::Condition;
+use crate::declared::scalar_of;
+use crate::error::excerpt;
+use crate::graph::{Node, NodeId, SourceId};
+use isotherm_plan::expr::Op;
+use isotherm_plan::value::Value;
+use isotherm_schema::{ColumnType, Table};
+
+impl Lowering {
+    /// The columns that are parts of the key.
+    pub fn key_parts(&mut self, source: SourceId, table: &Table) -> Vec<(String, NodeId)> {
+        let (graph, mut columns) = (&mut self.graph, Vec::new());
+        let key = graph.add(Node::Key(source));
+        for (column, part) in table.columns().filter_map(|(own, part)| Some((own, part?))) {
+            let text = graph.call(part, &[key]);
+            let mut id = column.kind.conversion().map_or(text, |op| graph.call(op, &[text]));
+            if column.kind == ColumnType::Timestamptz {
+                id = graph.with_clock(id, Clock::Instant);
+            }
+            columns.push((column.name.clone(), graph.with_type(id, scalar_of(column.kind))));
+        }
+        columns
+    }
+
+    /// Gives `relation` its columns. Returns what selects its rows among those of the span.
+    pub fn declare(
+        &mut self,
+        source: SourceId,
+        table: &Table,
+        relation: &mut Relation,
+    ) -> Vec<Condition> {
+        let types = table.fields().iter().map(|own| (own.field(), own.kind)).collect();
+        self.graph.declared.insert(source, types);
+        (relation.table, relation.is_declared) = (Some(source), true);
+        relation.columns = self.key_parts(source, table);
+        for column in table.fields() {
+            self.scan(source).described.insert(column.field());
+            let id = self.graph.add(Node::Field(source, column.field()));
+            relation.columns.push((column.name.clone(), id));
+        }
+        let graph = &mut self.graph;
+        let sides = [graph.add(Node::Key(source)), graph.literal(Value::text(table.key().shape()))];
+        let id = graph.call(Op::KeyMatches, &sides);
+        Condition::parts(graph, id, &format!("_key fits '{}'", excerpt(table.key())))
+    }
+}

@@ -1,0 +1,137 @@
+//! Declared tables on real clusters: their commands, ports, rights, cached columns and backups.
+
+use crate::common::operated::Operated;
+use crate::common::operator::Operator;
+use crate::common::sql_answer::{answer, shown};
+use crate::postgres::fixture::{FIRST, TABLES, one_node};
+use crate::postgres::wire::{Wire, describe, parse, sync};
+use isotherm_client::{Client, ClientOptions, ErrorKind, Sql, Write};
+use isotherm_testkit::{ClusterOptions, isotherm_binary};
+use serde_json::json;
+use std::time::Duration;
+
+const CREATE: &str = "table create events --key usage/{customer}/{month}/event/{id} --column sent:timestamptz --column units:bigint";
+const TOTALS: &str =
+    "SELECT customer, sum(units) FROM events WHERE customer IN ('acme', 'bolt') GROUP BY 1";
+
+/// Enough rows for cached columns, with counters between them.
+async fn fill(client: &Client) {
+    for customer in ["acme", "bolt"] {
+        let event = |n| {
+            let value = r#"{"sent":"2026-03-01T10:00:00Z","units":2}"#;
+            Write::put(format!("usage/{customer}/2026-03/event/{n}"), value)
+        };
+        for start in (0..6000).step_by(1000) {
+            client.batch((start..start + 1000).map(event).collect()).await.unwrap();
+        }
+        client.put(format!("usage/{customer}/2026-03/used"), "12000").await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn table_is_suggested_declared_checked_changed_and_restored() {
+    let operator = Operated::start_empty(ClusterOptions {
+        ranges: 1,
+        postgres: true,
+        ..ClusterOptions::default()
+    })
+    .await;
+    operator.eventually_ok("upgrade finalize");
+    operator.eventually_ok("range split usage/b");
+    let client = crate::common::client(&operator.cluster);
+    fill(&client).await;
+    let suggested = operator.ok("table suggest usage -o json").json();
+    assert_eq!(
+        suggested[0]["command"],
+        "isotherm table create usage_event --key 'usage/{part1}/{month}/event/{id}' --column sent:timestamptz --column units:bigint"
+    );
+    operator.ok("put events/1 x");
+    let hiding = operator.run(CREATE);
+    assert!(hiding.code == 5 && hiding.err.contains("hide keys such as events/1"), "{hiding:?}");
+    operator.ok("delete events/1");
+    assert_eq!(operator.ok(CREATE).err, "");
+    for node in 0..3 {
+        let node = isotherm_testkit::Member::Node(node);
+        let wire = &mut crate::postgres::fixture::connect(&operator.cluster, node).await;
+        assert_eq!(wire.rows(TOTALS).await, "acme 12000, bolt 12000");
+        assert_eq!(wire.rows(TABLES).await, "events, usage");
+        let types = "SELECT data_type FROM information_schema.columns WHERE table_name = 'events' ORDER BY ordinal_position";
+        assert_eq!(wire.rows(types).await, "text, text, text, timestamp with time zone, bigint");
+    }
+    assert_eq!(answer(&client, Sql::new("SHOW TABLES")).await, "events usage/, usage usage/");
+
+    let mut live = client.watch_query("SELECT count(*), sum(units) FROM events");
+    assert_eq!(shown(&live.next().await.unwrap()), "12000 24000");
+    client.put("usage/acme/2026-03/refused", r#"{"units":1000}"#).await.unwrap();
+    client.put("usage/acme/2026-03/event/0", r#"{"units":3}"#).await.unwrap();
+    assert_eq!(shown(&live.next().await.unwrap()), "12000 24001");
+    drop(live);
+
+    client.put("usage/odd/2026-03/event/1", r#"{"units":0.5}"#).await.unwrap();
+    assert_eq!(answer(&client, Sql::new(TOTALS)).await, "acme 12001, bolt 12000");
+    let failed = client.query("SELECT sum(units) FROM events").await.unwrap_err();
+    assert!(
+        failed.kind == ErrorKind::Invalid && failed.message.contains("'usage/odd/2026-03/event/1'"),
+        "{failed:?}"
+    );
+    let checked = operator.run("table check events -o json");
+    let misfit = json!({"key": "usage/odd/2026-03/event/1", "column": "units", "expected": "bigint", "value": "0.5"});
+    let report = json!({"rows": 12001, "bad_rows": 1, "other_keys": 3, "misfits": [misfit]});
+    assert_eq!((checked.code, checked.json()), (6, report));
+    operator.ok("table alter events --column units:numeric --drop-column sent");
+    operator.ok("table check events");
+
+    operator.ok("backup create saved");
+    operator.ok("table drop events");
+    assert_eq!(answer(&client, Sql::new("SELECT count(*) FROM usage")).await, "12004");
+    operator.ok("restore saved --overwrite --settings --yes");
+    operator
+        .ok("table create events --key usage/{customer}/{month}/event/{id} --column units:numeric");
+    assert_eq!(answer(&client, Sql::new("SELECT sum(units) FROM events")).await, "24001.5");
+    let (meta, timeout) = (operator.cluster.meta_addresses(), Duration::from_secs(4));
+    let outdated = Client::connect(ClientOptions { meta, timeout, ..ClientOptions::default() })
+        .unwrap()
+        .with_tables(1);
+    assert_eq!(outdated.query("SELECT 1").await.unwrap_err().kind, ErrorKind::Unavailable);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tenant_reads_its_part_of_a_table_and_others_do_not_learn_of_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let (root, cluster) =
+        Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), one_node());
+    root.until_ok("upgrade finalize");
+    root.ok(CREATE);
+    root.ok(r#"put usage/bolt/2026-03/event/1 {"units":5}"#);
+    for (name, prefix) in [("acme", "usage/acme/"), ("other", "other/"), ("namesake", "events/")] {
+        root.ok(&format!("cert create-client {name} --write {prefix} --ca ca --out {name}"));
+    }
+    let log_in = async |name: &str| {
+        let wire =
+            Wire::open(cluster.postgres_address(FIRST), &root.acting_as(name).credentials()).await;
+        wire.log_in(name, "isotherm", "").await.unwrap()
+    };
+    let acme = &mut log_in("acme").await;
+    assert_eq!(acme.rows(TABLES).await, "events");
+    assert_eq!(acme.rows("SELECT count(*) FROM events WHERE customer = 'acme'").await, "0");
+    for condition in [
+        "true",
+        "customer = 'bolt'",
+        "customer IN ('acme', 'bolt')",
+        "customer = 'acme' OR units = 5",
+    ] {
+        acme.refuses(&format!("SELECT count(*) FROM events WHERE {condition}"), "42501").await;
+    }
+    assert_ne!(root.acting_as("acme").run("table drop events").code, 0);
+    for name in ["other", "namesake"] {
+        let wire = &mut log_in(name).await;
+        assert_eq!(wire.rows(TABLES).await, "");
+        assert_eq!(wire.rows("SHOW TABLES").await, "");
+        for sql in ["DESCRIBE events", "SELECT * FROM events WHERE _key = 'other/1'"] {
+            wire.refuses(sql, "42501").await;
+            wire.send(&[parse("", sql), describe(b'S', ""), sync()]).await;
+            let seen = wire.rest().await.join(", ") + &std::mem::take(&mut wire.error);
+            assert!(seen.contains("42501") && !seen.contains("usage"), "{seen}");
+        }
+    }
+}
