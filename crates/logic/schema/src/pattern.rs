@@ -8,7 +8,7 @@ use isotherm_types::limits::KEY_BYTES_MAX;
 use std::fmt;
 use std::str::FromStr;
 
-const BYTES_MAX: usize = 512;
+const BYTES_MAX: usize = key_shape::BYTES_MAX;
 const FORM: &str = "write the key as in 'usage/{customer}/{id}': each name in braces is followed by a slash or the end, and {{ and }} stand for braces";
 
 /// A text such as `usage/{customer}/event/{id}`. A part in braces has at least one byte, and reaches to the next slash.

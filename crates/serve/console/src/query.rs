@@ -201,9 +201,14 @@ impl Statement {
         Ok(shown)
     }
 
-    async fn ask_a_node(&mut self, at: Timestamp, declared: u64) -> Result<Shown, GatewayError> {
-        let mut result =
-            self.client.with_tables(declared).query_stream(Sql::new(&self.sql).at(at)).await?;
+    async fn ask_a_node(
+        &mut self,
+        at: Timestamp,
+        declared: Option<u64>,
+    ) -> Result<Shown, GatewayError> {
+        let client =
+            declared.map_or_else(|| self.client.clone(), |own| self.client.with_tables(own));
+        let mut result = client.query_stream(Sql::new(&self.sql).at(at)).await?;
         let mut shown = Shown { at, columns: result.columns().to_vec(), ..Shown::default() };
         while !shown.is_cut
             && let Some(rows) = result.next_rows().await?

@@ -117,11 +117,17 @@ pub async fn authorize_statement(
     sql: String,
     at: Timestamp,
     sender: &Principal,
-) -> Result<(Statement, u64), GatewayError> {
+) -> Result<(Statement, Option<u64>), GatewayError> {
     Authorized::precheck(&Now, sender)?;
-    let settings = client.admin().settings_without_users().await?;
-    let tables = Arc::new(Tables::of_settings(settings.iter().map(|own| (&own.name, &own.value))));
-    let (digest, context) = (tables.digest(), Context { at, tables, ..Context::default() });
+    let settings = match client.admin().settings_without_users().await {
+        // The client is that of a user who is no administrator, and whose rights the node checks.
+        Err(error) if error.kind == ErrorKind::Condition && sender.peer().is_none() => None,
+        settings => Some(settings?),
+    };
+    let all = settings.iter().flatten().map(|own| (&own.name, &own.value));
+    let tables = Arc::new(Tables::of_settings(all));
+    let digest = settings.is_some().then(|| tables.digest());
+    let context = Context { at, tables, ..Context::default() };
     let mut statement = off_thread(move || Statement::parse(&sql, context)).await?;
     check_visible(&statement, sender)?;
     match statement.table_search() {

@@ -457,7 +457,9 @@ impl<'a> Evaluation<'a> {
         };
         let Expr::Key { column, skipped } = self.program.0[arguments[0]] else { return None };
         let shape = match arguments.get(1).map(|id| &self.program.0[*id]) {
-            Some(Expr::Constant(Value::Text(shape))) => Some(&shape[..]),
+            Some(Expr::Constant(Value::Text(shape))) if shape.len() <= key_shape::BYTES_MAX => {
+                Some(&shape[..])
+            }
             Some(_) => return None,
             None => None,
         };
@@ -466,6 +468,9 @@ impl<'a> Evaluation<'a> {
 
     fn call(&mut self, id: ExprId, op: Op, arguments: &[ExprId]) -> Result<Rc<Vector>> {
         if let Some(result) = self.read_keys(op, arguments) {
+            if let Vector::Coded(_, parts) = &result {
+                self.bytes += parts.iter().map(Value::heap_bytes).sum::<usize>();
+            }
             return Ok(Rc::new(result));
         }
         if let Some(result) = self.calculate_spelled(op, arguments)? {

@@ -9,6 +9,8 @@ use crate::value::Value;
 
 /// Marks a part in a shape.
 pub const PART: u8 = 0;
+/// No pattern is longer. Cached keys remember their matches for shapes up to this size.
+pub const BYTES_MAX: usize = 512;
 
 fn segments(key: &[u8]) -> impl Iterator<Item = &[u8]> {
     key.split(|byte| *byte == b'/')

@@ -150,7 +150,8 @@ impl Cursor {
         if !(self.space.stages.reads_declared && self.is_returning()) {
             return Ok(());
         }
-        let mut all = self.runs().flat_map(|run| run.warnings(&Samples::default()));
+        let of_runs = self.runs().flat_map(|run| run.warnings(&Samples::default()));
+        let mut all = of_runs.chain(self.space.stages.warnings.iter().cloned());
         let failure = all.find(|own| matches!(own.code, "invalid_values" | "broken_records"));
         failure.and_then(|own| own.error()).map_or(Ok(()), |error| Err(error.into()))
     }

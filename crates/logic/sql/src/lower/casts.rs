@@ -55,9 +55,9 @@ impl Lowering {
             }
         }
         if let (Node::Field(..), Some(op)) = (self.graph.node(id), self.graph.conversion_of(id))
-            && self.names.relations.len() > 1
+            && (self.names.relations.len() > 1 || self.reads_declared)
         {
-            // A join fetches the field itself first, and would report its invalid values then.
+            // A join or a window fetches the field itself first, and would report its invalid values then.
             let text = self.graph.add(Node::Spelling(id));
             let value = self.graph.call(op, &[text]);
             id = self.graph.typed_like(value, id);
