@@ -7,7 +7,7 @@ use crate::sample::{Sample, Seen, places};
 use crate::warning::{Warning, counted};
 use isotherm_pgtypes::SqlState;
 use isotherm_plan::batch::{Cell, Field};
-use isotherm_plan::expr::{Comparison, Expr, ExprId, Program};
+use isotherm_plan::expr::{Comparison, Expr, ExprId, Op, Program};
 use isotherm_plan::remarks::{Need, Topic};
 use isotherm_plan::sink::Function;
 use isotherm_plan::sink::Ranking;
@@ -410,6 +410,20 @@ impl<'a> Reviewed<'a> {
                     "text_order",
                     format!(
                         "in {name}, text such as {value} counted as greater than all numbers and times: {CASTS}"
+                    ),
+                )
+            }
+            Topic::Invalid(need)
+                if !self.has_types
+                    && !self.findings.invalid.contains_key(&subject)
+                    && let Some(Expr::Call(Op::IsNull | Op::Coalesce, _)) =
+                        self.program.0.get(subject) =>
+            {
+                (
+                    "invalid_values",
+                    format!(
+                        "in {name}, a value that cannot be computed counted as a missing one; {value} {}",
+                        advice(need, example)
                     ),
                 )
             }

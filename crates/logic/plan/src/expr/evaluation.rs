@@ -5,13 +5,14 @@ use super::joined::Partners;
 use super::op::Op;
 use super::positions::{positions, without};
 use super::program::{Expr, ExprId, Program};
+use super::review::cause;
 use super::set::Set;
 use super::vector::{Integers, Vector, truth, truth_of};
 use super::{arithmetic, comparisons, key_shape, loops, time_op_loops};
 use crate::batch::{Batch, Cell, Column, IntegerColumn, Meaning};
 use crate::error::{PlanError, Result};
 use crate::progress::Tally;
-use crate::remarks::Remark;
+use crate::remarks::{Remark, Topic};
 use crate::value::Value;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -205,6 +206,7 @@ impl<'a> Evaluation<'a> {
             }
             leaf => Rc::new(self.read(leaf)?),
         };
+        self.doubt_hidden_failures(id, &vector);
         if !self.doubts.is_empty() {
             self.inherit_doubts(id);
         }
@@ -239,6 +241,14 @@ impl<'a> Evaluation<'a> {
             Expr::Call(Op::Coalesce, all) => {
                 all.split_inclusive(|id| !self.known(*id, at).is_null()).next()?
             }
+            // That is `TRY_CAST`, which asks for null in place of an invalid value.
+            Expr::Call(Op::Case, all)
+                if let [test, null, _] = all[..]
+                    && matches!(self.program.0[test], Expr::Call(Op::IsNull, _))
+                    && self.program.0[null] == Expr::Constant(Value::Null) =>
+            {
+                if truth(&test) == truth::TRUE { &[] } else { &all[2..] }
+            }
             Expr::Call(Op::Case, all) => {
                 let (branches, otherwise) = all.as_chunks();
                 let ends = |[condition, _]: &&[ExprId; 2]| {
@@ -250,6 +260,26 @@ impl<'a> Evaluation<'a> {
             other => other.arguments(),
         };
         deciding.iter().copied().find_map(find)
+    }
+
+    /// Doubts the rows for which `IS NULL` or `coalesce` has taken an invalid value for a missing one.
+    fn doubt_hidden_failures(&mut self, id: ExprId, results: &Vector) {
+        let Expr::Call(Op::IsNull | Op::Coalesce, arguments) = &self.program.0[id] else { return };
+        let has_invalid =
+            |id: &ExprId| self.known[*id].as_ref().is_some_and(|own| own.invalid(self.rows()) > 0);
+        if !arguments.iter().any(has_invalid) {
+            return;
+        }
+        let of_row = |at: usize| {
+            let if_invalid = |id| (*self.known(id, at) == Value::Invalid).then_some(id);
+            let failed = self.find_in_arguments(id, at, if_invalid)?;
+            // An invalid result is counted by itself.
+            (*results.get(at) != Value::Invalid).then(|| {
+                let (need, value) = cause(self, failed, at);
+                Rc::new(Remark { subject: id, topic: Topic::Invalid(need), value })
+            })
+        };
+        self.doubts.insert(id, (0..self.rows()).map(of_row).collect());
     }
 
     fn inherit_doubts(&mut self, id: ExprId) {

@@ -308,7 +308,7 @@ fn check_empty_text<'a>(
 }
 
 /// The value because of which an expression is invalid for a row, or else is no condition.
-fn cause(rows: &Evaluation<'_>, mut id: ExprId, at: usize) -> (Need, Value) {
+pub(super) fn cause(rows: &Evaluation<'_>, mut id: ExprId, at: usize) -> (Need, Value) {
     let if_invalid = |id| (*rows.known(id, at) == Value::Invalid).then_some(id);
     if if_invalid(id).is_none() {
         return (Need::Bool, rows.known(id, at).into_owned());

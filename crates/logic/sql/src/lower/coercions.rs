@@ -148,6 +148,7 @@ impl Lowering {
 
     /// `IS NULL`. PostgreSQL would have failed at an invalid value, so that stays one.
     pub(super) fn null_test(&mut self, id: NodeId) -> NodeId {
+        let id = self.with_any_unit(id);
         // The cells of a field are tested as they are stored.
         if !self.can_hide_errors(id) || matches!(self.graph.node(id), Node::Field(..)) {
             return self.graph.call(Op::IsNull, &[id]);

@@ -108,6 +108,19 @@ impl Lowering {
         self.graph.call(Op::Subtract, &sides)
     }
 
+    /// A node that is null where `id` is, and not just because `id` is a difference of timestamps, which lacks a unit.
+    pub(super) fn with_any_unit(&mut self, id: NodeId) -> NodeId {
+        let &Node::Call(Op::Subtract, ref sides) = self.graph.node(id) else { return id };
+        let (end, start) = (sides[0], sides[1]);
+        if self.is_postgres() || !self.can_be_time(start) {
+            return id;
+        }
+        let seconds = self.seconds_between(end, start);
+        let any = [self.quietly(seconds), id];
+        let any = self.graph.call(Op::Coalesce, &any);
+        self.graph.label_like(any, id)
+    }
+
     fn can_be_time(&self, id: NodeId) -> bool {
         if self.is_postgres() {
             return self.graph.is_timestamp(id);
