@@ -11,13 +11,22 @@ pub(crate) enum Doubt {
     Times,
     /// Such as `9/2/2023`.
     LocalDates,
+    Flags,
+    /// It is a timestamp, although most values are dates.
+    Dates,
 }
 
 #[derive(Clone, Default)]
 pub(crate) struct Likeness {
     numbers: u32,
     times: u32,
+    /// Those of the times that have no time of day.
+    dates: u32,
+    /// A bit for the [`layout`] of each time.
+    layouts: u128,
     local_dates: u32,
+    /// Those of the other texts that are `true` or `false`.
+    flags: u32,
     others: u32,
     /// The length of the last number, and whether one has another length or more than digits.
     width: usize,
@@ -44,13 +53,26 @@ fn is_local_date(text: &[u8]) -> bool {
     })
 }
 
+/// Times with different layouts are never the same text.
+fn layout(time: &[u8]) -> u128 {
+    1 << (2 * time.len().min(63) + usize::from(time.get(10) == Some(&b' ')))
+}
+
+fn is_flag(text: &[u8]) -> bool {
+    text.eq_ignore_ascii_case(b"true") || text.eq_ignore_ascii_case(b"false")
+}
+
 impl Likeness {
     /// Takes a value that is spelled `text`, with its [ordinal](Value::ordinal).
     pub fn add(&mut self, text: &[u8], ordinal: &Value) {
         let is_digits = text.iter().all(u8::is_ascii_digit);
+        self.flags += u32::from(is_flag(text));
         match ordinal {
             _ if text.is_empty() => {}
-            Value::Time(_) => self.times += 1,
+            Value::Time(_) => {
+                self.dates += u32::from(text.len() <= 10);
+                (self.times, self.layouts) = (self.times + 1, self.layouts | layout(text));
+            }
             _ if is_digits
                 || matches!(ordinal, Value::Number(_))
                 || Exact::parse(text).is_some() =>
@@ -70,6 +92,21 @@ impl Likeness {
                 }
             }
         }
+    }
+
+    /// Why `= constant` would find the rows that it means only if the field were no text.
+    pub fn doubt_equal(&self, constant: &[u8]) -> Option<Doubt> {
+        let (all, value) = (self.numbers + self.times + self.others, Value::text(constant));
+        let is_abbreviation = [b"t", b"f"].iter().any(|own| constant.eq_ignore_ascii_case(*own));
+        if 2 * self.flags > all && is_abbreviation {
+            return Some(Doubt::Flags);
+        }
+        let is_other_time = value.to_time().is_some() && self.layouts & layout(constant) == 0;
+        self.doubt().filter(|doubt| *doubt == Doubt::Times && is_other_time)
+    }
+
+    pub fn has_mostly_dates(&self) -> bool {
+        2 * self.dates > self.times
     }
 
     pub fn doubt(&self) -> Option<Doubt> {

@@ -56,7 +56,7 @@ pub(crate) struct Seen {
     has_cents: bool,
     /// Whether any value is more than digits in a JSON string, which is how an import stores ids.
     has_amounts: bool,
-    likeness: Likeness,
+    pub likeness: Likeness,
     types: BTreeSet<&'static str>,
     values: u64,
     pub example: Option<String>,

@@ -154,6 +154,25 @@ impl Warning {
         Self::new("ambiguous_name", 0, message)
     }
 
+    pub(crate) fn taken_for_sampled(name: &str, table: &str) -> Self {
+        let message = format!(
+            "{name} was taken for the column of {table}, but later rows of another table have such a field too: write the name of its table before it"
+        );
+        Self::new("ambiguous_name", 0, message)
+    }
+
+    pub(crate) fn days_in_utc() -> Self {
+        let message = "days or months were counted in UTC from a time of another zone, so they miss its midnights and the ends of its months: add the interval to the local time, and write AT TIME ZONE after that";
+        Self::new("type_mismatch", 0, message.to_owned())
+    }
+
+    pub(crate) fn dates_as_instants(time: &str) -> Self {
+        let message = format!(
+            "the dates of {time} were taken for midnights in UTC, and AT TIME ZONE gave their local times: cast the field to DATE if its days begin in that zone, or else to TIMESTAMPTZ"
+        );
+        Self::new("type_mismatch", 0, message)
+    }
+
     pub(crate) fn key_without_prefix(example: &str, prefix: &str) -> Self {
         let message = format!(
             "_key is the whole key, so a value such as '{example}' never equals it: write _key = '{}' || …",

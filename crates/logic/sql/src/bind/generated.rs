@@ -34,8 +34,13 @@ impl Binder<'_> {
         let has_times = arguments.iter().any(|id| lowering.has_time_type(*id));
         let steps = match written.get(2) {
             Some(step) if has_times || lowering.spells_interval(step) => {
-                arguments = lowering.common_timestamps([arguments[0], arguments[1]])?.into();
-                lowering.steps(arguments[0], step)?
+                let first = arguments[0];
+                arguments = lowering.common_timestamps([first, arguments[1]])?.into();
+                let steps = lowering.steps(arguments[0], step)?;
+                if let [Op::Shift(interval)] = steps[..] {
+                    lowering.check_calendar(first, interval);
+                }
+                steps
             }
             number => {
                 let one = lowering.graph.literal(1);

@@ -41,11 +41,12 @@ impl Lowering {
         if let [Node::Key(table), Node::Field(other, field)] =
             sides.map(|id| self.graph.node(id).clone())
             && table != other
-            && !self.is_postgres()
             && let Some(prefix) = self.scan(table).keys.table.clone()
             && let Some(example) =
                 self.sample(other).seen(&field).and_then(|seen| seen.example.clone())
             && !example.starts_with(&excerpt(&prefix))
+            // The port refuses, and a field can have the keys of several tables.
+            && !(self.is_postgres() && example.contains(prefix.chars().last().unwrap_or('/')))
         {
             self.warn(Warning::key_without_prefix(&example, &prefix));
         }

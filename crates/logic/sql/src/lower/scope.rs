@@ -108,7 +108,16 @@ impl Lowering {
         let written = excerpt(written);
         match &Vec::from_iter(own.iter().filter(|one| self.has(one, &steps[0])))[..] {
             [] => {}
-            [only] => return Ok(Rc::clone(only)),
+            [only] => {
+                let others = own.iter().filter(|one| !one.is_declared && !Rc::ptr_eq(one, only));
+                for table in others.filter_map(|one| one.table) {
+                    if self.sample(table).is_partial() {
+                        let warning = Warning::taken_for_sampled(&written, &only.shown());
+                        self.scan(table).hidden.entry(field(&steps[..1])).or_insert(warning);
+                    }
+                }
+                return Ok(Rc::clone(only));
+            }
             [first, second, ..] => {
                 let (first, second) = (first.shown(), second.shown());
                 return refuse_as(

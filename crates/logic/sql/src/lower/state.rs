@@ -127,6 +127,8 @@ pub(crate) struct Lowering {
     pub empty_is_value: Option<bool>,
     /// Whether the statement reads a declared table, and so fails at an invalid value in both dialects.
     pub reads_declared: bool,
+    /// The instants that were made of the local times of a zone other than UTC. A constant no longer shows that.
+    pub zoned_instants: HashSet<NodeId>,
     /// Set within `epoch`, and in what is compared with an interval.
     pub wants_seconds: bool,
     /// The quotients that may be rounded, and with `true` their multiples.

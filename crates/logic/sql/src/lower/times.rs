@@ -6,6 +6,7 @@ use crate::clock::Clock;
 use crate::error::{Result, excerpt, refuse, unsupported};
 use crate::graph::{Node, NodeId, Origin};
 use crate::warning::Warning;
+use isotherm_pgtypes::Scalar;
 use isotherm_plan::expr::{Comparison, Op, TimeOp};
 use isotherm_plan::value::{Conversion, HOUR, Interval, SECOND, TimeUnit, Value, Zones};
 use sqlparser::ast::{BinaryOperator as B, Expr};
@@ -142,14 +143,48 @@ impl Lowering {
             }
             _ => TO_LOCAL,
         };
-        let is_utc = |id| matches!(graph.constant(id), Some(Value::Text(name)) if name.eq_ignore_ascii_case(b"UTC"));
         // These habits from other databases would move a stored instant in the wrong direction.
         let may_be_instant = graph.clock(time) == Some(Clock::Cast)
-            || matches!(graph.node(time), Node::Call(TO_LOCAL, own) if graph.is_field(own[0]) && is_utc(own[1]));
-        if may_be_instant && !is_utc(zone) {
+            || matches!(graph.node(time), Node::Call(TO_LOCAL, own) if graph.is_field(own[0]) && self.is_utc(own[1]));
+        if may_be_instant && !self.is_utc(zone) {
             self.warn(Warning::taken_for_local(&excerpt(written)));
+        } else if op == TO_LOCAL && !self.is_utc(zone) && self.shifts_dates(time) {
+            self.warn(Warning::dates_as_instants(&excerpt(written)));
         }
-        Ok(self.graph.call(op, &[time, zone]))
+        Ok(if op == TO_INSTANT {
+            self.instant_of(time, zone)
+        } else {
+            self.graph.call(op, &[time, zone])
+        })
+    }
+
+    fn instant_of(&mut self, local: NodeId, zone: NodeId) -> NodeId {
+        let instant = self.graph.call(TO_INSTANT, &[local, zone]);
+        if !self.is_utc(zone) {
+            self.zoned_instants.insert(instant);
+        }
+        instant
+    }
+
+    /// Warns if days or months are added to the instant of a local time. The native dialect has no zone to count them in.
+    pub fn check_calendar(&mut self, time: NodeId, step: Interval) {
+        if self.zoned_instants.contains(&time) && step.has_whole_days() && !self.is_postgres() {
+            self.warn(Warning::days_in_utc());
+        }
+    }
+
+    fn is_utc(&self, zone: NodeId) -> bool {
+        matches!(self.graph.constant(zone), Some(Value::Text(name)) if name.eq_ignore_ascii_case(b"UTC"))
+    }
+
+    /// Whether it adds an interval to a field of dates.
+    fn shifts_dates(&mut self, time: NodeId) -> bool {
+        let Node::Call(Op::Shift(_) | Op::Time(TimeOp::ShiftBy(_)), all) = self.graph.node(time)
+        else {
+            return false;
+        };
+        let Node::Field(table, field) = self.graph.node(all[0]).clone() else { return false };
+        self.sample(table).type_of(&field).scalar == Scalar::Date
     }
 
     /// Warns if a local time meets an instant.
@@ -204,7 +239,7 @@ impl Lowering {
         arguments[0] = self.graph.call(TO_LOCAL, &[time, zone]);
         let start = self.graph.call(op, &arguments);
         if width.has_whole_days() {
-            return Ok(self.graph.call(TO_INSTANT, &[start, zone]));
+            return Ok(self.instant_of(start, zone));
         }
         if width.micros().is_none_or(|width| HOUR % width != 0) {
             return refuse(

@@ -1,4 +1,4 @@
-//! One odd row must not reach the statements on a declared table that leave it out.
+//! One odd row must not reach the statements on a declared table that leave it out, nor change those on a prefix in silence.
 
 use super::table::{DIVIDED, Table, WHOLE};
 use crate::{Context, Postgres};
@@ -39,7 +39,50 @@ const STATEMENTS: [&str; 8] = [
     "SELECT count(*) FROM (SELECT units FROM t WHERE @) a JOIN (SELECT units FROM t WHERE @) b USING (units)",
 ];
 
+/// The rest of each is a condition.
+const ON_PREFIX: [&str; 7] = [
+    "SELECT max(units), min(price), max(sent) FROM u WHERE",
+    "SELECT sum(units), sum(coalesce(price - units, 0)) FROM u WHERE",
+    "SELECT count(*) FROM u WHERE sent >= '2026-03-02 08:00:00' AND",
+    "SELECT count(*) FROM u WHERE sent = '2026-03-02 08:00:00' AND",
+    "SELECT count(*) FROM u WHERE day >= '2026-03-02' AND",
+    "SELECT count(*) FROM u WHERE ok = 't' AND",
+    "SELECT count(*) FROM u WHERE units > 5 AND price < 15 AND",
+];
+
+fn events(rows: Vec<(String, u8, u8, u32)>) -> Table {
+    let mut table = Table::default();
+    for (id, (customer, day, units, cents)) in rows.into_iter().enumerate() {
+        let (day, ok) = (format!("2026-03-0{day}"), cents % 3 > 0);
+        let row = format!(
+            r#"{{"sent":"{day}T{units:02}:00:00Z","day":"{day}","units":{units},"price":{}.{:02},"ok":{ok}}}"#,
+            cents / 100,
+            cents % 100
+        );
+        table.put(&format!("u/{customer}/e/{id}"), row.into(), ValueKind::String);
+    }
+    table
+}
+
 proptest! {
+    #[test]
+    fn odd_row_changes_no_answer_about_a_prefix_in_silence(
+        rows in prop::collection::vec(("[bc]", 1..5_u8, 1..12_u8, 0..3000_u32), 3..12),
+        (key, _) in select(&KEYS[..]),
+        value in select(&VALUES[..]),
+        statement in select(&ON_PREFIX[..]),
+        session in select(&[None, Some(None), Some(Some("America/New_York"))][..]),
+    ) {
+        let postgres = session.map(|zone| Postgres { values: Some(Vec::new()), zone: zone.map(Into::into), ..Postgres::default() });
+        let (mut table, context) = (events(rows), Context { postgres, ..Context::default() });
+        let sql = format!("{statement} _key <> '{key}'");
+        let before = table.answer(&sql, context.clone(), WHOLE).expect(&sql).rows;
+        table.put(key, value.into(), ValueKind::String);
+        if let Ok(after) = table.answer(&sql, context, WHOLE) {
+            prop_assert!(after.rows == before || !after.warnings.is_empty(), "{sql}: {:?} for {before:?}", after.rows);
+        }
+    }
+
     #[test]
     fn odd_row_neither_changes_nor_fails_the_statements_without_it(
         rows in prop::collection::vec(("[bc]", 1..5_u8, 1..12_u8, 0..3000_u32), 0..12),
@@ -48,16 +91,7 @@ proptest! {
         statement in select(&STATEMENTS[..]),
         is_postgres: bool,
     ) {
-        let mut table = Table::default();
-        for (id, (customer, day, units, cents)) in rows.into_iter().enumerate() {
-            let (day, ok) = (format!("2026-03-0{day}"), cents % 3 > 0);
-            let row = format!(
-                r#"{{"sent":"{day}T{units:02}:00:00Z","day":"{day}","units":{units},"price":{}.{:02},"ok":{ok}}}"#,
-                cents / 100,
-                cents % 100
-            );
-            table.put(&format!("u/{customer}/e/{id}"), row.into(), ValueKind::String);
-        }
+        let mut table = events(rows);
         let tables = Tables::of_settings([(&"table.t".to_owned(), &DECLARATION.to_owned())]).into();
         let postgres = is_postgres.then(|| Postgres { values: Some(Vec::new()), ..Postgres::default() });
         let (sql, context) = (statement.replace('@', condition), Context { tables, postgres, ..Context::default() });

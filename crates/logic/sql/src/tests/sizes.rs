@@ -8,6 +8,7 @@ use isotherm_plan::Plan;
 use isotherm_plan::expr::{Comparison, Dictionary, Expr, Op};
 use isotherm_plan::join::{Join, JoinKey, JoinKind};
 use isotherm_plan::value::{Exact, Value};
+use isotherm_types::ValueKind;
 use std::cell::Cell;
 
 /// The result or the error.
@@ -141,6 +142,16 @@ fn field_after_the_sample_is_not_silently_taken_for_one_of_an_empty_table() {
     assert_eq!(ask(&table, &sql("late")), "NULL|ambiguous_name 0");
     assert_eq!(ask(&table, &sql("t.late")), "1");
     assert_eq!(ask(&table, &sql("other")), "NULL");
+}
+
+#[test]
+fn field_after_the_sample_is_not_silently_taken_for_that_of_another_table() {
+    let mut table = Table::of((0..1001).map(|n| if n == 999 { r#"{"late":1}"# } else { "{}" }));
+    table.put("u/1", br#"{"late":0,"own":0}"#.into(), ValueKind::String);
+    let sql = |name| format!("SELECT sum({name}) FROM t, u");
+    assert_eq!(ask(&table, &sql("late")), "0|ambiguous_name 0");
+    assert_eq!(ask(&table, &sql("t.late")), "1");
+    assert_eq!(ask(&table, &sql("own")), "0");
 }
 
 #[test]
