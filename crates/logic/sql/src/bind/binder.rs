@@ -60,7 +60,7 @@ impl<'a> Binder<'a> {
         let column =
             |(name, id): (&String, &NodeId)| kinds::column(name.clone(), graph.column_type(&[*id]));
         let columns = bound.names.iter().zip(&bound.block.outputs).map(column).collect();
-        Ok(Stages {
+        let mut stages = Stages {
             description: Description { columns, parameters: Vec::new() },
             graph: take(graph),
             sources: take(sources),
@@ -70,7 +70,9 @@ impl<'a> Binder<'a> {
             empty_is_value: *empty_is_value,
             reads_declared: *reads_declared,
             warnings: take(warnings),
-        })
+        };
+        stages.filter_before_windows();
+        Ok(stages)
     }
 
     pub(super) fn select(&mut self, select: &Select<'a>) -> Result<Bound> {

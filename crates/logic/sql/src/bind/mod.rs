@@ -3,6 +3,7 @@
 //! A subquery that only selects, filters and joins is merged into the query that reads it, so that the leaders still aggregate. Any
 //! other becomes a stage.
 
+mod before_windows;
 mod binder;
 mod clauses;
 mod distinct_on;

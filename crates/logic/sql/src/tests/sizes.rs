@@ -155,6 +155,23 @@ fn field_after_the_sample_is_not_silently_taken_for_that_of_another_table() {
 }
 
 #[test]
+fn condition_on_partitions_applies_before_their_windows() {
+    let table = Table::of((0..12).map(|n| format!(r#"{{"c":{},"d":{},"n":{n}}}"#, n % 4, n % 2)));
+    for (windows, condition, kept, total) in [
+        ("sum(n) OVER (PARTITION BY c)", "c = 1", 3, "45"),
+        ("sum(n) OVER (PARTITION BY c, d)", "c IN (1, 2) AND d = 0 AND n > 2", 3, "36"),
+        ("sum(n) OVER (PARTITION BY c) + count(*) OVER ()", "c = 1", 12, "81"),
+        ("sum(n) OVER (PARTITION BY d)", "c = 1", 12, "108"),
+        ("sum(n) OVER (PARTITION BY c)", "c = 1 OR n = 0", 12, "57"),
+    ] {
+        let sql =
+            format!("SELECT sum(b) FROM (SELECT c, d, n, {windows} b FROM t) WHERE {condition}");
+        assert_eq!(ask(&table, &sql), total, "{sql}");
+        assert_says(&table, &format!("EXPLAIN ANALYZE {sql}"), &format!("it gave {kept} rows"));
+    }
+}
+
+#[test]
 fn join_that_exceeds_the_memory_names_its_tables() {
     let table = Table::of((0..70).map(|at| format!("{at}{}", "x".repeat(1_000_000))));
     let error =
