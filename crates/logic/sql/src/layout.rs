@@ -6,7 +6,7 @@ use indexmap::IndexMap;
 use isotherm_plan::expr::{Dictionary, Op};
 use isotherm_plan::join::JoinKind;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Layout {
     pub probed: Probed,
     /// What its rows have to meet before any join.
@@ -15,7 +15,7 @@ pub(crate) struct Layout {
 }
 
 /// The input whose rows look for partners in all others.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) enum Probed {
     /// There is no `FROM`.
     #[default]
@@ -27,6 +27,7 @@ pub(crate) enum Probed {
 }
 
 /// A join with a table that the coordinator has.
+#[derive(Clone)]
 pub(crate) struct Lookup {
     pub name: String,
     pub kind: JoinKind,
@@ -41,6 +42,7 @@ pub(crate) struct Lookup {
 }
 
 /// An equality between the rows so far and the table.
+#[derive(Clone)]
 pub(crate) struct LookupKey {
     pub op: Op,
     pub probe: NodeId,

@@ -2,7 +2,8 @@
 
 use super::allowance::Allowance;
 use super::explain;
-use super::gather::Gather;
+use super::gather::{Gather, Way};
+use super::in_parts::InParts;
 use super::run::Run;
 use super::workspace::{Rows, Workspace};
 use crate::depth::on_own_stack;
@@ -34,6 +35,7 @@ enum State {
     #[default]
     Between,
     Gathering(Box<Gather>),
+    Joining(Box<InParts>),
     /// With what it has given so far, unless it is the last stage.
     Running(Box<Run>, Rows),
     /// The rows of a statement that is no query.
@@ -112,6 +114,7 @@ impl Cursor {
     fn run(&self) -> Option<&Run> {
         match &self.state {
             State::Gathering(gather) => gather.reading(),
+            State::Joining(parts) => Some(&parts.fetch),
             State::Running(run, _) => Some(run),
             State::Between | State::Listing(_) => None,
         }
@@ -120,6 +123,7 @@ impl Cursor {
     fn run_mut(&mut self) -> Option<&mut Run> {
         match &mut self.state {
             State::Gathering(gather) => gather.reading_mut(),
+            State::Joining(parts) => Some(&mut parts.fetch),
             State::Running(run, _) => Some(run),
             State::Between | State::Listing(_) => None,
         }
@@ -192,9 +196,19 @@ impl Cursor {
             match &mut self.state {
                 State::Between => self.state = self.begin_stage(allowance)?,
                 State::Gathering(gather) => match gather.advance(&mut self.space, allowance)? {
-                    Some(run) => self.state = State::Running(run.into(), Rows::default()),
+                    Some(Way::Whole(run)) => self.state = State::Running(run, Rows::default()),
+                    Some(Way::InParts(parts)) => self.state = State::Joining(parts),
                     None => break,
                 },
+                State::Joining(parts) => {
+                    if !parts.advance(&mut self.space, allowance)? {
+                        break;
+                    }
+                    if let State::Joining(parts) = std::mem::take(&mut self.state) {
+                        self.space.retire(parts.fetch);
+                        self.state = State::Running(parts.join.into(), Rows::default());
+                    }
+                }
                 State::Running(run, rows) => {
                     self.space.collect(run, rows, allowance)?;
                     if run.next_read().is_some() {

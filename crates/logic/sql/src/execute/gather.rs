@@ -1,9 +1,10 @@
 //! Finds out which inputs of a block are small, by reading them.
 //!
 //! The table of which the fewest rows were read gets the next page, until all but the largest have ended. The leaders read that one, so it
-//! costs about as many rows here as the next largest has. The choice does not depend on the pages, because warnings depend on it.
+//! costs about as many rows here as the next largest has, unless the others do not fit into their plan. The choice does not depend on the pages, because warnings depend on it.
 
 use super::allowance::Allowance;
+use super::in_parts::InParts;
 use super::joins::Joiner;
 use super::run::Run;
 use super::workspace::{Rows, Side, Workspace};
@@ -14,11 +15,13 @@ use crate::layout::{Layout, Lookup, Probed};
 use crate::planner::plan;
 use crate::stages::Block;
 use crate::warning::counted;
+use indexmap::IndexMap;
 use isotherm_plan::Plan;
+use isotherm_plan::join::Join;
 use isotherm_types::limits::PLAN_BYTES_MAX;
 use std::cmp::Reverse;
 
-/// Most rows of a stored table that the coordinator fetches for a join.
+/// Most rows of a stored table that the coordinator keeps for a join.
 const FETCHED_ROWS_MAX: usize = 200_000;
 /// Tables up to this size count as equal. So if the large one is written first, as is usual, none of its rows is fetched.
 const SMALL_ROWS: u64 = 10_000;
@@ -28,8 +31,14 @@ pub(super) struct Gather {
     block: Block,
     /// For each input, its own conditions and what is known of it.
     inputs: Vec<(Vec<Condition>, State)>,
-    /// Why the leaders cannot run the block.
-    obstacle: Option<String>,
+    /// The largest stored input, if its leaders cannot run the block.
+    unsent: Option<usize>,
+}
+
+/// How a block runs.
+pub(super) enum Way {
+    Whole(Box<Run>),
+    InParts(Box<InParts>),
 }
 
 enum State {
@@ -70,7 +79,7 @@ impl Gather {
             let all = input.on.as_mut().unwrap_or(&mut block.conditions);
             inputs.push((all.extract_if(.., is_own).collect(), State::Unread));
         }
-        let mut this = Self { block, inputs, obstacle: None };
+        let mut this = Self { block, inputs, unsent: None };
         (0..this.inputs.len()).for_each(|at| this.take_result(at, space));
         this
     }
@@ -144,12 +153,12 @@ impl Gather {
         if let State::Reading(run, _) = &mut self.inputs[at].1 { Some(run) } else { None }
     }
 
-    /// The run of the block, or `None` if a [read](Self::reading) is needed first.
+    /// How the block runs, or `None` if a [read](Self::reading) is needed first.
     pub fn advance(
         &mut self,
         space: &mut Workspace,
         allowance: Allowance<'_>,
-    ) -> Result<Option<Run>> {
+    ) -> Result<Option<Way>> {
         let run = self.choose(space, allowance);
         if run.is_ok() || self.inputs.len() < 2 || !allowance.is_exceeded_by(space.size_bytes()) {
             return run;
@@ -169,22 +178,32 @@ impl Gather {
         ))
     }
 
-    fn choose(&mut self, space: &mut Workspace, allowance: Allowance<'_>) -> Result<Option<Run>> {
+    fn choose(&mut self, space: &mut Workspace, allowance: Allowance<'_>) -> Result<Option<Way>> {
         (0..self.inputs.len()).try_for_each(|at| self.take_rows(at, space, allowance))?;
         let largest = (0..self.inputs.len()).filter_map(|at| self.size(at)).max();
-        if let (Some((_, Reverse(at))), None) = (largest, &self.obstacle)
+        if let (Some((_, Reverse(at))), None) = (largest, self.unsent)
             && let Some(sides) = self.sides(Some(at))
             && let Some(run) = self.at_leaders(at, sides, space, allowance)?
         {
             self.retire(Some(at), space);
-            return Ok(Some(run));
+            return Ok(Some(Way::Whole(run.into())));
+        }
+        if let Some(at) = self.unsent
+            && let Some(sides) = self.sides(Some(at))
+            && self.has_most_rows(at, &sides)
+        {
+            return self
+                .in_parts(at, sides, space, allowance)
+                .map(|own| Some(Way::InParts(own.into())));
         }
         if let Some(sides) = self.sides(None) {
             self.retire(None, space);
             let names = sides.iter().map(|side| sized(&side.name, side.rows.all.len()));
             space.note(format!("the coordinator read {}", Vec::from_iter(names).join(", ")));
             let joiner = Joiner::new(space, self.block.conditions.clone(), allowance);
-            return joiner.on_coordinator(&self.block, sides).map(Some);
+            return joiner
+                .on_coordinator(&self.block, sides)
+                .map(|run| Some(Way::Whole(run.into())));
         }
         let large = self
             .inputs
@@ -192,34 +211,64 @@ impl Gather {
             .zip(&self.block.inputs)
             .filter(|((_, state), _)| matches!(state, State::Large));
         let large = Vec::from_iter(large.map(|(_, input)| space.stages.name(input.source)));
-        match (&large[..], &self.obstacle) {
-            ([first, second, ..], _) => refuse(format!(
+        if let [first, second, ..] = &large[..] {
+            return refuse(format!(
                 "a join of two large tables is not supported, and both {first} and {second} have more than {FETCHED_ROWS_MAX} rows that meet their conditions: narrow one, or group it in a subquery and join that"
-            )),
-            ([only], Some(obstacle)) => refuse(format!(
-                "{only} has more than {FETCHED_ROWS_MAX} rows, so its leaders have to do the join, but {obstacle}, or group {only} in a subquery first"
-            )),
-            _ => self
-                .next_input()
-                .into_iter()
-                .try_for_each(|at| self.fetch(at, space))
-                .map(|()| None),
+            ));
         }
-    }
-
-    fn fetch(&mut self, at: usize, space: &mut Workspace) -> Result<()> {
-        if let (conditions, State::Unread) = &self.inputs[at] {
-            let source = self.block.inputs[at].source;
-            let block = Block::of(source, self.leaves(at, &[], &space.stages.graph));
-            let layout = Layout {
-                probed: Probed::Stored(source),
-                conditions: conditions.clone(),
-                lookups: Vec::new(),
-            };
+        if let Some(at) = self.next_input().filter(|at| matches!(self.inputs[*at].1, State::Unread))
+        {
+            let (block, layout) = self.fetched(at, &space.stages.graph);
             let run = Run::new(plan(&mut space.stages, &block, layout)?);
             self.inputs[at].1 = State::Reading(run.into(), Rows::default());
         }
-        Ok(())
+        Ok(None)
+    }
+
+    /// What fetches the rows of a stored input.
+    fn fetched(&self, at: usize, graph: &Graph) -> (Block, Layout) {
+        let (source, conditions) = (self.block.inputs[at].source, self.inputs[at].0.clone());
+        let layout = Layout { probed: Probed::Stored(source), conditions, lookups: Vec::new() };
+        (Block::of(source, self.leaves(at, &[], graph)), layout)
+    }
+
+    /// Whether an input is too large to keep, or to be looked up by the rows of the `others`.
+    fn has_most_rows(&self, at: usize, others: &[Side]) -> bool {
+        let rows = match &self.inputs[at].1 {
+            State::Reading(_, rows) => rows.all.len(),
+            State::Fetched(_, side) => side.rows.all.len(),
+            State::Large => usize::MAX,
+            State::Unread | State::Kept(_) => 0,
+        };
+        rows as u64 > SMALL_ROWS && others.iter().all(|side| side.rows.all.len() < rows)
+    }
+
+    fn in_parts(
+        &mut self,
+        at: usize,
+        sides: Vec<Side>,
+        space: &mut Workspace,
+        allowance: Allowance<'_>,
+    ) -> Result<InParts> {
+        let (fetched, source) =
+            (self.fetched(at, &space.stages.graph), self.block.inputs[at].source);
+        space.bytes -= match std::mem::replace(&mut self.inputs[at].1, State::Large) {
+            State::Reading(_, rows) => rows.bytes,
+            State::Fetched(_, side) => side.rows.bytes,
+            _ => 0,
+        };
+        let joiner = Joiner::new(space, self.block.conditions.clone(), allowance);
+        let mut layout = joiner.for_leaders(&self.block, (at, Vec::new()), sides)?;
+        let position = space.stages.graph.add(Node::Position(source));
+        let columns = fetched.0.outputs.iter().copied().chain([position]);
+        layout.probed = Probed::Kept(IndexMap::from_iter(columns.zip(0..)));
+        space.note(format!("the coordinator read {} in parts", space.stages.name(source)));
+        let join = Run::new(plan(&mut space.stages, &self.block, layout)?);
+        self.retire(Some(at), space);
+        // The plan has a copy of all that it needs of the other tables.
+        let tables = join.planned.plan.joins.iter().map(Join::size_bytes);
+        space.bytes = space.results.iter().map(|rows| rows.bytes).chain(tables).sum();
+        InParts::new(fetched, join, space)
     }
 
     fn take_rows(
@@ -244,7 +293,7 @@ impl Gather {
         Ok(())
     }
 
-    /// `None` after it has noted an obstacle.
+    /// `None` if the plan is too large for them.
     fn at_leaders(
         &mut self,
         at: usize,
@@ -264,23 +313,13 @@ impl Gather {
         let (values, _) = sets(&space.stages.graph, &roots);
         sent.extend((values > 0).then(|| sized("the subqueries of IN", values)));
         let (planned, sent) = (plan(&mut space.stages, &self.block, layout)?, sent.join(", "));
-        self.obstacle = Some(if fan_out > Plan::FAN_OUT_MAX {
-            format!(
-                "they would try one row with up to {fan_out} of {}, and at most {} are allowed: join by = on columns with fewer duplicates",
-                excerpt(sent),
-                Plan::FAN_OUT_MAX
-            )
-        } else if !sent.is_empty() && planned.plan.encode().is_err() {
-            format!(
-                "they can only be sent 1 MiB, which is too little for {}: use fewer of those rows or columns",
-                excerpt(sent)
-            )
-        } else {
+        if fan_out <= Plan::FAN_OUT_MAX && (sent.is_empty() || planned.plan.encode().is_ok()) {
             let name = space.stages.name(self.block.inputs[at].source);
             let lookups = if sent.is_empty() { sent } else { format!(", and looked up {sent}") };
             space.note(format!("the leaders read {name}{lookups}"));
             return Ok(Some(Run::new(planned)));
-        });
+        }
+        self.unsent = Some(at);
         space.bytes = before.0;
         space.ended.truncate(before.1);
         Ok(None)

@@ -5,6 +5,7 @@ mod cursor;
 mod explain;
 mod gather;
 mod generated;
+mod in_parts;
 mod joins;
 mod report;
 mod run;

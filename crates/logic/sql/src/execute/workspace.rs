@@ -11,7 +11,7 @@ use crate::stages::{Block, Input, Stages};
 use crate::warning::counted;
 use indexmap::IndexMap;
 use isotherm_plan::value::Value;
-use isotherm_plan::{Fold, Usage};
+use isotherm_plan::{Fold, Partial, Plan, Usage};
 use isotherm_types::KeyRange;
 use std::cell::Cell;
 use std::sync::Arc;
@@ -24,6 +24,8 @@ const UNCHECKED_BYTES_MAX: usize = 4 << 10;
 pub(super) struct Rows {
     pub all: Vec<Vec<Value>>,
     pub bytes: usize,
+    /// The position of the first.
+    pub first: usize,
 }
 
 /// Inputs of a block whose rows the coordinator has. There are several if they were joined already.
@@ -89,7 +91,7 @@ impl Workspace {
         allowance: Allowance<'_>,
     ) -> Result<()> {
         row.reserve_exact(1);
-        row.push((rows.all.len() as u64).into());
+        row.push(((rows.first + rows.all.len()) as u64).into());
         let bytes = 2 * size_of_val(&row)
             + size_of_val(&row[..])
             + row.iter().map(Value::heap_bytes).sum::<usize>();
@@ -165,16 +167,21 @@ impl Workspace {
     ) -> Result<Run> {
         let (mut run, held) = (Run::new(plan(&mut self.stages, block, layout)?), self.size_bytes());
         while let Some((plan, _)) = run.next_read() {
-            let pairs = Cell::new(0);
-            let progress = |usage: Usage| {
-                pairs.set(usage.pairs);
-                allowance.check_fold(held, self.pairs, usage)
-            };
-            let partial = Fold::of_rows(plan, &rows.all, allowance.bytes_max, &progress)?;
-            self.pairs += pairs.get();
+            let partial = self.fold(plan, rows, allowance)?;
             run.accept(&KeyRange::all(), partial, held, allowance)?;
         }
         Ok(run)
+    }
+
+    pub fn fold(&mut self, plan: &Plan, rows: &Rows, allowance: Allowance<'_>) -> Result<Partial> {
+        let (held, pairs) = (self.size_bytes(), Cell::new(0));
+        let progress = |usage: Usage| {
+            pairs.set(usage.pairs);
+            allowance.check_fold(held, self.pairs, usage)
+        };
+        let partial = Fold::of_rows(plan, &rows.all, allowance.bytes_max, &progress)?;
+        self.pairs += pairs.get();
+        Ok(partial)
     }
 
     /// Some expressions of the rows of one side that meet its conditions.

@@ -46,14 +46,43 @@ fn coordinator_joins_what_the_leaders_cannot_be_sent() {
 }
 
 #[test]
-fn large_table_is_joined_only_at_its_leaders() {
+fn only_one_table_of_a_join_can_be_large() {
     let table = Table::of(vec!["1"; 200_001]);
     for (from, part) in [
         ("t a, t b", r#"both "t/" and "t/" have more than 200000 rows"#),
-        ("t, generate_series(1, 1001)", "up to 1001 of generate_series (1001 rows)"),
+        ("t JOIN generate_series(1, 1001) n ON _value = n / n AND n < 3", "400002"),
+        ("t JOIN generate_series(1, 300000) n ON _value = n", "200001"),
         ("t a, t b WHERE a._key = 't/7'", "200001"),
     ] {
         assert_says(&table, &format!("SELECT count(*) FROM {from}"), part);
+    }
+}
+
+#[test]
+fn join_in_parts_gives_the_answers_of_the_leaders() {
+    // Long ids exceed a plan, and need several pages.
+    let [short, long] = [1, 300].map(|width| {
+        let label = |n: u32| if n == 11_000 { "word".to_owned() } else { (n % 101).to_string() };
+        let event =
+            |n| format!(r#"{{"c":"c{:x>width$}","n":{n},"l":"{}"}}"#, n % 4100 + 50, label(n));
+        let mut table = Table::of((0..12_000).map(event));
+        for n in 0..4000 {
+            let row = format!(r#"{{"id":"c{n:x>width$}","plan":{}}}"#, n % 3);
+            table.put(&format!("u/{n:04}"), row.into(), ValueKind::String);
+        }
+        table
+    });
+    for sql in [
+        "SELECT plan, count(*), sum(n), count(DISTINCT n % 7) FROM t JOIN u ON c = id GROUP BY 1",
+        "SELECT n, plan FROM t JOIN u ON c = id WHERE n > 5 AND n % 3 <> plan LIMIT 5 OFFSET 7000",
+        "SELECT n, plan FROM t LEFT JOIN u ON c = id ORDER BY n DESC LIMIT 900",
+        "SELECT u._key, n FROM u LEFT JOIN t ON c = id AND n > 9 LIMIT 70",
+        "SELECT count(*) FROM t WHERE c NOT IN (SELECT id FROM u)",
+        "SELECT max(l), sum(plan) FROM t JOIN u ON c = id",
+    ] {
+        assert_eq!(ask(&long, sql), ask(&short, sql), "{sql}");
+        assert_says(&short, &format!("EXPLAIN ANALYZE {sql}"), r#"the leaders read "t/""#);
+        assert_says(&long, &format!("EXPLAIN ANALYZE {sql}"), r#"read "t/" in parts"#);
     }
 }
 
