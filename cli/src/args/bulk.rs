@@ -8,7 +8,7 @@ use clap::{Args as ClapArgs, ValueEnum};
 use isotherm_tables::{self as tables, CellEncoding, Charset, KeyTemplate, Thousands};
 use isotherm_types::limits;
 use std::num::NonZeroU64;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Format of an imported or exported file.
@@ -51,8 +51,10 @@ impl ExportFormat {
 
 #[derive(Debug, ClapArgs)]
 pub struct Import {
-    /// CSV, TSV, JSON, Parquet or xlsx file, also with gzip or zstd; - is stdin. Or a running Redis: redis://HOST:PORT/DATABASE, or rediss:// with TLS
+    /// CSV, TSV, JSON, Parquet or xlsx file, also with gzip or zstd, or a folder of them; - is stdin. Or a running Redis: redis://HOST:PORT/DATABASE, or rediss:// with TLS
     pub file: PathBuf,
+    /// Further files or folders
+    pub more_files: Vec<PathBuf>,
     /// Format of a text file [default: by its extension or first line, else tsv]
     #[arg(long, hide_possible_values = true)]
     pub format: Option<FileFormat>,
@@ -68,6 +70,9 @@ pub struct Import {
     /// Store the whole row as the value, as a JSON object. Rows without a key are numbered
     #[arg(long, conflicts_with = "value")]
     pub record: bool,
+    /// Store records with null for missing cells, and declare them as this table. The default prefix is then NAME/
+    #[arg(long, value_name = "NAME", conflicts_with = "value")]
+    pub table: Option<String>,
     /// Repeat the import of numbered rows that printed this id: write over its rows instead of adding them again
     #[arg(long, value_name = "ID")]
     pub resume: Option<NonZeroU64>,
@@ -262,6 +267,8 @@ impl Import {
             ("--value", self.value.is_some()),
             ("--key-template", self.key_template.is_some()),
             ("--record", self.record),
+            ("--table", self.table.is_some()),
+            ("a further file", !self.more_files.is_empty()),
             ("--resume", self.resume.is_some()),
             ("--ttl", self.ttl.is_some()),
             ("--presplit", self.presplit.is_some()),
@@ -287,8 +294,8 @@ impl Import {
         flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
     }
 
-    /// How to read the file.
-    pub fn options(&self, encoding: Encoding) -> Result<tables::Options, Failure> {
+    /// How to read one of the files.
+    pub fn options(&self, file: &Path, encoding: Encoding) -> Result<tables::Options, Failure> {
         let form = &self.form;
         if form.decimal.is_some_and(|mark| form.thousands == Some(Thousands::Mark(mark))) {
             return Err(Failure::usage("--decimal and --thousands need different marks"));
@@ -309,8 +316,9 @@ impl Import {
         let choice = |yes: bool, no: bool| (yes || no).then_some(yes);
         Ok(tables::Options {
             format: self.format.map(Into::into),
-            format_by_name: tables::Format::by_name(&self.file),
-            path: (self.file.as_os_str() != "-" && self.file.is_file()).then(|| self.file.clone()),
+            format_by_name: tables::Format::by_name(file),
+            path: (file.as_os_str() != "-" && file.is_file()).then(|| file.to_owned()),
+            partition: None,
             sheet: form.sheet.clone(),
             key: self.key.clone(),
             key_template: self.key_template.as_ref().map(|template| template.parsed.clone()),
@@ -344,6 +352,7 @@ impl Import {
             types: form.r#type.clone(),
             date_formats: form.date_format.clone(),
             nulls: form.null.clone(),
+            drops_missing: self.table.is_some() && !form.no_null,
             keeps_missing: form.no_null,
             survey: tables::Survey::default(),
         })

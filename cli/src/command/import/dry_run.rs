@@ -1,14 +1,15 @@
 //! `--dry-run`: shows the first rows as they would be stored. Needs no cluster.
 
 use super::bad_lines::BadLines;
+use super::files::Files;
 use super::repeated;
-use super::source::{self, Input};
+use super::source;
 use crate::args::Global;
 use crate::command::hash;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::text::escape_high_controls;
-use isotherm_tables::{Line, Options};
+use isotherm_tables::Line;
 use isotherm_types::ValueKind;
 use serde_json::{Map, Value};
 
@@ -17,8 +18,8 @@ const SHOWN_MAX: u64 = 20;
 /// A file is checked to its end, but a pipe may have none.
 const PIPE_LINES_MAX: u64 = 100_000;
 
-pub fn run(global: &Global, input: Input, options: &Options, is_file: bool) -> Result<(), Failure> {
-    let lines_max = if is_file { u64::MAX } else { PIPE_LINES_MAX };
+pub fn run(global: &Global, files: Files) -> Result<(), Failure> {
+    let lines_max = if files.again().is_some() { u64::MAX } else { PIPE_LINES_MAX };
     let (mut rows, mut bad) = (0_u64, BadLines::default());
     let mut shown: Result<(), Failure> = Ok(());
     let send = |line: Line| {
@@ -38,8 +39,7 @@ pub fn run(global: &Global, input: Input, options: &Options, is_file: bool) -> R
         }
         shown.is_ok() && rows + bad.count < lines_max
     };
-    let keys = isotherm_tables::read(input, options, send, output::stderr_line)
-        .map_err(|error| source::failure(&error))?;
+    let keys = files.read(send, output::stderr_line).map_err(|error| source::failure(&error))?;
     shown?;
     let rest = if rows + bad.count < lines_max { "" } else { ", and the rest was not read" };
     let rows = output::count(rows as usize, "row");

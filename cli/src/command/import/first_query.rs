@@ -11,9 +11,10 @@ pub fn prefix(global: &Global, args: &Import) -> Vec<u8> {
 }
 
 /// Prints the query to stderr, but not for scripts, which may take any message for a problem.
-pub fn suggest(global: &Global, prefix: &[u8]) {
+pub fn suggest(global: &Global, prefix: &[u8], table: Option<&str>) {
+    let of_table = |name| format!("isotherm sql 'SELECT * FROM \"{name}\" LIMIT 10'");
     if global.format() == Format::Table
-        && let Some(command) = command(prefix)
+        && let Some(command) = table.map(of_table).or_else(|| command(prefix))
     {
         output::stderr_line(&format!("Try: {command}"));
     }

@@ -1,11 +1,13 @@
-//! `import`: writes the rows of a file.
+//! `import`: writes the rows of files.
 //!
 //! One thread reads the lines (`isotherm_tables`), and several batches are written concurrently. A bad line is reported with its
 //! number and skipped; the command fails at the end. If several lines have the same key, the last one wins
 //! (`isotherm_copier::bulk::Lanes`).
 
 mod bad_lines;
+mod declaration;
 mod dry_run;
+mod files;
 mod first_query;
 mod line_writer;
 mod presplit;
@@ -23,6 +25,8 @@ use crate::args::{Global, Import};
 use crate::failure::{Failure, INTERRUPTED, UNEXPECTED};
 use crate::output::{self, Format};
 use bad_lines::BadLines;
+use declaration::Declaration;
+use files::Files;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use isotherm_copier::bulk::row_queue;
 use isotherm_tables::{Line, Summary};
@@ -56,29 +60,36 @@ pub fn bar(total: Option<u64>, what: &'static str) -> ProgressBar {
     bar
 }
 
-pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
+pub async fn run(global: &Global, mut args: Import) -> Result<(), Failure> {
     if let Some(url) = redis::url(&args.file) {
         return redis::run(global, &args, url).await;
     }
-    let mut options = args.options(global.encoding())?;
-    let input = source::open(&args.file, &mut options)?;
+    declaration::complete(global, &mut args)?;
+    let files = Files::open(&args, global.encoding())?;
     if args.dry_run {
-        let input = input.map_err(|error| source::failure(&error))?;
-        return dry_run::run(global, input, &options, args.file.is_file());
+        return dry_run::run(global, files.map_err(|error| source::failure(&error))?);
     }
     let client = client(global)?;
-    let input = match input {
-        Ok(input) => input,
+    let mut files = match files {
+        Ok(files) => files,
         Err(error) => return stop_for(global, &error, Written::default()),
     };
-    if options.may_number_rows() && args.resume.is_none() {
+    let prefix = first_query::prefix(global, &args);
+    let mut table = match &args.table {
+        Some(name) => Some(Declaration::new(&client, name, &prefix).await?),
+        None => None,
+    };
+    let import_id = match args.resume {
+        _ if !files.may_number_rows() => None,
+        Some(id) => Some(id.get()),
         // The cluster issues each timestamp once, so no earlier or concurrent import has these keys.
-        options.import_id = client.timestamp().await?.get();
-    }
-    let import_id = options.may_number_rows().then_some(options.import_id);
-    let options = Arc::new(options);
-    if let Some(pieces) = args.presplit.filter(|_| args.file.is_file()) {
-        presplit(&client, presplit::sample(&args.file, &options).await?, pieces).await?;
+        None => Some(client.timestamp().await?.get()),
+    };
+    import_id.into_iter().for_each(|id| files.set_import_id(id));
+    let (again, has_lines) = (files.again(), !files.are_several());
+    let is_pipe = again.is_none();
+    if let Some((pieces, again)) = args.presplit.zip(again) {
+        presplit(&client, presplit::sample(again).await?, pieces).await?;
     }
     let (lines, mut queue) = row_queue::channel(Line::bytes);
     let shares_lines = Arc::new(AtomicBool::new(false));
@@ -93,9 +104,10 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
                 Line::Row(number, ..) => previous = *number,
                 Line::Bad(number, why) => bad.add(*number, why),
             }
+            table.iter_mut().for_each(|table| table.add(&line));
             lines.send(line)
         };
-        isotherm_tables::read(input, &options, send, source::note).map(|keys| (bad, keys))
+        files.read(send, source::note).map(|keys| (bad, keys, table))
     });
     let mut sample = Vec::new();
     if let Some(id) = args.resume.and(import_id) {
@@ -103,7 +115,7 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
         resume::check(&client, id, &sample).await?;
     }
     // A pipe can be read only once: the sample consists of its first rows.
-    if let Some(pieces) = args.presplit.filter(|_| !args.file.is_file()) {
+    if let Some(pieces) = args.presplit.filter(|_| is_pipe) {
         read_ahead(&mut queue, &mut sample, presplit::SAMPLE_ROWS).await;
         let keys = sample.iter().filter_map(|line| match line {
             Line::Row(_, key, ..) => Some(key.clone()),
@@ -113,24 +125,31 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
     }
     let started = std::time::Instant::now();
     let writer = LineWriter::new(client.clone(), args.speed, args.ttl);
-    let written = write_all(writer, sample, &mut queue, &shares_lines, import_id).await?;
+    let written =
+        write_all(writer, sample, &mut queue, has_lines.then_some(&*shares_lines), import_id)
+            .await?;
     if let Some(line) = written.interrupted {
         // The reader thread is not joined: it may be blocked on its input, and ends with the process.
         return Err(Failure::new(
             INTERRUPTED,
-            format!("interrupted; {}", resume_advice(written.rows, line, import_id)),
+            format!(
+                "interrupted; {}",
+                resume_advice(written.rows, has_lines.then_some(line), import_id)
+            ),
         ));
     }
     let read = reader.join().map_err(|_| Failure::new(UNEXPECTED, "reading the file failed"))?;
     match read {
-        Ok((bad, keys)) => {
-            print(global, &written, keys)?;
+        Ok((bad, keys, table)) => {
+            print(global, &written, keys.clone())?;
+            if let Some(table) = table.filter(|_| written.rows > 0) {
+                table.store(&client, &keys).await?;
+            }
             if args.record && written.rows > 0 {
-                let prefix = first_query::prefix(global, &args);
                 if written.rows >= warm_up::ROWS_MIN {
                     warm_up::run(&client, &prefix, started.elapsed()).await;
                 }
-                first_query::suggest(global, &prefix);
+                first_query::suggest(global, &prefix, args.table.as_deref());
             }
             bad.result()
         }
@@ -205,21 +224,22 @@ struct Written {
 }
 
 /// Part of the error of an import that ended early: what was written, and how to continue.
-fn resume_advice(rows: u64, line: u64, import_id: Option<u64>) -> String {
+fn resume_advice(rows: u64, line: Option<u64>, import_id: Option<u64>) -> String {
+    let all = line.map(|line| format!(", including all up to line {line}")).unwrap_or_default();
     let flag = import_id.map(|id| format!(" with --resume {id}")).unwrap_or_default();
     format!(
-        "{rows} rows were written, including all up to line {line}. Run the same import again{flag}: its result \
+        "{rows} rows were written{all}. Run the same import again{flag}: its result \
          is the same as without the interruption"
     )
 }
 
 /// Writes the rows of `first` and `queue`, until the queue ends or the user interrupts. `shares_lines` says whether a
-/// line has several rows, as in a JSON array.
+/// line has several rows, as in a JSON array. It is `None` for several files, whose lines have no common order.
 async fn write_all(
     mut writer: LineWriter,
     first: Vec<Line>,
     queue: &mut row_queue::Receiver<Line>,
-    shares_lines: &AtomicBool,
+    shares_lines: Option<&AtomicBool>,
     import_id: Option<u64>,
 ) -> Result<Written, Failure> {
     let started = Instant::now();
@@ -228,11 +248,16 @@ async fn write_all(
     let finished = writer.finish(matches!(added, Some(Ok(())))).await;
     let (rows, line) = (writer.lanes.rows(), writer.lanes.written_up_to());
     // More rows of the last line may follow.
-    let line = line.saturating_sub(u64::from(shares_lines.load(Ordering::Relaxed)));
+    let line =
+        line.saturating_sub(u64::from(shares_lines.is_some_and(|own| own.load(Ordering::Relaxed))));
     let interrupted = added.is_none().then_some(line);
     if let Err(error) = added.unwrap_or(Ok(())).and(finished) {
         let mut failure = Failure::from(error);
-        failure.message = format!("{}\n{}", failure.message, resume_advice(rows, line, import_id));
+        failure.message = format!(
+            "{}\n{}",
+            failure.message,
+            resume_advice(rows, shares_lines.map(|_| line), import_id)
+        );
         return Err(failure);
     }
     Ok(Written { rows, bad: writer.bad, elapsed: started.elapsed(), interrupted, import_id })

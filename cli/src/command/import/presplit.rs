@@ -1,29 +1,25 @@
 //! `--presplit`: splits the key space by a sample of the keys of a file.
 
+use super::files::Files;
 use super::source;
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
 use isotherm_client::Client;
 use isotherm_copier::bulk::{self, PresplitWarning, row_queue};
-use isotherm_tables::{Line, Options, read};
+use isotherm_tables::Line;
 use isotherm_types::Key;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use std::fs::File;
-use std::path::Path;
-use std::sync::Arc;
 
 /// Number of keys in a sample.
 pub const SAMPLE_ROWS: usize = 20_000;
 
 /// A uniform random sample of the keys of a file (algorithm R, Vitter 1985). The first keys would not be
 /// representative, because files are often sorted.
-pub async fn sample(file: &Path, options: &Arc<Options>) -> Result<Vec<Key>, Failure> {
-    let input = File::open(file)?;
+pub async fn sample(files: Files) -> Result<Vec<Key>, Failure> {
     let (lines, mut queue) = row_queue::channel(Line::bytes);
-    let options = options.clone();
     // The import itself shows the warnings.
-    let reader = std::thread::spawn(move || read(input, &options, |line| lines.send(line), |_| {}));
+    let reader = std::thread::spawn(move || files.read(|line| lines.send(line), |_| {}));
     let mut rng = SmallRng::seed_from_u64(1);
     let mut keys = Vec::new();
     let mut row_count = 0;

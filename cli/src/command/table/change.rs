@@ -17,7 +17,7 @@ pub async fn create(client: &Client, name: &str, table: Table) -> Result<(), Fai
             format!("there is another table {name}: use `isotherm table alter`, or another name"),
         )),
         None => {
-            check_hides_nothing(client, name, table.key()).await?;
+            check_hides_nothing(client, name, &table.key().prefix()).await?;
             replace(client, name, "", &table.to_string()).await
         }
     }
@@ -52,7 +52,7 @@ pub async fn alter(
     }
     let table = Table::new(new_key, columns).map_err(Failure::usage)?;
     if let Some(key) = &key {
-        check_hides_nothing(client, name, key).await?;
+        check_hides_nothing(client, name, &key.prefix()).await?;
     }
     replace(client, name, &text, &table.to_string()).await
 }
@@ -62,9 +62,13 @@ pub async fn drop(client: &Client, name: &str) -> Result<(), Failure> {
 }
 
 /// Refuses a name by which statements read other keys today.
-async fn check_hides_nothing(client: &Client, name: &str, key: &KeyPattern) -> Result<(), Failure> {
+pub async fn check_hides_nothing(
+    client: &Client,
+    name: &str,
+    prefix: &[u8],
+) -> Result<(), Failure> {
     let named = KeyRange::prefix(format!("{name}/").as_bytes());
-    let own = KeyRange::prefix(&key.prefix());
+    let own = KeyRange::prefix(prefix);
     for reverse in [false, true] {
         let (span, limit) = (named.clone(), Some(1));
         let options =

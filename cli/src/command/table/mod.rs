@@ -4,6 +4,8 @@ mod change;
 mod check;
 mod suggest;
 
+pub use change::{check_hides_nothing, create};
+
 use super::client;
 use crate::args::{Global, TableCommand};
 use crate::failure::{Failure, NOT_FOUND};
@@ -16,7 +18,7 @@ pub async fn run(global: &Global, command: TableCommand) -> Result<(), Failure> 
     let client = &client(global)?;
     match command {
         TableCommand::Create { name, key, column } => {
-            change::create(client, &name, Table::new(key, column).map_err(Failure::usage)?).await
+            create(client, &name, Table::new(key, column).map_err(Failure::usage)?).await
         }
         TableCommand::Alter { name, key, column, drop_column } => {
             change::alter(client, &name, key, column, &drop_column).await
@@ -35,7 +37,7 @@ fn tables_of(settings: &[Setting]) -> Tables {
     Tables::of_settings(settings.iter().map(|own| (&own.name, &own.value)))
 }
 
-async fn declared(client: &Client) -> Result<Tables, Failure> {
+pub async fn declared(client: &Client) -> Result<Tables, Failure> {
     Ok(tables_of(&client.admin().settings_without_users().await?))
 }
 

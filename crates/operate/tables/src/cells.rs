@@ -203,10 +203,10 @@ impl<'a> Cells<'a> {
                 continue;
             }
             match self.columns[at].store(number, text, &self.numbers, sink) {
-                Stored::AsWritten => {
-                    self.columns[at].check_missing(number, text, sink);
-                    push_string(&mut json, text)?
+                Stored::AsWritten if self.columns[at].check_missing(number, text, sink) => {
+                    json.extend_from_slice(b"null")
                 }
+                Stored::AsWritten => push_string(&mut json, text)?,
                 Stored::Number(plain) => json.extend_from_slice(plain.as_bytes()),
                 Stored::Time(time) => write!(json, "\"{time}\"").map_err(|e| e.to_string())?,
             }

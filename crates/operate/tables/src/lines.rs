@@ -1,6 +1,7 @@
 //! Reads the rows of a file in any format.
 
 use crate::columns::position_of;
+use crate::duplicates::SeenKeys;
 use crate::file_lines::FileLines;
 use crate::input::{buffered, peek};
 use crate::message::problem;
@@ -16,11 +17,45 @@ use std::io::{self, Read};
 pub fn read(
     input: impl Read,
     options: &Options,
-    mut send: impl FnMut(Line) -> bool,
-    mut note: impl FnMut(&str),
+    send: impl FnMut(Line) -> bool,
+    note: impl FnMut(&str),
 ) -> io::Result<Summary> {
-    let sink = &mut Sink::new(options, &mut send, &mut note);
+    Sequence::default().read(input, options, send, note)
+}
+
+/// The files of one import. Their rows are numbered together, and a key counts as repeated if any of them had it.
+#[derive(Default)]
+pub struct Sequence {
+    rows: u64,
+    seen: Option<SeenKeys>,
+}
+
+impl Sequence {
+    /// Like [`read`], for the next file.
+    pub fn read(
+        &mut self,
+        input: impl Read,
+        options: &Options,
+        mut send: impl FnMut(Line) -> bool,
+        mut note: impl FnMut(&str),
+    ) -> io::Result<Summary> {
+        let mut sink = Sink::new(options, &mut send, &mut note);
+        (sink.rows_before, sink.seen) = (self.rows, self.seen.take().or(sink.seen.take()));
+        let summary = read_into(input, &mut sink);
+        (self.rows, self.seen) = (self.rows + sink.row, sink.seen.take());
+        summary
+    }
+}
+
+fn read_into(input: impl Read, sink: &mut Sink<'_>) -> io::Result<Summary> {
+    let options = sink.options;
     let (head, input) = peek(compression::unpack(buffered(input), sink)?, |_| true)?;
+    if options.partition.as_ref().is_some_and(|own| !own.0.is_empty()) && !head.starts_with(b"PAR1")
+    {
+        return Err(problem(
+            "only Parquet files take columns from the names of folders: name the files to import them without those",
+        ));
+    }
     if typed::begins(&head) {
         typed::read(&head, input, sink)?;
         return Ok(sink.finish());

@@ -3,6 +3,7 @@
 use crate::evidence::Survey;
 use crate::message::quoted;
 use crate::numbers::{Numbers, Thousands};
+use crate::partition::Partition;
 use crate::template::KeyTemplate;
 use crate::type_flags::{DateFormat, NamedType};
 use base64::Engine;
@@ -20,6 +21,8 @@ pub struct Options {
     pub format_by_name: Option<Format>,
     /// The regular file that the input comes from. Without it, Parquet and xlsx need a temporary copy.
     pub path: Option<PathBuf>,
+    /// Further columns of a Parquet file that was found in a folder.
+    pub partition: Option<Partition>,
     /// The sheet of a workbook: a name, or a number from 1.
     pub sheet: Option<String>,
     /// Column or field of the key: a name, or for columns a number from 1.
@@ -72,6 +75,8 @@ pub struct Options {
     pub date_formats: Vec<DateFormat>,
     /// The cells that records store as null.
     pub nulls: Vec<String>,
+    /// Whether they also store empty cells and placeholders as null.
+    pub drops_missing: bool,
     /// Whether other missing cells stay text without a warning.
     pub keeps_missing: bool,
     /// What [`survey`](crate::survey) has found. By default, the first rows decide the types.

@@ -67,12 +67,14 @@ pub struct Sink<'a> {
     warned: Vec<Topic>,
     /// Number of the row that is being parsed, from 1. Bad rows count, so that correcting one changes no other key.
     pub row: u64,
+    /// Number of the rows of earlier files.
+    pub rows_before: u64,
     /// When that row expires.
     pub deadline: Option<Timestamp>,
     /// Number of rows that were left out for their deadline, and the first key in quotes.
     pub expired: Option<(u64, String)>,
     /// `None` if the keys cannot repeat.
-    seen: Option<SeenKeys>,
+    pub seen: Option<SeenKeys>,
     pub summary: Summary,
     /// The advice for the case that the first row remains the only one.
     pub if_single: Option<String>,
@@ -96,6 +98,7 @@ impl<'a> Sink<'a> {
             recognized: Vec::new(),
             warned: Vec::new(),
             row: 0,
+            rows_before: 0,
             deadline: None,
             expired: None,
             seen: (!are_unique).then(SeenKeys::default),
@@ -114,7 +117,7 @@ impl<'a> Sink<'a> {
                 "the rows are numbered: importing them again adds them again, except with --resume {id}"
             ));
         }
-        format!("{id}-{:010}", self.row)
+        format!("{id}-{:010}", self.rows_before + self.row)
     }
 
     /// Says once how the file differs from the plain form of its format.

@@ -68,8 +68,14 @@ impl TypedColumn {
         ColumnType { name, kind, date_format: self.date_format, other_cells: self.other_cells }
     }
 
-    /// To be called for a cell that was stored as it is written.
-    pub fn check_missing(&self, line: u64, text: &str, sink: &mut Sink<'_>) {
+    /// To be called for a cell that would be stored as it is written. Returns whether it is to be null instead.
+    pub fn check_missing(&self, line: u64, text: &str, sink: &mut Sink<'_>) -> bool {
+        // Among words, `NA` can be North America.
+        let is_certain = text != "NA" || !matches!(self.choice, Choice::Text | Choice::Open);
+        let is_missing = || text.is_empty() || missing(text, self.choice).is_some();
+        if sink.options.drops_missing && is_certain && is_missing() {
+            return true;
+        }
         if !sink.options.keeps_missing
             && let Some(topic) = missing(text, self.choice).map(|at| ("missing", at))
             && sink.is_new(topic)
@@ -81,6 +87,7 @@ impl TypedColumn {
             );
             sink.warn(topic, line, text.as_bytes(), &why);
         }
+        false
     }
 
     pub fn store<'t>(

@@ -31,7 +31,7 @@ fn json(address: SocketAddr, path: &str) -> Value {
 }
 
 /// Ends the command also if the test fails.
-struct Running(Child);
+pub struct Running(pub Child);
 
 impl Drop for Running {
     fn drop(&mut self) {

@@ -3,11 +3,15 @@
 use crate::common::operated::Operated;
 use crate::common::operator::Operator;
 use crate::common::sql_answer::{answer, shown};
+use crate::console::Running;
 use crate::postgres::fixture::{FIRST, TABLES, one_node};
 use crate::postgres::wire::{Wire, describe, parse, sync};
 use isotherm_client::{Client, ClientOptions, ErrorKind, Sql, Write};
 use isotherm_testkit::{ClusterOptions, isotherm_binary};
 use serde_json::json;
+use std::io::{BufRead, BufReader, Write as _};
+use std::net::TcpStream;
+use std::process::Stdio;
 use std::time::Duration;
 
 const CREATE: &str = "table create events --key usage/{customer}/{month}/event/{id} --column sent:timestamptz --column units:bigint";
@@ -95,6 +99,24 @@ async fn table_is_suggested_declared_checked_changed_and_restored() {
     assert_eq!(outdated.query("SELECT 1").await.unwrap_err().kind, ErrorKind::Unavailable);
 }
 
+/// The response of the `isotherm console` of a user.
+fn ask_console(user: &Operator, sql: &str) -> String {
+    let mut command = user.command(&["console", "--port", "0", "-o", "table"]);
+    let mut running =
+        Running(command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap());
+    let url = BufReader::new(running.0.stdout.take().unwrap()).lines().next().unwrap().unwrap();
+    let (address, secret) = url.strip_prefix("http://").unwrap().split_once('/').unwrap();
+    let (mut stream, body) =
+        (TcpStream::connect(address).unwrap(), json!({"sql": sql, "live": false}).to_string());
+    let headers = format!("content-type: application/json\r\ncontent-length: {}", body.len());
+    write!(
+        stream,
+        "POST /{secret}api/query HTTP/1.0\r\nHost: {address}\r\n{headers}\r\n\r\n{body}"
+    )
+    .unwrap();
+    std::io::read_to_string(stream).unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn tenant_reads_its_part_of_a_table_and_others_do_not_learn_of_it() {
     let dir = tempfile::tempdir().unwrap();
@@ -122,6 +144,11 @@ async fn tenant_reads_its_part_of_a_table_and_others_do_not_learn_of_it() {
     ] {
         acme.refuses(&format!("SELECT count(*) FROM events WHERE {condition}"), "42501").await;
     }
+    let shown = ask_console(
+        &root.acting_as("acme"),
+        "SELECT count(*) + 7 FROM events WHERE customer = 'acme'",
+    );
+    assert!(shown.contains("rows") && !shown.contains("error"), "{shown}");
     assert_ne!(root.acting_as("acme").run("table drop events").code, 0);
     for name in ["other", "namesake"] {
         let wire = &mut log_in(name).await;

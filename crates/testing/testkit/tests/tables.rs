@@ -179,3 +179,53 @@ async fn unknown_field_and_comparison_across_types_get_a_warning() {
         assert!(done.code == 0 && is_right, "{line}: {done:?}");
     }
 }
+
+fn rows(script: &Script, sql: &str) -> String {
+    let done = script.run(&["sql", sql]);
+    assert!(done.code == 0 && done.err.is_empty(), "{sql}: {done:?}");
+    done.json()["rows"].to_string().replace('"', "")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn several_files_become_one_declared_table() {
+    let (_cluster, script) = started().await;
+    script.until(&["upgrade", "finalize"], |done| done.code == 0);
+    let dir = tempfile::tempdir().unwrap();
+    let run = |line: &str| -> CommandOutput {
+        script.command(&words(line)).current_dir(&dir).output().unwrap().into()
+    };
+    let write = |name: &str, content: &[u8]| {
+        let path = dir.path().join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, content).unwrap();
+    };
+    write("a.csv", b"id,region,amount,note\n1,eu,2,\n2,NA,N/A,NULL\n3,eu,4,late\n4,eu,1,x\n");
+    write("b.csv", b"id,region,amount,note\n4,us,0.5,\nx/y,us,7,\n");
+    write("c.csv", b"other,amount\n1,2\n");
+    let refused = run("import a.csv c.csv --table orders --key id");
+    assert!(refused.code == 1 && refused.err.contains("c.csv: "), "{refused:?}");
+    assert_eq!(run("get orders/1").code, 3);
+    assert_eq!(run("import a.csv ./a.csv --record").code, 2);
+
+    let done = run("import a.csv b.csv --table orders --key id");
+    assert_eq!((done.code, &done.json()["rows_repeated"]), (0, &1.into()), "{done:?}");
+    assert!(done.err.contains("leaves out 1 row with another shape"), "{done:?}");
+    let totals = "SELECT count(*), sum(amount), count(note), count(region) FROM orders";
+    assert_eq!(rows(&script, totals), "[[4,6.5,1,4]]");
+    assert_eq!(run("table check orders").code, 0);
+    assert_eq!(run("import a.csv --table orders --prefix other/").code, 2);
+
+    for (folder, cost) in [("2026-02", 2), ("a%2Fb", 3), ("__HIVE_DEFAULT_PARTITION__", 4)] {
+        let sql = format!("SELECT {cost} AS cost");
+        let file = script.command(&["sql", &sql, "-o", "parquet"]).output().unwrap().stdout;
+        write(&format!("costs/month={folder}/0.parquet"), &file);
+    }
+    write("costs/_SUCCESS", b"");
+    assert_eq!(run("import costs --table costs").code, 0);
+    assert_eq!(
+        rows(&script, "SELECT month, cost FROM costs ORDER BY 2"),
+        "[[2026-02,2],[a/b,3],[null,4]]"
+    );
+    let single = run("import costs/month=2026-02/0.parquet --record --dry-run");
+    assert!(single.err.contains("only in the name of a folder"), "{single:?}");
+}

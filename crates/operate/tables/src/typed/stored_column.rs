@@ -50,6 +50,9 @@ impl StoredColumn {
                 }
             },
         };
+        if cell == Value::Null {
+            return Ok(cell);
+        }
         if matches!(cell, Value::Binary(_)) {
             let why =
                 "has binary data, which is stored as Base64: --type COLUMN=text reads it as UTF-8";
@@ -109,10 +112,11 @@ impl StoredColumn {
             Some(Stored::Time(time)) => Value::Time(time.to_string()),
             Some(Stored::AsWritten) | None => {
                 // These formats have a null, so an empty text is meant as text.
-                if let Some(texts) = self.texts.as_ref().filter(|_| !text.is_empty()) {
-                    texts.check_missing(line, &text, sink);
+                let texts = self.texts.as_ref().filter(|_| !text.is_empty());
+                match texts.is_some_and(|texts| texts.check_missing(line, &text, sink)) {
+                    true => Value::Null,
+                    false => Value::Text(text),
                 }
-                Value::Text(text)
             }
         }
     }
