@@ -57,6 +57,7 @@ pub(crate) struct StrideMeter {
     /// The most that any stride has taken.
     peak_work: usize,
     peak_bytes: usize,
+    bytes_max: usize,
     held: BytesHeld,
     has_overrun: bool,
 }
@@ -73,6 +74,8 @@ impl StrideMeter {
             kept_before: kept_bytes,
             peak_work: 0,
             peak_bytes: 0,
+            // The allocator keeps for a while what each thread has freed, so a small node needs small overruns.
+            bytes_max: STRIDE_BYTES_MAX.min(STRIDE_FREE_BYTES + memory.bytes_max() / 4),
             held: memory.none(),
             has_overrun: false,
         }
@@ -89,7 +92,7 @@ impl StrideMeter {
         match bytes.saturating_sub(STRIDE_FREE_BYTES + self.held.bytes()) {
             0 => {}
             more if self.stride == Stride::Oversized => self.held.grow(more),
-            more => self.has_overrun |= bytes > STRIDE_BYTES_MAX || !self.held.try_grow(more),
+            more => self.has_overrun |= bytes > self.bytes_max || !self.held.try_grow(more),
         }
         self.has_overrun |= self.work > self.work_max;
         !self.has_overrun
@@ -108,7 +111,7 @@ impl StrideMeter {
 
     /// Whether rows like these would fit into the next longer stride.
     pub fn is_light(&self) -> bool {
-        let room = self.held.budget().spare().clamp(STRIDE_FREE_BYTES, STRIDE_BYTES_MAX / 2);
+        let room = self.held.budget().spare().clamp(STRIDE_FREE_BYTES, self.bytes_max / 2);
         match self.stride {
             Stride::Oversized => self.peak_bytes <= room,
             _ => self.peak_work * FACTOR <= STRIDE_WORK_MAX / 2 && self.peak_bytes * FACTOR <= room,
@@ -133,12 +136,15 @@ mod tests {
 
     #[test]
     fn slices_share_the_memory_for_their_values() {
-        let memory = ByteBudget::new(STRIDE_FREE_BYTES);
+        let memory = ByteBudget::new(4 * STRIDE_FREE_BYTES);
+        let others = memory.take(3 * STRIDE_FREE_BYTES);
         let usage = Usage { batch_bytes: 2 * STRIDE_FREE_BYTES, ..Usage::default() };
         let mut meters = [Stride::Full, Stride::Rows(1), Stride::Oversized]
             .map(|stride| StrideMeter::new(stride, false, 0, &memory));
         assert_eq!(meters.each_mut().map(|meter| meter.admits(usage)), [true, false, true]);
-        drop(meters);
+        drop((meters, others));
+        let wide = Usage { batch_bytes: usage.batch_bytes + 1, ..usage };
+        assert!(!StrideMeter::new(Stride::Full, false, 0, &memory).admits(wide));
         assert_eq!(memory.used(), 0);
     }
 }
