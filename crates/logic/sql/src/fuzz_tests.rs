@@ -42,7 +42,7 @@ const STAGED: &[&str] = &[
 
 /// Statements in PostgreSQL's dialect.
 const TYPED: [&str; 6] = [
-    r#"SELECT public.t.zip COLLATE "C", concat_ws(E'\t', left(region, -1), $a$b$a$), _value->'to'->>'tags' FROM ONLY public.t ORDER BY zip DESC FETCH FIRST 2 ROWS ONLY"#,
+    r#"SELECT public.t.zip COLLATE "C", concat_ws(E'\t', left(region, -1), $a$b$a$), _value->'to'->>'tags' FROM ONLY public.t ORDER BY zip::text DESC FETCH FIRST 2 ROWS ONLY"#,
     "SELECT substr(region, -1, 4) s, pg_catalog.bool_or(zip ISNULL), max(position('o' IN region)), trunc(sum(qty), 1) FROM (TABLE t) u GROUP BY s /* /* */ */",
     "SELECT qty::int / $1, round(avg(qty), $2)::numeric(9,2)::text, coalesce(max(day), $3), 1.50::float8::int2 FROM t WHERE zip = ANY($4) OR qty <> ALL('{1,2}') GROUP BY 1 LIMIT $5",
     "SELECT date_trunc($1, day) + $2, nullif(qty, $3) IS NULL, $4::numeric(5,2), CASE WHEN $5 THEN 1.0 ELSE $6 END FROM t WHERE _key LIKE $7",

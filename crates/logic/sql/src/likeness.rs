@@ -1,7 +1,7 @@
 //! What the sampled texts of a field look like, and so whether their order by bytes would surprise.
 
+use isotherm_plan::expr::is_placeholder;
 use isotherm_plan::value::{Exact, Value};
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 /// Why a field that is text may be meant as something else.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,11 +31,10 @@ pub(crate) struct Likeness {
     /// The length of the last number, and whether one has another length or more than digits.
     width: usize,
     are_uneven: bool,
-    /// Whether a number has a leading zero, as a postal code can.
-    has_codes: bool,
-    /// The hashes of the first other texts. So few can be placeholders, however often they occur.
-    words: [Option<u64>; 2],
-    has_more_words: bool,
+    /// Those of the numbers that have a leading zero, as a postal code can.
+    codes: u32,
+    /// Those of the other texts that stand for no value.
+    placeholders: u32,
 }
 
 /// Whether it begins with three numbers between equal marks, of which the last is a year.
@@ -78,18 +77,13 @@ impl Likeness {
                 || Exact::parse(text).is_some() =>
             {
                 self.are_uneven |= !is_digits || (self.numbers > 0 && self.width != text.len());
-                self.has_codes |= matches!(text, [b'0', b'0'..=b'9', ..]);
+                self.codes += u32::from(matches!(text, [b'0', b'0'..=b'9', ..]));
                 (self.numbers, self.width) = (self.numbers + 1, text.len());
             }
             _ if text[0].is_ascii_digit() && is_local_date(text) => self.local_dates += 1,
-            _ if self.has_more_words => self.others += 1,
             _ => {
                 self.others += 1;
-                let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(text);
-                match self.words.iter_mut().find(|word| word.is_none_or(|own| own == hash)) {
-                    Some(word) => *word = Some(hash),
-                    None => self.has_more_words = true,
-                }
+                self.placeholders += u32::from(is_placeholder(text));
             }
         }
     }
@@ -111,13 +105,14 @@ impl Likeness {
 
     pub fn doubt(&self) -> Option<Doubt> {
         let all = self.numbers + self.times + self.local_dates + self.others;
-        let prevails = |count: u32| {
-            2 * count > all || (count > 1 && !self.has_more_words && count + self.others == all)
-        };
+        let prevails =
+            |count: u32| 2 * count > all || (count > 1 && count + self.placeholders == all);
         // Digits of one length have the order of their numbers.
-        let differ = self.are_uneven || (self.numbers < all && !self.has_codes);
+        let differ = self.are_uneven || (self.numbers < all && self.codes == 0);
+        // One odd value must not pass for a column of codes.
+        let has_codes = self.codes > 1 && 10 * self.codes >= self.numbers;
         let doubts = [
-            (differ && prevails(self.numbers), Doubt::Numbers),
+            (differ && !has_codes && prevails(self.numbers), Doubt::Numbers),
             (prevails(self.times), Doubt::Times),
             (prevails(self.local_dates), Doubt::LocalDates),
         ];

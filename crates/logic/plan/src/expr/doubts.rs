@@ -9,7 +9,8 @@ use crate::value::{TextKind, Value};
 /// Words that stand for a missing number or time.
 const PLACEHOLDERS: [&str; 8] = ["n/a", "na", "nan", "null", "none", "unknown", "-", "?"];
 
-pub(super) fn is_placeholder(text: &[u8]) -> bool {
+/// Whether it is a word such as `N/A`.
+pub fn is_placeholder(text: &[u8]) -> bool {
     PLACEHOLDERS.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()))
 }
 

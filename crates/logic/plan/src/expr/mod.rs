@@ -24,6 +24,7 @@ mod time_op_loops;
 pub(crate) mod vector;
 
 pub use comparisons::compare_column;
+pub use doubts::is_placeholder;
 pub use evaluation::{Evaluation, Input};
 pub use extreme::{Extreme, Texts};
 pub use joined::Dictionary;

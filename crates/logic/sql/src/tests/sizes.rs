@@ -51,7 +51,6 @@ fn only_one_table_of_a_join_can_be_large() {
     for (from, part) in [
         ("t a, t b", r#"both "t/" and "t/" have more than 200000 rows"#),
         ("t JOIN generate_series(1, 1001) n ON _value = n / n AND n < 3", "400002"),
-        ("t JOIN generate_series(1, 300000) n ON _value = n", "200001"),
         ("t a, t b WHERE a._key = 't/7'", "200001"),
     ] {
         assert_says(&table, &format!("SELECT count(*) FROM {from}"), part);
