@@ -188,8 +188,8 @@ fn snapshot_restores_the_state_and_an_invalid_one_changes_nothing() {
     other.restore(&snapshot).unwrap();
     assert_eq!(other, meta_state);
     let mut newer = snapshot.clone();
-    newer[0] = 9;
-    assert!(other.restore(&newer).unwrap_err().contains("format 9"));
+    newer[0] = 10;
+    assert!(other.restore(&newer).unwrap_err().contains("format 10"));
     assert!(other.restore(&snapshot[..snapshot.len() - 1]).is_err());
     assert!(other.restore(&[]).is_err());
     assert_eq!(other, meta_state);

@@ -3,7 +3,7 @@
 use super::source::{self, Input};
 use crate::args::Import;
 use crate::failure::Failure;
-use crate::text::{Encoding, escaped};
+use crate::text::{Encoding, escape_chars, is_control};
 use isotherm_tables::{ColumnType, Line, Options, Partition, Sequence, Summary};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -25,7 +25,7 @@ pub struct Files {
 }
 
 fn shown(path: &Path) -> String {
-    escaped(path.as_os_str().as_bytes())
+    escape_chars(&path.to_string_lossy(), is_control).into_owned()
 }
 
 /// Adds the files in a folder and below it, by their names. Writers of tables keep their own notes in those that begin with `_`.

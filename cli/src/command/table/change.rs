@@ -3,7 +3,7 @@
 use super::{declared, find, setting_of};
 use crate::failure::{CONDITION, Failure};
 use crate::output;
-use crate::text::escaped;
+use crate::text::Encoding;
 use isotherm_client::{Client, ScanOptions};
 use isotherm_schema::{Column, KeyPattern, Table};
 use isotherm_types::KeyRange;
@@ -76,7 +76,7 @@ pub async fn check_hides_nothing(
         let mut scan = client.scan(options);
         while let Some(page) = scan.next_page().await? {
             if let Some((other, _)) = page.rows.iter().find(|(key, _)| !own.contains(key)) {
-                let other = escaped(other);
+                let other = Encoding::Text.show(other);
                 let why = format!(
                     "the table would hide keys such as {other} from `FROM {name}`: use another name"
                 );

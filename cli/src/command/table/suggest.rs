@@ -34,7 +34,9 @@ async fn sample(client: &Client, prefix: &str) -> Result<BTreeMap<Key, Entry>, F
 fn command(Suggestion { name, table, .. }: &Suggestion) -> String {
     // With a space, a value that begins with a hyphen would pass for a flag.
     let flag = |flag: &str, value: String| {
-        format!(" --{flag}{}{}", if value.starts_with('-') { '=' } else { ' ' }, shell_word(&value))
+        let is_plain = value.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | ':'));
+        let word = if is_plain { value.clone() } else { shell_word(&value) };
+        format!(" --{flag}{}{word}", if value.starts_with('-') { '=' } else { ' ' })
     };
     let columns =
         String::from_iter(table.named_columns().map(|own| flag("column", own.to_string())));

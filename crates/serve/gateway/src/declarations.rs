@@ -2,7 +2,7 @@
 
 use crate::authorize::Authorized;
 use crate::error::GatewayError;
-use crate::tables::Searched;
+use crate::request::Searched;
 use isotherm_client::ErrorKind;
 use isotherm_schema::Tables;
 use isotherm_sql::Statement;

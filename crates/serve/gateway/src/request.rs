@@ -251,3 +251,12 @@ macro_rules! uses_none {
 
 uses_none!(Role::Client => Now, Hold, Release);
 uses_none!(Role::Admin => CreateIndex, ListIndexes, DropIndex);
+
+/// The keys of a search.
+pub(crate) struct Searched(pub Vec<KeyRange>);
+
+impl UsesData for Searched {
+    fn uses(&self) -> Vec<(Access, KeyRange)> {
+        self.0.iter().map(|span| (Access::Read, span.clone())).collect()
+    }
+}

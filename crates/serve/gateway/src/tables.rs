@@ -4,7 +4,7 @@ use crate::authorize::Authorized;
 use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::recent::View;
-use crate::request::{Access, UsesData};
+use crate::request::Searched;
 use isotherm_client::{Client, ScanOptions};
 use isotherm_pgtypes::Column;
 use isotherm_sql::{TableSearch, Warning, declared_columns, relation_name};
@@ -29,15 +29,6 @@ pub struct Relations {
     pub declared: BTreeMap<String, Vec<Column>>,
     /// Why some may be missing.
     pub warning: Option<Warning>,
-}
-
-/// The keys of a search.
-pub(crate) struct Searched(pub Vec<KeyRange>);
-
-impl UsesData for Searched {
-    fn uses(&self) -> Vec<(Access, KeyRange)> {
-        self.0.iter().map(|span| (Access::Read, span.clone())).collect()
-    }
 }
 
 impl Gateway {

@@ -142,6 +142,7 @@ fn every_command_and_every_exit_code_has_a_row() {
         // Both need a cluster that has lost a quorum.
         "recover apply",
         "recover plan",
+        "table",
         "token",
         // Tokens have random names.
         "token revoke",

@@ -62,7 +62,7 @@ async fn table_is_suggested_declared_checked_changed_and_restored() {
         let types = "SELECT data_type FROM information_schema.columns WHERE table_name = 'events' ORDER BY ordinal_position";
         assert_eq!(wire.rows(types).await, "text, text, text, timestamp with time zone, bigint");
     }
-    assert_eq!(answer(&client, Sql::new("SHOW TABLES")).await, "events usage/, usage usage/");
+    assert_eq!(answer(&client, Sql::new("SHOW TABLES")).await, r#"events usage/; "usage/" usage/"#);
 
     let mut live = client.watch_query("SELECT count(*), sum(units) FROM events");
     assert_eq!(shown(&live.next().await.unwrap()), "12000 24000");
@@ -72,7 +72,7 @@ async fn table_is_suggested_declared_checked_changed_and_restored() {
     drop(live);
 
     client.put("usage/odd/2026-03/event/1", r#"{"units":0.5}"#).await.unwrap();
-    assert_eq!(answer(&client, Sql::new(TOTALS)).await, "acme 12001, bolt 12000");
+    assert_eq!(answer(&client, Sql::new(TOTALS)).await, "acme 12001; bolt 12000");
     let failed = client.query("SELECT sum(units) FROM events").await.unwrap_err();
     assert!(
         failed.kind == ErrorKind::Invalid && failed.message.contains("'usage/odd/2026-03/event/1'"),
@@ -85,10 +85,11 @@ async fn table_is_suggested_declared_checked_changed_and_restored() {
     operator.ok("table alter events --column units:numeric --drop-column sent");
     operator.ok("table check events");
 
-    operator.ok("backup create saved");
+    let saved = operator.cluster.dir().join("saved");
+    operator.ok(&format!("backup create {}", saved.display()));
     operator.ok("table drop events");
     assert_eq!(answer(&client, Sql::new("SELECT count(*) FROM usage")).await, "12004");
-    operator.ok("restore saved --overwrite --settings --yes");
+    operator.ok(&format!("restore {} --overwrite --settings --yes", saved.display()));
     operator
         .ok("table create events --key usage/{customer}/{month}/event/{id} --column units:numeric");
     assert_eq!(answer(&client, Sql::new("SELECT sum(units) FROM events")).await, "24001.5");

@@ -181,7 +181,7 @@ async fn unknown_field_and_comparison_across_types_get_a_warning() {
 }
 
 fn rows(script: &Script, sql: &str) -> String {
-    let done = script.run(&["sql", sql]);
+    let done = script.run(&["sql", sql, "-o", "json"]);
     assert!(done.code == 0 && done.err.is_empty(), "{sql}: {done:?}");
     done.json()["rows"].to_string().replace('"', "")
 }
@@ -204,7 +204,7 @@ async fn several_files_become_one_declared_table() {
     write("c.csv", b"other,amount\n1,2\n");
     let refused = run("import a.csv c.csv --table orders --key id");
     assert!(refused.code == 1 && refused.err.contains("c.csv: "), "{refused:?}");
-    assert_eq!(run("get orders/1").code, 3);
+    assert_eq!(run("get orders/1").code, 4);
     assert_eq!(run("import a.csv ./a.csv --record").code, 2);
 
     let done = run("import a.csv b.csv --table orders --key id");

@@ -24,7 +24,7 @@ pub struct KeyColumn {
     count: u32,
     longest: u32,
     text_bytes: u32,
-    pub(super) shapes: KnownShapes,
+    shapes: KnownShapes,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -34,6 +34,11 @@ struct Block {
 }
 
 impl KeyColumn {
+    /// See [`KnownShapes::others`].
+    pub(crate) fn other_shapes(&self, shape: &[u8], namespace: usize) -> Option<&[u64]> {
+        self.shapes.others(shape, namespace, || self.cells(None))
+    }
+
     /// Encodes ascending `keys`.
     pub fn of<'a>(keys: impl IntoIterator<Item = &'a [u8]>) -> Self {
         let mut writer = Writer::default();

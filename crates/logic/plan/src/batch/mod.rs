@@ -10,7 +10,7 @@ mod field;
 mod fuzz_tests;
 mod integers;
 mod json;
-mod key_shapes;
+pub(crate) mod key_shapes;
 mod keys;
 mod layout;
 mod packed;

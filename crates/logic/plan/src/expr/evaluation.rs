@@ -1,18 +1,17 @@
 //! The evaluator: computes expressions for some rows, each at most once.
 
-use super::doubts::doubt;
+use super::doubts::{culprit, doubt};
 use super::joined::Partners;
 use super::op::Op;
 use super::positions::{positions, without};
 use super::program::{Expr, ExprId, Program};
-use super::review::cause;
 use super::set::Set;
 use super::vector::{Integers, Vector, truth, truth_of};
 use super::{arithmetic, comparisons, key_shape, loops, time_op_loops};
 use crate::batch::{Batch, Cell, Column, IntegerColumn, Meaning};
 use crate::error::{PlanError, Result};
 use crate::progress::Tally;
-use crate::remarks::{Remark, Topic};
+use crate::remarks::{Need, Remark, Topic};
 use crate::value::Value;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -606,5 +605,28 @@ impl<'a> Evaluation<'a> {
             None if varying.is_empty() => Vector::Constant(results.swap_remove(0)),
             None => Vector::Values(results),
         })
+    }
+}
+
+/// The value because of which an expression is invalid for a row, or else is no condition.
+pub(super) fn cause(rows: &Evaluation<'_>, mut id: ExprId, at: usize) -> (Need, Value) {
+    let if_invalid = |id| (*rows.known(id, at) == Value::Invalid).then_some(id);
+    if if_invalid(id).is_none() {
+        return (Need::Bool, rows.known(id, at).into_owned());
+    }
+    while let Some(argument) = rows.find_in_arguments(id, at, if_invalid) {
+        id = argument;
+    }
+    match (&rows.program.0[id], rows.input) {
+        (Expr::Call(op, arguments), _) => {
+            let arguments =
+                Vec::from_iter(arguments.iter().map(|id| rows.known(*id, at).into_owned()));
+            let (need, value) = culprit(*op, &arguments);
+            (need, value.clone())
+        }
+        (Expr::Column(field), Input::Batch(batch)) => {
+            (Need::Range, batch.columns[*field].cell(rows.row(at), &mut Vec::new()).spelling())
+        }
+        _ => (Need::Range, Value::Null),
     }
 }

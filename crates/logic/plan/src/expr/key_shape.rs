@@ -4,27 +4,11 @@
 
 use super::op::Op;
 use super::vector::{Vector, truth};
+use crate::batch::key_shapes::segments;
 use crate::batch::{Cell, Column};
 use crate::value::Value;
 
-/// Marks a part in a shape.
-pub const PART: u8 = 0;
-/// No pattern is longer. Cached keys remember their matches for shapes up to this size.
-pub const BYTES_MAX: usize = 512;
-
-fn segments(key: &[u8]) -> impl Iterator<Item = &[u8]> {
-    key.split(|byte| *byte == b'/')
-}
-
-/// Whether a key has this shape.
-pub fn matches(key: &[u8], shape: &[u8]) -> bool {
-    let mut own = segments(key);
-    let fits = |wanted: &[u8]| match (own.next(), wanted) {
-        (Some(own), [literal @ .., PART]) => own.len() > literal.len() && own.starts_with(literal),
-        (own, _) => own == Some(wanted),
-    };
-    segments(shape).all(fits) && own.next().is_none()
-}
+pub use crate::batch::key_shapes::{BYTES_MAX, PART, matches};
 
 /// How a key spells a part.
 pub fn escaped(part: &[u8]) -> Vec<u8> {

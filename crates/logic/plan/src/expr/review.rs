@@ -1,13 +1,13 @@
 //! Finds the remarks on the values that reach a result. Columns that have only what their type promises cost it nothing.
 
-use super::doubts::{culprit, is_placeholder};
-use super::evaluation::{Evaluation, Input};
+use super::doubts::is_placeholder;
+use super::evaluation::{Evaluation, Input, cause};
 use super::op::Op;
 use super::program::{Expr, ExprId, Program};
 use super::vector::{Vector, truth};
 use crate::batch::{Batch, Column, Meaning};
 use crate::error::Result;
-use crate::remarks::{Need, Remark, Remarks, Topic};
+use crate::remarks::{Remark, Remarks, Topic};
 use crate::value::{TextKind, Value, uuid};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -305,27 +305,4 @@ fn check_empty_text<'a>(
         });
     }
     Ok(())
-}
-
-/// The value because of which an expression is invalid for a row, or else is no condition.
-pub(super) fn cause(rows: &Evaluation<'_>, mut id: ExprId, at: usize) -> (Need, Value) {
-    let if_invalid = |id| (*rows.known(id, at) == Value::Invalid).then_some(id);
-    if if_invalid(id).is_none() {
-        return (Need::Bool, rows.known(id, at).into_owned());
-    }
-    while let Some(argument) = rows.find_in_arguments(id, at, if_invalid) {
-        id = argument;
-    }
-    match (&rows.program.0[id], rows.input) {
-        (Expr::Call(op, arguments), _) => {
-            let arguments =
-                Vec::from_iter(arguments.iter().map(|id| rows.known(*id, at).into_owned()));
-            let (need, value) = culprit(*op, &arguments);
-            (need, value.clone())
-        }
-        (Expr::Column(field), Input::Batch(batch)) => {
-            (Need::Range, batch.columns[*field].cell(rows.row(at), &mut Vec::new()).spelling())
-        }
-        _ => (Need::Range, Value::Null),
-    }
 }

@@ -109,6 +109,7 @@ pub const USAGE: &[Row] = &[
     row("recover", 2, "", "error: …requires a subcommand…"),
     row("recover apply $DIR/no-plan", 2, "", "isotherm: cannot read $DIR/no-plan: …"),
     row("upgrade", 2, "", "error: …requires a subcommand…"),
+    row("table", 2, "", "error: …requires a subcommand…"),
     row("index", 2, "", "error: …requires a subcommand…"),
     row("user", 2, "", "error: …requires a subcommand…"),
     row("token", 2, "", "error: …requires a subcommand…"),

@@ -166,7 +166,8 @@ async fn observe(cluster: &ProcessCluster, requests: &[&str], began: &str, lines
             let args: Vec<&str> = line.split(' ').chain(["-o", "json"]).collect();
             let output = script.command(&args).current_dir(cluster.dir()).output().unwrap();
             let output = CommandOutput::from(output);
-            assert!(output.code == 0 || request == "status", "{request}: {output:?}");
+            let may_fail = matches!(request, "status" | "table check keys");
+            assert!(output.code == 0 || may_fail, "{request}: {output:?}");
             output.out
         };
         for value in text.lines().filter_map(|line| line.parse::<Value>().ok()) {
