@@ -70,8 +70,9 @@ impl TypedColumn {
 
     /// To be called for a cell that would be stored as it is written. Returns whether it is to be null instead.
     pub fn check_missing(&self, line: u64, text: &str, sink: &mut Sink<'_>) -> bool {
-        // Among words, `NA` can be North America.
-        let is_certain = text != "NA" || !matches!(self.choice, Choice::Text | Choice::Open);
+        // Among words, `NA` can be North America. `#DIV/0!` is a computation that has failed.
+        let is_region = text == "NA" && matches!(self.choice, Choice::Text | Choice::Open);
+        let is_certain = !is_region && !text.ends_with('!');
         let is_missing = || text.is_empty() || missing(text, self.choice).is_some();
         if sink.options.drops_missing && is_certain && is_missing() {
             return true;

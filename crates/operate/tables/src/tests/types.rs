@@ -66,6 +66,15 @@ fn numbers_stay_numbers_beside_other_cells() {
 }
 
 #[test]
+fn table_stores_missing_cells_as_null_but_no_errors() {
+    let options = Options { drops_missing: true, ..with(&[]) };
+    assert_eq!(stored(&options, "1||N/A|NA|2"), ("1|null|null|null|2".to_owned(), String::new()));
+    assert_eq!(stored(&options, "eu||NULL|NA").0, "'eu'|null|null|'NA'");
+    let (cells, notes) = stored(&options, "1|#DIV/0!|2");
+    assert!(cells == "1|'#DIV/0!'|2" && notes.contains("--null"), "{cells} {notes}");
+}
+
+#[test]
 fn dates_in_a_proven_order_become_iso() {
     expect_cells(&[], "11/8/2024||11/20/2024", "'2024-11-08'|''|'2024-11-20'", "recognized");
     expect_cells(&[], "11/8/2024|20/11/2024", "'2024-08-11'|'2024-11-20'", "recognized");
