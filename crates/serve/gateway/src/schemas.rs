@@ -6,6 +6,7 @@ use crate::execute::Gateway;
 use crate::recent::View;
 use crate::request::Searched;
 use crate::statement_text::off_thread;
+use crate::tables::granted_parts;
 use isotherm_client::ScanOptions;
 use isotherm_pgtypes::{Column, SqlState};
 use isotherm_sql::Sample;
@@ -38,7 +39,8 @@ impl SchemaReader {
         declared: &[Key],
     ) -> Result<Arc<Sample>, GatewayError> {
         let schema = self.schema(table).await?;
-        if schema.rows() > 0 || declared.contains(table.start()) {
+        let is_own_part = || granted_parts(declared, &self.sender).any(|own| own == table.start());
+        if schema.rows() > 0 || declared.contains(table.start()) || is_own_part() {
             return Ok(schema);
         }
         let prefix = String::from_utf8_lossy(table.start());

@@ -31,6 +31,14 @@ pub struct Relations {
     pub warning: Option<Warning>,
 }
 
+/// The grants of `sender` within the `listed` prefixes. They are tables too, so that a new tenant gets zeros and no errors.
+pub(crate) fn granted_parts(listed: &[Key], sender: &Principal) -> impl Iterator<Item = Key> {
+    let granted = sender.grants().unwrap_or_default().iter().map(|grant| &grant.prefix[..]);
+    granted
+        .filter(|own| listed.iter().any(|table| own.starts_with(table)))
+        .map(Key::copy_from_slice)
+}
+
 impl Gateway {
     /// Completes a new search with the rights of `sender`, within the memory of this node.
     pub async fn find_tables(
@@ -68,7 +76,12 @@ impl Gateway {
         };
         let is_visible =
             |prefix: &&Key| view.spans.iter().any(|span| span.covers(&KeyRange::prefix(prefix)));
-        let listed = listed.iter().filter(is_visible).map(|prefix| prefix.slice(namespace.len()..));
+        let parts = Vec::from_iter(granted_parts(listed, sender));
+        let listed = listed
+            .iter()
+            .chain(&parts)
+            .filter(is_visible)
+            .map(|prefix| prefix.slice(namespace.len()..));
         let all = list.tables().map(|(_, prefix)| prefix.clone()).chain(listed);
         let mut prefixes =
             BTreeMap::from_iter(all.filter_map(|prefix| Some((relation_name(&prefix)?, prefix))));

@@ -151,6 +151,14 @@ async fn tenant_reads_its_part_of_a_table_and_others_do_not_learn_of_it() {
     );
     assert!(shown.contains("rows") && !shown.contains("error"), "{shown}");
     assert_ne!(root.acting_as("acme").run("table drop events").code, 0);
+    root.ok("config set sql.tables usage/");
+    let of_prefix = r#"SELECT coalesce(sum(units), 0) FROM "usage/acme""#;
+    let deadline = std::time::Instant::now() + Duration::from_secs(30);
+    while acme.rows(TABLES).await != "events, usage/acme" {
+        assert!(std::time::Instant::now() < deadline, "the granted part is no table");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    assert_eq!(acme.rows(of_prefix).await, "0");
     for name in ["other", "namesake"] {
         let wire = &mut log_in(name).await;
         assert_eq!(wire.rows(TABLES).await, "");
