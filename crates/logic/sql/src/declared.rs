@@ -2,24 +2,12 @@
 
 use crate::condition::Condition;
 use crate::graph::{Graph, Node, NodeId};
-use crate::kinds;
+use crate::kinds::{self, scalar_of};
 use isotherm_pgtypes::{Column, Scalar};
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::Value;
 use isotherm_schema::{ColumnType, Table};
 use isotherm_types::{Key, KeyRange};
-
-pub(crate) fn scalar_of(kind: ColumnType) -> Scalar {
-    match kind {
-        ColumnType::Text => Scalar::Text,
-        ColumnType::Bigint => Scalar::Int8,
-        ColumnType::Numeric => Scalar::Numeric,
-        ColumnType::Boolean => Scalar::Bool,
-        ColumnType::Date => Scalar::Date,
-        ColumnType::Timestamptz => Scalar::TimestampTz,
-        ColumnType::Json => Scalar::Json,
-    }
-}
 
 /// The columns of a declared table in PostgreSQL's catalog.
 pub fn declared_columns(table: &Table) -> Vec<Column> {

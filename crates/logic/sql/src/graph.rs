@@ -1,7 +1,7 @@
 //! All expressions of a statement. Equal ones are one node, and constant ones are computed at once.
 
 use crate::clock::Clock;
-use crate::declared::scalar_of;
+use crate::kinds::scalar_of;
 pub(crate) use crate::node::{Node, NodeId, Origin, SourceId, Sources, StageId};
 use crate::sample::Sample;
 use indexmap::IndexSet;

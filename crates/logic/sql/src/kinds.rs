@@ -4,6 +4,7 @@ use isotherm_pgtypes::{Column, Places, Scalar, Type};
 use isotherm_plan::expr::{Op, TimeOp};
 use isotherm_plan::sink::{Function, Measure, Statistic};
 use isotherm_plan::value::{Conversion, Value};
+use isotherm_schema::ColumnType;
 
 /// Each converts to the later ones without a cast.
 const NUMBERS: [Scalar; 7] = {
@@ -222,4 +223,17 @@ pub(crate) fn of_call(op: Op, first: Option<Type>, last: Option<Type>) -> Option
         }
         Op::FromEpoch | Op::Shift(_) | Op::Truncate(_) | Op::Time(_) => Scalar::TimestampTz,
     }))
+}
+
+/// The type of a declared column.
+pub(crate) fn scalar_of(kind: ColumnType) -> Scalar {
+    match kind {
+        ColumnType::Text => Scalar::Text,
+        ColumnType::Bigint => Scalar::Int8,
+        ColumnType::Numeric => Scalar::Numeric,
+        ColumnType::Boolean => Scalar::Bool,
+        ColumnType::Date => Scalar::Date,
+        ColumnType::Timestamptz => Scalar::TimestampTz,
+        ColumnType::Json => Scalar::Json,
+    }
 }

@@ -53,6 +53,17 @@ pub(crate) fn respell(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpa
     Ok(all)
 }
 
+/// The number of the tokens of an operator that stands for `LIKE`, and its words.
+fn like(next: [&Token; 4]) -> Option<(usize, &'static str)> {
+    Some(match next {
+        [Token::Tilde, Token::Tilde, ..] => (2, "like"),
+        [Token::Tilde, Token::TildeAsterisk, ..] => (2, "ilike"),
+        [Token::ExclamationMarkTilde, Token::Tilde, ..] => (2, "not like"),
+        [Token::ExclamationMarkTilde, Token::TildeAsterisk, ..] => (2, "not ilike"),
+        _ => return None,
+    })
+}
+
 /// How many of the `next` tokens are replaced, and by which.
 fn replace(before: &Token, next: [&Token; 4]) -> Result<(usize, Vec<Token>)> {
     let word = |text| Token::make_word(text, None);
@@ -89,6 +100,8 @@ fn replace(before: &Token, next: [&Token; 4]) -> Result<(usize, Vec<Token>)> {
             }
             (4, vec![next[0].clone(), next[2].clone()])
         }
+        // postgres_fdw sends `LIKE` as `~~`.
+        _ if let Some((taken, words)) = like(next) => (taken, words.split(' ').map(word).collect()),
         _ if matches!(
             next[0],
             Token::Tilde

@@ -4,11 +4,10 @@ use crate::condition::Condition;
 use crate::declared;
 use crate::error::{Result, refuse};
 use crate::graph::{Graph, Node, NodeId};
-use crate::lower::Context;
 use crate::table_name::prefix_of;
 use isotherm_plan::expr::{Comparison, Op, Pattern};
 use isotherm_plan::value::Value;
-use isotherm_schema::Table;
+use isotherm_schema::{Table, Tables};
 use isotherm_types::KeyRange;
 use isotherm_types::limits::KEY_BYTES_MAX;
 use sqlparser::ast::Ident;
@@ -29,7 +28,7 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    pub fn of(table: &Ident, Context { namespace, tables, .. }: &Context) -> Result<Self> {
+    pub fn of(table: &Ident, namespace: &[u8], tables: &Tables) -> Result<Self> {
         let Some(declared) = tables.get(&table.value).and_then(|own| own.within(namespace)) else {
             return Self::of_prefix(prefix_of(table), namespace);
         };

@@ -66,7 +66,7 @@ impl Statement {
                 spans(&syntax, &context)?
             }
             Parsed::Describe(table) => {
-                let keys = Keys::of(table, &context)?;
+                let keys = Keys::of(table, &context.namespace, &context.tables)?;
                 vec![Keys { span: keys.span.clone().filter(|_| keys.declared.is_none()), ..keys }]
             }
             Parsed::ShowTables(parent) => {

@@ -2,9 +2,8 @@
 //! values are equal, and whatever looks for a field or a constant still finds it.
 
 use crate::clock::Clock;
-use crate::declared::scalar_of;
 use crate::graph::{Graph, Node, NodeId, Origin, is_result};
-use crate::kinds;
+use crate::kinds::{self, scalar_of};
 use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::expr::Op;
 use isotherm_plan::sink::window::WindowFunction;

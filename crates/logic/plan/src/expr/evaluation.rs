@@ -7,7 +7,7 @@ use super::positions::{positions, without};
 use super::program::{Expr, ExprId, Program};
 use super::set::Set;
 use super::vector::{Integers, Vector, truth, truth_of};
-use super::{arithmetic, comparisons, key_shape, loops, time_op_loops};
+use super::{arithmetic, comparisons, key_loops, key_shape, loops, time_op_loops};
 use crate::batch::{Batch, Cell, Column, IntegerColumn, Meaning};
 use crate::error::{PlanError, Result};
 use crate::progress::Tally;
@@ -492,7 +492,7 @@ impl<'a> Evaluation<'a> {
             Some(_) => return None,
             None => None,
         };
-        key_shape::apply(op, (&batch.columns[column], skipped), shape, self.selection())
+        key_loops::apply(op, (&batch.columns[column], skipped), shape, self.selection())
     }
 
     fn call(&mut self, id: ExprId, op: Op, arguments: &[ExprId]) -> Result<Rc<Vector>> {

@@ -2,10 +2,7 @@
 //!
 //! A *shape* is a key in which a segment can end with [`PART`]. That stands for one or more bytes other than a slash.
 
-use super::op::Op;
-use super::vector::{Vector, truth};
 use crate::batch::key_shapes::segments;
-use crate::batch::{Cell, Column};
 use crate::value::Value;
 
 pub use crate::batch::key_shapes::{BYTES_MAX, PART, matches};
@@ -21,7 +18,7 @@ pub fn escaped(part: &[u8]) -> Vec<u8> {
 }
 
 /// The reverse. Any other `%` stands for itself.
-fn unescaped(mut spelled: &[u8]) -> Value {
+pub(super) fn unescaped(mut spelled: &[u8]) -> Value {
     let mut part = Vec::with_capacity(spelled.len());
     loop {
         let byte;
@@ -35,57 +32,11 @@ fn unescaped(mut spelled: &[u8]) -> Value {
     }
 }
 
-fn spelled_part(key: &[u8], segment: u16, skipped: u16) -> Option<&[u8]> {
+pub(super) fn spelled_part(key: &[u8], segment: u16, skipped: u16) -> Option<&[u8]> {
     segments(key).nth(segment.into())?.get(skipped.into()..)
 }
 
-/// The result of [`Op::KeyPart`].
+/// The result of [`KeyPart`](super::Op::KeyPart).
 pub(super) fn part(key: &[u8], segment: u16, skipped: u16) -> Value {
     spelled_part(key, segment, skipped).map_or(Value::Null, unescaped)
-}
-
-/// The typed loops of both operations, which make no value of each key. The keys lack their first `namespace` bytes.
-pub(super) fn apply(
-    op: Op,
-    (keys, namespace): (&Column, usize),
-    shape: Option<&[u8]>,
-    rows: Option<&[u16]>,
-) -> Option<Vector> {
-    let count = rows.map_or(keys.count(), <[u16]>::len);
-    let row = |at: usize| rows.map_or(at, |rows| rows[at].into());
-    let decoded;
-    let (cells, is_selected) = match (keys, shape) {
-        (Column::Keys(keys), Some(shape)) => {
-            let others = keys.other_shapes(shape, namespace)?;
-            let holds = |at| truth::of(others[row(at) / 64] >> (row(at) % 64) & 1 == 0);
-            return Some(match others.is_empty() {
-                true => Vector::Constant(Value::Bool(true)),
-                false => Vector::Truths((0..count).map(holds).collect()),
-            });
-        }
-        (Column::Keys(keys), None) => {
-            decoded = keys.cells(rows);
-            (&decoded, true)
-        }
-        (Column::Cells(cells), _) => (cells, false),
-        _ => return None,
-    };
-    let each = (0..count).map(|at| match cells.get(if is_selected { at } else { row(at) }) {
-        Cell::Plain(key) => key.get(namespace..),
-        _ => None,
-    });
-    let Op::KeyPart { segment, skipped } = op else {
-        let holds = each.map(|key| Some(truth::of(matches(key?, shape?))));
-        return holds.collect::<Option<_>>().map(Vector::Truths);
-    };
-    // The keys ascend, so their leading parts repeat.
-    let (mut codes, mut values, mut last) = (Vec::with_capacity(count), Vec::new(), None);
-    for key in each {
-        let spelled = spelled_part(key?, segment, skipped);
-        if last.replace(spelled) != Some(spelled) {
-            values.push(spelled.map_or(Value::Null, unescaped));
-        }
-        codes.push((values.len() - 1) as u16);
-    }
-    Some(Vector::Coded(codes, values))
 }

@@ -7,6 +7,7 @@ mod evaluation;
 mod extreme;
 mod extreme_loops;
 mod joined;
+mod key_loops;
 pub mod key_shape;
 mod loops;
 mod op;

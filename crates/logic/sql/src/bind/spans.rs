@@ -9,7 +9,7 @@ use crate::syntax::{Syntax, Table, conjuncts};
 
 /// For each mention of a table, what the conditions of its own `SELECT` leave of it.
 pub(crate) fn spans(syntax: &Syntax<'_>, context: &Context) -> Result<Vec<Keys>> {
-    let all = syntax.tables.iter().map(|name| Keys::of(name, context));
+    let all = syntax.tables.iter().map(|name| Keys::of(name, &context.namespace, &context.tables));
     let mut all: Vec<Keys> = all.collect::<Result<_>>()?;
     let sources = vec![Source::Table(Box::default())];
     let mut lowering = Lowering { sources, ..Lowering::new(context.clone()) };

@@ -3,9 +3,9 @@
 use super::state::{Lowering, Relation};
 use crate::clock::Clock;
 use crate::condition::Condition;
-use crate::declared::scalar_of;
 use crate::error::excerpt;
 use crate::graph::{Node, NodeId, SourceId};
+use crate::kinds::scalar_of;
 use isotherm_plan::expr::Op;
 use isotherm_plan::value::Value;
 use isotherm_schema::{ColumnType, Table};
