@@ -97,7 +97,7 @@ pub struct Import {
 /// The argument of `--key-template`.
 #[derive(Debug, Clone)]
 pub struct Template {
-    parsed: KeyTemplate,
+    pub parsed: KeyTemplate,
     /// The text before the first brace, which all keys share.
     pub start: String,
 }

@@ -8,11 +8,11 @@ use crate::output;
 use crate::text::Encoding;
 use bytes::Bytes;
 use isotherm_client::Client;
-use isotherm_schema::{Column, ColumnType, Table, suggest};
-use isotherm_tables::{Line, Summary};
-use isotherm_types::{Key, ValueKind};
+use isotherm_schema::{Column, ColumnType, KeyPattern, Table, suggest_fields, with_doubled_braces};
+use isotherm_tables::{KeyTemplate, Line, Summary};
+use isotherm_types::ValueKind;
 
-/// The first rows show the shape of the keys, and the fields of JSON.
+/// The first rows show the fields of JSON.
 const ROWS_MAX: usize = 10_000;
 const BYTES_MAX: usize = 16 << 20;
 
@@ -26,23 +26,30 @@ pub fn complete(global: &Global, args: &mut Import) -> Result<(), Failure> {
     if first_query::prefix(global, args).is_empty() {
         args.prefix = format!("{name}/");
     }
-    args.record = true;
+    let of_key = format!("{{{}}}", args.key.take().unwrap_or_default());
+    let mut template = match args.key_template.take() {
+        Some(template) => template,
+        None => of_key
+            .parse()
+            .map_err(|_| Failure::usage("with --table, give a --key with braces by its number"))?,
+    };
+    template.parsed = template.parsed.escaping();
+    (args.key_template, args.record) = (Some(template), true);
     Ok(())
 }
 
 /// What the rows show of their table.
 pub struct Declaration {
     name: String,
+    /// Precedes the template.
     prefix: String,
+    template: KeyTemplate,
     /// It was declared before, and stays as it is.
     known: Option<Table>,
-    sample: Vec<(Key, Bytes, ValueKind)>,
+    /// Number of rows whose keys do not fit that.
+    outside: usize,
+    sample: Vec<(Bytes, ValueKind)>,
     bytes: usize,
-    /// `None` until the sample is complete.
-    proposed: Option<Option<Table>>,
-    lacks_fields: bool,
-    /// Number of rows whose keys do not fit.
-    outside: u64,
 }
 
 fn type_of(column: &isotherm_tables::ColumnType) -> ColumnType {
@@ -57,89 +64,101 @@ fn type_of(column: &isotherm_tables::ColumnType) -> ColumnType {
 }
 
 impl Declaration {
-    /// Fails before anything is written if the table cannot have its name.
-    pub async fn new(client: &Client, name: &str, prefix: &[u8]) -> Result<Self, Failure> {
-        let known = declared(client).await?.get(name).cloned();
+    /// `None` without `--table`. Fails before anything is written if the table cannot have its name, or no key with this `start`.
+    pub async fn new(
+        client: &Client,
+        args: &Import,
+        start: &[u8],
+    ) -> Result<Option<Self>, Failure> {
+        let (Some(name), Some(template)) = (args.table.clone(), &args.key_template) else {
+            return Ok(None);
+        };
+        let known = declared(client).await?.get(&name).cloned();
         match &known {
-            Some(table) if !(prefix.starts_with(&table.key().prefix())) => {
+            Some(table) if !start.starts_with(&table.key().prefix()) => {
                 return Err(Failure::usage(format!(
                     "the table {name} has the keys {:?}: give --prefix or --key-template for those, or use another name",
                     table.key().to_string()
                 )));
             }
             Some(_) => {}
-            None => check_hides_nothing(client, name, prefix).await?,
+            None => check_hides_nothing(client, &name, start).await?,
         }
-        let (name, prefix) = (name.to_owned(), String::from_utf8_lossy(prefix).into_owned());
-        Ok(Self {
-            name,
-            prefix,
-            known,
-            sample: Vec::new(),
-            bytes: 0,
-            proposed: None,
-            lacks_fields: false,
-            outside: 0,
-        })
+        let (prefix, template) = (args.prefix.clone(), template.parsed.clone());
+        Ok(Some(Self { name, prefix, template, known, outside: 0, sample: Vec::new(), bytes: 0 }))
     }
 
     pub fn add(&mut self, line: &Line) {
         let Line::Row(_, key, value, kind, _) = line else { return };
-        if self.proposed.is_some() {
-            return self.outside += u64::from(!self.has_key(key));
-        }
-        self.sample.push((key.clone(), value.clone(), *kind));
-        self.bytes += line.bytes();
-        if self.sample.len() == ROWS_MAX || self.bytes >= BYTES_MAX {
-            self.propose();
+        self.outside += usize::from(self.known.as_ref().is_some_and(|table| !table.has_key(key)));
+        if self.sample.len() < ROWS_MAX && self.bytes < BYTES_MAX {
+            self.sample.push((value.clone(), *kind));
+            self.bytes += value.len();
         }
     }
 
-    fn has_key(&self, key: &[u8]) -> bool {
-        let table = self.known.as_ref().or(self.proposed.iter().flatten().next());
-        table.is_some_and(|table| table.has_key(key))
+    /// Also returns whether a field has no column. A number is never a `bigint`, because the next file can have 0.5.
+    fn fields(&self, summary: &Summary) -> (Vec<Column>, bool) {
+        let (mut all, mut lacks_any) =
+            suggest_fields(self.sample.iter().map(|(value, kind)| (&value[..], *kind)));
+        all.iter_mut()
+            .filter(|own| own.kind == ColumnType::Bigint)
+            .for_each(|own| own.kind = ColumnType::Numeric);
+        // The types of these come from all their cells.
+        for stored in &summary.columns {
+            let column = Column { name: stored.name.clone(), kind: type_of(stored) };
+            match all.iter_mut().find(|own| own.name.to_lowercase() == column.name.to_lowercase()) {
+                Some(sampled) if sampled.name == column.name => *sampled = column,
+                None if Column::check_name(&column.name).is_ok() => all.push(column),
+                _ => lacks_any = true,
+            }
+        }
+        (all, lacks_any)
     }
 
-    fn propose(&mut self) {
-        let sample = std::mem::take(&mut self.sample);
-        let rows = sample.iter().map(|(key, value, kind)| (&key[..], &value[..], *kind));
-        let first = suggest(&self.prefix, rows).into_iter().next();
-        self.lacks_fields = first.as_ref().is_some_and(|own| own.lacks_fields);
-        self.proposed = Some(first.map(|own| own.table));
-        self.outside += sample.iter().filter(|(key, ..)| !self.has_key(key)).count() as u64;
-    }
-
-    /// The types of a table come from all its cells. A number is never a `bigint`, because the next file can have 0.5.
-    fn typed(proposed: &Table, summary: &Summary) -> Result<Table, String> {
-        let typed = |column: &Column| {
-            let kind = match summary.columns.iter().find(|own| own.name == column.name) {
-                Some(own) => type_of(own),
-                None if column.kind == ColumnType::Bigint => ColumnType::Numeric,
-                None => column.kind,
+    /// A part takes the place of its field only if that is text, because the key has the cell as the file spells it.
+    fn pattern(&self, fields: &[Column]) -> String {
+        let ((stretches, end), mut names) = (self.template.stretches(), Vec::<String>::new());
+        let mut pattern = with_doubled_braces(&self.prefix);
+        for (at, (before, column)) in stretches.iter().enumerate() {
+            let is_twin = |own: &&Column| {
+                Some(own.name.as_str()) == *column
+                    && own.kind == ColumnType::Text
+                    && own.name.parse::<usize>().is_err()
+                    && !own.name.contains('/')
+                    && !names.contains(&own.name)
             };
-            Column { kind, ..column.clone() }
-        };
-        Table::new(proposed.key().clone(), proposed.columns().map(|own| typed(own.0)).collect())
+            let mut free =
+                if stretches.len() == 1 { "key".to_owned() } else { format!("key{}", at + 1) };
+            while fields.iter().any(|own| own.name.eq_ignore_ascii_case(&free)) {
+                free.insert_str(0, "row_");
+            }
+            let name = fields.iter().find(is_twin).map_or(free, |own| own.name.clone());
+            pattern += &format!("{}{{{name}}}", with_doubled_braces(before));
+            names.push(name);
+        }
+        pattern + &with_doubled_braces(end)
     }
 
     /// To be called after the last row was written.
-    pub async fn store(mut self, client: &Client, summary: &Summary) -> Result<(), Failure> {
-        if self.proposed.is_none() {
-            self.propose();
-        }
-        let name = &self.name;
+    pub async fn store(self, client: &Client, summary: &Summary) -> Result<(), Failure> {
+        let (name, (mut fields, mut lacks_fields)) = (&self.name, self.fields(summary));
         let failed = |why: String| {
             format!("the rows are written, but the table {name} is not declared: {why}")
         };
-        let Some(proposed) = self.proposed.flatten() else {
-            return Err(Failure::usage(failed("no pattern fits their keys".to_owned())));
-        };
         if let Some(known) = &self.known {
-            let is_new = |new: &&Column| known.columns().all(|(own, _)| own.name != new.name);
-            self.lacks_fields = proposed.fields().iter().any(|new| is_new(&new));
+            lacks_fields =
+                fields.iter().any(|new| known.columns().all(|(own, _)| own.name != new.name));
         } else {
-            let table =
-                Self::typed(&proposed, summary).map_err(|why| Failure::usage(failed(why)))?;
+            let key: KeyPattern =
+                self.pattern(&fields).parse().map_err(|why| Failure::usage(failed(why)))?;
+            let table = loop {
+                match Table::new(key.clone(), fields.clone()) {
+                    Ok(table) => break table,
+                    Err(_) if fields.pop().is_some() => lacks_fields = true,
+                    Err(why) => return Err(Failure::usage(failed(why))),
+                }
+            };
             create(client, name, table).await.map_err(|mut failure| {
                 failure.message = failed(failure.message);
                 failure
@@ -148,12 +167,12 @@ impl Declaration {
         let advice =
             format!("see `isotherm table show {name}`, and change it with `isotherm table alter`");
         if self.outside > 0 {
-            let rows = output::count(self.outside as usize, "row");
+            let rows = output::count(self.outside, "row");
             output::stderr_line(&format!(
                 "warning: the table leaves out {rows} with another shape of key: {advice}"
             ));
         }
-        if self.lacks_fields {
+        if lacks_fields {
             output::stderr_line(&format!(
                 "warning: the table has no columns for some fields: {advice}"
             ));

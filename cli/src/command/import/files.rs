@@ -56,6 +56,9 @@ fn expand(named: &Path) -> Result<Vec<(PathBuf, Option<Partition>)>, Failure> {
     if named.as_os_str() == "-" || !named.is_dir() {
         return Ok(vec![(named.to_owned(), None)]);
     }
+    // The name of the current folder can have a column.
+    let named =
+        &if named.file_name().is_some() { named.to_owned() } else { named.canonicalize()? };
     let mut found = Vec::new();
     list(named, 0, &mut found)
         .map_err(|error| Failure::usage(format!("cannot read {}: {error}", shown(named))))?;

@@ -75,10 +75,7 @@ pub async fn run(global: &Global, mut args: Import) -> Result<(), Failure> {
         Err(error) => return stop_for(global, &error, Written::default()),
     };
     let prefix = first_query::prefix(global, &args);
-    let mut table = match &args.table {
-        Some(name) => Some(Declaration::new(&client, name, &prefix).await?),
-        None => None,
-    };
+    let mut table = Declaration::new(&client, &args, &prefix).await?;
     let import_id = match args.resume {
         _ if !files.may_number_rows() => None,
         Some(id) => Some(id.get()),

@@ -11,6 +11,6 @@ mod table;
 mod tests;
 
 pub use column::{Column, ColumnType};
-pub use pattern::KeyPattern;
-pub use suggestion::{Suggestion, suggest};
+pub use pattern::{KeyPattern, with_doubled_braces};
+pub use suggestion::{Suggestion, suggest, suggest_fields};
 pub use table::{Misfit, Table, Tables};

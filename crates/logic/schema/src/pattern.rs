@@ -26,7 +26,7 @@ struct Segment {
 }
 
 /// How a pattern spells a literal text.
-pub(crate) fn with_doubled_braces(literal: &str) -> String {
+pub fn with_doubled_braces(literal: &str) -> String {
     literal.replace('{', "{{").replace('}', "}}")
 }
 

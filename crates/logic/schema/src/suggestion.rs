@@ -122,6 +122,27 @@ fn fields(rows: &[Row<'_>]) -> (Vec<Column>, bool) {
     (all.into_values().collect(), lacks_fields)
 }
 
+/// The columns for the fields of some records, and whether any field has none.
+pub fn suggest_fields<'a>(
+    records: impl IntoIterator<Item = (&'a [u8], ValueKind)>,
+) -> (Vec<Column>, bool) {
+    let row = |(value, kind): (&'a [u8], ValueKind)| Row {
+        segments: Vec::new(),
+        cells: cells(value, kind).0,
+    };
+    fields(&Vec::from_iter(records.into_iter().map(row)))
+}
+
+/// Also returns whether the value is a record.
+fn cells(value: &[u8], kind: ValueKind) -> (IndexMap<Vec<u8>, Cell<'_>>, bool) {
+    let mut cells = IndexMap::new();
+    let is_record = members(value, kind, |name, cell| {
+        cells.entry(name.to_vec()).or_insert(cell);
+    });
+    cells.extend((!is_record).then(|| (Column::VALUE.into(), Cell::Plain(value))));
+    (cells, is_record)
+}
+
 fn of_group(prefix: &str, rows: &[Row<'_>], are_records: bool) -> Option<Suggestion> {
     let (mut columns, mut lacks_fields) = fields(rows);
     let (mut words, mut segments, mut parts) = (vec![prefix.to_owned()], Vec::new(), Vec::new());
@@ -163,12 +184,8 @@ pub fn suggest<'a>(
     let mut groups = IndexMap::<_, Vec<_>>::new();
     for (key, value, kind) in rows {
         let rest = key.strip_prefix(prefix.as_bytes()).unwrap_or_default();
-        let (segments, mut cells) =
-            (Vec::from_iter(rest.split(|byte| *byte == b'/')), IndexMap::new());
-        let is_record = members(value, kind, |name, cell| {
-            cells.entry(name.to_vec()).or_insert(cell);
-        });
-        cells.extend((!is_record).then(|| (Column::VALUE.into(), Cell::Plain(value))));
+        let segments = Vec::from_iter(rest.split(|byte| *byte == b'/'));
+        let (cells, is_record) = cells(value, kind);
         if segments.iter().all(|own| !own.is_empty()) {
             groups.entry((segments.len(), is_record)).or_default().push(Row { segments, cells });
         }

@@ -36,6 +36,16 @@ pub fn missing(text: &str, choice: Choice) -> Option<usize> {
     PLACEHOLDERS.iter().position(is).filter(|_| is_missing)
 }
 
+/// Whether nothing is lost if the cell becomes null. `#DIV/0!` is a computation that has failed, and among words, `NA` and `Nan` are names.
+pub fn is_surely_missing(text: &str, choice: Choice) -> bool {
+    match choice {
+        Choice::Text | Choice::Open => {
+            matches!(text, "" | "NULL" | "n/a") || (text != "NA" && NULLS.contains(&text))
+        }
+        _ => text.is_empty() || (missing(text, choice).is_some() && !text.ends_with('!')),
+    }
+}
+
 /// Whether it is like `007`, `a81f` or `309944e2`. A number such as `25e3` is shorter.
 pub fn is_code(text: &str, is_number: bool) -> bool {
     if (is_number && text.len() < 6) || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {

@@ -1,6 +1,7 @@
 //! Keys that are built from several columns.
 
 use crate::message::quoted;
+use isotherm_plan::expr::key_shape::escaped;
 use std::str::FromStr;
 
 /// A text such as `{region}/{order_id}`. `{}` is the number of the row; `{{` and `}}` stand for braces.
@@ -10,6 +11,8 @@ pub struct KeyTemplate {
     /// Each placeholder, after the text before it.
     parts: Vec<(String, Placeholder)>,
     end: String,
+    /// Whether cells are spelled as the parts of a declared table are.
+    escapes: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,6 +25,36 @@ enum Placeholder {
 impl KeyTemplate {
     pub(crate) fn columns(&self) -> &[String] {
         &self.columns
+    }
+
+    /// The same with `%2F` for the slashes in cells, and `%25` for their percent signs.
+    pub fn escaping(self) -> Self {
+        Self { escapes: true, ..self }
+    }
+
+    /// The stretches from a placeholder to the next slash, each with the text before it, and with its column if it has nothing else.
+    /// Also returns the text after the last.
+    pub fn stretches(&self) -> (Vec<(&str, Option<&str>)>, &str) {
+        let (mut all, mut end) = (Vec::<(&str, Option<&str>)>::new(), "");
+        let placeholders = self.parts.iter().map(|(before, own)| (before, Some(own)));
+        for (before, placeholder) in placeholders.chain([(&self.end, None)]) {
+            let start = if all.is_empty() { Some(0) } else { before.find('/') };
+            if let Some(last) = all.last_mut()
+                && start != Some(0)
+                && !(before.is_empty() && placeholder.is_none())
+            {
+                last.1 = None;
+            }
+            match (start.map(|at| &before[at..]), placeholder) {
+                (Some(text), Some(Placeholder::Column(at))) => {
+                    all.push((text, Some(&self.columns[*at])))
+                }
+                (Some(text), Some(Placeholder::RowNumber)) => all.push((text, None)),
+                (Some(text), None) => end = text,
+                (None, _) => {}
+            }
+        }
+        (all, end)
     }
 
     /// Whether it contains `{}`.
@@ -50,7 +83,10 @@ impl KeyTemplate {
                     quoted(&self.columns[at])
                 ));
             }
-            key.push_str(text.as_ref());
+            match self.escapes {
+                true => key.push_str(&String::from_utf8_lossy(&escaped(text.as_ref().as_bytes()))),
+                false => key.push_str(text.as_ref()),
+            }
         }
         key.push_str(&self.end);
         Ok(key)
@@ -86,6 +122,6 @@ impl FromStr for KeyTemplate {
                 _ => end.push(c),
             }
         }
-        if parts.is_empty() { Err(FORM) } else { Ok(Self { columns, parts, end }) }
+        if parts.is_empty() { Err(FORM) } else { Ok(Self { columns, parts, end, escapes: false }) }
     }
 }

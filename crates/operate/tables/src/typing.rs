@@ -2,7 +2,7 @@
 
 use crate::column_type::ColumnType;
 use crate::dates::{ORDERS, Order, Spelling, resembles_date};
-use crate::evidence::{Choice, Evidence, is_code, is_placeholder, missing};
+use crate::evidence::{Choice, Evidence, is_code, is_placeholder, is_surely_missing, missing};
 use crate::numbers::{Numbers, is_decorated};
 use crate::sink::Sink;
 use isotherm_plan::value::Time;
@@ -70,11 +70,11 @@ impl TypedColumn {
 
     /// To be called for a cell that would be stored as it is written. Returns whether it is to be null instead.
     pub fn check_missing(&self, line: u64, text: &str, sink: &mut Sink<'_>) -> bool {
-        // Among words, `NA` can be North America. `#DIV/0!` is a computation that has failed.
-        let is_region = text == "NA" && matches!(self.choice, Choice::Text | Choice::Open);
-        let is_certain = !is_region && !text.ends_with('!');
-        let is_missing = || text.is_empty() || missing(text, self.choice).is_some();
-        if sink.options.drops_missing && is_certain && is_missing() {
+        if sink.options.drops_missing && is_surely_missing(text, self.choice) {
+            if !text.is_empty() && sink.is_new(("null", self.at)) {
+                let what = format!("'{text}' as null in the column {} (--no-null)", self.label);
+                sink.recognized_in(("null", self.at), &what);
+            }
             return true;
         }
         if !sink.options.keeps_missing

@@ -209,10 +209,14 @@ async fn several_files_become_one_declared_table() {
 
     let done = run("import a.csv b.csv --table orders --key id");
     assert_eq!((done.code, &done.json()["rows_repeated"]), (0, &1.into()), "{done:?}");
-    assert!(done.err.contains("leaves out 1 row with another shape"), "{done:?}");
     let totals = "SELECT count(*), sum(amount), count(note), count(region) FROM orders";
-    assert_eq!(rows(&script, totals), "[[4,6.5,1,4]]");
-    assert_eq!(run("table check orders").code, 0);
+    assert_eq!(rows(&script, totals), "[[5,13.5,1,5]]");
+    let other = run("import b.csv --table orders --key-template {region}/{id}");
+    assert!(other.err.contains("leaves out 2 rows with another shape"), "{other:?}");
+    write("pages.csv", b"twin,page,n\na%2Fb,a%2Fb,1\na/b,a/b,2\n");
+    assert_eq!(run("import pages.csv --table pages --key-template {page}/{}").code, 0);
+    assert_eq!(run("table show pages -o json").json()["key"], "pages/{page}/{key2}");
+    assert_eq!(rows(&script, "SELECT page, n FROM pages WHERE page = 'a%2Fb'"), "[[a%2Fb,1]]");
     assert_eq!(run("import a.csv --table orders --prefix other/").code, 2);
 
     for (folder, cost) in [("2026-02", 2), ("a%2Fb", 3), ("__HIVE_DEFAULT_PARTITION__", 4)] {

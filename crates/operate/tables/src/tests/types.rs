@@ -66,10 +66,24 @@ fn numbers_stay_numbers_beside_other_cells() {
 }
 
 #[test]
+fn template_has_a_stretch_for_each_segment_with_placeholders() {
+    for (text, stretches, end) in [
+        ("{a}", &[("", Some("a"))][..], ""),
+        ("x/y{a}/e/{}/z", &[("x/y", Some("a")), ("/e/", None)], "/z"),
+        ("{a}-{b}/{c}.csv", &[("", None), ("/", None)], ""),
+        ("{a}{b}/{c}x/{d}", &[("", None), ("/", None), ("/", Some("d"))], ""),
+    ] {
+        let template: crate::KeyTemplate = text.parse().unwrap();
+        assert_eq!(template.stretches(), (stretches.to_vec(), end), "{text}");
+    }
+}
+
+#[test]
 fn table_stores_missing_cells_as_null_but_no_errors() {
     let options = Options { drops_missing: true, ..with(&[]) };
-    assert_eq!(stored(&options, "1||N/A|NA|2"), ("1|null|null|null|2".to_owned(), String::new()));
-    assert_eq!(stored(&options, "eu||NULL|NA").0, "'eu'|null|null|'NA'");
+    let (cells, notes) = stored(&options, "1||N/A|NA|2");
+    assert!(cells == "1|null|null|null|2" && notes.contains("'N/A' as null"), "{cells} {notes}");
+    assert_eq!(stored(&options, "eu||NULL|NA|Nan|Null").0, "'eu'|null|null|'NA'|'Nan'|'Null'");
     let (cells, notes) = stored(&options, "1|#DIV/0!|2");
     assert!(cells == "1|'#DIV/0!'|2" && notes.contains("--null"), "{cells} {notes}");
 }
