@@ -24,6 +24,8 @@ pub(crate) struct Likeness {
     dates: u32,
     /// A bit for the [`layout`] of each time.
     layouts: u128,
+    /// Whether a text has a mark with which the prefix of a table can end.
+    pub has_prefix: bool,
     local_dates: u32,
     /// Those of the other texts that are `true` or `false`.
     flags: u32,
@@ -65,6 +67,7 @@ impl Likeness {
     /// Takes a value that is spelled `text`, with its [ordinal](Value::ordinal).
     pub fn add(&mut self, text: &[u8], ordinal: &Value) {
         let is_digits = text.iter().all(u8::is_ascii_digit);
+        self.has_prefix |= text.contains(&b'/') || text.contains(&b':');
         self.flags += u32::from(is_flag(text));
         match ordinal {
             _ if text.is_empty() => {}

@@ -162,7 +162,7 @@ impl Warning {
     }
 
     pub(crate) fn days_in_utc() -> Self {
-        let message = "days or months were counted in UTC from a time of another zone, so they miss its midnights and the ends of its months: add the interval to the local time, and write AT TIME ZONE after that";
+        let message = "days or months were counted in UTC from a time of another zone, so they can miss its midnights and the ends of its months: add the interval to the local time, and write AT TIME ZONE after that";
         Self::new("type_mismatch", 0, message.to_owned())
     }
 

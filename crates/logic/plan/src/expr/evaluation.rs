@@ -242,8 +242,9 @@ impl<'a> Evaluation<'a> {
             }
             // That is `TRY_CAST`, which asks for null in place of an invalid value.
             Expr::Call(Op::Case, all)
-                if let [test, null, _] = all[..]
-                    && matches!(self.program.0[test], Expr::Call(Op::IsNull, _))
+                if let [test, null, tried] = all[..]
+                    && let Expr::Call(Op::IsNull, tested) = &self.program.0[test]
+                    && (tested[0] == tried || self.program.0[tested[0]].arguments() == [tried])
                     && self.program.0[null] == Expr::Constant(Value::Null) =>
             {
                 if truth(&test) == truth::TRUE { &[] } else { &all[2..] }

@@ -38,7 +38,7 @@ impl Binder<'_> {
                 arguments = lowering.common_timestamps([first, arguments[1]])?.into();
                 let steps = lowering.steps(arguments[0], step)?;
                 if let [Op::Shift(interval)] = steps[..] {
-                    lowering.check_calendar(first, interval);
+                    lowering.check_calendar(first, interval, step);
                 }
                 steps
             }

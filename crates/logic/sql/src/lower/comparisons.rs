@@ -45,10 +45,13 @@ impl Lowering {
             && let Some(example) =
                 self.sample(other).seen(&field).and_then(|seen| seen.example.clone())
             && !example.starts_with(&excerpt(&prefix))
-            // The port refuses, and a field can have the keys of several tables.
-            && !(self.is_postgres() && example.contains(prefix.chars().last().unwrap_or('/')))
         {
-            self.warn(Warning::key_without_prefix(&example, &prefix));
+            // The port refuses, so there no sampled value may be a key.
+            let has_keys =
+                self.sample(other).seen(&field).is_some_and(|own| own.likeness.has_prefix);
+            if !self.is_postgres() || (prefix.ends_with(['/', ':']) && !has_keys) {
+                self.warn(Warning::key_without_prefix(&example, &prefix));
+            }
         }
     }
 

@@ -112,7 +112,7 @@ impl Lowering {
         }
         let (interval, count) = self.multiple(by)?;
         let interval = interval.times(&sign.into()).ok_or_else(|| malformed(by))?;
-        self.check_calendar(time, interval);
+        self.check_calendar(time, interval, by);
         Ok(self.shifted(time, interval, count))
     }
 

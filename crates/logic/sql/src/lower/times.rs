@@ -167,8 +167,13 @@ impl Lowering {
     }
 
     /// Warns if days or months are added to the instant of a local time. The native dialect has no zone to count them in.
-    pub fn check_calendar(&mut self, time: NodeId, step: Interval) {
-        if self.zoned_instants.contains(&time) && step.has_whole_days() && !self.is_postgres() {
+    pub fn check_calendar(&mut self, time: NodeId, step: Interval, written: &Expr) {
+        let has_hours = || written.to_string().to_lowercase().contains("hour");
+        if self.zoned_instants.contains(&time)
+            && step.has_whole_days()
+            && !self.is_postgres()
+            && !has_hours()
+        {
             self.warn(Warning::days_in_utc());
         }
     }
