@@ -19,7 +19,7 @@ pub(super) fn limits(expressions: usize) -> (usize, usize) {
     ((VALUES / weight).clamp(1, ROWS_MAX), BYTES / weight)
 }
 
-/// Some rows, with a column for each [`Field`] of a query.
+/// Some rows, with a column for each [`Field`](super::Field) of a query.
 #[derive(Debug, Clone)]
 pub struct Batch {
     /// Number of rows.

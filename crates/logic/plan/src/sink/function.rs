@@ -22,7 +22,7 @@ pub enum Function {
     ApproxCountDistinct,
     /// In millionths.
     ApproxQuantile(u32),
-    /// Like `Min`, but values are compared by their [ordinals](Value::ordinal) first.
+    /// Like `Min`, but values are compared by their [ordinals](crate::value::Value::ordinal) first.
     MinTyped,
     MaxTyped,
     /// Like `CountDistinct`, with a smaller and quicker state.
