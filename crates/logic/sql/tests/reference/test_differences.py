@@ -60,7 +60,7 @@ CASES = [
     Case("n % (n - 1) FROM t", "None, 0", REFUSED, "invalid_values"),
     Case("CAST(zip AS INTEGER) FROM t", "7, None", REFUSED, "invalid_values"),
     Case("CASE WHEN zip::INTEGER > 5 THEN 1 ELSE 0 END FROM t", "1, None", REFUSED, "invalid_values"),
-    Case("coalesce(zip::INTEGER, 0) FROM t", "7, 0", REFUSED),
+    Case("coalesce(zip::INTEGER, 0) FROM t", "7, 0", REFUSED, "invalid_values"),
     Case("1 / 0", REFUSED, "inf"),
     # Types belong to values.
     Case("count(word) FROM t", "1", "2", "empty_text"),
