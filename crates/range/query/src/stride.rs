@@ -111,7 +111,7 @@ impl StrideMeter {
 
     /// Whether rows like these would fit into the next longer stride.
     pub fn is_light(&self) -> bool {
-        let room = self.held.budget().spare().clamp(STRIDE_FREE_BYTES, self.bytes_max / 2);
+        let room = self.held.budget().spare().min(self.bytes_max / 2).max(STRIDE_FREE_BYTES);
         match self.stride {
             Stride::Oversized => self.peak_bytes <= room,
             _ => self.peak_work * FACTOR <= STRIDE_WORK_MAX / 2 && self.peak_bytes * FACTOR <= room,
@@ -132,6 +132,14 @@ mod tests {
             assert!(meter.admits(round) && meter.end_stride() > 0 && meter.admits(round));
             assert_eq!(meter.admits(round), goes_on);
         }
+    }
+
+    #[test]
+    fn small_pool_leaves_room_for_the_free_bytes() {
+        let memory = ByteBudget::new(STRIDE_FREE_BYTES);
+        let mut meter = StrideMeter::new(Stride::Oversized, false, 0, &memory);
+        assert!(meter.admits(Usage { batch_bytes: STRIDE_FREE_BYTES, ..Usage::default() }));
+        assert!(meter.is_light());
     }
 
     #[test]
