@@ -103,7 +103,8 @@ async fn quiet_connection_does_not_wait_behind_a_loud_one() {
     let (loud, mut quiet) = (connect(&cluster).await, connect(&cluster).await);
     let applied = Cell::new(0);
     let shout = async |number| {
-        let request = transaction(number, KEYS / 8);
+        // What the node has admitted, a quarter of a second of work, is ahead of everyone. That has to be few of these calls.
+        let request = transaction(number, KEYS);
         loop {
             if loud.clone().transact(request.clone()).await.is_ok() {
                 applied.update(|count| count + 1);
@@ -116,7 +117,7 @@ async fn quiet_connection_does_not_wait_behind_a_loud_one() {
         let mut ahead = Vec::new();
         for _ in 0..7 {
             let before = applied.get();
-            quiet.transact(transaction(0, 0)).await.unwrap();
+            quiet.transact(transaction(2 * CALLS, KEYS)).await.unwrap();
             ahead.push(applied.get() - before);
         }
         ahead.sort_unstable();
