@@ -4,6 +4,8 @@ use super::{expect, fixture, outcome_of, piped, record_by, refusal};
 use crate::Options;
 use std::io::{Cursor, Write};
 
+const SHEET: &str = "xl/worksheets/sheet1.xml";
+
 fn sheet(name: &str) -> Options {
     Options { sheet: Some(name.to_owned()), ..record_by("order_id") }
 }
@@ -25,7 +27,6 @@ fn sheet_with_title_gaps_errors_and_dates_from_1904() {
 
 /// A workbook with a label and an amount in each row. An amount can be a formula and its result, as in `B2+1=11`.
 fn amounts(rows: &[(&str, &str)]) -> Vec<u8> {
-    const SHEET: &str = "xl/worksheets/sheet1.xml";
     let text =
         |at: String, text: &str| format!(r#"<c r="{at}" t="inlineStr"><is><t>{text}</t></is></c>"#);
     let mut xml =
@@ -40,17 +41,40 @@ fn amounts(rows: &[(&str, &str)]) -> Vec<u8> {
             text(format!("A{n}"), label)
         );
     }
+    with_parts(&[(SHEET, &format!("<worksheet><sheetData>{xml}</sheetData></worksheet>"))])
+}
+
+/// A workbook in which these parts are replaced.
+fn with_parts(parts: &[(&str, &str)]) -> Vec<u8> {
     let mut old = zip::ZipArchive::new(Cursor::new(fixture("pandas.xlsx"))).unwrap();
     let mut new = zip::ZipWriter::new(Cursor::new(Vec::new()));
     for at in 0..old.len() {
         let file = old.by_index(at).unwrap();
-        if file.name().unwrap() != SHEET {
+        if parts.iter().all(|(name, _)| file.name().unwrap() != *name) {
             new.raw_copy_file(file).unwrap();
         }
     }
-    new.start_file(SHEET, zip::write::SimpleFileOptions::default()).unwrap();
-    write!(new, "<worksheet><sheetData>{xml}</sheetData></worksheet>").unwrap();
+    for (name, content) in parts {
+        new.start_file(*name, zip::write::SimpleFileOptions::default()).unwrap();
+        new.write_all(content.as_bytes()).unwrap();
+    }
     new.finish().unwrap().into_inner()
+}
+
+#[test]
+fn amount_with_a_bare_unit_is_not_silently_a_date() {
+    let sheet = r#"<worksheet><sheetData><row r="1"><c r="A1" t="inlineStr"><is><t>amount</t></is></c></row>
+        <row r="2"><c r="A2" s="1"><v>1234.56</v></c></row></sheetData></worksheet>"#;
+    for (unit, is_date) in [("USD", true), ("&quot;USD&quot;", false)] {
+        let styles = format!(
+            r#"<styleSheet><numFmts><numFmt numFmtId="164" formatCode="0.00 {unit}"/></numFmts>
+            <cellXfs><xf numFmtId="0"/><xf numFmtId="164"/></cellXfs></styleSheet>"#
+        );
+        let file = with_parts(&[(SHEET, sheet), ("xl/styles.xml", &styles)]);
+        let (rows, notes) = outcome_of(&record_by("amount"), &file[..]);
+        let found = [!rows[0].contains("1234.56"), notes.contains("may be an amount")];
+        assert_eq!(found, [is_date; 2], "{rows:?} {notes}");
+    }
 }
 
 #[test]

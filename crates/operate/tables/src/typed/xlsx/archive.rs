@@ -1,6 +1,7 @@
 //! Checks the sizes and checksums of the parts of a workbook. The library keeps all shared texts and styles in memory,
 //! has no limit for one element, and stops reading before the checksum.
 
+use super::number_formats::has_bare_unit;
 use crate::message::problem;
 use crate::typed::damage::damaged;
 use quick_xml::events::{BytesStart, Event};
@@ -18,11 +19,19 @@ const HELD_BYTES_MAX: u64 = 512 << 20;
 const ELEMENT_BYTES_MAX: u64 = 2 << 20;
 const DEPTH_MAX: usize = 64;
 
+/// Why the cells of a workbook may not be what they seem.
+#[derive(Clone, Copy, Default)]
+pub struct Doubts {
+    /// Whether the writer asks spreadsheets to calculate all formulas, which it may not have done itself.
+    pub is_uncalculated: bool,
+    /// Whether an amount may pass for a date.
+    pub has_bare_units: bool,
+}
+
 #[derive(Default)]
 pub struct Contents {
     pub has_merged_cells: bool,
-    /// Whether the writer asks spreadsheets to calculate all formulas, which it may not have done itself.
-    pub is_uncalculated: bool,
+    pub doubts: Doubts,
     has_workbook: bool,
     /// Estimate of the library's memory.
     held: u64,
@@ -136,14 +145,22 @@ impl Contents {
         match element.local_name().as_ref() {
             "workbook" => self.has_workbook = true,
             "calcPr" => {
-                self.is_uncalculated =
+                self.doubts.is_uncalculated =
                     matches!(element.try_get_attribute("fullCalcOnLoad"), Ok(Some(_)))
             }
             "si" => self.held += 48,
             "mergeCell" => (self.has_merged_cells, self.held) = (true, self.held + 32),
             // A style has copies of the name of its font and of its format.
             "xf" => self.held += 1024 + 2 * longest,
-            "font" | "fill" | "border" | "numFmt" | "sheet" | "definedName" | "Relationship" => {
+            "numFmt" => {
+                let format = element.try_get_attribute("formatCode").ok().flatten();
+                let format = format
+                    .as_ref()
+                    .and_then(|own| own.normalized_value(quick_xml::XmlVersion::Implicit1_0).ok());
+                self.doubts.has_bare_units |= format.is_some_and(|own| has_bare_unit(&own));
+                self.held += 512;
+            }
+            "font" | "fill" | "border" | "sheet" | "definedName" | "Relationship" => {
                 self.held += 512
             }
             _ => {}

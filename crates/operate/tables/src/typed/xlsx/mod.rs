@@ -1,6 +1,7 @@
 //! Reads one sheet of a workbook. `archive` checks the file, `sheet` reads cells, and `table` decides which are rows.
 
 mod archive;
+mod number_formats;
 mod sheet;
 mod sums;
 mod table;
@@ -9,6 +10,7 @@ use crate::columns::position_of;
 use crate::message::{listed, problem, quoted};
 use crate::sink::Sink;
 use crate::typed::damage::{damaged, guarded};
+use archive::Doubts;
 use calamine::{Reader, SheetType};
 use sheet::{Sheet, Workbook};
 use std::fs::File;
@@ -27,7 +29,7 @@ pub fn read(file: File, sink: &mut Sink<'_>) -> io::Result<()> {
             sink.warn(("merged", 0), u64::from(area.start.0) + 1, name.as_bytes(), why);
         }
     }
-    table::read(Sheet::open(&mut book, &name, contents.is_uncalculated)?, sink)
+    table::read(Sheet::open(&mut book, &name, contents.doubts)?, sink)
 }
 
 /// The sheet with this name or number, or else the only one that has cells.
@@ -50,7 +52,7 @@ fn choose(book: &mut Workbook, wanted: Option<&str>) -> io::Result<Option<String
     }
     let mut filled = Vec::new();
     for name in names {
-        if Sheet::open(book, &name, false)?.next().transpose()?.is_some() {
+        if Sheet::open(book, &name, Doubts::default())?.next().transpose()?.is_some() {
             filled.push(name);
         }
     }

@@ -1,5 +1,6 @@
 //! Reads the rows of a sheet that are not empty, one at a time.
 
+use super::archive::Doubts;
 use super::sums::adds_own_column;
 use crate::typed::damage::{damaged, guarded};
 use crate::typed::value::{DAY_NS, ROW_BYTES_MAX, Value, clock};
@@ -26,17 +27,17 @@ pub struct Sheet<'a> {
     /// `None` after the last cell.
     reader: Option<XlsxCellReader<'a, BufReader<File>>>,
     is_1904: bool,
-    is_uncalculated: bool,
+    doubts: Doubts,
     row: Option<Row>,
     /// Row and column of the previous cell.
     previous: Option<(u32, u32)>,
 }
 
 impl<'a> Sheet<'a> {
-    pub fn open(book: &'a mut Workbook, name: &str, is_uncalculated: bool) -> io::Result<Self> {
+    pub fn open(book: &'a mut Workbook, name: &str, doubts: Doubts) -> io::Result<Self> {
         let is_1904 = book.has_1904_epoch();
         let reader = Some(guarded(|| book.worksheet_cells_reader(name).map_err(damaged))?);
-        Ok(Self { reader, is_1904, is_uncalculated, row: None, previous: None })
+        Ok(Self { reader, is_1904, doubts, row: None, previous: None })
     }
 
     fn next_row(&mut self) -> io::Result<Option<Row>> {
@@ -76,7 +77,7 @@ impl<'a> Sheet<'a> {
         match data {
             DataRef::Empty if is_formula => Value::Bad("has a formula without a result: open the file in a spreadsheet, and save it"),
             // XlsxWriter saves this result for every formula.
-            DataRef::Float(0.0) if is_formula && self.is_uncalculated => Value::float(0.0)
+            DataRef::Float(0.0) if is_formula && self.doubts.is_uncalculated => Value::float(0.0)
                 .doubtful("has a formula whose result 0 may be a placeholder: recalculate the file in a spreadsheet"),
             DataRef::Empty | DataRef::SharedString("") => Value::Null,
             DataRef::String(text) if text.is_empty() => Value::Null,
@@ -88,6 +89,8 @@ impl<'a> Sheet<'a> {
             DataRef::SharedString(text) => Value::Text(text.to_owned()),
             DataRef::String(text) | DataRef::DurationIso(text) => Value::Text(text),
             DataRef::DateTimeIso(text) => Value::Time(text),
+            DataRef::DateTime(time) if self.doubts.has_bare_units => self.time(&time)
+                .doubtful("has a time that may be an amount, because a number format has a unit without quotes: write it as in 0.00 \"EUR\""),
             DataRef::DateTime(time) => self.time(&time),
             DataRef::Error(error) => Value::Text(error.to_string())
                 .doubtful("has the error of a formula: it is stored as text, which sums leave out"),
