@@ -187,7 +187,7 @@ impl TableSearch {
         } else {
             return None;
         };
-        let advice = r#"a table can be queried without being listed, and SHOW TABLES FROM "prefix/" searches fewer keys"#;
+        let advice = r#"a table can be queried without being listed, one that is declared or in the setting sql.tables is always listed, and SHOW TABLES FROM "prefix/" searches fewer keys"#;
         Some(Warning::new("omitted_tables", 0, format!("{why}; {advice}")))
     }
 }

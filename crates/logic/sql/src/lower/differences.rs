@@ -36,6 +36,9 @@ impl Lowering {
     }
 
     pub(super) fn extract(&mut self, unit: TimeUnit, expr: &Expr) -> Result<NodeId> {
+        if let Some(part) = self.part_of_age(unit, expr)? {
+            return Ok(part);
+        }
         if unit != TimeUnit::Epoch {
             return self.apply(Op::Extract(unit), &[expr]);
         }

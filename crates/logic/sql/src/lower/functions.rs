@@ -131,6 +131,26 @@ fn arguments<'a>(name: &str, arguments: &'a FunctionArguments) -> Result<(Vec<&'
     }
 }
 
+/// The arguments of a call of the function of this `name`, if it has no further clause.
+pub(super) fn plain_arguments<'a>(expr: &'a Expr, name: &str) -> Option<Vec<&'a Expr>> {
+    match expr {
+        Expr::Nested(inner) => plain_arguments(inner, name),
+        Expr::Function(ast::Function {
+            name: own,
+            uses_odbc_syntax: _,
+            parameters: FunctionArguments::None,
+            args,
+            within_group,
+            filter: None,
+            null_treatment: None,
+            over: None,
+        }) if within_group.is_empty() && own.to_string().eq_ignore_ascii_case(name) => {
+            arguments(name, args).ok().and_then(|(all, is_distinct)| (!is_distinct).then_some(all))
+        }
+        _ => None,
+    }
+}
+
 impl Lowering {
     pub(super) fn function(&mut self, call: &ast::Function) -> Result<NodeId> {
         if let Some(id) = self.window(call)? {

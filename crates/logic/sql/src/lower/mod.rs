@@ -1,5 +1,6 @@
 //! From the syntax of expressions to the graph.
 
+mod age;
 mod aggregates;
 mod casts;
 mod coercions;

@@ -20,7 +20,9 @@ const EXPONENT_MAX: u64 = 100;
 fn remedy(name: &str) -> Option<&'static str> {
     Some(match name {
         "generate_series" => "SELECT n FROM generate_series(…) AS n",
-        "age" => "b::date - a::date or extract(epoch FROM b - a)",
+        "age" => {
+            "extract(year FROM age(b, a)), the same for month, b::date - a::date or extract(epoch FROM b - a)"
+        }
         "make_interval" => "n * INTERVAL '1 day'",
         "div" => "trunc(a / b)",
         "width_bucket" => "floor(x / width)",

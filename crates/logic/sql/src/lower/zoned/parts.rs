@@ -58,6 +58,11 @@ impl Lowering {
         if unit == "epoch" {
             return self.epoch(expr);
         }
+        if let Ok(unit) = time_unit(&unit)
+            && let Some(part) = self.part_of_age(unit, expr)?
+        {
+            return Ok(part);
+        }
         let id = self.expr(expr)?;
         if let Some(part) = self.part_of_difference(&unit, id) {
             return Ok(part);

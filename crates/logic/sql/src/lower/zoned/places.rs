@@ -109,7 +109,7 @@ impl Lowering {
     }
 
     /// What the session's clocks show at a time of any type. In UTC it is the node itself.
-    pub(super) fn local(&mut self, time: NodeId) -> NodeId {
+    pub fn local(&mut self, time: NodeId) -> NodeId {
         let here = self.here();
         if self.is_zoned(time) { self.moved(time, Conversion::ToLocal, here) } else { time }
     }
