@@ -187,6 +187,9 @@ pub struct CreateIndex {
     pub name: String,
     #[command(flatten)]
     pub span: Span,
+    /// Only the rows of this declared table, for SQL on it; --value and --group-by can then name its columns
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["prefix", "from", "to"])]
+    pub table: Option<String>,
     /// Functions to keep, separated by commas: count, sum, avg, min, max, stddev
     #[arg(long = "fn", value_name = "FUNCTIONS", default_value = "count")]
     pub functions: String,

@@ -17,15 +17,17 @@ pub async fn run(global: &Global, command: IndexCommand) -> Result<(), Failure> 
 }
 
 async fn create(global: &Global, create: CreateIndex) -> Result<(), Failure> {
-    let CreateIndex { name, span: keys, functions, value, group_by } = create;
+    let CreateIndex { name, span: keys, table, functions, value, group_by } = create;
     let span =
         span(global, &keys)?.ok_or_else(|| Failure::usage("the span of the index has no keys"))?;
     let group_by = group_by.unwrap_or_default();
-    let index = Index { name, span, functions, value, group_by };
+    let (client, mut index) = (client(global)?, Index { name, span, functions, value, group_by });
+    if let Some(table) = table {
+        index = super::table::index_of(&client, &table, index).await?;
+    }
     let Index { span, functions, value, group_by, .. } = index.clone();
     let query = QueryText { functions, value, group_by, ..QueryText::default() };
     let options = AggregateOptions { span, query, ..AggregateOptions::default() };
-    let client = client(global)?;
     let admin = client.admin();
     // At the same time, so that the sample takes nothing from the time limit of the command.
     let warned = field_warnings::print(global, &client, options, None);

@@ -90,6 +90,24 @@ fn settings_move_into_the_catalog_when_the_version_is_raised() {
 }
 
 #[test]
+fn declared_tables_and_their_indexes_need_a_version_of_their_own() {
+    let of_table = r#"{"fn":"sum","value":"keys:\"t/{id}\" json:n"}"#;
+    for (name, value, since) in [
+        ("table.t", "any", ClusterVersion::DECLARED_TABLES),
+        ("index.t", of_table, ClusterVersion::DECLARED_TABLES),
+        ("index.t", INDEX, ClusterVersion::CATALOG),
+    ] {
+        assert_eq!(Command::Catalog(setting(name, value)).since(), since, "{value}");
+        let older = Command::SetSetting { name: name.into(), value: value.into() }.since();
+        assert_eq!(
+            older == ClusterVersion::DECLARED_TABLES,
+            since != ClusterVersion::CATALOG,
+            "{value}"
+        );
+    }
+}
+
+#[test]
 fn refused_change_changes_nothing() {
     let mut catalog = migrated().catalog;
     let too_many = format!("isotherm:limited/a?{}", "read=b&".repeat(GRANTS_MAX + 1));

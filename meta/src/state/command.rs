@@ -1,6 +1,6 @@
 //! Changes of the replicated state.
 
-use super::catalog::CatalogCommand;
+use super::catalog::{CatalogCommand, Entry};
 use super::clock_leads::ClockLeads;
 use super::members::MemberTable;
 use super::merges::MergeCommand;
@@ -125,6 +125,16 @@ impl Command {
             Self::NoteLogPositions { .. } => ClusterVersion::NODE_LOGS,
             Self::Catalog(CatalogCommand::Set { name, .. }) | Self::SetSetting { name, .. }
                 if name.starts_with(Table::SETTING) =>
+            {
+                ClusterVersion::DECLARED_TABLES
+            }
+            Self::Catalog(CatalogCommand::Set { entry: Some(entry), .. })
+                if entry.is_index_of_table() =>
+            {
+                ClusterVersion::DECLARED_TABLES
+            }
+            Self::SetSetting { name, value, .. }
+                if Entry::parse(name, value).is_some_and(|entry| entry.is_index_of_table()) =>
             {
                 ClusterVersion::DECLARED_TABLES
             }

@@ -2,9 +2,11 @@
 
 mod change;
 mod check;
+mod index;
 mod suggest;
 
 pub use change::{check_hides_nothing, create};
+pub use index::index_of;
 
 use super::client;
 use crate::args::{Global, TableCommand};

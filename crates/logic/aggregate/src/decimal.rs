@@ -102,6 +102,11 @@ impl Decimal {
         Some(Self::signed(negative, units))
     }
 
+    /// Whether it is an integer of 64 bits.
+    pub(crate) fn is_bigint(self) -> bool {
+        Self::from_i64((self.0 / Self::from_i64(1).0) as i64) == self
+    }
+
     /// Converts an integer.
     pub fn from_i64(whole: i64) -> Self {
         Self(i128::from(whole) * UNIT)

@@ -143,7 +143,7 @@ impl<'q> Fold<'q> {
         };
         let (source, Needs { distinct, squares, quantiles, .. }) =
             (&self.query.values.source, self.needs);
-        let is_plain = !(distinct || squares || quantiles);
+        let is_plain = !(distinct || squares || quantiles || self.query.needs_integers);
         if let Column::Integers(column) = column
             && is_plain
             && let Some(places) = decimal_places(column, source)
@@ -210,6 +210,8 @@ impl<'q> Fold<'q> {
                 Some(more) => grown = more,
                 None => group.skipped += 1,
             }
+            let is_unfit = matches!(number, Some(Number::Decimal(own)) if query.needs_integers && !own.is_bigint());
+            group.skipped += u64::from(is_unfit);
         }
         if let (Some(distinct), Some(part)) = (&mut group.distinct, part) {
             let before = distinct.size_bytes();

@@ -16,34 +16,58 @@ use isotherm_types::ValueKind;
 
 /// The queries whose result can give that of `plan`.
 pub(crate) fn queries(plan: &Plan) -> Vec<Query> {
+    let keys = match plan.condition.map(|id| shape_of(plan, id)) {
+        Some(None) => return Vec::new(),
+        shape => shape.flatten(),
+    };
     let mut texts: Vec<QueryText> = [ValueKind::String, ValueKind::Hash]
         .into_iter()
         .filter_map(|kind| text(plan, kind))
         .collect();
     texts.dedup();
-    texts.iter().filter_map(|text| Query::parse(text).ok()).collect()
+    let needs_integers = plan
+        .aggregates()
+        .iter()
+        .any(|one| converted(plan, one.argument).1.contains(&Op::OnlyInteger));
+    let all = texts.iter().filter_map(|text| Query::parse(text).ok());
+    all.map(|query| Query { keys: keys.clone(), needs_integers, ..query }.lower()).collect()
+}
+
+/// The shape of keys that a condition demands, if it demands nothing else.
+fn shape_of(plan: &Plan, condition: ExprId) -> Option<Vec<u8>> {
+    let Expr::Call(Op::KeyMatches, sides) = &plan.program.0[condition] else { return None };
+    match [0, 1].map(|at| &plan.program.0[sides[at]]) {
+        [Expr::Key { skipped: 0, .. }, Expr::Constant(Value::Text(shape))] => Some(shape.to_vec()),
+        _ => None,
+    }
+}
+
+/// What an expression converts to a number, and by which operations.
+fn converted(plan: &Plan, mut id: ExprId) -> (ExprId, Vec<Op>) {
+    let mut conversions = Vec::new();
+    while let Expr::Call(op @ (Op::ToNumber | Op::OnlyInteger), inner) = &plan.program.0[id] {
+        conversions.push(*op);
+        id = inner[0];
+    }
+    (id, conversions)
 }
 
 /// The query for a table whose rows are all of one kind.
 fn text(plan: &Plan, kind: ValueKind) -> Option<QueryText> {
-    let (Sink::Groups { keys, aggregates }, None, []) =
-        (&plan.sink, plan.condition, &plan.joins[..])
-    else {
+    let (Sink::Groups { keys, aggregates }, []) = (&plan.sink, &plan.joins[..]) else {
         return None;
     };
     let (mut functions, mut value) = (std::collections::BTreeSet::from(["count"]), None);
     for Aggregate { function, argument } in aggregates {
-        let (column, is_converted) = match &plan.program.0[*argument] {
-            Expr::Constant(constant) if *function == Function::Count && !constant.is_null() => {
-                continue;
-            }
-            Expr::Call(Op::ToNumber, inner) => (inner[0], true),
-            _ => (*argument, false),
-        };
+        if matches!(&plan.program.0[*argument], Expr::Constant(own) if *function == Function::Count && !own.is_null())
+        {
+            continue;
+        }
+        let (column, conversions) = converted(plan, *argument);
         let Expr::Column(column) = plan.program.0[column] else { return None };
         let source = source(plan, column, kind)?;
         // Outside of JSON, `007` is a number for an index, but text for SQL until it is converted.
-        let has_same_numbers = is_converted || source.starts_with("json:");
+        let has_same_numbers = !conversions.is_empty() || source.starts_with("json:");
         functions.insert(match function.in_first_format() {
             Function::Count | Function::Sum => "sum",
             Function::Stddev => "stddev",
@@ -93,8 +117,26 @@ fn source(plan: &Plan, column: usize, kind: ValueKind) -> Option<String> {
     }
 }
 
-/// The grouping for `split_part(_key, SEPARATOR, NUMBER)`.
+/// For a part of the key of a declared table: its segment, and the operations that make its value of that.
+fn declared_part(plan: &Plan, id: ExprId) -> Option<(u16, Vec<Op>)> {
+    let Expr::Call(op, arguments) = &plan.program.0[id] else { return None };
+    match (*op, &plan.program.0[*arguments.first().filter(|_| arguments.len() == 1)?]) {
+        (Op::KeyPart { segment, skipped }, Expr::Key { skipped: 0, .. }) => {
+            Some((segment, vec![Op::KeyPart { segment: 0, skipped }]))
+        }
+        (op, Expr::Call(Op::KeyPart { .. }, _)) if op.gives_type() => {
+            declared_part(plan, arguments[0])
+                .map(|(segment, ops)| (segment, [ops, vec![op]].concat()))
+        }
+        _ => None,
+    }
+}
+
+/// The grouping for such a part, or for `split_part(_key, SEPARATOR, NUMBER)`.
 fn part_of_key(plan: &Plan, id: ExprId) -> Option<String> {
+    if let Some((segment, _)) = declared_part(plan, id) {
+        return Some(format!("split:/:{}", usize::from(segment) + 1));
+    }
     let Expr::Call(Op::SplitPart, arguments) = &plan.program.0[id] else { return None };
     match [0, 1, 2].map(|at| &plan.program.0[arguments[at]]) {
         [
@@ -113,10 +155,15 @@ pub(crate) fn convert(
     plan: &Plan,
 ) -> Option<isotherm_plan::Partial> {
     let mut partial = isotherm_plan::Partial::default();
+    let Sink::Groups { keys, .. } = &plan.sink else { return None };
+    let (_, steps) = keys.first().and_then(|key| declared_part(plan, *key)).unwrap_or_default();
     for group in &indexed.groups {
         let key = match (&query.group_by, group.name.as_deref()) {
             _ if !query.is_grouped() => None,
-            (Some(GroupBy::Split { .. }), name) => Some(Value::text(name.unwrap_or_default())),
+            (Some(GroupBy::Split { .. }), name) => {
+                let segment = Value::text(name.unwrap_or_default());
+                Some(steps.iter().fold(segment, |value, op| op.apply(&[value])))
+            }
             (_, None) => return None,
             (Some(_), Some(name)) if is_json(name) => Some(partial.key_of(Cell::Json(name), plan)?),
             (_, Some(name)) => Some(partial.key_of(Cell::Plain(name), plan)?),

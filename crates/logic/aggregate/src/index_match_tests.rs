@@ -1,10 +1,12 @@
 //! An index answers a plan as a scan does, or not at all.
 
-use crate::{Fold, index_match};
+use crate::{Fold, LiveAggregate, Query, QueryText, index_match, value_for_keys};
 use isotherm_plan::batch::{Field, Records, Step};
 use isotherm_plan::expr::{Checks, Expr, Op, Program};
 use isotherm_plan::sink::{Aggregate, Function, Ranking};
+use isotherm_plan::value::Value;
 use isotherm_plan::{Finish, Partial, Plan, Sink};
+use isotherm_schema::KeyPattern;
 use isotherm_types::ValueKind;
 
 const CELLS: [&str; 19] = [
@@ -121,4 +123,91 @@ fn index_answers_a_field_with_a_type_as_a_scan_does() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// The least `n` of a declared table by its part `k`, which gets this type.
+fn declared_plan(pattern: &KeyPattern, conversion: Option<Op>) -> Plan {
+    let part = pattern.parts().next().expect("it has one").1;
+    let mut program = Program(vec![
+        Expr::Key { column: 0, skipped: 0 },
+        Expr::Column(1),
+        Expr::Call(Op::OnlyInteger, vec![1]),
+        Expr::Constant(Value::text(pattern.shape())),
+        Expr::Call(Op::KeyMatches, vec![0, 3]),
+        Expr::Call(part, vec![0]),
+    ]);
+    let key = conversion.map_or(5, |op| program.push(Expr::Call(op, vec![5])));
+    let aggregates = vec![Aggregate { function: Function::Min, argument: 2 }];
+    Plan {
+        fields: vec![Field::Key, Field::Path(vec![Step::Exact("n".into())], Records::All)],
+        program,
+        condition: Some(4),
+        sink: Sink::Groups { keys: vec![key], aggregates },
+        checks: Some(Checks::default()),
+        joins: Vec::new(),
+    }
+}
+
+#[test]
+fn index_answers_a_declared_table_as_a_scan_does() {
+    let pattern: KeyPattern = "t/c{k}/{id}".parse().expect("a pattern");
+    let text = |value| QueryText {
+        functions: "min".into(),
+        value,
+        group_by: "split:/:2".into(),
+        ..QueryText::default()
+    };
+    let [index, of_prefix] = [value_for_keys(&pattern.to_string(), "json:n"), "json:n".into()]
+        .map(|value| Query::parse(&text(value)).expect("valid"));
+    let keys = [
+        "t/c7/2",
+        "t/c07/2",
+        "t/ca%2Fb/2",
+        "t/c%25/2",
+        "t/c%/2",
+        "t/c/2",
+        "t/d7/2",
+        "t/c7",
+        "t/c7/2/3",
+    ];
+    let numbers =
+        ["7", "7.0", "7e1", "0.5", "-9223372036854775808", "9223372036854775808", r#""7""#, "null"];
+    let mut answered = 0;
+    for conversion in [None, Some(Op::OnlyInteger)] {
+        let plan = declared_plan(&pattern, conversion);
+        let query = &index_match::queries(&plan)[0];
+        assert!(
+            query.is_answered_by(&index)
+                && !query.is_answered_by(&of_prefix)
+                && !of_prefix.is_answered_by(&index)
+        );
+        for (key, n) in keys.into_iter().flat_map(|key| numbers.map(|n| (key, n))) {
+            let (mut live, mut fold, mut builder) =
+                (LiveAggregate::new(&index), Fold::new(query), plan.builder());
+            for (key, n) in [("t/c7/1", "9"), (key, n)] {
+                let (key, value) = (key.as_bytes(), format!(r#"{{"n":{n}}}"#).into_bytes());
+                live.add(&index.item(key, &value));
+                fold.add(key, &value).expect("a small row");
+                builder.push(key, &value, ValueKind::String).expect("a small row");
+            }
+            let (mut known, mut scan) = (crate::Partial::new(), isotherm_plan::Fold::default());
+            assert!(live.merge_into(&mut known, query, None).expect("few groups"));
+            let rows = |partial: &crate::Partial| {
+                partial.groups.iter().map(|group| 100 * group.rows + group.skipped).sum::<u64>()
+            };
+            assert_eq!(rows(&known), rows(&fold.finish()), "{key}");
+            scan.add(&plan, &builder.take()).expect("few rows");
+            // Only a scan counts the rows of other shapes.
+            let shown = |partial| {
+                result(partial, &plan).split_once("findings").map(|(rows, rest)| {
+                    [rows, rest.split_once("invalid").expect("a field").1].concat()
+                })
+            };
+            if let Some(found) = index_match::convert(&known, query, &plan) {
+                assert_eq!(shown(found), shown(scan.finish()), "{key} with {n}");
+                answered += 1;
+            }
+        }
+    }
+    assert_eq!(answered, 2 * 4 * 8 + (5 + 2) * 4);
 }

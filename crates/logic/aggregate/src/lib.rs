@@ -48,6 +48,7 @@ mod index_match_tests;
 mod job;
 mod json_path;
 mod json_paths;
+mod key_shape;
 mod lexer;
 mod live;
 mod lowered;
@@ -83,6 +84,7 @@ pub use group_by::GroupBy;
 #[doc(hidden)]
 pub use job::{Job, JobFold, JobPartial, PausedFold};
 pub use json_path::JsonPath;
+pub use key_shape::{is_value_for_keys, value_for_keys};
 pub use live::{Item, LiveAggregate, LiveResults, Undone};
 pub use partial::Partial;
 pub use query::{GROUPS_MAX, GROUPS_MAX_DEFAULT, Query, QueryText};

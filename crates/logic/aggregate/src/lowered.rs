@@ -110,6 +110,20 @@ impl Lowered {
         self.program.push(Expr::Call(op, arguments))
     }
 
+    /// Adds the shape of the keys to the condition.
+    pub fn require_keys(&mut self, shape: &[u8]) {
+        let sides = [
+            Expr::Key { column: self.column(Field::Key), skipped: 0 },
+            Expr::Constant(Value::text(shape)),
+        ];
+        let sides = sides.map(|side| self.program.push(side)).into();
+        let fits = self.program.push(Expr::Call(Op::KeyMatches, sides));
+        self.condition = Some(
+            self.condition
+                .map_or(fits, |own| self.program.push(Expr::Call(Op::And, vec![fits, own]))),
+        );
+    }
+
     fn side(&mut self, operand: &Operand, reader: &ValueReader) -> Side {
         match operand {
             Operand::Literal(literal) => Side::Literal(literal.clone()),

@@ -2,6 +2,7 @@
 
 use crate::field_names::FieldNames;
 use crate::json_paths::JsonPaths;
+use crate::key_shape;
 use crate::lowered::Lowered;
 use crate::number::Number;
 use crate::row::Row;
@@ -36,6 +37,10 @@ pub struct Query {
     pub(crate) functions: Functions,
     pub(crate) values: ValueReader,
     pub(crate) filter: Option<Filter>,
+    /// Rows with keys of another shape are left out. Unlike a filter, an index can have it.
+    pub(crate) keys: Option<Vec<u8>>,
+    /// Numbers that are no integers of 64 bits also count as skipped.
+    pub(crate) needs_integers: bool,
     pub(crate) group_by: Option<GroupBy>,
     pub(crate) groups_max: usize,
     pub(crate) rules: Rules,
@@ -49,9 +54,6 @@ pub struct Query {
 impl Query {
     /// Parses a query.
     pub fn parse(text: &QueryText) -> Result<Self> {
-        let or = |text: &String, default: &str| {
-            if text.is_empty() { default.to_owned() } else { text.clone() }
-        };
         if text.groups_max > GROUPS_MAX {
             return Err(AggregateError::query(format!(
                 "the limit of groups is {}: at most {GROUPS_MAX} are allowed",
@@ -68,10 +70,11 @@ impl Query {
         let some = |text: &String| (!text.trim().is_empty()).then_some(()).is_some();
         let functions: Functions = text.functions.parse()?;
         let mut fields = FieldNames::default();
-        let source_field = fields.parse(&text.value)?;
+        let (keys, value) = key_shape::split(&text.value)?;
+        let source_field = fields.parse(value)?;
         let source: ValueSource = match source_field {
-            Some(_) => ValueSource::Text,
-            None => or(&text.value, "text").parse()?,
+            None if !value.is_empty() => value.parse()?,
+            _ => ValueSource::Text,
         };
         let mut paths = JsonPaths::default();
         let filter =
@@ -90,6 +93,8 @@ impl Query {
             functions,
             values,
             filter,
+            keys,
+            needs_integers: false,
             group_by,
             groups_max: match text.groups_max {
                 0 => GROUPS_MAX_DEFAULT as usize,
@@ -108,10 +113,11 @@ impl Query {
         if rules == self.rules { self } else { Self { rules, ..self }.lower() }
     }
 
-    fn lower(mut self) -> Self {
+    pub(crate) fn lower(mut self) -> Self {
         let mut lowered = Lowered::default();
         lowered.condition =
             self.filter.as_ref().map(|filter| lowered.add_condition(&filter.0, &self.values));
+        self.keys.iter().for_each(|shape| lowered.require_keys(shape));
         lowered.group = match (&self.group_by, self.group_field) {
             (Some(by), _) => Some(lowered.add_grouping(by, self.rules)),
             (None, slot) => slot.map(|slot| lowered.add_hash_grouping(slot, &self.values)),
@@ -163,7 +169,7 @@ impl Query {
 
     /// Whether the result is the number of all rows.
     pub fn counts_all_rows(&self) -> bool {
-        self.is_keys_only() && self.group_by.is_none()
+        self.is_keys_only() && self.group_by.is_none() && self.keys.is_none()
     }
 
     /// Whether the query reads only the keys of rows.

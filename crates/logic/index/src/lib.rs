@@ -53,6 +53,7 @@ pub use build::Build;
 pub use builder::IndexBuilder;
 pub use definition::{DefinitionError, IndexDefinition};
 pub use isotherm_aggregate::LiveAggregate;
+pub use isotherm_aggregate::is_value_for_keys;
 pub use no_answer::NoAnswer;
 pub use range_indexes::{RangeIndexes, WaitingChanges};
 pub use repair::Repair;

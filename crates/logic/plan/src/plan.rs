@@ -115,8 +115,9 @@ impl Plan {
         let [key] = keys[..] else { return None };
         match &self.program.0[key] {
             key @ (Expr::Column(field) | Expr::Spelling(field)) => Some((*field, key)),
-            key @ Expr::Call(Op::OnlyNumber | Op::OnlyDate | Op::And | Op::CastTimestamp, all)
-                if let [one] = all[..]
+            key @ Expr::Call(op, all)
+                if op.gives_type()
+                    && let [one] = all[..]
                     && let Expr::Column(field) = self.program.0[one] =>
             {
                 Some((field, key))
@@ -255,6 +256,13 @@ impl Plan {
         has_changed
     }
 
+    pub(crate) fn grouping(&self) -> Result<(&[ExprId], &[Aggregate])> {
+        match &self.sink {
+            Sink::Groups { keys, aggregates } => Ok((keys, aggregates)),
+            _ => Err(PlanError::malformed("a plan without groups")),
+        }
+    }
+
     /// The expressions that the sink needs of every accepted row.
     pub(crate) fn deciding(&self) -> Vec<(ExprId, Role)> {
         match &self.sink {
@@ -280,7 +288,8 @@ impl Plan {
         }
     }
 
-    pub(crate) fn aggregates(&self) -> &[Aggregate] {
+    /// What it keeps for each group.
+    pub fn aggregates(&self) -> &[Aggregate] {
         match &self.sink {
             Sink::Groups { aggregates, .. } => aggregates,
             Sink::Firsts { .. } => &[Aggregate { function: Function::FirstRow, argument: 0 }],

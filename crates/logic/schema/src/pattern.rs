@@ -72,6 +72,11 @@ impl KeyPattern {
         (0..self.segments.len()).filter_map(|at| self.part(at))
     }
 
+    /// How many slashes precede the part of this name.
+    pub fn position(&self, name: &str) -> Option<usize> {
+        self.segments.iter().position(|own| own.part.as_deref() == Some(name))
+    }
+
     fn part(&self, at: usize) -> Option<(&str, Op)> {
         let Segment { literal, part } = &self.segments[at];
         Some((part.as_deref()?, Op::KeyPart { segment: at as u16, skipped: literal.len() as u16 }))

@@ -50,6 +50,27 @@ pub(crate) fn span(
     })
 }
 
+/// Whether a condition demands a value of a part that all these `keys` have, which begin with the `namespace`.
+pub(crate) fn is_true_in(
+    keys: &KeyRange,
+    graph: &Graph,
+    condition: NodeId,
+    namespace: &[u8],
+) -> bool {
+    let Node::Call(Op::Compare(Comparison::Equal), sides) = graph.node(condition) else {
+        return false;
+    };
+    let (Node::Call(part @ Op::KeyPart { segment, .. }, _), Some(first)) =
+        (graph.node(sides[0]), keys.start().strip_prefix(namespace))
+    else {
+        return false;
+    };
+    let mut slashes = (0..first.len()).filter(|at| first[*at] == b'/');
+    let shared = slashes.nth((*segment).into()).map(|at| &keys.start()[..=namespace.len() + at]);
+    shared.is_some_and(|shared| KeyRange::prefix(shared).covers(keys))
+        && graph.constant(sides[1]) == Some(&part.apply(&[Value::text(first)]))
+}
+
 impl Graph {
     /// That of a field which is a declared column.
     pub fn declared_type(&self, node: &Node) -> Option<ColumnType> {

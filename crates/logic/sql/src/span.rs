@@ -58,6 +58,7 @@ impl Keys {
         if let Some((_, table)) = &self.declared {
             let keys = declared::span(table, graph, conditions, namespace);
             self.span = self.span.take().and_then(|span| span.intersect(&keys));
+            conditions.retain(|own| !declared::is_true_in(&keys, graph, own.id, namespace));
         }
         conditions.retain(|condition| {
             let (keys, is_exact) =

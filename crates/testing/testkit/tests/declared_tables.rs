@@ -1,5 +1,6 @@
 //! Declared tables on real clusters: their commands, ports, rights, cached columns and backups.
 
+use crate::common::eventually;
 use crate::common::operated::Operated;
 use crate::common::operator::Operator;
 use crate::common::sql_answer::{answer, shown};
@@ -98,6 +99,44 @@ async fn table_is_suggested_declared_checked_changed_and_restored() {
         .unwrap()
         .with_tables(1);
     assert_eq!(outdated.query("SELECT 1").await.unwrap_err().kind, ErrorKind::Unavailable);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn index_answers_for_a_table_beside_counters_until_a_row_does_not_fit() {
+    let operator = Operated::start_empty(ClusterOptions {
+        nodes: 1,
+        replicas: 1,
+        ranges: 1,
+        ..ClusterOptions::default()
+    })
+    .await;
+    operator.eventually_ok("upgrade finalize");
+    let client = crate::common::client(&operator.cluster);
+    fill(&client).await;
+    operator.ok(CREATE);
+    let unknown = operator.run("index create all --table events --fn sum --value unit");
+    assert!(unknown.code == 2 && unknown.err.contains("has no column unit"), "{unknown:?}");
+    operator.ok("index create all --table events --fn sum --value units");
+    operator.ok("index create each --table events --fn sum --value units --group-by customer");
+    client.put("usage/acme/2026-03/refused", r#"{"units":1000}"#).await.unwrap();
+    let each = "SELECT customer, sum(units) FROM events GROUP BY 1";
+    for (sql, expected) in [
+        ("SELECT count(*), sum(units) FROM events", "12000 24000"),
+        ("SELECT sum(units) FROM events WHERE customer = 'acme'", "12000"),
+        (each, "acme 12000; bolt 12000"),
+    ] {
+        eventually(Duration::from_secs(30), async || {
+            let lines = answer(&client, Sql::new(format!("EXPLAIN ANALYZE {sql}"))).await;
+            lines.contains("index 1 of 1").then_some(()).ok_or(lines)
+        })
+        .await;
+        assert_eq!(answer(&client, Sql::new(sql)).await, expected);
+    }
+    assert!(operator.ok("top each --by sum").out.contains("12000"));
+    assert_eq!(answer(&client, Sql::new("SELECT count(*) FROM usage")).await, "12003");
+    client.put("usage/acme/2026-03/event/0", r#"{"units":0.5}"#).await.unwrap();
+    client.put("usage/acme/2026-03/event/1", r#"{"units":0.5}"#).await.unwrap();
+    assert!(client.query(each).await.unwrap_err().message.contains("'usage/acme/2026-03/event/0'"));
 }
 
 /// The response of the `isotherm console` of a user.

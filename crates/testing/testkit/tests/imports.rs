@@ -22,7 +22,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Does not depend on where the rows come from. The limits on queries are in `types`, because the limits on
     // messages follow from them.
     ("isotherm-plan", &["codec", "types", "values"]),
-    ("isotherm-aggregate", &["codec", "plan", "types", "values"]),
+    ("isotherm-aggregate", &["codec", "plan", "schema", "types", "values"]),
     // Only the gateway and the catalog import it, so that programs link no parser.
     ("isotherm-sql", &["pgtypes", "plan", "schema", "types"]),
     // Has no parser of SQL, so that the meta service and the commands can check a declaration.

@@ -116,6 +116,11 @@ impl Entry {
         }
     }
 
+    /// Whether it is an index that only has the rows of a declared table, which older nodes cannot build.
+    pub fn is_index_of_table(&self) -> bool {
+        matches!(self, Self::Index { value, .. } if isotherm_index::is_value_for_keys(value))
+    }
+
     /// This entry as the value of the setting `name`.
     pub fn text(&self, name: &str) -> String {
         match self {

@@ -3,6 +3,7 @@
 use crate::number::Number;
 use crate::row::Row;
 use crate::{Function, GroupBy, Query};
+use isotherm_plan::expr::key_shape;
 use isotherm_types::ValueKind;
 
 /// The group and the number of a row under a query without a condition.
@@ -12,6 +13,8 @@ pub struct Item {
     pub(super) group: Option<Box<[u8]>>,
     /// `None`: the value is not a number, or the query needs none.
     pub(super) number: Option<Number>,
+    /// Its key has another shape than the query demands, so it is in no group.
+    pub(super) is_left_out: bool,
 }
 
 impl Item {
@@ -32,7 +35,7 @@ impl PartialEq for Item {
             (Some(Number::Float(a)), Some(Number::Float(b))) => a.to_bits() == b.to_bits(),
             (a, b) => a == b,
         };
-        is_same_number && self.group == other.group
+        is_same_number && self.group == other.group && self.is_left_out == other.is_left_out
     }
 }
 
@@ -49,11 +52,14 @@ impl Query {
 
     /// As [`Self::item`], for a row of any type.
     pub fn item_typed(&self, key: &[u8], value: &[u8], kind: ValueKind) -> Item {
+        if self.keys.as_ref().is_some_and(|shape| !key_shape::matches(key, shape)) {
+            return Item { group: None, number: None, is_left_out: true };
+        }
         let row = Row::new(&self.values, key, value, kind);
         let group = self.group_of(&row).map(|name| name.into_owned().into_boxed_slice());
         let needs_number = self.functions.any(Function::is_numeric);
         let number = needs_number.then(|| row.part().and_then(|part| self.number(part))).flatten();
-        Item { group, number }
+        Item { group, number, is_left_out: false }
     }
 
     /// Whether an index that is defined by `index` has all that this query needs.
@@ -71,6 +77,7 @@ impl Query {
         let needs_numbers = self.functions.any(Function::is_numeric);
         self.filter.is_none()
             && index.filter.is_none()
+            && self.keys == index.keys
             && self.rules == index.rules
             && match (&self.group_by, &index.group_by) {
                 (Some(GroupBy::Json(a, _)), Some(GroupBy::Json(b, _))) => a == b,

@@ -30,6 +30,7 @@ pub struct LiveResults {
     squares: bool,
     min: bool,
     max: bool,
+    integers: bool,
 }
 
 impl LiveResults {
@@ -41,6 +42,7 @@ impl LiveResults {
             squares: has(Function::Stddev),
             min: has(Function::Min),
             max: has(Function::Max),
+            integers: query.needs_integers,
         }
     }
 }

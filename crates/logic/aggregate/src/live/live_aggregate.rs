@@ -13,7 +13,7 @@ use indexmap::IndexMap;
 #[derive(Debug, Clone)]
 pub struct LiveAggregate {
     kept: Kept,
-    /// Number of rows in all groups.
+    /// Number of rows in all groups, and of those that are left out.
     rows: u64,
     groups: Groups,
 }
@@ -45,6 +45,7 @@ impl LiveAggregate {
         self.rows += 1;
         let number = item.number.as_ref();
         match &mut self.groups {
+            _ if item.is_left_out => {}
             Groups::One(tally) => tally.add(number),
             Groups::Many { groups, bytes } => {
                 if let Some(tally) = groups.get_mut(&item.group) {
@@ -63,6 +64,7 @@ impl LiveAggregate {
         self.rows -= 1;
         let number = item.number.as_ref();
         match &mut self.groups {
+            _ if item.is_left_out => {}
             Groups::One(tally) => tally.remove(number),
             Groups::Many { groups, bytes } => {
                 let Some(tally) = groups.get_mut(&item.group) else { return };
@@ -106,10 +108,10 @@ impl LiveAggregate {
                 groups.get(group).cloned().unwrap_or_else(|| Tally::new(self.kept))
             }
         };
-        if let Some(new) = new {
+        if let Some(new) = new.filter(|item| !item.is_left_out) {
             undone.group(&new.group, current).remove(new.number.as_ref());
         }
-        if let Some(old) = old {
+        if let Some(old) = old.filter(|item| !item.is_left_out) {
             undone.group(&old.group, current).add(old.number.as_ref());
         }
     }
@@ -131,7 +133,8 @@ impl LiveAggregate {
                 true => Some(tally.numbers(needs, bounds)?),
                 false => None,
             };
-            let skipped = if needs.numbers { tally.skipped } else { 0 };
+            let unfit = if query.needs_integers { tally.non_integers } else { 0 };
+            let skipped = if needs.numbers { tally.skipped + unfit } else { 0 };
             let name = name.as_ref().map(|name| name.to_vec());
             Some(Group {
                 name,

@@ -13,6 +13,8 @@ pub struct Tally {
     pub rows: u64,
     /// Rows whose value is not a number.
     pub skipped: u64,
+    /// Rows whose [`Decimal`] would not fit a declared `bigint`.
+    pub non_integers: u64,
     /// Rows whose number does not fit into a [`Decimal`]. As long as there are some, only a scan is exact.
     wide: u64,
     sums: Sums,
@@ -53,7 +55,7 @@ impl Tally {
             })),
         };
         let extremes = kept.extremes.then(Box::default);
-        Self { rows: 0, skipped: 0, wide: 0, sums, extremes }
+        Self { rows: 0, skipped: 0, non_integers: 0, wide: 0, sums, extremes }
     }
 
     /// Adds a row.
@@ -82,6 +84,9 @@ impl Tally {
                 sum.add(if adds { *value } else { Decimal(-value.0) });
                 if let Some(squares) = squares {
                     if adds { squares.add(*value) } else { squares.remove(*value) }
+                }
+                if !value.is_bigint() {
+                    count(&mut self.non_integers);
                 }
                 value.0
             }

@@ -148,6 +148,12 @@ pub enum Op {
 }
 
 impl Op {
+    /// Whether, with one argument, it is what gives a stored value the type of its column.
+    pub fn gives_type(self) -> bool {
+        use Op::{And, CastTimestamp, OnlyDate, OnlyInteger, OnlyNumber, ToNumber};
+        matches!(self, OnlyNumber | OnlyInteger | ToNumber | OnlyDate | CastTimestamp | And)
+    }
+
     /// Whether the first format of plans has it.
     pub fn is_in_first_format(self) -> bool {
         !self.needs_third_format()

@@ -1,0 +1,40 @@
+//! The index of a declared table.
+
+use super::find;
+use crate::failure::Failure;
+use isotherm_client::aggregate::value_for_keys;
+use isotherm_client::{Client, Index};
+use isotherm_schema::{Column, Table};
+use isotherm_types::KeyRange;
+
+/// How an index names the column of this name, which it uses as a `value` or else as a grouping. `None` if there is no such column.
+fn source(table: &Table, name: &str, is_value: bool) -> Option<Result<String, Failure>> {
+    table.columns().find(|(column, _)| column.name == name)?;
+    Some(match (table.key().position(name), name == Column::VALUE, is_value) {
+        (Some(segment), _, false) => Ok(format!("split:/:{}", segment + 1)),
+        (Some(_), ..) => Err(Failure::usage(format!(
+            "{name} is a part of the key, which an index can only group by"
+        ))),
+        (None, true, true) => Ok("text".to_owned()),
+        (None, true, false) => Err(Failure::usage(format!(
+            "an index cannot group by {name}: use a field or a part of the key"
+        ))),
+        (None, false, _) => Ok(format!("json:[\"{name}\"]")),
+    })
+}
+
+/// The `index` for only the rows of the table of this `name`.
+pub async fn index_of(client: &Client, name: &str, index: Index) -> Result<Index, Failure> {
+    let (table, _) = find(client, name).await?;
+    let resolve = |text: String, is_value| match source(&table, &text, is_value) {
+        Some(source) => source,
+        None if matches!(&*text, "" | "text") || text.contains(':') => Ok(text),
+        None => Err(Failure::usage(format!(
+            "the table {name} has no column {text}: see `isotherm table show {name}`"
+        ))),
+    };
+    let value = value_for_keys(&table.key().to_string(), &resolve(index.value, true)?);
+    let (span, group_by) =
+        (KeyRange::prefix(&table.key().prefix()), resolve(index.group_by, false)?);
+    Ok(Index { span, value, group_by, ..index })
+}
