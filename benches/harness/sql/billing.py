@@ -52,7 +52,7 @@ QUERIES = {
 }
 
 
-def create(duck: Session, count: int, layout: str) -> None:
+def create(duck: Session, count: int, layout: str, customers: int = CUSTOMERS) -> None:
     """Makes the three tables, each in the order of its keys."""
     events.define_macros(duck)
     ms, meters = DAYS * 86_400_000, len(METERS)
@@ -61,7 +61,7 @@ def create(duck: Session, count: int, layout: str) -> None:
         create temp table accounts as select i, named('account', i) as name from range({ACCOUNTS}) as t(i);
         create table customers as select
             n, named('customer', n) as id, 'plan-' || n % {PLANS} as plan, {ZONES}[1 + pick(n, 0, {len(ZONES)})] as zone
-        from range({CUSTOMERS}) as t(n);
+        from range({customers}) as t(n);
         create table rates as select
             n,
             'plan-' || n // {TIERS * meters} as plan,
@@ -80,7 +80,7 @@ def create(duck: Session, count: int, layout: str) -> None:
                 {METERS}[1 + pick(t.n, 1, {meters})] as meter,
                 (1 + pick(t.n, 2, 1000))::integer as units
             from range({count}) as t(n)
-            join customers on customers.n = floor(pow({CUSTOMERS + 1}, pick(t.n, 3, 1000000) / 1000000))::bigint - 1
+            join customers on customers.n = floor(pow({customers + 1}, pick(t.n, 3, 1000000) / 1000000))::bigint - 1
             join accounts on accounts.i = pick(t.n, 4, {ACCOUNTS})
         ) order by {events.LAYOUTS[layout][1]};
         checkpoint
@@ -90,7 +90,7 @@ def create(duck: Session, count: int, layout: str) -> None:
 
 def write(duck: Session, layout: str, path: Path) -> None:
     rows = f"""
-        select 'customers/' || lpad(n::text, 4, '0'), json_object('id', id, 'plan', plan, 'zone', zone)::text from customers
+        select 'customers/' || printf('%04d', n), json_object('id', id, 'plan', plan, 'zone', zone)::text from customers
         union all select '{events.PREFIX}' || {events.LAYOUTS[layout][0]}, concat(
             '{{"time":"', strftime(make_timestamp(epoch_us(time)), '%Y-%m-%dT%H:%M:%S.%gZ'), '","customer":"', customer,
             '","account":"', account, '","meter":"', meter, '","units":', units, '}}') from events

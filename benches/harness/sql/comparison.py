@@ -27,10 +27,11 @@ class Comparison(ABC):
     """Both systems with the events in one layout."""
 
     storing_max_s = 180
+    env = ENV
 
-    def __init__(self, run: Run, layout: str, cluster: Cluster, peer: Duck) -> None:
+    def __init__(self, run: Run, layout: str, cluster: Cluster, peer: Duck, count: int | None = None) -> None:
         self.run, self.layout, self.cluster, self.peer = run, layout, cluster, peer
-        self.count = run.count("BENCH_ROWS", 6_000_000)
+        self.count = count or run.count("BENCH_ROWS", 6_000_000)
         self.ask = partial(isotherm.measure, cluster, self.count)
         self.queries: dict[str, Query] = {}
         self.of_peer: dict[str, Query] = {}
@@ -95,7 +96,7 @@ class Comparison(ABC):
             with (
                 run.surviving(layout),
                 closing(duck.empty(run)) as peer,
-                run.new_cluster(run.binaries[CURRENT], ranges=None, env=ENV) as cluster,
+                run.new_cluster(run.binaries[CURRENT], ranges=None, env=cls.env) as cluster,
             ):
                 comparison = cls(run, layout, cluster, peer)
                 for step in comparison.steps():

@@ -150,6 +150,7 @@ impl Opened {
             registered = start.is_registered,
             listen = %self.grpc_address,
             version = build_info().version,
+            tz_database = isotherm_gateway::Zones::RELEASE,
             faults = build_info().faults,
             "node started"
         );

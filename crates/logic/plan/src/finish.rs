@@ -1,13 +1,15 @@
 //! From the merged groups to the rows of the result.
 
 use crate::computed::in_batches;
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::expr::{Checks, Evaluation, ExprId, Input, Program, Review, Role};
 use crate::partial::{Findings, Page, Partial};
-use crate::plan::{Plan, Sink};
+use crate::plan::Plan;
 use crate::progress::{Progress, Usage};
-use crate::sink::{Aggregate, Best, Groups, Ranking};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::remarks::Remarks;
+use crate::sink::{Best, Ranking};
+use crate::survey::Survey;
+use std::collections::BTreeSet;
 
 /// The part of a query that runs on its coordinator. Its columns are the keys of a group, and then the aggregates.
 #[derive(Debug, Clone)]
@@ -27,49 +29,38 @@ impl Finish {
     pub fn run(
         &mut self,
         plan: &Plan,
-        partial: Partial,
+        mut partial: Partial,
         progress: &Progress<'_>,
     ) -> Result<(Page, Findings)> {
-        let Sink::Groups { keys, aggregates } = &plan.sink else {
-            return Err(PlanError::malformed("a plan without groups"));
-        };
-        let Partial { mut findings, mut groups, .. } = partial;
+        let (keys, aggregates) = plan.grouping()?;
         if keys.is_empty() {
-            groups.find(&[], aggregates.len())?;
+            partial.groups.find(&[], aggregates.len())?;
         }
-        // `min` and `max` of one expression leave out the same values, and `arg_max` some of them, so the largest count stays.
-        let left_out = aggregates
-            .iter()
-            .enumerate()
-            .map(|(at, one)| (one.operands(&plan.program)[0], groups.left_out(at)));
-        for (id, count) in
-            BTreeMap::from_iter(BTreeSet::from_iter(left_out.filter(|(_, count)| *count > 0)))
-        {
-            findings.add_invalid(id, count);
-        }
-        let counted =
-            aggregates.iter().enumerate().map(|(at, one)| (one.argument, groups.counted_twin(at)));
-        let is_wanted = &|| progress(Usage::default()).is_ok();
-        for (subject, twin) in
-            keys.iter().copied().zip(groups.key_twins(keys.len(), is_wanted)?).chain(counted)
-        {
-            plan.twin_remark(subject, twin).iter().for_each(|remark| findings.remarks.add(remark));
-        }
+        let (mut survey, is_wanted) = (Survey::new(plan)?, &|| progress(Usage::default()).is_ok());
+        survey.add(&partial, is_wanted)?;
+        survey.compare(&partial, is_wanted)?;
+        survey.report(plan, &mut partial.findings)?;
         loop {
-            let (best, own) = self.sort(&groups, (keys, aggregates), progress)?;
-            if !self.checks.revise(&own.remarks, &mut self.program) {
-                return Ok((Page { rows: best.into_rows(), last_key: None, findings }, own));
+            let sorted = self.sort(plan, &partial, progress)?;
+            if !self.revise(sorted.remarks()) {
+                let (rows, findings) = (sorted.best.into_rows(), partial.findings);
+                return Ok((Page { rows, last_key: None, findings }, sorted.findings));
             }
-            self.ranking.follow(&self.checks, &self.program);
         }
     }
 
-    fn sort(
-        &self,
-        groups: &Groups,
-        (keys, aggregates): (&[ExprId], &[Aggregate]),
-        progress: &Progress<'_>,
-    ) -> Result<(Best, Findings)> {
+    /// As [`Plan::revise`], by the `remarks` of all sorted groups.
+    pub fn revise(&mut self, remarks: &Remarks) -> bool {
+        let has_changed = self.checks.revise(remarks, &mut self.program);
+        if has_changed {
+            self.ranking.follow(&self.checks, &self.program);
+        }
+        has_changed
+    }
+
+    /// The sorted rows of some complete groups, with the findings of this program.
+    pub fn sort(&self, plan: &Plan, partial: &Partial, progress: &Progress<'_>) -> Result<Partial> {
+        let (groups, (keys, aggregates)) = (&partial.groups, plan.grouping()?);
         // A median, for example, passes over all values of its group.
         let group_work = groups.size_bytes() / groups.count().max(1);
         in_batches(&self.program, progress, |mut batches, tally| {
@@ -85,7 +76,7 @@ impl Finish {
                     batch.clear();
                 }
             }
-            Ok((best, own))
+            Ok(Partial { best, findings: own, ..Partial::default() })
         })
     }
 

@@ -30,6 +30,7 @@ mod simd;
 pub mod similar;
 pub mod sink;
 pub mod spelled;
+mod survey;
 pub mod value;
 
 pub use error::{PlanError, Result};
@@ -38,3 +39,4 @@ pub use fold::Fold;
 pub use partial::{Findings, Page, Partial};
 pub use plan::{Plan, Sink};
 pub use progress::{Progress, Usage};
+pub use survey::Survey;

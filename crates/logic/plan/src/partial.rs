@@ -5,7 +5,7 @@ use crate::error::{PlanError, Result, require};
 use crate::expr::{Expr, ExprId};
 use crate::plan::{self, Plan, Sink};
 use crate::remarks::{Remarks, Topic};
-use crate::sink::{Best, Groups, Summary};
+use crate::sink::{Best, Groups, KeyTwins, Summary};
 use crate::value::Value;
 use isotherm_types::Key;
 use serde::{Deserialize, Serialize};
@@ -194,6 +194,27 @@ impl Partial {
         Ok(parts)
     }
 
+    /// Moves its groups into so many buckets. Those of one key always get the same.
+    pub fn take_groups(&mut self, buckets: usize) -> impl Iterator<Item = Self> + use<> {
+        let all = std::mem::take(&mut self.groups).into_buckets(buckets);
+        all.into_iter().map(|groups| Self { groups, ..Self::default() })
+    }
+
+    /// Moves out its sorted rows, each after the key by which it is sorted.
+    pub fn take_sorted(&mut self) -> impl Iterator<Item = [Box<[u8]>; 2]> + use<> {
+        std::mem::take(&mut self.best).into_keyed_rows()
+    }
+
+    /// Forgets which rows of a right join have found a partner, because its table is replaced.
+    pub fn forget_matches(&mut self) {
+        self.findings.remarks.forget_matches();
+    }
+
+    /// Its findings alone, unless it has pages.
+    pub fn into_findings(self) -> Findings {
+        self.findings
+    }
+
     /// The form in which it is sent.
     pub fn encode(&self) -> Result<Vec<u8>> {
         let of_pages = self.pages.values().map(|page| &page.findings.remarks);
@@ -236,7 +257,10 @@ impl Partial {
     pub fn into_sorted(self, plan: &Plan, is_wanted: &dyn Fn() -> bool) -> Result<Page> {
         let Sink::Firsts { keys, ranking } = &plan.sink else { return Ok(self.into_page()) };
         let Self { mut findings, groups, .. } = self;
-        for (key, twin) in keys.iter().zip(groups.key_twins(keys.len(), is_wanted)?) {
+        let mut twins = KeyTwins::new(keys.len());
+        twins.add(groups.keys(is_wanted))?;
+        twins.compare(groups.keys(is_wanted))?;
+        for (key, twin) in keys.iter().zip(twins.into_least()) {
             plan.twin_remark(*key, twin).iter().for_each(|remark| findings.remarks.add(remark));
         }
         let check = || if is_wanted() { Ok(()) } else { Err(PlanError::CANCELLED) };

@@ -126,6 +126,10 @@ impl Remarks {
         self.matched[row / 8] |= 1 << (row % 8);
     }
 
+    pub(crate) fn forget_matches(&mut self) {
+        self.matched.clear();
+    }
+
     pub(crate) fn is_matched(&self, row: usize) -> bool {
         self.matched.get(row / 8).is_some_and(|bits| bits >> (row % 8) & 1 == 1)
     }

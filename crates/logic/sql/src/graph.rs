@@ -269,6 +269,14 @@ impl Graph {
         *replaced.entry(id).or_insert(self.with_arguments(id, &arguments))
     }
 
+    /// Whether an expression is null if all its leaves are, as in a row for which a left join has found no partner.
+    pub fn keeps_null(&mut self, id: NodeId) -> bool {
+        let null = self.literal(Value::Null);
+        let mut nulls = HashMap::from_iter(self.leaves(&[id]).into_iter().map(|leaf| (leaf, null)));
+        let without = self.rewrite(id, &mut nulls);
+        self.constant(without) == Some(&Value::Null)
+    }
+
     /// The outermost nodes of these expressions that are wanted.
     pub fn find(&self, roots: &[NodeId], is_wanted: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
         let (mut open, mut seen, mut found) =

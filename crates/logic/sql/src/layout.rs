@@ -1,7 +1,7 @@
 //! Where the inputs of a block are when it runs.
 
 use crate::condition::Condition;
-use crate::graph::{NodeId, SourceId};
+use crate::graph::{NodeId, SourceId, Sources};
 use indexmap::IndexMap;
 use isotherm_plan::expr::{Dictionary, Op};
 use isotherm_plan::join::JoinKind;
@@ -30,6 +30,7 @@ pub(crate) enum Probed {
 #[derive(Clone)]
 pub(crate) struct Lookup {
     pub name: String,
+    pub sources: Sources,
     pub kind: JoinKind,
     pub rows: usize,
     pub columns: IndexMap<NodeId, Dictionary>,

@@ -1,4 +1,4 @@
-//! SQL over the rows of key prefixes (ADR 0040, ADR 0054). No I/O, no clock.
+//! SQL over the rows of key prefixes (ADR 0040, ADR 0054). No I/O of its own, no clock.
 //!
 //! 1. [`Statement::parse`] checks the text, and finds the spans, which the caller authorizes.
 //! 2. [`Statement::plan`] makes a [`Cursor`]; for `*`, `DESCRIBE` and ambiguous names it needs a [`Sample`] of the rows.
@@ -46,7 +46,7 @@ mod zones;
 
 pub use declared::declared_columns;
 pub use error::SqlError;
-pub use execute::{Allowance, Cursor};
+pub use execute::{Allowance, Cursor, TempFile, TempFiles};
 pub use lower::{Context, Postgres};
 pub use parse::Mode;
 pub use sample::{Sample, Samples};

@@ -9,6 +9,7 @@ use crate::layout::{Layout, Lookup, Probed};
 use crate::stages::{Block, Scan, Source, Stages};
 use crate::warning::Warning;
 use crate::zones;
+use indexmap::IndexSet;
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Checks, Expr, ExprId, Op};
 use isotherm_plan::join::{Join, JoinKey, JoinKind};
@@ -27,6 +28,8 @@ pub(crate) struct Planned {
     pub labels: Labels,
     /// For each field of the plan, its spelling if the statement names it.
     pub field_names: Vec<Option<String>>,
+    /// For each join of the plan, what its columns are.
+    pub joined: Vec<IndexSet<NodeId>>,
     pub finish: Option<(Finish, Labels)>,
     pub offset: u64,
     /// One for each stored table that the plan runs on, or else one without keys.
@@ -133,6 +136,7 @@ pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Re
         plan: Plan { fields, program: rows.program, condition, sink, checks, joins },
         labels: rows.labels,
         field_names,
+        joined: rows.joined,
         finish,
         offset: block.offset,
         passes,

@@ -107,7 +107,7 @@ impl Gateway {
         }
     }
 
-    /// The same gateway, which moves the rows of slow readers to files in `dir` when others need their memory.
+    /// The same gateway, which moves rows to files in `dir`: those of large joins, and those of slow readers when others need their memory.
     pub fn spilling_to(self, dir: PathBuf) -> Self {
         let space = SpillSpace::new(dir, self.pools.plan.bytes(Pool::Queries));
         // A simulation must not depend on the real disk.

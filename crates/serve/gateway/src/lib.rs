@@ -40,7 +40,7 @@ pub use authorize::Authorized;
 pub use declarations::Declarations;
 pub use error::GatewayError;
 pub use execute::{Gateway, ReadMemory, TtlSet};
-pub use isotherm_plan::value::Value as SqlValue;
+pub use isotherm_plan::value::{Value as SqlValue, Zones};
 pub use isotherm_sql::{Postgres, TableSearch};
 pub use memory::{BUSY_PAUSE, CallMemory, RequestMemory};
 pub use responses::{ResponseSender, ResponseStream, StreamLimits, response_channel};

@@ -18,10 +18,11 @@ use crate::statement_text::{
 use crate::tables::find_tables;
 use futures::FutureExt;
 use isotherm_client::{
-    Client, ErrorKind, PlanReader, PlanResult, QueryTag, ScanOptions, StatementMemory,
+    Client, ClientError, ErrorKind, PlanReader, PlanResult, QueryTag, ScanOptions, StatementMemory,
 };
 use isotherm_memory::{BytesHeld, Charge};
 use isotherm_pacer::{Account, Class};
+use isotherm_pgtypes::SqlState;
 use isotherm_plan::value::Value;
 use isotherm_schema::Tables;
 use isotherm_sql::{
@@ -107,6 +108,14 @@ pub struct SqlRun {
 
 fn interrupted() -> GatewayError {
     GatewayError::new(ErrorKind::Internal, "the statement was interrupted")
+}
+
+/// A valid plan is only invalid for its leaders if it exceeds a limit, or if they are too old.
+fn read_failed(error: ClientError) -> GatewayError {
+    if error.kind != ErrorKind::Invalid || PlanReader::is_too_new(&error) {
+        return error.into();
+    }
+    GatewayError::Statement(SqlState::PROGRAM_LIMIT_EXCEEDED.error(error.message))
 }
 
 /// Authorizes a statement without parameters that another process will run for `sender`. It must run at `at`, because its keys can
@@ -443,7 +452,7 @@ impl SqlRun {
                 if read.as_ref().is_err_and(PlanReader::is_too_new) && cursor.fall_back() {
                     return Ok(Step::Advanced(execution, None));
                 }
-                let Some(read) = read? else {
+                let Some(read) = read.map_err(read_failed)? else {
                     return off_thread(move || Ok(execution.give_way())).await;
                 };
                 Some(read)
@@ -456,8 +465,8 @@ impl SqlRun {
         let may_read_later = cursor.has_stages() && !self.spans.is_empty();
         // A cancel and the time limit drop this future, as a client that leaves does.
         let waiting = Arc::new(());
-        let caller = Arc::downgrade(&waiting);
-        let step = off_thread(move || execution.step(read, &caller, convert));
+        let (caller, files) = (Arc::downgrade(&waiting), self.gateway.spill.clone());
+        let step = off_thread(move || execution.step(read, (&caller, files.as_deref()), convert));
         if may_read_later { self.reader.protect_during(step).await? } else { step.await }
     }
 

@@ -5,7 +5,7 @@ use isotherm_client::{PlanResult, StatementMemory};
 use isotherm_memory::Charge;
 use isotherm_pgtypes::SqlState;
 use isotherm_plan::value::Value;
-use isotherm_sql::{Allowance, Cursor, SqlError};
+use isotherm_sql::{Allowance, Cursor, SqlError, TempFiles};
 use std::cell::RefCell;
 use std::sync::Weak;
 
@@ -45,7 +45,7 @@ impl Execution {
     pub fn step<T>(
         mut self: Box<Self>,
         read: Option<PlanResult>,
-        caller: &Weak<()>,
+        (caller, files): (&Weak<()>, Option<&SpillSpace>),
         convert: fn(Vec<Vec<Value>>) -> T,
     ) -> Result<Step<T>, SqlError> {
         let Self { cursor, memory, page, spilled } = &mut *self;
@@ -58,7 +58,8 @@ impl Execution {
                     caller.strong_count() > 0
                 }
             };
-            let allowance = Allowance { bytes_max, admits: &admits };
+            let files = files.map(|own| own as &dyn TempFiles);
+            let allowance = Allowance { bytes_max, admits: &admits, files };
             let advanced = match read {
                 Some(read) => cursor.accept(&read.span, read.partial, allowance),
                 None => cursor.begin(allowance),

@@ -2,9 +2,10 @@
 
 use crate::columns::start_with_orders;
 use crate::common::eventually;
-use crate::common::operated::{PATIENCE, with_redis};
+use crate::common::operated::{Operated, PATIENCE, with_redis};
 use crate::common::sql_answer::answer;
-use isotherm_client::Sql;
+use isotherm_client::{Sql, Write};
+use isotherm_testkit::{ClusterOptions, Member};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sql_joins_cached_columns_of_several_ranges_beside_an_index() {
@@ -46,4 +47,68 @@ async fn sql_joins_cached_columns_of_several_ranges_beside_an_index() {
     }
     assert_eq!(answer(&client, JOINED).await, "19999 9999.5");
     assert_eq!(answer(&client, Sql::new(JOINED).at(before)).await, "40000 20000");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn small_node_joins_two_large_tables_through_files_and_leaves_none() {
+    const CUSTOMERS: usize = 120_000;
+    let member_args =
+        [(Member::Node(0), vec![format!("--memory-bytes={}", 512 << 20).into()])].into();
+    let options = ClusterOptions {
+        nodes: 1,
+        replicas: 1,
+        postgres: true,
+        member_args,
+        ..ClusterOptions::default()
+    };
+    let operator = Operated::start_empty(options).await;
+    let client = crate::common::client(&operator.cluster);
+    let customer = |n| {
+        Write::put(format!("customers/{n}"), format!(r#"{{"id":"{n:x>36}","plan":{}}}"#, n % 2))
+    };
+    let event = |n| {
+        Write::put(
+            format!("events/{n}"),
+            format!(r#"{{"customer":"{:x>36}","feature":{}}}"#, n / 2, n % 2),
+        )
+    };
+    let writes = Vec::from_iter((0..CUSTOMERS).map(customer).chain((0..2 * CUSTOMERS).map(event)));
+    for batch in writes.chunks(4000) {
+        client.batch(batch.to_vec()).await.unwrap();
+    }
+    let lines = "SELECT e.customer, e.feature, sum(c.plan) n FROM events e JOIN customers c ON c.id = e.customer GROUP BY ALL";
+    assert_eq!(
+        answer(&client, format!("SELECT count(*), sum(n) FROM ({lines})").as_str()).await,
+        "240000 120000"
+    );
+    assert_eq!(
+        answer(&client, "SELECT count(*) FROM generate_series(1, 1000000)").await,
+        "1000000"
+    );
+    let wire = &mut crate::postgres::fixture::connect(&operator.cluster, Member::Node(0)).await;
+    let too_many = crate::postgres::wire::query(
+        "SELECT count(DISTINCT lpad(_key, 256, '0') || lpad(_key, 250, '1')) FROM events",
+    );
+    wire.check(&[too_many], "columns(count:20), error 54000, ready I").await;
+
+    let open_files =
+        format!("/proc/{}/fd", operator.cluster.process(Member::Node(0)).pid().unwrap());
+    let temporary = || {
+        let targets = std::fs::read_dir(&open_files)
+            .unwrap()
+            .filter_map(|fd| fd.ok()?.path().read_link().ok());
+        targets.filter(|path| path.to_string_lossy().contains("-data/#")).count()
+    };
+    let lines = Sql::new(lines);
+    let running = client.query(lines);
+    let began =
+        eventually(PATIENCE, async || (temporary() > 0).then_some(()).ok_or("no file".to_owned()));
+    tokio::select! {
+        ended = running => panic!("it has used no file: {:?}", ended.map(|result| result.summary)),
+        () = began => {}
+    }
+    eventually(PATIENCE, async || {
+        (temporary() == 0).then_some(()).ok_or("a file is left".to_owned())
+    })
+    .await;
 }

@@ -40,7 +40,7 @@ pub(super) struct Found {
     pub doubts: Vec<(usize, (Topic, Value))>,
 }
 
-fn converted(value: &Value) -> Option<Value> {
+pub(super) fn converted(value: &Value) -> Option<Value> {
     let number = value.to_number().or_else(|| Some(u64::from(value.to_bool()?).into()));
     number.map(Value::Number).or_else(|| Some(Value::Time(value.to_time()?.instant())))
 }

@@ -52,6 +52,11 @@ impl Join {
         Self { kind, on: None, filter: None, keys, columns, rows, index: Arc::default() }
     }
 
+    /// Replaces the rows of its table. The `columns` have to mean the same.
+    pub fn set_table(&mut self, columns: Vec<Dictionary>, rows: usize) {
+        (self.columns, self.rows, self.index) = (columns, rows, Arc::default());
+    }
+
     pub(crate) fn index(&self) -> &Index {
         self.index.get_or_init(|| Index::of(self.key_columns(), self.rows))
     }

@@ -261,6 +261,11 @@ impl Best {
         self.bytes = self.rows.iter().map(|(key, row)| row_bytes(key, row)).sum();
     }
 
+    /// Each row after its sort key.
+    pub fn into_keyed_rows(self) -> impl Iterator<Item = [Box<[u8]>; 2]> {
+        self.rows.into_iter().map(|(key, row)| [key.bytes, row])
+    }
+
     pub fn into_rows(self) -> Vec<Box<[u8]>> {
         self.rows.into_values().collect()
     }

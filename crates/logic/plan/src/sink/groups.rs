@@ -3,11 +3,12 @@
 use super::accumulator::{Accumulator, Summary};
 use super::function::{Aggregate, Function};
 use super::limits::MEMORY_MAX;
-use super::twins::{Twins, of_flags};
 use crate::byte_set::ByteSet;
 use crate::error::{PlanError, Result, require};
 use crate::value::{Value, tuple};
+use foldhash::quality::FixedState;
 use serde::{Deserialize, Serialize};
+use std::hash::BuildHasher;
 
 /// Memory of a group in the table, beside its key and accumulators.
 const GROUP_BYTES: usize = 48;
@@ -187,6 +188,22 @@ impl Groups {
         Ok(parts)
     }
 
+    /// So many buckets, by the hash of each key.
+    pub fn into_buckets(mut self, count: usize) -> Vec<Self> {
+        let (mut buckets, hasher) = (vec![Self::default(); count], FixedState::default());
+        for (group, key) in self.keys.iter().enumerate() {
+            let bucket = &mut buckets[hasher.hash_one(key) as usize % count];
+            bucket.keys.insert(key);
+            bucket.bytes += group_bytes(key, self.states.len());
+            bucket.states.resize_with(self.states.len(), Vec::new);
+            for (to, from) in bucket.states.iter_mut().zip(&mut self.states) {
+                bucket.bytes += from[group].heap_bytes();
+                to.push(std::mem::replace(&mut from[group], Accumulator::Empty));
+            }
+        }
+        buckets
+    }
+
     /// Checks decoded groups, and computes their memory.
     pub fn validate(&mut self, aggregates: &[Aggregate]) -> Result<()> {
         let fits = |(states, aggregate): (&Vec<Accumulator>, &Aggregate)| {
@@ -220,40 +237,10 @@ impl Groups {
         self.states.get(aggregate)?.iter().filter_map(twin).min()
     }
 
-    /// For each of so many keys, the least value that it has in several spellings.
-    pub fn key_twins(
-        &self,
-        keys: usize,
-        is_wanted: &dyn Fn() -> bool,
-    ) -> Result<Vec<Option<Value>>> {
-        let all = || {
-            let goes_on = |(at, _): &(usize, _)| !at.is_multiple_of(ASKED_GROUPS) || is_wanted();
-            self.keys.iter().enumerate().take_while(goes_on).map(|(_, key)| key)
-        };
-        let mut twins = Vec::from_iter((0..keys).map(|_| Twins::default()));
-        for key in all() {
-            twins
-                .iter_mut()
-                .zip(tuple::parts(key))
-                .try_for_each(|(own, part)| own.add_encoded(part))?;
-        }
-        for (at, twins) in twins.iter_mut().enumerate() {
-            if twins.has_spellings() && twins.has_typed {
-                for part in all().filter_map(|key| tuple::parts(key).nth(at)) {
-                    tuple::decode(part, 1)?.into_iter().for_each(|value| twins.compare(value));
-                }
-            }
-        }
-        let values = |at| {
-            self.keys
-                .iter()
-                .filter_map(move |key| tuple::decode(key, keys).ok()?.into_iter().nth(at))
-        };
-        Ok(twins
-            .into_iter()
-            .enumerate()
-            .map(|(at, twins)| twins.least.or_else(|| of_flags(values(at))))
-            .collect())
+    /// The encoded keys, for as long as they are wanted.
+    pub fn keys(&self, is_wanted: &dyn Fn() -> bool) -> impl Iterator<Item = &[u8]> + Clone {
+        let goes_on = move |group: &usize| !group.is_multiple_of(ASKED_GROUPS) || is_wanted();
+        (0..self.count()).take_while(goes_on).map(|group| self.keys.get(group))
     }
 
     /// The values of a group's key, and then its results.

@@ -31,4 +31,5 @@ pub use occurrences::{Fraction, Measure, Statistic};
 pub(crate) use outputs::Outputs;
 pub use outputs::decode_row;
 pub use sketches::{Distinct, Quantiles, Reach};
+pub(crate) use twins::KeyTwins;
 pub use winners::Choice;

@@ -71,17 +71,85 @@ impl Twins {
     }
 }
 
-/// The least boolean with several spellings, if all `values` are flags such as `true`, 1 and `t`.
-pub(super) fn of_flags(values: impl Iterator<Item = Value>) -> Option<Value> {
-    let mut spellings = [BTreeSet::new(), BTreeSet::new()];
-    for value in values.filter(|value| !value.is_null()) {
-        spellings[usize::from(value.to_bool()?)].insert(value);
+/// The spellings of false and of true, as long as all values are flags such as `true`, 1 and `t`.
+#[derive(Default)]
+struct Flags {
+    spellings: [BTreeSet<Value>; 2],
+    has_other: bool,
+}
+
+impl Flags {
+    fn add(&mut self, values: impl Iterator<Item = Value>) {
+        let mut values = values.filter(|value| !value.is_null());
+        while !self.has_other
+            && let Some(value) = values.next()
+        {
+            match value.to_bool() {
+                Some(truth) => _ = self.spellings[usize::from(truth)].insert(value),
+                None => self.has_other = true,
+            }
+        }
     }
-    // `F` beside `N` is rather a code.
-    let is_letter =
-        |value: &Value| matches!(value, Value::Text(text) if matches!(text[..], [b'A'..=b'z']));
-    spellings
-        .iter()
-        .position(|all| all.len() > 1 && !all.iter().all(is_letter))
-        .map(|truth| Value::Bool(truth == 1))
+
+    fn least(&self) -> Option<Value> {
+        // `F` beside `N` is rather a code.
+        let is_letter =
+            |value: &Value| matches!(value, Value::Text(text) if matches!(text[..], [b'A'..=b'z']));
+        let has_twins = |all: &BTreeSet<Value>| all.len() > 1 && !all.iter().all(is_letter);
+        let truth = self.spellings.iter().position(has_twins).filter(|_| !self.has_other)?;
+        Some(Value::Bool(truth == 1))
+    }
+}
+
+/// The least boolean with several spellings, if all `values` are flags.
+pub(super) fn of_flags(values: impl Iterator<Item = Value>) -> Option<Value> {
+    let mut flags = Flags::default();
+    flags.add(values);
+    flags.least()
+}
+
+/// The twins in each column of the keys of groups, which can come in several portions.
+pub(crate) struct KeyTwins(Vec<(Twins, Flags)>);
+
+impl KeyTwins {
+    pub fn new(columns: usize) -> Self {
+        Self((0..columns).map(|_| Default::default()).collect())
+    }
+
+    pub fn add<'k>(&mut self, keys: impl Iterator<Item = &'k [u8]> + Clone) -> Result<()> {
+        for key in keys.clone() {
+            let mut each = self.0.iter_mut().zip(tuple::parts(key));
+            each.try_for_each(|((twins, _), part)| twins.add_encoded(part))?;
+        }
+        for (at, (_, flags)) in self.0.iter_mut().enumerate() {
+            let value = |key| tuple::decode(tuple::parts(key).nth(at)?, 1).ok()?.pop();
+            flags.add(keys.clone().filter_map(value));
+        }
+        Ok(())
+    }
+
+    /// Whether all added keys should be given to [`Self::compare`] too.
+    pub fn needs_comparison(&self) -> bool {
+        self.0.iter().any(|(twins, _)| twins.has_spellings() && twins.has_typed)
+    }
+
+    pub fn compare<'k>(&mut self, keys: impl Iterator<Item = &'k [u8]> + Clone) -> Result<()> {
+        for (at, (twins, _)) in self.0.iter_mut().enumerate() {
+            if twins.has_spellings() && twins.has_typed {
+                for part in keys.clone().filter_map(|key| tuple::parts(key).nth(at)) {
+                    tuple::decode(part, 1)?.into_iter().for_each(|value| twins.compare(value));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// For each column, the least value that it has in several spellings.
+    pub fn into_least(self) -> impl Iterator<Item = Option<Value>> {
+        self.0.into_iter().map(|(twins, flags)| twins.least.or_else(|| flags.least()))
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        self.0.iter().map(|(twins, _)| twins.spellings.capacity() * size_of::<[u64; 2]>()).sum()
+    }
 }

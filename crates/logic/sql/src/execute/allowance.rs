@@ -1,5 +1,6 @@
 //! What a statement may take of its coordinator.
 
+use super::temp_files::TempFiles;
 use isotherm_plan::sink::MEMORY_MAX;
 use isotherm_plan::{PlanError, Result, Usage};
 
@@ -15,15 +16,22 @@ pub struct Allowance<'a> {
     pub bytes_max: usize,
     /// Whether the statement may go on, and hold so many bytes in all. If not, the cursor fails, and is of no further use.
     pub admits: &'a dyn Fn(usize) -> bool,
+    /// Without them, what does not fit into memory is refused.
+    pub files: Option<&'a dyn TempFiles>,
 }
 
 impl Default for Allowance<'_> {
     fn default() -> Self {
-        Self { bytes_max: MEMORY_MAX, admits: &|_| true }
+        Self { bytes_max: MEMORY_MAX, admits: &|_| true, files: None }
     }
 }
 
 impl Allowance<'_> {
+    /// Whether rows that take so many `bytes` should move to a file.
+    pub(super) fn spills(&self, bytes: usize) -> bool {
+        self.files.is_some_and(|files| files.takes(bytes))
+    }
+
     pub(super) fn is_exceeded_by(&self, bytes: usize) -> bool {
         bytes > self.bytes_max.max(MEMORY_MAX)
     }

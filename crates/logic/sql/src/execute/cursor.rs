@@ -1,6 +1,7 @@
 //! A running statement.
 
 use super::allowance::Allowance;
+use super::bucket_join::BucketJoin;
 use super::explain;
 use super::gather::{Gather, Way};
 use super::in_parts::InParts;
@@ -36,6 +37,7 @@ enum State {
     Between,
     Gathering(Box<Gather>),
     Joining(Box<InParts>),
+    Bucketing(Box<BucketJoin>),
     /// With what it has given so far, unless it is the last stage.
     Running(Box<Run>, Rows),
     /// The rows of a statement that is no query.
@@ -114,7 +116,8 @@ impl Cursor {
     fn run(&self) -> Option<&Run> {
         match &self.state {
             State::Gathering(gather) => gather.reading(),
-            State::Joining(parts) => Some(&parts.fetch),
+            State::Joining(parts) => parts.pages.reading(),
+            State::Bucketing(join) => join.reading(),
             State::Running(run, _) => Some(run),
             State::Between | State::Listing(_) => None,
         }
@@ -123,7 +126,8 @@ impl Cursor {
     fn run_mut(&mut self) -> Option<&mut Run> {
         match &mut self.state {
             State::Gathering(gather) => gather.reading_mut(),
-            State::Joining(parts) => Some(&mut parts.fetch),
+            State::Joining(parts) => parts.pages.reading_mut(),
+            State::Bucketing(join) => join.reading_mut(),
             State::Running(run, _) => Some(run),
             State::Between | State::Listing(_) => None,
         }
@@ -198,6 +202,11 @@ impl Cursor {
                 State::Gathering(gather) => match gather.advance(&mut self.space, allowance)? {
                     Some(Way::Whole(run)) => self.state = State::Running(run, Rows::default()),
                     Some(Way::InParts(parts)) => self.state = State::Joining(parts),
+                    Some(Way::InBuckets(join)) => self.state = State::Bucketing(join),
+                    None => break,
+                },
+                State::Bucketing(join) => match join.advance(&mut self.space, allowance)? {
+                    Some(run) => self.state = State::Running(run.into(), Rows::default()),
                     None => break,
                 },
                 State::Joining(parts) => {
@@ -205,12 +214,12 @@ impl Cursor {
                         break;
                     }
                     if let State::Joining(parts) = std::mem::take(&mut self.state) {
-                        self.space.retire(parts.fetch);
+                        parts.pages.retire(&mut self.space);
                         self.state = State::Running(parts.join.into(), Rows::default());
                     }
                 }
                 State::Running(run, rows) => {
-                    self.space.collect(run, rows, allowance)?;
+                    self.space.collect_result(run, rows, allowance)?;
                     if run.next_read().is_some() {
                         break;
                     }

@@ -4,8 +4,11 @@
 //! costs about as many rows here as the next largest has, unless the others do not fit into their plan. The choice does not depend on the pages, because warnings depend on it.
 
 use super::allowance::Allowance;
+use super::bucket_join::BucketJoin;
+use super::bucket_keys::bucket_keys;
 use super::in_parts::InParts;
 use super::joins::Joiner;
+use super::pages::Pages;
 use super::run::Run;
 use super::workspace::{Rows, Side, Workspace};
 use crate::condition::Condition;
@@ -15,16 +18,16 @@ use crate::layout::{Layout, Lookup, Probed};
 use crate::planner::plan;
 use crate::stages::Block;
 use crate::warning::counted;
-use indexmap::IndexMap;
 use isotherm_plan::Plan;
-use isotherm_plan::join::Join;
 use isotherm_types::limits::PLAN_BYTES_MAX;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 /// Most rows of a stored table that the coordinator keeps for a join.
 const FETCHED_ROWS_MAX: usize = 200_000;
 /// Tables up to this size count as equal. So if the large one is written first, as is usual, none of its rows is fetched.
 const SMALL_ROWS: u64 = 10_000;
+const LARGE_ADVICE: &str = "several large tables can only be joined by = on one key that they all have, and with free disk space on the node; otherwise narrow a table, or group it in a subquery and join that";
 
 pub(super) struct Gather {
     /// Without the conditions on single inputs.
@@ -33,12 +36,15 @@ pub(super) struct Gather {
     inputs: Vec<(Vec<Condition>, State)>,
     /// The largest stored input, if its leaders cannot run the block.
     unsent: Option<usize>,
+    /// The stored inputs that are only large by their bytes. `None` once that has led to no way, so that they have to stay in memory.
+    wide: Option<Vec<usize>>,
 }
 
 /// How a block runs.
 pub(super) enum Way {
     Whole(Box<Run>),
     InParts(Box<InParts>),
+    InBuckets(Box<BucketJoin>),
 }
 
 enum State {
@@ -47,7 +53,15 @@ enum State {
     Fetched(Box<Run>, Side),
     /// It is the result of a stage.
     Kept(Side),
+    /// The same, but in a file.
+    Spilled(Side),
     Large,
+}
+
+impl State {
+    fn of_result(side: Side) -> Self {
+        if side.rows.spilled.is_some() { Self::Spilled(side) } else { Self::Kept(side) }
+    }
 }
 
 /// The values and the memory of the sets in these expressions.
@@ -79,7 +93,7 @@ impl Gather {
             let all = input.on.as_mut().unwrap_or(&mut block.conditions);
             inputs.push((all.extract_if(.., is_own).collect(), State::Unread));
         }
-        let mut this = Self { block, inputs, unsent: None };
+        let mut this = Self { block, inputs, unsent: None, wide: Some(Vec::new()) };
         (0..this.inputs.len()).for_each(|at| this.take_result(at, space));
         this
     }
@@ -101,7 +115,7 @@ impl Gather {
             |id| if let Node::Column(_, at, _) = graph.node(id) { Some((id, *at)) } else { None };
         let columns = self.leaves(at, &conditions, graph).into_iter().filter_map(column).collect();
         let side = space.side(input, space.results[stage].clone(), columns);
-        self.inputs[at].1 = State::Kept(Side { conditions, ..side });
+        self.inputs[at].1 = State::of_result(Side { conditions, ..side });
     }
 
     /// At least how large a stored input is. Of equal ones, the first counts as larger.
@@ -110,7 +124,7 @@ impl Gather {
             State::Unread => 0,
             State::Reading(run, _) | State::Fetched(run, _) => run.of_rows.rows,
             State::Large => u64::MAX,
-            State::Kept(_) => return None,
+            State::Kept(_) | State::Spilled(_) => return None,
         };
         Some((rows.max(SMALL_ROWS), Reverse(at)))
     }
@@ -120,13 +134,16 @@ impl Gather {
         (0..self.inputs.len()).filter(is_open).min_by_key(|at| self.size(*at))
     }
 
-    /// All inputs but the `probed` one, if the coordinator has them.
-    fn sides(&self, probed: Option<usize>) -> Option<Vec<Side>> {
-        let side = |at: usize| match &self.inputs[at].1 {
+    fn side(&self, at: usize) -> Option<Side> {
+        match &self.inputs[at].1 {
             State::Fetched(_, side) | State::Kept(side) => Some(side.clone()),
             _ => None,
-        };
-        (0..self.inputs.len()).filter(|at| Some(*at) != probed).map(side).collect()
+        }
+    }
+
+    /// All inputs but the `probed` one, if the coordinator has them.
+    fn sides(&self, probed: Option<usize>) -> Option<Vec<Side>> {
+        (0..self.inputs.len()).filter(|at| Some(*at) != probed).map(|at| self.side(at)).collect()
     }
 
     /// Keeps the warnings of these sides.
@@ -168,12 +185,12 @@ impl Gather {
                 State::Unread => return None,
                 State::Reading(_, rows) => rows.all.len(),
                 State::Fetched(_, side) | State::Kept(side) => side.rows.all.len(),
-                State::Large => FETCHED_ROWS_MAX,
+                State::Spilled(_) | State::Large => return None,
             };
             Some(sized(&space.stages.name(input.source), rows))
         });
         refuse(format!(
-            "a join of two large tables is not supported, and these rows already take more memory than a query may on this node: {}; narrow a table, or group it in a subquery and join that",
+            "these rows of a join take more memory than a query may on this node: {}; {LARGE_ADVICE}",
             excerpt(Vec::from_iter(sizes).join(", "))
         ))
     }
@@ -205,24 +222,86 @@ impl Gather {
                 .on_coordinator(&self.block, sides)
                 .map(|run| Some(Way::Whole(run.into())));
         }
-        let large = self
-            .inputs
-            .iter()
-            .zip(&self.block.inputs)
-            .filter(|((_, state), _)| matches!(state, State::Large));
-        let large = Vec::from_iter(large.map(|(_, input)| space.stages.name(input.source)));
-        if let [first, second, ..] = &large[..] {
-            return refuse(format!(
-                "a join of two large tables is not supported, and both {first} and {second} have more than {FETCHED_ROWS_MAX} rows that meet their conditions: narrow one, or group it in a subquery and join that"
-            ));
-        }
-        if let Some(at) = self.next_input().filter(|at| matches!(self.inputs[*at].1, State::Unread))
-        {
+        let Some(at) = self.next_input() else { return self.join_large(space, allowance) };
+        if let State::Unread = self.inputs[at].1 {
             let (block, layout) = self.fetched(at, &space.stages.graph);
             let run = Run::new(plan(&mut space.stages, &block, layout)?);
             self.inputs[at].1 = State::Reading(run.into(), Rows::default());
         }
         Ok(None)
+    }
+
+    /// The inputs that do not fit into memory.
+    fn large(&self) -> Vec<usize> {
+        let is_large = |at: &usize| matches!(self.inputs[*at].1, State::Large | State::Spilled(_));
+        (0..self.inputs.len()).filter(is_large).collect()
+    }
+
+    /// How the block runs if several inputs are large, or one that no leader has.
+    fn join_large(
+        &mut self,
+        space: &mut Workspace,
+        allowance: Allowance<'_>,
+    ) -> Result<Option<Way>> {
+        let large = self.large();
+        // On the right of a left join, it needs all earlier inputs joined in memory.
+        if let [at] = large[..]
+            && (self.block.inputs[at].on.is_none() || at == 1)
+            && let Some(sides) = self.sides(Some(at))
+        {
+            return self
+                .in_parts(at, sides, space, allowance)
+                .map(|own| Some(Way::InParts(own.into())));
+        }
+        if large.len() > 1
+            && allowance.spills(usize::MAX)
+            && let Some(keys) = bucket_keys(&self.block, &large, &mut space.stages.graph)
+        {
+            let small = (0..self.inputs.len()).filter_map(|at| Some((at, self.side(at)?)));
+            let (small, mut all) = (BTreeMap::from_iter(small), Vec::new());
+            for (at, key) in large.into_iter().zip(keys) {
+                all.push((at, self.pages(at, space)?, key));
+            }
+            self.retire(None, space);
+            let join = BucketJoin::new(self.block.clone(), small, all, space, allowance)?;
+            return Ok(Some(Way::InBuckets(join.into())));
+        }
+        let spilled = |at: &usize| match &self.inputs[*at].1 {
+            State::Spilled(side) => Some((*at, side.clone())),
+            _ => None,
+        };
+        let smallest = large.iter().filter_map(spilled).min_by_key(|(_, side)| side.rows.count());
+        if let Some((at, side)) = smallest
+            && let Some(spool) = &side.rows.spilled
+        {
+            let rows = space.read_all(spool, 0..1, allowance)?.into();
+            self.inputs[at].1 = State::Kept(Side { rows, ..side });
+            return self.choose(space, allowance);
+        }
+        if let Some(wide) = self.wide.take().filter(|all| !all.is_empty()) {
+            wide.into_iter().for_each(|at| self.inputs[at].1 = State::Unread);
+            return self.choose(space, allowance);
+        }
+        let names = large.iter().map(|at| space.stages.name(self.block.inputs[*at].source));
+        refuse(format!(
+            "{} have too many rows that meet their conditions: {LARGE_ADVICE}",
+            excerpt(Vec::from_iter(names).join(" and "))
+        ))
+    }
+
+    /// Whether a join could go on if this input was large too.
+    fn may_be_large(&self, at: usize, graph: &mut Graph) -> bool {
+        let mut have_keys = |mut all: Vec<usize>| {
+            all.push(at);
+            all.sort_unstable();
+            bucket_keys(&self.block, &all, graph).is_some()
+        };
+        match self.large() {
+            large if large.is_empty() => {
+                (0..self.inputs.len()).any(|other| other != at && have_keys(vec![other]))
+            }
+            large => have_keys(large),
+        }
     }
 
     /// What fetches the rows of a stored input.
@@ -238,7 +317,7 @@ impl Gather {
             State::Reading(_, rows) => rows.all.len(),
             State::Fetched(_, side) => side.rows.all.len(),
             State::Large => usize::MAX,
-            State::Unread | State::Kept(_) => 0,
+            State::Unread | State::Kept(_) | State::Spilled(_) => 0,
         };
         rows as u64 > SMALL_ROWS && others.iter().all(|side| side.rows.all.len() < rows)
     }
@@ -250,25 +329,20 @@ impl Gather {
         space: &mut Workspace,
         allowance: Allowance<'_>,
     ) -> Result<InParts> {
-        let (fetched, source) =
-            (self.fetched(at, &space.stages.graph), self.block.inputs[at].source);
+        let pages = self.pages(at, space)?;
+        self.retire(Some(at), space);
+        InParts::new(&self.block, (at, pages), sides, space, allowance)
+    }
+
+    /// Drops what it has of a large input, and begins to read that again.
+    fn pages(&mut self, at: usize, space: &mut Workspace) -> Result<Pages> {
         space.bytes -= match std::mem::replace(&mut self.inputs[at].1, State::Large) {
+            State::Spilled(side) => return Ok(Pages::of_stage(side)),
             State::Reading(_, rows) => rows.bytes,
             State::Fetched(_, side) => side.rows.bytes,
             _ => 0,
         };
-        let joiner = Joiner::new(space, self.block.conditions.clone(), allowance);
-        let mut layout = joiner.for_leaders(&self.block, (at, Vec::new()), sides)?;
-        let position = space.stages.graph.add(Node::Position(source));
-        let columns = fetched.0.outputs.iter().copied().chain([position]);
-        layout.probed = Probed::Kept(IndexMap::from_iter(columns.zip(0..)));
-        space.note(format!("the coordinator read {} in parts", space.stages.name(source)));
-        let join = Run::new(plan(&mut space.stages, &self.block, layout)?);
-        self.retire(Some(at), space);
-        // The plan has a copy of all that it needs of the other tables.
-        let tables = join.planned.plan.joins.iter().map(Join::size_bytes);
-        space.bytes = space.results.iter().map(|rows| rows.bytes).chain(tables).sum();
-        InParts::new(fetched, join, space)
+        Pages::stored(&self.block.inputs[at], self.fetched(at, &space.stages.graph), space)
     }
 
     fn take_rows(
@@ -277,12 +351,23 @@ impl Gather {
         space: &mut Workspace,
         allowance: Allowance<'_>,
     ) -> Result<()> {
+        if let State::Spilled(side) = &self.inputs[at].1
+            && !side.conditions.is_empty()
+        {
+            self.inputs[at].1 = State::of_result(space.filter_spilled(side, allowance)?);
+        }
         let State::Reading(run, rows) = &mut self.inputs[at].1 else { return Ok(()) };
         space.collect(run, rows, allowance)?;
-        if rows.all.len() > FETCHED_ROWS_MAX {
-            space.bytes -= rows.bytes;
+        let (count, bytes, has_ended) = (rows.all.len(), rows.bytes, run.next_read().is_none());
+        let is_wide = count <= FETCHED_ROWS_MAX
+            && self.wide.is_some()
+            && allowance.spills(bytes)
+            && self.may_be_large(at, &mut space.stages.graph);
+        if count > FETCHED_ROWS_MAX || is_wide {
+            self.wide.iter_mut().for_each(|all| all.extend(is_wide.then_some(at)));
+            space.bytes -= bytes;
             self.inputs[at].1 = State::Large;
-        } else if run.next_read().is_none()
+        } else if has_ended
             && let State::Reading(run, rows) =
                 std::mem::replace(&mut self.inputs[at].1, State::Unread)
         {

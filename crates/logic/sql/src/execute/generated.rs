@@ -10,14 +10,18 @@ use isotherm_plan::expr::Op;
 use isotherm_plan::value::{Interval, Time, Value};
 
 const SERIES_ROWS_MAX: usize = 1_000_000;
+const SERIES_PAGE_ROWS: usize = 4096;
 
 impl Workspace {
     pub fn union_all(&mut self, stages: &[StageId], allowance: Allowance<'_>) -> Result<Rows> {
         let mut rows = Rows::default();
         for stage in stages {
-            for row in &self.results[*stage].clone().all {
-                self.push(&mut rows, row[..row.len() - 1].to_vec(), allowance)?;
-            }
+            self.for_pages(&self.results[*stage].clone(), allowance, |space, page| {
+                for row in &page.all {
+                    space.push(&mut rows, row[..row.len() - 1].to_vec(), allowance)?;
+                }
+                space.spill(&mut rows, allowance)
+            })?;
         }
         Ok(rows)
     }
@@ -83,14 +87,17 @@ impl Workspace {
             return refuse("the step of generate_series is zero or out of range: change it");
         };
         while value.compare(last).is_some_and(|order| order != onward) {
-            if rows.all.len() == SERIES_ROWS_MAX {
+            if rows.count() == SERIES_ROWS_MAX {
                 return refuse(format!(
                     "generate_series has more than {SERIES_ROWS_MAX} rows: take a longer step, or a shorter span"
                 ));
             }
             let next = after(&value);
             self.push(&mut rows, vec![std::mem::replace(&mut value, next)], allowance)?;
+            if rows.count().is_multiple_of(SERIES_PAGE_ROWS) {
+                self.spill(&mut rows, allowance)?;
+            }
         }
-        Ok(rows)
+        self.spill(&mut rows, allowance).map(|()| rows)
     }
 }

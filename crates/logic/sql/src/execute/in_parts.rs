@@ -1,56 +1,89 @@
-//! A join whose small tables do not fit into a plan. The coordinator keeps them, and joins the large one page by page.
+//! A block that the leaders cannot run, and whose largest input does not fit into memory. The coordinator keeps the other inputs,
+//! and joins that one page by page.
 
 use super::allowance::Allowance;
+use super::joins::Joiner;
+use super::pages::Pages;
 use super::run::Run;
-use super::workspace::{Rows, Workspace};
+use super::workspace::{Rows, Side, Workspace};
 use crate::error::Result;
-use crate::layout::Layout;
+use crate::graph::Sources;
+use crate::layout::Probed;
 use crate::planner::plan;
 use crate::stages::Block;
 use isotherm_plan::Partial;
+use isotherm_plan::join::Join;
 use isotherm_types::KeyRange;
-use std::mem::take;
 
 pub(super) struct InParts {
-    /// Gives the rows of the large table.
-    pub fetch: Run,
-    /// What that is planned from.
-    fetched: (Block, Layout),
+    pub pages: Pages,
     /// Takes them as computed rows.
     pub join: Run,
-    merged: Partial,
-    /// Number of the rows that were joined.
-    rows: usize,
-    /// Memory of the statement without `merged` and the current page.
-    held: usize,
 }
 
 impl InParts {
-    pub fn new(fetched: (Block, Layout), join: Run, space: &mut Workspace) -> Result<Self> {
-        let fetch = Run::new(plan(&mut space.stages, &fetched.0, fetched.1.clone())?);
-        Ok(Self { fetch, fetched, join, merged: Partial::default(), rows: 0, held: space.bytes })
+    /// The `pages` are those of the input `at`, and `sides` has the others.
+    pub fn new(
+        block: &Block,
+        (at, pages): (usize, Pages),
+        sides: Vec<Side>,
+        space: &mut Workspace,
+        allowance: Allowance<'_>,
+    ) -> Result<Self> {
+        space.note(format!("the coordinator read {} in parts", pages.side.name));
+        let (join, _) = space.plan_for_pages(block, (at, &pages.side), sides, allowance)?;
+        Ok(Self { pages, join })
     }
 
     /// Joins what was fetched. Returns whether the join has ended; if not, a read is needed.
     pub fn advance(&mut self, space: &mut Workspace, allowance: Allowance<'_>) -> Result<bool> {
-        while let Some((join, _)) = self.join.next_read() {
-            let mut page = Rows { first: self.rows, ..Rows::default() };
-            space.collect(&mut self.fetch, &mut page, allowance)?;
-            self.rows += page.all.len();
-            self.merged.merge(space.fold(join, &page, allowance)?, join)?;
-            space.bytes = self.held;
-            if self.fetch.next_read().is_some() {
-                return space.hold(self.merged.size_bytes(), allowance).map(|()| false);
+        while self.join.next_read().is_some() {
+            while let Some(page) = self.pages.next(space, allowance)? {
+                space.join_page(&mut self.join, page, allowance)?;
             }
-            let all = take(&mut self.merged);
-            self.join.accept(&KeyRange::all(), all, space.size_bytes(), allowance)?;
-            if self.join.next_read().is_some() {
-                // The rows have shown that they need another order.
-                let (block, layout) = &self.fetched;
-                (self.fetch, self.rows) =
-                    (Run::new(plan(&mut space.stages, block, layout.clone())?), 0);
+            if self.pages.reading().is_some() {
+                return Ok(false);
+            }
+            if !space.end_pages(&mut self.join, allowance)? {
+                self.pages.rewind(space)?;
             }
         }
         Ok(true)
+    }
+}
+
+impl Workspace {
+    /// What joins pages of the input `at` with the other `sides`, and the sources of each of its joins.
+    pub fn plan_for_pages(
+        &mut self,
+        block: &Block,
+        (at, probed): (usize, &Side),
+        sides: Vec<Side>,
+        allowance: Allowance<'_>,
+    ) -> Result<(Run, Vec<Sources>)> {
+        let joiner = Joiner::new(self, block.conditions.clone(), allowance);
+        let mut layout = joiner.for_leaders(block, (at, probed.conditions.clone()), sides)?;
+        layout.probed = Probed::Kept(probed.columns.clone());
+        let sources = layout.lookups.iter().map(|lookup| lookup.sources).collect();
+        let run = Run::new(plan(&mut self.stages, block, layout)?);
+        // The plan has a copy of all that it needs of the other tables.
+        let tables = run.planned.plan.joins.iter().map(Join::size_bytes);
+        self.bytes = self.results.iter().map(|rows| rows.bytes).chain(tables).sum();
+        Ok((run, sources))
+    }
+
+    /// The memory of the `run` counts as that of the workspace, until [`Self::end_pages`].
+    pub fn join_page(&mut self, run: &mut Run, page: Rows, allowance: Allowance<'_>) -> Result<()> {
+        let partial = self.fold(&run.planned.plan, &page, allowance)?;
+        self.bytes -= page.bytes + run.size_bytes();
+        run.add(partial, allowance)?;
+        self.hold(run.size_bytes(), allowance)
+    }
+
+    /// Returns whether the `run` has its rows. If not, they have shown that they need another order, and it needs all pages again.
+    pub fn end_pages(&mut self, run: &mut Run, allowance: Allowance<'_>) -> Result<bool> {
+        self.bytes -= run.size_bytes();
+        run.accept(&KeyRange::all(), Partial::default(), self.size_bytes(), allowance)?;
+        Ok(run.next_read().is_none())
     }
 }

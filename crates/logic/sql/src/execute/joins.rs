@@ -12,8 +12,6 @@ use indexmap::IndexMap;
 use isotherm_plan::Findings;
 use isotherm_plan::expr::{Comparison, Dictionary, Op};
 use isotherm_plan::join::{Index, JoinKind};
-use isotherm_plan::value::Value;
-use std::collections::HashMap;
 
 /// Most expressions that are tried in advance for one table.
 const PRECOMPUTED_MAX: usize = 32;
@@ -37,10 +35,6 @@ pub(super) struct Joiner<'a> {
     joined: Sources,
     /// The expressions of the block, if the leaders will compute them.
     roots: Vec<NodeId>,
-}
-
-fn column(rows: &Rows, at: usize) -> Dictionary {
-    Dictionary::of(rows.all.iter().map(|row| &row[at]))
 }
 
 impl<'a> Joiner<'a> {
@@ -127,6 +121,7 @@ impl<'a> Joiner<'a> {
             columns,
             conditions: Vec::new(),
             on: None,
+            bucketed_rows: None,
         })
     }
 
@@ -166,15 +161,15 @@ impl<'a> Joiner<'a> {
                 self.allowance,
             )?;
             self.space.retire(run);
-            side.columns.values_mut().zip(0..).for_each(|(at, new)| *at = new);
-            (side.rows, side.conditions) = (rows.into(), Vec::new());
+            side = side.filtered(rows);
         }
         let mut known = IndexMap::new();
         for (id, at) in &side.columns {
-            let values = known.entry(*id).or_insert(column(&side.rows, *at));
+            let values = known.entry(*id).or_insert(side.rows.column(*at));
             self.space.hold(values.size_bytes(), self.allowance)?;
         }
-        Ok(Candidate { fan_out: side.rows.all.len().max(1), side, kind, known, keys: Vec::new() })
+        let fan_out = side.bucketed_rows.unwrap_or(side.rows.all.len()).max(1);
+        Ok(Candidate { fan_out, side, kind, known, keys: Vec::new() })
     }
 
     /// Adds the equalities between a candidate and what is joined so far.
@@ -214,9 +209,7 @@ impl<'a> Joiner<'a> {
     }
 
     fn compute(&mut self, side: &Side, id: NodeId) -> Result<(Dictionary, Run)> {
-        self.space
-            .project(side, vec![id], self.allowance)
-            .map(|(rows, run)| (column(&rows, 0), run))
+        self.space.project(side, vec![id], self.allowance).map(|(rows, run)| (rows.column(0), run))
     }
 
     fn lookup(&mut self, candidate: Candidate) -> Result<Lookup> {
@@ -226,11 +219,14 @@ impl<'a> Joiner<'a> {
         on.as_mut().unwrap_or(&mut self.open).retain(|condition| !taken.contains(&condition.id));
         self.joined |= side.sources;
         let filter = self.take_conditions(self.joined);
-        self.precompute(&side, kind, &mut columns)?;
+        if side.bucketed_rows.is_none() {
+            self.precompute(&side, kind, &mut columns)?;
+        }
         let [on, filter] = [on.unwrap_or_default(), filter]
             .map(|parts| Condition::all(&parts, &mut self.space.stages.graph));
         Ok(Lookup {
             name: side.name,
+            sources: side.sources,
             kind,
             rows: side.rows.all.len(),
             columns,
@@ -263,12 +259,7 @@ impl<'a> Joiner<'a> {
         let mut wanted = graph.find(&self.roots, is_own);
         wanted.retain(|id| !columns.contains_key(id));
         if kind == JoinKind::Left {
-            let null = graph.literal(Value::Null);
-            let mut nulls = HashMap::from_iter(side.columns.keys().map(|leaf| (*leaf, null)));
-            wanted.retain(|id| {
-                let without = graph.rewrite(*id, &mut nulls);
-                graph.constant(without) == Some(&Value::Null)
-            });
+            wanted.retain(|id| graph.keeps_null(*id));
         }
         for id in wanted.into_iter().take(PRECOMPUTED_MAX) {
             let (values, run) = self.compute(side, id)?;

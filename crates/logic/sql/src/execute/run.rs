@@ -1,6 +1,8 @@
 //! A running plan: which reads it needs, and the rows that they give.
 
 use super::allowance::Allowance;
+use super::merge::Merge;
+use super::overflow::Overflow;
 use crate::error::Result;
 use crate::first_format::OlderPlan;
 use crate::planner::Planned;
@@ -18,6 +20,8 @@ const VALUE_BYTES: usize = 16;
 const RELOADED_BYTES: usize = 32 << 10;
 /// If more groups can become rows, those count too: sorted rows take up to twice the memory of their groups.
 const SORTED_GROUPS_FEW: u64 = 10_000;
+/// The allowance is asked once for so many rows that `OFFSET` skips in a file.
+const SKIPPED_ROWS_MAX: u64 = 1024;
 
 pub(super) struct Run {
     pub planned: Planned,
@@ -25,10 +29,14 @@ pub(super) struct Run {
     pub older: Option<OlderPlan>,
     /// One for each pass so far.
     pub passed: Vec<Passed>,
-    /// The partials of the earlier passes.
+    /// The partials of the earlier passes or pages.
     merged: Option<Partial>,
+    /// What has outgrown that.
+    overflow: Option<Overflow>,
     is_done: bool,
     rows: VecDeque<Box<[u8]>>,
+    /// Gives the rows after an overflow.
+    merge: Option<Merge>,
     /// Number of further rows, which the caller keeps.
     unloaded: usize,
     columns: usize,
@@ -73,8 +81,10 @@ impl Run {
             older,
             passed,
             merged,
+            overflow: None,
             is_done,
             rows,
+            merge: None,
             unloaded: 0,
             columns,
             of_rows,
@@ -116,16 +126,50 @@ impl Run {
         held: usize,
         allowance: Allowance<'_>,
     ) -> Result<()> {
-        let mut page = match self.planned.plan.sink {
+        let page = match self.planned.plan.sink {
             Sink::Page { .. } => self.accept_page(read, partial.into_page()),
             _ => self.accept_table(partial, held, allowance)?,
         };
+        self.pass_on(page);
+        while self.planned.offset > 0
+            && let Some(merge) = &mut self.merge
+            && merge.next_row()?.is_some()
+        {
+            self.planned.offset -= 1;
+            if self.planned.offset.is_multiple_of(SKIPPED_ROWS_MAX) {
+                allowance.admit(held + merge.size_bytes(), 0)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a page to the rows that are ready.
+    pub fn pass_on(&mut self, mut page: Page) {
         let skipped = self.planned.offset.min(page.rows.len() as u64);
         self.planned.offset -= skipped;
         self.rows.extend(page.rows.drain(skipped as usize..));
         self.older.iter().for_each(|older| older.translate(&mut page.findings));
         self.of_rows.merge(page.findings);
+    }
+
+    /// Adds the partial of some computed rows, before the last is [accepted](Self::accept).
+    pub fn add(&mut self, partial: Partial, allowance: Allowance<'_>) -> Result<()> {
+        let (plan, merged) = (&self.planned.plan, self.merged.get_or_insert_default());
+        merged.merge(partial, plan)?;
+        if Overflow::takes(plan) && allowance.spills(merged.size_bytes()) {
+            let overflow = self.overflow.take().map_or_else(|| Overflow::new(allowance), Ok)?;
+            self.overflow.insert(overflow).add(merged, plan)?;
+        }
         Ok(())
+    }
+
+    /// Adds the rows of its right join that have found no partner, so that the table of that join can be replaced.
+    pub fn add_unmatched(&mut self, held: usize, allowance: Allowance<'_>) -> Result<()> {
+        let (merged, progress) =
+            (self.merged.get_or_insert_default(), |usage| allowance.check_fold(held, 0, usage));
+        let rest = Fold::of_unmatched(&self.planned.plan, merged.remarks(), &progress)?;
+        merged.forget_matches();
+        self.add(rest.unwrap_or_default(), allowance)
     }
 
     fn note(&mut self, findings: &Findings) -> &mut Passed {
@@ -178,11 +222,26 @@ impl Run {
         let copies = self.copies();
         let plan = self.older.as_mut().map_or(&mut self.planned.plan, |older| &mut older.plan);
         if plan.revise(partial.remarks()) {
+            self.overflow = None;
             self.passed.clear();
             self.begin_pass();
             return Ok(Page::default());
         }
         self.is_done = true;
+        if let Some(mut overflow) = self.overflow.take() {
+            overflow.add(&mut partial, plan)?;
+            let (mut findings, merge) = (partial.into_findings(), &mut self.merge);
+            match (&mut self.planned.finish, &plan.sink) {
+                (Some((finish, _)), _) => {
+                    let (rows, own) =
+                        overflow.finish((plan, finish), &mut findings, held, allowance)?;
+                    (*merge, self.of_groups) = (Some(rows), own);
+                }
+                (None, Sink::Best(ranking)) => *merge = Some(overflow.into_sorted(ranking.limit)?),
+                (None, _) => unreachable!("no other sink overflows"),
+            }
+            return Ok(Page { findings, ..Page::default() });
+        }
         let bytes = held + copies * partial.size_bytes();
         let is_wanted = &|| (allowance.admits)(bytes);
         let Some((finish, _)) = &mut self.planned.finish else {
@@ -201,6 +260,8 @@ impl Run {
     pub fn size_bytes(&self) -> usize {
         let rows: usize = self.rows.iter().map(|row| row.len() + size_of_val(row)).sum();
         rows + self.merged.as_ref().map_or(0, Partial::size_bytes)
+            + self.overflow.as_ref().map_or(0, Overflow::size_bytes)
+            + self.merge.as_ref().map_or(0, Merge::size_bytes)
     }
 
     pub fn copies(&self) -> usize {
@@ -211,16 +272,18 @@ impl Run {
     /// Only what its warnings need.
     pub fn without_rows(mut self) -> Self {
         self.planned.plan.joins.clear();
-        Self { rows: VecDeque::new(), ..self }
+        Self { rows: VecDeque::new(), merge: None, ..self }
     }
 
     pub fn has_rows(&self) -> bool {
-        !self.rows.is_empty() || self.unloaded > 0
+        !self.rows.is_empty()
+            || self.unloaded > 0
+            || self.merge.as_ref().is_some_and(Merge::has_rows)
     }
 
     /// `None` while rows are still to be read.
     pub fn last_rows(&self) -> Option<&VecDeque<Box<[u8]>>> {
-        (self.is_done && self.unloaded == 0 && self.has_rows()).then_some(&self.rows)
+        (self.is_done && self.unloaded == 0 && !self.rows.is_empty()).then_some(&self.rows)
     }
 
     pub fn unload(&mut self) {
@@ -247,7 +310,10 @@ impl Run {
         let findings = if is_grouped { &mut self.of_groups } else { &mut self.of_rows };
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while bytes < SQL_PAGE_BYTES
-            && let Some(encoded) = self.rows.pop_front()
+            && let Some(encoded) = match &mut self.merge {
+                Some(merge) => merge.next_row()?,
+                None => self.rows.pop_front(),
+            }
         {
             let mut row = decode_row(&encoded, self.columns, &mut findings.remarks)?;
             for (at, id) in &self.unchecked {

@@ -56,19 +56,21 @@ impl Workspace {
         let arguments = node.arguments().iter().map(|id| self.substitute(*id, known, allowance));
         let (arguments, graph) = (arguments.collect::<Result<Vec<_>>>()?, &mut self.stages.graph);
         let new = match node {
-            Node::Scalar(stage, _) => match self.results.get(stage).map(|rows| &rows.all[..]) {
-                None | Some([]) => graph.literal(Value::Null),
-                Some([row]) => graph.literal(row[0].clone()),
-                Some(_) => {
-                    let name = &self.stages.list[stage].name;
-                    return refuse_as(
-                        SqlState::CARDINALITY_VIOLATION,
-                        format!(
-                            "{name} has more than one row: use an aggregate or LIMIT 1 in it, or compare with it by IN"
-                        ),
-                    );
+            Node::Scalar(stage, _) => {
+                match self.results.get(stage).map(|rows| (rows.first, &rows.all[..])) {
+                    None | Some((0, [])) => graph.literal(Value::Null),
+                    Some((0, [row])) => graph.literal(row[0].clone()),
+                    Some(_) => {
+                        let name = &self.stages.list[stage].name;
+                        return refuse_as(
+                            SqlState::CARDINALITY_VIOLATION,
+                            format!(
+                                "{name} has more than one row: use an aggregate or LIMIT 1 in it, or compare with it by IN"
+                            ),
+                        );
+                    }
                 }
-            },
+            }
             Node::In(op, _, stage) => self.among(op, arguments[0], stage, allowance)?,
             Node::Call(op, old)
                 if old != arguments
@@ -90,10 +92,14 @@ impl Workspace {
         allowance: Allowance<'_>,
     ) -> Result<NodeId> {
         let rows = self.results.get(stage).cloned().unwrap_or_default();
-        // A set has each value twice, beside the list that it is made of.
-        allowance.check(self.size_bytes() + 2 * rows.bytes)?;
-        let values =
-            IndexSet::<Value>::from_iter(rows.all.iter().map(|row| converted(op, &row[0])));
+        let (mut values, mut bytes) = (IndexSet::<Value>::new(), 0);
+        self.for_pages(&rows, allowance, |space, page| {
+            // A set has each value twice, beside the list that it is made of.
+            bytes += 2 * page.bytes;
+            allowance.check(space.size_bytes() + bytes)?;
+            values.extend(page.all.iter().map(|row| converted(op, &row[0])));
+            Ok(())
+        })?;
         let ((sets, others), graph) =
             (Set::divide(&Vec::from_iter(&values)), &mut self.stages.graph);
         if others.len() > COMPARED_MAX {

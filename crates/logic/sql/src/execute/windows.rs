@@ -64,7 +64,7 @@ impl Workspace {
             row.extend(columns.iter_mut().map(|own| std::mem::replace(&mut own[at], Value::Null)));
             row.extend(position);
         }
-        rows.bytes += bytes;
+        (rows.bytes, rows.width) = (rows.bytes + bytes, rows.width + columns.len());
         Ok(rows)
     }
 }

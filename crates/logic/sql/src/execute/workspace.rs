@@ -2,6 +2,7 @@
 
 use super::allowance::Allowance;
 use super::run::Run;
+use super::spool::Spool;
 use crate::condition::Condition;
 use crate::error::Result;
 use crate::graph::{Node, NodeId, Sources, StageId};
@@ -10,6 +11,7 @@ use crate::planner::plan;
 use crate::stages::{Block, Input, Stages};
 use crate::warning::counted;
 use indexmap::IndexMap;
+use isotherm_plan::expr::Dictionary;
 use isotherm_plan::value::Value;
 use isotherm_plan::{Fold, Partial, Plan, Usage};
 use isotherm_types::KeyRange;
@@ -26,6 +28,21 @@ pub(super) struct Rows {
     pub bytes: usize,
     /// The position of the first.
     pub first: usize,
+    /// Number of the values of each.
+    pub width: usize,
+    /// Has those before the first, if they are the result of a stage.
+    pub spilled: Option<Spool>,
+}
+
+impl Rows {
+    /// With those before the first.
+    pub fn count(&self) -> usize {
+        self.first + self.all.len()
+    }
+
+    pub fn column(&self, at: usize) -> Dictionary {
+        Dictionary::of(self.all.iter().map(|row| &row[at]))
+    }
 }
 
 /// Inputs of a block whose rows the coordinator has. There are several if they were joined already.
@@ -42,6 +59,8 @@ pub(super) struct Side {
     pub conditions: Vec<Condition>,
     /// Set for the right side of a left join.
     pub on: Option<Vec<Condition>>,
+    /// Set if its rows are in buckets, and not in `rows`: their number.
+    pub bucketed_rows: Option<usize>,
 }
 
 #[derive(Default)]
@@ -61,6 +80,12 @@ pub(super) struct Workspace {
 }
 
 impl Side {
+    /// With the `rows` that a projection of all its columns has given.
+    pub fn filtered(&self, rows: Rows) -> Self {
+        let columns = self.columns.keys().copied().zip(0..).collect();
+        Self { rows: rows.into(), columns, conditions: Vec::new(), ..self.clone() }
+    }
+
     pub fn layout(&self) -> Layout {
         Layout {
             probed: Probed::Kept(self.columns.clone()),
@@ -91,7 +116,18 @@ impl Workspace {
         allowance: Allowance<'_>,
     ) -> Result<()> {
         row.reserve_exact(1);
-        row.push(((rows.first + rows.all.len()) as u64).into());
+        row.push((rows.count() as u64).into());
+        self.keep(rows, row, allowance)
+    }
+
+    /// The same for a row that has its position.
+    pub fn keep(
+        &mut self,
+        rows: &mut Rows,
+        row: Vec<Value>,
+        allowance: Allowance<'_>,
+    ) -> Result<()> {
+        rows.width = row.len();
         let bytes = 2 * size_of_val(&row)
             + size_of_val(&row[..])
             + row.iter().map(Value::heap_bytes).sum::<usize>();
@@ -124,7 +160,7 @@ impl Workspace {
     /// Keeps the result of the current stage, and drops those that no later one reads.
     pub fn end_stage(&mut self, rows: Rows) {
         let stage = self.results.len();
-        self.note(format!("it gave {}", counted(rows.all.len() as u64, "row")));
+        self.note(format!("it gave {}", counted(rows.count() as u64, "row")));
         self.results.push(rows.into());
         for read in self.stages.read_by(stage) {
             if !(stage + 1..self.stages.list.len())
@@ -143,7 +179,7 @@ impl Workspace {
         rows: Arc<Rows>,
         mut columns: IndexMap<NodeId, usize>,
     ) -> Side {
-        let last = rows.all.first().map_or(0, |row| row.len() - 1);
+        let last = rows.width.saturating_sub(1);
         columns.insert(self.stages.graph.add(Node::Position(input.source)), last);
         let (name, on) = (self.stages.name(input.source), input.on.clone());
         Side {
@@ -154,6 +190,7 @@ impl Workspace {
             columns,
             conditions: Vec::new(),
             on,
+            bucketed_rows: None,
         }
     }
 
@@ -191,9 +228,24 @@ impl Workspace {
         outputs: Vec<NodeId>,
         allowance: Allowance<'_>,
     ) -> Result<(Rows, Run)> {
-        let (block, mut rows) =
-            (Block { inputs: side.inputs.clone(), outputs, ..Block::default() }, Rows::default());
-        let mut run = self.run(&block, side.layout(), &side.rows, allowance)?;
-        self.collect(&mut run, &mut rows, allowance).map(|()| (rows, run))
+        let mut run = self.projection(side, outputs)?;
+        self.project_page(&mut run, &side.rows, allowance).map(|rows| (rows, run))
+    }
+
+    /// What does the same for any number of pages, and gathers their warnings.
+    pub fn projection(&mut self, side: &Side, outputs: Vec<NodeId>) -> Result<Run> {
+        let block = Block { inputs: side.inputs.clone(), outputs, ..Block::default() };
+        plan(&mut self.stages, &block, side.layout()).map(Run::new)
+    }
+
+    pub fn project_page(
+        &mut self,
+        projection: &mut Run,
+        page: &Rows,
+        allowance: Allowance<'_>,
+    ) -> Result<Rows> {
+        let mut rows = Rows::default();
+        projection.pass_on(self.fold(&projection.planned.plan, page, allowance)?.into_page());
+        self.collect(projection, &mut rows, allowance).map(|()| rows)
     }
 }

@@ -3,6 +3,7 @@
 mod cases;
 mod cursors;
 mod described;
+mod files;
 mod join_keys;
 mod misfits;
 mod names;
@@ -13,6 +14,7 @@ mod refusals;
 mod results;
 mod show_tables;
 mod sizes;
+mod spills;
 pub(crate) mod table;
 mod typed_plans;
 mod windows;

@@ -46,10 +46,10 @@ fn coordinator_joins_what_the_leaders_cannot_be_sent() {
 }
 
 #[test]
-fn only_one_table_of_a_join_can_be_large() {
+fn only_one_table_of_a_join_can_be_large_without_a_key() {
     let table = Table::of(vec!["1"; 200_001]);
     for (from, part) in [
-        ("t a, t b", r#"both "t/" and "t/" have more than 200000 rows"#),
+        ("t a, t b", r#""t/" and "t/" have too many rows"#),
         ("t JOIN generate_series(1, 1001) n ON _value = n / n AND n < 3", "400002"),
         ("t a, t b WHERE a._key = 't/7'", "200001"),
     ] {
@@ -204,5 +204,5 @@ fn join_that_exceeds_the_memory_names_its_tables() {
     let table = Table::of((0..70).map(|at| format!("{at}{}", "x".repeat(1_000_000))));
     let error =
         table.ask("SELECT count(*) FROM t a JOIN t b USING (_value)").expect_err("too large");
-    assert!(error.0.contains(r#"on this node: "t/" (68 rows); narrow"#), "{error}");
+    assert!(error.0.contains(r#"on this node: "t/" (68 rows); several large"#), "{error}");
 }

@@ -1,6 +1,6 @@
 //! Compares the answer to one statement with what a file expects.
 
-use crate::tests::table::{Answer, DIVIDED, Division, Table, WHOLE, shown};
+use crate::tests::table::{Answer, DIVIDED, Division, SPILLED, Table, WHOLE, shown};
 use crate::{Context, Statement, Warning};
 use isotherm_pgtypes::{Datum, Description, Format, PgError, Zone, decode, encode};
 
@@ -35,7 +35,10 @@ impl Case<'_> {
     pub fn check(&self, table: &Table) -> Result<(), String> {
         // Otherwise a panic would name no case, and hide the failures of the others.
         catch_unwind(AssertUnwindSafe(|| {
-            for division in once(WHOLE).chain(DIVIDED) {
+            let names_its_way = self.sql.starts_with("EXPLAIN ANALYZE");
+            for division in
+                once(WHOLE).chain(DIVIDED).filter(|own| !(names_its_way && *own == SPILLED))
+            {
                 self.check_answer(table, division).map_err(|why| match division {
                     WHOLE => why,
                     _ => format!("with the rows divided by {division:?}: {why}"),
