@@ -116,12 +116,13 @@ pub use request::{
     Action, ActionResult, AggregateOptions, AggregateProgress, Aggregated, AggregatedGroups,
     BulkPace, CasOutcome, ColumnWork, Deleted, Entry, EntryPage, FailedGuard, GuardReason, Holding,
     Incremented, ProtectedTimestamp, QueryResult, QueryStream, QuerySummary, QueryWarning,
-    RangeWork, RequestId, Row, Scan, ScanOptions, ScanPage, Sql, SqlValue, TransactOptions,
+    RangeWork, RequestId, Row, Scan, ScanOptions, ScanPage, Seen, Sql, SqlValue, TransactOptions,
     TransactOutcome, Transacted, Transaction, Ttl, WriteResult,
 };
 #[doc(hidden)]
 pub use request::{
-    DeleteKind, DeleteProgress, PlanReader, PlanResult, QueryPool, RowReader, StatementMemory,
+    Concurrent, DeleteKind, DeleteProgress, PlanReader, PlanResult, QueryPool, RowReader,
+    StatementMemory, check_transactions,
 };
 pub use size_limit::SizeLimit;
 pub use tracer::{Trace, TracePart, Tracer};

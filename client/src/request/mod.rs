@@ -25,6 +25,7 @@ mod sql_progress;
 mod sql_value;
 mod step;
 mod transact;
+mod transact_many;
 mod transaction;
 mod types;
 mod write;
@@ -48,7 +49,8 @@ pub use read_many::RowReader;
 pub use scan::Scan;
 pub use sql::{QueryResult, QueryStream, QuerySummary, QueryWarning, Sql};
 pub use sql_value::SqlValue;
-pub use transact::{FailedGuard, GuardReason, TransactOptions, TransactOutcome};
+pub use transact::{FailedGuard, GuardReason, Seen, TransactOptions, TransactOutcome};
+pub use transact_many::{Concurrent, check_transactions};
 pub use transaction::{Transacted, Transaction};
 pub use types::{
     ActionResult, AggregateProgress, CasOutcome, ColumnWork, Deleted, Entry, EntryPage,

@@ -8,6 +8,7 @@ use super::types::{ActionResult, RequestId};
 use super::write::{Named, Sent};
 use crate::client::Client;
 use crate::{ClientError, ErrorKind};
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use isotherm_proto::internal::failed_guard::Reason;
 use isotherm_proto::internal::{self as pb, range_response};
@@ -64,6 +65,21 @@ pub struct FailedGuard {
     pub key: Key,
     /// Why it failed.
     pub reason: GuardReason,
+    /// What its key had.
+    pub seen: Seen,
+}
+
+/// What the key of a failed guard had.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Seen {
+    /// It is not known exactly: beside adds of other transactions that are in progress, after an earlier write of this one to the
+    /// key, for a hash or a value above 4 KiB, for most repeats of a request, and until the cluster has version 12.
+    Unknown,
+    /// The key did not exist.
+    Absent,
+    /// The key had this value.
+    Value(Bytes),
 }
 
 impl fmt::Display for FailedGuard {
@@ -208,5 +224,10 @@ fn failed_guard(actions: &[Action], guard: pb::FailedGuard) -> Result<FailedGuar
         Reason::AboveMax => GuardReason::AboveMax,
         Reason::Unspecified => GuardReason::Unknown,
     };
-    Ok(FailedGuard { position, key, reason })
+    let seen = match guard.seen {
+        None => Seen::Unknown,
+        Some(pb::failed_guard::Seen::Absent(_)) => Seen::Absent,
+        Some(pb::failed_guard::Seen::Value(value)) => Seen::Value(value),
+    };
+    Ok(FailedGuard { position, key, reason, seen })
 }

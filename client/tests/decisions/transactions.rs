@@ -45,7 +45,7 @@ fn committed(received: &Received) -> Reply {
 }
 
 fn failed(number: u32, reason: Reason) -> Reply {
-    let failed_guard = Some(pb::FailedGuard { number, reason: reason.into() });
+    let failed_guard = Some(pb::FailedGuard { number, reason: reason.into(), seen: None });
     let done = pb::TransactResult { failed_guard, ..Default::default() };
     Reply::Body(range_response::Body::Transact(done))
 }

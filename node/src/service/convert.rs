@@ -265,13 +265,13 @@ pub(super) fn write_body(outcome: WriteOutcome) -> pb::range_response::Body {
 }
 
 pub(super) fn transact_result(finished: Finished) -> pb::TransactResult {
-    use failed_guard::Reason;
+    use failed_guard::{Reason, Seen};
     match finished {
         Finished::Committed { at, results } => {
             let results = results.into_iter().map(result_of_op).collect();
             pb::TransactResult { ts: at.ts.get(), results, failed_guard: None }
         }
-        Finished::GuardFailed(GuardFailure { number, reason }) => {
+        Finished::GuardFailed(GuardFailure { number, reason }, seen) => {
             let reason = match reason {
                 GuardReason::Exists => Reason::Exists,
                 GuardReason::Absent => Reason::Absent,
@@ -281,7 +281,8 @@ pub(super) fn transact_result(finished: Finished) -> pb::TransactResult {
                 GuardReason::BelowMin => Reason::BelowMin,
                 GuardReason::AboveMax => Reason::AboveMax,
             };
-            let failed_guard = Some(pb::FailedGuard { number, reason: reason.into() });
+            let seen = seen.map(|value| value.map_or(Seen::Absent(true), Seen::Value));
+            let failed_guard = Some(pb::FailedGuard { number, reason: reason.into(), seen });
             pb::TransactResult { failed_guard, ..pb::TransactResult::default() }
         }
     }

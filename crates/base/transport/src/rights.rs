@@ -28,6 +28,8 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
             ("Increment", Role::Client),
             ("Batch", Role::Client),
             ("Transact", Role::Client),
+            ("TransactMany", Role::Client),
+            ("TransactEach", Role::Client),
             ("Ttl", Role::Client),
             ("Expire", Role::Client),
             ("Persist", Role::Client),

@@ -72,6 +72,8 @@ impl ClusterVersion {
     pub const STORED_COLUMNS: Self = Self(11);
     /// The catalog can have declared tables, and nodes run their plans.
     pub const DECLARED_TABLES: Self = Self(12);
+    /// The reply to a Prepare can have the value that its failed guard saw.
+    pub const SEEN_VALUES: Self = Self::DECLARED_TABLES;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(13);

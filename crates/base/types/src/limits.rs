@@ -28,6 +28,12 @@ pub const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub const BATCH_OPS_MAX: usize = 16 * 1024;
 /// Most operations in one transaction.
 pub const TRANSACTION_OPS_MAX: usize = 2000;
+/// Most independent transactions in one request, …
+pub const TRANSACTIONS_MAX: usize = 5000;
+/// … and most operations of them all.
+pub const TRANSACTIONS_OPS_MAX: usize = 50_000;
+/// Largest value that a failed guard returns, in bytes.
+pub const SEEN_BYTES_MAX: usize = 4 * 1024;
 /// Most different keys in one transaction.
 pub const TRANSACTION_KEYS_MAX: usize = 1000;
 /// Largest transaction: keys and values of all its operations together, in bytes.

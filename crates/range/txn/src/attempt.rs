@@ -3,6 +3,7 @@
 use crate::ranges::{Ranges, Sent, StepError, error_of};
 use crate::steps::{Steps, keys_of};
 use crate::transaction::Transaction;
+use bytes::Bytes;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::{Retry, WireError};
 use isotherm_rangestate::ops::{Op, OpResult};
@@ -54,7 +55,8 @@ pub enum Verdict {
         at: Position,
         results: Vec<(u32, OpResult)>,
     },
-    GuardFailed(GuardFailure),
+    /// See [`Finished::GuardFailed`](crate::Finished::GuardFailed).
+    GuardFailed(GuardFailure, Option<Option<Bytes>>),
     /// The request id belongs to another transaction. No attempt has committed, or can.
     Mismatch,
     Again(Setback),
@@ -66,11 +68,17 @@ impl Verdict {
         match reply {
             Ok(StepReply::Decided { outcome, results }) => match outcome {
                 Outcome::Committed { attempt, at } => Self::Committed { by: attempt, at, results },
-                Outcome::Failed(failure) => Self::GuardFailed(failure),
+                Outcome::Failed(failure) => match results.into_iter().next() {
+                    Some((_, OpResult::Got { value, .. })) => {
+                        Self::GuardFailed(failure, Some(value))
+                    }
+                    _ => Self::GuardFailed(failure, None),
+                },
                 Outcome::Mismatch => Self::Mismatch,
                 Outcome::Aborted => Self::Again(Setback::Aborted),
             },
-            Ok(StepReply::GuardFailed(failure)) => Self::GuardFailed(failure),
+            Ok(StepReply::GuardFailed(failure)) => Self::GuardFailed(failure, None),
+            Ok(StepReply::GuardSaw(failure, seen)) => Self::GuardFailed(failure, Some(seen)),
             Ok(StepReply::Yield(_)) => Self::Again(Setback::Conflict),
             Err(StepError::Regroup) => Self::Again(Setback::Split),
             other => Self::Error(error_of(other)),
@@ -80,7 +88,7 @@ impl Verdict {
     /// Of several Prepares that did not succeed, the one with the lowest rank counts.
     fn rank(&self) -> (u8, u32) {
         match self {
-            Self::GuardFailed(failure) => (0, failure.number),
+            Self::GuardFailed(failure, _) => (0, failure.number),
             Self::Error(error) => (1, u32::from(error.retry() != Retry::Never)),
             Self::Again(_) | Self::Mismatch | Self::Committed { .. } => (2, 0),
         }
@@ -212,7 +220,12 @@ impl<R: Ranges> Attempting<'_, R> {
             false => self.deadlines.response.min(Instant::now() + SETTLE_MAX),
         };
         match verdict {
-            Verdict::GuardFailed(failure) => self.abort(Some(failure), until).await,
+            Verdict::GuardFailed(failure, seen) => match self.abort(Some(failure), until).await {
+                Verdict::GuardFailed(settled, _) if settled == failure => {
+                    Verdict::GuardFailed(failure, seen)
+                }
+                outcome => outcome,
+            },
             Verdict::Error(error) if error.retry() == Retry::Never => {
                 match self.abort(None, until).await {
                     Verdict::Again(_) | Verdict::Error(_) => Verdict::Error(error),

@@ -75,7 +75,7 @@ impl<R: Ranges> Run<R> {
                     Box::pin(join(self.release(id, prepared), finished)).await;
                     return;
                 }
-                Verdict::GuardFailed(failure) => Ok(Finished::GuardFailed(failure)),
+                Verdict::GuardFailed(failure, seen) => Ok(Finished::GuardFailed(failure, seen)),
                 Verdict::Mismatch => Err(WireError::new(Code::Invalid, REUSED_ID)),
                 Verdict::Error(error) => Err(with_doubt(error, is_in_doubt)),
                 Verdict::Again(setback) => {
@@ -195,7 +195,7 @@ impl<R: Ranges> Run<R> {
         };
         match &response {
             Ok(Finished::Committed { .. }) => self.steps.shared.commits.increment(1),
-            Ok(Finished::GuardFailed(_)) => count("guard_failed"),
+            Ok(Finished::GuardFailed(..)) => count("guard_failed"),
             Err(error) if error.code() == Code::Indeterminate => count("unknown"),
             Err(_) => count("not_applied"),
         }

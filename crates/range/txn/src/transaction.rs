@@ -1,5 +1,6 @@
 //! Requests and their outcomes.
 
+use bytes::Bytes;
 use isotherm_rangestate::ops::{Op, OpResult};
 use isotherm_rangestate::txn::{GuardFailure, Position, digest_of};
 use isotherm_types::{TRANSACTION_SEQ, WriteId};
@@ -32,6 +33,7 @@ pub enum Finished {
         /// One for each operation; empty if none were wanted.
         results: Vec<OpResult>,
     },
-    /// Nothing was written.
-    GuardFailed(GuardFailure),
+    /// Nothing was written. With the value that the guard saw, if that is known: `None` for an absent key. Only this may differ
+    /// between repetitions.
+    GuardFailed(GuardFailure, Option<Option<Bytes>>),
 }

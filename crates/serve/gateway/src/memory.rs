@@ -153,6 +153,11 @@ impl CallMemory {
     pub fn grow(&mut self, bytes: usize) -> Result<(), GatewayError> {
         if self.held.try_grow(bytes) { Ok(()) } else { Err(no_memory()) }
     }
+
+    /// Adds `bytes` of responses if they fit. Unlike a request they have no limit of their own, so not even a lone call may exceed the budget.
+    pub fn try_grow(&mut self, bytes: usize) -> bool {
+        self.held.bytes() + bytes <= self.held.budget().bytes_max() && self.held.try_grow(bytes)
+    }
 }
 
 fn no_memory() -> GatewayError {

@@ -23,6 +23,7 @@ class Reason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     REASON_NOT_READ: _ClassVar[Reason]
     REASON_NOT_FOUND: _ClassVar[Reason]
     REASON_INTERNAL: _ClassVar[Reason]
+    REASON_PERMISSION_DENIED: _ClassVar[Reason]
 
 class ValueType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -68,6 +69,7 @@ REASON_REQUEST_EXPIRED: Reason
 REASON_NOT_READ: Reason
 REASON_NOT_FOUND: Reason
 REASON_INTERNAL: Reason
+REASON_PERMISSION_DENIED: Reason
 VALUE_TYPE_STRING: ValueType
 VALUE_TYPE_HASH: ValueType
 APPLIED_UNSPECIFIED: Applied
@@ -302,26 +304,30 @@ class WriteOutcome(_message.Message):
     def __init__(self, put: _Optional[_Union[PutResponse, _Mapping]] = ..., remove: _Optional[_Union[DeleteResponse, _Mapping]] = ..., compare_and_set: _Optional[_Union[CompareAndSetResponse, _Mapping]] = ..., increment: _Optional[_Union[IncrementResponse, _Mapping]] = ..., failure: _Optional[_Union[WriteFailure, _Mapping]] = ...) -> None: ...
 
 class WriteFailure(_message.Message):
-    __slots__ = ("reason", "applied", "message")
+    __slots__ = ("reason", "applied", "message", "retry_after_ms")
     REASON_FIELD_NUMBER: _ClassVar[int]
     APPLIED_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
     reason: Reason
     applied: Applied
     message: str
-    def __init__(self, reason: _Optional[_Union[Reason, str]] = ..., applied: _Optional[_Union[Applied, str]] = ..., message: _Optional[str] = ...) -> None: ...
+    retry_after_ms: int
+    def __init__(self, reason: _Optional[_Union[Reason, str]] = ..., applied: _Optional[_Union[Applied, str]] = ..., message: _Optional[str] = ..., retry_after_ms: _Optional[int] = ...) -> None: ...
 
 class TransactRequest(_message.Message):
-    __slots__ = ("operations", "skip_results", "request_id", "request_since")
+    __slots__ = ("operations", "skip_results", "request_id", "request_since", "timeout_ms")
     OPERATIONS_FIELD_NUMBER: _ClassVar[int]
     SKIP_RESULTS_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     REQUEST_SINCE_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     operations: _containers.RepeatedCompositeFieldContainer[TransactOperation]
     skip_results: bool
     request_id: bytes
     request_since: int
-    def __init__(self, operations: _Optional[_Iterable[_Union[TransactOperation, _Mapping]]] = ..., skip_results: bool = ..., request_id: _Optional[bytes] = ..., request_since: _Optional[int] = ...) -> None: ...
+    timeout_ms: int
+    def __init__(self, operations: _Optional[_Iterable[_Union[TransactOperation, _Mapping]]] = ..., skip_results: bool = ..., request_id: _Optional[bytes] = ..., request_since: _Optional[int] = ..., timeout_ms: _Optional[int] = ...) -> None: ...
 
 class TransactOperation(_message.Message):
     __slots__ = ("put", "remove", "compare_and_set", "increment", "get", "check", "add", "expire", "persist")
@@ -434,14 +440,48 @@ class GetResult(_message.Message):
     def __init__(self, found: bool = ..., value: _Optional[bytes] = ...) -> None: ...
 
 class FailedGuard(_message.Message):
-    __slots__ = ("position", "key", "reason")
+    __slots__ = ("position", "key", "reason", "value", "absent")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    ABSENT_FIELD_NUMBER: _ClassVar[int]
     position: int
     key: bytes
     reason: GuardReason
-    def __init__(self, position: _Optional[int] = ..., key: _Optional[bytes] = ..., reason: _Optional[_Union[GuardReason, str]] = ...) -> None: ...
+    value: bytes
+    absent: bool
+    def __init__(self, position: _Optional[int] = ..., key: _Optional[bytes] = ..., reason: _Optional[_Union[GuardReason, str]] = ..., value: _Optional[bytes] = ..., absent: bool = ...) -> None: ...
+
+class TransactManyRequest(_message.Message):
+    __slots__ = ("transactions",)
+    TRANSACTIONS_FIELD_NUMBER: _ClassVar[int]
+    transactions: _containers.RepeatedCompositeFieldContainer[TransactRequest]
+    def __init__(self, transactions: _Optional[_Iterable[_Union[TransactRequest, _Mapping]]] = ...) -> None: ...
+
+class TransactManyResponse(_message.Message):
+    __slots__ = ("outcomes", "complete")
+    OUTCOMES_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_FIELD_NUMBER: _ClassVar[int]
+    outcomes: _containers.RepeatedCompositeFieldContainer[TransactOutcome]
+    complete: bool
+    def __init__(self, outcomes: _Optional[_Iterable[_Union[TransactOutcome, _Mapping]]] = ..., complete: bool = ...) -> None: ...
+
+class TransactEachResponse(_message.Message):
+    __slots__ = ("positions", "outcomes")
+    POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    OUTCOMES_FIELD_NUMBER: _ClassVar[int]
+    positions: _containers.RepeatedScalarFieldContainer[int]
+    outcomes: _containers.RepeatedCompositeFieldContainer[TransactOutcome]
+    def __init__(self, positions: _Optional[_Iterable[int]] = ..., outcomes: _Optional[_Iterable[_Union[TransactOutcome, _Mapping]]] = ...) -> None: ...
+
+class TransactOutcome(_message.Message):
+    __slots__ = ("response", "failure")
+    RESPONSE_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    response: TransactResponse
+    failure: WriteFailure
+    def __init__(self, response: _Optional[_Union[TransactResponse, _Mapping]] = ..., failure: _Optional[_Union[WriteFailure, _Mapping]] = ...) -> None: ...
 
 class TtlRequest(_message.Message):
     __slots__ = ("key",)

@@ -113,7 +113,8 @@ pub enum StepReply {
     Decided {
         /// The decision.
         outcome: Outcome,
-        /// Results of the operations of a Commit that wants them, if the request is committed.
+        /// Results of the operations of a Commit that wants them, if the request is committed. If a guard of this step has failed,
+        /// what that saw as [`OpResult::Got`], as far as it is known.
         results: Vec<(u32, OpResult)>,
     },
     /// The reply to Resolve.
@@ -133,6 +134,8 @@ pub enum StepReply {
         /// on replaced values.
         left: Vec<u32>,
     },
+    /// As [`Self::GuardFailed`], with the value that the guard saw, or `None` if the key was absent.
+    GuardSaw(GuardFailure, Option<Bytes>),
 }
 
 /// Why an operation was refused when it was applied.

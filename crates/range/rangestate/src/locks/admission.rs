@@ -8,14 +8,19 @@ use super::access::{Access, amount};
 use super::queue::Queue;
 use crate::ops::{Op, Row, counter_value};
 use crate::txn::{GuardFailure, TxnOp};
-use isotherm_types::{Expiry, Timestamp};
+use bytes::Bytes;
+use isotherm_types::limits::SEEN_BYTES_MAX;
+use isotherm_types::{Expiry, Timestamp, ValueKind};
+
+/// The value of the key of a failed guard, or `None` if it was absent.
+pub(crate) type Seen = Option<Bytes>;
 
 /// The decision about the operations of one request on one key.
 pub(crate) enum Verdict {
     /// Their guards hold, below this timestamp if there is one.
     Admitted(Option<Timestamp>),
     /// This guard fails, whatever becomes of the queue.
-    Failed(GuardFailure),
+    Failed(GuardFailure, Option<Seen>),
     Blocked,
 }
 
@@ -58,7 +63,12 @@ fn try_guards(mut row: Option<Row>, ops: &[TxnOp], ts: Timestamp) -> Verdict {
     let mut before = row.as_ref().and_then(|row| row.expires_at);
     for (at, TxnOp { number, op }) in ops.iter().enumerate() {
         if let Some(reason) = op.guard_failure(row.as_ref()) {
-            return Verdict::Failed(GuardFailure { number: *number, reason });
+            let is_stored = ops[..at].iter().all(|earlier| earlier.op.is_read_only());
+            let can_be_sent =
+                |row: &Row| row.kind == ValueKind::String && row.value.len() <= SEEN_BYTES_MAX;
+            let seen = (is_stored && row.as_ref().is_none_or(can_be_sent))
+                .then(|| row.map(|row| row.value));
+            return Verdict::Failed(GuardFailure { number: *number, reason }, seen);
         }
         if at == last {
             break;
@@ -90,7 +100,7 @@ fn escrow(queue: &Queue, row: Option<&Row>, ops: &[TxnOp], access: &Access) -> V
         (low, high) = (low + most.min(least), high + most.max(least));
         let Op::Add(add) = op else { continue };
         if let Some(reason) = add.broken_bound(low, high) {
-            return Verdict::Failed(GuardFailure { number: *number, reason });
+            return Verdict::Failed(GuardFailure { number: *number, reason }, None);
         }
         min = min.max(add.min.unwrap_or(i64::MIN));
         max = max.min(add.max.unwrap_or(i64::MAX));

@@ -24,7 +24,7 @@ mod table;
 mod usage;
 
 pub use access::Access;
-pub(crate) use admission::{Verdict, admit};
+pub(crate) use admission::{Seen, Verdict, admit};
 pub use awaited::{Collected, Ticket};
 pub(crate) use awaited::{RESPONSE_BYTES_MAX, ResultId};
 pub use shared::{LockSummary, Locks, Undecided};

@@ -81,7 +81,10 @@ impl Entry<'_> {
     fn prepare(&mut self, attempt: &Attempt, ops: Vec<TxnOp>, at: Position) -> Applied<StepReply> {
         let admitted = match self.admit_all(attempt, ops, at, false)? {
             Admission::Admitted(admitted) => admitted,
-            Admission::Failed(failure) => return Ok(Ok(StepReply::GuardFailed(failure))),
+            Admission::Failed(failure, None) => return Ok(Ok(StepReply::GuardFailed(failure))),
+            Admission::Failed(failure, Some(seen)) => {
+                return Ok(Ok(StepReply::GuardSaw(failure, seen)));
+            }
             Admission::Refused(reply) => return Ok(Err(reply)),
         };
         for (key, intent) in admitted.new {
@@ -138,7 +141,10 @@ impl Entry<'_> {
         }
         let admitted = match self.admit_all(&attempt, ops, at, true)? {
             Admission::Admitted(admitted) => admitted,
-            Admission::Failed(failure) => {
+            Admission::Failed(failure, seen) => {
+                results.extend(
+                    seen.map(|value| (failure.number, OpResult::Got { value, expires_at: None })),
+                );
                 return Ok(
                     Ok(self.record_failure(&attempt, &request, digest, failure, has_others)),
                 );

@@ -4,10 +4,10 @@ use super::bounds;
 use super::entry::Entry;
 use super::evaluate::{evaluate, met};
 use crate::command::{OpResult, WriteReply};
-use crate::locks::{Intent, RESPONSE_BYTES_MAX, ResultId, Verdict, admit};
+use crate::locks::{Intent, RESPONSE_BYTES_MAX, ResultId, Seen, Verdict, admit};
 use crate::txn::{Attempt, AttemptId, GuardFailure, Position, TxnOp};
 use isotherm_storage::StorageError;
-use isotherm_types::{Key, Timestamp};
+use isotherm_types::{ClusterVersion, Key, Timestamp};
 
 /// Results by the numbers of their operations.
 pub(super) type Results = Vec<(u32, OpResult)>;
@@ -26,7 +26,7 @@ pub(super) struct Admitted {
 /// The decision about the operations of a step.
 pub(super) enum Admission {
     Admitted(Admitted),
-    Failed(GuardFailure),
+    Failed(GuardFailure, Option<Seen>),
     Refused(WriteReply),
 }
 
@@ -76,7 +76,7 @@ impl Entry<'_> {
                     }
                     all.new.push((key.clone(), Box::new(intent)));
                 }
-                Verdict::Failed(failure) => failures.push(failure),
+                Verdict::Failed(failure, seen) => failures.push((failure, seen)),
                 Verdict::Blocked => {
                     blocked.push(key);
                     first_blocked = first_blocked.min(ops[0].number);
@@ -84,9 +84,14 @@ impl Entry<'_> {
             }
         }
         // The caller learns the first guard that fails, and a blocked one before it may still do so.
-        let failure = failures.into_iter().min_by_key(|failure| failure.number);
-        if let Some(failure) = failure.filter(|failure| failure.number <= first_blocked) {
-            return Ok(Admission::Failed(failure));
+        let failure = failures.into_iter().min_by_key(|(failure, _)| failure.number);
+        if let Some((failure, seen)) =
+            failure.filter(|(failure, _)| failure.number <= first_blocked)
+        {
+            return Ok(Admission::Failed(
+                failure,
+                seen.filter(|_| self.version >= ClusterVersion::SEEN_VALUES),
+            ));
         }
         if !is_commit && !all.new.is_empty() {
             claim.prepare(attempt.age);

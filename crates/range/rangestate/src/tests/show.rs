@@ -78,12 +78,14 @@ fn step_reply(reply: &StepReply) -> String {
     };
     let (what, results) = match reply {
         StepReply::Prepared { before } => return format!("prepared{}", until(*before)),
-        StepReply::GuardFailed(failure) => return failed(failure),
+        StepReply::GuardFailed(failure) | StepReply::GuardSaw(failure, _) => {
+            return failed(failure);
+        }
         StepReply::Decided { outcome, results } => match outcome {
             Outcome::Committed { attempt, at } => {
                 (format!("{} committed @{}", attempt.1, at.ts.physical_ms()), results)
             }
-            Outcome::Failed(failure) => (format!("settled: {}", failed(failure)), results),
+            Outcome::Failed(failure) => return format!("settled: {}", failed(failure)),
             Outcome::Mismatch => ("mismatch".to_owned(), results),
             Outcome::Aborted => ("aborted".to_owned(), results),
         },

@@ -67,7 +67,7 @@ fn show(response: Response) -> String {
         Ok(Finished::Committed { results, .. }) => {
             format!("committed {:?}", results.into_iter().filter_map(sum).collect::<Vec<_>>())
         }
-        Ok(Finished::GuardFailed(failure)) => format!("{:?}", failure.reason),
+        Ok(Finished::GuardFailed(failure, _)) => format!("{:?}", failure.reason),
         Err(error) => format!("{:?}", error.code()),
     }
 }

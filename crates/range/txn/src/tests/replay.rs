@@ -90,7 +90,10 @@ impl Replay {
         transactions: &[Transaction],
     ) {
         let (at, results) = match (step, reply) {
-            (TxnStep::Prepare { attempt, .. }, StepReply::GuardFailed(failure)) => {
+            (
+                TxnStep::Prepare { attempt, .. },
+                StepReply::GuardFailed(failure) | StepReply::GuardSaw(failure, _),
+            ) => {
                 self.failures.push((attempt.id, *failure));
                 return self.check_failure(event, step, *failure);
             }
@@ -168,7 +171,7 @@ impl Replay {
                         .zip(results)
                         .all(|(number, result)| self.permits(*at, number, result, *ts))
             }
-            (Ok(Finished::GuardFailed(failure)), Some(Outcome::Failed(real))) => failure == real,
+            (Ok(Finished::GuardFailed(failure, _)), Some(Outcome::Failed(real))) => failure == real,
             (Ok(_), _) => false,
             (Err(error), Some(Outcome::Committed { attempt, .. }))
                 if attempts.contains(attempt) =>

@@ -29,6 +29,7 @@ use tonic::{Code, Status};
 
 /// These ask no leader, and work that has begun depends on them.
 const NEVER_SHED: [&str; 3] = ["/Timestamp", "/Hold", "/Release"];
+const WITH_MANY: [&str; 2] = ["/TransactMany", "/TransactEach"];
 
 /// A shorter wait in the socket is no overload, even if it is too long for a hasty caller.
 const OVERLOAD_DELAY: Duration = Duration::from_millis(250);
@@ -80,6 +81,16 @@ fn is_exempt(request: &http::Request<Body>) -> bool {
 fn origin_of(request: &http::Request<Body>) -> Option<Origin> {
     let user = request.extensions().get::<Principal>()?.peer().map(|peer| peer.name.clone());
     Some(Origin::new(user, request.extensions().get::<Caller>()?.address()))
+}
+
+/// What a call with many transactions gets in its extensions, because its work takes more memory, and can outlast its response.
+#[derive(Clone)]
+pub(super) struct Admission {
+    pub memory: Arc<Mutex<CallMemory>>,
+    pub origin: Origin,
+    pub deadline: Option<Instant>,
+    /// It has to be told how the transactions have ended, which no status shows.
+    pub throttle: Arc<Throttle>,
 }
 
 /// A service whose requests take memory from the budget as they arrive, also before they are complete.
@@ -174,15 +185,24 @@ where
     /// `read` is the start of the body, as far as it was read ahead.
     fn begin(
         &mut self,
-        request: http::Request<Body>,
+        mut request: http::Request<Body>,
         read: Bytes,
         origin: Origin,
         deadline: Option<Instant>,
         held: CallMemory,
     ) -> BoxFuture<'static, Result<http::Response<Body>, Infallible>> {
         let connection = origin.connection;
-        let throttle = (!is_exempt(&request)).then(|| self.throttle.clone());
         let held = Arc::new(Mutex::new(held));
+        let has_many = WITH_MANY.iter().any(|method| request.uri().path().ends_with(method));
+        if has_many {
+            request.extensions_mut().insert(Admission {
+                memory: held.clone(),
+                origin: origin.clone(),
+                deadline,
+                throttle: self.throttle.clone(),
+            });
+        }
+        let throttle = (!has_many && !is_exempt(&request)).then(|| self.throttle.clone());
         let of_body = held.clone();
         let response =
             self.service.call(request.map(|body| Body::new(Counted { read, body, held: of_body })));

@@ -27,9 +27,17 @@ pub(super) fn authorize<M, T: UsesData>(
     convert: impl FnOnce(M) -> Result<T, Malformed>,
 ) -> Result<Authorized<T>, Status> {
     let sender = Principal::of(&request);
-    match convert(request.into_inner()) {
-        Ok(request) => Ok(Authorized::new(request, &sender)?),
-        Err(malformed) => Err(Authorized::new(malformed, &sender)?.into_inner().why),
+    authorize_converted(convert(request.into_inner()), &sender)
+}
+
+/// The second half of [`authorize`].
+pub(super) fn authorize_converted<T: UsesData>(
+    converted: Result<T, Malformed>,
+    sender: &Principal,
+) -> Result<Authorized<T>, Status> {
+    match converted {
+        Ok(request) => Ok(Authorized::new(request, sender)?),
+        Err(malformed) => Err(Authorized::new(malformed, sender)?.into_inner().why),
     }
 }
 

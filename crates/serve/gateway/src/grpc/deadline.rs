@@ -30,8 +30,12 @@ fn time_to_work(header: &str) -> Option<Duration> {
         "n" => Duration::from_nanos(1),
         _ => return None,
     };
-    let limit = unit.checked_mul(count.parse().ok()?)?;
-    Some(if limit < LIMIT_MIN { limit } else { limit - (limit / 20).clamp(MARGIN_MIN, MARGIN_MAX) })
+    unit.checked_mul(count.parse().ok()?).map(without_margin)
+}
+
+/// The part of a caller's time `limit` in which work may go on.
+pub(super) fn without_margin(limit: Duration) -> Duration {
+    if limit < LIMIT_MIN { limit } else { limit - (limit / 20).clamp(MARGIN_MIN, MARGIN_MAX) }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use super::kv_convert::{
 };
 use super::live::Live;
 use super::refusal::{invalid, refused};
-use super::{query, transact, watch};
+use super::{query, transact, transact_many, watch};
 use crate::execute::{Gateway, TtlSet};
 use crate::request::{
     Access, Batch, Get, GetMany, GetTtl, Hold, Now, Release, SetTtl, UsesData, WriteOne,
@@ -41,6 +41,7 @@ impl Kv for KvGateway {
     type AggregateStream = ResponseStream<pb::AggregateResponse, Status>;
     type QueryStream = ResponseStream<pb::QueryResponse, Status>;
     type WatchStream = ResponseStream<pb::WatchResponse, Status>;
+    type TransactEachStream = transact_many::Outcomes;
     type WatchAggregateStream = Self::AggregateStream;
     type WatchQueryStream = Self::QueryStream;
 
@@ -132,6 +133,20 @@ impl Kv for KvGateway {
         let skip_results = r.get_ref().skip_results;
         let outcome = self.0.transact(authorize(r, transact::request)?).await?;
         transact::response(outcome, skip_results).map(Response::new)
+    }
+
+    async fn transact_many(
+        &self,
+        r: Request<pb::TransactManyRequest>,
+    ) -> Reply<pb::TransactManyResponse> {
+        Ok(Response::new(transact_many::Transactions::of(r)?.run(&self.0).await))
+    }
+
+    async fn transact_each(
+        &self,
+        r: Request<pb::TransactManyRequest>,
+    ) -> Reply<Self::TransactEachStream> {
+        Ok(Response::new(transact_many::Transactions::of(r)?.start(self.0.clone())))
     }
 
     async fn ttl(&self, r: Request<pb::TtlRequest>) -> Reply<pb::TtlResponse> {

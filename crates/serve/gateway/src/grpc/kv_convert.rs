@@ -103,7 +103,12 @@ pub(super) fn write_outcome(result: Result<WriteResult, ClientError>) -> pb::Wri
 fn failure(reason: pb::Reason, applied: pb::Applied, mut message: String) -> write_outcome::Kind {
     limits::cut_to(&mut message, limits::OUTCOME_BYTES_MAX);
     let (reason, applied) = (reason.into(), applied.into());
-    write_outcome::Kind::Failure(pb::WriteFailure { reason, applied, message })
+    write_outcome::Kind::Failure(pb::WriteFailure {
+        reason,
+        applied,
+        message,
+        retry_after_ms: None,
+    })
 }
 
 pub(super) fn scan_options(request: pb::ScanRequest) -> Result<ScanOptions, Status> {

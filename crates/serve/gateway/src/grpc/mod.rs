@@ -15,6 +15,7 @@ mod refusal;
 mod size_tests;
 mod throttle;
 mod transact;
+mod transact_many;
 mod watch;
 
 pub use admission::Admitted;

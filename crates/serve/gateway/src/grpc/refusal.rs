@@ -4,7 +4,7 @@
 use crate::error::GatewayError;
 use crate::memory::BUSY_PAUSE;
 use isotherm_client::{ClientError, ErrorKind, has_met_overload, is_deadline_exceeded};
-use isotherm_proto::v1::Reason;
+use isotherm_proto::v1::{Applied, Reason, WriteFailure};
 use isotherm_types::limits;
 use std::collections::HashMap;
 use std::time::Duration;
@@ -73,6 +73,7 @@ fn build(
         Reason::SnapshotTooOld | Reason::TimestampTooNew => Code::OutOfRange,
         Reason::RequestExpired | Reason::NotRead => Code::Aborted,
         Reason::NotFound => Code::NotFound,
+        Reason::PermissionDenied => Code::PermissionDenied,
         Reason::Internal | Reason::Unspecified => Code::Internal,
     };
     // The message is sent in headers, and may contain input of any length.
@@ -87,6 +88,28 @@ fn build(
         details.set_retry_info(retry_after);
     }
     Status::with_error_details(code, message, details)
+}
+
+/// What a status of this module says, for one of several transactions.
+pub(super) fn failure_of(status: &Status) -> WriteFailure {
+    let details = status.get_error_details();
+    let (reason, is_applied) = match details.error_info() {
+        Some(info) => (
+            Reason::from_str_name(&format!("REASON_{}", info.reason)).unwrap_or_default(),
+            info.metadata.get("applied").is_none_or(|applied| applied != "no"),
+        ),
+        // Only that has no details.
+        None => (Reason::PermissionDenied, false),
+    };
+    let mut message = status.message().to_owned();
+    limits::cut_to(&mut message, limits::OUTCOME_BYTES_MAX);
+    let pause = details.retry_info().and_then(|retry| retry.retry_delay);
+    WriteFailure {
+        reason: reason.into(),
+        applied: if is_applied { Applied::Unknown } else { Applied::No }.into(),
+        message,
+        retry_after_ms: pause.map(|pause| u32::try_from(pause.as_millis()).unwrap_or(u32::MAX)),
+    }
 }
 
 /// The public reason of an error kind.

@@ -5,7 +5,7 @@ use super::kv_convert::{request_id, write_outcome};
 use super::refusal::{invalid, refused};
 use crate::request::{Access, Transact, UsesData, with_ttl};
 use bytes::Bytes;
-use isotherm_client::{Action, ActionResult, GuardReason, TransactOutcome, Write};
+use isotherm_client::{Action, ActionResult, GuardReason, Seen, TransactOutcome, Write};
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::check_operation::Expected;
 use isotherm_proto::v1::transact_operation::Kind as Operation;
@@ -100,7 +100,12 @@ pub(super) fn response(
         }),
         TransactOutcome::GuardFailed(failed) => {
             let (position, reason) = (failed.position as u32, guard_reason(failed.reason).into());
-            let failed_guard = Some(pb::FailedGuard { position, key: failed.key, reason });
+            let seen = match failed.seen {
+                Seen::Value(value) => Some(pb::failed_guard::Seen::Value(value)),
+                Seen::Absent => Some(pb::failed_guard::Seen::Absent(true)),
+                _ => None,
+            };
+            let failed_guard = Some(pb::FailedGuard { position, key: failed.key, reason, seen });
             Ok(pb::TransactResponse { failed_guard, ..pb::TransactResponse::default() })
         }
         _ => Err(refused(pb::Reason::OutcomeUnknown, "an outcome of an unknown kind")),
@@ -110,20 +115,44 @@ pub(super) fn response(
 /// Omits the values beyond `OUTCOMES_BYTES_MAX`: a client that refused the response for its size would not learn of
 /// the commit.
 fn bounded(results: Vec<ActionResult>) -> Vec<pb::TransactResult> {
-    let mut left = OUTCOMES_BYTES_MAX;
-    let mut fits = |bytes: usize| left.checked_sub(bytes).inspect(|rest| left = *rest).is_some();
-    let kinds = results.into_iter().map(|of_action| match result(of_action) {
-        Kind::Get(got) if !fits(got.value.len()) => Kind::Forgotten(true),
-        Kind::CompareAndSet(cas) if !fits(cas.current.as_ref().map_or(0, Bytes::len)) => {
-            Kind::CompareAndSet(pb::CompareAndSetResponse {
-                current: None,
-                current_forgotten: true,
-                ..cas
-            })
+    let mut all = Vec::from_iter(
+        results.into_iter().map(|own| pb::TransactResult { kind: Some(result(own)) }),
+    );
+    Room::default().bound(&mut all);
+    all
+}
+
+/// What a response can still take of values and texts, in bytes.
+pub(super) struct Room(usize);
+
+impl Default for Room {
+    fn default() -> Self {
+        Self(OUTCOMES_BYTES_MAX)
+    }
+}
+
+impl Room {
+    pub fn takes(&mut self, bytes: usize) -> bool {
+        self.0.checked_sub(bytes).inspect(|rest| self.0 = *rest).is_some()
+    }
+
+    /// Leaves out what it cannot take.
+    pub fn bound(&mut self, results: &mut [pb::TransactResult]) {
+        for kind in results.iter_mut().filter_map(|result| result.kind.as_mut()) {
+            match kind {
+                Kind::Get(got) if !self.takes(got.value.len()) => *kind = Kind::Forgotten(true),
+                Kind::CompareAndSet(cas)
+                    if !self.takes(cas.current.as_ref().map_or(0, Bytes::len)) =>
+                {
+                    (cas.current, cas.current_forgotten) = (None, true);
+                }
+                Kind::Failure(failure) if !self.takes(failure.message.len()) => {
+                    failure.message.clear()
+                }
+                _ => {}
+            }
         }
-        kind => kind,
-    });
-    kinds.map(|kind| pb::TransactResult { kind: Some(kind) }).collect()
+    }
 }
 
 fn result(result: ActionResult) -> Kind {

@@ -4,6 +4,7 @@ mod every_node;
 mod expiry;
 mod request_ids;
 mod requests;
+mod transact_many;
 mod transactions;
 
 use crate::common::channel;

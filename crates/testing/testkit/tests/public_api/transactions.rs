@@ -10,12 +10,12 @@ use isotherm_proto::v1::transact_operation::Kind;
 use isotherm_proto::v1::transact_result::Kind as Done;
 use tonic::transport::Channel;
 
-fn request(kinds: Vec<Kind>) -> pb::TransactRequest {
+pub(super) fn request(kinds: Vec<Kind>) -> pb::TransactRequest {
     let operations = kinds.into_iter().map(|kind| pb::TransactOperation { kind: Some(kind) });
     pb::TransactRequest { operations: operations.collect(), ..Default::default() }
 }
 
-fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Kind {
+pub(super) fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Kind {
     Kind::Put(pb::PutWrite { key: key.into(), value: value.into(), ttl_ms: None })
 }
 
@@ -61,9 +61,16 @@ async fn transaction_across_ranges_is_applied_at_one_timestamp_and_once() {
     assert_eq!(both(&mut nodes[1], Some(first.ts)).await, ["10", "0"]);
 
     let failed = nodes[1].transact(transfer(2)).await.unwrap().into_inner();
-    let guard =
-        pb::FailedGuard { position: 1, key: "~".into(), reason: pb::GuardReason::BelowMin.into() };
-    assert_eq!(failed, pb::TransactResponse { failed_guard: Some(guard), ..Default::default() });
+    let guard = pb::FailedGuard {
+        position: 1,
+        key: "~".into(),
+        reason: pb::GuardReason::BelowMin.into(),
+        seen: None,
+    };
+    assert_eq!(
+        without_seen(failed),
+        pb::TransactResponse { failed_guard: Some(guard.clone()), ..Default::default() }
+    );
     let get = Kind::Get(pb::GetOperation { key: "~".into() });
     let refill = request(vec![check("!", Expected::WrittenAt(first.ts)), add("~", 50), get]);
     let refilled = nodes[2].transact(refill).await.unwrap().into_inner();
@@ -73,8 +80,15 @@ async fn transaction_across_ranges_is_applied_at_one_timestamp_and_once() {
         Some(Done::Get(pb::GetResult { found: true, value: "50".into() }))
     );
     // The failure is the outcome of that request, although its guard would hold now.
-    assert_eq!(nodes[2].transact(transfer(2)).await.unwrap().into_inner(), failed);
+    let repeated = nodes[2].transact(transfer(2)).await.unwrap().into_inner();
+    assert_eq!(repeated.failed_guard, Some(guard));
     assert_eq!(both(&mut nodes[0], None).await, ["10", "50"]);
+}
+
+/// What a guard saw depends on whether an earlier add is resolved yet.
+fn without_seen(mut response: pb::TransactResponse) -> pb::TransactResponse {
+    response.failed_guard.iter_mut().for_each(|guard| guard.seen = None);
+    response
 }
 
 #[tokio::test(flavor = "multi_thread")]

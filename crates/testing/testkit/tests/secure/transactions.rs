@@ -51,5 +51,19 @@ async fn transaction_with_one_key_outside_the_grants_writes_nothing() {
             "{line}: {output:?}"
         );
     }
-    assert_eq!(secured.admin("scan"), "cart/n\t4\n");
+    secured.admin("put other secret");
+    let transactions = [check("other"), check("orders/1"), add("other")].map(|kind| {
+        let operations =
+            [add("cart/n"), kind].map(|kind| pb::TransactOperation { kind: Some(kind) });
+        pb::TransactRequest { operations: operations.into(), ..Default::default() }
+    });
+    let request = pb::TransactManyRequest { transactions: transactions.into() };
+    let outcomes = kv.transact_many(request).await.unwrap().into_inner().outcomes;
+    let failures = outcomes.into_iter().map(|outcome| match outcome.kind.unwrap() {
+        pb::transact_outcome::Kind::Failure(failure) => Some((failure.reason(), failure.applied())),
+        pb::transact_outcome::Kind::Response(_) => None,
+    });
+    let denied = Some((pb::Reason::PermissionDenied, pb::Applied::No));
+    assert_eq!(Vec::from_iter(failures), [denied, None, denied]);
+    assert_eq!(secured.admin("scan"), "cart/n\t5\nother\tsecret\n");
 }

@@ -4,6 +4,7 @@
 use super::Secured;
 use crate::common::channel;
 use isotherm_proto::internal::RangeResponses;
+use isotherm_proto::v1::{TransactEachResponse, TransactManyResponse};
 use prost_reflect::prost::Message;
 use prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
@@ -109,6 +110,12 @@ async fn refusals(secured: &Secured, method: &MethodDescriptor, token: Option<&s
         // Such a stream refuses single requests, in its responses.
         let response = match method.output().name() {
             "RangeResponses" => call::<RangeResponses>(port, &path, token, message).await,
+            "TransactManyResponse" => {
+                call::<TransactManyResponse>(port, &path, token, message).await
+            }
+            "TransactEachResponse" => {
+                call::<TransactEachResponse>(port, &path, token, message).await
+            }
             _ => call::<()>(port, &path, token, message).await,
         };
         refused += usize::from(match response {
@@ -159,5 +166,5 @@ async fn every_method_is_refused_without_the_right_for_it() {
         let for_nodes = if method.output().name() == "RangeResponses" { 3 } else { 0 };
         for_data += usize::from(refused[2..] == [all, for_nodes]);
     }
-    assert_eq!(for_data, 19, "methods that only the owner of the keys may call");
+    assert_eq!(for_data, 21, "methods that only the owner of the keys may call");
 }

@@ -1,0 +1,321 @@
+//! Requests with many independent transactions. Each is authorized, admitted and retried as if it had come alone.
+
+use super::admission::Admission;
+use super::call::authorize_converted;
+use super::deadline;
+use super::refusal::{failure_of, invalid, refused};
+use super::throttle::Ending;
+use super::transact::{self, Room};
+use crate::authorize::Authorized;
+use crate::error::GatewayError;
+use crate::execute::Gateway;
+use crate::memory::CallMemory;
+use crate::request::{Now, Transact};
+use crate::responses::{ResponseSender, StreamLimits, response_channel};
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt, TryStreamExt};
+use isotherm_client::{Action, Concurrent, check_transactions, has_met_overload, with_caller};
+use isotherm_proto::v1 as pb;
+use isotherm_proto::v1::transact_outcome::Kind;
+use isotherm_transport::Principal;
+use parking_lot::Mutex;
+use prost::Message;
+use std::collections::VecDeque;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tonic::{Request, Status};
+
+/// Approximate memory of a transaction in progress and of each of its operations, without keys and values.
+const TRANSACTION_BYTES: usize = 2 << 10;
+const OP_BYTES: usize = 256;
+/// A message of a stream takes no further outcome from this size on. One outcome has little more than 2 MiB.
+const MESSAGE_BYTES: usize = 256 << 10;
+
+pub(super) type Outcomes = BoxStream<'static, Result<pb::TransactEachResponse, Status>>;
+type Checked = Result<Authorized<Transact>, Status>;
+
+/// A request within the limits, whose memory is taken.
+pub(super) struct Transactions {
+    /// Each with its deadline.
+    all: Vec<(Checked, Option<Instant>)>,
+    admission: Admission,
+}
+
+impl Transactions {
+    pub fn of(mut request: Request<pb::TransactManyRequest>) -> Result<Self, Status> {
+        let (sender, now) = (Principal::of(&request), Instant::now());
+        Authorized::precheck(&Now, &sender)?;
+        let admission: Admission = request
+            .extensions_mut()
+            .remove()
+            .ok_or_else(|| refused(pb::Reason::Internal, "the call was not admitted"))?;
+        let transactions = request.into_inner().transactions;
+        if transactions.is_empty() {
+            return Err(invalid("the request is empty: give at least one transaction"));
+        }
+        let (count, ops) =
+            (transactions.len(), transactions.iter().map(|one| one.operations.len()).sum());
+        check_transactions(count, ops, 0).map_err(GatewayError::from)?;
+        admission.memory.lock().grow(count * TRANSACTION_BYTES + ops * OP_BYTES)?;
+        let converted = Vec::from_iter(transactions.into_iter().map(|one| {
+            let limit =
+                one.timeout_ms.map(|ms| deadline::without_margin(Duration::from_millis(ms.into())));
+            let deadline =
+                limit.map(|limit| now + limit).into_iter().chain(admission.deadline).min();
+            (transact::request(one), deadline)
+        }));
+        let actions = converted.iter().flat_map(|(one, _)| one).flat_map(|one| &one.actions);
+        check_transactions(count, ops, actions.map(Action::size_bytes).sum())
+            .map_err(GatewayError::from)?;
+        let all = converted
+            .into_iter()
+            .map(|(one, deadline)| (authorize_converted(one, &sender), deadline));
+        Ok(Self { all: all.collect(), admission })
+    }
+
+    fn begin(self, gateway: &Gateway) -> Running<'_> {
+        let Self { all, admission } = self;
+        let count = all.len();
+        let work = Concurrent::from_iter(all.into_iter().map(|(one, deadline)| {
+            with_caller(admission.origin.clone(), deadline, outcome(gateway, one)).boxed()
+        }));
+        Running { work, admission, count, overloaded: 0 }
+    }
+
+    pub async fn run(self, gateway: &Gateway) -> pb::TransactManyResponse {
+        let mut outcomes = vec![pb::TransactOutcome::default(); self.all.len()];
+        let (mut running, mut room) = (self.begin(gateway), Room::default());
+        while let Some((at, mut outcome)) = running.next().await {
+            // At once, so that the values that it cannot return do not add up.
+            bound(&mut outcome, &mut room);
+            outcomes[at] = outcome;
+        }
+        let complete = outcomes.iter().all(|one| matches!(one.kind, Some(Kind::Response(_))));
+        pb::TransactManyResponse { outcomes, complete }
+    }
+
+    pub fn start(self, gateway: Gateway) -> Outcomes {
+        let (responses, stream) = outcome_channel(gateway.stream_limits());
+        isotherm_task::spawn(async move {
+            tokio::select! {
+                biased;
+                () = responses.closed() => {}
+                () = self.begin(&gateway).send_all(&responses) => {}
+            }
+        });
+        stream
+    }
+}
+
+/// Outcomes are lost with a stream that is ended, so its error must not promise that nothing was written.
+fn outcome_channel(
+    limits: StreamLimits,
+) -> (ResponseSender<pb::TransactEachResponse, Status>, Outcomes) {
+    let (responses, stream) = response_channel(limits);
+    let lost = |status: Status| refused(pb::Reason::OutcomeUnknown, status.message());
+    (responses, stream.map_err(lost).boxed())
+}
+
+/// Dropping it ends the transactions that are left, which may still take effect.
+struct Running<'a> {
+    /// With each outcome, whether overload has caused it.
+    work: Concurrent<'a, (pb::TransactOutcome, bool)>,
+    admission: Admission,
+    count: usize,
+    overloaded: usize,
+}
+
+impl Running<'_> {
+    /// The next outcome that is known, and its position.
+    async fn next(&mut self) -> Option<(usize, pb::TransactOutcome)> {
+        let (at, (outcome, is_overloaded)) = self.work.next().await?;
+        self.overloaded += usize::from(is_overloaded);
+        Some((at, outcome))
+    }
+
+    async fn send_all(mut self, responses: &ResponseSender<pb::TransactEachResponse, Status>) {
+        let mut unsent = Unsent::new(self.admission.memory.clone());
+        loop {
+            if unsent.outcomes.is_empty() {
+                let Some(first) = self.next().await else { return };
+                unsent.push(first);
+            }
+            while let Some(ready) = self.next().now_or_never().flatten() {
+                unsent.push(ready);
+            }
+            let (message, bytes) = unsent.take_message();
+            // The others go on meanwhile. Otherwise they would miss their retries, and their replies would count toward no budget.
+            let collecting = async {
+                while let Some(next) = self.next().await {
+                    unsent.push(next);
+                }
+                pending().await
+            };
+            let is_sent = tokio::select! {
+                biased;
+                is_sent = responses.send(message, bytes) => is_sent,
+                never = collecting => never,
+            };
+            if !is_sent {
+                return;
+            }
+        }
+    }
+}
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        let Admission { throttle, origin, .. } = &self.admission;
+        let ending =
+            if self.overloaded * 2 > self.count { Ending::Overloaded } else { Ending::Answered };
+        throttle.note(origin.connection, ending, Instant::now());
+    }
+}
+
+/// The outcomes that wait for their stream. The call is charged for the most bytes that they have had.
+struct Unsent {
+    outcomes: VecDeque<(u32, pb::TransactOutcome)>,
+    memory: Arc<Mutex<CallMemory>>,
+    bytes: usize,
+    charged: usize,
+}
+
+impl Unsent {
+    fn new(memory: Arc<Mutex<CallMemory>>) -> Self {
+        Self { outcomes: VecDeque::new(), memory, bytes: 0, charged: 0 }
+    }
+
+    fn push(&mut self, (at, mut outcome): (usize, pb::TransactOutcome)) {
+        // A small one fits into what was taken for its transaction.
+        self.charged += TRANSACTION_BYTES;
+        let lacking = (self.bytes + outcome.encoded_len()).saturating_sub(self.charged);
+        if lacking == 0 || self.memory.lock().try_grow(lacking) {
+            self.charged += lacking;
+        } else {
+            let why = "the node has no memory for the outcome: repeat the transaction with its request id";
+            outcome.kind =
+                Some(Kind::Failure(failure_of(&refused(pb::Reason::OutcomeUnknown, why))));
+        }
+        self.bytes += outcome.encoded_len();
+        self.outcomes.push_back((at as u32, outcome));
+    }
+
+    /// The next message, and its size.
+    fn take_message(&mut self) -> (pb::TransactEachResponse, usize) {
+        let (mut message, mut bytes) = (pb::TransactEachResponse::default(), 0);
+        while bytes < MESSAGE_BYTES
+            && let Some((at, outcome)) = self.outcomes.pop_front()
+        {
+            bytes += outcome.encoded_len();
+            message.positions.push(at);
+            message.outcomes.push(outcome);
+        }
+        self.bytes -= bytes;
+        (message, bytes)
+    }
+}
+
+async fn outcome(gateway: &Gateway, request: Checked) -> (pb::TransactOutcome, bool) {
+    let response = async {
+        let request = request?;
+        let skip_results = request.get().skip_results;
+        transact::response(gateway.transact(request).await?, skip_results)
+    };
+    let response = response.await;
+    let is_overloaded = response.is_err() && has_met_overload();
+    let kind = response.map_or_else(|status| Kind::Failure(failure_of(&status)), Kind::Response);
+    (pb::TransactOutcome { kind: Some(kind) }, is_overloaded)
+}
+
+fn bound(outcome: &mut pb::TransactOutcome, room: &mut Room) {
+    match &mut outcome.kind {
+        Some(Kind::Response(response)) => {
+            room.bound(&mut response.results);
+            if let Some(guard) =
+                response.failed_guard.as_mut().filter(|own| !room.takes(own.encoded_len()))
+            {
+                (guard.key, guard.seen) = Default::default();
+            }
+        }
+        Some(Kind::Failure(failure)) if !room.takes(failure.message.len()) => {
+            failure.message.clear()
+        }
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::memory::RequestMemory;
+    use isotherm_proto::v1::transact_result;
+    use isotherm_types::limits::{
+        KEY_BYTES_MAX, OUTCOMES_BYTES_MAX, TRANSACTIONS_MAX, TRANSACTIONS_OPS_MAX,
+    };
+
+    #[tokio::test]
+    async fn stream_that_is_not_read_leaves_its_outcomes_unknown() {
+        let limits =
+            StreamLimits { messages: 1, bytes: 1, idle: Duration::from_millis(10), memory: None };
+        let (responses, mut stream) = outcome_channel(limits);
+        while responses.send(Default::default(), 1).await {}
+        let error = stream.next().await.unwrap().unwrap_err();
+        assert_eq!(failure_of(&error).applied(), pb::Applied::Unknown, "{error}");
+    }
+
+    #[test]
+    fn outcomes_that_wait_take_memory_or_become_unknown() {
+        let memory = RequestMemory::new(32 << 20).call(&Default::default()).unwrap();
+        let mut unsent = Unsent::new(Arc::new(Mutex::new(memory)));
+        let got = pb::GetResult { found: true, value: vec![0; 1 << 20].into() };
+        let results = vec![pb::TransactResult { kind: Some(transact_result::Kind::Get(got)) }];
+        let kind = Some(Kind::Response(pb::TransactResponse { results, ..Default::default() }));
+        let large = pb::TransactOutcome { kind };
+        for at in 0..100 {
+            unsent.push((at, large.clone()));
+            assert!(unsent.take_message().0.outcomes == [large.clone()], "a reader that keeps up");
+        }
+        (0..100).for_each(|at| unsent.push((at, large.clone())));
+        assert!(unsent.bytes < 32 << 20);
+        let Some(Kind::Failure(last)) = unsent.outcomes.pop_back().unwrap().1.kind else {
+            panic!("it was kept")
+        };
+        assert_eq!(last.applied(), pb::Applied::Unknown);
+    }
+
+    #[test]
+    fn largest_response_has_less_than_four_mebibytes() {
+        let sum =
+            transact_result::Kind::Increment(pb::IncrementResponse { ts: u64::MAX, value: -1 });
+        let results =
+            vec![pb::TransactResult { kind: Some(sum) }; TRANSACTIONS_OPS_MAX / TRANSACTIONS_MAX];
+        let committed =
+            pb::TransactResponse { committed: true, ts: u64::MAX, results, failed_guard: None };
+        let guard = pb::FailedGuard {
+            key: vec![1; KEY_BYTES_MAX].into(),
+            position: 1999,
+            reason: 1,
+            seen: None,
+        };
+        let failed = pb::TransactResponse { failed_guard: Some(guard), ..Default::default() };
+        let failure = pb::WriteFailure {
+            message: "x".repeat(500),
+            reason: 1,
+            applied: 1,
+            retry_after_ms: Some(1000),
+        };
+        let size = |kind| {
+            let (mut outcomes, mut room) =
+                (vec![pb::TransactOutcome { kind: Some(kind) }; TRANSACTIONS_MAX], Room::default());
+            outcomes.iter_mut().for_each(|outcome| bound(outcome, &mut room));
+            pb::TransactManyResponse { outcomes, complete: true }.encoded_len()
+        };
+        // Values can come on top of the results.
+        assert!(size(Kind::Response(committed)) + OUTCOMES_BYTES_MAX < 4 << 20);
+        assert!(
+            size(Kind::Response(failed)).max(size(Kind::Failure(failure)))
+                < OUTCOMES_BYTES_MAX + (128 << 10)
+        );
+    }
+}
