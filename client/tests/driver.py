@@ -111,6 +111,23 @@ async def count(client, method, key):
     return counts
 
 
+async def together(client, *steps):
+    """Begins calls in one turn of the event loop, and returns their outcomes in the order in which they end."""
+    ended = []
+
+    async def one(position, name, args, options):
+        try:
+            async with asyncio.timeout(options.pop("cancel_timeout", None)):
+                ended.append([position, await run(getattr(client, name), *args, **options)])
+        except iso.IsothermError as error:
+            ended.append([position, error])
+        except TimeoutError:
+            ended.append([position, "cancelled"])
+
+    await asyncio.gather(*(one(position, *step) for position, step in enumerate(steps)))
+    return ended
+
+
 async def execute(target, call, args, options):
     match call:
         case "connect":
@@ -123,6 +140,8 @@ async def execute(target, call, args, options):
             return halted.add(targets[target])
         case "transaction":
             return await transaction(targets[target], *args, **options)
+        case "together":
+            return await together(targets[target], *args)
         case "count":
             return await count(targets[target], *args)
     return await run(getattr(targets[target], call), *args, **options)

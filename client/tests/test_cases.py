@@ -10,7 +10,7 @@ from harness.process import ROOT
 from wire import Tagged
 
 METHODS = """get get_json get_entry get_many timestamp put delete compare_and_set increment add expire persist ttl batch
-    transact transaction query scan watch watch_query"""
+    transact transact_many transaction query scan watch watch_query"""
 HELPERS = {
     "D": Decimal,
     "time": lambda text: Tagged("$time", text),

@@ -44,6 +44,8 @@ def test_increments_count_once_while_processes_are_killed(cluster, direct, all_d
         ]
         # Every counter gets single writes and transactions.
         loads = [one.start("count", ("increment", "add")[n // 4 % 2], counters[n % 4]) for n, one in enumerate(clients)]
+        # The concurrent transactions of these two are joined.
+        loads += [one.start("count", "add", counter) for one in clients[1:3] for counter in counters]
         until, kills = time.monotonic() + int(os.environ.get("ISOTHERM_KILL_SECONDS", "0")), 0
         while kills < 3 or time.monotonic() < until:
             enough = total() + 3 * CLIENTS

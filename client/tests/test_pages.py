@@ -92,6 +92,14 @@ def test_metering_counts_each_event_once_up_to_the_quota(recipe, direct):
     assert direct.query('SELECT sum(units) FROM "usage/busy/" WHERE counted').rows == [(100,)]
 
 
+def test_overlapping_batches_give_each_event_one_answer(recipe, direct):
+    record_all = recipe("recipes-batches-from-a-queue")["record_all"]
+    events = [("busy", "2026-05", f"event-{n // 2}", 10) for n in range(30)]
+    first, *others = at_once(record_all, [events] * 4)
+    assert first[::2] == first[1::2] and sum(first[::2]) == 10 and others == [first] * 3
+    assert direct.get("usage/busy/2026-05/used") == b"100"
+
+
 @pytest.fixture(params=["python", "ts"])
 def metering(request, recipe, lossy):
     """Makes calls, which are lists of a name and arguments. Returns their results as JSON has them, or their errors."""

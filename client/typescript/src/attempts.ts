@@ -87,6 +87,7 @@ export class Attempts {
   #pauseMs = 0;
   #answer = '';
   #hasToken = false;
+  isRetry = false;
 
   constructor(
     readonly session: Session,
@@ -109,6 +110,10 @@ export class Attempts {
 
   leftMs(): number {
     return Math.max(this.#deadline - performance.now(), 1);
+  }
+
+  hasTime(): boolean {
+    return this.#timeToRetryMs() > 0;
   }
 
   /** One attempt. Throws a `Failure`. */
@@ -199,7 +204,7 @@ export class Attempts {
     if (failure.reason === 'NO_RESPONSE') failure.message += this.#answer;
     else this.#answer = `. Before that, ${this.address} answered: ${failure.message}`;
     this.session.leave(this.#node);
-    this.#node = this.session.node;
+    [this.#node, this.isRetry] = [this.session.node, true];
     const hasTime = await this.pause(failure.pauseMs);
     if (!failure.suggestsOverload) return hasTime;
     const { budget, transport } = this.session;

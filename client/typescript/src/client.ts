@@ -1,5 +1,5 @@
 import { type Attempts, Session } from './attempts.js';
-import { OutcomeUnknownError } from './errors.js';
+import { FORGOTTEN, type IsothermError, OutcomeUnknownError } from './errors.js';
 import { type Call, checkOptions } from './known-options.js';
 import * as op from './op.js';
 import type * as Options from './options.js';
@@ -11,7 +11,7 @@ import { run, type Transaction } from './transaction.js';
 import * as values from './values.js';
 import type { Integer, Key, Value } from './values.js';
 import * as watch from './watch.js';
-import { batch, type BatchResults, type Committed, FORGOTTEN, transact, write } from './writes.js';
+import { batch, type BatchResults, type Committed, transact, transactMany, write } from './writes.js';
 
 type WriteOptions = Options.CallOptions & Options.Expiry;
 
@@ -139,6 +139,18 @@ export class Client {
     options: Options.TransactOptions = {},
   ): Promise<Committed<O>> {
     return (await transact(this.#attempts('transact', options), operations, options.results === false)) as Committed<O>;
+  }
+
+  /**
+   * Executes up to 5,000 independent transactions in any order. None fails because of another. Returns for each what
+   * `transact` would return or throw. A request above the limits throws `NotAppliedError`.
+   */
+  async transactMany<const O extends readonly op.Operation[]>(
+    transactions: readonly O[],
+    options: Options.TransactOptions = {},
+  ): Promise<(Committed<O> | IsothermError)[]> {
+    const outcomes = await transactMany(this.#attempts('transactMany', options), transactions, options.results === false);
+    return outcomes as (Committed<O> | IsothermError)[];
   }
 
   /**

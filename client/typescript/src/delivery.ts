@@ -13,19 +13,24 @@ export interface Identity {
 
 interface Delivery<W, T> {
   write: W;
+  position: number;
   result?: T;
   failure?: Failure;
   /** It may have been applied. Only a result settles that: a later refusal says nothing about it. */
   isUnknown: boolean;
 }
 
-/** The result or the error of each write. `send` makes one attempt for some of them. */
+/**
+ * The result or the error of each write. `send` makes one attempt for some of them. Writes that have their own
+ * identities get them by `name` instead, and are repeated regardless of each other.
+ */
 export async function deliver<W, T extends object>(
   attempts: Attempts,
   writes: W[],
   send: (writes: W[], identity: Identity) => Promise<(T | Failure)[]>,
+  name?: (write: W, identity: Identity) => void,
 ): Promise<(T | IsothermError)[]> {
-  const all = writes.map((write): Delivery<W, T> => ({ write, isUnknown: false }));
+  const all = writes.map((write, position): Delivery<W, T> => ({ write, position, isUnknown: false }));
   let [sent, open] = [all, all];
   const identity = { requestId: randomBytes(16), requestSince: 0n };
   const isUnknown = () => open.some((one) => one.isUnknown);
@@ -34,11 +39,13 @@ export async function deliver<W, T extends object>(
     let outcomes: (T | Failure)[];
     try {
       // With another timestamp or id, a write that was applied could be applied again.
-      if (!isUnknown()) {
+      const fresh = name || !isUnknown() ? open.filter((one) => !one.isUnknown) : [];
+      if (fresh.length > 0) {
         if (open.length < sent.length) [sent, identity.requestId] = [open, randomBytes(16)];
-        const renew = open.some((one) => one.failure && !one.failure.suggestsOverload);
+        const renew = fresh.some((one) => one.failure && !one.failure.suggestsOverload);
         identity.requestSince = await timestamp(attempts, renew);
       }
+      if (name) for (const one of fresh) name(one.write, ownIdentity(identity, one.position));
       isSent = true;
       outcomes = await send(
         sent.map((one) => one.write),
@@ -59,14 +66,22 @@ export async function deliver<W, T extends object>(
     open = sent.filter((one) => !one.result);
     if (open.length === 0) attempts.noteSuccess();
     const canRestart = !isUnknown();
-    const failures = open.flatMap((one) => one.failure ?? []);
-    if (canRestart && open.length === all.length && failures[0]?.reason === ABORTED) attempts.signal?.throwIfAborted();
-    const passing = failures.filter((failure) => failure.isTemporary || (failure.reason === EXPIRED && canRestart));
-    const cause = passing.find((failure) => failure.suggestsOverload) ?? passing[0];
+    if (canRestart && open.length === all.length && open[0]?.failure?.reason === ABORTED) attempts.signal?.throwIfAborted();
+    const passing = open.filter(
+      (one) => one.failure?.isTemporary === true || (one.failure?.reason === EXPIRED && (name ? !one.isUnknown : canRestart)),
+    );
+    if (name) [sent, open] = [passing, passing];
+    const cause = (passing.find((one) => one.failure?.suggestsOverload) ?? passing[0])?.failure;
     if (!cause || !(await attempts.again(cause))) {
       return all.map((one) => one.result ?? caught(one.failure).error(one.isUnknown));
     }
   }
+}
+
+function ownIdentity({ requestId, requestSince }: Identity, position: number): Identity {
+  const own = Buffer.from(requestId);
+  own.writeUInt32BE(position, 12);
+  return { requestId: own, requestSince };
 }
 
 async function timestamp(attempts: Attempts, renew: boolean): Promise<bigint> {

@@ -1,3 +1,6 @@
+/** The result of an operation that was executed, if the cluster cannot return the real one. */
+export const FORGOTTEN = Symbol('FORGOTTEN');
+
 /** A call has failed. `reason` is a name such as `TOO_LARGE`. */
 export class IsothermError extends Error {
   constructor(
@@ -30,6 +33,9 @@ export class SqlWarningError extends NotAppliedError {}
 
 /** The guard at `position`, counted from 0, has cancelled its transaction. */
 export class GuardFailedError extends NotAppliedError {
+  /** The value of its key: `undefined` if that was absent, and `FORGOTTEN` if the cluster cannot say it exactly. */
+  seen: Buffer | undefined | typeof FORGOTTEN = FORGOTTEN;
+
   constructor(
     message: string,
     reason: string,

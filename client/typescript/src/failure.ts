@@ -13,7 +13,7 @@ import {
 } from './errors.js';
 import { ErrorInfoSchema, RetryInfoSchema } from './stubs/google/rpc/error_details_pb.js';
 import { StatusSchema } from './stubs/google/rpc/status_pb.js';
-import { Applied, Reason, type WriteFailure } from './stubs/isotherm/v1/kv_pb.js';
+import { Applied, Reason, type TransactOutcome, type TransactResponse, type WriteFailure } from './stubs/isotherm/v1/kv_pb.js';
 
 const TEMPORARY = new Set(['BUSY', 'NO_QUORUM', 'UNREACHABLE', 'OUTCOME_UNKNOWN', 'NOT_READ', 'NO_RESPONSE']);
 // A node reports an unknown outcome when its own time for the write has run out.
@@ -53,6 +53,15 @@ export class Failure extends Error {
   /** Only then does a retry need a token, so that a dead node or range does not drain the budget. */
   get suggestsOverload(): boolean {
     return this.isTimeout || OVERLOAD.has(this.reason);
+  }
+
+  /** A node with certificates denies a method that it does not know. */
+  get suggestsOlderNode(): boolean {
+    return this.reason === 'UNIMPLEMENTED' || this.reason === 'PERMISSION_DENIED';
+  }
+
+  copy(): Failure {
+    return new Failure(this.reason, this.message, this.mayBeApplied, this.pauseMs, this.isTimeout);
   }
 
   /** The error for the program. `unknown`: this attempt of a write, or an earlier one, may have been applied. */
@@ -114,5 +123,12 @@ function detailsOf(error: ServiceError) {
 /** The failure of one write in a batch or a transaction. */
 export function ofWrite(failure: WriteFailure): Failure {
   const reason = failure.reason in Reason ? Reason[failure.reason] : 'UNSPECIFIED';
-  return new Failure(reason, failure.message || reason, failure.applied !== Applied.NO && reason !== EXPIRED);
+  const mayBeApplied = failure.applied !== Applied.NO && reason !== EXPIRED;
+  return new Failure(reason, failure.message || reason, mayBeApplied, failure.retryAfterMs);
+}
+
+/** What became of one transaction among several. */
+export function ofOutcome({ kind }: TransactOutcome): TransactResponse | Failure {
+  if (kind.case === 'response') return kind.value;
+  return kind.value ? ofWrite(kind.value) : new Failure('UNSPECIFIED', 'an outcome of an unknown kind', true);
 }

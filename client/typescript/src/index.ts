@@ -2,6 +2,7 @@ export { Client } from './client.js';
 export { type Credentials, credentialsFromDir } from './credentials.js';
 export {
   AccessDeniedError,
+  FORGOTTEN,
   GuardFailedError,
   IncompleteBatchError,
   IsothermError,
@@ -20,4 +21,4 @@ export type { Parameter, QueryResult, QueryWarning, SqlValue } from './sql.js';
 export type { Transaction } from './transaction.js';
 export type { Integer, Key, Value } from './values.js';
 export type { Change, Changes } from './watch.js';
-export { type BatchResults, type Committed, FORGOTTEN } from './writes.js';
+export type { BatchResults, Committed } from './writes.js';

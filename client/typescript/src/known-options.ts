@@ -52,6 +52,7 @@ const RULES = {
   persist: [CALL, [CONDITION]],
   batch: [CALL, COUNTS],
   transact: [[...CALL, 'results'], COUNTS],
+  transactMany: [[...CALL, 'results'], COUNTS],
   transaction: [CALL, COUNTS],
   'op.put': [['ttlMs'], SETS],
   'op.compareAndSet': [['ttlMs'], SETS],

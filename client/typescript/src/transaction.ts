@@ -90,7 +90,8 @@ class Run implements Transaction {
       const keys = read.map(({ key }) => key);
       const { entries } = await getMany(this.attempts(), keys, undefined);
       if (read.some(({ writtenAt }, at) => writtenAt !== entries[at]?.writtenAt)) return false;
-      throw new GuardFailedError(message, reason, position < start ? position : position - checks.length);
+      const own = new GuardFailedError(message, reason, position < start ? position : position - checks.length);
+      throw Object.assign(own, { seen: error.seen });
     }
   }
 

@@ -14,6 +14,8 @@ import {
 import { Client, connectivityState, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { type Credentials, secure, type Tls } from './credentials.js';
 import { ABORTED, Failure, noResponse, ofStatus } from './failure.js';
+import { Joiner } from './joining.js';
+import { Kv } from './stubs/isotherm/v1/kv_pb.js';
 import { buffer } from './values.js';
 
 export type Method<I extends DescMessage, O extends DescMessage> = DescMethod & { input: I; output: O };
@@ -51,6 +53,7 @@ const OPTIONS = {
   // Otherwise clients with different tokens would share a connection.
   'grpc.use_local_subchannel_pool': 1,
 };
+const JOINED = [Kv.method.transact, Kv.method.timestamp];
 const CONNECT_MAX_MS = 5000;
 const LOOPBACK = /^(localhost|127(\.\d+){3}|::1)$/i;
 
@@ -69,6 +72,8 @@ export class Transport {
   readonly #running = new Map<() => void, Client | undefined>();
   /** The channels for which `#limitConnecting` has a timer. */
   readonly #limited = new WeakSet<Client>();
+  readonly #joiner = new Joiner(this);
+  #joinable = 0;
   #isClosed = false;
 
   constructor(credentials: Credentials | undefined) {
@@ -84,7 +89,29 @@ export class Transport {
     request: MessageInitShape<I>,
     limitMs: number,
   ): Promise<MessageShape<O>> {
-    const [channel, bytes] = [this.#channel(target), encode(method.input, request)];
+    const [bytes, until] = [encode(method.input, request), performance.now() + limitMs];
+    const joinable = JOINED.find((one) => one === (method as DescMethod));
+    if (!joinable) return this.callAlone(target, method, bytes, limitMs);
+    this.#joinable += 1;
+    try {
+      // A program that makes one call at a time does not even wait for the end of the turn.
+      const reply = this.#joinable > 1 ? await this.#joiner.call(target, joinable, bytes, limitMs) : undefined;
+      if (reply instanceof Failure) throw reply;
+      if (reply) return reply as unknown as MessageShape<O>;
+      return await this.callAlone(target, method, bytes, Math.max(until - performance.now(), 1));
+    } finally {
+      this.#joinable -= 1;
+    }
+  }
+
+  /** One attempt in a request of its own. Throws a `Failure`. */
+  async callAlone<I extends DescMessage, O extends DescMessage>(
+    target: Target,
+    method: Method<I, O>,
+    bytes: Buffer,
+    limitMs: number,
+  ): Promise<MessageShape<O>> {
+    const channel = this.#channel(target);
     const response = await new Promise<Buffer>((resolve, reject) => {
       const options = { deadline: Date.now() + limitMs };
       const call = channel.makeUnaryRequest(pathOf(method), same, same, bytes, this.#headers, options, (error, reply) => {
@@ -92,7 +119,7 @@ export class Transport {
         if (error) reject(this.#failure(target, error));
         else resolve(reply ?? Buffer.alloc(0));
       });
-      const release = this.#track(target, call, channel);
+      const release = this.track(target, call, channel);
     });
     return fromBinary(method.output, response);
   }
@@ -101,14 +128,15 @@ export class Transport {
   open<I extends DescMessage, O extends DescMessage>(
     target: Target,
     method: Method<I, O>,
-    request: MessageInitShape<I>,
+    request: MessageInitShape<I> | Buffer,
+    limitMs = Infinity,
   ): Stream<O> {
-    const bytes = encode(method.input, request);
-    const channel = this.#channel(target);
-    const call = channel.makeServerStreamRequest(pathOf(method), same, same, bytes, this.#headers);
+    const bytes = Buffer.isBuffer(request) ? request : encode(method.input, request);
+    const [channel, options] = [this.#channel(target), { deadline: Date.now() + limitMs }];
+    const call = channel.makeServerStreamRequest(pathOf(method), same, same, bytes, this.#headers, options);
     // Without a listener, the error of a cancelled call would end the process.
     call.on('error', () => undefined);
-    const release = this.#track(target, call, channel);
+    const release = this.track(target, call, channel);
     const messages = call[Symbol.asyncIterator]() as AsyncIterator<Buffer>;
     const cancel = () => {
       release();
@@ -147,7 +175,7 @@ export class Transport {
       };
       // Timers count whole milliseconds, and so can be one early.
       const timer = setTimeout(wake, Math.max(Math.ceil(ms), 0) + 1);
-      const release = this.#track(target, { cancel: wake });
+      const release = this.track(target, { cancel: wake });
     });
     return { ended, wake };
   }
@@ -211,7 +239,7 @@ export class Transport {
   }
 
   /** Lets the signal and `close` cancel a call, until the returned function is called. */
-  #track({ signal }: Target, call: { cancel(): void }, channel?: Client): () => void {
+  track({ signal }: Target, call: { cancel(): void }, channel?: Client): () => void {
     const cancel = () => {
       call.cancel();
     };

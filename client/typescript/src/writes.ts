@@ -3,14 +3,14 @@
 import { isMessage } from '@bufbuild/protobuf';
 import type { Attempts } from './attempts.js';
 import { deliver, type Identity } from './delivery.js';
-import { GuardFailedError, IncompleteBatchError, IsothermError, NotAppliedError } from './errors.js';
-import { ofWrite } from './failure.js';
+import { FORGOTTEN, GuardFailedError, IncompleteBatchError, IsothermError, NotAppliedError } from './errors.js';
+import { caught, Failure, ofOutcome, ofWrite } from './failure.js';
 import type { Operation } from './op.js';
 import * as pb from './stubs/isotherm/v1/kv_pb.js';
 import { buffer } from './values.js';
 
-/** The result of an operation that was executed, if the cluster cannot return the real one. */
-export const FORGOTTEN = Symbol('FORGOTTEN');
+// So many transactions go at a time to a node that takes them only one by one.
+const CONCURRENT_MAX = 64;
 
 type ResultOf<O> = O extends Operation<infer T> ? T : never;
 
@@ -72,16 +72,72 @@ export async function transact(
   skipResults: boolean,
 ): Promise<Committed<Operation[]>> {
   const operations = messages(given);
-  const { committed, ts, results, failedGuard } = await write(attempts, (identity) =>
+  const response = await write(attempts, (identity) =>
     attempts.send(pb.Kv.method.transact, { operations, skipResults, ...identity }),
   );
+  const outcome = outcomeOf(operations, response);
+  if (outcome instanceof GuardFailedError) throw outcome;
+  return outcome;
+}
+
+type Request = Pick<pb.TransactRequest, 'operations' | 'skipResults'>;
+
+export async function transactMany(
+  attempts: Attempts,
+  given: readonly (readonly Operation[])[],
+  skipResults: boolean,
+): Promise<(Committed<Operation[]> | IsothermError)[]> {
+  const listed: unknown = given;
+  if (!Array.isArray(listed) || !listed.every(Array.isArray)) {
+    throw new TypeError('give an array of operations for each transaction, or use transact for a single one');
+  }
+  const all = given.map((operations): Request => ({ operations: messages(operations), skipResults }));
+  if (all.length === 0) return [];
+  const send = async (transactions: Request[]) => {
+    try {
+      return (await attempts.send(pb.Kv.method.transactMany, { transactions })).outcomes.map(ofOutcome);
+    } catch (error) {
+      const failure = caught(error);
+      if (failure.reason === 'TOO_LARGE' && !attempts.isRetry) throw failure.error();
+      if (failure.suggestsOlderNode) return oneByOne(attempts, transactions);
+      throw failure;
+    }
+  };
+  const askedAt = Date.now();
+  const delivered = await deliver(attempts, all, send, (request, identity) => Object.assign(request, identity));
+  const newest = delivered.reduce((ts, one) => (one instanceof IsothermError || one.ts < ts ? ts : one.ts), 0n);
+  if (newest) attempts.session.noteTimestamp(newest, askedAt);
+  return delivered.map((one, at) => (one instanceof IsothermError ? one : outcomeOf(all[at]?.operations ?? [], one)));
+}
+
+async function oneByOne(attempts: Attempts, requests: Request[]): Promise<(pb.TransactResponse | Failure)[]> {
+  const late = 'the time limit has passed, because this node takes transactions only one by one';
+  const [waiting, outcomes] = [requests.entries(), new Array<pb.TransactResponse | Failure>(requests.length)];
+  const work = async () => {
+    for (const [at, request] of waiting) {
+      outcomes[at] = attempts.hasTime()
+        ? await attempts.send(pb.Kv.method.transact, request).catch(caught)
+        : new Failure('BUSY', late);
+    }
+  };
+  await Promise.all(Array.from({ length: CONCURRENT_MAX }, work));
+  return outcomes;
+}
+
+function outcomeOf(
+  operations: pb.TransactOperation[],
+  { committed, ts, results, failedGuard }: pb.TransactResponse,
+): Committed<Operation[]> | GuardFailedError {
   if (committed) return { ts, results: operations.map((_, at) => result(results[at]?.kind)) };
-  const { key = new Uint8Array(), position = 0, reason = pb.GuardReason.UNSPECIFIED } = failedGuard ?? {};
+  const { key = new Uint8Array(), position = 0, reason = pb.GuardReason.UNSPECIFIED, seen } = failedGuard ?? {};
   const why = GUARDS.get(reason);
-  const message = `the guard on ${buffer(key).toString()} has failed, so nothing was written`;
-  throw why
+  // A large response leaves the key out.
+  const message = `the guard on ${buffer(key).toString() || `operation ${position}`} has failed, so nothing was written`;
+  const error = why
     ? new GuardFailedError(`${message}: ${why}`, pb.GuardReason[reason], position)
     : new GuardFailedError(message, 'UNSPECIFIED', position);
+  if (seen?.case) error.seen = seen.case === 'value' ? buffer(seen.value) : undefined;
+  return error;
 }
 
 function messages(operations: readonly Operation[]): pb.TransactOperation[] {

@@ -111,6 +111,20 @@ async function count(client: iso.Client, method: 'increment' | 'add', key: iso.K
   return counts;
 }
 
+async function together(client: iso.Client, steps: Step[]): Promise<unknown[]> {
+  const ended: unknown[] = [];
+  const one = async ([name, args, { cancel_timeout: after, ...options }]: Step, position: number) => {
+    const signal = after ? AbortSignal.timeout(milliseconds(after)) : undefined;
+    try {
+      ended.push([position, await invoke(client, [name, args, { ...options, signal }])]);
+    } catch (error) {
+      ended.push([position, signal?.aborted ? 'cancelled' : error]);
+    }
+  };
+  await Promise.all(steps.map(one));
+  return ended;
+}
+
 async function execute({ id, target, call, args, options }: Request): Promise<unknown> {
   const client = targets.get(target) as iso.Client;
   // The signal of an iterator is that of the call that made it.
@@ -132,6 +146,8 @@ async function execute({ id, target, call, args, options }: Request): Promise<un
       return halted.add(client).size;
     case 'transaction':
       return transaction(client, args as Step[], { ...options, signal });
+    case 'together':
+      return together(client, args as Step[]);
     case 'count':
       return count(client, args[0] as 'add', args[1] as iso.Key);
     default:

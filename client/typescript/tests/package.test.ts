@@ -109,6 +109,18 @@ await test('a signal that has fired prevents a write', async () => {
   assert.equal(await db.get('ts/never'), undefined);
 });
 
+await test('an aborted call fails none that begins after it in the same turn', async () => {
+  await db.put('ts/joined', 0);
+  const abort = new AbortController();
+  const [alone, aborted] = [db.add('ts/other', 1), db.add('ts/other', 1, { signal: abort.signal })];
+  for (let turn = 0; turn < 20; turn += 1) await Promise.resolve();
+  abort.abort();
+  const later = [db.add('ts/joined', 1), db.add('ts/joined', 1)];
+  await assert.rejects(aborted);
+  assert.deepEqual(new Set(await Promise.all(later)), new Set([1n, 2n]));
+  await alone;
+});
+
 await test('calls leave no listener on their signal', async () => {
   const { signal } = new AbortController();
   await db.increment('ts/signal', 1, { signal });

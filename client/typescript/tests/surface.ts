@@ -9,7 +9,11 @@ const [file = ''] = process.argv.slice(2);
 const program = ts.createProgram([file], { strict: true, module: ts.ModuleKind.NodeNext, types: ['node'] });
 const checker = program.getTypeChecker();
 
-const shown = (type: ts.Type) => checker.typeToString(type, undefined, ts.TypeFormatFlags.NoTruncation);
+/** The union of a mapped type is sorted, as in `whole`. */
+const shown = (type: ts.Type) =>
+  checker
+    .typeToString(type, undefined, ts.TypeFormatFlags.NoTruncation)
+    .replace(/(?<=\]: )[^;{}]+(?=; \})/g, (union) => union.split(' | ').sort().join(' | '));
 const alternatives = (type: ts.Type) => (type.isUnion() ? type.types : [type]);
 /** Sorted, because the compiler orders a union by when it first saw each type. */
 const whole = (type: ts.Type) => alternatives(type).map(shown).sort().join(' | ');

@@ -18,10 +18,10 @@ from ._errors import (
 from ._reads import Entry
 from ._sql import Parameter, QueryResult, QueryWarning
 from ._transaction import AsyncTransaction
-from ._values import Duration, Key, Value
+from ._values import FORGOTTEN, Duration, Key, Value
 from ._warnings import SqlWarning
 from ._watch import Change, Changes
-from ._writes import FORGOTTEN, Committed
+from ._writes import Committed
 from .op import Operation
 
 __all__ = [

@@ -1,8 +1,10 @@
 """Calls that suspend their task."""
 
 import asyncio
-from collections.abc import Callable, Iterator
+import time
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from typing import Any, TypeVar
 from weakref import WeakSet
 
 import grpc
@@ -10,8 +12,13 @@ from google.protobuf.message import Message
 
 from . import _failure as failure
 from ._credentials import Credentials
+from ._joining import JOINED, Joiner
 from ._process import check_fork
-from ._transport import SERVICE, Channels, Transport, Work, options, silence
+from ._transport import CONCURRENT_MAX, SERVICE, Channels, Transport, Work, options, silence
+
+C = TypeVar("C")
+M = TypeVar("M", bound=Message)
+T = TypeVar("T")
 
 
 class AsyncTransport(Transport):
@@ -23,6 +30,7 @@ class AsyncTransport(Transport):
         self._streams: WeakSet[AsyncStream] = WeakSet()
         self._tasks: set[asyncio.Task[None]] = set()
         self._closing: set[asyncio.Task[None]] = set()
+        self._joiner, self._joinable = Joiner(self, self._start), 0
 
     def _connect(self, address: str) -> grpc.aio.Channel:
         check_fork()
@@ -60,7 +68,21 @@ class AsyncTransport(Transport):
                 raise failure.closed(may_be_applied=True) from None
             raise
 
-    async def call(self, address: str, method: str, request: Message, seconds: float) -> bytes:
+    async def call(self, address: str, method: str, request: Message, response: type[M], seconds: float) -> M:
+        if method not in JOINED:
+            return await super().call(address, method, request, response, seconds)
+        self._joinable += 1
+        until = time.monotonic() + seconds
+        try:
+            # A program that makes one call at a time does not even wait for the end of the turn.
+            reply = await self._joiner.call(address, method, request, seconds) if self._joinable > 1 else None
+            if isinstance(reply, response):
+                return reply
+            return await super().call(address, method, request, response, max(until - time.monotonic(), 0.001))
+        finally:
+            self._joinable -= 1
+
+    async def call_alone(self, address: str, method: str, request: Message, seconds: float) -> bytes:
         channel, release = self._channel(address)
         try:
             stub: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(SERVICE + method)
@@ -69,22 +91,36 @@ class AsyncTransport(Transport):
         finally:
             release()
 
-    def open(self, address: str, method: str, request: Message) -> "AsyncStream":
+    def open(self, address: str, method: str, request: Message, seconds: float | None = None) -> "AsyncStream":
         channel, release = self._channel(address)
         stub: grpc.aio.UnaryStreamMultiCallable[bytes, bytes] = channel.unary_stream(SERVICE + method)
-        stream = AsyncStream(self, address, stub(request.SerializeToString(), metadata=self.headers), release)
+        call = stub(request.SerializeToString(), timeout=seconds, metadata=self.headers)
+        stream = AsyncStream(self, address, call, release)
         self._streams.add(stream)
         return stream
+
+    async def each(self, work: Callable[[C], Coroutine[Any, Any, T]], items: Sequence[C]) -> list[T]:
+        slots = asyncio.Semaphore(CONCURRENT_MAX)
+
+        async def one(item: C) -> T:
+            async with slots:
+                return await work(item)
+
+        return await asyncio.gather(*map(one, items))
 
     def _new_wakeup(self) -> "TaskWakeup":
         return TaskWakeup()
 
     def spawn(self, work: Work) -> "BackgroundTask":
         background = BackgroundTask()
-        task = asyncio.create_task(work(background), name="isotherm")
+        self._start(work(background))
+        return background
+
+    def _start(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
+        task = asyncio.create_task(work, name="isotherm")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
-        return background
+        return task
 
     async def close(self) -> None:
         self.is_closed = True

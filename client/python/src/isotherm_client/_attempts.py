@@ -85,7 +85,7 @@ class Attempts:
     def __init__(self, session: Session, timeout: float) -> None:
         self.session, self.timeout = session, timeout
         self._node = session.node
-        self._has_token = False
+        self._has_token = self.is_retry = False
         self.restart()
 
     def restart(self) -> None:
@@ -100,12 +100,15 @@ class Attempts:
     def left(self) -> float:
         return max(self._deadline - time.monotonic(), 0.001)
 
+    def has_time(self) -> bool:
+        return self._time_to_retry() > 0
+
     async def send(self, method: str, request: Message, response: type[M]) -> M:
         """One attempt. Raises `Failure`."""
         limit, since = min(self.left(), self.session.attempt_timeout), time.monotonic()
         self.follow_name()
         try:
-            reply = await self.session.transport.call(self.address, method, request, limit)
+            reply = await self.session.transport.call(self.address, method, request, response, limit)
         except Failure as failure:
             self.note_failure(method, failure)
             raise
@@ -114,7 +117,7 @@ class Attempts:
             self.note_cancelled(method, since)
             raise
         self.note_answer(method)
-        return response.FromString(reply)
+        return reply
 
     def follow_name(self) -> None:
         """To be called before each attempt.
@@ -172,7 +175,7 @@ class Attempts:
         else:
             failure.message += self._answer
         self.session.leave(self._node)
-        self._node = self.session.node
+        self._node, self.is_retry = self.session.node, True
         has_time = await self.pause(failure.pause)
         if not failure.suggests_overload:
             return has_time

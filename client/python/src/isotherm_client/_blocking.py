@@ -90,6 +90,7 @@ class Client:
     ttl = _call(Calls.ttl)
     batch = _call(Calls.batch)
     transact = _call(Calls.transact)
+    transact_many = _call(Calls.transact_many)
     query = _call(Calls.query)
     scan = _iterator(Calls.scan)
     watch = _iterator(Calls.watch)

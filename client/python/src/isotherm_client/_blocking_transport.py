@@ -2,7 +2,8 @@
 
 import os
 import threading
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import grpc
@@ -11,11 +12,12 @@ from google.protobuf.message import Message
 from . import _failure as failure
 from ._credentials import Credentials
 from ._process import RunningCall, adapt_to_gevent, check_fork
-from ._transport import SERVICE, Channels, Transport, Work, options, silence
+from ._transport import CONCURRENT_MAX, SERVICE, Channels, Transport, Work, options, silence
 
 if TYPE_CHECKING:
     from grpc import _CallIterator
 
+C = TypeVar("C")
 T = TypeVar("T")
 
 
@@ -58,7 +60,7 @@ class BlockingTransport(Transport):
         with lock:
             channels.retire(address)
 
-    async def call(self, address: str, method: str, request: Message, seconds: float) -> bytes:
+    async def call_alone(self, address: str, method: str, request: Message, seconds: float) -> bytes:
         (channel, release), running = self._channel(address), RunningCall()
         try:
             stub: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(SERVICE + method)
@@ -74,16 +76,21 @@ class BlockingTransport(Transport):
             running.end()
             release()
 
-    def open(self, address: str, method: str, request: Message) -> "BlockingStream":
+    def open(self, address: str, method: str, request: Message, seconds: float | None = None) -> "BlockingStream":
         channel, release = self._channel(address)
         try:
             stub: grpc.UnaryStreamMultiCallable[bytes, bytes] = channel.unary_stream(SERVICE + method)
-            return BlockingStream(self, address, stub(request.SerializeToString(), metadata=self.headers), release)
+            call = stub(request.SerializeToString(), timeout=seconds, metadata=self.headers)
+            return BlockingStream(self, address, call, release)
         except ValueError:
             release()
             if self.is_closed:
                 raise failure.closed() from None
             raise
+
+    async def each(self, work: Callable[[C], Coroutine[Any, Any, T]], items: Sequence[C]) -> list[T]:
+        with ThreadPoolExecutor(CONCURRENT_MAX, "isotherm") as pool:
+            return list(pool.map(lambda item: complete(work(item)), items))
 
     def _new_wakeup(self) -> "ThreadWakeup":
         return ThreadWakeup()

@@ -13,13 +13,13 @@ from . import _watch as watch
 from . import _writes as writes
 from . import op
 from ._attempts import Session
-from ._errors import OutcomeUnknownError
+from ._errors import IsothermError, OutcomeUnknownError
 from ._reads import Entry
 from ._sql import Parameter, QueryResult
 from ._stubs import kv_pb2 as pb
-from ._values import UINT64, Duration, Key, Value
+from ._values import FORGOTTEN, UINT64, Duration, Key, Value
 from ._watch import Changes
-from ._writes import FORGOTTEN, Committed
+from ._writes import Committed
 
 TIMEOUT_S = 30
 # A node gives up after 10 s. Its error says whether a write was applied, which a timeout of the client cannot.
@@ -149,6 +149,15 @@ class Calls:
         Name the most contended key first. Without `results`, keys in several ranges take a round less.
         """
         return await writes.transact(self._session.attempts(timeout), operations, results=results)
+
+    async def transact_many(
+        self, transactions: Iterable[Iterable[op.Operation]], *, results: bool = True, timeout: Duration | None = None
+    ) -> list[Committed | IsothermError]:
+        """Executes up to 5,000 independent transactions in any order. None fails because of another.
+
+        Returns for each what `transact` would return or raise. A request above the limits raises NotAppliedError.
+        """
+        return await writes.transact_many(self._session.attempts(timeout), transactions, results=results)
 
     def scan(
         self,

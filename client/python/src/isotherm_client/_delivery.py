@@ -14,11 +14,15 @@ T = TypeVar("T")
 
 
 async def deliver(
-    attempts: Attempts, count: int, send: Callable[[list[int], bytes, int], Awaitable[Sequence[T | Failure]]]
+    attempts: Attempts,
+    count: int,
+    send: Callable[[list[int], bytes, int], Awaitable[Sequence[T | Failure]]],
+    name: Callable[[int, bytes, int], None] | None = None,
 ) -> list[T | IsothermError]:
     """The result or the error of each of `count` writes.
 
     `send` makes one attempt, for the writes at some positions, with a `request_id` and a `request_since`.
+    Writes that have their own of these get them by `name` instead, and are repeated regardless of each other.
     """
     results: dict[int, T] = {}
     failures: dict[int, Failure] = {}
@@ -29,10 +33,15 @@ async def deliver(
         is_sent = False
         try:
             # With another timestamp or id, a write that was applied could be applied again.
-            if not unknown:
-                if 0 < len(failures) < len(positions):
+            fresh = [at for at in positions if at not in unknown] if name or not unknown else []
+            if fresh:
+                if not name and 0 < len(failures) < len(positions):
                     positions, request_id = sorted(failures), os.urandom(16)
-                since = await _timestamp(attempts, renew=any(not one.suggests_overload for one in failures.values()))
+                renew = any(not failures[at].suggests_overload for at in fresh if at in failures)
+                since = await _timestamp(attempts, renew=renew)
+            if name:
+                for at in fresh:
+                    name(at, request_id[:12] + at.to_bytes(4), since)
             is_sent = True
             outcomes = await send(positions, request_id, since)
         except Failure as failure:
@@ -48,8 +57,13 @@ async def deliver(
                     unknown.add(position)
         if not failures:
             attempts.note_success()
-        passing = (one for one in failures.values() if one.is_temporary or (one.reason == EXPIRED and not unknown))
-        cause = max(passing, key=lambda one: one.suggests_overload, default=None)
+        passing = [
+            at
+            for at, one in failures.items()
+            if one.is_temporary or (one.reason == EXPIRED and not (at in unknown if name else unknown))
+        ]
+        positions = passing if name else positions
+        cause = max((failures[at] for at in passing), key=lambda one: one.suggests_overload, default=None)
         if cause is None or not await attempts.again(cause):
             return [results[at] if at in results else failures[at].error(unknown=at in unknown) for at in range(count)]
 

@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 from typing import Any
 
+from ._values import FORGOTTEN, Forgotten
+
 
 class IsothermError(Exception):
     """A call has failed. `reason` is a name such as "TOO_LARGE"."""
@@ -33,11 +35,16 @@ class SqlWarningError(NotAppliedError):
 
 
 class GuardFailedError(NotAppliedError):
-    """The guard at `position`, counted from 0, has cancelled its transaction."""
+    """The guard at `position`, counted from 0, has cancelled its transaction.
 
-    def __init__(self, message: str, reason: str = "", position: int = 0) -> None:
+    `seen` is the value of its key: None if that was absent, and FORGOTTEN if the cluster cannot say it exactly.
+    """
+
+    def __init__(
+        self, message: str, reason: str = "", position: int = 0, seen: bytes | Forgotten | None = FORGOTTEN
+    ) -> None:
         super().__init__(message, reason)
-        self.position = position
+        self.position, self.seen = position, seen
 
 
 class OutcomeUnknownError(IsothermError):

@@ -65,6 +65,11 @@ class Failure(Exception):
         """Only then does a retry need a token, so that a dead node or range does not drain the budget."""
         return self.is_timeout or self.reason in OVERLOAD
 
+    @property
+    def suggests_older_node(self) -> bool:
+        """A node with certificates denies a method that it does not know."""
+        return self.reason in ("UNIMPLEMENTED", "PERMISSION_DENIED")
+
     def error(self, *, unknown: bool = False) -> IsothermError:
         """The error for the program. `unknown`: this attempt of a write, or an earlier one, may have been applied."""
         if unknown:
@@ -108,4 +113,10 @@ def of_write(failure: pb.WriteFailure) -> Failure:
     """The failure of one write in a batch or a transaction."""
     is_known = failure.reason in pb.Reason.values()
     reason = pb.Reason.Name(failure.reason).removeprefix("REASON_") if is_known else "UNSPECIFIED"
-    return Failure(reason, failure.message or reason, failure.applied != pb.APPLIED_NO and reason != EXPIRED)
+    may_be_applied = failure.applied != pb.APPLIED_NO and reason != EXPIRED
+    return Failure(reason, failure.message or reason, may_be_applied, failure.retry_after_ms / 1000)
+
+
+def of_outcome(outcome: pb.TransactOutcome) -> pb.TransactResponse | Failure:
+    """What became of one transaction among several."""
+    return outcome.response if outcome.HasField("response") else of_write(outcome.failure)

@@ -7,7 +7,7 @@ transport never suspend, so `Client` runs that logic without an event loop.
 import os
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Generic, Protocol, TypeAlias, TypeVar
 
@@ -18,6 +18,10 @@ from . import _failure as failure
 from ._credentials import Credentials
 
 C = TypeVar("C")
+M = TypeVar("M", bound=Message)
+T = TypeVar("T")
+
+CONCURRENT_MAX = 64
 
 OPTIONS = (
     # The API keeps its responses far below this.
@@ -123,13 +127,21 @@ class Transport(ABC):
             if credentials.token:
                 self.headers = (("authorization", f"Bearer {credentials.token}"),)
 
-    @abstractmethod
-    async def call(self, address: str, method: str, request: Message, seconds: float) -> bytes:
+    async def call(self, address: str, method: str, request: Message, response: type[M], seconds: float) -> M:
         """One attempt. Raises `Failure`."""
+        return response.FromString(await self.call_alone(address, method, request, seconds))
 
     @abstractmethod
-    def open(self, address: str, method: str, request: Message) -> Stream:
+    async def call_alone(self, address: str, method: str, request: Message, seconds: float) -> bytes:
+        """One attempt in a request of its own. Raises `Failure`."""
+
+    @abstractmethod
+    def open(self, address: str, method: str, request: Message, seconds: float | None = None) -> Stream:
         """Begins a call with many responses. Raises `Failure`."""
+
+    @abstractmethod
+    async def each(self, work: Callable[[C], Coroutine[Any, Any, T]], items: Sequence[C]) -> list[T]:
+        """The results of `work` for all items, of which it does up to `CONCURRENT_MAX` at a time."""
 
     @abstractmethod
     def retire(self, address: str) -> None:

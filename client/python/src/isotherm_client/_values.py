@@ -1,10 +1,11 @@
 """Checks the arguments of programs, and converts them to what the API takes."""
 
+import enum
 import sys
 from collections.abc import Mapping, Sequence
 from datetime import date, timedelta
 from decimal import Decimal
-from typing import Any, TypeAlias
+from typing import Any, Final, TypeAlias
 from uuid import UUID
 
 import simplejson
@@ -19,6 +20,14 @@ Duration: TypeAlias = float | timedelta
 INT64 = range(-(1 << 63), 1 << 63)
 UINT64 = range(1 << 64)
 DURATION_MAX_S = 100 * 366 * 86400
+
+
+class Forgotten(enum.Enum):
+    FORGOTTEN = enum.auto()
+
+
+FORGOTTEN: Final = Forgotten.FORGOTTEN
+"""The result of an operation that was executed, if the cluster cannot return the real one."""
 
 
 def key_bytes(key: Key, name: str = "a key") -> bytes:

@@ -1,16 +1,16 @@
 """Single writes, batches and transactions in one request, and their results."""
 
-import enum
 import time
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, TypeAlias, TypeVar
 
 from ._attempts import Attempts
 from ._delivery import deliver
 from ._errors import GuardFailedError, IncompleteBatchError, IsothermError, NotAppliedError
-from ._failure import Failure, of_write
+from ._failure import Failure, of_outcome, of_write
 from ._stubs import kv_pb2 as pb
+from ._values import FORGOTTEN
 from .op import Operation
 
 Request: TypeAlias = (
@@ -41,14 +41,6 @@ GUARDS: dict[int, tuple[str, str]] = {
     pb.GUARD_REASON_BELOW_MIN: ("BELOW_MIN", "the sum would be below the minimum"),
     pb.GUARD_REASON_ABOVE_MAX: ("ABOVE_MAX", "the sum would be above the maximum"),
 }
-
-
-class Forgotten(enum.Enum):
-    FORGOTTEN = enum.auto()
-
-
-FORGOTTEN: Final = Forgotten.FORGOTTEN
-"""The result of an operation that was executed, if the cluster cannot return the real one."""
 
 
 @dataclass(frozen=True)
@@ -102,15 +94,67 @@ async def batch(attempts: Attempts, operations: Iterable[Operation]) -> list[Any
 
 async def transact(attempts: Attempts, operations: Iterable[Operation], *, results: bool = True) -> Committed:
     request = pb.TransactRequest(operations=_messages(operations), skip_results=not results)
-    response = await write(attempts, "Transact", request, pb.TransactResponse)
-    if not response.committed:
-        guard = response.failed_guard
-        reason, why = GUARDS.get(guard.reason, ("UNSPECIFIED", "this client does not know the reason"))
-        key = guard.key.decode(errors="backslashreplace")
-        raise GuardFailedError(f"the guard on {key} has failed, so nothing was written: {why}", reason, guard.position)
-    if not results:
-        return Committed(response.ts, [FORGOTTEN] * len(request.operations))
-    return Committed(response.ts, [_result(result) for result in response.results])
+    outcome = _outcome(request, await write(attempts, "Transact", request, pb.TransactResponse))
+    if isinstance(outcome, GuardFailedError):
+        raise outcome
+    return outcome
+
+
+async def transact_many(
+    attempts: Attempts, transactions: Iterable[Iterable[Operation]], *, results: bool
+) -> list[Committed | IsothermError]:
+    listed = list(transactions) if isinstance(transactions, Iterable) else [None]
+    if not all(isinstance(one, Iterable) for one in listed):
+        raise TypeError("give a list of operations for each transaction, or use transact for a single one")
+    requests = [pb.TransactRequest(operations=_messages(one), skip_results=not results) for one in listed]
+
+    def name(at: int, request_id: bytes, since: int) -> None:
+        requests[at].request_id, requests[at].request_since = request_id, since
+
+    async def alone(request: pb.TransactRequest) -> pb.TransactResponse | Failure:
+        if not attempts.has_time():
+            return Failure("BUSY", "the time limit has passed, because this node takes transactions only one by one")
+        try:
+            return await attempts.send("Transact", request, pb.TransactResponse)
+        except Failure as failure:
+            return failure
+
+    async def send(positions: list[int], *_: object) -> list[pb.TransactResponse | Failure]:
+        sent = [requests[at] for at in positions]
+        try:
+            many = await attempts.send("TransactMany", pb.TransactManyRequest(transactions=sent), pb.TransactManyResponse)
+        except Failure as failure:
+            if failure.reason == "TOO_LARGE" and not attempts.is_retry:
+                raise failure.error() from None
+            if failure.suggests_older_node:
+                return await attempts.session.transport.each(alone, sent)
+            raise
+        return [of_outcome(one) for one in many.outcomes]
+
+    if not requests:
+        return []
+    asked_at = time.time()
+    outcomes = [
+        one if isinstance(one, IsothermError) else _outcome(request, one)
+        for request, one in zip(requests, await deliver(attempts, len(requests), send, name), strict=True)
+    ]
+    if ts := max((one.ts for one in outcomes if isinstance(one, Committed)), default=0):
+        attempts.session.note_timestamp(ts, asked_at)
+    return outcomes
+
+
+def _outcome(request: pb.TransactRequest, response: pb.TransactResponse) -> Committed | GuardFailedError:
+    if response.committed:
+        if request.skip_results:
+            return Committed(response.ts, [FORGOTTEN] * len(request.operations))
+        return Committed(response.ts, [_result(result) for result in response.results])
+    guard = response.failed_guard
+    reason, why = GUARDS.get(guard.reason, ("UNSPECIFIED", "this client does not know the reason"))
+    # A large response leaves the key out.
+    key = guard.key.decode(errors="backslashreplace") or f"operation {guard.position}"
+    seen = guard.value if guard.HasField("value") else None if guard.absent else FORGOTTEN
+    message = f"the guard on {key} has failed, so nothing was written: {why}"
+    return GuardFailedError(message, reason, guard.position, seen)
 
 
 def _messages(operations: Iterable[Operation]) -> list[pb.TransactOperation]:
