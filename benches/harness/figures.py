@@ -18,7 +18,7 @@ class Member:
 # Each comment has the calculation: rounds × variants × the seconds of a turn with its checks and waits, and the rest.
 SET = {
     # 5 × 14 × 7 s, 60 s for the trials of pools, 140 s of loading.
-    "meter": Member(12, {"BENCH_PARTS": "clients,nodes"}),
+    "meter": Member(12, {"BENCH_PARTS": "clients,nodes", "BENCH_LAYOUTS": "spread,default"}),
     # 5 × 5 × 6 s, 105 s of starts and warm-ups.
     "merging": Member(4, {"BENCH_CLIENTS": "64"}),
     # 5 × 8 × 3.5 s, 60 s of warm-ups, 120 s of loading.

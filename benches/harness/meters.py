@@ -30,13 +30,16 @@ class Load:
     clients: int
     rate: int = 0
     has_dashboard: bool = False
+    batch: int = 0
 
     def __str__(self) -> str:
         name = f"{self.rate} events/s" if self.rate else f"{self.clients} client{'s' if self.clients > 1 else ''}"
+        name += f" with batches of {self.batch}" if self.batch else ""
         return name + (" and a dashboard" if self.has_dashboard else "")
 
     def flags(self, seconds: int) -> list[object]:
         flags = ["--clients", self.clients, "--seconds", seconds, *(["--rate", self.rate] if self.rate else [])]
+        flags += ["--batch", self.batch] if self.batch else []
         return [*flags, "--dashboard"] if self.has_dashboard else flags
 
 
@@ -98,9 +101,10 @@ def placement(ranges: int, nodes: Sequence[int]) -> list[list[int]]:
 class Isotherm:
     """With `ranges`, the cluster must have one range and no scheduler."""
 
-    def __init__(self, cluster: Cluster, earlier: int, ranges: int | None) -> None:
-        self.cluster, self.ranges = cluster, ranges
-        loads.bench(cluster, 1, "meter", "--earlier-events", earlier, *(["--presplit", ranges] if ranges else []))
+    def __init__(self, cluster: Cluster, earlier: int, ranges: int | None, *, is_together: bool = False) -> None:
+        self.cluster, self.ranges, self.layout = cluster, ranges, ["--one-range"] if is_together else []
+        presplit = ["--presplit", ranges] if ranges else []
+        loads.bench(cluster, 1, "meter", "--earlier-events", earlier, *presplit, *self.layout)
         if ranges:
             wait_until(f"there are {ranges} ranges", lambda: len(cluster.run("range", "list")) == ranges, 30)
             self.place(ranges)
@@ -122,7 +126,7 @@ class Isotherm:
         if self.ranges:
             # An election may have moved a leader.
             self.place(self.ranges)
-        flags = ["--resume", *load.flags(seconds), *(["--accept-delays"] if load.rate else [])]
+        flags = ["--resume", *self.layout, *load.flags(seconds), *(["--accept-delays"] if load.rate else [])]
         # Metrics are read outside of the measurement, because that costs CPU time and packets.
         before = self.counts()
         measured, costs = observe(loads.start(self.cluster, "meter", *flags), self.cpu)

@@ -2,8 +2,9 @@
 
 An event is the transaction of [the manual's recipe](../docs/book/programming/recipes.md#usage-metering-with-a-quota), by
 unary gRPC. There are 5,000 customers of skewed sizes, 2 % duplicates and 2 % refusals. "Spread" has `BENCH_RANGES` ranges
-of similar load and no scheduler, and every transaction has leaders on two nodes. "Default" has the default ranges and
-settings. PostgreSQL waits for one of two standbys, and gets one prepared statement per event and its best pool size.
+of similar load and no scheduler, and every transaction has leaders on two nodes. "One-range" has such ranges too, but each
+counter lies beside its events. "Default" has the default ranges and settings. PostgreSQL waits for one of two standbys,
+and gets one prepared statement per event or batch, and its best pool size.
 
 Entries, syncs and CPU time are per event. The JSON file also counts the packets of the whole machine, with the heartbeats
 of the systems that wait for their turn. [The method](README.md#metering) has the details.
@@ -19,8 +20,9 @@ from harness.process import Skipped, require
 from harness.results import CURRENT
 from harness.run import Run, Variant
 
-PARTS, LAYOUTS = ("clients", "dashboard", "rate", "nodes"), ("spread", "default")
+PARTS, LAYOUTS = ("clients", "batches", "dashboard", "rate", "nodes"), ("spread", "one-range", "default")
 CLIENTS, PACED_CLIENTS, WARM_UP_CLIENTS = 256, 64, 64
+BATCHES = Load(4, batch=250)
 SECONDS, POOL_TRIAL_S = 4, 2
 # Each of three or six nodes leads equally many ranges of counters and of events.
 QUOTA_RANGES = 12
@@ -29,6 +31,8 @@ QUOTA_RANGES = 12
 def chosen_loads(run: Run, parts: list[str]) -> Iterator[Load]:
     if "clients" in parts:
         yield from map(Load, run.counts("BENCH_CLIENTS", "1 16 64 256"))
+    if "batches" in parts:
+        yield BATCHES
     if "dashboard" in parts:
         yield Load(CLIENTS, has_dashboard=True)
     if "rate" in parts:
@@ -42,11 +46,11 @@ def earlier_events(run: Run, default: int = 1_000_000) -> int:
 
 
 def prepare(run: Run, binary: Path, layout: str) -> meters.Isotherm:
-    ranges = run.count("BENCH_RANGES", 8) if layout == "spread" else None
+    ranges = run.count("BENCH_RANGES", 8) if layout != "default" else None
     require(not ranges or ranges in range(2, 21, 2), "BENCH_RANGES takes an even number up to 20")
     # An older binary may have no `bench meter`.
     cluster = run.cluster(binary, ranges=1 if ranges else None).driven_by(run.binaries[CURRENT])
-    system = meters.Isotherm(cluster, earlier_events(run), ranges)
+    system = meters.Isotherm(cluster, earlier_events(run), ranges, is_together=layout == "one-range")
     if not ranges:
         # The scheduler adapts the ranges to the load.
         system.measure(Load(WARM_UP_CLIENTS), run.count("BENCH_WARM_UP", 20))
@@ -60,7 +64,8 @@ def beside_postgres(loads: list[Load], run: Run, binary: Path) -> Iterator[Varia
     systems = {layout: prepare(run, binary, layout) for layout in run.choices("BENCH_LAYOUTS", LAYOUTS)}
     for load in loads:
         reference = f"{load}: PostgreSQL"
-        for layout, system in systems.items():
+        # An older binary may have no call for batches.
+        for layout, system in systems.items() if binary is run.binaries[CURRENT] or not load.batch else ():
             yield Variant(f"{load}: {layout}", partial(system.measure, load, seconds), reference)
         if postgres:
             pool = postgres.best_pool(load, min(seconds, POOL_TRIAL_S))

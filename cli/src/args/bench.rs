@@ -160,6 +160,12 @@ pub struct Meter {
     /// Number of concurrent events, from 1 to 10000. With --rates: of connections, or of Rust clients
     #[arg(long, default_value_t = 64, value_parser = number(1..=10_000_usize))]
     pub clients: usize,
+    /// Each client sends this many events in one request, from 1 to 5000. The latency of an event is that of its batch
+    #[arg(long, conflicts_with_all = ["rate", "rates"], value_parser = number(1..=limits::TRANSACTIONS_MAX))]
+    pub batch: Option<usize>,
+    /// Keep each counter beside the events of its customer, so that a transaction stays in one range
+    #[arg(long)]
+    pub one_range: bool,
     /// Send events at this fixed rate per second, from 0.001 to 10000000, instead of at full speed; a latency
     /// counts from the scheduled start
     #[arg(long, value_parser = number(0.001..=1e7))]
@@ -192,8 +198,8 @@ pub struct Meter {
     /// Store this many events and their counters first, from 0 to 1000000000
     #[arg(long, conflicts_with = "resume", value_parser = number(0..=1_000_000_000_u64))]
     pub earlier_events: Option<u64>,
-    /// Split the keys into up to this many ranges of similar load first, from 2 to 10000. Half of them have the
-    /// counters, and the others the events
+    /// Split the keys into up to this many ranges of similar load first, from 2 to 10000. Without --one-range, half of
+    /// them have the counters, and the others the events
     #[arg(long, value_parser = number(2..=limits::BOOTSTRAP_RANGES_MAX))]
     pub presplit: Option<usize>,
     /// Prefix of the counters and events, which no key may have yet. They stay after the run

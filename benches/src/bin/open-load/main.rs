@@ -72,7 +72,7 @@ impl Args {
     async fn work(&self) -> anyhow::Result<Arc<dyn Work>> {
         Ok(match self.workload {
             Workload::Events => {
-                let recipe = Recipe { prefix: "bench-meter/".to_owned() };
+                let recipe = Recipe { prefix: "bench-meter/".to_owned(), is_together: false };
                 Arc::new(Metering::new(
                     recipe,
                     self.links().await?,

@@ -12,8 +12,10 @@ const FILL_EVENTS: &str = "insert into usage select c, $1::text, i::uuid, t::tim
     from unnest($2::int[], $3::text[], $4::text[], $5::text[], $6::bigint[], $7::bool[]) as e (c, i, t, f, u, k)";
 const FILL_COUNTERS: &str =
     "insert into used select customer, month, sum(units) from usage where counted group by 1, 2";
+/// A batch can only lock the counters that exist.
+const FILL_ZEROS: &str = "insert into used select c, $1::text, 0 from generate_series(0, $2::int) c on conflict do nothing";
 const TOTAL: &str = "select feature, sum(units) from usage where counted group by feature";
-const COUNTERS: &str = "select customer, units from used";
+const COUNTERS: &str = "select customer, units from used where units <> 0";
 const EVENTS: &str = "select customer, counted, count(*), sum(units) from usage group by 1, 2";
 
 pub struct Connection {
@@ -52,7 +54,9 @@ impl Connection {
                 )
                 .await?;
         }
-        for statement in [FILL_COUNTERS, "vacuum analyze", "checkpoint"] {
+        self.client.batch_execute(FILL_COUNTERS).await?;
+        self.client.execute(FILL_ZEROS, &[&MONTH, &(Mix::DEFAULT.customers as i32)]).await?;
+        for statement in ["vacuum analyze", "checkpoint"] {
             self.client.batch_execute(statement).await?;
         }
         Ok(())
@@ -89,6 +93,7 @@ impl Connection {
 pub struct Writer {
     connection: Connection,
     record: Statement,
+    record_batch: Statement,
 }
 
 impl Writer {
@@ -96,15 +101,39 @@ impl Writer {
     pub async fn open(port: u16) -> Result<Self> {
         let connection = Connection::open(port).await?;
         // Otherwise a plan that was made for nearly empty tables would go on scanning them while they grow.
-        connection.client.batch_execute("set enable_seqscan = off").await?;
+        connection.client.batch_execute("set enable_seqscan = off; set jit = off").await?;
         let record = connection.client.prepare(include_str!("record.sql")).await?;
-        let (writer, mut events) = (Self { connection, record }, Events::new(Mix::DEFAULT, 0));
+        let record_batch = connection.client.prepare(include_str!("record_batch.sql")).await?;
+        let (writer, mut events) =
+            (Self { connection, record, record_batch }, Events::new(Mix::DEFAULT, 0));
         writer.connection.client.batch_execute("begin").await?;
         for _ in 0..WARM_UP_EVENTS {
             writer.record(&events.generate()).await?;
         }
         writer.connection.client.batch_execute("rollback").await?;
         Ok(writer)
+    }
+
+    pub async fn record_batch(&self, events: &[&Event]) -> Result<Vec<Outcome>> {
+        let customers = Vec::from_iter(events.iter().map(|e| e.customer as i32));
+        let ids = Vec::from_iter(events.iter().map(|e| e.id.as_str()));
+        let times = Vec::from_iter(events.iter().map(|e| e.time.as_str()));
+        let features = Vec::from_iter(events.iter().map(|e| e.feature));
+        let units = Vec::from_iter(events.iter().map(|e| e.units));
+        let quotas = Vec::from_iter(events.iter().map(|e| e.quota()));
+        let (client, mut outcomes) = (&self.connection.client, vec![Outcome::Lost; events.len()]);
+        for row in client
+            .query(
+                &self.record_batch,
+                &[&MONTH, &customers, &ids, &times, &features, &units, &quotas],
+            )
+            .await?
+        {
+            let (number, is_counted): (i64, bool) = (row.try_get(0)?, row.try_get(1)?);
+            outcomes[number as usize - 1] =
+                if is_counted { Outcome::Counted } else { Outcome::Refused };
+        }
+        Ok(outcomes)
     }
 
     pub async fn record(&self, event: &Event) -> Result<Outcome> {

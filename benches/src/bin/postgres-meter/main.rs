@@ -29,6 +29,9 @@ struct Args {
     /// Number of concurrent events
     #[arg(long)]
     clients: NonZeroU32,
+    /// Each client sends this many events in one statement
+    #[arg(long, conflicts_with = "rate")]
+    batch: Option<NonZeroUsize>,
     /// Number of connections that they share
     #[arg(long)]
     pool: NonZeroUsize,
@@ -74,23 +77,32 @@ impl Load {
         Instant::now() < self.deadline
     }
 
-    async fn record(&self, event: &Event) -> Result<Outcome> {
+    async fn record(&self, events: &[&Event]) -> Result<Vec<Outcome>> {
         let _permit = self.free.acquire().await?;
         let writer = lock(&self.idle).pop().context("a permit without a connection")?;
-        let outcome = writer.record(event).await;
+        let outcome = match self.args.batch {
+            Some(_) => writer.record_batch(events).await,
+            None => writer.record(events[0]).await.map(|one| vec![one]),
+        };
         lock(&self.idle).push(writer);
         outcome
     }
 
     async fn run_client(self: Arc<Self>, number: u32) -> Result<()> {
-        let mut sender = Sender::new(Mix::DEFAULT, self.args.seed, number as usize);
+        let count = self.args.batch.map_or(1, NonZeroUsize::get);
+        let sender = |at| Sender::new(Mix::DEFAULT, self.args.seed, number as usize * count + at);
+        let mut senders = Vec::from_iter((0..count).map(sender));
         let gap = self.args.rate.map(|rate| Duration::from_secs(1) / rate.get());
         let mut due = self.started + gap.unwrap_or_default() * number;
         while self.wait(due).await {
             let scheduled = if gap.is_some() { due } else { Instant::now() };
-            let outcome = self.record(sender.begin()).await?;
-            sender.acknowledge(outcome, &mut lock(&self.ledger));
-            lock(&self.latencies).saturating_record(scheduled.elapsed().as_micros() as u64);
+            let outcomes =
+                self.record(&Vec::from_iter(senders.iter_mut().map(Sender::begin))).await?;
+            for (sender, outcome) in senders.iter_mut().zip(outcomes) {
+                sender.acknowledge(outcome, &mut lock(&self.ledger));
+            }
+            lock(&self.latencies)
+                .saturating_record_n(scheduled.elapsed().as_micros() as u64, count as u64);
             due += gap.unwrap_or_default() * self.args.clients.get();
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! Why a call failed.
 
 use isotherm_client::{ClientError, ErrorKind};
+use isotherm_proto::v1::{Reason, WriteFailure};
 use isotherm_transport::status_text;
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
@@ -41,6 +42,18 @@ impl CallError {
 impl From<ClientError> for CallError {
     fn from(error: ClientError) -> Self {
         Self::new(if error.kind == ErrorKind::Busy { Cause::Busy } else { Cause::Other }, error)
+    }
+}
+
+/// Other transactions of its batch may have been applied.
+impl From<WriteFailure> for CallError {
+    fn from(failure: WriteFailure) -> Self {
+        let kind = if failure.reason() == Reason::Busy {
+            ErrorKind::Busy
+        } else {
+            ErrorKind::Indeterminate
+        };
+        Self { may_have_written: true, ..ClientError::new(kind, failure.message).into() }
     }
 }
 

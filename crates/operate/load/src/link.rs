@@ -3,14 +3,16 @@
 use crate::CallError;
 use isotherm_client::{
     Action, BoxFuture, Bytes, Client, ClientError, ClientOptions, ErrorKind, NodeState, RequestId,
-    TransactOptions, TransactOutcome, Write,
+    TransactOptions, Write,
 };
 use isotherm_proto::v1::check_operation::Expected;
+use isotherm_proto::v1::failed_guard::Seen;
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_proto::v1::transact_operation::Kind;
 use isotherm_proto::v1::{
-    AddOperation, CheckOperation, CompareAndSetRequest, DeleteWrite, GetRequest, PutRequest,
-    PutWrite, TransactOperation, TransactRequest,
+    AddOperation, CheckOperation, CompareAndSetRequest, DeleteWrite, GetRequest, GuardReason,
+    PutRequest, PutWrite, TransactManyRequest, TransactOperation, TransactOutcome, TransactRequest,
+    transact_outcome,
 };
 use isotherm_transport::{Channel, channel};
 use std::time::Duration;
@@ -55,6 +57,32 @@ impl Operation {
     }
 }
 
+/// How a transaction of a batch has ended.
+pub(crate) enum Ending {
+    /// All its operations took effect.
+    Committed,
+    /// A guard has failed because its key exists, with this value if that is known.
+    Exists(Option<Bytes>),
+    /// Another guard has failed.
+    Refused,
+}
+
+impl Ending {
+    fn of_message(outcome: TransactOutcome) -> Result<Self, CallError> {
+        let guard = match outcome.kind {
+            Some(transact_outcome::Kind::Response(response)) => response.failed_guard,
+            Some(transact_outcome::Kind::Failure(failure)) => return Err(failure.into()),
+            None => return Err(CallError::timeout()),
+        };
+        Ok(match guard.map(|guard| (guard.reason(), guard.seen)) {
+            None => Self::Committed,
+            Some((GuardReason::Exists, Some(Seen::Value(value)))) => Self::Exists(Some(value)),
+            Some((GuardReason::Exists, _)) => Self::Exists(None),
+            Some(_) => Self::Refused,
+        })
+    }
+}
+
 /// A way into the cluster. Writes with the same `id` take effect once.
 pub enum Link {
     /// One connection to a node, and the time limit that the node is told. Nothing is retried.
@@ -69,6 +97,26 @@ fn request<T>(message: T, deadline: Option<Duration>) -> Request<T> {
         request.set_timeout(deadline);
     }
     request
+}
+
+/// `skip_results` would be faster, but the recipes do not set it.
+fn transaction(operations: Vec<Operation>, id: [u8; 16]) -> TransactRequest {
+    let operations = operations.into_iter().map(Operation::into_message).collect();
+    TransactRequest { operations, request_id: id.to_vec().into(), ..TransactRequest::default() }
+}
+
+/// Sends independent transactions in one call. Fails if any of them has no outcome.
+pub(crate) async fn transact_many(
+    mut node: KvClient<Channel>,
+    all: impl Iterator<Item = Vec<Operation>>,
+) -> Result<Vec<Ending>, CallError> {
+    let transactions =
+        Vec::from_iter(all.map(|operations| transaction(operations, rand::random())));
+    if transactions.is_empty() {
+        return Ok(Vec::new());
+    }
+    let response = node.transact_many(TransactManyRequest { transactions }).await?.into_inner();
+    response.outcomes.into_iter().map(Ending::of_message).collect()
 }
 
 impl Link {
@@ -145,12 +193,7 @@ impl Link {
     ) -> BoxFuture<'_, Result<bool, CallError>> {
         match self {
             Self::Grpc(node, deadline) => Box::pin(async move {
-                // `skip_results` would be faster, but the recipes do not set it.
-                let message = TransactRequest {
-                    operations: operations.into_iter().map(Operation::into_message).collect(),
-                    request_id: id.to_vec().into(),
-                    ..TransactRequest::default()
-                };
+                let message = transaction(operations, id);
                 Ok(node.clone().transact(request(message, *deadline)).await?.get_ref().committed)
             }),
             Self::Rust(client) => Box::pin(async move {
@@ -158,7 +201,7 @@ impl Link {
                 let options =
                     TransactOptions::default().with_request(RequestId { id, since: None });
                 let outcome = client.transact_with(actions, options).await?;
-                Ok(matches!(outcome, TransactOutcome::Committed { .. }))
+                Ok(matches!(outcome, isotherm_client::TransactOutcome::Committed { .. }))
             }),
         }
     }

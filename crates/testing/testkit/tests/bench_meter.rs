@@ -43,6 +43,16 @@ async fn bench_meter_verifies_its_own_tables_and_leaves_others_alone() {
         "{paced:?}"
     );
 
+    for layout in ["--prefix two/", "--prefix one/ --one-range"] {
+        let batches = run(&format!("{bench} {layout} --batch 25 --presplit 4 -o json"), 0).json();
+        let [counted, refused, duplicates] =
+            ["counted", "refused", "duplicates"].map(|name| batches[name].as_u64().unwrap());
+        assert!(counted > 0 && refused > 0 && duplicates > 0, "{batches}");
+        assert_eq!(batches["verified"]["events"], counted + refused, "{batches}");
+    }
+    let mixed = run(&format!("{bench} --prefix one/ --resume"), 5);
+    assert!(mixed.err.contains("another layout"), "{mixed:?}");
+
     run("incr bench-meter/used/000001/2026-03", 0);
     let wrong = run(&format!("{bench} --resume"), 1);
     assert!(wrong.err.contains("customer 1 has a counter of"), "{wrong:?}");

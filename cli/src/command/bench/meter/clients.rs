@@ -38,7 +38,8 @@ pub struct Clients {
 
 /// One client. It stays with its node until a call fails.
 pub struct Source {
-    sender: Sender,
+    /// One for each event of a batch.
+    senders: Vec<Sender>,
     node: usize,
 }
 
@@ -102,13 +103,17 @@ impl Clients {
 
     async fn run_client(self: Arc<Self>, number: usize, deadline: Instant) -> Source {
         let args = &self.args;
-        let mut source =
-            Source { sender: Sender::new(args.mix(), args.seed, number), node: number };
+        let count = args.batch.unwrap_or(1);
+        let senders = (0..count).map(|at| Sender::new(args.mix(), args.seed, number * count + at));
+        let mut source = Source { senders: senders.collect(), node: number };
         let mut schedule = Schedule::new(args.rate, args.clients, number, deadline);
         while let Some(start) = schedule.wait(&self.stop).await {
             let outcome = self.deliver(&mut source).await.map(|()| Lookup::Hit);
-            self.answered.fetch_add(u64::from(outcome.is_ok()), Ordering::Relaxed);
-            self.recorders.with(number, |recorder| start.record(recorder, outcome));
+            self.answered
+                .fetch_add(if outcome.is_ok() { count as u64 } else { 0 }, Ordering::Relaxed);
+            self.recorders.with(number, |recorder| {
+                std::iter::repeat_n(outcome, count).for_each(|each| start.record(recorder, each));
+            });
         }
         self.recorders.with(number, |recorder| recorder.never_begun += schedule.never_begun());
         source
@@ -123,12 +128,24 @@ impl Clients {
         Some(recorder)
     }
 
-    async fn deliver(&self, Source { sender, node }: &mut Source) -> Result<(), ClientError> {
-        let link = Link::Grpc(Box::new(self.unary.node(*node)), None);
-        let calls = self.tables.recipe.record(&link, sender.begin(), rand::random());
+    async fn deliver(&self, Source { senders, node }: &mut Source) -> Result<(), ClientError> {
+        let (recipe, to) = (&self.tables.recipe, self.unary.node(*node));
+        let events = Vec::from_iter(senders.iter_mut().map(Sender::begin));
+        let calls = async {
+            match self.args.batch {
+                Some(_) => recipe.record_batch(to, &events).await,
+                None => Ok(vec![
+                    recipe.record(&Link::Grpc(to.into(), None), events[0], rand::random()).await?,
+                ]),
+            }
+        };
         match self.unary.within_timeout(calls).await {
-            Ok(outcome) => {
-                sender.acknowledge(outcome, &mut self.ledger());
+            Ok(outcomes) => {
+                let mut ledger = self.ledger();
+                senders
+                    .iter_mut()
+                    .zip(outcomes)
+                    .for_each(|(sender, own)| sender.acknowledge(own, &mut ledger));
                 Ok(())
             }
             Err(error) => {
@@ -143,7 +160,7 @@ impl Clients {
     pub async fn settle(&self, sources: Vec<Source>, limit: Duration) -> Result<(), Failure> {
         let deadline = Instant::now() + limit;
         let settle = |mut source: Source| async move {
-            while source.sender.is_waiting() {
+            while source.senders.iter().any(Sender::is_waiting) {
                 // Before the attempt, so that one silent node does not use up the time for the next.
                 let is_last = Instant::now() >= deadline;
                 if let Err(error) = self.deliver(&mut source).await

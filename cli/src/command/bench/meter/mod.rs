@@ -29,7 +29,7 @@ pub async fn run(global: &Global, args: Meter) -> Result<(), Failure> {
         return offered::run(global, args).await;
     }
     let (client, stop) = (client(global)?, stop_signal()?);
-    let tables = Tables::new(client.clone(), args.prefix.clone());
+    let tables = Tables::new(client.clone(), &args);
     let prepare = async {
         let unary = Unary::connect(&client).await?;
         Ok::<_, Failure>((unary, tables.open(&args).await?, environment(&client).await))

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 pub async fn run(global: &Global, args: Meter) -> Result<(), Failure> {
     let (client, stop, format) = (client(global)?, stop_signal()?, global.format());
-    let tables = Tables::new(client.clone(), args.prefix.clone());
+    let tables = Tables::new(client.clone(), &args);
     let prepare = async {
         let links = match args.rust_client {
             true => Links::rust(&global.meta, args.clients, args.deadline)?,

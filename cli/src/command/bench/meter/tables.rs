@@ -22,14 +22,22 @@ pub struct Tables {
 }
 
 impl Tables {
-    pub fn new(client: Client, prefix: String) -> Self {
-        Self { client, recipe: Recipe { prefix } }
+    pub fn new(client: Client, args: &Meter) -> Self {
+        Self { client, recipe: Recipe { prefix: args.prefix.clone(), is_together: args.one_range } }
     }
 
     /// Prepares the tables, and returns their content. Changes nothing if the prefix has keys that it may not use.
     pub async fn open(&self, args: &Meter) -> Result<Usages, Failure> {
         let mark = format!("{}{MARK}", self.recipe.prefix);
-        let is_resumed = args.resume && self.client.get(mark.clone()).await?.is_some();
+        let layout = if self.recipe.is_together { "one-range" } else { "" };
+        let earlier = if args.resume { self.client.get(mark.clone()).await? } else { None };
+        if earlier.as_ref().is_some_and(|row| row.value != layout) {
+            return Err(Failure::new(
+                CONDITION,
+                "the earlier run had another layout: give --one-range to both or to neither",
+            ));
+        }
+        let is_resumed = earlier.is_some();
         if !is_resumed {
             self.require_unused().await?;
         }
@@ -41,7 +49,7 @@ impl Tables {
         }
         let earlier = self.fill(args).await?;
         // Last, because the counters of an interrupted fill disagree with its events.
-        self.client.put(mark, "").await?;
+        self.client.put(mark, layout).await?;
         Ok(earlier)
     }
 
@@ -56,15 +64,22 @@ impl Tables {
         Err(Failure::new(CONDITION, why))
     }
 
-    /// Gives each table half of the ranges.
+    /// Gives each table half of the ranges, if there are two.
     async fn split(&self, mix: Mix, ranges: usize) -> Result<(), ClientError> {
         let within = |table: &'static str, parts: usize| {
             mix.boundaries(parts).into_iter().map(move |customer| format!("{table}{customer:06}/"))
         };
-        let starts = within(EVENTS, ranges.div_ceil(2))
-            .chain([COUNTERS.to_owned()])
-            .chain(within(COUNTERS, ranges / 2));
-        let keys = starts.map(|start| format!("{}{start}", self.recipe.prefix).into()).collect();
+        let starts: Vec<_> = match self.recipe.is_together {
+            true => within(EVENTS, ranges).collect(),
+            false => within(EVENTS, ranges.div_ceil(2))
+                .chain([COUNTERS.to_owned()])
+                .chain(within(COUNTERS, ranges / 2))
+                .collect(),
+        };
+        let keys = starts
+            .into_iter()
+            .map(|start| format!("{}{start}", self.recipe.prefix).into())
+            .collect();
         self.client.admin().split_at(keys).await.map(drop)
     }
 
@@ -100,13 +115,30 @@ impl Tables {
 
     /// Reads both tables at one timestamp. It caches no columns, which would cost later writes and influence the scheduler.
     pub async fn usages(&self) -> Result<(Timestamp, Usages), Failure> {
-        let counters = self.select("split_part(_key, '/', -2), _value", COUNTERS, "");
+        const TOTALS: &str = "counted, count(*), sum(units)";
+        let (counters, events) = match self.recipe.is_together {
+            true => (
+                self.select(
+                    "split_part(_key, '/', -3), _value",
+                    EVENTS,
+                    "WHERE _key LIKE '%/used'",
+                ),
+                self.select(
+                    &format!("split_part(_key, '/', -4), {TOTALS}"),
+                    EVENTS,
+                    "WHERE _key NOT LIKE '%/used' GROUP BY 1, 2",
+                ),
+            ),
+            false => (
+                self.select("split_part(_key, '/', -2), _value", COUNTERS, ""),
+                self.select(
+                    &format!("split_part(_key, '/', -3), {TOTALS}"),
+                    EVENTS,
+                    "GROUP BY 1, 2",
+                ),
+            ),
+        };
         let counters = self.client.query(counters.no_index()).await?;
-        let events = self.select(
-            "split_part(_key, '/', -3), counted, count(*), sum(units)",
-            EVENTS,
-            "GROUP BY 1, 2",
-        );
         let events = self.client.query(events.no_index().at(counters.at)).await?;
         let mut usages = Usages::new();
         for row in &counters.rows {
