@@ -260,13 +260,13 @@ mod tests {
             StreamLimits { messages: 1, bytes: 1, idle: Duration::from_millis(10), memory: None };
         let (responses, mut stream) = outcome_channel(limits);
         while responses.send(Default::default(), 1).await {}
-        let error = stream.next().await.unwrap().unwrap_err();
+        let error = stream.next().await.expect("an item").expect_err("the end");
         assert_eq!(failure_of(&error).applied(), pb::Applied::Unknown, "{error}");
     }
 
     #[test]
     fn outcomes_that_wait_take_memory_or_become_unknown() {
-        let memory = RequestMemory::new(32 << 20).call(&Default::default()).unwrap();
+        let memory = RequestMemory::new(32 << 20).call(&Default::default()).expect("memory");
         let mut unsent = Unsent::new(Arc::new(Mutex::new(memory)));
         let got = pb::GetResult { found: true, value: vec![0; 1 << 20].into() };
         let results = vec![pb::TransactResult { kind: Some(transact_result::Kind::Get(got)) }];
@@ -278,7 +278,8 @@ mod tests {
         }
         (0..100).for_each(|at| unsent.push((at, large.clone())));
         assert!(unsent.bytes < 32 << 20);
-        let Some(Kind::Failure(last)) = unsent.outcomes.pop_back().unwrap().1.kind else {
+        let Some(Kind::Failure(last)) = unsent.outcomes.pop_back().expect("an outcome").1.kind
+        else {
             panic!("it was kept")
         };
         assert_eq!(last.applied(), pb::Applied::Unknown);
