@@ -7,9 +7,10 @@ use isotherm_types::limits::{
     BATCH_OPS_MAX, BOUND_BYTES_MAX, CHANGE_PAGE_BYTES, FILTER_BYTES_MAX, FUNCTIONS_MAX,
     GET_MANY_BYTES_MAX, GET_MANY_KEYS_MAX, GROUPS_BYTES_MAX, INDEXES_MAX, KEY_BYTES_MAX,
     OUTCOME_BYTES_MAX, OUTCOMES_BYTES_MAX, QUERY_TEXT_BYTES_MAX, REQUEST_BYTES_MAX,
-    SCAN_PAGE_KEYS_MAX, SETTING_BYTES_MAX, SQL_BYTES_MAX, SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX,
-    SQL_PAGE_BYTES, SQL_PARAMETERS_BYTES_MAX, SQL_PARAMETERS_MAX, SQL_ROW_BYTES_MAX,
-    SQL_WARNINGS_MAX, TEXT_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
+    SCAN_PAGE_KEYS_MAX, SEEN_BYTES_MAX, SETTING_BYTES_MAX, SQL_BYTES_MAX, SQL_COLUMNS_MAX,
+    SQL_NAME_BYTES_MAX, SQL_PAGE_BYTES, SQL_PARAMETERS_BYTES_MAX, SQL_PARAMETERS_MAX,
+    SQL_ROW_BYTES_MAX, SQL_WARNINGS_MAX, TEXT_BYTES_MAX, TRANSACTION_BYTES_MAX,
+    TRANSACTION_OPS_MAX, TRANSACTIONS_MAX, TRANSACTIONS_OPS_MAX, VALUE_BYTES_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -99,6 +100,23 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ("isotherm.v1.TransactResponse.results", Items(TRANSACTION_OPS_MAX), "one per operation"),
     ("isotherm.v1.GetResult.value", Bytes(VALUE_BYTES_MAX), "a value that was written"),
     ("isotherm.v1.FailedGuard.key", Bytes(KEY_BYTES_MAX), "a key of the request"),
+    (
+        "isotherm.v1.FailedGuard.value",
+        Bytes(SEEN_BYTES_MAX),
+        "crates/range/rangestate/src/locks/admission.rs",
+    ),
+    (
+        "isotherm.v1.TransactManyRequest.transactions",
+        Items(TRANSACTIONS_MAX),
+        "client/src/request/transact_many.rs",
+    ),
+    ("isotherm.v1.TransactManyResponse.outcomes", Items(TRANSACTIONS_MAX), "one per transaction"),
+    ("isotherm.v1.TransactEachResponse.positions", Items(TRANSACTIONS_MAX), "one per outcome"),
+    (
+        "isotherm.v1.TransactEachResponse.outcomes",
+        Items(TRANSACTIONS_MAX),
+        "at most one per transaction",
+    ),
     (
         "isotherm.v1.WriteFailure.message",
         Bytes(OUTCOME_BYTES_MAX),
@@ -272,6 +290,21 @@ pub(super) const WHOLE: &[MessageLimit] = &[
         "isotherm.v1.TransactResponse",
         OUTCOMES_BYTES_MAX + TRANSACTION_OPS_MAX * (OP_FRAMING + OUTCOME_BYTES_MAX),
         "values together: crates/serve/gateway/src/grpc/transact.rs",
+    ),
+    (
+        "isotherm.v1.TransactManyRequest",
+        REQUEST_BYTES_MAX + (TRANSACTIONS_OPS_MAX + TRANSACTIONS_MAX) * 2 * OP_FRAMING,
+        "operations, keys and values together: client/src/request/transact_many.rs",
+    ),
+    (
+        "isotherm.v1.TransactManyResponse",
+        4 << 20,
+        "values, keys and messages together: crates/serve/gateway/src/grpc/transact_many.rs",
+    ),
+    (
+        "isotherm.v1.TransactEachResponse",
+        4 << 20,
+        "256 KiB and one more outcome: crates/serve/gateway/src/grpc/transact_many.rs",
     ),
     (
         "isotherm.v1.ScanPage",

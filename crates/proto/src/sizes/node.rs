@@ -10,9 +10,9 @@ use isotherm_types::limits::{
     MESSAGE_BYTES_MAX, NODES_MAX, PARTIAL_BYTES_MAX, PARTS_BYTES_MAX, PAYLOAD_BYTES_MAX,
     PIECES_BYTES_MAX, PLACE_BYTES_MAX, PLAN_BYTES_MAX, QUERY_TEXT_BYTES_MAX,
     RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX, READ_KEYS_MAX, REPLICAS_MAX,
-    REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX, ROUTES_MAX, SCAN_PAGE_KEYS_MAX, SETTING_BYTES_MAX,
-    SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX, VALUE_BYTES_MAX, VOTE_CHECKS_MAX, WAKES_MAX,
-    WANTED_RANGES_MAX, WANTS_BYTES_MAX,
+    REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX, ROUTES_MAX, SCAN_PAGE_KEYS_MAX, SEEN_BYTES_MAX,
+    SETTING_BYTES_MAX, SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX, VALUE_BYTES_MAX, VOTE_CHECKS_MAX,
+    WAKES_MAX, WANTED_RANGES_MAX, WANTS_BYTES_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -181,6 +181,11 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ),
     ("isotherm.internal.v1.GetResult.value", Bytes(VALUE_BYTES_MAX), "a value that was written"),
     ("isotherm.internal.v1.TransactResult.results", Items(BULK_OPS_MAX), "one per operation"),
+    (
+        "isotherm.internal.v1.FailedGuard.value",
+        Bytes(SEEN_BYTES_MAX),
+        "crates/range/rangestate/src/locks/admission.rs",
+    ),
     (
         "isotherm.internal.v1.RangeRequest.step",
         Bytes(REQUEST_BYTES_MAX),
