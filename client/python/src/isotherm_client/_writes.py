@@ -10,7 +10,7 @@ from ._delivery import deliver
 from ._errors import GuardFailedError, IncompleteBatchError, IsothermError, NotAppliedError
 from ._failure import Failure, of_outcome, of_write
 from ._stubs import kv_pb2 as pb
-from ._values import FORGOTTEN
+from ._values import FORGOTTEN, Forgotten
 from .op import Operation
 
 Request: TypeAlias = (
@@ -152,7 +152,8 @@ def _outcome(request: pb.TransactRequest, response: pb.TransactResponse) -> Comm
     reason, why = GUARDS.get(guard.reason, ("UNSPECIFIED", "this client does not know the reason"))
     # A large response leaves the key out.
     key = guard.key.decode(errors="backslashreplace") or f"operation {guard.position}"
-    seen = guard.value if guard.HasField("value") else None if guard.absent else FORGOTTEN
+    # Pickles of earlier releases look for this class in this module.
+    seen: bytes | Forgotten | None = guard.value if guard.HasField("value") else None if guard.absent else FORGOTTEN
     message = f"the guard on {key} has failed, so nothing was written: {why}"
     return GuardFailedError(message, reason, guard.position, seen)
 
