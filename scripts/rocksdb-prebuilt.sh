@@ -36,7 +36,7 @@ build=$(mktemp -d "$dir/build.XXXXXX")
 trap 'rm -rf "$build"' EXIT
 trap 'exit 130' INT TERM
 
-# Isotherm uses none of these kinds of compression, but the build refers to them. LZ4 comes from the crate lz4-sys.
+# Of these kinds of compression Isotherm uses only zstd, but the build refers to all. LZ4 comes from the crate lz4-sys.
 download_compressors() { apt-get download -qq libsnappy-dev libzstd-dev zlib1g-dev; }
 
 download() {

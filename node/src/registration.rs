@@ -12,7 +12,7 @@ use crate::{NodeConfig, NodeError};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{LogCheck, RegisterNodeRequest, RegisterNodeResponse};
-use isotherm_storage::{DataDir, Identity, KnownPeer, LastStart, Place};
+use isotherm_storage::{DataDir, Identity, KnownPeer, LastStart, NodeFormat, Place};
 use isotherm_telemetry::build_info;
 use isotherm_transport::MetaLink;
 use isotherm_types::{Backoff, ClusterId, ClusterVersion, Incarnation, NodeId, RaftTiming};
@@ -224,28 +224,31 @@ fn check_last_start(
 pub struct StartRecord {
     dir: Arc<DataDir>,
     written: Mutex<Option<LastStart>>,
-    allows_columns: AtomicBool,
+    /// The newest cluster version for which the directory is known to have the format.
+    prepared: Mutex<ClusterVersion>,
 }
 
 impl StartRecord {
     /// The record in `dir`.
     pub fn new(dir: Arc<DataDir>) -> Result<Arc<Self>, NodeError> {
         let written = Mutex::new(dir.last_start()?);
-        Ok(Arc::new(Self { dir, written, allows_columns: AtomicBool::new(false) }))
+        let prepared = Mutex::new(ClusterVersion(ClusterVersion::STORED_COLUMNS.0 - 1));
+        Ok(Arc::new(Self { dir, written, prepared }))
     }
 
     /// Prepares the directory for `version`, and returns the version that the store may use.
     ///
-    /// The record alone does not keep older software away from stored columns: a meta service that continues from an older
+    /// The record alone does not keep older software away from what it cannot handle: a meta service that continues from an older
     /// copy would admit it.
     pub async fn prepare(&self, version: ClusterVersion) -> ClusterVersion {
-        if version < ClusterVersion::STORED_COLUMNS || self.allows_columns.load(Ordering::Acquire) {
+        let prepared = *self.prepared.lock();
+        if version <= prepared {
             return version;
         }
-        let dir = self.dir.clone();
-        match isotherm_task::blocking(move || dir.allow_stored_columns()).await {
+        let (dir, format) = (self.dir.clone(), NodeFormat::needed_at(version));
+        match isotherm_task::blocking(move || dir.raise_format(format)).await {
             Ok(Ok(())) => {
-                self.allows_columns.store(true, Ordering::Release);
+                *self.prepared.lock() = version;
                 return version;
             }
             Ok(Err(error)) => {
@@ -254,7 +257,7 @@ impl StartRecord {
             // The runtime is shutting down.
             Err(_) => {}
         }
-        ClusterVersion(ClusterVersion::STORED_COLUMNS.0 - 1)
+        prepared
     }
 
     /// Records the incarnation that the meta service assigned to this start.
@@ -317,7 +320,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn columns_wait_until_the_format_keeps_older_software_out() {
+    async fn versions_wait_until_the_format_keeps_older_software_out() {
         let (released, next) = (ClusterVersion(10), ClusterVersion::STORED_COLUMNS);
         let tmp = tempfile::tempdir().unwrap();
         let open =
@@ -336,6 +339,16 @@ mod tests {
         std::fs::create_dir(&obstacle).unwrap();
         assert_eq!(open().prepare(next).await, next);
         assert_eq!(format(), "isotherm node format 2\n");
+
+        let (record, newest) = (open(), ClusterVersion::ZSTANDARD);
+        assert_eq!(record.prepare(next).await, next);
+        assert_eq!(record.prepare(newest).await, next);
+        std::fs::remove_dir(&obstacle).unwrap();
+        assert_eq!(record.prepare(newest).await, newest);
+        drop(record);
+        // A meta service that continues from an older copy lowers no format.
+        assert_eq!(open().prepare(next).await, next);
+        assert_eq!(format(), "isotherm node format 3\n");
     }
 
     #[test]

@@ -15,7 +15,7 @@ use crate::port::Port;
 use crate::registration::{NodeStart, Registrar, Registration};
 use isotherm_raft_transport::Outbox;
 use isotherm_rangestore::{Store, StoreOptions, StoreTuning};
-use isotherm_storage::{DataEngine, Identity, LogEngine};
+use isotherm_storage::{DataEngine, DataOptions, Identity, LogEngine, NodeFormat};
 use isotherm_task::{guarded, until};
 use isotherm_transport::{Peers, exclusion_of};
 use isotherm_types::Incarnation;
@@ -177,8 +177,13 @@ async fn open_store(
     let Process { config, dir, log, disk_plan, .. } = process;
     let tuning = &config.tuning;
     let data_options = disk_plan.data(tuning.data());
-    let data_dir = dir.data_dir().to_owned();
-    let data = blocking(move || DataEngine::open(&data_dir, &data_options)).await??;
+    let dir_of_data = dir.clone();
+    let open = move || {
+        // Otherwise the first compactions would enlarge the files that they rewrite.
+        let uses_zstd = dir_of_data.has_format(NodeFormat::Zstandard)?;
+        DataEngine::open(dir_of_data.data_dir(), &DataOptions { uses_zstd, ..data_options })
+    };
+    let data = blocking(open).await??;
     let options = StoreOptions {
         node: identity.node,
         cluster: identity.cluster,

@@ -74,6 +74,10 @@ impl ClusterVersion {
     pub const DECLARED_TABLES: Self = Self(12);
     /// The reply to a Prepare can have the value that its failed guard saw.
     pub const SEEN_VALUES: Self = Self::DECLARED_TABLES;
+    /// Ranges remember no result that follows from the commit of its transaction.
+    pub const IMPLIED_RESULTS: Self = Self::DECLARED_TABLES;
+    /// Nodes compress their oldest rows with Zstandard, which older software cannot read.
+    pub const ZSTANDARD: Self = Self::DECLARED_TABLES;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(13);

@@ -32,8 +32,8 @@ pub use data::{
     Visited,
 };
 pub use dir::{
-    Damage, DataDir, DiskSpace, HistoryFile, Identity, KnownPeer, LastStart, Place, free_space,
-    simulate_disks,
+    Damage, DataDir, DiskSpace, HistoryFile, Identity, KnownPeer, LastStart, NodeFormat, Place,
+    free_space, simulate_disks,
 };
 pub use error::{Result, StorageError};
 pub use key::LocalKey;

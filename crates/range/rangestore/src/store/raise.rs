@@ -1,4 +1,4 @@
-//! Raises ranges to the cluster version.
+//! Raises the ranges and the data engine to the cluster version.
 //!
 //! The meta service reports the cluster version to every node. The leader of a range with an older version
 //! proposes an entry (`Body::Raise`), so that all replicas change their rules at the same position of the
@@ -27,6 +27,12 @@ pub async fn raise_ranges(ctx: Arc<StoreContext>, replicas: Arc<ReplicaTable>) {
         let to = ctx.cluster_version();
         if to == ClusterVersion::FIRST {
             continue;
+        }
+        if to >= ClusterVersion::ZSTANDARD && !ctx.data.uses_zstd() {
+            let data = ctx.data.clone();
+            if let Ok(Err(error)) = isotherm_task::blocking(move || data.use_zstd()).await {
+                tracing::debug!(%error, "cannot change the compression yet");
+            }
         }
         let behind = replicas.all().into_iter().filter(|r| r.version() < to && leads(r));
         let raised = futures::stream::iter(behind.map(|replica| raise(replica, to)));
@@ -61,5 +67,24 @@ async fn raise(replica: Arc<Replica>, to: ClusterVersion) -> bool {
             false
         }
         Err(_) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::StoreTuning;
+    use crate::testing::Cluster;
+
+    #[tokio::test]
+    async fn engine_uses_zstd_only_from_its_version_on() {
+        let cluster = Cluster::start(1, StoreTuning::default()).await;
+        cluster.seed(&[("", "")]).await;
+        let uses_zstd = || cluster.store(1).ctx.data.uses_zstd();
+        cluster.raise_version(ClusterVersion(ClusterVersion::ZSTANDARD.0 - 1)).await;
+        assert!(!uses_zstd());
+        cluster.raise_version(ClusterVersion::ZSTANDARD).await;
+        cluster.wait_for("the engine uses zstd", uses_zstd).await;
+        cluster.stop().await;
     }
 }

@@ -280,6 +280,11 @@ mod tests {
         assert_eq!(step_bytes(&run.files, &run.keys, 5, 1000), 311);
     }
 
+    /// A value that does not compress.
+    fn noise(bytes: usize) -> Key {
+        std::iter::repeat_with(|| fastrand::u8(..)).take(bytes).collect()
+    }
+
     #[test]
     fn batch_that_overfills_a_memtable_is_pending_or_on_disk_as_a_whole() {
         let dir = tempfile::tempdir().unwrap();
@@ -287,7 +292,7 @@ mod tests {
         let engine = DataEngine::open(dir.path(), &options).unwrap();
         let (mut overlay, mut batch) = (Overlay::new(&engine), DataBatch::new());
         for n in 0..80 {
-            let value = Some(vec![1; 100_000].into());
+            let value = Some(noise(100_000));
             overlay.set(&Key::from(vec![n]), value, Timestamp(1), 0).unwrap();
         }
         overlay.drain_into(&mut batch);
@@ -300,10 +305,10 @@ mod tests {
     fn garbage_needs_only_the_space_of_the_rows_that_survive() {
         let dir = tempfile::tempdir().unwrap();
         let engine = DataEngine::open(dir.path(), &DataOptions::default()).unwrap();
-        let write = |rows: std::ops::Range<u8>, value: Option<Key>, ts| {
+        let write = |rows: std::ops::Range<u8>, bytes: Option<usize>, ts| {
             let (mut overlay, mut batch) = (Overlay::new(&engine), DataBatch::new());
             for n in rows {
-                overlay.set(&Key::from(vec![n]), value.clone(), Timestamp(ts), 0).unwrap();
+                overlay.set(&Key::from(vec![n]), bytes.map(noise), Timestamp(ts), 0).unwrap();
             }
             overlay.drain_into(&mut batch);
             engine.write(batch).unwrap();
@@ -311,7 +316,7 @@ mod tests {
         };
         let (all, room) = (KeyRange::all(), 150_000);
         let fit = |family| CompactionSizer::new(&engine, family).fit(&all, room).unwrap().0.pop();
-        write(0..100, Some(vec![1; 10_000].into()), 1);
+        write(0..100, Some(10_000), 1);
         assert!(fit(Family::Live).is_none());
         let snapshot = engine.snapshot();
         write(0..90, None, 2);

@@ -34,8 +34,14 @@ const LOCK_DELETIONS: usize = 1024;
 pub(super) const ROW_OVERHEAD_BYTES: u64 = 16;
 /// [`DataEngine::pending_bytes`] may miss a batch up to this size.
 const UNCOUNTED_BYTES_MAX: u64 = 64 << 10;
-/// Size of the level below level 0, in files.
-const BASE_LEVEL_FILES: u64 = 4;
+/// Size of the level below level 0, in files. Scattered keys have all of it rewritten after every few flushes.
+const BASE_LEVEL_FILES: u64 = 1;
+/// The options for Zstandard in the last level. They belong together, because with a level LZ4 would use its slow variant.
+/// Higher levels take much longer, and save little in small blocks.
+const ZSTD: [(&str, &str); 2] = [
+    ("bottommost_compression", "kZSTD"),
+    ("bottommost_compression_opts", "{level=1;enabled=true}"),
+];
 /// Size of one step of a compaction, in files. RocksDB's 25 would need more than the reserve of a disk.
 pub(super) const STEP_FILES: u64 = 8;
 /// With so much free space every compaction fits: RocksDB stops writes at 36 files in level 0.
@@ -56,6 +62,8 @@ pub struct DataOptions {
     pub file_bytes: u64,
     /// The first value of [`DataEngine::set_compacts`].
     pub compacts: bool,
+    /// Whether [`DataEngine::use_zstd`] is in force from the start.
+    pub uses_zstd: bool,
     /// One of [`ChunkStore::FAULTS`], for negative controls.
     pub chunk_fault: Option<Fault>,
 }
@@ -74,6 +82,7 @@ impl Default for DataOptions {
             background_jobs: 2,
             file_bytes: 64 << 20,
             compacts: true,
+            uses_zstd: false,
             chunk_fault: ChunkStore::FAULTS.into_iter().find(|fault| fault.value() == 1),
         }
     }
@@ -94,6 +103,7 @@ pub struct DataEngine {
     flushed: Arc<AtomicU64>,
     pub(super) file_bytes: u64,
     pub(super) compacts: Arc<AtomicBool>,
+    uses_zstd: Arc<AtomicBool>,
     /// The column families that RocksDB does not compact by itself.
     pub(super) paused: Arc<Mutex<BTreeSet<&'static str>>>,
     pub(super) suspects: Arc<Suspects>,
@@ -156,24 +166,16 @@ fn cf_options(
     cf.set_max_bytes_for_level_base(options.file_bytes * BASE_LEVEL_FILES);
     cf.set_max_compaction_bytes(options.file_bytes * STEP_FILES);
     cf.set_level_compaction_dynamic_level_bytes(true);
-    cf.set_compression_per_level(&[
-        DBCompressionType::None,
-        DBCompressionType::None,
-        DBCompressionType::Lz4,
-        DBCompressionType::Lz4,
-        DBCompressionType::Lz4,
-        DBCompressionType::Lz4,
-        DBCompressionType::Lz4,
-    ]);
-    if name == AGG {
-        // Most patches never leave level 0, and would take as much space as the columns.
-        cf.set_compression_per_level(&[DBCompressionType::Lz4]);
-    }
+    cf.set_compression_type(DBCompressionType::Lz4);
     cf.set_block_based_table_factory(&tables::cached(name, cache));
     if name == LIVE {
         // Each write reads the old row, which is hardly ever in a memtable if there are many keys.
         cf.set_memtable_whole_key_filtering(true);
         cf.set_memtable_prefix_bloom_ratio(0.01);
+        if options.uses_zstd {
+            let zstd = ZSTD.map(|(name, value)| format!("{name}={value}")).join(";");
+            cf = cf.get_options_from_string(&zstd).expect("RocksDB knows these options");
+        }
     }
     if name == LOCK {
         // Its files consist mostly of deletions, which every start, snapshot and checksum would have to skip.
@@ -273,11 +275,25 @@ impl DataEngine {
             buffered: RowMemoryTotal::new(usize::MAX),
             file_bytes: options.file_bytes,
             compacts: Arc::new(AtomicBool::new(options.compacts)),
+            uses_zstd: Arc::new(AtomicBool::new(options.uses_zstd)),
             paused: Arc::new(Mutex::new(paused)),
             suspects,
             step_hook,
             deleted_runs: Arc::default(),
         })
+    }
+
+    /// Has compactions write the last level of the rows with Zstandard. The directory must have
+    /// [`NodeFormat::Zstandard`](crate::NodeFormat::Zstandard). Blocking.
+    pub fn use_zstd(&self) -> Result<()> {
+        self.db.set_options_cf(self.cf(LIVE), &ZSTD)?;
+        self.uses_zstd.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Whether [`Self::use_zstd`] is in force.
+    pub fn uses_zstd(&self) -> bool {
+        self.uses_zstd.load(Ordering::Relaxed)
     }
 
     /// Memory for the rows of one more range.

@@ -28,6 +28,8 @@ mod chunk_view;
 mod chunks;
 mod collector;
 mod compaction_space;
+#[cfg(test)]
+mod compression_tests;
 mod cursor;
 mod damage;
 mod database;

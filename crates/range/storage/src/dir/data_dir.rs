@@ -17,9 +17,10 @@
 //! staged files. The range store empties it once such installs are done.
 
 use super::damage::Damage;
+use super::format::NodeFormat;
 use super::identity::Identity;
 use super::last_start::{self, LastStart};
-use super::small_files::{self, FIRST_FORMAT, FORMAT};
+use super::small_files;
 use crate::{Result, StorageError};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -123,18 +124,22 @@ impl DataDir {
         Ok(())
     }
 
-    /// Durably gives the directory of a node the format that may have stored columns. Older software, which would change rows
-    /// without patching them, cannot open it afterwards.
-    pub fn allow_stored_columns(&self) -> Result<()> {
-        let (path, text) =
-            (small_files::format_path(&self.path), format!("isotherm node format {FORMAT}\n"));
-        if fs::read(&path).is_ok_and(|found| found == text.as_bytes()) {
+    /// Whether the directory has `format` or a later one.
+    pub fn has_format(&self, format: NodeFormat) -> Result<bool> {
+        let found = small_files::kind_and_format(&self.path)?;
+        Ok(found.is_some_and(|(_, found)| found >= format as u32))
+    }
+
+    /// Durably gives the directory of a node at least this `format`. Older software cannot open it afterwards.
+    pub fn raise_format(&self, format: NodeFormat) -> Result<()> {
+        let path = small_files::format_path(&self.path);
+        if self.has_format(format)? {
             // An earlier attempt may have ended before its last sync.
             return File::open(&self.path)
                 .and_then(|dir| dir.sync_all())
                 .map_err(StorageError::at(path));
         }
-        self.replace(&path, text.as_bytes())
+        self.replace(&path, format!("isotherm node format {}\n", format as u32).as_bytes())
     }
 
     /// The last stored start. `None` if there is none, or if it cannot be read.
@@ -207,7 +212,7 @@ impl DataDir {
                 Err(StorageError::Incompatible { path: self.path.clone(), why })
             }
             None if is_unused(&self.path)? => {
-                let text = format!("isotherm {kind} format {FIRST_FORMAT}\n");
+                let text = format!("isotherm {kind} format {}\n", NodeFormat::First as u32);
                 self.replace(&small_files::format_path(&self.path), text.as_bytes())
             }
             None => Err(foreign(&self.path)),
@@ -282,7 +287,7 @@ mod tests {
         let tmp = tempfile::tempdir().unwrap();
         drop(DataDir::open(tmp.path(), "meta").unwrap());
         assert!(why(DataDir::open(tmp.path(), "node")).contains("meta"));
-        fs::write(tmp.path().join("FORMAT"), "isotherm node format 3\n").unwrap();
+        fs::write(tmp.path().join("FORMAT"), "isotherm node format 4\n").unwrap();
         assert!(why(DataDir::open(tmp.path(), "node")).contains("newer"));
         fs::write(tmp.path().join("FORMAT"), "hello\n").unwrap();
         assert!(why(DataDir::open(tmp.path(), "node")).contains("not one of ours"));

@@ -2,6 +2,7 @@
 
 mod damage;
 mod data_dir;
+mod format;
 #[cfg(test)]
 mod fuzz_tests;
 mod identity;
@@ -13,6 +14,7 @@ mod spare;
 
 pub use damage::Damage;
 pub use data_dir::DataDir;
+pub use format::NodeFormat;
 pub use identity::Identity;
 pub use last_start::{KnownPeer, LastStart, Place};
 pub use read_only::ReadOnlyDir;

@@ -113,7 +113,7 @@ mod tests {
         assert!(why(tmp.path()).contains("no FORMAT file"));
         assert_eq!(fs::read_dir(tmp.path()).unwrap().count(), 0, "no file was created");
         let file = tmp.path().join("FORMAT");
-        fs::write(&file, "isotherm node format 3\n").unwrap();
+        fs::write(&file, "isotherm node format 4\n").unwrap();
         assert!(why(tmp.path()).contains("newer release"));
         assert!(why(&file).contains("not a directory"));
         let missing = ReadOnlyDir::open(tmp.path().join("none"));

@@ -1,6 +1,7 @@
 //! Reads the small files of a data directory. Nothing here writes.
 
 use super::damage::Damage;
+use super::format::NodeFormat;
 use super::identity::Identity;
 use super::last_start::{self, LastStart};
 use crate::sizes::{
@@ -14,10 +15,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-/// The layout of a new directory, which every release can open.
-pub(super) const FIRST_FORMAT: u32 = 1;
-/// The newest layout: that of a node that may have stored columns.
-pub(super) const FORMAT: u32 = 2;
+/// The newest layout.
+const FORMAT: u32 = NodeFormat::Zstandard as u32;
 /// The format of `policy.json`.
 pub(super) const POLICY_FORMAT: u32 = 1;
 
@@ -84,6 +83,11 @@ pub(super) fn history(dir: &Path, file: HistoryFile) -> Result<Option<Vec<u8>>> 
 /// The kind of process that the directory belongs to, `node` or `meta`, by its file `FORMAT`; `None` if it
 /// has none. Fails with [`StorageError::Incompatible`] for a newer format, and for a file of other software.
 pub(super) fn kind(dir: &Path) -> Result<Option<String>> {
+    Ok(kind_and_format(dir)?.map(|(kind, _)| kind))
+}
+
+/// The same, with the number of the format.
+pub(super) fn kind_and_format(dir: &Path) -> Result<Option<(String, u32)>> {
     let refuse = |why: String| StorageError::Incompatible { path: dir.to_owned(), why };
     let foreign = || refuse("its FORMAT file is not one of ours".to_owned());
     let text = match read_bounded(&format_path(dir), FORMAT_BYTES_MAX) {
@@ -95,7 +99,7 @@ pub(super) fn kind(dir: &Path) -> Result<Option<String>> {
     let words: Vec<_> = text.split_whitespace().collect();
     let ["isotherm", kind, "format", format] = words[..] else { return Err(foreign()) };
     match format.parse::<u32>() {
-        Ok(format) if format <= FORMAT => Ok(Some(kind.to_owned())),
+        Ok(format) if format <= FORMAT => Ok(Some((kind.to_owned(), format))),
         Ok(format) => Err(refuse(format!(
             "it has format {format}, this software knows {FORMAT} at most: use a newer release"
         ))),

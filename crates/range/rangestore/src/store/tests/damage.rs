@@ -76,8 +76,9 @@ async fn with_rows_damaged_at(of_leader: bool, below: bool) -> (Cluster, u64) {
         data.collect_tombstones(&KeyRange::all());
     }
     cluster.stop_node(node).await;
+    // Compression leaves only the first value of the block as it is.
     assert!(
-        flip_bits(&cluster.path(node).join("data"), "sst", "value-07") > 0,
+        flip_bits(&cluster.path(node).join("data"), "sst", "value-00") > 0,
         "the value is not in the files"
     );
     cluster.start_node(node).await;
