@@ -13,12 +13,21 @@ pub use bounded::decode_prefix;
 use bincode::config::{Configuration, standard};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::cell::Cell;
 use thiserror::Error;
 
 /// Codec version: bincode 2, standard configuration.
 const VERSION: u8 = 1;
 // A protobuf message begins with the tag of a field: its number, at least 1, times 8, and its type.
 const _: () = assert!(VERSION < 8, "a protobuf message could begin with this byte");
+
+/// A thread keeps no larger buffer.
+const SCRATCH_BYTES_MAX: usize = 16 << 10;
+
+thread_local! {
+    /// Growing a new buffer takes longer than encoding most records.
+    static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 /// Bytes that are not an encoded value of the expected type: damaged, or written by other software.
 #[derive(Debug, Error)]
@@ -107,13 +116,34 @@ pub const fn list_bytes(count: usize, each: usize) -> usize {
     uint_bytes(count as u64) + count * each
 }
 
+/// Adds the encoding of `value` to `out`, without a version byte. [`decode_prefix`] reads it.
+pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) {
+    bincode::serde::encode_into_std_write(value, out, config())
+        .expect("plain data with known lengths encodes into memory");
+}
+
+/// What [`encode`] makes of a list of so many `items`, which [`append`] has encoded.
+pub fn list_of(count: usize, items: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(1 + uint_bytes(count as u64) + items.len());
+    out.push(VERSION);
+    append(&(count as u64), &mut out);
+    out.extend_from_slice(items);
+    out
+}
+
 /// Encodes `value`.
 pub fn encode<Of, T: Record<Of> + Serialize>(value: &T) -> Vec<u8> {
-    // Most records fit, and growing from one byte takes longer than encoding them.
-    let mut out = Vec::with_capacity(128);
-    out.push(VERSION);
-    bincode::serde::encode_into_std_write(value, &mut out, config())
-        .expect("plain data with known lengths encodes into memory");
+    let mut scratch = SCRATCH.take();
+    scratch.push(VERSION);
+    append(value, &mut scratch);
+    let out = if scratch.capacity() > SCRATCH_BYTES_MAX {
+        scratch
+    } else {
+        let out = scratch.clone();
+        scratch.clear();
+        SCRATCH.set(scratch);
+        out
+    };
     // The code that creates a value must keep within its limit: a larger one could not be read again.
     debug_assert!(
         out.len() <= T::READ_BYTES_MAX,
@@ -177,6 +207,15 @@ mod tests {
         Mixed = 4096, "a test";
         Vec<u8> = 1 + sized_bytes(300), "a test";
         String = 10 => 20, "a test";
+    }
+
+    #[test]
+    fn list_of_appended_items_is_an_encoded_list() {
+        for count in [0, 250, 251] {
+            let (list, mut items) = (vec![7_u8; count], Vec::new());
+            list.iter().for_each(|item| append(item, &mut items));
+            assert_eq!(list_of(count, &items), encode(&list));
+        }
     }
 
     #[test]

@@ -20,7 +20,7 @@ const VISITED_FIELDS: usize = 8;
 const FIELDS_MAX: usize = HASH_BYTES_MAX / 8;
 
 /// The work of scanning a value of so many `bytes`.
-pub fn scan_work(bytes: usize) -> usize {
+pub const fn scan_work(bytes: usize) -> usize {
     bytes / SCANNED_BYTES
 }
 

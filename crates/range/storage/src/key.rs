@@ -26,18 +26,19 @@ static AFTER_ALL: [u8; KEY_BYTES_MAX + 1] = [0xFF; KEY_BYTES_MAX + 1];
 /// Appends enc(`key`) to `out`.
 pub fn encode_into(key: &[u8], out: &mut Vec<u8>) {
     out.reserve(key.len() + 2);
-    for &byte in key {
-        out.push(byte);
-        if byte == ESCAPE {
-            out.push(ESCAPED_ZERO);
-        }
+    let mut rest = key;
+    while let Some(at) = memchr::memchr(ESCAPE, rest) {
+        out.extend_from_slice(&rest[..=at]);
+        out.push(ESCAPED_ZERO);
+        rest = &rest[at + 1..];
     }
+    out.extend_from_slice(rest);
     out.extend_from_slice(&[ESCAPE, TERMINATOR]);
 }
 
 /// Returns enc(`key`).
 pub fn encode(key: &[u8]) -> Vec<u8> {
-    let mut out = Vec::new();
+    let mut out = Vec::with_capacity(key.len() + 2);
     encode_into(key, &mut out);
     out
 }

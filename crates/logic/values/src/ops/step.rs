@@ -102,22 +102,33 @@ pub enum TxnStep {
 
 impl TxnStep {
     /// The keys that must be inside of the range. A key can occur several times.
-    pub fn keys(&self) -> impl Iterator<Item = &Key> {
-        let (mut home, mut listed, mut homes) = (None, None, None);
+    pub fn keys(&self) -> impl ExactSizeIterator<Item = &Key> {
+        (0..self.key_count()).map(|at| self.key_at(at))
+    }
+
+    fn key_count(&self) -> usize {
         match self {
-            Self::Prepare { .. } => {}
-            Self::Commit { attempt, .. } | Self::Abort { attempt, .. } => {
-                home = Some(&attempt.home)
-            }
+            Self::Prepare { ops, .. } => ops.len(),
+            Self::Commit { ops, .. } => 1 + ops.len(),
+            Self::Abort { .. } => 1,
             Self::Resolve { keys, .. } | Self::Sweep { keys } | Self::Remove { keys, .. } => {
-                listed = Some(keys)
+                keys.len()
             }
-            Self::Forget { records } => homes = Some(records),
+            Self::Forget { records } => records.len(),
         }
-        home.into_iter()
-            .chain(self.ops().iter().map(|op| op.op.key()))
-            .chain(listed.into_iter().flatten())
-            .chain(homes.into_iter().flatten().map(|(home, _)| home))
+    }
+
+    #[inline]
+    fn key_at(&self, at: usize) -> &Key {
+        match self {
+            Self::Prepare { ops, .. } => ops[at].op.key(),
+            Self::Commit { ops, .. } if at > 0 => ops[at - 1].op.key(),
+            Self::Commit { attempt, .. } | Self::Abort { attempt, .. } => &attempt.home,
+            Self::Resolve { keys, .. } | Self::Sweep { keys } | Self::Remove { keys, .. } => {
+                &keys[at]
+            }
+            Self::Forget { records } => &records[at].0,
+        }
     }
 
     /// The operations of a Prepare or a Commit.
@@ -221,7 +232,8 @@ impl TxnStep {
 
     pub(super) fn bounds(&self) -> Bounds {
         let wanted = if let Self::Resolve { results, .. } = self { results.len() } else { 0 };
-        let keys: usize = self.keys().skip(1).chain(self.foreign_keys()).map(Key::len).sum();
+        let own: usize = (1..self.key_count()).map(|at| self.key_at(at).len()).sum();
+        let keys = own + self.foreign_keys().iter().map(Key::len).sum::<usize>();
         let mut all = Bounds {
             argument_bytes: keys + wanted * size_of::<u32>(),
             written_bytes: 0,

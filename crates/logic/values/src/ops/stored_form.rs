@@ -81,6 +81,15 @@ impl Serialize for Logged<'_> {
     }
 }
 
+/// An operation as a step stores it.
+pub struct InStep<'a>(pub &'a Op);
+
+impl Serialize for InStep<'_> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        in_step::serialize(self.0, to)
+    }
+}
+
 /// What [`Logged`] has written.
 pub struct Decoded<const PLACE: u8 = IN_LOG>(pub Option<u32>, pub Op);
 

@@ -59,7 +59,7 @@ impl Locks {
         let mut loaded = Table::default();
         for (key, suffix, value) in snapshot.locks(span)? {
             match LockEntry::decode(&suffix, &value)? {
-                LockEntry::Intent(intent) => loaded.insert(&key, intent),
+                LockEntry::Intent(intent) => loaded.insert(key, intent),
                 LockEntry::Record(record) => loaded.insert_record(record),
             }
         }

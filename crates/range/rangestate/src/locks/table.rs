@@ -7,6 +7,7 @@ use super::stored::{Intent, TxnRecord};
 use crate::txn::{AttemptId, Conflict};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 /// A record is admitted while the range is below this, so that no valid one is too large for ever.
 const RECORD_BYTES_MAX: u64 = 32 << 20;
@@ -32,7 +33,7 @@ impl LockMemory {
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     /// None is empty.
-    pub(super) queues: BTreeMap<Key, Queue>,
+    pub(super) queues: BTreeMap<Key, Box<Queue>>,
     pub(super) records: BTreeMap<AttemptId, TxnRecord>,
     pub room: Room,
     /// Without the records.
@@ -54,7 +55,7 @@ impl Table {
     }
 
     pub fn queue(&self, key: &[u8]) -> Option<&Queue> {
-        self.queues.get(key)
+        self.queues.get(key).map(|queue| &**queue)
     }
 
     /// Whether an intent of `key` is positioned below `ts`, so that nothing may be written at `ts` yet.
@@ -94,35 +95,38 @@ impl Table {
         ages.min().map(|(oldest, key)| Conflict { key: key.clone(), oldest })
     }
 
-    pub fn insert(&mut self, key: &Key, intent: Box<Intent>) {
+    pub fn insert(&mut self, key: Key, intent: Box<Intent>) {
         *self.memory.part_of(&intent) += intent.memory_bytes();
-        self.room.insert(self.queues.entry(key.clone()).or_default(), intent);
+        self.room.insert(self.queues.entry(key).or_default(), intent);
     }
 
-    /// Removes the intent of `attempt`, unless it is decided.
-    pub fn take_undecided(&mut self, key: &Key, attempt: AttemptId) -> Option<Box<Intent>> {
+    /// Removes the intent of `attempt`, unless it is decided. Also returns whether it was the last one of its key.
+    pub fn take_undecided(&mut self, key: &Key, attempt: AttemptId) -> Option<(Box<Intent>, bool)> {
         self.take(key, |queue| queue.of_attempt(attempt).filter(|intent| intent.commit.is_none()))
     }
 
     /// Removes the first intent, if it is decided.
     pub fn take_ready(&mut self, key: &Key) -> Option<Box<Intent>> {
-        self.take(key, |queue| queue.head().filter(|intent| intent.commit.is_some()))
+        let taken = self.take(key, |queue| queue.head().filter(|intent| intent.commit.is_some()));
+        taken.map(|(intent, _)| intent)
     }
 
     fn take(
         &mut self,
         key: &Key,
         choose: impl FnOnce(&Queue) -> Option<&Intent>,
-    ) -> Option<Box<Intent>> {
-        let queue = self.queues.get_mut(key)?;
+    ) -> Option<(Box<Intent>, bool)> {
+        let Entry::Occupied(mut found) = self.queues.entry(key.clone()) else { return None };
+        let queue = found.get_mut();
         let place = choose(queue).map(|intent| (intent.position(), intent.admitted))?;
         let intent = self.room.remove(queue, place)?;
-        if queue.count() == 0 {
-            self.queues.remove(key);
+        let is_last = queue.count() == 0;
+        if is_last {
+            found.remove();
         }
         *self.memory.part_of(&intent) -= intent.memory_bytes();
         self.has_progressed = true;
-        Some(intent)
+        Some((intent, is_last))
     }
 
     pub fn insert_record(&mut self, record: TxnRecord) {
@@ -141,7 +145,7 @@ impl Table {
     /// Adds the intents and records that `other` has in `span`.
     pub fn copy_from(&mut self, other: &Self, span: &KeyRange) {
         for (key, queue) in other.queues_in(span) {
-            queue.intents().for_each(|intent| self.insert(key, Box::new(intent.clone())));
+            queue.intents().for_each(|intent| self.insert(key.clone(), Box::new(intent.clone())));
         }
         let records = other.records.values().filter(|record| span.contains(&record.home));
         records.for_each(|record| self.insert_record(record.clone()));
@@ -151,6 +155,7 @@ impl Table {
         self.queues
             .range(span.start().clone()..)
             .take_while(move |(key, _)| span.is_before_end(key))
+            .map(|(key, queue)| (key, &**queue))
     }
 
     /// Becomes `other`, and returns what it was. Awaited results are lost, and waiting requests look again.

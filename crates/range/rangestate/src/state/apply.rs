@@ -254,8 +254,18 @@ fn prefetch(
 ) -> Result<usize, StorageError> {
     let (mut keys, mut total, mut covered) = (Vec::new(), 0, 0);
     for step in steps {
-        let small = step.work.writes().filter(|w| w.ops.len() <= KEYS_PER_READ);
-        let wanted: Vec<&[u8]> = small.flat_map(|w| &w.ops).map(|op| &op.key()[..]).collect();
+        let mut wanted: Vec<&[u8]> = Vec::new();
+        for write in step.work.writes() {
+            // A Resolve meets the rows that its Prepare has read.
+            let (plain, of_step) = match write.as_step() {
+                Some(step) => (&[][..], step.ops()),
+                None => (&write.ops[..], &[][..]),
+            };
+            if plain.len() + of_step.len() <= KEYS_PER_READ {
+                wanted.extend(plain.iter().map(|op| &op.key()[..]));
+                wanted.extend(of_step.iter().map(|op| &op.op.key()[..]));
+            }
+        }
         if keys.len() + wanted.len() > KEYS_PER_READ {
             overlay.prefetch(keys.drain(..))?;
         }

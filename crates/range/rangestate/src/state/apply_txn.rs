@@ -24,8 +24,8 @@ struct Commit {
 }
 
 impl Entry<'_> {
-    /// Applies the step that is operation number `index` of the entry.
-    pub fn step(&mut self, step: TxnStep, index: u32) -> Result<WriteReply, StorageError> {
+    /// Applies the step that is operation number `index` of the entry. It has a reply only if the entry is awaited.
+    pub fn step(&mut self, step: TxnStep, index: u32) -> Result<Option<WriteReply>, StorageError> {
         let at = Position { ts: self.ts, index };
         let reply = match step {
             TxnStep::Prepare { attempt, ops } => self.prepare(&attempt, ops, at)?,
@@ -69,13 +69,13 @@ impl Entry<'_> {
             }
             TxnStep::Remove { keys, upto } => Ok(self.remove(&keys, upto, index)?),
         };
-        Ok(match reply {
+        Ok(self.is_awaited.then(|| match reply {
             Ok(reply) => {
                 let results = vec![OpResult::Txn(Box::new(reply))];
                 WriteReply::Done(WriteOutcome { ts: at.ts, index, results })
             }
             Err(refused) => refused,
-        })
+        }))
     }
 
     fn prepare(&mut self, attempt: &Attempt, ops: Vec<TxnOp>, at: Position) -> Applied<StepReply> {
@@ -87,18 +87,13 @@ impl Entry<'_> {
             }
             Admission::Refused(reply) => return Ok(Err(reply)),
         };
-        for (key, intent) in admitted.new {
-            if self.rules.txn_faults.check_without_intent && intent.only_checks() {
-                continue;
-            }
-            intent.store(&key, self.batch);
-            self.table.insert(&key, intent);
-        }
-        Ok(Ok(StepReply::Prepared { before: admitted.before }))
+        let before = admitted.before;
+        self.enter(attempt, admitted, at, None, true)?;
+        Ok(Ok(StepReply::Prepared { before }))
     }
 
     fn commit(&mut self, commit: Commit, at: Position) -> Applied<StepReply> {
-        let wanted = commit.ops.iter().filter(|_| commit.wants_results);
+        let wanted = commit.ops.iter().filter(|_| commit.wants_results && self.is_awaited);
         let (mut keys, wanted): (Vec<Key>, Vec<u32>) =
             wanted.map(|op| (op.op.key().clone(), op.number)).unzip();
         keys.sort_unstable();
@@ -159,10 +154,7 @@ impl Entry<'_> {
         for key in &admitted.prepared {
             self.decide(key, attempt.id, Some(at), results)?;
         }
-        for (key, mut intent) in admitted.new {
-            intent.keeps_results = wants_results;
-            self.execute_or_queue(&key, intent, results)?;
-        }
+        self.enter(&attempt, admitted, at, Some(results), wants_results)?;
         Ok(Ok(self.record_commit(&attempt, &request, digest, at, others)))
     }
 

@@ -9,7 +9,6 @@ use crate::command::{
 use crate::locks::Table;
 use crate::ops::Op;
 use crate::txn::Position;
-use isotherm_codec as codec;
 use isotherm_storage::{DataBatch, LocalKey, Overlay, StorageError};
 use isotherm_types::{ClusterVersion, SessionId, Timestamp, WriteId, numbered_seq};
 
@@ -40,6 +39,8 @@ impl ReplicaState {
         self.value_sizes.note_writes(&writes);
         let mut index = 0u32;
         let mut weight = 0u32;
+        // Weighed together, because most steps leave only one or two.
+        let mut results_of_steps = 0;
         let mut replies = Vec::with_capacity(if is_awaited { writes.len() } else { 0 });
         let here = EntryResults::new(writes.len());
         let (sessions, floor) = (&self.sessions, self.applied.memory.floor);
@@ -65,13 +66,18 @@ impl ReplicaState {
             index += write.ops.len() as u32;
             let is_step = write.as_step().is_some();
             if is_step || write.is_numbered() {
-                let remembered = entry.here.row.len();
-                replies.push(match write.ops.pop_if(|_| is_step) {
+                let remembered = entry.here.count();
+                let reply = match write.ops.pop_if(|_| is_step) {
                     Some(WriteOp { write: Op::Txn(step), .. }) => entry.step(*step, first)?,
-                    _ => self.apply_numbered(write, first, &mut entry)?,
-                });
-                let added = entry.here.row.len() - remembered;
-                weight = weight.saturating_add(bounds::weight_numbered(added));
+                    _ => Some(self.apply_numbered(write, first, &mut entry)?),
+                };
+                replies.extend(reply);
+                let added = entry.here.count() - remembered;
+                if is_step && version >= ClusterVersion::IMPLIED_RESULTS {
+                    results_of_steps += added;
+                } else {
+                    weight = weight.saturating_add(bounds::weight_numbered(added));
+                }
                 continue;
             }
             let known = self.deduplicate(&write, &entry).filter(|_| !rules.no_dedup);
@@ -103,22 +109,24 @@ impl ReplicaState {
                 }
             };
             let outcome = WriteOutcome { ts, index: first, results };
-            if is_awaited {
-                replies.push(WriteReply::Done(outcome.clone()));
-            }
-            let known = if bounded { bounds::remembered(outcome) } else { outcome };
+            let is_whole = !bounded || outcome.results.iter().all(bounds::is_remembered_whole);
+            let cut = (!is_whole).then(|| bounds::remembered(outcome.clone()));
             weight = weight.saturating_add(if bounded { bounds::weight(count) } else { 1 });
-            entry.here.row.push((write.id.session, write.id.seq, known));
+            entry.here.push(write.id.session, write.id.seq, cut.as_ref().unwrap_or(&outcome));
+            if is_awaited {
+                replies.push(WriteReply::Done(outcome));
+            }
         }
         self.value_sizes.note_value(entry.overlay.take_largest_set());
-        let Entry { here: EntryResults { row, .. }, batch, .. } = entry;
-        if !row.is_empty() {
+        let Entry { here, batch, .. } = entry;
+        if here.count() > 0 {
             let key = LocalKey::Dedup { origin: self.descriptor.id, ts };
-            batch.put_local(&key, &codec::encode(&row));
-            self.sessions.insert(ts, row);
+            batch.put_local(&key, &here.stored());
+            self.sessions.insert(ts, here);
             let memory = &mut self.applied.memory;
             let keeps_a_slot = self.applied.apply_version >= ClusterVersion::NUMBERED_WRITES;
             let slots_min = if keeps_a_slot { 2 } else { 1 };
+            let weight = weight.saturating_add(bounds::weight_numbered(results_of_steps));
             memory.remember(ts, weight, rules.retention_ms, rules.results_max, slots_min);
             self.sessions.forget(memory.floor);
         }
@@ -137,7 +145,7 @@ impl ReplicaState {
         }
         let known = here.get(id.session, id.seq);
         let remembered = || self.remembered(id.session, id.seq, rules);
-        let done = known.cloned().or_else(remembered).map(WriteReply::Done);
+        let done = known.or_else(remembered).map(WriteReply::Done);
         done.or_else(|| entry.may_have_missed(id).then_some(WriteReply::Expired))
     }
 
@@ -174,7 +182,7 @@ impl ReplicaState {
         let earlier = {
             let known = |op: &WriteOp| {
                 let seq = seq(op);
-                let here = entry.here.get(session, seq).cloned();
+                let here = entry.here.get(session, seq);
                 let outcome = here.or_else(|| self.remembered(session, seq, rules));
                 let outcome = outcome.filter(|_| !rules.no_dedup)?;
                 let at = Position { ts: outcome.ts, index: outcome.index };
@@ -199,8 +207,8 @@ impl ReplicaState {
             Err(reply) => return Ok(reply),
         };
         for ((index, seq), result) in (first..).zip(seqs).zip(&done) {
-            let outcome = WriteOutcome { ts, index, results: vec![result.clone()] };
-            entry.here.row.push((session, seq, bounds::remembered(outcome)));
+            let result = std::slice::from_ref(bounds::remembered_result(result));
+            entry.here.push_parts(session, seq, (ts, index, result));
         }
         let mut done = done.into_iter();
         let results = earlier.into_iter().filter_map(|earlier| earlier.or_else(|| done.next()));

@@ -28,6 +28,12 @@ const WORST_REWRITTEN_BYTES_MAX: u64 = 256 << 20;
 /// Most work of one request since [`ClusterVersion::CONTAINMENT`], in the units of `ValueOp::work`. A whole transaction
 /// on ordinary floats fits, and so does one scan of all values that a request may replace.
 const WORK_MAX: usize = 1 << 19;
+/// So many operations that return no value and build none cannot exceed a limit with values of the usual maximum.
+const HARMLESS_OPS_MAX: usize = 8;
+const _: () = assert!(
+    (HARMLESS_OPS_MAX * VALUE_BYTES_MAX) as u64 <= REPLACED_BYTES_MAX
+        && HARMLESS_OPS_MAX * scan_work(VALUE_BYTES_MAX) <= WORK_MAX
+);
 /// Keys that are read together while the sizes of their values are added up.
 const KEYS_PER_READ: usize = 16;
 /// Values up to this size are remembered as the result of a failed condition.
@@ -50,6 +56,9 @@ pub fn check(
     version: ClusterVersion,
 ) -> Result<Result<(), TooLarge>, StorageError> {
     let [_, _, ..] = request[..] else { return Ok(Ok(())) };
+    if is_harmless(request, overlay)? {
+        return Ok(Ok(()));
+    }
     let work_max = if version >= ClusterVersion::CONTAINMENT { WORK_MAX } else { usize::MAX };
     let has_value_ops = request.iter().any(|op| matches!(op.as_ref(), Op::Value(_)));
     // Per key the largest value that a condition on it can meet: the current one, or one that this request
@@ -87,6 +96,23 @@ pub fn check(
         return check_value_ops(request, overlay, ts, work_max);
     }
     Ok(if work > work_max { Err(TooLarge::Work) } else { Ok(()) })
+}
+
+/// Whether `request` is too small to exceed a limit. That is quicker to see than its sums.
+fn is_harmless(request: &[impl AsRef<Op>], overlay: &mut Overlay) -> Result<bool, StorageError> {
+    if request.len() > HARMLESS_OPS_MAX {
+        return Ok(false);
+    }
+    for op in request.iter().map(AsRef::as_ref) {
+        let bounds = op.bounds();
+        if matches!(op, Op::Value(_))
+            || bounds.may_return_value
+            || bounds.written_bytes.max(overlay.value_bytes(op.key())? as usize) > VALUE_BYTES_MAX
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// The work of an operation other than [`Op::Value`] on a value of so many `bytes`.
@@ -160,10 +186,18 @@ fn check_value_ops(
 /// the condition failed. The same limit holds for the values of other results.
 pub fn remembered(mut outcome: WriteOutcome) -> WriteOutcome {
     for result in outcome.results.iter_mut().filter(|result| !is_remembered_whole(result)) {
-        let is_cas = matches!(result, OpResult::Cas { .. });
-        *result = if is_cas { OpResult::CasLost } else { OpResult::Forgotten };
+        *result = remembered_result(result).clone();
     }
     outcome
+}
+
+/// The same for one result.
+pub fn remembered_result(result: &OpResult) -> &OpResult {
+    match result {
+        _ if is_remembered_whole(result) => result,
+        OpResult::Cas { .. } => &OpResult::CasLost,
+        _ => &OpResult::Forgotten,
+    }
 }
 
 /// Whether [`remembered`] keeps the value of `result`.

@@ -118,7 +118,7 @@ impl Entry<'_> {
 
     fn settle(&mut self, request: &WriteId, digest: u64, outcome: Outcome) -> Outcome {
         let settlement = Box::new(Settlement { outcome, digest });
-        self.remember(request.session, request.seq, OpResult::Settled(settlement));
+        self.remember(request.session, request.seq, &OpResult::Settled(settlement));
         outcome
     }
 

@@ -39,7 +39,7 @@ pub(super) struct Entry<'a> {
 impl Entry<'_> {
     /// What an earlier request has left under an identity, in this entry or before.
     pub fn recall(&self, session: SessionId, seq: u64) -> Option<WriteOutcome> {
-        self.here.get(session, seq).cloned().or_else(|| self.sessions.get(session, seq, self.floor))
+        self.here.get(session, seq).or_else(|| self.sessions.get(session, seq, self.floor))
     }
 
     /// Whether undecided intents and shared queues have separate budgets (`locks/room.rs`).
@@ -53,9 +53,9 @@ impl Entry<'_> {
     }
 
     /// Remembers a result under the timestamp of this entry: that of its commit may be below the floor already.
-    pub fn remember(&mut self, session: SessionId, seq: u64, result: OpResult) {
-        let outcome = WriteOutcome { ts: self.ts, index: 0, results: vec![result] };
-        self.here.row.push((session, seq, bounds::remembered(outcome)));
+    pub fn remember(&mut self, session: SessionId, seq: u64, result: &OpResult) {
+        let result = std::slice::from_ref(bounds::remembered_result(result));
+        self.here.push_parts(session, seq, (self.ts, 0, result));
     }
 
     /// The remembered result of an operation in an intent.
@@ -67,9 +67,9 @@ impl Entry<'_> {
     /// Keeps the result of an operation in an intent, for the request that waits and for repetitions.
     pub fn keep_result(&mut self, id: ResultId, key: &[u8], result: &OpResult) {
         self.table.awaited.deliver(id, result, self.ts);
-        if self.here.row.len() < INTENT_RESULTS_MAX {
+        if self.here.count() < INTENT_RESULTS_MAX {
             let (session, seq) = id.remembered_as();
-            self.remember(session, seq, result.clone());
+            self.remember(session, seq, result);
             self.keep_if_large(id, key, result);
         } else {
             self.keep_on_node(id, key, result);

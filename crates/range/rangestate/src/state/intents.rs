@@ -4,7 +4,8 @@ use super::bounds;
 use super::entry::Entry;
 use super::evaluate::{evaluate, met};
 use crate::command::{OpResult, WriteReply};
-use crate::locks::{Intent, RESPONSE_BYTES_MAX, ResultId, Seen, Verdict, admit};
+use crate::locks::{Intent, RESPONSE_BYTES_MAX, ResultId, Seen, Usage, Verdict, admit};
+use crate::ops::Op;
 use crate::txn::{Attempt, AttemptId, GuardFailure, Position, TxnOp};
 use isotherm_storage::StorageError;
 use isotherm_types::{ClusterVersion, Key, Timestamp};
@@ -12,11 +13,20 @@ use isotherm_types::{ClusterVersion, Key, Timestamp};
 /// Results by the numbers of their operations.
 pub(super) type Results = Vec<(u32, OpResult)>;
 
+/// The operations of a step on one key.
+#[derive(Clone, Copy)]
+struct Part {
+    count: usize,
+    /// The fields of their [`Intent`]; `None` if they have one already.
+    new: Option<(Option<Timestamp>, u64)>,
+}
+
 /// The operations of a step, which may all join their queues.
 #[derive(Default)]
 pub(super) struct Admitted {
-    /// Intents that are not in the table yet.
-    pub new: Vec<(Key, Box<Intent>)>,
+    /// Sorted by their keys.
+    ops: Vec<TxnOp>,
+    parts: Vec<Part>,
     /// Keys where an earlier Prepare of the attempt has left its intent.
     pub prepared: Vec<Key>,
     /// All guards hold below this timestamp.
@@ -54,6 +64,7 @@ impl Entry<'_> {
             if let Some(known) = queue.and_then(|queue| queue.of_attempt(attempt.id)) {
                 all.before = all.before.into_iter().chain(known.before).min();
                 all.prepared.push(key.clone());
+                all.parts.push(Part { count: ops.len(), new: None });
                 continue;
             }
             let row = self.overlay.get(key)?;
@@ -61,20 +72,11 @@ impl Entry<'_> {
             match admit(queue, row.map(met), ops, at.ts, ignores_bounds) {
                 Verdict::Admitted(before) => {
                     all.before = all.before.into_iter().chain(before).min();
-                    let intent = Intent {
-                        owner: attempt.id,
-                        attempt: Some(attempt.clone()),
-                        admitted: at,
-                        commit: is_commit.then_some(at),
-                        before,
-                        keeps_results: true,
-                        met_bytes,
-                        ops: ops.to_vec(),
-                    };
-                    if queue.is_some_and(|queue| !claim.join(queue, intent.worst_case())) {
+                    let worst_case = || Usage::worst_case(ops, met_bytes, &attempt.home);
+                    if queue.is_some_and(|queue| !claim.join(queue, worst_case())) {
                         blocked.push(key);
                     }
-                    all.new.push((key.clone(), Box::new(intent)));
+                    all.parts.push(Part { count: ops.len(), new: Some((before, met_bytes)) });
                 }
                 Verdict::Failed(failure, seen) => failures.push((failure, seen)),
                 Verdict::Blocked => {
@@ -93,28 +95,58 @@ impl Entry<'_> {
                 seen.filter(|_| self.version >= ClusterVersion::SEEN_VALUES),
             ));
         }
-        if !is_commit && !all.new.is_empty() {
+        if !is_commit && all.parts.iter().any(|part| part.new.is_some()) {
             claim.prepare(attempt.age);
         }
         Ok(match self.table.conflict(blocked) {
             Some(conflict) => Admission::Refused(WriteReply::Blocked(conflict)),
             None if claim.is_refused() => Admission::Refused(WriteReply::Busy),
-            None => Admission::Admitted(all),
+            None => Admission::Admitted(Admitted { ops, ..all }),
         })
     }
 
-    /// Executes a decided intent and adds its `results`, or queues it if another one comes first.
-    pub fn execute_or_queue(
+    /// Gives the `admitted` operations of the step at `at` their intents. Those of a Commit execute instead unless another intent
+    /// comes first, and add their `results`. `keeps_results`: see [`Intent`].
+    pub fn enter(
         &mut self,
-        key: &Key,
-        intent: Box<Intent>,
-        results: &mut Results,
+        attempt: &Attempt,
+        admitted: Admitted,
+        at: Position,
+        mut results: Option<&mut Results>,
+        keeps_results: bool,
     ) -> Result<(), StorageError> {
-        if !self.table.has_intent_before(key, self.ts) || intent.only_checks() {
-            return self.execute(key, *intent, Some(results));
+        let (is_commit, mut rest) = (results.is_some(), admitted.ops.into_iter());
+        for Part { count, new } in admitted.parts {
+            let own = &rest.as_slice()[..count];
+            let only_checks = own.iter().all(|op| matches!(op.op, Op::Check(_)));
+            let executes = is_commit
+                && (only_checks || !self.table.has_intent_before(own[0].op.key(), self.ts));
+            let is_left_out =
+                !is_commit && only_checks && self.rules.txn_faults.check_without_intent;
+            let ops = rest.by_ref().take(count);
+            match new.filter(|_| !is_left_out) {
+                None => ops.for_each(drop),
+                Some(_) if executes => {
+                    let owner = keeps_results.then_some(attempt.id);
+                    self.execute_ops(ops, at, owner, results.as_deref_mut())?;
+                }
+                Some((before, met_bytes)) => {
+                    let intent = Box::new(Intent {
+                        owner: attempt.id,
+                        attempt: Some(attempt.clone()),
+                        admitted: at,
+                        commit: is_commit.then_some(at),
+                        before,
+                        keeps_results,
+                        met_bytes,
+                        ops: ops.collect(),
+                    });
+                    let key = intent.ops[0].op.key().clone();
+                    intent.store(&key, self.batch);
+                    self.table.insert(key, intent);
+                }
+            }
         }
-        intent.store(key, self.batch);
-        self.table.insert(key, intent);
         Ok(())
     }
 
@@ -127,7 +159,9 @@ impl Entry<'_> {
         commit: Option<Position>,
         results: &mut Results,
     ) -> Result<(), StorageError> {
-        let Some(mut intent) = self.table.take_undecided(key, attempt) else { return Ok(()) };
+        let Some((mut intent, is_last)) = self.table.take_undecided(key, attempt) else {
+            return Ok(());
+        };
         // Every intent of the transaction existed before it committed. A later one is from a duplicated Prepare.
         intent.commit = match commit {
             Some(at) if at <= intent.admitted => {
@@ -137,16 +171,19 @@ impl Entry<'_> {
         };
         if intent.commit.is_none() {
             intent.delete(key, self.batch);
-        } else if self.table.queue(key).is_none() || intent.only_checks() {
+        } else if is_last || intent.only_checks() {
             intent.delete(key, self.batch);
-            self.execute(key, *intent, Some(&mut *results))?;
+            self.execute(*intent, Some(&mut *results))?;
         } else {
-            self.table.insert(key, intent);
+            self.table.insert(key.clone(), intent);
+        }
+        if is_last {
+            return Ok(());
         }
         while let Some(ready) = self.table.take_ready(key) {
             ready.delete(key, self.batch);
             let results = (ready.owner == attempt).then_some(&mut *results);
-            self.execute(key, *ready, results)?;
+            self.execute(*ready, results)?;
         }
         if let Some(waiting) = self.table.intent(key, attempt) {
             waiting.store_again(key, self.batch);
@@ -156,17 +193,31 @@ impl Entry<'_> {
 
     fn execute(
         &mut self,
-        key: &Key,
         intent: Intent,
+        results: Option<&mut Results>,
+    ) -> Result<(), StorageError> {
+        let (at, owner) = (intent.position(), intent.keeps_results.then_some(intent.owner));
+        self.execute_ops(intent.ops.into_iter(), at, owner, results)
+    }
+
+    /// Executes `ops` at their position. Their results are kept if they have an `owner`.
+    fn execute_ops(
+        &mut self,
+        ops: impl Iterator<Item = TxnOp>,
+        Position { ts, index }: Position,
+        owner: Option<AttemptId>,
         mut results: Option<&mut Results>,
     ) -> Result<(), StorageError> {
-        let Position { ts, index } = intent.position();
-        for TxnOp { number, op } in intent.ops {
+        let keeps_implied = self.version < ClusterVersion::IMPLIED_RESULTS;
+        for TxnOp { number, op } in ops {
+            // Whoever repeats the request has its operations, and so knows what follows from the commit.
+            let owner = owner.filter(|_| keeps_implied || op.queued_result() == OpResult::Queued);
+            let kept = owner.map(|owner| (ResultId { owner, number }, op.key().clone()));
             let result = evaluate(op, self.overlay, ts, index)?;
-            if intent.keeps_results {
-                self.keep_result(ResultId { owner: intent.owner, number }, key, &result);
+            if let Some((id, key)) = kept {
+                self.keep_result(id, &key, &result);
             }
-            if let Some(results) = &mut results {
+            if let Some(results) = results.as_mut().filter(|_| self.is_awaited) {
                 results.push((number, result));
             }
         }
@@ -183,7 +234,7 @@ impl Entry<'_> {
         mut known: Results,
         missing: Option<&OpResult>,
     ) -> Results {
-        if wanted.is_empty() {
+        if wanted.is_empty() || !self.is_awaited {
             return Vec::new();
         }
         let waiting = keys.iter().filter_map(|key| self.table.intent(key, owner));

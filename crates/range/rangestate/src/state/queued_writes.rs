@@ -93,7 +93,7 @@ impl Entry<'_> {
                 ops: vec![TxnOp { number: id.number, op }],
             });
             intent.store(&key, self.batch);
-            self.table.insert(&key, intent);
+            self.table.insert(key, intent);
             results.push(self.replied(id, result));
         }
         Ok(results)

@@ -3,21 +3,15 @@
 //! A busy node has a million of them, and reads one only for a retry. So they stay encoded, which takes less than half of
 //! the memory, and the index has no keys.
 
+use super::entry_results::{EntryResults, Placed, decode_at};
 use crate::command::WriteOutcome;
 use foldhash::quality::RandomState;
 use hashbrown::HashTable;
-use isotherm_codec as codec;
 use isotherm_types::{SessionId, Timestamp};
 use std::collections::VecDeque;
 use std::hash::BuildHasher;
 
-/// Results of one entry: `(session, seq, outcome)` per write.
-pub type DedupRow = Vec<(SessionId, u64, WriteOutcome)>;
-
-/// To find one result, its whole block is decoded.
-const BLOCK_RESULTS_MAX: usize = 16;
-
-/// Some results of the entry at `ts`, as an encoded [`DedupRow`].
+/// The results of the entry at `ts`, as the items of a `DedupRow`.
 #[derive(Debug)]
 struct Block {
     ts: Timestamp,
@@ -43,8 +37,8 @@ pub(super) struct ResultQueue<S = RandomState> {
     blocks: VecDeque<Block>,
     /// The number of the first result. Numbers wrap around.
     first: u32,
-    /// Of each result in `blocks`, so that removing it needs no decoding.
-    hashes: VecDeque<u32>,
+    /// The hash of each result, so that removing it needs no decoding, and its offset in its block.
+    results: VecDeque<(u32, u32)>,
     index: HashTable<Slot>,
     hasher: S,
     newest: Timestamp,
@@ -58,8 +52,7 @@ impl<S: BuildHasher> ResultQueue<S> {
     fn decode(&self, number: u32) -> (SessionId, u64, WriteOutcome) {
         let offset = |number: u32| number.wrapping_sub(self.first) as usize;
         let block = &self.blocks[self.blocks.partition_point(|b| offset(b.end) <= offset(number))];
-        let mut row: DedupRow = codec::decode(&block.encoded).expect("`push` has encoded it");
-        row.swap_remove(row.len() - (offset(block.end) - offset(number)))
+        decode_at(&block.encoded, self.results[offset(number)].1)
     }
 
     fn find(&self, hash: u32, session: SessionId, seq: u64) -> Option<(Slot, WriteOutcome)> {
@@ -75,26 +68,21 @@ impl<S: BuildHasher> ResultQueue<S> {
     }
 
     /// Adds the results of the entry at `ts`.
-    pub fn push(&mut self, ts: Timestamp, row: DedupRow) {
+    pub fn push(&mut self, ts: Timestamp, results: EntryResults) {
         self.newest = self.newest.max(ts);
-        let mut rest = row.into_iter();
-        while rest.len() > 0 {
-            let part: DedupRow = rest.by_ref().take(BLOCK_RESULTS_MAX).collect();
-            let end = self.next_number().wrapping_add(part.len() as u32);
-            self.blocks.push_back(Block { ts, end, encoded: codec::encode(&part)[..].into() });
-            for (session, seq, outcome) in part {
-                self.index_next(session, seq, outcome.ts);
-            }
-        }
+        let (encoded, placed) = results.into_parts();
+        let end = self.next_number().wrapping_add(placed.len() as u32);
+        self.blocks.push_back(Block { ts, end, encoded });
+        placed.into_iter().for_each(|result| self.index_next(result));
     }
 
     fn next_number(&self) -> u32 {
         self.first.wrapping_add(self.count() as u32)
     }
 
-    fn index_next(&mut self, session: SessionId, seq: u64, ts: Timestamp) {
+    fn index_next(&mut self, Placed { session, seq, ts, offset }: Placed) {
         let (hash, number) = (self.hash(session, seq), self.next_number());
-        self.hashes.push_back(hash);
+        self.results.push_back((hash, offset));
         match self.find(hash, session, seq) {
             // A restart loads the results of merged ranges one range after the other.
             Some((_, known)) if known.ts > ts => return,
@@ -114,21 +102,21 @@ impl<S: BuildHasher> ResultQueue<S> {
     pub fn pop_up_to(&mut self, floor: Timestamp) {
         while let Some(block) = self.blocks.pop_front_if(|block| block.ts <= floor) {
             while self.first != block.end {
-                let hash = self.hashes.pop_front().expect("every result has a hash");
+                let (hash, _) = self.results.pop_front().expect("every result has a hash");
                 self.unindex(Slot { hash, number: self.first });
                 self.first = self.first.wrapping_add(1);
             }
         }
         let enough = self.count() * 2 + 64;
-        if self.hashes.capacity() > enough * 4 {
-            self.hashes.shrink_to(enough);
+        if self.results.capacity() > enough * 4 {
+            self.results.shrink_to(enough);
             self.blocks.shrink_to(enough);
             self.index.shrink_to(enough, |slot| widened(slot.hash));
         }
     }
 
     pub fn count(&self) -> usize {
-        self.hashes.len()
+        self.results.len()
     }
 
     /// The timestamp of the newest entry that it ever had.
@@ -141,6 +129,7 @@ impl<S: BuildHasher> ResultQueue<S> {
 mod tests {
     use super::*;
     use crate::command::OpResult;
+    use crate::state::DedupRow;
     use std::collections::BTreeSet;
     use std::hash::{BuildHasherDefault, Hasher};
 
@@ -177,7 +166,7 @@ mod tests {
             let count = rng.u32(..50);
             let added = row(&mut rng, Timestamp(ts), count);
             list.extend(added.clone());
-            queue.push(Timestamp(ts), added);
+            queue.push(Timestamp(ts), added.into());
             let floor = Timestamp(ts - rng.u64(..30));
             list.retain(|result| result.2.ts > floor);
             queue.pop_up_to(floor);
@@ -205,7 +194,10 @@ mod tests {
     fn an_older_result_that_is_loaded_later_does_not_hide_the_newer_one() {
         let (mut queue, session) = (<ResultQueue>::default(), SessionId::default());
         for ts in [Timestamp(30), Timestamp(10)] {
-            queue.push(ts, vec![(session, 7, WriteOutcome { ts, index: 0, results: Vec::new() })]);
+            queue.push(
+                ts,
+                vec![(session, 7, WriteOutcome { ts, index: 0, results: Vec::new() })].into(),
+            );
         }
         queue.pop_up_to(Timestamp(20));
         assert_eq!(queue.get(session, 7).map(|outcome| outcome.ts), Some(Timestamp(30)));
@@ -216,11 +208,11 @@ mod tests {
         let (mut queue, mut rng) = (<ResultQueue>::default(), fastrand::Rng::with_seed(1));
         let mut burst = row(&mut rng, Timestamp(1), 10_000);
         burst.iter_mut().for_each(|result| result.1 = rng.u64(..));
-        queue.push(Timestamp(1), burst);
+        queue.push(Timestamp(1), burst.into());
         let kept = row(&mut rng, Timestamp(2), 1);
-        queue.push(Timestamp(2), kept.clone());
+        queue.push(Timestamp(2), kept.clone().into());
         queue.pop_up_to(Timestamp(1));
-        assert!(queue.blocks.capacity() + queue.hashes.capacity() + queue.index.capacity() < 400);
+        assert!(queue.blocks.capacity() + queue.results.capacity() + queue.index.capacity() < 400);
         assert_eq!(queue.get(kept[0].0, kept[0].1).as_ref(), Some(&kept[0].2));
     }
 }

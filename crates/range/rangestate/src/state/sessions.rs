@@ -4,7 +4,8 @@
 //! rebuilt at start. A split copies nothing: the parent's queue becomes an immutable layer that parent and
 //! child share.
 
-use super::result_queue::{DedupRow, ResultQueue};
+use super::entry_results::EntryResults;
+use super::result_queue::ResultQueue;
 use crate::command::WriteOutcome;
 use isotherm_types::{SessionId, Timestamp};
 use std::sync::Arc;
@@ -29,8 +30,8 @@ impl Sessions {
     }
 
     /// Adds the results of the entry at `ts`.
-    pub fn insert(&mut self, ts: Timestamp, row: DedupRow) {
-        self.own.push(ts, row);
+    pub fn insert(&mut self, ts: Timestamp, results: impl Into<EntryResults>) {
+        self.own.push(ts, results.into());
     }
 
     /// Removes results at or below `floor`.
@@ -78,6 +79,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::command::OpResult;
+    use crate::state::DedupRow;
 
     const SESSION: SessionId = SessionId { issuer: 1, number: 2 };
 

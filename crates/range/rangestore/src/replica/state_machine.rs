@@ -112,7 +112,7 @@ impl RangeStateMachine {
         let ops: usize = work
             .iter()
             .flat_map(|step| step.work.writes())
-            .map(|w| w.as_step().map_or(w.ops.len(), |step| step.keys().count()))
+            .map(|w| w.as_step().map_or(w.ops.len(), |step| step.keys().len()))
             .sum();
         let work_bytes: usize = work
             .iter()

@@ -88,6 +88,20 @@ fn reads_learn_what_waits_in_memory() {
     assert_eq!(found(&mut rows, None), "InEngine");
 }
 
+#[test]
+fn new_row_stays_in_memory_only_after_its_second_write() {
+    let tmp = tempfile::tempdir().expect("tempdir");
+    let engine = open(tmp.path());
+    let mut rows = RowBuffer::new(&engine);
+    for (ts, stays) in [(1, false), (2, true)] {
+        set(&mut rows, "k", &format!("v{ts}"), ts);
+        rows.write().expect("in memory");
+        assert_eq!(rows.parts().0.in_memory(b"k", None) != InMemory::InEngine, stays);
+        assert_eq!(engine.row_memory_used() > 0, stays);
+    }
+    assert_eq!([1, 2].map(|at| value_at(&engine, "k", at)), [Some("v1".into()), Some("v2".into())]);
+}
+
 /// Two ranges write many more rows than there is memory for. What they keep stays below the limit, is correct, and is
 /// released when they are idle.
 #[test]

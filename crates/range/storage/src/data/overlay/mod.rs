@@ -13,6 +13,7 @@ use bytes::Bytes;
 use foldhash::HashMap;
 use isotherm_types::{Key, RowChange, Timestamp, ValueKind};
 use removal::Removed;
+use std::collections::hash_map::Entry;
 
 /// Memory that a row takes beside its key and its value, roughly, in bytes.
 const ROW_BYTES: usize = 200;
@@ -34,7 +35,8 @@ const MUCH_SMALLER: usize = 8;
 ///
 /// Newest versions that were read or written stay in memory afterwards, as far as the node has memory for them:
 /// most keys that are written are written again soon, and a lookup in the engine costs more than everything else
-/// that a write needs. They match the engine as long as there is no other writer of these keys.
+/// that a write needs. They match the engine as long as there is no other writer of these keys. A new row stays only from its
+/// second write on: most are events that never change, and would displace the counters.
 pub struct Overlay {
     engine: DataEngine,
     /// Rows that were used since [`Overlay::age`] was last called, all rows with pending writes among them.
@@ -76,6 +78,8 @@ pub struct DeadlineChange {
 struct KeyState {
     current: Option<Version>,
     changed: bool,
+    /// Whether the key had no version when it was read.
+    is_new: bool,
     history: Vec<(Version, Timestamp)>,
 }
 
@@ -189,7 +193,10 @@ impl Overlay {
 
     /// Reads many keys at once into memory, for later reads.
     pub fn prefetch<'a>(&mut self, keys: impl Iterator<Item = &'a [u8]>) -> Result<()> {
-        let mut wanted: Vec<&[u8]> = keys.filter(|key| !self.has(key)).collect();
+        // The operations of a transaction often name a key several times in a row.
+        let mut last = None;
+        let is_wanted = |key: &&'a [u8]| last.replace(*key) != Some(*key) && !self.has(key);
+        let mut wanted: Vec<&[u8]> = keys.filter(is_wanted).collect();
         if wanted.is_empty() {
             return Ok(());
         }
@@ -222,7 +229,8 @@ impl Overlay {
     }
 
     fn keep(&mut self, user_key: &[u8], current: Option<Version>) {
-        let key_state = KeyState { current, changed: false, history: Vec::new() };
+        let key_state =
+            KeyState { is_new: current.is_none(), current, changed: false, history: Vec::new() };
         let bytes = key_state.memory(user_key);
         self.read_bytes += bytes - ROW_BYTES;
         self.memory.0 += bytes;
@@ -411,16 +419,20 @@ impl Overlay {
         let safe_point = self.engine.safe_point();
         std::mem::take(&mut self.removed).into_iter().for_each(|row| row.write(batch, safe_point));
         for user_key in self.changed.drain(..) {
-            let key_state = self.rows.get_mut(&user_key).expect("a changed key is in use");
-            let newest = key_state.current.as_ref().expect("a changed key has a version");
-            write_versions(
-                batch,
-                &user_key,
-                &std::mem::take(&mut key_state.history),
-                newest,
-                safe_point,
-            );
-            key_state.changed = false;
+            let Entry::Occupied(mut row) = self.rows.entry(user_key) else {
+                unreachable!("a changed key is in use")
+            };
+            let KeyState { current, is_new, history, .. } = row.get();
+            let newest = current.as_ref().expect("a changed key has a version");
+            write_versions(batch, row.key(), history, newest, safe_point);
+            if *is_new && history.is_empty() {
+                let (key, key_state) = row.remove_entry();
+                self.memory.0 -= key_state.memory(&key);
+            } else {
+                let key_state = row.get_mut();
+                (key_state.changed, key_state.is_new, key_state.history) =
+                    (false, false, Vec::new());
+            }
         }
         self.changed.shrink_to(CHANGED_KEPT);
         (self.bytes, self.read_bytes) = (0, 0);
