@@ -7,6 +7,7 @@
 //! | `log_check` | the position of the log, by which the meta service detects lost log entries |
 //! | `oracle` | timestamps: requests are batched, never prefetched |
 //! | `step_sender` | the way from the coordinator of transactions to the ranges |
+//! | `wire_errors` | the errors of the store as messages |
 //! | `expiry_notice` | tells the meta service that rows have deadlines |
 //! | `heartbeat` | reports to the meta service, and what it returns |
 //! | `catalog` | the copy of the users, tokens and indexes of the cluster |
@@ -51,6 +52,7 @@ mod request_meter;
 mod run;
 mod service;
 mod step_sender;
+mod wire_errors;
 mod witness;
 
 pub use config::{NodeConfig, NodeTuning};

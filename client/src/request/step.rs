@@ -38,6 +38,20 @@ impl Client {
         self.connection.router.cached(key).map(|route| route.descriptor.id)
     }
 
+    /// The range that has both keys and its version, if its route is cached.
+    #[doc(hidden)]
+    pub fn known_range_between(&self, lowest: &[u8], highest: &[u8]) -> Option<(RangeId, u64)> {
+        let route = self.connection.router.cached(lowest)?;
+        let range = &route.descriptor;
+        range.span.contains(highest).then_some((range.id, range.epoch.version))
+    }
+
+    /// Adds to the budget of retries, because a step has succeeded without this client.
+    #[doc(hidden)]
+    pub fn note_own_step(&self) {
+        self.connection.step_budget.succeeded(false);
+    }
+
     /// The last known leader of the range that has `key`.
     #[doc(hidden)]
     pub async fn last_leader_of(&self, key: &[u8], timeout: Duration) -> Option<NodeId> {

@@ -1,11 +1,11 @@
 //! Conversion between internal messages and the types of the store. Validates all input: the client
 //! validates it too, but a node does not rely on that.
 
+pub(super) use crate::wire_errors::wire_error;
 use bytes::Bytes;
 use isotherm_client::values::ValueOp;
-use isotherm_proto::internal::error::Code;
+use isotherm_proto::UNSUPPORTED;
 use isotherm_proto::internal::{self as pb, failed_guard, op_result, write_op};
-use isotherm_proto::{UNSUPPORTED, WireError};
 use isotherm_rangestate::ops::{self, Expected, Op};
 use isotherm_rangestate::txn::{GuardFailure, GuardReason, TxnStep};
 use isotherm_rangestore::{
@@ -14,13 +14,7 @@ use isotherm_rangestore::{
 use isotherm_storage::Row;
 use isotherm_txn::{Finished, Transaction};
 use isotherm_types::{Expiry, Key, KeyRange, Timestamp, TransactionSize, limits};
-use std::time::Duration;
 use tonic::Status;
-
-/// The suggested pause before a retry while the timestamp oracle is unavailable.
-const NO_TIMESTAMPS_PAUSE: Duration = Duration::from_millis(100);
-/// The same after a request has waited for a transaction in vain.
-const WAITING_PAUSE: Duration = Duration::from_millis(20);
 
 pub(super) fn invalid(why: impl Into<String>) -> RangeError {
     RangeError::Invalid(why.into())
@@ -366,48 +360,4 @@ pub(super) fn page_result(page: Page) -> pb::PageResult {
 /// The gRPC status of an error, with its details (leader, descriptors) in binary form for routing clients.
 pub(super) fn status(error: RangeError) -> Status {
     wire_error(error).into_detailed_status()
-}
-
-/// The error as it is sent to clients and to the meta service.
-pub(super) fn wire_error(error: RangeError) -> WireError {
-    let code = match &error {
-        RangeError::NotLeader { .. } => Code::NotLeader,
-        RangeError::EpochMismatch { .. } => Code::EpochMismatch,
-        RangeError::RangeNotFound(_) => Code::RangeNotFound,
-        RangeError::Busy { .. } | RangeError::NoTimestamps | RangeError::Waiting(_) => Code::Busy,
-        RangeError::DiskFull => Code::DiskFull,
-        RangeError::Invalid(_) => Code::Invalid,
-        RangeError::TooLarge(_) => Code::TooLarge,
-        RangeError::Indeterminate | RangeError::ResultPending => Code::Indeterminate,
-        RangeError::Stale => Code::Stale,
-        RangeError::Expired => Code::Expired,
-        RangeError::SnapshotTooOld { .. } | RangeError::BeforeRecovery { .. } => {
-            Code::SnapshotTooOld
-        }
-        RangeError::TsTooNew => Code::TsTooNew,
-        RangeError::Unavailable(_) => Code::Unavailable,
-        RangeError::Condition(_) | RangeError::NeedsUpgrade(_) => Code::Condition,
-        RangeError::Internal(_) => Code::Internal,
-    };
-    let mut wire = WireError::new(code, error.to_string());
-    match error {
-        RangeError::NotLeader { leader } => wire.0.leader_node = leader.map_or(0, |n| n.get()),
-        RangeError::EpochMismatch { current } => {
-            wire.0.descriptors = current.iter().map(Into::into).collect();
-        }
-        RangeError::NeedsUpgrade(_) => wire.0.set_reason(pb::error::Reason::NeedsUpgrade),
-        RangeError::Condition(_) => wire.0.set_reason(pb::error::Reason::Other),
-        RangeError::Busy { retry_after } => wire.0.retry_after_ms = millis(retry_after),
-        RangeError::NoTimestamps => wire.0.retry_after_ms = millis(NO_TIMESTAMPS_PAUSE),
-        RangeError::Waiting(_) => wire.0.retry_after_ms = millis(WAITING_PAUSE),
-        RangeError::SnapshotTooOld { safe_point } | RangeError::BeforeRecovery { safe_point } => {
-            wire.0.safe_point = safe_point.get();
-        }
-        _ => {}
-    }
-    wire
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -9,9 +9,12 @@ use isotherm_gateway::BUSY_PAUSE;
 use isotherm_memory::{ByteBudget, MemoryPlan, Pool};
 use isotherm_net::{AuditKind, Role};
 use isotherm_proto::internal::{RangeRequest, range_request, range_response};
-use isotherm_rangestore::{HeldRequests, Op, RangeError, Store, Unfinished, WriteRequest};
+use isotherm_proto::{Retry, WireError};
+use isotherm_rangestore::{
+    HeldRequests, Op, OpResult, RangeError, Store, Unfinished, WriteOutcome, WriteRequest,
+};
 use isotherm_transport::Principal;
-use isotherm_txn::{Abandoned, Coordinator, Transaction};
+use isotherm_txn::{Abandoned, Coordinator, Finished, Transaction};
 use isotherm_types::{ClusterVersion, Key, RangeId};
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,10 +70,37 @@ impl Transactions {
             Ok(timeout) => self.coordinator.transact(transaction, timeout).await,
             Err(error) => Err(wire_error(error)),
         };
-        match finished {
-            Ok(finished) => range_response::Body::Transact(transact_result(finished)),
-            Err(error) => range_response::Body::Error(error.into()),
+        body(finished)
+    }
+
+    /// Whether `transaction` can be written as its [`Transaction::lone_commit`]. Only a coordinator ends the mark of a failing range.
+    pub(super) fn needs_no_coordinator(
+        &self,
+        store: &Store,
+        home: (RangeId, u64),
+        transaction: &Transaction,
+    ) -> bool {
+        store.is_within_home(home, &transaction.ops) && !self.is_failing(transaction.ops[0].key())
+    }
+
+    /// The response to `transaction`, whose lone Commit has had this `outcome` after this `time`. `None`: it is committed, and needs a
+    /// coordinator for its results.
+    pub(super) fn respond(
+        &self,
+        transaction: &Transaction,
+        outcome: Result<WriteOutcome, RangeError>,
+        time: Duration,
+    ) -> Option<range_response::Body> {
+        let finished = match outcome.map(|mut outcome| outcome.results.pop()) {
+            Ok(Some(OpResult::Txn(reply))) => transaction.finished_by(*reply)?,
+            Ok(_) => Err(wire_error(RangeError::Indeterminate)),
+            Err(error) => Err(wire_error(error)),
+        };
+        // A redirected one is counted where it ends.
+        if !finished.as_ref().is_err_and(|error| error.retry() == Retry::Reroute) {
+            self.coordinator.count(&finished, time);
         }
+        Some(body(finished))
     }
 
     /// See [`Coordinator::is_failing`].
@@ -92,6 +122,13 @@ impl Transactions {
             return Err(RangeError::Busy { retry_after: BUSY_PAUSE });
         }
         Ok(write)
+    }
+}
+
+fn body(finished: Result<Finished, WireError>) -> range_response::Body {
+    match finished {
+        Ok(finished) => range_response::Body::Transact(transact_result(finished)),
+        Err(error) => range_response::Body::Error(error.into()),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Groups the small writes of one message, so that a group needs one future, one timer and one channel.
 
 use isotherm_rangestore::WriteRequest;
+use isotherm_txn::Transaction;
 use isotherm_types::RangeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,17 +13,42 @@ const WRITE_BYTES_MAX: usize = 2 << 10;
 /// Most keys of a step in a group. Each counts as a write.
 const STEP_KEYS_MAX: usize = 8;
 
+/// The request that a write is for.
+pub(super) struct Member {
+    pub id: u64,
+    /// The transaction of which the write is the only step.
+    pub transaction: Option<Transaction>,
+}
+
+impl From<u64> for Member {
+    fn from(id: u64) -> Self {
+        Self { id, transaction: None }
+    }
+}
+
 /// Writes to one version of a range.
 pub(super) struct WriteGroup {
     pub range: RangeId,
     pub version: u64,
-    /// The id of the request of each write.
-    pub ids: Vec<u64>,
+    /// One for each write.
+    pub members: Vec<Member>,
     pub writes: Vec<WriteRequest>,
     /// The shortest timeout of the requests.
     pub timeout: Duration,
     /// Number of keys of all writes.
     keys: usize,
+}
+
+impl WriteGroup {
+    /// A group for a write that can be in no other.
+    pub fn alone(
+        member: Member,
+        (range, version): (RangeId, u64),
+        write: WriteRequest,
+        timeout: Duration,
+    ) -> Self {
+        Self { range, version, members: vec![member], writes: vec![write], timeout, keys: 0 }
+    }
 }
 
 /// What the writes of a group have in common: range, version, rounded timeout, and whether a nearly full disk accepts them.
@@ -40,7 +66,7 @@ impl WriteGroups {
     pub fn accepts(write: &WriteRequest) -> bool {
         let is_simple = match write.as_step() {
             Some(step) => {
-                step.keys().count() <= STEP_KEYS_MAX
+                step.keys().len() <= STEP_KEYS_MAX
                     && !step.ops().iter().any(|op| op.op.may_return_value())
             }
             None => matches!(&write.ops[..], [op] if !op.write.may_return_value()),
@@ -48,24 +74,30 @@ impl WriteGroups {
         is_simple && write.size_bytes() <= WRITE_BYTES_MAX
     }
 
-    /// Adds the write of the request `id`.
+    /// Adds the write of `member`.
     pub fn add(
         &mut self,
-        id: u64,
+        member: Member,
         (range, version): (RangeId, u64),
         write: WriteRequest,
         timeout: Duration,
     ) {
         let common = (range, version, rounded_ms(timeout), write.frees_disk_space());
-        let new =
-            || WriteGroup { range, version, ids: Vec::new(), writes: Vec::new(), timeout, keys: 0 };
+        let new = || WriteGroup {
+            range,
+            version,
+            members: Vec::new(),
+            writes: Vec::new(),
+            timeout,
+            keys: 0,
+        };
         let group = self.open.entry(common).or_insert_with(new);
-        let keys = write.as_step().map_or(1, |step| step.keys().count());
+        let keys = write.as_step().map_or(1, |step| step.keys().len());
         if group.keys + keys > WRITES_MAX {
             self.full.push(std::mem::replace(group, new()));
         }
         group.keys += keys;
-        group.ids.push(id);
+        group.members.push(member);
         group.writes.push(write);
         group.timeout = timeout.min(group.timeout);
     }
@@ -96,7 +128,7 @@ mod tests {
         let mut groups = WriteGroups::default();
         let mut add = |range: u64, write: Write, ms: u64| {
             groups.add(
-                0,
+                0.into(),
                 (RangeId(range), 1),
                 WriteRequest::new(id, [write]),
                 Duration::from_millis(ms),

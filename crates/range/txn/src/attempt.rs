@@ -64,7 +64,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    fn of(reply: Result<StepReply, StepError>) -> Self {
+    pub fn of(reply: Result<StepReply, StepError>) -> Self {
         match reply {
             Ok(StepReply::Decided { outcome, results }) => match outcome {
                 Outcome::Committed { attempt, at } => Self::Committed { by: attempt, at, results },

@@ -74,6 +74,11 @@ impl<R: Ranges> Coordinator<R> {
         })
     }
 
+    /// Counts a transaction that needed no coordinator, and has got `response` after this `time`.
+    pub fn count(&self, response: &Result<Finished, WireError>, time: Duration) {
+        self.shared.count(response, time);
+    }
+
     /// Whether the range of `key` did not answer the last Prepare from this node.
     pub fn is_failing(&self, key: &Key) -> bool {
         self.shared.failing.contains(key)

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `coordinator` | admits transactions, and runs each in a task |
 //! | `resolver` | finishes abandoned transactions, and deletes records in batches |
+//! | `within_home` | transactions within one range, which need no coordinator |
 //! | `run` | one transaction: retries, the response, and what follows it |
 //! | `attempt` | one attempt, up to its decision |
 //! | `results` | the results of a committed transaction |
@@ -30,6 +31,7 @@ mod steps;
 #[cfg(test)]
 mod tests;
 mod transaction;
+mod within_home;
 
 use isotherm_types::metrics;
 

@@ -5,7 +5,7 @@
 
 use crate::metrics as names;
 use crate::ranges::{Ranges, error_of};
-use crate::shared::RecordName;
+use crate::shared::{FORGET_RECORDS_MAX, RecordName};
 use crate::steps::Steps;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -23,10 +23,10 @@ const FIRST_TIMEOUT: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Most jobs in progress. Those that have failed before begin only below half of it.
 const JOBS_MAX: usize = 4096;
+/// With so many deletions in progress, further records wait for the next interval, where their memory is limited.
+const EARLY_DELETIONS_MAX: usize = 16;
 /// How long a failure is remembered.
 const FAILED_FOR: Duration = Duration::from_secs(30);
-/// Most records in one step, so that it has at most 1 MiB of keys.
-const FORGET_RECORDS_MAX: usize = 256;
 
 /// What the ranges that a node leads have kept for longer than a coordinator needs.
 #[derive(Debug, Default)]
@@ -125,16 +125,13 @@ pub async fn run<R: Ranges>(steps: &Steps<R>, mut find: impl FnMut() -> Abandone
             biased;
             _ = ticks.tick() => {
                 let mut found = find();
-                let mut records = steps.shared.take_finished();
-                records.append(&mut found.aborted);
-                // Neighbours share a step.
-                records.sort_by(|a, b| a.0.cmp(&b.0));
-                for batch in records.chunks(FORGET_RECORDS_MAX) {
-                    deletions.push(forget(steps, batch.to_vec()));
-                }
+                deletions.extend(forget_finished(steps, std::mem::take(&mut found.aborted)));
                 for (job, timeout) in schedule.plan(found) {
                     jobs.push(job.run(steps, timeout));
                 }
+            }
+            () = steps.shared.has_batch.notified(), if deletions.len() < EARLY_DELETIONS_MAX => {
+                deletions.extend(forget_finished(steps, Vec::new()));
             }
             Some((name, is_done)) = jobs.next() => schedule.end(name, is_done),
             Some(()) = deletions.next() => {}
@@ -160,6 +157,17 @@ async fn decide<R: Ranges>(
     };
     steps.resolve(id, commit, keys, Instant::now() + timeout).await?;
     Ok(if commit.is_some() { "committed" } else { "aborted" })
+}
+
+/// The deletions of the finished records, and of further `records`.
+fn forget_finished<R: Ranges>(
+    steps: &Steps<R>,
+    mut records: Vec<RecordName>,
+) -> Vec<impl Future<Output = ()>> {
+    records.append(&mut steps.shared.take_finished());
+    // Neighbours share a step.
+    records.sort_by(|a, b| a.0.cmp(&b.0));
+    records.chunks(FORGET_RECORDS_MAX).map(|batch| forget(steps, batch.to_vec())).collect()
 }
 
 async fn forget<R: Ranges>(steps: &Steps<R>, records: Vec<RecordName>) {

@@ -25,8 +25,11 @@ const DEFERRED_BYTES_MAX: usize = 8 << 10;
 /// Pauses between attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(64));
 
-const REUSED_ID: &str = "the request id was used for a transaction with other operations: nothing was written; \
-                         use a new id for each transaction";
+pub fn reused_id() -> WireError {
+    let why = "the request id was used for a transaction with other operations: nothing was written; \
+               use a new id for each transaction";
+    WireError::new(Code::Invalid, why)
+}
 
 pub type Caller = oneshot::Sender<Result<Finished, WireError>>;
 
@@ -76,7 +79,7 @@ impl<R: Ranges> Run<R> {
                     return;
                 }
                 Verdict::GuardFailed(failure, seen) => Ok(Finished::GuardFailed(failure, seen)),
-                Verdict::Mismatch => Err(WireError::new(Code::Invalid, REUSED_ID)),
+                Verdict::Mismatch => Err(reused_id()),
                 Verdict::Error(error) => Err(with_doubt(error, is_in_doubt)),
                 Verdict::Again(setback) => {
                     let until = self.deadlines.response;
@@ -190,16 +193,7 @@ impl<R: Ranges> Run<R> {
         if self.steps.has_stopped() {
             return;
         }
-        let count = |outcome: &'static str| {
-            metrics::counter!(names::TRANSACTIONS, "outcome" => outcome).increment(1);
-        };
-        match &response {
-            Ok(Finished::Committed { .. }) => self.steps.shared.commits.increment(1),
-            Ok(Finished::GuardFailed(..)) => count("guard_failed"),
-            Err(error) if error.code() == Code::Indeterminate => count("unknown"),
-            Err(_) => count("not_applied"),
-        }
-        self.steps.shared.seconds.record(self.began.elapsed().as_secs_f64());
+        self.steps.shared.count(&response, self.began.elapsed());
         let _ = caller.send(response);
     }
 }

@@ -142,27 +142,36 @@ impl<R: Ranges> Steps<R> {
         &self,
         items: Vec<T>,
         until: Instant,
-        step: impl Fn(&[T]) -> TxnStep + Send,
+        step: impl Fn(&[T]) -> TxnStep + Send + Sync,
         mut each: impl FnMut(Vec<T>, Sent) + Send,
     ) {
-        let mut sending = FuturesUnordered::new();
+        let send = |span: KeyRange, items: Vec<T>, is_in_doubt: bool| {
+            let step = step(&items);
+            let is_prepare = matches!(step, TxnStep::Prepare { .. });
+            async move {
+                let mut sent = self.send(step, until).await;
+                sent.is_in_doubt |= is_in_doubt;
+                if is_prepare {
+                    self.shared.failing.note(&span, &sent);
+                }
+                (items, sent)
+            }
+        };
+        // Most steps have one range, and do without it.
+        let mut sending: Option<FuturesUnordered<_>> = None;
         let mut unsent = Some((items, false));
         loop {
+            let mut alone = None;
             if let Some((items, is_in_doubt)) = unsent.take() {
                 match self.group(items, until).await {
+                    Ok(mut groups) if groups.len() == 1 && sending.is_none() => {
+                        let (span, items) = groups.remove(0);
+                        alone = Some(send(span, items, is_in_doubt).await);
+                    }
                     Ok(groups) => {
-                        for (span, items) in groups {
-                            let step = step(&items);
-                            let is_prepare = matches!(step, TxnStep::Prepare { .. });
-                            sending.push(async move {
-                                let mut sent = self.send(step, until).await;
-                                sent.is_in_doubt |= is_in_doubt;
-                                if is_prepare {
-                                    self.shared.failing.note(&span, &sent);
-                                }
-                                (items, sent)
-                            });
-                        }
+                        let sends =
+                            groups.into_iter().map(|(span, items)| send(span, items, is_in_doubt));
+                        sending.get_or_insert_with(FuturesUnordered::new).extend(sends);
                     }
                     Err(error) => {
                         each(
@@ -172,7 +181,11 @@ impl<R: Ranges> Steps<R> {
                     }
                 }
             }
-            let Some((items, sent)) = sending.next().await else { return };
+            let next = match &mut sending {
+                Some(sending) => sending.next().await,
+                None => alone,
+            };
+            let Some((items, sent)) = next else { return };
             if matches!(sent.reply, Err(StepError::Regroup)) {
                 unsent = Some((items, sent.is_in_doubt));
             } else {

@@ -10,6 +10,7 @@ mod node;
 mod random_runs;
 mod replay;
 mod replicas;
+mod within_home;
 
 use crate::{Abandoned, Coordinator, Finished, Ranges, Sent, StepError, Transaction};
 use futures::FutureExt;

@@ -8,16 +8,14 @@ use super::delete_span::delete_page;
 use super::pages::Pages;
 use super::reads::{Reads, held_reads, read_many};
 use super::watches::{await_changes, list_wakes, read_changes};
-use super::{Completed, Context, Operation, Running, busy, joined, response, spawned};
+use super::writes::{bulk_operation, transact, write_group, write_operation};
+use super::{Context, Operation, Running, busy, response, spawned};
 use crate::service::convert::{
-    check_key, numbered_request, page_read, page_result, point_reads, transaction, write_body,
-    write_request, write_result,
+    check_key, numbered_request, page_read, page_result, point_reads, transaction, write_request,
 };
-use crate::service::request_times::add_times;
 use crate::service::transactions::check_sender;
-use crate::service::write_groups::{WriteGroup, WriteGroups};
+use crate::service::write_groups::WriteGroups;
 use futures::FutureExt;
-use futures::future::BoxFuture;
 use isotherm_admission::Verdict;
 use isotherm_client::with_caller;
 use isotherm_gateway::{Authorized, BUSY_PAUSE};
@@ -25,22 +23,13 @@ use isotherm_proto::UNSUPPORTED;
 use isotherm_proto::internal::{
     PointResult, RangeRequest, RangeResponse, Reserve, range_request, range_response,
 };
-use isotherm_rangestore::{
-    HeldRequests, Op, Progress, RangeError, Stage, StageTimer, WriteOutcome, WriteRequest,
-};
-use isotherm_task::AbortOnDropHandle;
-use isotherm_txn::Transaction;
+use isotherm_rangestore::{RangeError, StageTimer};
 use isotherm_types::{Origin, RangeId};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Most operations of one stream in progress; more are refused as busy.
 const OPERATIONS_MAX: usize = 8192;
-
-fn held_writes(writes: &[WriteRequest]) -> HeldRequests {
-    let bytes = writes.iter().map(WriteRequest::size_bytes).sum();
-    HeldRequests { count: writes.len(), bytes, are_writes: true }
-}
 
 /// Adds the operations of `requests` to `running`; returns the responses to those that are refused at once.
 pub(super) fn start_all(
@@ -102,117 +91,6 @@ fn begin(
     running.operations.extend(reads.finish(context));
 }
 
-fn write_response(id: u64, outcome: Result<WriteOutcome, RangeError>) -> RangeResponse {
-    let ts = outcome.as_ref().map_or(0, |outcome| outcome.ts.get());
-    let mut response = response(id, outcome.map(write_body));
-    if matches!(response.body, Some(range_response::Body::Step(_))) {
-        response.step_ts = ts;
-    }
-    response
-}
-
-/// The operation of a bulk write. In its own task, because those of other streams wait behind it.
-fn bulk_operation(
-    context: Context,
-    id: u64,
-    (range, version): (RangeId, u64),
-    write: WriteRequest,
-    timeout: Duration,
-) -> Operation {
-    let held = held_writes(std::slice::from_ref(&write));
-    let operation = async move {
-        let timeout = context.stream.store.hold(range, held, timeout).await;
-        let outcome = context.stream.store.write_bulk(range, version, write, timeout).await;
-        let body = outcome.map(|outcome| {
-            let mut result = write_result(outcome);
-            result.is_contended = context.stream.store.is_contended();
-            range_response::Body::Write(result)
-        });
-        context.account(id, body, RangeError::Indeterminate)
-    };
-    spawned(id, operation).boxed()
-}
-
-/// The operation of a group of small writes.
-fn write_group(context: Context, group: WriteGroup) -> Operation {
-    let WriteGroup { range, version, ids, writes, timeout, .. } = group;
-    async move {
-        let timeout = context.stream.store.hold(range, held_writes(&writes), timeout).await;
-        let started =
-            context.stream.store.start_writes(range, version, writes, timeout, None).await;
-        let started = started.unwrap_or_else(|error| {
-            ids.iter().map(|_| Progress::Done(Err(error.clone()))).collect()
-        });
-        let (mut responses, mut rest) = (Vec::with_capacity(ids.len()), Vec::new());
-        for (id, progress) in ids.into_iter().zip(started) {
-            match progress {
-                Progress::Done(outcome) => responses.push(write_response(id, outcome)),
-                Progress::Waiting(outcome) => {
-                    rest.push(waiting_write(context.clone(), id, outcome))
-                }
-            }
-        }
-        Completed { rest, ..context.account_all(responses, &RangeError::Indeterminate) }
-    }
-    .boxed()
-}
-
-/// The operation of a write that has left its group. It runs at once in its own task, because writes of other streams
-/// can wait behind it.
-fn waiting_write(
-    context: Context,
-    id: u64,
-    outcome: BoxFuture<'static, Result<WriteOutcome, RangeError>>,
-) -> Operation {
-    let done = outcome.map(move |outcome| {
-        context.account_all(vec![write_response(id, outcome)], &RangeError::Indeterminate)
-    });
-    joined(id, AbortOnDropHandle::new(isotherm_task::spawn(done))).boxed()
-}
-
-/// The operation of a transaction that this node is to coordinate.
-fn transact_operation(
-    context: Context,
-    id: u64,
-    home: (RangeId, u64),
-    transaction: Transaction,
-    timeout: Duration,
-) -> Operation {
-    let may_be_large = transaction.ops.iter().any(Op::may_return_value);
-    let operation = async move {
-        let body = context
-            .stream
-            .transactions
-            .transact(&context.stream.store, home, transaction, timeout)
-            .await;
-        context.account(id, Ok(body), RangeError::Indeterminate)
-    };
-    if may_be_large { spawned(id, operation).boxed() } else { operation.boxed() }
-}
-
-/// The operation of a write that is in no group.
-fn write_operation(
-    context: Context,
-    id: u64,
-    (range, version): (RangeId, u64),
-    write: WriteRequest,
-    timeout: Duration,
-    timer: Option<Arc<StageTimer>>,
-) -> Operation {
-    let may_be_large = write.ops.iter().any(|op| op.write.may_return_value());
-    let held = held_writes(std::slice::from_ref(&write));
-    let operation = async move {
-        let timeout = context.stream.store.hold(range, held, timeout).await;
-        let outcome =
-            context.stream.store.write_timed(range, version, write, timeout, timer.clone()).await;
-        let mut done =
-            context.account_all(vec![write_response(id, outcome)], &RangeError::Indeterminate);
-        add_times(&mut done.responses, timer.as_deref(), Stage::Apply);
-        done
-    };
-    if may_be_large { spawned(id, operation).boxed() } else { operation.boxed() }
-}
-
 /// The operation of one request. Point reads of the newest value are added to `reads` instead, and small
 /// writes to `writes`.
 fn operation(
@@ -272,7 +150,7 @@ fn operation(
         Some(range_request::Body::Write(batch)) => {
             let write = write_request(batch)?;
             if timer.is_none() && WriteGroups::accepts(&write) {
-                writes.add(id, (range, version), write, timeout);
+                writes.add(id.into(), (range, version), write, timeout);
                 return Ok(None);
             }
             Ok(Some(write_operation(context.clone(), id, (range, version), write, timeout, timer)))
@@ -282,8 +160,7 @@ fn operation(
             Ok(Some(write_operation(context.clone(), id, (range, version), write, timeout, timer)))
         }
         Some(range_request::Body::Transact(request)) => {
-            let (home, request) = ((range, version), transaction(request)?);
-            Ok(Some(transact_operation(context.clone(), id, home, request, timeout)))
+            Ok(transact(context, id, (range, version), transaction(request)?, timeout, writes))
         }
         Some(range_request::Body::Step(step)) => {
             let write = context.stream.transactions.admit(&step, context.message.bytes())?;
@@ -293,7 +170,7 @@ fn operation(
                 context.stream.store.note_remote_step(step);
             }
             if WriteGroups::accepts(&write) {
-                writes.add(id, (range, version), write, timeout);
+                writes.add(id.into(), (range, version), write, timeout);
                 return Ok(None);
             }
             Ok(Some(write_operation(context.clone(), id, (range, version), write, timeout, None)))

@@ -20,6 +20,7 @@ mod joined;
 mod pages;
 mod reads;
 mod watches;
+mod writes;
 
 use super::convert::wire_error;
 use super::ready::{Ready, other_cluster};
@@ -42,7 +43,7 @@ use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{
     RangeRequest, RangeRequests, RangeResponse, RangeResponses, range_request, range_response,
 };
-use isotherm_rangestore::{RangeError, Store};
+use isotherm_rangestore::{Op, RangeError, Store};
 use isotherm_task::AbortOnDropHandle;
 use isotherm_transport::Principal;
 use isotherm_types::limits::{RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX};
@@ -58,6 +59,8 @@ use tonic::Status;
 const OPERATION_BYTES: usize = 512;
 /// Approximate additional memory of each write of a numbered batch, and of each key of a read of several.
 const NUMBER_BYTES: usize = 128;
+/// The same for each operation of a transaction, which is also in its step and may be parked.
+const TRANSACTION_OP_BYTES: usize = 3 * size_of::<Op>();
 /// Responses up to this size are covered by `OPERATION_BYTES`.
 const RESPONSE_BYTES_FREE: usize = 512;
 /// Most responses in one message.
@@ -404,14 +407,16 @@ fn start(
     if !message.requests.iter().all(is_background) {
         store.note_foreground();
     }
-    let numbered = message.requests.iter().map(|request| match &request.body {
-        Some(range_request::Body::NumberedWrite(batch)) => batch.numbers.len(),
-        Some(range_request::Body::ReadMany(read)) => read.keys.len(),
+    let of_parts = message.requests.iter().map(|request| match &request.body {
+        Some(range_request::Body::NumberedWrite(batch)) => batch.numbers.len() * NUMBER_BYTES,
+        Some(range_request::Body::ReadMany(read)) => read.keys.len() * NUMBER_BYTES,
+        Some(range_request::Body::Transact(transact)) => {
+            transact.batch.as_ref().map_or(0, |batch| batch.ops.len()) * TRANSACTION_OP_BYTES
+        }
         _ => 0,
     });
-    let bytes = message.encoded_len()
-        + message.requests.len() * OPERATION_BYTES
-        + numbered.sum::<usize>() * NUMBER_BYTES;
+    let bytes =
+        message.encoded_len() + message.requests.len() * OPERATION_BYTES + of_parts.sum::<usize>();
     let are_steps = message.requests.iter().all(is_step) && is_node(sender);
     let budget = if are_steps { &transactions.step_memory } else { memory };
     let Some(held) = budget.try_take(bytes) else {

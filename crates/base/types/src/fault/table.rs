@@ -195,6 +195,10 @@ faults! {
     AdmitAll = ADMIT_ALL, found by quiet_connection_does_not_wait_behind_a_loud_one;
     /// A recovered range takes a request from before the recovery for a new one, unless it has its result.
     RetryAfterLoss = RETRY_AFTER_LOSS;
+    /// A transaction that needs no coordinator gets a new identity, so it does not find the outcome of an earlier attempt.
+    LoneCommitAsNew = LONE_COMMIT_AS_NEW;
+    /// A request with many transactions returns their outcomes in the order in which they have ended.
+    OutcomesByArrival = OUTCOMES_BY_ARRIVAL;
     /// One in this many coordinators ends between two steps, without a response.
     CoordinatorStops = COORDINATOR_STOPS;
     /// One in this many steps is delayed, or duplicated later, by up to 15 seconds.

@@ -5,7 +5,8 @@ use crate::context::{RangeError, Wait};
 use crate::replica::{PointRead, Replica};
 use isotherm_rangestate::ops::Op;
 use isotherm_rangestate::txn::TxnStep;
-use isotherm_types::{ClusterVersion, Fault, Key, RangeId, Timestamp};
+use isotherm_types::{ClusterVersion, Fault, Key, RangeDescriptor, RangeId, Timestamp};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 impl Store {
@@ -52,6 +53,20 @@ impl Store {
             )));
         };
         confirmed.map(|_| timeout.saturating_sub(began.elapsed()))
+    }
+
+    /// The descriptor of `range`, if this node has a replica of it.
+    pub fn descriptor_of(&self, range: RangeId) -> Option<Arc<RangeDescriptor>> {
+        self.replica(range).map(|replica| replica.descriptor())
+    }
+
+    /// Whether `range` at `version` has the keys of all `ops`, and the rules for every transaction.
+    pub fn is_within_home(&self, (range, version): (RangeId, u64), ops: &[Op]) -> bool {
+        let Some(replica) = self.replica(range) else { return false };
+        let descriptor = replica.descriptor();
+        descriptor.epoch.version == version
+            && replica.version() >= ClusterVersion::CONTAINMENT
+            && ops.iter().all(|op| descriptor.span.contains(op.key()))
     }
 
     /// Ensures that the Commits which are queued from now on get timestamps above that of a Prepare, which may be unknown.

@@ -18,6 +18,7 @@ use isotherm_client::{Action, Concurrent, check_transactions, has_met_overload, 
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::transact_outcome::Kind;
 use isotherm_transport::Principal;
+use isotherm_types::fault;
 use parking_lot::Mutex;
 use prost::Message;
 use std::collections::VecDeque;
@@ -80,7 +81,7 @@ impl Transactions {
         let work = Concurrent::from_iter(all.into_iter().map(|(one, deadline)| {
             with_caller(admission.origin.clone(), deadline, outcome(gateway, one)).boxed()
         }));
-        Running { work, admission, count, overloaded: 0 }
+        Running { work, admission, count, ended: 0, overloaded: 0 }
     }
 
     pub async fn run(self, gateway: &Gateway) -> pb::TransactManyResponse {
@@ -123,6 +124,7 @@ struct Running<'a> {
     work: Concurrent<'a, (pb::TransactOutcome, bool)>,
     admission: Admission,
     count: usize,
+    ended: usize,
     overloaded: usize,
 }
 
@@ -131,7 +133,8 @@ impl Running<'_> {
     async fn next(&mut self) -> Option<(usize, pb::TransactOutcome)> {
         let (at, (outcome, is_overloaded)) = self.work.next().await?;
         self.overloaded += usize::from(is_overloaded);
-        Some((at, outcome))
+        self.ended += 1;
+        Some((if fault!(OutcomesByArrival) { self.ended - 1 } else { at }, outcome))
     }
 
     async fn send_all(mut self, responses: &ResponseSender<pb::TransactEachResponse, Status>) {
@@ -249,6 +252,7 @@ fn bound(outcome: &mut pb::TransactOutcome, room: &mut Room) {
 mod tests {
     use super::*;
     use crate::memory::RequestMemory;
+    use futures::future::ready;
     use isotherm_proto::v1::transact_result;
     use isotherm_types::limits::{
         KEY_BYTES_MAX, OUTCOMES_BYTES_MAX, TRANSACTIONS_MAX, TRANSACTIONS_OPS_MAX,
@@ -262,6 +266,24 @@ mod tests {
         while responses.send(Default::default(), 1).await {}
         let error = stream.next().await.expect("an item").expect_err("the end");
         assert_eq!(failure_of(&error).applied(), pb::Applied::Unknown, "{error}");
+    }
+
+    #[tokio::test]
+    async fn connection_is_throttled_only_if_most_of_a_request_meets_overload() {
+        for (overloaded, expected) in [(5, 10), (6, 1)] {
+            let memory = RequestMemory::new(32 << 20).call(&Default::default()).expect("memory");
+            let (memory, throttle) = (Arc::new(Mutex::new(memory)), Arc::default());
+            let admission =
+                Admission { memory, origin: Default::default(), deadline: None, throttle };
+            let ends =
+                (0..10).map(|at| ready((pb::TransactOutcome::default(), at < overloaded)).boxed());
+            let (work, throttle) = (ends.collect(), admission.throttle.clone());
+            let mut running = Running { work, admission, count: 10, ended: 0, overloaded: 0 };
+            while running.next().await.is_some() {}
+            let now = Instant::now();
+            drop(running);
+            assert_eq!((0..10).filter(|_| throttle.allows(0, now)).count(), expected);
+        }
     }
 
     #[test]
