@@ -10,6 +10,7 @@ use isotherm_client::{
 };
 use isotherm_types::Timestamp;
 
+use crate::cluster_batches;
 use crate::cluster_target::{ClusterTarget, op_error, text};
 use crate::target::{OpError, TransactionTarget};
 use crate::transaction::{ABSENT, Change, Decision, Effect, Method, Row, Sending, Snapshot, Step};
@@ -29,6 +30,14 @@ impl TransactionTarget for ClusterTarget {
             TransactOutcome::GuardFailed(guard) => Ok(Decision::GuardFailed(guard.position)),
             other => Err(OpError::Unknown(format!("unexpected outcome: {other:?}"))),
         }
+    }
+
+    async fn transact_all(
+        &self,
+        all: Vec<(Vec<Step>, Sending)>,
+        choice: usize,
+    ) -> Vec<Result<Decision, OpError>> {
+        Box::pin(cluster_batches::send(self.client(), all, choice)).await
     }
 
     async fn execute(&self, step: Step) -> Result<Decision, OpError> {

@@ -15,6 +15,7 @@
 pub mod aftermath;
 mod availability;
 pub mod check;
+mod cluster_batches;
 pub mod cluster_target;
 mod cluster_transactions;
 pub mod counters;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 
 use futures::future::BoxFuture;
+use futures::future::join_all;
 use isotherm_types::KeyRange;
 
 use crate::sql_joins::{self, JoinForm};
@@ -180,6 +181,15 @@ pub trait TransactionTarget {
         steps: Vec<Step>,
         sending: Sending,
     ) -> impl Future<Output = Result<Decision, OpError>> + Send;
+
+    /// Sends independent transactions together, and returns the outcome of each. `choice` selects among the ways to do that.
+    fn transact_all(
+        &self,
+        all: Vec<(Vec<Step>, Sending)>,
+        _choice: usize,
+    ) -> impl Future<Output = Vec<Result<Decision, OpError>>> + Send {
+        join_all(all.into_iter().map(|(steps, sending)| self.transact(steps, sending)))
+    }
 
     /// Applies one write outside of a transaction.
     fn execute(&self, step: Step) -> impl Future<Output = Result<Decision, OpError>> + Send;

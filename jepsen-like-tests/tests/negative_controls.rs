@@ -67,6 +67,16 @@ async fn ledger_check_finds_totals_that_ignore_intents() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn ledger_check_finds_repeats_within_one_range_that_count_as_new() {
+    assert_rejected(on_one_node(Workload::Ledger), Switch::LoneCommitAsNew, "committed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ledger_check_finds_outcomes_of_a_batch_in_the_order_of_their_arrival() {
+    assert_rejected(on_one_node(Workload::Ledger), Switch::OutcomesByArrival, "committed").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn skew_check_finds_checks_that_leave_no_intent() {
     assert_rejected(on_one_node(Workload::Skew), Switch::CheckWithoutIntent, "write skew").await;
 }

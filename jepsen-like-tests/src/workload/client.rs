@@ -49,6 +49,8 @@ pub(super) struct WorkloadClient<T> {
     recorder: Arc<Recorder>,
     process: u64,
     processes: Arc<AtomicU64>,
+    /// Further ids, for the other operations of a batch.
+    companions: Vec<u64>,
     is_unknown: bool,
     /// A client that is idle until the given time.
     away: Option<(T, Instant)>,
@@ -81,7 +83,8 @@ impl<T: Target> WorkloadClient<T> {
         rng: Rng,
     ) -> Self {
         let process = processes.fetch_add(1, Ordering::Relaxed);
-        Self { number, target, rng, recorder, process, processes, is_unknown: false, away: None }
+        let (companions, is_unknown, away) = (Vec::new(), false, None);
+        Self { number, target, rng, recorder, process, processes, companions, is_unknown, away }
     }
 
     /// Performs `work` and records it in the history. `None` if it did not end `ok`.
@@ -120,7 +123,35 @@ impl<T: Target> WorkloadClient<T> {
     ) -> Option<Completion> {
         self.is_unknown = false;
         self.recorder.record(event.clone());
-        match work.await {
+        let outcome = work.await;
+        self.complete(event, outcome)
+    }
+
+    /// Does `work` as the process with this `place` in a batch. A process has one operation at a time.
+    pub(super) fn as_companion<R>(&mut self, place: usize, work: impl FnOnce(&mut Self) -> R) -> R {
+        while self.companions.len() <= place {
+            self.companions.push(self.processes.fetch_add(1, Ordering::Relaxed));
+        }
+        std::mem::swap(&mut self.process, &mut self.companions[place]);
+        let done = work(self);
+        std::mem::swap(&mut self.process, &mut self.companions[place]);
+        done
+    }
+
+    /// Records the start of an operation, which [`Self::complete`] ends.
+    pub(super) fn begin(&self, f: Function, key: impl Into<Value>, input: Value) -> Event {
+        let event = self.invocation(f, key.into(), input);
+        self.recorder.record(event.clone());
+        event
+    }
+
+    /// Records the `outcome` of the operation that has begun with `event`.
+    pub(super) fn complete(
+        &mut self,
+        event: Event,
+        outcome: Result<Completion, OpError>,
+    ) -> Option<Completion> {
+        match outcome {
             Ok(completion) => {
                 let value = if event.f.is_read() { &completion.value } else { &event.value };
                 self.recorder.record(Event {

@@ -43,6 +43,15 @@ impl Ledger {
                 let key = account(client.rng.u64(..ACCOUNTS));
                 client.entry(key, None).await;
             }
+            7 => {
+                let make = |client: &mut WorkloadClient<T>, place: usize| {
+                    let amount = client.rng.i64(1..=AMOUNT_MAX);
+                    let mut steps = transfer(&mut client.rng, amount);
+                    steps.push(client.receipt(&steps[0].0, number + ((place as u64) << 48)));
+                    steps
+                };
+                client.transact_batch(make).await;
+            }
             turn => {
                 let amount = if turn == 2 { OPENING_SUM } else { client.rng.i64(1..=AMOUNT_MAX) };
                 let mut steps = transfer(&mut client.rng, amount);

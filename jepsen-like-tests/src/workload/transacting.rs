@@ -10,6 +10,9 @@ use crate::history::Function;
 use crate::target::{OpError, Target};
 use crate::transaction::{Change, Decision, Effect, Method, RECEIPT, Sending, Step};
 
+/// Number of different transactions in a batch.
+const BATCH: usize = 3;
+
 fn with_result(result: Value) -> Completion {
     Completion { result: Some(result), ..Completion::default() }
 }
@@ -54,6 +57,35 @@ impl<T: Target> WorkloadClient<T> {
             of_both(first, second)
         };
         self.perform(Function::Transact, "", input, work).await;
+    }
+
+    /// Sends transactions in one request, which `make` builds by their places. The first is in it twice, under one request id.
+    pub(super) async fn transact_batch(&mut self, make: impl Fn(&mut Self, usize) -> Vec<Step>) {
+        let Ok(since) = self.target.timestamp().await else { return };
+        let (mut events, mut all) = (Vec::new(), Vec::new());
+        for place in 0..BATCH {
+            let steps = self.as_companion(place, |client| {
+                let steps = make(client, place);
+                events.push(client.begin(Function::Transact, "", json!(steps)));
+                steps
+            });
+            let request = (place == 0 || self.rng.bool()).then(|| (self.rng.u128(..), since));
+            all.push((
+                steps,
+                Sending { request, skip_results: place > 0 && self.rng.u8(..4) == 0 },
+            ));
+        }
+        all.push(all[0].clone());
+        let (target, choice) = (self.target.clone(), self.rng.usize(..));
+        let mut outcomes = target.transact_all(all, choice).await;
+        let mut repeated = outcomes.pop();
+        for (place, (event, outcome)) in events.into_iter().zip(outcomes).enumerate() {
+            let outcome = match repeated.take() {
+                Some(repeated) => of_both(outcome, repeated),
+                None => outcome.map(|decision| with_result(json!([decision]))),
+            };
+            self.as_companion(place, |client| client.complete(event, outcome));
+        }
     }
 
     /// Writes outside of a transaction. Returns the timestamp.

@@ -151,6 +151,8 @@ const TRANSACTION_RULES: &[Rule] = &[
     Rule { name: "confirmed-resolves", switches: &[(Fault::ForgetUnconfirmed, 1)] },
     Rule { name: "settled-failures", switches: &[(Fault::UnsettledFailure, 1)] },
     Rule { name: "remembered-outcome", switches: &[(Fault::MissingRecordAborts, 1)] },
+    Rule { name: "lone-identity", switches: &[(Fault::LoneCommitAsNew, 1)] },
+    Rule { name: "batch-positions", switches: &[(Fault::OutcomesByArrival, 1)] },
     Rule { name: "guard-deadline", switches: &[(Fault::CommitAfterExpiry, 1)] },
     Rule { name: "column-changes", switches: &[(Fault::ColumnsMissChanges, 1)] },
     Rule { name: "late-column-changes", switches: &[(Fault::ColumnsMissLateChanges, 1)] },

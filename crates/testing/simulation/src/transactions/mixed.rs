@@ -6,7 +6,7 @@ use super::replay::{Replay, Snapshot};
 use anyhow::ensure;
 use fastrand::Rng;
 use isotherm_client::{
-    Action, ActionResult, Client, TransactOptions, TransactOutcome, WriteResult,
+    Action, ActionResult, Client, ClientError, TransactOptions, TransactOutcome, WriteResult,
 };
 use isotherm_rangestate::ops::OpResult;
 use isotherm_types::{Expiry, Key, Timestamp};
@@ -78,7 +78,7 @@ fn agree(returned: &ActionResult, replayed: &OpResult) -> bool {
 /// Performs one random request.
 pub async fn step(client: &Client, rng: &mut Rng) -> Vec<Seen> {
     let key = any_key(rng);
-    match rng.u8(..13) {
+    match rng.u8(..14) {
         0 => Snapshot::read(client).await.into_iter().map(Seen::Rows).collect(),
         1..=3 => {
             let Ok(result) = client.execute(write(key, rng), None).await else { return Vec::new() };
@@ -93,15 +93,34 @@ pub async fn step(client: &Client, rng: &mut Rng) -> Vec<Seen> {
         }
         10..=12 => typed_step(client, key, rng).await,
         4 => race_for_a_balance(client, key, rng).await,
-        _ => {
-            let mut actions = vec![action(client, key, rng).await];
-            for _ in 0..rng.usize(1..=2) {
-                let key = any_key(rng);
-                actions.push(action(client, key, rng).await);
-            }
-            transact(client, key, actions, rng).await
-        }
+        13 => batch(client, rng).await,
+        _ => transact(client, key, actions(client, key, rng).await, rng).await,
     }
+}
+
+/// Those of a random transaction whose first key is `home`.
+async fn actions(client: &Client, home: &'static str, rng: &mut Rng) -> Vec<Action> {
+    let mut actions = vec![action(client, home, rng).await];
+    for _ in 0..rng.usize(1..=2) {
+        let key = any_key(rng);
+        actions.push(action(client, key, rng).await);
+    }
+    actions
+}
+
+/// Transactions of one call, which meet on their keys. Some have a single key, and so need no coordinator.
+async fn batch(client: &Client, rng: &mut Rng) -> Vec<Seen> {
+    let mut all = Vec::new();
+    for _ in 0..rng.usize(2..=4) {
+        let home = any_key(rng);
+        let actions = match rng.bool() {
+            true => vec![action(client, home, rng).await, action(client, home, rng).await],
+            false => actions(client, home, rng).await,
+        };
+        all.push(marked(home, actions, rng));
+    }
+    let outcomes = client.transact_many(all.clone()).await.expect("it is within the limits");
+    all.iter().zip(outcomes).flat_map(|((actions, _), outcome)| told(actions, outcome)).collect()
 }
 
 /// Operations of Redis commands, alone or in a transaction.
@@ -166,15 +185,24 @@ async fn race_for_a_balance(client: &Client, home: &'static str, rng: &mut Rng) 
 async fn transact(
     client: &Client,
     home: &'static str,
-    mut actions: Vec<Action>,
+    actions: Vec<Action>,
     rng: &mut Rng,
 ) -> Vec<Seen> {
-    let marker = Key::from(format!("{home}/{:016x}", rng.u64(..)));
-    actions.push(Action::get(marker.clone()));
+    let (actions, options) = marked(home, actions, rng);
+    told(&actions, client.transact_with(actions.clone(), options).await)
+}
+
+/// Adds a last action, by which the replay knows the transaction, and chooses its options.
+fn marked(home: &str, mut actions: Vec<Action>, rng: &mut Rng) -> (Vec<Action>, TransactOptions) {
+    actions.push(Action::get(format!("{home}/{:016x}", rng.u64(..))));
     let options = TransactOptions::default();
-    let options = if rng.u8(..4) == 0 { options.without_results() } else { options };
+    (actions, if rng.u8(..4) == 0 { options.without_results() } else { options })
+}
+
+/// What the `outcome` of [`marked`] actions tells.
+fn told(actions: &[Action], outcome: Result<TransactOutcome, ClientError>) -> Vec<Seen> {
     let mut seen = Vec::new();
-    let has_committed = match client.transact_with(actions.clone(), options).await {
+    let has_committed = match outcome {
         Ok(TransactOutcome::Committed { ts, results }) => {
             for (action, result) in actions.iter().zip(results) {
                 seen.push(Seen::Returned(action.key().clone(), Some(ts), result));
@@ -184,7 +212,7 @@ async fn transact(
         Ok(_) => Some(false),
         Err(error) => error.is_definite().then_some(false),
     };
-    seen.push(Seen::Ended(marker, has_committed));
+    seen.extend(actions.last().map(|marker| Seen::Ended(marker.key().clone(), has_committed)));
     seen
 }
 

@@ -12,7 +12,10 @@ use isotherm_proto::v1::transact_operation::Kind;
 use isotherm_proto::v1::transact_outcome::Kind as Outcome;
 use isotherm_testkit::{ClusterOptions, Member, ProcessCluster};
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
 const WAIT: Duration = Duration::from_secs(60);
@@ -164,6 +167,83 @@ async fn overlapping_batches_store_each_event_once_and_stop_at_the_quota() {
     assert_eq!(value(&mut nodes[0], "!full").await, "30");
     for customer in 0..5 {
         assert_eq!(value(&mut nodes[0], &format!("!free/{customer}")).await, "40");
+    }
+}
+
+/// Sends `all` to one node after the other until each has a response. The first response is not awaited.
+async fn until_answered(
+    nodes: &[KvClient<Channel>],
+    all: Vec<pb::TransactRequest>,
+) -> Vec<Outcome> {
+    let request = pb::TransactManyRequest { transactions: all };
+    let (began, mut patience) = (Instant::now(), Duration::from_millis(fastrand::u64(..30)));
+    for mut kv in nodes.iter().cycle().skip(fastrand::usize(..3)).cloned() {
+        if let Ok(Ok(response)) = timeout(patience, kv.transact_many(request.clone())).await
+            && response.get_ref().complete
+        {
+            return response
+                .into_inner()
+                .outcomes
+                .into_iter()
+                .map(|one| one.kind.unwrap())
+                .collect();
+        }
+        assert!(began.elapsed() < WAIT, "a batch has no response");
+        patience = WAIT;
+        sleep(Duration::from_millis(20)).await;
+    }
+    unreachable!("there are nodes")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn overlapping_consumers_get_exact_outcomes_through_a_kill_splits_and_lost_responses() {
+    const EVENTS: usize = 120;
+    let (mut cluster, nodes) = start().await;
+    let (admin, is_over) = (client(&cluster), AtomicBool::new(false));
+    // Two consumers send each event. A third of them are within one range until it splits, and a third are for a small quota.
+    let one = |round: usize, id: usize| match id % 3 {
+        0 => event(&format!("!full/{round}"), &format!("~{round}/{id}"), 10),
+        1 => event("!apart", &format!("~{round}/{id}"), i64::MAX),
+        _ => event("!near", &format!("!near/{round}/{id}"), i64::MAX),
+    };
+    let consume = async {
+        let mut round = 0;
+        while !is_over.load(Relaxed) {
+            let since = admin.timestamp().await.unwrap().get();
+            let batch = |consumer: usize| {
+                let ids = (0..EVENTS / 4).map(|at| (consumer * EVENTS / 8 + at) % EVENTS);
+                let all = ids.map(|id| pb::TransactRequest {
+                    request_id: fastrand::u128(..).to_be_bytes().to_vec().into(),
+                    request_since: Some(since),
+                    ..one(round, id)
+                });
+                until_answered(&nodes, all.collect())
+            };
+            let outcomes = join_all((0..8).map(batch)).await.concat();
+            let stored = outcomes.iter().filter(|one| word(one) == "Committed").count();
+            assert_eq!(stored, 10 + EVENTS / 3 * 2, "round {round}: {}", counts(&outcomes));
+            round += 1;
+        }
+        round
+    };
+    let disturb = async {
+        for (node, key) in [(0, "!near/"), (1, "~1")] {
+            sleep(Duration::from_millis(500)).await;
+            admin.admin().split_at(vec![key.into()]).await.unwrap();
+            cluster.kill(&[Member::Node(node)]).unwrap();
+            sleep(Duration::from_secs(1)).await;
+            cluster.start_member(Member::Node(node)).unwrap();
+            cluster.wait_ready(WAIT).await.unwrap();
+        }
+        is_over.store(true, Relaxed);
+    };
+    let (rounds, ()) = tokio::join!(consume, disturb);
+    let number = async |key: String| admin.get(key).await.unwrap().unwrap().value;
+    for counter in ["!apart", "!near"] {
+        assert_eq!(number(counter.into()).await, (rounds * EVENTS / 3).to_string());
+    }
+    for round in 0..rounds {
+        assert_eq!(number(format!("!full/{round}")).await, "10");
     }
 }
 
