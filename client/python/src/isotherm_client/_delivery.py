@@ -57,6 +57,7 @@ async def deliver(
                     unknown.add(position)
         if not failures:
             attempts.note_success()
+            return [results[at] for at in range(count)]
         passing = [
             at
             for at, one in failures.items()

@@ -30,16 +30,35 @@ class Group:
 
     def __init__(self, address: str, method: str) -> None:
         self.address, self.method = address, method
-        self.calls: list[tuple[Message, float, asyncio.Future[Reply]]] = []
+        # Each request with the start and the end of its time.
+        self.calls: list[tuple[Message, float, float, asyncio.Future[Reply]]] = []
         self.bytes = self.waiting = 0
         self.task: asyncio.Task[None] | None = None
+        # One timer serves all calls, because one for each would be a tenth of their cost.
+        self.timer: asyncio.TimerHandle | None = None
+        self.due = math.inf
 
     def seconds(self) -> float:
-        return max(max(until for _, until, _ in self.calls) - time.monotonic(), 0.001)
+        return max(max(until for _, _, until, _ in self.calls) - time.monotonic(), 0.001)
+
+    def set_timer(self, due: float) -> None:
+        """Infinity stops it."""
+        if self.timer:
+            self.timer.cancel()
+        self.due, self.timer = due, None
+        if due < math.inf:
+            self.timer = asyncio.get_running_loop().call_later(due - time.monotonic(), self._end_overdue)
+
+    def _end_overdue(self) -> None:
+        now = time.monotonic()
+        for _, since, until, future in self.calls:
+            if until <= now:
+                _settle(future, silence(self.address, until - since))
+        self.set_timer(min((until for _, _, until, future in self.calls if not future.done()), default=math.inf))
 
     def answer(self, reply: Reply) -> None:
         """Ends the calls that still wait. Each gets its own failure, because a retry adds to the message."""
-        for _, _, future in self.calls:
+        for *_, future in self.calls:
             if not future.done():
                 future.set_result(dataclasses.replace(reply) if isinstance(reply, Failure) else reply)
 
@@ -60,19 +79,21 @@ class Joiner:
             group = self._open[address, method] = Group(address, method)
             loop.call_soon(self._send, group)
         future: asyncio.Future[Reply] = loop.create_future()
-        group.calls.append((request, now + seconds, future))
+        group.calls.append((request, now, now + seconds, future))
         group.bytes += size
         group.waiting += 1
-        timer = loop.call_later(seconds, lambda: _settle(future, silence(address, seconds)))
+        if now + seconds < group.due:
+            group.set_timer(now + seconds)
         reply: Reply = None
         try:
             reply = await future
         finally:
-            timer.cancel()
             group.waiting -= 1
-            # After its last outcome a stream ends by itself, which costs the node less than a cancellation.
-            if group.task and not group.waiting and not isinstance(reply, Message):
-                group.task.cancel()
+            if not group.waiting:
+                group.set_timer(math.inf)
+                # After its last outcome a stream ends by itself, which costs the node less than a cancellation.
+                if group.task and not isinstance(reply, Message):
+                    group.task.cancel()
         if isinstance(reply, Failure):
             raise reply
         return reply
@@ -80,7 +101,7 @@ class Joiner:
     def _send(self, group: Group) -> None:
         if self._open.get((group.address, group.method)) is group:
             del self._open[group.address, group.method]
-        group.calls = [call for call in group.calls if not call[2].done()]
+        group.calls = [call for call in group.calls if not call[-1].done()]
         if len(group.calls) < 2 or self._transport.is_closed:
             group.answer(None)
             return
@@ -94,7 +115,7 @@ class Joiner:
 
     async def _transact(self, group: Group) -> None:
         request, now, seconds = pb.TransactManyRequest(), time.monotonic(), group.seconds()
-        for own, until, _ in group.calls:
+        for own, _, until, _ in group.calls:
             added = request.transactions.add()
             added.MergeFromString(own.SerializeToString())
             added.timeout_ms = min(max(math.ceil((until - now) * 1000), 1), 0xFFFFFFFF)
@@ -103,7 +124,7 @@ class Joiner:
             while (message := await stream.receive(seconds)) is not None:
                 response = pb.TransactEachResponse.FromString(message)
                 for position, outcome in zip(response.positions, response.outcomes, strict=True):
-                    _settle(group.calls[position][2], of_outcome(outcome))
+                    _settle(group.calls[position][-1], of_outcome(outcome))
         except Failure as failure:
             if failure.may_be_applied or failure.is_temporary:
                 raise
