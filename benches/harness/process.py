@@ -67,6 +67,16 @@ def cpu_seconds(pid: int) -> float:
     return time.clock_gettime(~pid << 3 | 2)
 
 
+def background_bytes(pid: int) -> int:
+    """What the flushes and compactions of RocksDB have written. Their threads never end."""
+    total = 0
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(FileNotFoundError, ProcessLookupError):
+            if (task / "comm").read_text().startswith("rocksdb:"):
+                total += int(dict(line.split(": ") for line in (task / "io").read_text().splitlines())["wchar"])
+    return total
+
+
 def family_cpu_seconds(parents: Collection[int]) -> float:
     """With their children, also those that have ended."""
 

@@ -13,6 +13,7 @@ from harness.benchmarks import (
     cpu,
     dashboard_faults,
     dead_coordinator,
+    event_bytes,
     events,
     expiry,
     failover,
@@ -73,6 +74,7 @@ class Benchmark(Protocol):
 
 BENCHMARKS: dict[str, Benchmark] = {
     "meter": meter,
+    "event-bytes": event_bytes,
     "compare": compare,
     "tpch": tpch,
     "events": events,

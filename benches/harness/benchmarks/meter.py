@@ -23,6 +23,8 @@ from harness.run import Run, Variant
 PARTS, LAYOUTS = ("clients", "batches", "dashboard", "rate", "nodes"), ("spread", "one-range", "default")
 CLIENTS, PACED_CLIENTS, WARM_UP_CLIENTS = 256, 64, 64
 BATCHES = Load(4, batch=250)
+# Each of three or six nodes gets equally many clients.
+QUOTA_BATCHES = Load(6, batch=250)
 SECONDS, POOL_TRIAL_S = 4, 2
 # Each of three or six nodes leads equally many ranges of counters and of events.
 QUOTA_RANGES = 12
@@ -76,8 +78,9 @@ def under_quotas(run: Run, binary: Path) -> Iterator[Variant]:
     for nodes in (3, 6):
         cluster = quota.limited(run, binary, nodes, run.count("BENCH_QUOTA", 15))
         system = meters.Isotherm(cluster.driven_by(run.binaries[CURRENT]), 0, QUOTA_RANGES)
-        turn = partial(system.measure, Load(CLIENTS), run.seconds(SECONDS))
-        yield Variant(f"CPU quotas: {nodes} nodes", turn, "CPU quotas: 3 nodes")
+        for load, name in ((Load(CLIENTS), "CPU quotas"), (QUOTA_BATCHES, "CPU quotas, batches")):
+            turn = partial(system.measure, load, run.seconds(SECONDS))
+            yield Variant(f"{name}: {nodes} nodes", turn, f"{name}: 3 nodes")
 
 
 def measure(run: Run) -> None:
