@@ -21,7 +21,8 @@ pub(super) fn block_cache(bytes: usize) -> Cache {
 /// How the files of a column family are written, by the engine and for snapshots.
 pub(super) fn layout(family: &str) -> BlockBasedOptions {
     let mut table = BlockBasedOptions::default();
-    table.set_block_size(16 << 10);
+    // A get that misses the cache decompresses a whole block. Smaller ones would compress worse, and slow down scans.
+    table.set_block_size(8 << 10);
     table.set_format_version(5);
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_metadata_block_size(4 << 10);
