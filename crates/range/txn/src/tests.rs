@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod cluster;
+mod deletions;
 mod interleavings;
 mod model;
 mod node;
