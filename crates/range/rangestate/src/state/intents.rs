@@ -210,7 +210,7 @@ impl Entry<'_> {
     ) -> Result<(), StorageError> {
         let keeps_implied = self.version < ClusterVersion::IMPLIED_RESULTS;
         for TxnOp { number, op } in ops {
-            // Whoever repeats the request has its operations, and so knows what follows from the commit.
+            // A client that repeats the request has its operations, and so knows what follows from the commit.
             let owner = owner.filter(|_| keeps_implied || op.queued_result() == OpResult::Queued);
             let kept = owner.map(|owner| (ResultId { owner, number }, op.key().clone()));
             let result = evaluate(op, self.overlay, ts, index)?;
