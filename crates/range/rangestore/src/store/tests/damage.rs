@@ -58,7 +58,14 @@ async fn with_damaged_rows(of_leader: bool) -> (Cluster, u64) {
 
 /// Like [`with_damaged_rows`]; `below` says whether the rows are below the newest level.
 async fn with_rows_damaged_at(of_leader: bool, below: bool) -> (Cluster, u64) {
-    let mut cluster = Cluster::start(4, without_background_work()).await;
+    let (mut cluster, node) = with_intact_rows(of_leader, below).await;
+    damage_rows(&mut cluster, node, of_leader).await;
+    (cluster, node)
+}
+
+/// The cluster and the node of [`with_rows_damaged_at`] before the damage.
+async fn with_intact_rows(of_leader: bool, below: bool) -> (Cluster, u64) {
+    let cluster = Cluster::start(4, without_background_work()).await;
     cluster.seed_on(&[1, 2, 3], &[("", "")], 1).await;
     for i in 0..50 {
         cluster.write(vec![put(&format!("k{i:02}"), &format!("value-{i:02}"))]).await;
@@ -75,6 +82,11 @@ async fn with_rows_damaged_at(of_leader: bool, below: bool) -> (Cluster, u64) {
         data.flush().unwrap();
         data.collect_tombstones(&KeyRange::all());
     }
+    (cluster, node)
+}
+
+/// Restarts `node` with a flipped bit in its rows.
+async fn damage_rows(cluster: &mut Cluster, node: u64, of_leader: bool) {
     cluster.stop_node(node).await;
     // Compression leaves only the first value of the block as it is.
     assert!(
@@ -92,7 +104,6 @@ async fn with_rows_damaged_at(of_leader: bool, below: bool) -> (Cluster, u64) {
             .await;
         cluster.lead(R, node).await;
     }
-    (cluster, node)
 }
 
 /// Waits until the replica `old_id` on `node` was removed from the range, then adds a replica on another
@@ -195,7 +206,7 @@ async fn failed_compaction_costs_only_the_replica() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repair_of_a_file_waits_for_the_range_and_continues_after_a_crash() {
-    let (mut cluster, node) = with_rows_damaged_at(false, false).await;
+    let (mut cluster, node) = with_intact_rows(false, false).await;
     let old_id = cluster.locate(b"k").replica_on(NodeId(node)).unwrap().id;
     let leader = cluster.leader(R).await;
     let third = 6 - leader - node;
@@ -204,6 +215,8 @@ async fn repair_of_a_file_waits_for_the_range_and_continues_after_a_crash() {
     let third_id = cluster.locate(b"k").replica_on(NodeId(third)).unwrap().id;
     let live = || cluster.store(leader).replica(R).unwrap().status().live_replicas;
     cluster.wait_for("the leader misses the third replica", || !live().contains(&third_id)).await;
+    // Only now, because the node may find the damage as soon as it starts.
+    damage_rows(&mut cluster, node, false).await;
     cluster.crash_node(node).await;
     let fail_compaction = |data: &DataEngine| data.collect_tombstones(&KeyRange::all());
     cluster.try_start_node(node, fail_compaction).await.unwrap();
