@@ -339,6 +339,7 @@ impl ProcessCluster {
 
     /// Starts every member that does not run.
     pub fn start_all(&mut self) -> anyhow::Result<()> {
+        self.clocks.values().for_each(FakeClock::wait_for_changes);
         for process in self.processes.values_mut() {
             process.start(&self.spawner)?;
         }
@@ -347,6 +348,10 @@ impl ProcessCluster {
 
     /// Starts `member` with the arguments of its first start, unless it runs.
     pub fn start_member(&mut self, member: Member) -> anyhow::Result<()> {
+        // Otherwise a quick start would see a change of its downtime as a jump while it runs.
+        if let Some(clock) = self.clocks.get(&member) {
+            clock.wait_for_changes();
+        }
         self.processes
             .get_mut(&member)
             .expect("members come from this cluster")

@@ -120,10 +120,15 @@ impl FakeClock {
         Ok(())
     }
 
+    /// Blocks until all changes have taken effect, for [`LEAD`] at most.
+    pub(crate) fn wait_for_changes(&self) {
+        let rest = u64::try_from(self.current.since - monotonic_nanos()).unwrap_or(0);
+        std::thread::sleep(Duration::from_nanos(rest));
+    }
+
     /// The current setting, continued at the next possible change.
     fn next(&self) -> Setting {
-        let now = clock_gettime(ClockId::Monotonic);
-        let since = now.tv_sec * 1_000_000_000 + now.tv_nsec + LEAD.as_nanos() as i64;
+        let since = monotonic_nanos() + LEAD.as_nanos() as i64;
         // The order of changes is kept if two of them follow at once.
         let since = since.max(self.current.since);
         let gained = (since - self.current.since) / 1000 * self.current.rate_ppm / 1000;
@@ -139,6 +144,11 @@ impl FakeClock {
         self.file.write_all_at(&self.current.bytes(), self.changes * SETTING_BYTES)?;
         Ok(())
     }
+}
+
+fn monotonic_nanos() -> i64 {
+    let now = clock_gettime(ClockId::Monotonic);
+    now.tv_sec * 1_000_000_000 + now.tv_nsec
 }
 
 fn compile(library: &Path) -> Result<(), ClockError> {
