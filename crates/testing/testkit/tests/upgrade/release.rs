@@ -229,7 +229,10 @@ async fn try_to_downgrade_a_node(cluster: &mut ProcessCluster, version: u64) {
     let ended = cluster.process_mut(node).wait_ended(TIMEOUT).await.unwrap();
     assert!(ended.is_some_and(|status| !status.success()), "{ended:?}");
     let log = std::fs::read_to_string(cluster.process(node).log()).unwrap();
-    assert!(log.contains(&format!("supports {version} at most")), "{:?}", log.lines().next_back());
+    // The format of the directory is checked before the version.
+    let reasons = [&*format!("supports {version} at most"), "has format 3, this software knows"]
+        .map(|reason| log.contains(reason));
+    assert!(reasons.contains(&true), "{:?}", log.lines().next_back());
 }
 
 /// Lists, changes and drops what was created before the upgrade.
