@@ -74,6 +74,11 @@ fi
 bench 4 meter --earlier-events "$ISOTHERM_KEYS" --presplit 8 --clients 1
 for clients in 16 256; do bench 6 meter --resume --clients $clients; done
 bench 4 meter --resume --clients 64 --dashboard
+bench 8 meter --resume --clients 4 --batch 250
+together=(meter --one-range --prefix together/)
+bench 3 "${together[@]}" --presplit 4 --clients 1
+for clients in 16 256; do bench 4 "${together[@]}" --resume --clients $clients; done
+bench 8 "${together[@]}" --resume --clients 4 --batch 250
 
 bench 4 transfer --clients 256
 bench 2 transfer --overwrite --hot-account --clients 256
