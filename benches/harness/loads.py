@@ -12,6 +12,7 @@ from harness.run import Variant
 
 PUTS = ("put", "--clients", 256)
 APPENDS, SYNCS = "isotherm_log_appends_total", "isotherm_log_syncs_total"
+TIMEOUT = "60s"
 UNTIL_INTERRUPTED = ("--seconds", 86_400)
 # The key of `bench --keys 1 --digit-keys`. If it changes, the reads of `one_record` miss and fail their load.
 FIRST_KEY = "4382487966286006"
@@ -27,9 +28,9 @@ def checked(load: Json, may_be_busy: bool = False) -> Json:
     return load
 
 
-def start(cluster: Cluster, *args: object) -> Command:
+def start(cluster: Cluster, *args: object, timeout: str = TIMEOUT) -> Command:
     # With one seed every round would use the same keys, and find them in the caches.
-    return cluster.start("bench", *args, "--seed", next(cluster.seeds), "--timeout", "60s")
+    return cluster.start("bench", *args, "--seed", next(cluster.seeds), "--timeout", timeout)
 
 
 def bench(cluster: Cluster, seconds: int, *args: object) -> Json:

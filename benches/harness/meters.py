@@ -122,14 +122,17 @@ class Isotherm:
     def cpu(self) -> Figures:
         return {NODES_CPU: self.cluster.cpu_seconds(), "of meta, µs": self.cluster.cpu_seconds("meta")}
 
+    def start(self, load: Load, seconds: int, timeout: str = loads.TIMEOUT) -> Command:
+        flags = ["--resume", *self.layout, *load.flags(seconds), *(["--accept-delays"] if load.rate else [])]
+        return loads.start(self.cluster, "meter", *flags, timeout=timeout)
+
     def measure(self, load: Load, seconds: int) -> Figures:
         if self.ranges:
             # An election may have moved a leader.
             self.place(self.ranges)
-        flags = ["--resume", *self.layout, *load.flags(seconds), *(["--accept-delays"] if load.rate else [])]
         # Metrics are read outside of the measurement, because that costs CPU time and packets.
         before = self.counts()
-        measured, costs = observe(loads.start(self.cluster, "meter", *flags), self.cpu)
+        measured, costs = observe(self.start(load, seconds), self.cpu)
         found = figures(load, measured, increase(before, self.counts()) | costs)
         return found | {"ranges afterwards": len(self.cluster.run("range", "list"))}
 

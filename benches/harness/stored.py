@@ -1,5 +1,6 @@
 """The columns that nodes store on disk: waiting for them, and counting their work."""
 
+import re
 import sys
 import time
 from functools import cache
@@ -16,6 +17,7 @@ SETTINGS = {ON: {}, OFF: {DISK_BUDGET: "0"}}
 DISK_BYTES, STATES = "isotherm_column_disk_bytes", "isotherm_column_replicas"
 BUILDS, BUILD_SECONDS = "isotherm_column_builds_total", "isotherm_column_build_seconds_sum"
 DISK_ROWS = "isotherm_column_disk_rows_total"
+PACER_SECONDS = "isotherm_pacer_cpu_seconds_sum"
 # Each includes the next.
 ROWS = ("isotherm_scanned_rows_total", "isotherm_column_rows_total", DISK_ROWS)
 WORK = {
@@ -93,6 +95,12 @@ class Counts:
     def rows(self) -> Figures:
         read, columns, disk = map(self.increase, ROWS)
         return {"rows from memory": columns - disk, "from disk": disk, "scanned": read - columns}
+
+    def cpu_by_class(self) -> Figures:
+        """The seconds of queries and background work. An older binary reports no classes."""
+        lines = "\n".join(line for lines in self.latest.values() for line in lines)
+        classes = sorted(set(re.findall(rf'{PACER_SECONDS}{{class="(\w+)"', lines)))
+        return {name: self.increase(PACER_SECONDS, f'"{name}"') for name in classes}
 
     def work(self) -> Figures:
         return {name: self.increase(*source) for name, source in WORK.items()}

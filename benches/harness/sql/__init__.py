@@ -13,5 +13,7 @@
 | duck_shell | the program around DuckDB |
 | cold | first queries after a restart, a kill and a transfer |
 | dashboard | a total per second through faults |
+| history | earlier months for the table of `bench meter`, and their sums |
+| usage | panels and questions about those months, and the checks of their answers |
 | updates | a paced load that changes rows, but no answer |
 """
