@@ -210,6 +210,8 @@ catalogue! {
             "Indexes of replicas that were evicted from memory";
         Gauge EXPIRY_BYTES = "isotherm_expiry_bytes",
             "Memory of the deadlines of rows";
+        Gauge EXPIRY_FILE_BYTES = "isotherm_expiry_file_bytes",
+            "Disk space of the deadlines that do not fit into the memory of the leaders on this node";
         Gauge EXPIRY_LAG_SECONDS = "isotherm_expiry_lag_seconds",
             "Time since the earliest deadline that a leader on this node has not swept";
         Counter EXPIRY_SCANS = "isotherm_expiry_scans_total",
@@ -219,17 +221,31 @@ catalogue! {
         Counter EXPIRY_SWEPT_KEYS = "isotherm_expiry_swept_keys_total",
             "Keys that sweeps have named";
         Counter PARTS = "isotherm_aggregate_parts_total",
-            "Ranges that aggregates have read, by index, edge or scan";
+            "Ranges that aggregates have read, by index, edge, kept or scan";
         Counter INDEX_SAMPLES = "isotherm_index_samples_total",
             "Parts of indexes that were compared with the rows";
         Counter INDEX_MISMATCHES = "isotherm_index_mismatches_total",
-            "Parts of indexes, cached columns, and row counts of ranges, that differed from the rows";
+            "Parts of indexes, kept totals, cached columns, and row counts of ranges, that differed from the rows";
+        Gauge KEPT_TOTALS = "isotherm_kept_totals",
+            "Totals that the leaders on this node keep, one for each statement and range";
+        Gauge KEPT_TOTAL_BYTES = "isotherm_kept_total_bytes",
+            "Memory of the kept totals, with the changes that they share";
+        Counter KEPT_TOTAL_BUILDS = "isotherm_kept_total_builds_total",
+            "Builds of kept totals, each of which reads the rows of a range";
+        Counter KEPT_TOTAL_FAILURES = "isotherm_kept_total_failures_total",
+            "Kept totals that were given up or could not be built, by the reason";
+        Counter KEPT_TOTAL_CHANGES = "isotherm_kept_total_changes_total",
+            "Changed rows that were read for kept totals";
+        Counter KEPT_TOTAL_SAMPLES = "isotherm_kept_total_samples_total",
+            "Kept totals that were compared with the rows in the background";
         Gauge COLUMN_MEMORY_BYTES = "isotherm_column_memory_bytes",
             "Memory of the cached columns of this node, with their unmerged changes";
         Counter COLUMN_ROWS = "isotherm_column_rows_total",
             "Rows that aggregates read from columns, in memory or on disk";
         Counter COLUMN_DISK_ROWS = "isotherm_column_disk_rows_total",
             "Rows that aggregates read from columns on disk";
+        Counter COLUMN_SKIPPED_ROWS = "isotherm_column_skipped_rows_total",
+            "Rows that SQL queries did not read, because the bounds of their columns could not match";
         Gauge COLUMN_DISK_BYTES = "isotherm_column_disk_bytes",
             "Disk space of the stored columns of this node, by part: chunks or patches";
         Gauge COLUMN_REPLICAS = "isotherm_column_replicas",

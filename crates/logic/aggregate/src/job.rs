@@ -4,7 +4,7 @@
 
 use crate::numbers::Needs;
 use crate::{AggregateError, Fold, Partial, Query, Result, index_match};
-use isotherm_plan::batch::{Batch, BatchBuilder, Field};
+use isotherm_plan::batch::{Batch, BatchBuilder, Field, Outline};
 use isotherm_plan::spelled::CellGroups;
 use isotherm_plan::{self as plan, Plan, Progress, Sink};
 use isotherm_types::{Timestamp, ValueKind};
@@ -103,8 +103,7 @@ impl Job {
             Self::Totals(query) => (&query.lowered.fields, query.lowered.program.weight()),
             Self::Select(plan, _) => (&plan.fields, plan.weight()),
         };
-        (!self.is_paged() && !fields.contains(&Field::Unlisted) && weight <= Batch::EXPRESSIONS_MAX)
-            .then_some((fields, weight))
+        (!self.is_paged() && weight <= Batch::EXPRESSIONS_MAX).then_some((fields, weight))
     }
 
     /// Continues a fold of this job.
@@ -171,6 +170,18 @@ impl JobFold<'_> {
             Self::Totals(fold) => fold.add_batch(batch),
             Self::Select(plan, _, fold, progress) => lift(fold.add_within(plan, batch, *progress)),
         }
+    }
+
+    /// Whether it can [skip](Self::skip) any rows.
+    pub fn may_skip(&mut self) -> bool {
+        let Self::Select(plan, _, fold, _) = self else { return false };
+        fold.may_skip(plan)
+    }
+
+    /// Adds rows by the bounds of the [`Job::columns`], if none of them can be accepted. Returns whether it has.
+    pub fn skip(&mut self, rows: &Outline<'_>) -> bool {
+        let Self::Select(plan, _, fold, _) = self else { return false };
+        fold.skip(plan, rows)
     }
 
     /// Evaluates the rows that wait for a batch.

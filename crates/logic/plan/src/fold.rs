@@ -1,6 +1,6 @@
 //! Folds batches into a partial.
 
-use crate::batch::{Batch, BatchBuilder, Cell, Column, Field};
+use crate::batch::{Batch, BatchBuilder, Cell, Column, Field, Outline};
 use crate::broken;
 use crate::computed::in_batches;
 use crate::error::{PlanError, Result};
@@ -10,6 +10,7 @@ use crate::join::{JoinKind, Probe};
 use crate::partial::{Page, Partial};
 use crate::plan::{Plan, Sink};
 use crate::progress::{Progress, Tally};
+use crate::pruner::Pruner;
 use crate::remarks::{Remarks, Topic};
 use crate::sink::{Function, GroupFinder, Outputs};
 use crate::value::Value;
@@ -26,6 +27,7 @@ pub struct Fold {
     weight: Option<usize>,
     /// What its sink needs of each row.
     roles: Option<BTreeMap<ExprId, Role>>,
+    pruner: Option<Option<Pruner>>,
     finder: GroupFinder,
     page: Page,
     page_bytes: usize,
@@ -65,6 +67,17 @@ impl Fold {
         let tally = Tally::new(progress);
         let mut parts = batch.parts(*self.weight.get_or_insert_with(|| plan.weight()));
         parts.try_for_each(|part| self.add_part(plan, Input::Batch(batch), part, &tally))
+    }
+
+    /// Whether it can [skip](Self::skip) any rows.
+    pub fn may_skip(&mut self, plan: &Plan) -> bool {
+        self.pruner.get_or_insert_with(|| Pruner::of(plan)).is_some()
+    }
+
+    /// Adds rows without their cells, if their bounds tell all that they would add. Returns whether they do. Not for a page.
+    pub fn skip(&mut self, plan: &Plan, rows: &Outline<'_>) -> bool {
+        let pruner = self.pruner.get_or_insert_with(|| Pruner::of(plan));
+        pruner.as_ref().is_some_and(|pruner| pruner.skip(plan, rows, &mut self.partial.findings))
     }
 
     /// The partial of computed rows, which have a value for each field. It may grow to `bytes_max`.

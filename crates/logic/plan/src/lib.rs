@@ -11,6 +11,7 @@
 //!
 //! A node folds batches under a [`Plan`] into a [`Partial`]. Partials of disjoint spans merge in any order, and
 //! [`Finish`] makes rows of their groups. No result depends on how the rows were divided into spans and batches.
+//! A [`RunningPartial`] can also take rows back.
 
 pub mod batch;
 mod broken;
@@ -25,13 +26,16 @@ pub mod join;
 mod partial;
 mod plan;
 mod progress;
+mod pruner;
 pub mod remarks;
+mod running;
 mod simd;
 pub mod similar;
 pub mod sink;
 pub mod spelled;
 mod survey;
 pub mod value;
+mod variables;
 
 pub use error::{PlanError, Result};
 pub use finish::Finish;
@@ -39,4 +43,6 @@ pub use fold::Fold;
 pub use partial::{Findings, Page, Partial};
 pub use plan::{Plan, Sink};
 pub use progress::{Progress, Usage};
+pub use running::{RunningPartial, RunningPlan};
 pub use survey::Survey;
+pub use variables::{Margins, Variable, VariableKind};

@@ -5,7 +5,7 @@ use crate::error::{PlanError, Result, require};
 use crate::expr::{Expr, ExprId};
 use crate::plan::{self, Plan, Sink};
 use crate::remarks::{Remarks, Topic};
-use crate::sink::{Best, Groups, KeyTwins, Summary};
+use crate::sink::{Best, Groups, KeyTwins, Ranking, Summary, decode_row};
 use crate::value::Value;
 use isotherm_types::Key;
 use serde::{Deserialize, Serialize};
@@ -240,6 +240,34 @@ impl Partial {
         partial.groups.validate(plan.aggregates())?;
         partial.best.measure();
         Ok(partial)
+    }
+
+    /// Whether both give the same rows and warnings. Their groups can be in another order.
+    pub fn has_result_of(&self, other: &Self, plan: &Plan) -> Result<bool> {
+        let (keys, aggregates) = match &plan.sink {
+            Sink::Groups { keys, aggregates } => (keys, aggregates),
+            Sink::Best(Ranking { outputs, .. })
+            | Sink::Firsts { ranking: Ranking { outputs, .. }, .. }
+            | Sink::Page { outputs, .. } => {
+                // Whether a remark travels with its row depends on the batches.
+                let [own, others] = [self, other].map(|one| -> Result<_> {
+                    let Page { rows, mut findings, .. } =
+                        one.clone().into_sorted(plan, &|| true)?;
+                    let rows = rows
+                        .iter()
+                        .map(|row| decode_row(row, outputs.len(), &mut findings.remarks));
+                    Ok((rows.collect::<Result<Vec<_>>>()?, findings))
+                });
+                return Ok(own? == others?);
+            }
+        };
+        let [own, others] = [self, other].map(|Self { groups, .. }| {
+            let rows = (0..groups.count()).map(|group| groups.row(group, keys.len(), aggregates));
+            let oddities = |at| (groups.left_out(at), groups.counted_twin(at));
+            let rows = rows.collect::<Result<BTreeSet<_>>>();
+            rows.map(|rows| (rows, Vec::from_iter((0..aggregates.len()).map(oddities))))
+        });
+        Ok(self.findings == other.findings && own? == others?)
     }
 
     /// The rows of a plan without groups.

@@ -173,6 +173,30 @@ faults! {
     ColumnsMissChanges = COLUMNS_MISS_CHANGES;
     /// Cached columns miss a change whose timestamp is below one that they have.
     ColumnsMissLateChanges = COLUMNS_MISS_LATE_CHANGES;
+    /// A kept total answers a read below its timestamp.
+    TotalsServeThePast = TOTALS_SERVE_THE_PAST, found by kept_answers_equal_scans;
+    /// A kept total answers for every span with its start.
+    TotalsIgnoreSpanEnds = TOTALS_IGNORE_SPAN_ENDS, found by kept_answers_equal_scans;
+    /// A kept total answers whatever rows the joined tables have.
+    TotalsIgnoreJoinedRows = TOTALS_IGNORE_JOINED_ROWS, found by kept_answers_equal_scans;
+    /// A bound of a kept total slides although the plan also computes with it.
+    TotalsVarySharedConstants = TOTALS_VARY_SHARED_CONSTANTS, found by kept_answers_equal_scans;
+    /// A kept total settles a changed row that a sliding bound will reach.
+    TotalsSettleLateRows = TOTALS_SETTLE_LATE_ROWS, found by kept_answers_equal_scans;
+    /// A kept total admits a bound just below its margin.
+    TotalsWidenMargins = TOTALS_WIDEN_MARGINS, found by kept_answers_equal_scans;
+    /// A kept total goes on after a row has left its maximum.
+    TotalsRetractExtremes = TOTALS_RETRACT_EXTREMES, found by kept_answers_equal_scans;
+    /// A kept total goes on after a row with a remark has left it.
+    TotalsRetractRemarks = TOTALS_RETRACT_REMARKS, found by kept_answers_equal_scans;
+    /// A kept total shows a group that has lost all its rows.
+    TotalsKeepEmptyGroups = TOTALS_KEEP_EMPTY_GROUPS, found by kept_answers_equal_scans;
+    /// A kept sum that has lost all its values is zero instead of null.
+    TotalsKeepZeroSums = TOTALS_KEEP_ZERO_SUMS, found by kept_answers_equal_scans;
+    /// A kept total reports a field that no row has any more.
+    TotalsKeepSeenFields = TOTALS_KEEP_SEEN_FIELDS, found by kept_answers_equal_scans;
+    /// A kept total reports the remarks on all values of a parameter for each.
+    TotalsShareRemarks = TOTALS_SHARE_REMARKS, found by kept_answers_equal_scans;
     /// The build of a stored chunk collects the writes of its span only some time after its snapshot.
     ChunksCoveredLate = CHUNKS_COVERED_LATE;
     /// A stored chunk that replaces another deletes all patches, also those that are newer than its snapshot.

@@ -5,6 +5,7 @@ use super::column::Column;
 use super::extractor::{Extractor, Places};
 use super::field::Field;
 use super::json;
+use super::member_names::MemberNames;
 use super::packed::Packed;
 use super::rows::{Batch, limits};
 use crate::error::{PlanError, Result};
@@ -89,13 +90,18 @@ impl BatchBuilder {
     /// A builder that also collects the [names](Self::names) of its rows.
     pub fn with_names(fields: &[Field]) -> Self {
         let mut builder = Self::new(fields, 0);
-        builder.places.names = builder.extractor.is_some().then_some([0; Extractor::NAME_WORDS]);
+        builder.places.names = builder.extractor.as_ref().map(|_| Default::default());
         builder
     }
 
     /// The [bits](Extractor::name_bits) of the top-level names of all rows so far. All are set if it has not looked at them.
     pub fn names(&self) -> [u64; Extractor::NAME_WORDS] {
-        self.places.names.unwrap_or([u64::MAX; Extractor::NAME_WORDS])
+        self.places.names.as_ref().map_or([u64::MAX; Extractor::NAME_WORDS], |(filter, _)| *filter)
+    }
+
+    /// These names themselves, if it has looked at them.
+    pub fn member_names(&self) -> Option<&MemberNames> {
+        self.places.names.as_ref().map(|(_, names)| names)
     }
 
     /// The column that it would build of so many rows without the field.
@@ -109,6 +115,9 @@ impl BatchBuilder {
     pub fn push(&mut self, key: &[u8], value: &[u8], kind: ValueKind) -> Result<bool> {
         let is_record =
             self.extractor.as_ref().is_some_and(|paths| paths.find(value, kind, &mut self.places));
+        if !is_record && let Some((_, names)) = &mut self.places.names {
+            names.has_plain_values = true;
+        }
         for (source, cells) in &mut self.columns {
             let cell = match (*source, &self.extractor) {
                 (Source::Slot(slot), Some(paths)) => paths.cell(slot, value, kind, &self.places),

@@ -5,7 +5,7 @@ use super::decimals::DecimalColumn;
 use super::integers::{IntegerColumn, Meaning};
 use super::keys::KeyColumn;
 use super::packed::Packed;
-use super::spellings::{PLAIN, QUOTED, Spellings};
+use super::spellings::{FIRST_NULL, PLAIN, QUOTED, Spellings};
 use super::times::TimeColumn;
 use super::uuids::UuidColumn;
 use indexmap::IndexSet;
@@ -118,6 +118,27 @@ impl Column {
     /// Whether it is known without a search that no row has the field.
     pub(crate) fn is_missing(&self) -> bool {
         matches!(self, Self::Dictionary { entries, .. } if entries.are_missing())
+    }
+
+    /// How many of its rows have the field, beside the `hidden` ones.
+    pub(crate) fn rows_with_field(&self, hidden: &[u16]) -> u64 {
+        let count = |lacks: &dyn Fn(usize) -> bool| {
+            let having = (0..self.count()).filter(|row| !lacks(*row)).count();
+            having - hidden.iter().filter(|row| !lacks(usize::from(**row))).count()
+        };
+        let rows = match (self, self.spellings()) {
+            _ if self.is_missing() => 0,
+            // The first of the nulls is the missing cell.
+            (_, Some(all)) if all.has_nulls => count(&|row| all.get(row) == FIRST_NULL),
+            (Self::Dictionary { codes, entries }, _)
+                if entries.iter().any(|cell| cell == Cell::Missing) =>
+            {
+                count(&|row| entries.get(codes.get(row) as usize) == Cell::Missing)
+            }
+            (Self::Cells(cells), _) => count(&|row| cells.get(row) == Cell::Missing),
+            _ => self.count() - hidden.len(),
+        };
+        rows as u64
     }
 
     /// Whether it is known that the value of each cell is its spelling.

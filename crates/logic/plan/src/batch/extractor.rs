@@ -3,6 +3,7 @@
 use super::cell::Cell;
 use super::field::{Records, Step};
 use super::json;
+use super::member_names::MemberNames;
 use super::shape::Shape;
 use isotherm_types::ValueKind;
 use isotherm_values::hash;
@@ -51,16 +52,17 @@ pub struct Places {
     /// That of an earlier value, and `has_other_case` after it.
     shape: Option<(Shape, bool)>,
     misses: u64,
-    /// If set, it gets the [bits](Extractor::name_bits) of each top-level name. A row that has the shape has no new ones.
-    pub(super) names: Option<[u64; Extractor::NAME_WORDS]>,
+    /// If set, it gets each top-level name, and its [bits](Extractor::name_bits). A row that has the shape has no new ones.
+    pub(super) names: Option<([u64; Extractor::NAME_WORDS], MemberNames)>,
 }
 
 impl Places {
     #[inline]
     fn note_name(&mut self, name: &[u8]) {
-        if let Some(names) = &mut self.names {
+        if let Some((filter, names)) = &mut self.names {
             let (word, bits) = Extractor::name_bits(name);
-            names[word] |= bits;
+            filter[word] |= bits;
+            names.add(name);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! From rows to columns.
 
+mod bounds;
 mod builder;
 mod cell;
 mod column;
@@ -13,6 +14,7 @@ mod json;
 pub(crate) mod key_shapes;
 mod keys;
 mod layout;
+mod member_names;
 mod packed;
 mod rows;
 mod shape;
@@ -24,6 +26,8 @@ mod tests;
 mod times;
 mod uuids;
 
+pub(crate) use bounds::Extent;
+pub use bounds::{Bounds, Outline};
 pub use builder::BatchBuilder;
 pub use cell::{Cell, Cells};
 pub use column::Column;
@@ -33,6 +37,7 @@ pub use field::{Field, Records, Step};
 pub use integers::{IntegerColumn, Meaning};
 pub(crate) use json::array_length;
 pub use keys::KeyColumn;
+pub use member_names::MemberNames;
 pub use packed::Packed;
 pub use rows::{Batch, ROWS_MAX};
 pub use splice::Run;

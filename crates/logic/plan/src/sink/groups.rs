@@ -24,7 +24,7 @@ const PREFETCHED_MAX: usize = 3;
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Groups {
     /// The position of an encoded key is the number of its group.
-    keys: ByteSet,
+    pub(super) keys: ByteSet,
     /// For each aggregate, the state of each group.
     pub(super) states: Vec<Vec<Accumulator>>,
     #[serde(skip)]

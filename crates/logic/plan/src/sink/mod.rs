@@ -10,6 +10,7 @@ pub(crate) mod key_finder;
 mod limits;
 mod occurrences;
 mod outputs;
+mod retraction;
 mod sketch_fields;
 mod sketches;
 #[cfg(test)]
@@ -30,6 +31,7 @@ pub use limits::{COUNT_MAX, MEMORY_MAX};
 pub use occurrences::{Fraction, Measure, Statistic};
 pub(crate) use outputs::Outputs;
 pub use outputs::decode_row;
+pub(crate) use retraction::HiddenCounts;
 pub use sketches::{Distinct, Quantiles, Reach};
 pub(crate) use twins::KeyTwins;
 pub use winners::Choice;
