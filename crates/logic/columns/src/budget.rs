@@ -35,6 +35,8 @@ pub struct Budget {
     /// The fault switch that breaks the caches on purpose.
     pub fault: Option<Fault>,
     used: AtomicUsize,
+    /// The part of it that the summaries of chunks on disk have.
+    summaries: AtomicUsize,
     /// The largest size that was refused lately, so that no query parses a chunk again that will not fit.
     refused: AtomicUsize,
     is_short: AtomicBool,
@@ -55,6 +57,9 @@ pub(crate) struct Charge {
     pub budget: Arc<Budget>,
     bytes: AtomicUsize,
 }
+
+/// The memory of a summary.
+pub(crate) struct SummaryCharge(Charge);
 
 impl Budget {
     /// A budget of `limit` bytes, for chunks of so many rows.
@@ -150,6 +155,14 @@ impl Budget {
         holders.push_back(holder);
     }
 
+    /// Summaries never make room, so they get at most one of the [`PARTS`].
+    pub(crate) fn charge_summary(self: &Arc<Self>, bytes: usize) -> Option<SummaryCharge> {
+        let fits = self.summaries.load(Relaxed) + bytes <= self.limit / PARTS;
+        let charge = fits.then(|| self.charge(bytes))??;
+        self.summaries.fetch_add(bytes, Relaxed);
+        Some(SummaryCharge(charge))
+    }
+
     pub(crate) fn charge(self: &Arc<Self>, bytes: usize) -> Option<Charge> {
         if self
             .used
@@ -172,6 +185,12 @@ impl Charge {
         let (Ok(had) | Err(had)) =
             self.bytes.fetch_update(Relaxed, Relaxed, |had| Some(had.saturating_sub(bytes)));
         Self { budget: self.budget.clone(), bytes: bytes.min(had).into() }
+    }
+}
+
+impl Drop for SummaryCharge {
+    fn drop(&mut self) {
+        self.0.budget.summaries.fetch_sub(*self.0.bytes.get_mut(), Relaxed);
     }
 }
 

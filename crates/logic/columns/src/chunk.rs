@@ -5,12 +5,12 @@ use crate::delta::Delta;
 use crate::segment::{Position, Segment};
 use crate::tail::{Tail, effect};
 use crate::usage::Usage;
-use isotherm_plan::batch::{Batch, Field};
+use isotherm_plan::batch::{Batch, Bounds, Field};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use parking_lot::Mutex;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
 
 /// Changes stay in the tail for so long if they can, so that slow queries and reads of the recent past can use the chunk.
 const RECENT_MS: u64 = 5000;
@@ -24,6 +24,8 @@ pub(crate) struct Base {
     pub valid_from: Timestamp,
     pub segment: Segment,
     pub usage: Usage,
+    /// Those of each column, once a read has asked for them.
+    bounds: Box<[OnceLock<Bounds>]>,
     /// What the last read has made of the tail.
     delta: Mutex<Option<(Arc<Delta>, Charge)>>,
     charge: Charge,
@@ -58,6 +60,7 @@ impl Base {
         Some(Arc::new(Self {
             span,
             valid_from,
+            bounds: vec![OnceLock::new(); segment.columns.len()].into(),
             segment,
             usage,
             delta: Mutex::default(),
@@ -68,8 +71,9 @@ impl Base {
     }
 
     fn size_bytes(span: &KeyRange, segment: &Segment, usage: &Usage) -> usize {
-        let bounds = span.start().len() + span.end().len();
-        2 * size_of::<Self>() + bounds + segment.size_bytes() + usage.heap_bytes()
+        let ends = span.start().len() + span.end().len();
+        let bounds = segment.columns.len() * Bounds::BYTES_MAX;
+        2 * size_of::<Self>() + ends + bounds + segment.size_bytes() + usage.heap_bytes()
     }
 
     /// Its successor with only the columns that were read since a tick, which takes over their charge. `None` if there are none.
@@ -81,6 +85,7 @@ impl Base {
         Some(Arc::new(Self {
             charge: self.charge.split_off(Self::size_bytes(&self.span, &segment, &usage)),
             span: self.span.clone(),
+            bounds: vec![OnceLock::new(); segment.columns.len()].into(),
             segment,
             usage,
             delta: Mutex::default(),
@@ -91,6 +96,11 @@ impl Base {
 
     pub fn budget(&self) -> &Arc<Budget> {
         &self.charge.budget
+    }
+
+    pub fn bounds(&self, position: Position) -> &Bounds {
+        let Some(at) = position else { return Bounds::MISSING };
+        self.bounds[at].get_or_init(|| Bounds::of(&self.segment.columns[at]))
     }
 
     pub fn note_use(&self, positions: &[Position]) {
@@ -119,6 +129,12 @@ impl Chunk {
     /// The highest timestamp that it knows.
     pub fn newest(&self) -> Timestamp {
         self.times().fold(self.base.valid_from, Timestamp::max)
+    }
+
+    /// Whether it shows exactly the rows of its base at `at`.
+    pub(crate) fn is_unchanged(&self, at: Timestamp) -> bool {
+        let first_deadline = self.base.segment.deadlines.first();
+        self.tail.changes().is_empty() && first_deadline.is_none_or(|(first, _)| at < *first)
     }
 
     fn times(&self) -> impl Iterator<Item = Timestamp> {

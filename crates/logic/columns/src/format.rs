@@ -2,14 +2,16 @@
 
 use crate::segment::{Mixture, Segment};
 use crate::source::DiskChunk;
-use isotherm_plan::batch::{Column, Field, ROWS_MAX};
+use isotherm_plan::batch::{Bounds, Column, Field, MemberNames, ROWS_MAX};
 use isotherm_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// The first byte. It changes with the layout, and also if a row would be parsed into other cells. Chunks of any other format are
 /// rebuilt, so that needs no migration.
-pub(crate) const FORMAT: u8 = 1;
+pub(crate) const FORMAT: u8 = 2;
+/// It lacks only the [`Appendix`], so its chunks serve reads until they are rebuilt.
+const FIRST_FORMAT: u8 = 1;
 /// Memory of a decoded description.
 const MEMORY_MAX: usize = 1 << 20;
 
@@ -24,13 +26,18 @@ struct Record {
     deadlines: Vec<(Timestamp, u16)>,
 }
 
+/// Follows the record: the bounds of each column, and the names that the rows have.
+type Appendix = (Vec<Bounds>, Option<MemberNames>);
+
 /// What the first section says.
 pub(crate) struct Description {
     /// The chunk has no change above this timestamp.
     pub valid_from: Timestamp,
-    rows: usize,
+    pub rows: usize,
     /// It has no columns, so it can only be asked for its fields.
     pub outline: Segment,
+    /// One for each field; none in the first format.
+    pub bounds: Vec<Bounds>,
 }
 
 pub(crate) fn encode(segment: &Segment, valid_from: Timestamp) -> Vec<Vec<u8>> {
@@ -43,9 +50,15 @@ pub(crate) fn encode(segment: &Segment, valid_from: Timestamp) -> Vec<Vec<u8>> {
         mixture: segment.mixture,
         deadlines: segment.deadlines.clone(),
     };
+    let bounds = segment.columns.iter().map(|column| Bounds::of(column)).collect();
+    let appendix: Appendix = (bounds, segment.names.as_deref().cloned());
     let mut first = vec![FORMAT];
-    bincode::serde::encode_into_std_write(record, &mut first, bincode::config::standard())
-        .expect("plain data encodes into memory");
+    bincode::serde::encode_into_std_write(
+        (record, appendix),
+        &mut first,
+        bincode::config::standard(),
+    )
+    .expect("plain data encodes into memory");
     [first].into_iter().chain(segment.columns.iter().map(|column| column.encode())).collect()
 }
 
@@ -67,18 +80,23 @@ impl Description {
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let (record, _) =
-            isotherm_codec::decode_prefix(bytes.strip_prefix(&[FORMAT])?, MEMORY_MAX).ok()?;
+        let [format @ (FIRST_FORMAT | FORMAT), rest @ ..] = bytes else { return None };
+        let (record, length) = isotherm_codec::decode_prefix(rest, MEMORY_MAX).ok()?;
+        let (bounds, names): Appendix = match *format {
+            FIRST_FORMAT => Appendix::default(),
+            _ => isotherm_codec::decode_prefix(&rest[length..], MEMORY_MAX).ok()?.0,
+        };
         let Record { valid_from, rows, row_bytes, fields, too_large, mixture, deadlines } = record;
         let is_valid = rows <= ROWS_MAX
             && u32::try_from(row_bytes).is_ok()
             && fields.first() == Some(&Field::Key)
             && (1..fields.len()).all(|at| !fields[..at].contains(&fields[at]))
+            && (*format == FIRST_FORMAT || bounds.len() == fields.len())
             && deadlines.is_sorted()
             && deadlines.iter().all(|(_, row)| usize::from(*row) < rows);
-        let (fields, columns) = (fields.into(), Vec::new());
-        let outline = Segment { fields, columns, too_large, deadlines, mixture, row_bytes };
-        is_valid.then_some(Self { valid_from, rows, outline })
+        let (fields, columns, names) = (fields.into(), Vec::new(), names.map(Arc::new));
+        let outline = Segment { fields, columns, too_large, deadlines, mixture, names, row_bytes };
+        is_valid.then_some(Self { valid_from, rows, outline, bounds })
     }
 
     /// Reads the keys, and the columns whose position `is_wanted`.

@@ -86,7 +86,7 @@ fn bytes_of_chunks_change_only_with_their_format() {
     assert_eq!(forms.len(), 8, "the corpus needs every form of a column");
     assert_eq!(
         (FORMAT, checksum),
-        (1, 1_173_952_568),
+        (2, 565_348_061),
         "rows are parsed or stored in another way: raise FORMAT in format.rs, so that nodes build their chunks again, and then update both numbers here"
     );
 }

@@ -21,13 +21,16 @@ pub struct Image {
     pub sections: Vec<Vec<u8>>,
 }
 
-/// Whether a `chunk` has to be rebuilt for some of the `fields`.
+/// Whether a `chunk` has to be rebuilt for some of the `fields`, or for their bounds.
 pub fn lacks_fields(chunk: &dyn DiskChunk, fields: &[Field]) -> bool {
-    Description::of(chunk).is_none_or(|Description { outline, .. }| {
-        fields
-            .iter()
-            .map(slice::from_ref)
-            .any(|one| outline.positions(one).is_none() && !outline.refuses(one))
+    Description::of(chunk).is_none_or(|Description { outline, bounds, .. }| {
+        // A merge gives a chunk of the first format its bounds, but not its names.
+        bounds.is_empty()
+            || (outline.names.is_none() && outline.fields.contains(&Field::Broken))
+            || fields
+                .iter()
+                .map(slice::from_ref)
+                .any(|one| outline.positions(one).is_none() && !outline.refuses(one))
     })
 }
 

@@ -13,6 +13,7 @@
 //! | `cache.rs` | the chunks of a replica; all that apply calls |
 //! | `read.rs`, `fill.rs` | reads a span from memory, from chunks on disk, and from stored rows |
 //! | `format.rs`, `disk.rs`, `load.rs`, `image.rs` | chunks on disk: their bytes, how they are read, and how they are made |
+//! | `summary.rs` | skips a chunk on disk by the bounds of its columns |
 //! | `demand.rs` | the spans and fields that are worth storing |
 //! | `check.rs` | compares a chunk with the stored rows |
 //! | `budget.rs`, `usage.rs` | the memory of a node, and which columns deserve it |
@@ -42,7 +43,10 @@ mod miss;
 mod read;
 mod rows;
 mod segment;
+#[cfg(test)]
+mod skip_tests;
 mod source;
+mod summary;
 mod tail;
 #[cfg(test)]
 mod testing;
@@ -58,4 +62,4 @@ pub use demand::Want;
 pub use image::{Image, lacks_fields};
 pub use miss::Miss;
 pub use read::{Outcome, Read};
-pub use source::{Consumer, DiskChunk, StoredRow, StoredRows, Version};
+pub use source::{Consumer, DiskChunk, Memo, StoredRow, StoredRows, Version};

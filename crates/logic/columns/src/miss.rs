@@ -15,6 +15,7 @@ pub enum Miss {
     TooOld,
     TooHeavy,
     TooLarge,
+    Unlisted,
     Wrong,
 }
 
@@ -35,6 +36,7 @@ impl Miss {
                 ("too_heavy", "the values are too long for so many expressions or joined rows")
             }
             Self::TooLarge => ("too_large", "a field is too large to be cached"),
+            Self::Unlisted => ("unlisted", "some rows may have a field that * leaves out"),
             Self::Wrong => ("wrong", "the columns differed from the rows"),
         }
     }

@@ -8,10 +8,11 @@ use crate::disk::{OnDisk, Request};
 use crate::fill::Filling;
 use crate::load::Loaded;
 use crate::miss::Miss;
-use crate::segment::{Lookup, Segment};
+use crate::segment::{Lookup, Position, Segment};
 use crate::source::{Consumer, StoredRow, StoredRows};
+use crate::summary;
 use crate::usage::Usage;
-use isotherm_plan::batch::{Batch, Field, Step};
+use isotherm_plan::batch::{Batch, Field, Outline, Step};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -20,6 +21,8 @@ use std::sync::Arc;
 const SMALLEST_PART: usize = 4;
 /// The cost that is reported for a chunk: enough for the consumer to look at its clock.
 const CHUNK_COST: u64 = 1 << 20;
+/// The same for one that is skipped.
+const SKIP_COST: u64 = 1 << 9;
 
 /// One read of a snapshot.
 pub struct Read<'a, S, C> {
@@ -54,7 +57,9 @@ pub struct Outcome {
     pub disk_rows: u64,
     /// The first key of each of these chunks.
     pub chunk_starts: Vec<Key>,
-    /// Why other rows did not.
+    /// Visible rows that the consumer has taken by the bounds of their columns. They are none of the above.
+    pub skipped_rows: u64,
+    /// Why other rows did not come from chunks.
     pub why: Option<Miss>,
     /// Whether a chunk differed from the stored rows, which were used in its place.
     pub has_mismatch: bool,
@@ -107,13 +112,13 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
     /// Reads the beginning of `span` until the consumer breaks, and returns the rest.
     pub fn run(&mut self, span: KeyRange) -> Result<Option<KeyRange>, S::Error> {
         let rest = self.read_span(span.clone())?;
-        let (Outcome { bytes, scanned_rows, cached_rows, why, .. }, budget) =
+        let (Outcome { bytes, scanned_rows, cached_rows, skipped_rows, why, .. }, budget) =
             (&self.outcome, &self.ticket.budget);
-        let is_large = scanned_rows + cached_rows
+        let is_large = scanned_rows + cached_rows + skipped_rows
             >= budget.chunk_rows.div_ceil(SMALLEST_PART) as u64
             || *bytes >= CHUNK_COST;
-        if is_large && !self.fields.is_empty() && !self.is_warm_up() && *why != Some(Miss::TooLarge)
-        {
+        let is_in_vain = matches!(why, Some(Miss::TooLarge | Miss::Unlisted));
+        if is_large && !self.fields.is_empty() && !self.is_warm_up() && !is_in_vain {
             self.ticket.cache.want(&span, self.fields, 0, budget);
         }
         Ok(rest)
@@ -124,6 +129,11 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         loop {
             let reached = match self.ticket.find(&span) {
                 Found::Chunks(chunks) => self.read_chunks(chunks, &span, &mut lookup)?,
+                Found::Gap { span: gap, .. }
+                    if let Some(reached) = self.skip_disk(&gap, &mut lookup)? =>
+                {
+                    reached
+                }
                 Found::Gap { span: gap, .. } if self.fields.is_empty() => {
                     self.stream(&gap, Miss::NoField)?
                 }
@@ -154,6 +164,48 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
             OnDisk::Found(part, ..) => Ok(part.end().clone()),
             OnDisk::Lacking(part) => self.scan(&part, why),
         }
+    }
+
+    /// Passes the chunks on disk with which a `gap` begins, as long as the consumer skips them. `None` if it skips none.
+    fn skip_disk(
+        &mut self,
+        gap: &KeyRange,
+        lookup: &mut Lookup<'_>,
+    ) -> Result<Option<Reached>, S::Error> {
+        let (mut rest, mut reached) = (self.consumer.may_skip().then(|| gap.clone()), None);
+        while let Some(span) = rest
+            && let Some(chunk) = self.stored.disk_chunk(&span)
+            && chunk.span().start() == span.start()
+            && span.covers(chunk.span())
+            && (!self.verifies || check::equals_rows(&*chunk, self.stored)? == Some(true))
+            && let Some(rows) =
+                summary::skip(&*chunk, (self.at, lookup), &self.ticket.budget, self.consumer)
+        {
+            self.outcome.skipped_rows += rows as u64;
+            reached = Some(chunk.span().end().clone());
+            rest =
+                span.beyond(chunk.span()).filter(|_| self.consumer.spend(SKIP_COST).is_continue());
+        }
+        Ok(reached)
+    }
+
+    /// Offers the consumer to skip a `base`, of whose rows so many are `hidden`. Returns whether it has.
+    fn skip(&mut self, base: &Base, positions: &[Position], hidden: usize) -> bool {
+        let (rows, bounds) = (base.segment.rows(), &|field: usize| base.bounds(positions[field]));
+        let is_skipped = self.consumer.skip(&Outline { rows, hidden, bounds });
+        self.outcome.skipped_rows += if is_skipped { (rows - hidden) as u64 } else { 0 };
+        is_skipped
+    }
+
+    /// The quick way for a chunk that nothing has happened to. It does not count as read, so its columns can make room.
+    fn skip_whole(&mut self, chunk: &Chunk, lookup: &mut Lookup<'_>) -> bool {
+        let Base { valid_from, segment, .. } = &*chunk.base;
+        !self.verifies
+            && self.consumer.may_skip()
+            && *valid_from <= self.at
+            && chunk.is_unchanged(self.at)
+            && !chunk.base.is_sparse(segment.rows())
+            && lookup.positions(segment).is_some_and(|own| self.skip(&chunk.base, own, 0))
     }
 
     /// Gives the consumer the chunk on disk with which `span` begins. It loads the `further` fields too.
@@ -215,7 +267,8 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
             let is_cut = (at == 0 || at == last) && !span.covers(whole);
             let cut = if is_cut { whole.intersect(span) } else { None };
             let part = cut.as_ref().unwrap_or(whole);
-            if let Some(why) = self.read_chunk(&chunk, cut.as_ref(), lookup)? {
+            let is_skipped = !is_cut && self.skip_whole(&chunk, lookup);
+            if !is_skipped && let Some(why) = self.read_chunk(&chunk, cut.as_ref(), lookup)? {
                 // Their memory could not be freed meanwhile.
                 drop(chunks);
                 let part = part.clone();
@@ -225,7 +278,8 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
                     _ => self.scan(&part, why),
                 };
             }
-            if at == last || self.consumer.spend(CHUNK_COST).is_break() {
+            let cost = if is_skipped { SKIP_COST } else { CHUNK_COST };
+            if at == last || self.consumer.spend(cost).is_break() {
                 return Ok(part.end().clone());
             }
         }
@@ -244,6 +298,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
             _ if self.at < *valid_from => return Ok(Some(Miss::TooOld)),
             Some(positions) => positions,
             None if segment.refuses(self.fields) => return Ok(Some(Miss::TooLarge)),
+            None if segment.may_have_unlisted(self.fields) => return Ok(Some(Miss::Unlisted)),
             None => return Ok(Some(Miss::OtherFields)),
         };
         let batches = match chunk.batches(self.fields, positions, self.at, cut) {
@@ -254,12 +309,16 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         if !self.verify(&batches, part)? {
             return Ok(Some(Miss::Wrong));
         }
-        if !self.is_warm_up() {
+        // The changes are always folded, whatever the bounds of the base are.
+        let is_skipped = self.skip(&chunk.base, positions, batches[0].hidden.len());
+        let rows: usize = batches.iter().map(Batch::visible_rows).sum();
+        let is_passed_over = is_skipped && chunk.is_unchanged(self.at);
+        if !self.is_warm_up() && !is_passed_over {
             chunk.base.note_use(positions);
         }
-        let rows = self.pass_on(&batches, part);
+        self.pass_on(&batches[usize::from(is_skipped)..], part);
         if cut.is_none()
-            && chunk.base.is_sparse(rows as usize)
+            && chunk.base.is_sparse(rows)
             && let Some(before) = self.outcome.last_sparse.replace(part.clone())
             && before.end() == part.start()
         {
@@ -389,6 +448,9 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         match &batch {
             Some(batch) => self.consumer.batch(batch),
             None => filling.pass_on(wanted, self.at, self.consumer),
+        }
+        if parsed.may_have_unlisted(self.fields) {
+            self.outcome.why = Some(Miss::Unlisted);
         }
         let span = KeyRange::new(start, end).expect("keys ascend");
         let segment = parsed.without_large_columns(&former.too_large);

@@ -3,7 +3,7 @@
 use crate::rows::Rows;
 use indexmap::IndexSet;
 use isotherm_plan::batch::{
-    Batch, BatchBuilder, Column, Extractor, Field, KeyColumn, Records, Run, Step,
+    Batch, BatchBuilder, Column, Extractor, Field, KeyColumn, MemberNames, Records, Run, Step,
 };
 use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 use serde::{Deserialize, Serialize};
@@ -32,6 +32,8 @@ pub(crate) struct Segment {
     /// The rows that expire, by their deadline.
     pub deadlines: Vec<(Timestamp, u16)>,
     pub mixture: Mixture,
+    /// `None` if the rows were not parsed as records.
+    pub names: Option<Arc<MemberNames>>,
     /// The mean size of the rows that were first parsed.
     pub row_bytes: usize,
 }
@@ -49,20 +51,23 @@ pub(crate) struct Mixture {
 /// Finds the columns of the same fields in many segments. Most share their list of fields, so names are rarely compared.
 pub(crate) struct Lookup<'a> {
     fields: &'a [Field],
+    /// Then the names of each segment matter too.
+    has_star: bool,
     last: Option<(Arc<[Field]>, Mixture)>,
     positions: Option<Vec<Position>>,
 }
 
 impl<'a> Lookup<'a> {
     pub fn new(fields: &'a [Field]) -> Self {
-        Self { fields, last: None, positions: None }
+        Self { fields, has_star: fields.contains(&Field::Unlisted), last: None, positions: None }
     }
 
     /// The same as [`Segment::positions`].
     pub fn positions(&mut self, segment: &Segment) -> Option<&[Position]> {
-        if !self.last.as_ref().is_some_and(|(fields, mixture)| {
+        let is_known = self.last.as_ref().is_some_and(|(fields, mixture)| {
             Arc::ptr_eq(fields, &segment.fields) && *mixture == segment.mixture
-        }) {
+        });
+        if !is_known || self.has_star {
             self.last = Some((segment.fields.clone(), segment.mixture));
             self.positions = segment.positions(self.fields);
         }
@@ -150,6 +155,7 @@ impl Segment {
         Some(Self {
             row_bytes,
             fields: fields.into(),
+            names: builder.member_names().cloned().map(Arc::new),
             columns: [Arc::new(keys)].into_iter().chain(builder.take().columns).collect(),
             too_large: Vec::new(),
             deadlines,
@@ -168,7 +174,10 @@ impl Segment {
     ) -> Option<Self> {
         let optional = if adds_usual { usual } else { &[] };
         let mut all = needed.iter().chain(kept).chain(optional);
-        let reads_records = all.any(|field| matches!(field, Field::Path(..) | Field::Broken));
+        let reads_records =
+            all.any(|field| matches!(field, Field::Path(..) | Field::Broken | Field::Unlisted));
+        // It depends on the query, so it is no column.
+        let needed = &Vec::from_iter(needed.iter().filter(|own| **own != Field::Unlisted).cloned());
         let parse = |mut needed: Vec<Field>| {
             let room = FIELDS_MAX.saturating_sub(needed.len());
             if reads_records {
@@ -216,6 +225,7 @@ impl Segment {
             columns: left.iter().map(|at| self.columns[*at].clone()).collect(),
             too_large: self.too_large.clone(),
             deadlines: self.deadlines.clone(),
+            names: self.names.clone(),
             ..*self
         }
     }
@@ -245,6 +255,13 @@ impl Segment {
     /// Whether it lacks one of the `fields` because that is too large.
     pub fn refuses(&self, fields: &[Field]) -> bool {
         fields.iter().any(|field| self.position_in(&self.too_large, field).is_some())
+    }
+
+    /// Whether the `fields` have a `*` that only the stored rows can check.
+    pub fn may_have_unlisted(&self, fields: &[Field]) -> bool {
+        let star = fields.iter().position(|field| *field == Field::Unlisted);
+        star.zip(self.names.as_ref())
+            .is_some_and(|(star, names)| !names.are_listed(&fields[..star]))
     }
 
     /// Replaces the rows of the ascending `keys` by `rows`, which have some of these keys. `None` if the result is too large.
@@ -340,7 +357,12 @@ impl Segment {
             has_other_case: a.has_other_case | b.has_other_case,
             names: std::array::from_fn(|word| a.names[word] | b.names[word]),
         };
+        let names = match sources.map(|source| source.names.as_ref()) {
+            [Some(a), Some(b)] if a == b => Some(a.clone()),
+            [a, b] => a.zip(b).map(|(a, b)| a.union(b).into()),
+        };
         Some(Self {
+            names,
             fields: sources[0].fields.clone(),
             columns,
             too_large: Vec::new(),
@@ -377,7 +399,10 @@ impl Segment {
 
     /// The column of each field. `None` if it lacks one that a row may have.
     pub fn positions(&self, fields: &[Field]) -> Option<Vec<Position>> {
-        let position = |field| {
+        let position = |field: &Field| {
+            if *field == Field::Unlisted {
+                return (self.names.is_some() && !self.may_have_unlisted(fields)).then_some(None);
+            }
             let found = self.position_in(&self.fields, field);
             (found.is_some() || self.mixture.lacks(field)).then_some(found)
         };
@@ -428,6 +453,7 @@ impl Segment {
         let columns: usize = self.columns.iter().map(|column| column.size_bytes()).sum();
         size_of::<Self>()
             + names
+            + self.names.as_deref().map_or(0, MemberNames::size_bytes)
             + columns
             + self.deadlines.capacity() * size_of::<(Timestamp, u16)>()
     }

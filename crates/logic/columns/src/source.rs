@@ -1,8 +1,13 @@
 //! Where rows come from, and where they go.
 
-use isotherm_plan::batch::Batch;
+use isotherm_plan::batch::{Batch, Outline};
 use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
+use std::any::Any;
 use std::ops::ControlFlow;
+use std::sync::OnceLock;
+
+/// What reads keep in memory about a chunk on disk, for as long as that exists.
+pub type Memo = OnceLock<Box<dyn Any + Send + Sync>>;
 
 /// What a row holds at some time.
 #[derive(Debug, Clone, Copy)]
@@ -74,17 +79,33 @@ pub trait DiskChunk {
         see: &mut dyn FnMut(StoredRow<'_>),
     ) -> Option<()>;
 
+    /// If not, it has no patch.
+    fn may_have_patches(&self) -> bool;
+
+    /// The same one in every snapshot.
+    fn memo(&self) -> &Memo;
+
     /// Reports that its bytes have an unknown format, or differ from the rows.
     fn discard(&self);
 }
 
-/// Takes each visible row once, alone or in a batch, and in any order.
+/// Takes each visible row once, alone, in a batch or in an outline, and in any order.
 pub trait Consumer {
     /// Takes a row.
     fn row(&mut self, key: &[u8], version: Version<'_>);
 
     /// Takes the rows of a batch.
     fn batch(&mut self, batch: &Batch);
+
+    /// Whether it is worth calling [`Self::skip`].
+    fn may_skip(&mut self) -> bool {
+        false
+    }
+
+    /// Takes rows by the bounds of their columns, if it needs no more of them. Returns whether it has.
+    fn skip(&mut self, _rows: &Outline<'_>) -> bool {
+        false
+    }
 
     /// Notes work, in units of one byte read. Breaks when the read should end, and from then on.
     fn spend(&mut self, cost: u64) -> ControlFlow<()>;

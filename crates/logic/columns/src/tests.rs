@@ -10,7 +10,7 @@ use isotherm_types::{KeyRange, RowChange};
 fn reads_equal_scans_beside_late_writes_expiry_splits_and_other_reads() {
     let mut cached = 0;
     for seed in 0..150 {
-        let memory = if seed % 4 == 0 { 8_000 } else { 1 << 20 };
+        let memory = if seed % 4 == 0 { 10_000 } else { 1 << 20 };
         let mut world = World::new(seed, memory, false);
         for round in 0..60 {
             cached += world.random_read().cached_rows;
@@ -65,7 +65,7 @@ fn name_that_no_row_has_needs_no_scan() {
 
 #[test]
 fn slow_dashboard_keeps_its_part_of_a_large_table() {
-    let mut world = World::with_rows(1000, 100, 20_000, wide_row);
+    let mut world = World::with_rows(1000, 100, 22_000, wide_row);
     world.read(&KeyRange::all(), second(world.now), &[named("a"), named("b")]);
     let mut query = |(pause, field)| {
         let due = (0..pause).filter(|_| world.budget.tick());

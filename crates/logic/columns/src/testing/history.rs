@@ -1,6 +1,6 @@
 //! A model of storage: rows with all their versions, and chunks with their patches. A clone is a snapshot.
 
-use crate::{Budget, DiskChunk, Image, StoredRow, StoredRows, Version};
+use crate::{Budget, DiskChunk, Image, Memo, StoredRow, StoredRows, Version};
 use isotherm_plan::batch::Field;
 use isotherm_types::{Key, KeyRange, RowChange, Timestamp, ValueKind};
 use std::cell::Cell;
@@ -24,6 +24,7 @@ pub struct File {
     pub span: KeyRange,
     pub sections: Rc<Vec<Vec<u8>>>,
     pub patched: BTreeSet<Key>,
+    pub memo: Rc<Memo>,
 }
 
 impl History {
@@ -73,7 +74,8 @@ impl History {
     fn add(&mut self, Image { span, sections, .. }: Image) {
         self.files.retain(|file| !file.span.overlaps(&span));
         let at = self.files.partition_point(|file| file.span.start() < span.start());
-        self.files.insert(at, File { span, sections: sections.into(), patched: BTreeSet::new() });
+        let (patched, memo) = Default::default();
+        self.files.insert(at, File { span, sections: sections.into(), patched, memo });
     }
 
     pub fn chunk(&self, file: usize) -> impl DiskChunk {
@@ -89,6 +91,14 @@ struct View<'a> {
 impl DiskChunk for View<'_> {
     fn span(&self) -> &KeyRange {
         &self.file.span
+    }
+
+    fn may_have_patches(&self) -> bool {
+        !self.file.patched.is_empty()
+    }
+
+    fn memo(&self) -> &Memo {
+        &self.file.memo
     }
 
     fn section(&self, number: usize) -> Option<Vec<u8>> {

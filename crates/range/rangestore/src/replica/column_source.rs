@@ -1,7 +1,7 @@
 //! A snapshot as columns read it: its rows, and its chunks on disk.
 
 use crate::load::ScannedRows;
-use isotherm_columns::{DiskChunk, StoredRow, StoredRows, Version};
+use isotherm_columns::{DiskChunk, Memo, StoredRow, StoredRows, Version};
 use isotherm_storage::{ChunkFile, ChunkView, DataSnapshot, StorageError, Visited};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use rustix::io::Errno;
@@ -125,6 +125,14 @@ impl DiskChunk for OnDisk<'_> {
         see: &mut dyn FnMut(StoredRow<'_>),
     ) -> Option<()> {
         self.or_discard(self.view.visit_patches(part, at, |row| see(stored_row(row)))).map(drop)
+    }
+
+    fn may_have_patches(&self) -> bool {
+        self.view.chunk().may_have_patches()
+    }
+
+    fn memo(&self) -> &Memo {
+        &self.view.chunk().memo
     }
 
     fn discard(&self) {

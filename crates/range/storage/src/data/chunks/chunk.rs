@@ -7,7 +7,9 @@ use super::file::Fingerprint;
 use crate::key::{self, bounds};
 use isotherm_types::{Key, KeyRange};
 use parking_lot::Mutex;
+use std::any::Any;
 use std::ops::{AddAssign, Range};
+use std::sync::OnceLock;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
@@ -57,6 +59,8 @@ pub struct StoredChunk {
     pub span: KeyRange,
     /// Whether it should be joined with a neighbour of the same kind.
     pub is_sparse: bool,
+    /// What its readers keep in memory of its file.
+    pub memo: OnceLock<Box<dyn Any + Send + Sync>>,
     /// The encoded span.
     pub(super) keys: Range<Vec<u8>>,
     pub(super) fingerprint: Fingerprint,
@@ -87,6 +91,7 @@ impl StoredChunk {
             id,
             span: KeyRange::new(start, end).expect("a copy of a span"),
             is_sparse,
+            memo: OnceLock::new(),
             keys: bounds(span),
             fingerprint,
             since: UNLISTED.into(),

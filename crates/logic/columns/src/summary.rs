@@ -1,0 +1,69 @@
+//! What a read has to know of a chunk on disk to skip it. It is far smaller than a column, and stays with the chunk.
+
+use crate::budget::{Budget, SummaryCharge};
+use crate::format::Description;
+use crate::segment::{Lookup, Segment};
+use crate::source::{Consumer, DiskChunk};
+use isotherm_plan::batch::{Bounds, Outline};
+use isotherm_types::Timestamp;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The file of a chunk never changes, so this is never out of date.
+struct Summary {
+    /// Without patches, the chunk shows all its rows at these timestamps.
+    times: Range<Timestamp>,
+    rows: usize,
+    /// It has neither columns nor deadlines.
+    fields: Segment,
+    /// Empty in the first format.
+    bounds: Vec<Bounds>,
+    charge: Option<SummaryCharge>,
+}
+
+impl Summary {
+    fn of(chunk: &dyn DiskChunk, budget: &Arc<Budget>) -> Option<Self> {
+        let Description { valid_from, rows, mut outline, bounds } = Description::of(chunk)?;
+        let deadlines = std::mem::take(&mut outline.deadlines);
+        let times = valid_from..deadlines.first().map_or(Timestamp::MAX, |(first, _)| *first);
+        let of_bounds: usize = bounds.iter().map(Bounds::size_bytes).sum();
+        let charge = budget.charge_summary(size_of::<Self>() + outline.size_bytes() + of_bounds);
+        budget.share(&mut outline.fields);
+        Some(Self { times, rows, fields: outline, bounds, charge })
+    }
+
+    fn skip(
+        &self,
+        at: Timestamp,
+        lookup: &mut Lookup<'_>,
+        consumer: &mut impl Consumer,
+    ) -> Option<usize> {
+        let is_usable = self.times.contains(&at) && !self.bounds.is_empty();
+        let positions = lookup.positions(&self.fields).filter(|_| is_usable)?;
+        let bounds =
+            &|field: usize| positions[field].map_or(Bounds::MISSING, |at| &self.bounds[at]);
+        consumer.skip(&Outline { rows: self.rows, hidden: 0, bounds }).then_some(self.rows)
+    }
+}
+
+/// Offers the `consumer` to skip a whole chunk at `at`. Returns the number of its rows if it has.
+pub(crate) fn skip(
+    chunk: &dyn DiskChunk,
+    (at, lookup): (Timestamp, &mut Lookup<'_>),
+    budget: &Arc<Budget>,
+    consumer: &mut impl Consumer,
+) -> Option<usize> {
+    if chunk.may_have_patches() {
+        return None;
+    }
+    if let Some(known) = chunk.memo().get() {
+        return known.downcast_ref::<Summary>()?.skip(at, lookup, consumer);
+    }
+    let summary = Summary::of(chunk, budget)?;
+    let rows = summary.skip(at, lookup, consumer);
+    if summary.charge.is_some() {
+        // Another read may have been quicker.
+        let _ = chunk.memo().set(Box::new(summary));
+    }
+    rows
+}
