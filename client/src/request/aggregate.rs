@@ -248,7 +248,7 @@ impl Client {
             let computed = Coordinator::compute(
                 self,
                 job,
-                options.span.clone(),
+                std::slice::from_ref(&options.span),
                 self.timeout(),
                 memory,
                 &mut keeper,

@@ -35,7 +35,7 @@ pub struct PlanReader {
     timeout: Duration,
 }
 
-/// The result of a plan over `span`.
+/// The result of a plan over the keys in `span` that it was asked for.
 #[doc(hidden)]
 #[derive(Default)]
 pub struct PlanResult {
@@ -84,12 +84,12 @@ impl PlanReader {
         self.keeper.keep_during(self.at, memory.queue(self.timeout)).await?
     }
 
-    /// Runs a plan over `span`. A page is read only from its first range. The caller will hold so many `copies` of the result.
+    /// Runs a plan over disjoint `spans` in key order. A page is read only from the first range of the first. The caller will hold so many `copies` of the result.
     /// `None`: the statement has to drop its stages, and [`Self::queue`].
     pub fn read<'a>(
         &'a mut self,
         plan: &'a Plan,
-        span: &'a KeyRange,
+        mut spans: Vec<KeyRange>,
         copies: usize,
         memory: &'a mut StatementMemory,
         tag: QueryTag,
@@ -108,12 +108,14 @@ impl PlanReader {
                 ..AggregateRequest::default()
             };
             let job = Job::Select(plan.into(), Vec::new());
-            let span =
-                if job.is_paged() { self.within_first_range(span).await? } else { span.clone() };
+            if let Some(first) = spans.first().filter(|_| job.is_paged()) {
+                spans = vec![self.within_first_range(first).await?];
+            }
+            let span = spans.iter().cloned().reduce(|a, b| a.hull(&b)).unwrap_or_default();
             match Coordinator::compute(
                 &self.client,
                 (job, request),
-                span.clone(),
+                &spans,
                 self.timeout,
                 memory.for_read(copies),
                 &mut self.keeper,

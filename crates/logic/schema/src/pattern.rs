@@ -30,12 +30,6 @@ pub fn with_doubled_braces(literal: &str) -> String {
     literal.replace('{', "{{").replace('}', "}}")
 }
 
-fn hull(a: KeyRange, b: KeyRange) -> KeyRange {
-    let end = [a.end(), b.end()].into_iter().max_by_key(|end| (end.is_empty(), *end));
-    KeyRange::new(a.start().min(b.start()).clone(), end.cloned().unwrap_or_default())
-        .unwrap_or_else(|_| KeyRange::all())
-}
-
 /// The keys that begin with `start`, or only that key.
 fn keys_of(start: &[u8], is_whole: bool) -> KeyRange {
     match start.len() {
@@ -102,31 +96,42 @@ impl KeyPattern {
         Self::parse(self.to_string().strip_prefix(&with_doubled_braces(namespace))?).ok()
     }
 
-    /// A span with all its keys after `namespace` whose leading parts have `allowed` values. `None` allows a part any value.
-    pub fn span(&self, namespace: &[u8], allowed: impl Fn(Op) -> Option<Vec<Bytes>>) -> KeyRange {
-        let mut start = namespace.to_vec();
+    /// Spans with all its keys after `namespace` whose leading parts have `allowed` values. `None` allows a part any value.
+    pub fn spans(
+        &self,
+        namespace: &[u8],
+        allowed: impl Fn(Op) -> Option<Vec<Bytes>>,
+    ) -> Vec<KeyRange> {
+        /// The values of several parts multiply.
+        const COMBINATIONS_MAX: usize = 256;
+        let (mut starts, mut spans, mut is_whole) = (vec![namespace.to_vec()], Vec::new(), true);
         for (at, segment) in self.segments.iter().enumerate() {
-            let is_last = at + 1 == self.segments.len();
-            let slash: &[u8] = if is_last { b"" } else { b"/" };
-            start.extend(segment.literal.bytes());
-            let of_value = |value: &Bytes| match value.iter().position(|byte| *byte == b'%') {
-                // A key can spell it with or without its escape.
-                Some(at) => {
-                    keys_of(&[&start, &key_shape::escaped(&value[..at])[..], b"%"].concat(), false)
+            starts.iter_mut().for_each(|start| start.extend(segment.literal.bytes()));
+            if let Some((_, part)) = self.part(at) {
+                let any = allowed(part).unwrap_or_default();
+                let multiplies = starts.len().min(any.len()) > 1;
+                if any.is_empty() || (multiplies && starts.len() * any.len() > COMBINATIONS_MAX) {
+                    is_whole = false;
+                    break;
                 }
-                None => keys_of(&[&start, &key_shape::escaped(value)[..], slash].concat(), is_last),
-            };
-            match self.part(at).map(|(_, part)| allowed(part).unwrap_or_default()).as_deref() {
-                None => {}
-                Some([only]) if !only.contains(&b'%') => start.extend(key_shape::escaped(only)),
-                Some(any) => {
-                    let all = any.iter().map(of_value).reduce(hull);
-                    return all.unwrap_or_else(|| keys_of(&start, false));
+                for start in std::mem::take(&mut starts) {
+                    for value in &any {
+                        let with = |text: &[u8]| [&start[..], &key_shape::escaped(text)].concat();
+                        match value.iter().position(|byte| *byte == b'%') {
+                            // A key can spell it with or without its escape.
+                            Some(at) => spans
+                                .push(keys_of(&[&with(&value[..at])[..], b"%"].concat(), false)),
+                            None => starts.push(with(value)),
+                        }
+                    }
                 }
             }
-            start.extend(slash);
+            if at + 1 < self.segments.len() {
+                starts.iter_mut().for_each(|start| start.push(b'/'));
+            }
         }
-        keys_of(&start, true)
+        spans.extend(starts.iter().map(|start| keys_of(start, is_whole)));
+        spans
     }
 }
 

@@ -112,6 +112,7 @@ proptest! {
         };
         prop_assert!(table.has_key(key.as_bytes()));
         let whole = format!("ns/{key}");
-        prop_assert!(table.key().span(b"ns/", allowed).contains(whole.as_bytes()));
+        let spans = table.key().spans(b"ns/", allowed);
+        prop_assert!(spans.iter().any(|span| span.contains(whole.as_bytes())));
     }
 }

@@ -38,14 +38,14 @@ fn demanded(graph: &Graph, condition: NodeId, part: Op) -> Option<Vec<Key>> {
     }
 }
 
-/// A span with all rows that meet the `conditions` on the table.
-pub(crate) fn span(
+/// Spans with all rows that meet the `conditions` on the table.
+pub(crate) fn spans(
     table: &Table,
     graph: &Graph,
     conditions: &[Condition],
     namespace: &[u8],
-) -> KeyRange {
-    table.key().span(namespace, |part| {
+) -> Vec<KeyRange> {
+    table.key().spans(namespace, |part| {
         conditions.iter().filter_map(|own| demanded(graph, own.id, part)).min_by_key(Vec::len)
     })
 }

@@ -33,6 +33,7 @@ mod remarks;
 mod respell;
 mod sample;
 mod span;
+mod span_set;
 mod stages;
 mod statement;
 mod syntax;

@@ -4,6 +4,7 @@ use crate::condition::Condition;
 use crate::declared;
 use crate::error::{Result, refuse};
 use crate::graph::{Graph, Node, NodeId};
+use crate::span_set::SpanSet;
 use crate::table_name::prefix_of;
 use isotherm_plan::expr::{Comparison, Op, Pattern};
 use isotherm_plan::value::Value;
@@ -13,6 +14,9 @@ use isotherm_types::limits::KEY_BYTES_MAX;
 use sqlparser::ast::Ident;
 use std::sync::Arc;
 
+/// So many levels of `AND` within `OR` are searched for keys.
+const AND_LEVELS_MAX: usize = 2;
+
 /// The keys of a table that its condition can accept.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Keys {
@@ -20,6 +24,8 @@ pub(crate) struct Keys {
     pub table: Option<String>,
     /// `None`: no key.
     pub span: Option<KeyRange>,
+    /// Those of its keys that have to be read. The condition rejects the others, so reading them does no harm.
+    pub parts: SpanSet,
     /// The span before it was narrowed.
     pub whole: Option<KeyRange>,
     pub is_narrowed: bool,
@@ -45,6 +51,7 @@ impl Keys {
         let whole = Some(KeyRange::prefix(&[namespace, &prefix].concat()));
         Ok(Self {
             span: whole.clone(),
+            parts: SpanSet::of(whole.clone()),
             whole,
             table: Some(String::from_utf8_lossy(&prefix).into_owned()),
             is_narrowed: false,
@@ -55,22 +62,45 @@ impl Keys {
     /// Narrows the span by conditions on this table, and removes those that it then implies. If none is left, an index can answer.
     pub fn narrow(&mut self, graph: &Graph, conditions: &mut Vec<Condition>, namespace: &[u8]) {
         let (whole, table) = (self.span.clone(), self.table.as_deref().unwrap_or_default());
+        let mut parts = SpanSet::of(whole.iter().flat_map(|span| self.parts.within(span)));
         if let Some((_, table)) = &self.declared {
-            let keys = declared::span(table, graph, conditions, namespace);
-            self.span = self.span.take().and_then(|span| span.intersect(&keys));
-            conditions.retain(|own| !declared::is_true_in(&keys, graph, own.id, namespace));
+            let keys = SpanSet::of(declared::spans(table, graph, conditions, namespace));
+            parts = parts.intersect(&keys);
+            let hull = keys.hull().unwrap_or_default();
+            conditions.retain(|own| !declared::is_true_in(&hull, graph, own.id, namespace));
         }
         conditions.retain(|condition| {
-            let (keys, is_exact) =
-                accepted(graph, condition.id, namespace, table).unwrap_or((KeyRange::all(), false));
-            self.span = self.span.take().and_then(|span| span.intersect(&keys));
-            !is_exact
+            if let Some(keys) = possible(graph, condition.id, (namespace, table), AND_LEVELS_MAX) {
+                parts = parts.intersect(&keys);
+            }
+            !accepted(graph, condition.id, namespace, table).is_some_and(|(_, is_exact)| is_exact)
         });
-        self.is_narrowed |= self.span != whole;
+        self.span = parts.hull();
+        self.is_narrowed |= self.span != whole || parts.count() > 1;
+        self.parts = parts.for_reading();
     }
 }
 
-/// A span outside of which a condition is false, and whether it is true everywhere inside.
+/// The keys outside of which a condition is false, if it tells. It looks through so many `levels` of `AND`.
+fn possible(
+    graph: &Graph,
+    condition: NodeId,
+    (namespace, table): (&[u8], &str),
+    levels: usize,
+) -> Option<SpanSet> {
+    let Node::Call(op @ (Op::And | Op::Or), parts) = graph.node(condition) else {
+        return Some(SpanSet::of([accepted(graph, condition, namespace, table)?.0]));
+    };
+    let levels = levels.checked_sub((*op == Op::And).into())?;
+    let each = parts.iter().map(|id| possible(graph, *id, (namespace, table), levels));
+    if *op == Op::And {
+        return each.flatten().reduce(|a, b| a.intersect(&b));
+    }
+    let each: Vec<SpanSet> = each.collect::<Option<_>>()?;
+    Some(SpanSet::of(each.into_iter().flat_map(SpanSet::into_spans)))
+}
+
+/// A span outside of which a comparison is false, and whether it is true everywhere inside.
 fn accepted(
     graph: &Graph,
     condition: NodeId,
@@ -78,17 +108,6 @@ fn accepted(
     table: &str,
 ) -> Option<(KeyRange, bool)> {
     let Node::Call(op, arguments) = graph.node(condition) else { return None };
-    if *op == Op::Or {
-        let each: Vec<KeyRange> = arguments
-            .iter()
-            .map(|id| Some(accepted(graph, *id, namespace, table)?.0))
-            .collect::<Option<_>>()?;
-        let end = each.iter().map(KeyRange::end).max_by_key(|end| (end.is_empty(), *end))?;
-        return Some((
-            KeyRange::new(each.iter().map(KeyRange::start).min()?.clone(), end.clone()).ok()?,
-            false,
-        ));
-    }
     let [left, right] = arguments[..] else { return None };
     let (Node::Key(_), Node::Constant(Value::Text(text))) = (graph.node(left), graph.node(right))
     else {

@@ -446,9 +446,12 @@ impl SqlRun {
         execution.page = None;
         let Execution { cursor, memory, .. } = &mut *execution;
         let mut read = match cursor.next_read().filter(|_| !cursor.has_rows()) {
-            Some((plan, Some(span))) => {
-                let read =
-                    self.reader.read(plan, span, cursor.copies(), memory, self.running.tag()).await;
+            Some((plan, Some(_))) => {
+                let spans = cursor.next_spans();
+                let read = self
+                    .reader
+                    .read(plan, spans, cursor.copies(), memory, self.running.tag())
+                    .await;
                 if read.as_ref().is_err_and(PlanReader::is_too_new) && cursor.fall_back() {
                     return Ok(Step::Advanced(execution, None));
                 }

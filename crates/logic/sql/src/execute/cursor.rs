@@ -169,6 +169,11 @@ impl Cursor {
         self.run()?.next_read()
     }
 
+    /// The spans among those keys that have to be read, in key order.
+    pub fn next_spans(&self) -> Vec<KeyRange> {
+        self.run().map(Run::next_spans).unwrap_or_default()
+    }
+
     /// After a node has refused the plan as too new, goes on with one for older nodes. Returns whether there is one.
     pub fn fall_back(&mut self) -> bool {
         self.run_mut().is_some_and(Run::fall_back)

@@ -14,7 +14,11 @@ const LINES_MAX: usize = 500;
 
 fn span(keys: &Keys) -> Option<String> {
     let span = keys.span.as_ref()?;
-    Some(format!("from \"{}\" to \"{}\"", span.start().escape_ascii(), span.end().escape_ascii()))
+    let [start, end] = [span.start(), span.end()].map(|key| key.escape_ascii());
+    Some(match keys.parts.count() {
+        count @ 2.. => format!("{count} spans from \"{start}\" to \"{end}\""),
+        _ => format!("from \"{start}\" to \"{end}\""),
+    })
 }
 
 /// For a statement that is one plan.

@@ -5,7 +5,8 @@ use super::merge::Merge;
 use super::overflow::Overflow;
 use crate::error::Result;
 use crate::first_format::OlderPlan;
-use crate::planner::Planned;
+use crate::planner::{Pass, Planned};
+use crate::span_set::SpanSet;
 use isotherm_plan::expr::ExprId;
 use isotherm_plan::sink::decode_row;
 use isotherm_plan::value::Value;
@@ -112,6 +113,16 @@ impl Run {
         self.passed.last().filter(|_| !self.is_done).map(|passed| (plan, passed.left.as_ref()))
     }
 
+    /// The parts of the keys of the next read that have to be read.
+    pub fn next_spans(&self) -> Vec<KeyRange> {
+        let Some((Pass { scan, .. }, Passed { left: Some(left), .. })) =
+            self.planned.passes.iter().zip(&self.passed).next_back()
+        else {
+            return Vec::new();
+        };
+        scan.keys.parts.within(left).collect()
+    }
+
     pub fn fall_back(&mut self) -> bool {
         let planned = Some(&self.planned).filter(|own| self.older.is_none() && !own.is_of_union());
         let older = planned.and_then(|planned| OlderPlan::of(&planned.plan));
@@ -186,6 +197,9 @@ impl Run {
             None if read.end() == left.end() => None,
             None => KeyRange::new(read.end().clone(), left.end().clone()).ok(),
         });
+        let left = SpanSet::of(self.next_spans()).hull();
+        let passed = self.passed.last_mut().expect("a pass has begun");
+        passed.left = left;
         self.is_done = passed.left.is_none() && !self.begin_pass();
         let plan = self.older.as_mut().map_or(&mut self.planned.plan, |older| &mut older.plan);
         if let Sink::Page { limit, .. } = &mut plan.sink {

@@ -3,8 +3,9 @@
 use super::files::Files;
 use crate::error::Result;
 use crate::{Allowance, Context, Cursor, Mode, Planning, Sample, Samples, Statement, Warning};
+use isotherm_plan::batch::{Bounds, Outline};
 use isotherm_plan::value::Value;
-use isotherm_plan::{Fold, Partial, Plan};
+use isotherm_plan::{Fold, Partial, Plan, Sink};
 use isotherm_types::{KeyRange, ValueKind};
 
 type Row = (String, Vec<u8>, ValueKind);
@@ -44,7 +45,14 @@ pub(crate) fn fold(
             || (at + 1) % batch_rows == 0
             || at + 1 == rows.len()
         {
-            fold.add(plan, &builder.take())?;
+            // As cached columns are.
+            let batch = builder.take();
+            let all = Vec::from_iter(batch.columns.iter().map(|column| Bounds::of(column)));
+            let outline = Outline { rows: batch.rows, hidden: 0, bounds: &|field| &all[field] };
+            let may_skip = batch_rows < usize::MAX && !matches!(plan.sink, Sink::Page { .. });
+            if !(may_skip && fold.skip(plan, &outline)) {
+                fold.add(plan, &batch)?;
+            }
         }
     }
     Ok(fold.finish())
@@ -141,7 +149,12 @@ impl Table {
             assert!(span.is_none_or(is_authorized), "a read is not authorized");
             let (plan, mut merged) =
                 (Plan::decode(&plan.encode()?).expect("a valid plan"), Partial::default());
-            for part in self.rows(span).chunks(part_rows).rev() {
+            let mut spans = cursor.next_spans();
+            if let Sink::Page { .. } = plan.sink {
+                spans.truncate(1);
+            }
+            let rows = Vec::from_iter(spans.iter().flat_map(|span| self.rows(Some(span))));
+            for part in rows.chunks(part_rows).rev() {
                 for message in fold(&plan, part, batch_rows)?.split(message_bytes, &plan)? {
                     merged.merge(
                         Partial::decode(&message.encode()?, &plan).expect("a valid partial"),
@@ -149,7 +162,8 @@ impl Table {
                     )?;
                 }
             }
-            cursor.accept(&span.cloned().unwrap_or_default(), merged, allowance)?;
+            let read = spans.into_iter().reduce(|a, b| a.hull(&b)).unwrap_or_default();
+            cursor.accept(&read, merged, allowance)?;
         }
         let (mut columns, mut rows) = (cursor.columns().len(), Vec::new());
         while cursor.has_rows() {
