@@ -1,0 +1,333 @@
+//! The totals of one template over one span, and when another is worth building.
+
+use crate::freedom::{Freedom, distance};
+use crate::limits::{IDLE_MAX, Limits};
+use crate::template::Template;
+use crate::total::{Draft, Total};
+use crate::unkept::Unkept;
+use isotherm_memory::{ByteBudget, BytesHeld};
+use isotherm_plan::value::Value;
+use isotherm_plan::{Variable, VariableKind};
+use isotherm_types::{KeyRange, Timestamp, fault};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// Most totals of a family, such as those of a day, a week and a month. It remembers as many scans.
+const TOTALS_MAX: usize = 8;
+/// After so many answers a total has paid for its build.
+const ANSWERS_MIN: u64 = 4;
+/// Each build in a row that has not paid doubles the scans before the next one, up to so many times.
+const DOUBLINGS_MAX: u32 = 8;
+/// A build begins only so soon after a query, so that a burst of statements leaves no work behind.
+const WISH_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// A total that should be built.
+pub struct Wish {
+    /// Its rows.
+    pub span: KeyRange,
+    pub(crate) template: Arc<Template>,
+    freedoms: Vec<Freedom>,
+    asked_at: Timestamp,
+    made: Instant,
+    /// That of the template, and of the total as it grows.
+    memory: BytesHeld,
+}
+
+/// A total that admits a query.
+pub struct Found {
+    /// The total.
+    pub total: Arc<Total>,
+    /// The query.
+    pub template: Arc<Template>,
+    pub(crate) number: u64,
+}
+
+struct Kept {
+    number: u64,
+    total: Arc<Total>,
+    /// The last query that has advanced it, which it admits, and the timestamp of that.
+    template: Arc<Template>,
+    asked_at: Timestamp,
+    used: Instant,
+    answers: u64,
+    memory: BytesHeld,
+}
+
+enum Build {
+    None,
+    Wished(Wish),
+    Running,
+}
+
+pub(crate) struct Family {
+    pub span: KeyRange,
+    pub hash: u64,
+    pub used: Instant,
+    /// The values and timestamps of the last queries that have read the rows.
+    scans: VecDeque<(Vec<Value>, Timestamp)>,
+    /// The parameters that have had several values.
+    varied: [bool; Variable::COUNT_MAX],
+    /// Grouping by them has failed, and is not tried again before this time.
+    ungrouped_until: Instant,
+    /// The builds since one has paid, and the scans that have to pass before the next.
+    vain_builds: u32,
+    scans_due: u32,
+    build: Build,
+    failure: Option<Unkept>,
+    /// The newest first.
+    kept: VecDeque<Kept>,
+    _memory: BytesHeld,
+}
+
+impl Wish {
+    /// The total without rows.
+    pub fn draft(&self, limits: Limits) -> Draft {
+        Draft::new(&self.template, self.freedoms.clone(), limits)
+    }
+
+    /// Takes the memory for a total that has grown to so many `bytes`.
+    pub fn grow_to(&mut self, bytes: usize) -> Result<(), Unkept> {
+        resize(&mut self.memory, self.template.size_bytes() + bytes)
+    }
+}
+
+fn resize(memory: &mut BytesHeld, bytes: usize) -> Result<(), Unkept> {
+    if bytes > memory.bytes() && !memory.try_grow(bytes - memory.bytes()) {
+        return Err(Unkept::NoMemory);
+    }
+    memory.shrink_to(bytes);
+    Ok(())
+}
+
+impl Kept {
+    fn admits(&self, template: &Template) -> bool {
+        self.template.is_like(template) && self.total.admits(template)
+    }
+}
+
+impl Family {
+    /// `None` without memory.
+    pub fn new(
+        span: &KeyRange,
+        template: &Template,
+        memory: &ByteBudget,
+        now: Instant,
+    ) -> Option<Self> {
+        let values: usize =
+            template.values().map(|own| size_of::<Value>() + own.heap_bytes()).sum();
+        let bounds = span.start().len() + span.end().len();
+        Some(Self {
+            _memory: memory.try_take(size_of::<Self>() + bounds + TOTALS_MAX * (64 + values))?,
+            // The bounds can be parts of a request.
+            span: KeyRange::new(span.start().to_vec(), span.end().to_vec()).ok()?,
+            hash: template.hash,
+            used: now,
+            scans: VecDeque::new(),
+            varied: Default::default(),
+            ungrouped_until: now,
+            vain_builds: 0,
+            scans_due: 0,
+            build: Build::None,
+            failure: None,
+            kept: VecDeque::new(),
+        })
+    }
+
+    pub fn count(&self) -> usize {
+        self.kept.len()
+    }
+
+    /// Whether it has no total, and none is on its way.
+    pub fn is_empty(&self) -> bool {
+        self.kept.is_empty() && matches!(self.build, Build::None)
+    }
+
+    pub fn find(&self, template: &Arc<Template>, at: Timestamp) -> Result<Found, Unkept> {
+        let mut admitting = self.kept.iter().filter(|kept| kept.admits(template)).peekable();
+        let why = match self.build {
+            _ if admitting.peek().is_some() => Unkept::TooOld,
+            Build::None => self.failure.unwrap_or(Unkept::NotRepeated),
+            Build::Wished(_) | Build::Running => Unkept::Building,
+        };
+        let kept = admitting.find(|kept| kept.total.at() <= at || fault!(TotalsServeThePast));
+        let Kept { total, number, .. } = kept.ok_or(why)?;
+        Ok(Found { total: total.clone(), template: template.clone(), number: *number })
+    }
+
+    /// All its totals, each with a query that it admits.
+    pub fn all(&self) -> impl Iterator<Item = Found> {
+        self.kept.iter().map(|Kept { total, template, number, .. }| Found {
+            total: total.clone(),
+            template: template.clone(),
+            number: *number,
+        })
+    }
+
+    /// Notes a query that has read the rows. Returns whether a total should be built now.
+    pub fn note_scan(
+        &mut self,
+        template: &Arc<Template>,
+        at: Timestamp,
+        memory: &ByteBudget,
+        now: Instant,
+    ) -> bool {
+        if self.kept.iter().any(|kept| kept.admits(template)) {
+            return false;
+        }
+        self.used = now;
+        let freedoms = self.freedoms(template, at, now);
+        self.scans.truncate(TOTALS_MAX - 1);
+        self.scans.push_front((template.values().cloned().collect(), at));
+        // A wish that still waits is replaced, because its bounds may have moved on.
+        let (Some(freedoms), Build::None | Build::Wished(_)) = (freedoms, &self.build) else {
+            return false;
+        };
+        if let Some(fewer) = self.scans_due.checked_sub(1) {
+            self.scans_due = fewer;
+            return false;
+        }
+        let Some(memory) = memory.try_take(template.size_bytes()) else {
+            self.failure = Some(Unkept::NoMemory);
+            return false;
+        };
+        let (span, template) = (self.span.clone(), template.clone());
+        self.build =
+            Build::Wished(Wish { span, template, freedoms, asked_at: at, made: now, memory });
+        true
+    }
+
+    /// What a total has to admit to answer this query and the next ones, judged by the most similar earlier query.
+    fn freedoms(
+        &mut self,
+        template: &Template,
+        at: Timestamp,
+        now: Instant,
+    ) -> Option<Vec<Freedom>> {
+        let variables = || template.variables.iter().map(|own| own.kind).zip(template.values());
+        let may_group = self.ungrouped_until <= now;
+        let distances = |values: Vec<&Value>| {
+            let each = variables().zip(values).map(|((kind, new), old)| match kind {
+                VariableKind::Parameter if new != old && !may_group => None,
+                VariableKind::Parameter => Some((0, new != old)),
+                _ => Some((distance(new, old), false)),
+            });
+            each.collect::<Option<Vec<_>>>().filter(|all| all.len() == template.variables.len())
+        };
+        let scans = self.scans.iter().map(|(values, at)| (Vec::from_iter(values), *at));
+        let answers = self.kept.iter().map(|own| (own.template.values().collect(), own.asked_at));
+        let earlier =
+            scans.chain(answers).filter_map(|(values, at)| Some((distances(values)?, at)));
+        let (nearest, before) = earlier.min_by_key(|(all, _)| all.iter().copied().max())?;
+        let elapsed_ms = at.physical_ms().abs_diff(before.physical_ms());
+        let each = variables().zip(nearest).zip(&mut self.varied);
+        let freedoms = each.map(|(((kind, value), (distance, differs)), has_varied)| {
+            *has_varied |= differs;
+            match kind {
+                VariableKind::Parameter if *has_varied && may_group => Freedom::Grouped,
+                VariableKind::Parameter => Freedom::Fixed(value.clone()),
+                _ => Freedom::of_bound(kind, value, distance, elapsed_ms),
+            }
+        });
+        Some(freedoms.collect())
+    }
+
+    /// The caller has to [end the build](Self::end_build) of a wish that it gets.
+    pub fn take_wish(&mut self, now: Instant) -> Option<Wish> {
+        match std::mem::replace(&mut self.build, Build::None) {
+            Build::Wished(wish) if now.saturating_duration_since(self.used) <= WISH_AGE_MAX => {
+                self.build = Build::Running;
+                self.vain_builds = (self.vain_builds + 1).min(DOUBLINGS_MAX);
+                self.scans_due = (1 << self.vain_builds) - 2;
+                return Some(wish);
+            }
+            Build::Running => self.build = Build::Running,
+            _ => {}
+        }
+        None
+    }
+
+    /// The new total gets this `number`.
+    pub fn end_build(
+        &mut self,
+        mut wish: Wish,
+        built: Result<Total, Unkept>,
+        number: u64,
+        now: Instant,
+    ) -> Result<(), Unkept> {
+        self.build = Build::None;
+        let total = built.and_then(|total| wish.grow_to(total.size_bytes()).map(|()| total));
+        let is_grouped = wish.freedoms.contains(&Freedom::Grouped);
+        let total = Arc::new(total.inspect_err(|why| self.fail(*why, is_grouped, now))?);
+        // The total whose margin was used up would otherwise keep its memory until it is idle.
+        let is_exhausted = |old: &Kept| {
+            old.template.is_like(&wish.template)
+                && old.used < wish.made
+                && total.succeeds(&old.template)
+        };
+        self.kept.retain(|old| !is_exhausted(old));
+        if self.kept.len() == TOTALS_MAX {
+            let idlest = (0..TOTALS_MAX).min_by_key(|at| self.kept[*at].used);
+            self.kept.remove(idlest.unwrap_or(0));
+        }
+        let Wish { template, asked_at, memory, .. } = wish;
+        self.kept.push_front(Kept {
+            number,
+            total,
+            template,
+            asked_at,
+            used: now,
+            answers: 0,
+            memory,
+        });
+        self.failure = None;
+        Ok(())
+    }
+
+    fn fail(&mut self, why: Unkept, is_grouped: bool, now: Instant) {
+        self.failure = Some(why);
+        if is_grouped && matches!(why, Unkept::Irregular | Unkept::TooLarge | Unkept::TooHeavy) {
+            self.ungrouped_until = now + IDLE_MAX;
+        }
+    }
+
+    /// Notes what has become of a query at `at`. An error drops its total.
+    pub fn end_answer(
+        &mut self,
+        found: &Found,
+        at: Timestamp,
+        successor: Result<Option<Total>, Unkept>,
+        now: Instant,
+    ) -> Result<(), Unkept> {
+        let Some(position) = self.kept.iter().position(|kept| kept.number == found.number) else {
+            return Ok(());
+        };
+        let kept = &mut self.kept[position];
+        let advanced = successor.and_then(|successor| {
+            // Another query may have advanced it further meanwhile.
+            if let Some(total) = successor.filter(|total| total.at() > kept.total.at()) {
+                resize(&mut kept.memory, found.template.size_bytes() + total.size_bytes())?;
+                (kept.total, kept.template, kept.asked_at) =
+                    (total.into(), found.template.clone(), at);
+            }
+            Ok(())
+        });
+        if let Err(why) = advanced {
+            self.kept.remove(position);
+            self.fail(why, found.total.is_grouped(), now);
+            return Err(why);
+        }
+        (self.used, kept.used, kept.answers) = (now, now, kept.answers + 1);
+        if kept.answers == ANSWERS_MIN {
+            (self.vain_builds, self.scans_due) = (0, 0);
+        }
+        Ok(())
+    }
+
+    /// Drops the totals that have not answered for `idle_max`. Returns whether the family itself is still of use.
+    pub fn trim(&mut self, idle_max: Duration, now: Instant) -> bool {
+        let is_used = |used: Instant| now.saturating_duration_since(used) < idle_max;
+        self.kept.retain(|kept| is_used(kept.used));
+        is_used(self.used) || !self.kept.is_empty()
+    }
+}

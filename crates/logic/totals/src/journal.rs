@@ -1,0 +1,116 @@
+//! The changes of a span that were read lately. The panels of a dashboard share them, because reading a change costs far more
+//! than folding it.
+
+use crate::unkept::Unkept;
+use bytes::Bytes;
+use isotherm_memory::{ByteBudget, BytesHeld};
+use isotherm_plan::batch::{Batch, BatchBuilder};
+use isotherm_types::{Key, Timestamp, ValueKind};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// A total stays so far behind its queries, so that it can answer those that arrive out of order.
+const LAG_MS: u64 = 1000;
+/// The panels of one refresh arrive within this time.
+const AGE_MAX: Duration = Duration::from_secs(10);
+
+/// A key, its value, and the type of that.
+type Row = (Key, Bytes, ValueKind);
+
+/// The difference between the rows of a span at two timestamps.
+pub struct Changes {
+    pub(crate) after: Timestamp,
+    /// The later timestamp.
+    pub until: Timestamp,
+    pub(crate) removed: Vec<Row>,
+    pub(crate) added: Vec<Row>,
+    memory: BytesHeld,
+}
+
+/// What follows a timestamp.
+pub enum Next {
+    /// These changes.
+    Known(Arc<Changes>),
+    /// The changes up to this timestamp, which have to be read.
+    Unknown(Timestamp),
+}
+
+/// Changes by their earlier timestamp, each with the time at which it was read. They can overlap, and leave gaps.
+#[derive(Default)]
+pub(crate) struct Journal(BTreeMap<Timestamp, (Arc<Changes>, Instant)>);
+
+/// How far a query at `at` advances a total for later queries.
+pub(crate) fn settled_until(at: Timestamp) -> Timestamp {
+    at.minus_ms(LAG_MS)
+}
+
+/// Gives `rows` to `take` in batches.
+pub(crate) fn in_batches(
+    rows: &[Row],
+    builder: impl FnOnce() -> BatchBuilder,
+    mut take: impl FnMut(&Batch) -> Result<(), Unkept>,
+) -> Result<(), Unkept> {
+    if rows.is_empty() {
+        return Ok(());
+    }
+    let mut builder = builder();
+    for (count, (key, value, kind)) in (1..).zip(rows) {
+        if builder.push(key, value, *kind).map_err(|_| Unkept::TooHeavy)? || count == rows.len() {
+            take(&builder.take())?;
+        }
+    }
+    Ok(())
+}
+
+impl Changes {
+    /// None so far.
+    pub fn new(after: Timestamp, until: Timestamp, memory: &ByteBudget) -> Result<Self, Unkept> {
+        let memory = memory.try_take(2 * size_of::<Self>()).ok_or(Unkept::NoMemory)?;
+        Ok(Self { after, until, removed: Vec::new(), added: Vec::new(), memory })
+    }
+
+    /// Adds what a key had at the earlier timestamp, and has at the later one. Each key comes at most once.
+    pub fn push(
+        &mut self,
+        key: &Key,
+        old: Option<(Bytes, ValueKind)>,
+        new: Option<(Bytes, ValueKind)>,
+    ) -> Result<(), Unkept> {
+        for (rows, row) in [(&mut self.removed, old), (&mut self.added, new)] {
+            let Some((value, kind)) = row else { continue };
+            if !self.memory.try_grow(2 * size_of::<Row>() + key.len() + value.len()) {
+                return Err(Unkept::NoMemory);
+            }
+            rows.push((key.clone(), value, kind));
+        }
+        Ok(())
+    }
+
+    /// The number of old and new rows.
+    pub(crate) fn rows(&self) -> u64 {
+        (self.removed.len() + self.added.len()) as u64
+    }
+}
+
+impl Journal {
+    /// The next step from `after` toward a query at `at`, which is later.
+    pub fn next(&self, after: Timestamp, at: Timestamp) -> Next {
+        if let Some((known, _)) = self.0.get(&after).filter(|(known, _)| known.until <= at) {
+            return Next::Known(known.clone());
+        }
+        let known_from = self.0.range(after.next()..).next().map(|(from, _)| *from);
+        let lag = Some(settled_until(at)).filter(|lag| *lag > after);
+        Next::Unknown(known_from.into_iter().chain(lag).fold(at, Timestamp::min))
+    }
+
+    pub fn add(&mut self, changes: Arc<Changes>, now: Instant) {
+        self.0.entry(changes.after).or_insert((changes, now));
+    }
+
+    /// Returns whether anything is left.
+    pub fn trim(&mut self, now: Instant) -> bool {
+        self.0.retain(|_, (_, read_at)| now.saturating_duration_since(*read_at) < AGE_MAX);
+        !self.0.is_empty()
+    }
+}

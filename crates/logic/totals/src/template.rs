@@ -1,0 +1,70 @@
+//! A plan, divided into what all runs of a statement share, and the values of its variables.
+
+use crate::unkept::Unkept;
+use isotherm_plan::expr::Expr;
+use isotherm_plan::value::Value;
+use isotherm_plan::{Plan, RunningPlan, Variable};
+use isotherm_types::fault;
+use std::hash::BuildHasher;
+
+/// Each query copies, encodes and compares the joined tables of its plan.
+const TABLE_BYTES_MAX: usize = 2 << 20;
+
+/// One run of a statement.
+pub struct Template {
+    pub(crate) plan: Plan,
+    pub(crate) running: RunningPlan,
+    pub(crate) variables: Vec<Variable>,
+    /// The whole plan without the values of its variables. It is compared byte by byte, so nothing can be forgotten in it.
+    blanked: Vec<u8>,
+    /// Only finds candidates.
+    pub(crate) hash: u64,
+}
+
+impl Template {
+    /// Fails quickly for a plan that can never be kept because of its size.
+    pub fn check(plan: &Plan) -> Result<(), Unkept> {
+        if plan.table_bytes() > TABLE_BYTES_MAX { Err(Unkept::TooLarge) } else { Ok(()) }
+    }
+
+    /// For a valid plan that can be computed of columns.
+    pub fn of(plan: &Plan) -> Result<Self, Unkept> {
+        let (variables, mut blanked) = (plan.variables(), plan.clone());
+        variables.iter().for_each(|variable| variable.set(&mut blanked.program, Value::Null));
+        if fault!(TotalsIgnoreJoinedRows) {
+            blanked.joins.clear();
+        }
+        let blanked = blanked.encode().map_err(|_| Unkept::TooLarge)?;
+        let hash = foldhash::quality::FixedState::default().hash_one((&blanked, &variables));
+        Ok(Self {
+            plan: plan.clone(),
+            running: RunningPlan::new(plan.clone()),
+            variables,
+            blanked,
+            hash,
+        })
+    }
+
+    /// The plan, with its values.
+    pub fn plan(&self) -> &Plan {
+        &self.plan
+    }
+
+    /// Whether both differ at most in their values.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        self.variables == other.variables && self.blanked == other.blanked
+    }
+
+    /// One for each variable.
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Value> {
+        self.variables.iter().map(|variable| variable.value(&self.plan))
+    }
+
+    /// Memory in bytes.
+    pub(crate) fn size_bytes(&self) -> usize {
+        let expressions = self.plan.program.weight() * size_of::<Expr>();
+        // Constants and names take about as much as they do when they are encoded.
+        let of_plan = self.plan.table_bytes() + expressions + self.blanked.len();
+        size_of::<Self>() + 2 * of_plan + self.blanked.len()
+    }
+}

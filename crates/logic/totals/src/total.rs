@@ -1,0 +1,305 @@
+//! One kept total: how rows enter and leave it, and how it answers.
+
+use crate::freedom::Freedom;
+use crate::journal::{Changes, in_batches, settled_until};
+use crate::limits::{ANSWER_WORK_MAX, Limits};
+use crate::loose::Loose;
+use crate::template::Template;
+use crate::unkept::Unkept;
+use isotherm_plan::batch::{Batch, BatchBuilder, Field, Outline};
+use isotherm_plan::{Margins, Partial, RunningPartial, RunningPlan};
+use isotherm_types::{Timestamp, fault};
+use std::borrow::Cow;
+use std::cell::Cell;
+use std::sync::Arc;
+
+/// With more changes than one for so many rows, it is quicker to read the rows.
+const ROWS_PER_CHANGE: u64 = 8;
+/// So many changes are read in a few milliseconds, …
+const CHANGES_MIN: u64 = 1 << 10;
+/// … and so many in less than a second, during which the query shows no progress.
+const CHANGES_MAX: u64 = 1 << 17;
+
+/// The rows of a span at one timestamp, as far as a template needs them.
+#[derive(Clone, Default)]
+pub struct Total {
+    at: Timestamp,
+    /// One for each variable.
+    freedoms: Vec<Freedom>,
+    /// The rows that add the same for all admitted bounds.
+    settled: Arc<RunningPartial>,
+    loose: Loose,
+    /// The rows that its build has passed by the bounds of their columns, as a scan would.
+    skipped_rows: u64,
+}
+
+/// The result of a query over the span of a total.
+pub struct Answer {
+    /// What a scan would give.
+    pub partial: Partial,
+    /// The loose and the changed rows that were folded for it.
+    pub folded_rows: u64,
+    /// The total at a later timestamp, for the next query.
+    pub successor: Option<Total>,
+}
+
+/// A total while its rows change. After an error it is of no use.
+pub struct Draft {
+    total: Total,
+    /// The total admits it, so its bounds stand for all.
+    template: Arc<Template>,
+    limits: Limits,
+    /// Replaces the plan of the template if a parameter is grouped.
+    grouped: Option<RunningPlan>,
+    margins: Option<Margins>,
+    fields: Vec<Field>,
+    work_left: Cell<usize>,
+}
+
+impl Total {
+    /// It has every change up to this timestamp, and no other.
+    pub fn at(&self) -> Timestamp {
+        self.at
+    }
+
+    /// Memory in bytes.
+    pub fn size_bytes(&self) -> usize {
+        size_of::<Self>() + self.settled.size_bytes() + self.loose.size_bytes()
+    }
+
+    /// Most changed rows that are worth reading for one query.
+    pub fn changes_max(&self) -> u64 {
+        let rows = self.settled.rows().saturating_sub(self.skipped_rows);
+        (rows / ROWS_PER_CHANGE).clamp(CHANGES_MIN, CHANGES_MAX)
+    }
+
+    pub(crate) fn is_grouped(&self) -> bool {
+        self.freedoms.contains(&Freedom::Grouped)
+    }
+
+    /// For a template that is like its own.
+    pub(crate) fn admits(&self, template: &Template) -> bool {
+        self.freedoms.iter().zip(template.values()).all(|(freedom, value)| freedom.admits(value))
+    }
+
+    /// Whether the queries that would follow an `earlier` one are its own. For a template that is like its own.
+    pub(crate) fn succeeds(&self, earlier: &Template) -> bool {
+        self.freedoms.iter().zip(earlier.values()).all(|(freedom, value)| freedom.succeeds(value))
+    }
+
+    /// Answers a query that it admits. The `changes` lead from its timestamp to that of the query.
+    pub fn answer(
+        &self,
+        template: &Arc<Template>,
+        changes: &[Arc<Changes>],
+        limits: Limits,
+        is_abandoned: &dyn Fn() -> bool,
+    ) -> Result<Answer, Unkept> {
+        let settled = settled_until(changes.last().map_or(self.at, |last| last.until));
+        let (early, late) = changes.split_at(changes.partition_point(|own| own.until <= settled));
+        let mut successor = None;
+        if !early.is_empty() {
+            let mut draft = Draft::of(self.clone(), template, limits);
+            draft.work_left.set(ANSWER_WORK_MAX);
+            early.iter().try_for_each(|changes| draft.apply(changes, is_abandoned))?;
+            successor = Some(draft.total);
+        }
+        let total = successor.as_ref().unwrap_or(self);
+        let mut exact = total.fixed(template, limits, is_abandoned)?;
+        late.iter().try_for_each(|changes| exact.apply(changes, is_abandoned))?;
+        let changed: u64 = changes.iter().map(|changes| changes.rows()).sum();
+        let folded_rows = total.loose.rows() as u64 + changed;
+        Ok(Answer { partial: exact.into_partial()?, folded_rows, successor })
+    }
+
+    /// The same rows, for only the values of `template`.
+    fn fixed(
+        &self,
+        template: &Arc<Template>,
+        limits: Limits,
+        is_abandoned: &dyn Fn() -> bool,
+    ) -> Result<Draft, Unkept> {
+        let mut draft = Draft::exact(template, limits);
+        let grouped = template.values().zip(&self.freedoms);
+        let grouped = grouped.filter(|(_, freedom)| **freedom == Freedom::Grouped);
+        draft.total.at = self.at;
+        draft.work_left.set(ANSWER_WORK_MAX);
+        draft.total.settled = match &Vec::from_iter(grouped.map(|(value, _)| value))[..] {
+            [] => self.settled.clone(),
+            values => self.settled.within(values).map_err(|_| Unkept::TooLarge)?.into(),
+        };
+        self.loose.batches().try_for_each(|batch| draft.add(&batch, is_abandoned))?;
+        Ok(draft)
+    }
+}
+
+/// The batch without some further `rows`.
+fn without<'b>(batch: &'b Batch, rows: &[u16]) -> Cow<'b, Batch> {
+    let mut batch = Cow::Borrowed(batch);
+    if !rows.is_empty() {
+        let hidden = &mut batch.to_mut().hidden;
+        hidden.extend(rows);
+        hidden.sort_unstable();
+    }
+    batch
+}
+
+impl Draft {
+    /// One without rows, for only the values of `template`.
+    pub fn exact(template: &Arc<Template>, limits: Limits) -> Self {
+        Self::new(template, template.values().cloned().map(Freedom::Fixed).collect(), limits)
+    }
+
+    pub(crate) fn new(template: &Arc<Template>, freedoms: Vec<Freedom>, limits: Limits) -> Self {
+        Self::of(Total { freedoms, ..Total::default() }, template, limits)
+    }
+
+    fn of(total: Total, template: &Arc<Template>, limits: Limits) -> Self {
+        let (plan, variables) = (&template.plan, template.variables.iter().zip(&total.freedoms));
+        let parameters = variables.filter(|(_, freedom)| **freedom == Freedom::Grouped);
+        let grouped = total
+            .is_grouped()
+            .then(|| RunningPlan::new(plan.grouped_by(parameters.map(|(variable, _)| variable))));
+        let (template, fields) = (template.clone(), plan.fields.clone());
+        let work_left = Cell::new(usize::MAX);
+        let mut draft = Self { total, template, limits, grouped, margins: None, fields, work_left };
+        draft.set_margins();
+        draft.fields.extend(draft.margins.as_ref().map(|_| Field::Key));
+        draft
+    }
+
+    fn set_margins(&mut self) {
+        let variables = self.template.variables.iter().zip(&self.total.freedoms);
+        let bounds = Vec::from_iter(variables.filter_map(|(variable, freedom)| {
+            let Freedom::Sliding(margin) = freedom else { return None };
+            Some((variable, margin.ends(variable.kind).expect("a margin only shrinks")))
+        }));
+        self.margins = (!bounds.is_empty()).then(|| self.template.plan.margins(bounds));
+    }
+
+    /// The columns of its batches.
+    pub fn fields(&self) -> &[Field] {
+        &self.fields
+    }
+
+    /// Its work per row.
+    pub fn weight(&self) -> usize {
+        self.template.plan.weight()
+    }
+
+    /// Memory in bytes.
+    pub fn size_bytes(&self) -> usize {
+        self.total.size_bytes()
+    }
+
+    /// Adds the visible rows of a batch, none of which it has yet.
+    pub fn add(&mut self, batch: &Batch, is_abandoned: &dyn Fn() -> bool) -> Result<(), Unkept> {
+        self.divide(batch, is_abandoned)?;
+        let Limits { loose_rows_max, bytes_max, .. } = self.limits;
+        let exceeds = |loose: &Loose, parts: usize| {
+            loose.rows() > loose_rows_max / parts || loose.size_bytes() > bytes_max / 2 / parts
+        };
+        if exceeds(&self.total.loose, 1) {
+            // To half, so that the next rows do not have it done again.
+            while exceeds(&self.total.loose, 2) {
+                self.narrow(is_abandoned)?;
+            }
+        }
+        if self.size_bytes() > bytes_max { Err(Unkept::TooLarge) } else { Ok(()) }
+    }
+
+    /// Whether it can [skip](Self::skip) any rows.
+    pub fn may_skip(&self) -> bool {
+        self.grouped.as_ref().unwrap_or(&self.template.running).may_skip()
+    }
+
+    /// Adds rows by the bounds of their columns, if no plan that it admits accepts any. Returns whether it has.
+    pub fn skip(&mut self, rows: &Outline<'_>) -> bool {
+        let plan = self.grouped.as_ref().unwrap_or(&self.template.running);
+        let is_skipped = self.margins.as_ref().is_none_or(|margins| margins.exclude(rows))
+            && Arc::make_mut(&mut self.total.settled).skip(plan, rows);
+        self.total.skipped_rows += if is_skipped { rows.rows as u64 } else { 0 };
+        is_skipped
+    }
+
+    fn loose_rows(
+        &self,
+        batch: &Batch,
+        is_abandoned: &dyn Fn() -> bool,
+    ) -> Result<Vec<u16>, Unkept> {
+        let Some(margins) = &self.margins else { return Ok(Vec::new()) };
+        self.limits
+            .evaluate(&self.work_left, is_abandoned, |progress| margins.rows(batch, progress))
+    }
+
+    fn divide(&mut self, batch: &Batch, is_abandoned: &dyn Fn() -> bool) -> Result<(), Unkept> {
+        let loose = self.loose_rows(batch, is_abandoned)?;
+        self.total.loose.add(batch, &loose);
+        self.settle(&without(batch, &loose), is_abandoned)
+    }
+
+    fn settle(&mut self, batch: &Batch, is_abandoned: &dyn Fn() -> bool) -> Result<(), Unkept> {
+        if batch.visible_rows() == 0 {
+            return Ok(());
+        }
+        let plan = self.grouped.as_ref().unwrap_or(&self.template.running);
+        let settled = Arc::make_mut(&mut self.total.settled);
+        self.limits.evaluate(&self.work_left, is_abandoned, |progress| {
+            settled.add(plan, batch, progress)
+        })?;
+        // The bad row of one customer must not show in the answer of another.
+        let is_irregular = self.grouped.is_some() && !settled.is_regular();
+        if is_irregular && !fault!(TotalsShareRemarks) { Err(Unkept::Irregular) } else { Ok(()) }
+    }
+
+    /// Makes its margins smaller, and settles the rows that have left them.
+    fn narrow(&mut self, is_abandoned: &dyn Fn() -> bool) -> Result<(), Unkept> {
+        let freedoms = self.total.freedoms.iter_mut().zip(self.template.values());
+        freedoms.for_each(|(freedom, current)| freedom.narrow(current));
+        self.set_margins();
+        let loose = std::mem::take(&mut self.total.loose);
+        loose.batches().try_for_each(|batch| self.divide(&batch, is_abandoned))
+    }
+
+    fn retract(&mut self, batch: &Batch, is_abandoned: &dyn Fn() -> bool) -> Result<(), Unkept> {
+        let loose = self.loose_rows(batch, is_abandoned)?;
+        let mut is_done = self.total.loose.remove(batch, &loose);
+        if loose.len() < batch.visible_rows() {
+            let plan = self.grouped.as_ref().unwrap_or(&self.template.running);
+            let (settled, batch) = (Arc::make_mut(&mut self.total.settled), without(batch, &loose));
+            is_done &= self.limits.evaluate(&self.work_left, is_abandoned, |progress| {
+                settled.retract(plan, &batch, progress)
+            })?;
+        }
+        if is_done { Ok(()) } else { Err(Unkept::NotRetractable) }
+    }
+
+    fn apply(&mut self, changes: &Changes, is_abandoned: &dyn Fn() -> bool) -> Result<(), Unkept> {
+        if changes.after != self.total.at {
+            return Err(Unkept::UnknownChanges);
+        }
+        self.total.at = changes.until;
+        if changes.rows() == 0 {
+            return Ok(());
+        }
+        let (fields, weight) = (self.fields.clone(), self.weight());
+        let builder = || BatchBuilder::new(&fields, weight);
+        // The old rows first, because a loose row is found by its key.
+        in_batches(&changes.removed, builder, |batch| self.retract(batch, is_abandoned))?;
+        in_batches(&changes.added, builder, |batch| match fault!(TotalsSettleLateRows) {
+            false => self.add(batch, is_abandoned),
+            true => self.settle(batch, is_abandoned),
+        })
+    }
+
+    /// The total, once it has all rows of its span at `at`.
+    pub fn finish(self, at: Timestamp) -> Total {
+        Total { at, ..self.total }
+    }
+
+    /// The result of an [exact](Self::exact) draft.
+    pub fn into_partial(self) -> Result<Partial, Unkept> {
+        let settled = Arc::unwrap_or_clone(self.total.settled);
+        settled.finish(&self.template.running).map_err(|_| Unkept::TooLarge)
+    }
+}
