@@ -7,12 +7,14 @@
 //!   thread and synced once per group of writes.
 //! * [`DataDir`]: the directory that contains both, with its format, lock and identity.
 //! * [`inspect`]: the same three, opened for reading only.
+//! * [`DeadlineFile`]: the expiry times that do not fit into memory.
 //! * [`key`]: the encoding of all keys.
 //!
 //! All functions block. Cached point reads may run on an async thread; scans, flushes, exports and
 //! everything that waits for a sync may not.
 
 mod data;
+mod deadline_file;
 mod dir;
 mod error;
 mod files;
@@ -31,6 +33,7 @@ pub use data::{
     SnapshotCf, SnapshotExport, SnapshotFile, StepHook, StoredChunk, TableNumber, VerifyPosition,
     Visited,
 };
+pub use deadline_file::DeadlineFile;
 pub use dir::{
     Damage, DataDir, DiskSpace, HistoryFile, Identity, KnownPeer, LastStart, NodeFormat, Place,
     free_space, simulate_disks,

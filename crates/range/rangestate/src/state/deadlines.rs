@@ -7,6 +7,9 @@
 //!
 //! A full set drops its latest members, which lowers the horizon. A *refill* raises it again: it reads all rows slice by
 //! slice, each slice from a new snapshot, while the changes go on.
+//!
+//! With an *overflow*, the set passes on what it has no room for. Every deadline below the horizon of the overflow is then a
+//! member, or was passed on. So a refill can read what was passed on in place of the rows.
 
 use isotherm_storage::DeadlineChange;
 use isotherm_types::{Key, KeyRange, Timestamp};
@@ -21,6 +24,8 @@ const MEMBER_BYTES: usize = 104;
 const FIRST_BYTES_MAX: usize = 64 << 10;
 /// Memory of the deadlines that end while one slice is read. Beyond it the refill fails.
 const ENDED_BYTES_MAX: usize = 8 << 20;
+/// Memory of the deadlines that have overflowed, and were not taken yet. Beyond it the horizon of the overflow falls.
+const OVERFLOW_BYTES_MAX: usize = 4 << 20;
 /// Differs from every bound, because deadlines are whole milliseconds.
 const NOT_STORED: u64 = u64::MAX - 1;
 
@@ -38,17 +43,32 @@ struct Refill {
     ended_bytes: usize,
 }
 
+struct Overflow {
+    horizon: Timestamp,
+    /// Some may have ended, or be there twice.
+    members: Vec<Member>,
+    bytes: usize,
+}
+
 struct Set {
     members: BTreeSet<Member>,
     horizon: Timestamp,
     bytes: usize,
     bytes_max: usize,
     refill: Option<Refill>,
+    overflow: Option<Overflow>,
 }
 
 impl Set {
     fn new(horizon: Timestamp, bytes_max: usize) -> Self {
-        Self { members: BTreeSet::new(), horizon, bytes: 0, bytes_max, refill: None }
+        Self {
+            members: BTreeSet::new(),
+            horizon,
+            bytes: 0,
+            bytes_max,
+            refill: None,
+            overflow: None,
+        }
     }
 
     fn earliest(&self) -> Timestamp {
@@ -58,9 +78,37 @@ impl Set {
     fn add(&mut self, deadline: Timestamp, key: &[u8]) {
         let horizon = self.refill.as_ref().map_or(self.horizon, |refill| refill.horizon);
         // Copied, because the key shares memory with its whole entry.
-        if deadline < horizon && self.members.insert((deadline, Key::copy_from_slice(key))) {
+        if deadline >= horizon {
+            self.pass_on(deadline, key);
+        } else if self.members.insert((deadline, Key::copy_from_slice(key))) {
             self.bytes += member_bytes(key);
             self.trim();
+        }
+    }
+
+    fn pass_on(&mut self, deadline: Timestamp, key: &[u8]) {
+        let Some(overflow) = self.overflow.as_mut().filter(|own| deadline < own.horizon) else {
+            return;
+        };
+        if overflow.bytes < OVERFLOW_BYTES_MAX {
+            overflow.bytes += member_bytes(key);
+            overflow.members.push((deadline, Key::copy_from_slice(key)));
+        } else {
+            overflow.horizon = deadline;
+        }
+    }
+
+    fn pass_on_last(&mut self) {
+        if let Some((deadline, key)) = self.members.pop_last() {
+            self.bytes -= member_bytes(&key);
+            self.pass_on(deadline, &key);
+        }
+    }
+
+    /// The next refill would wait for the room of these members.
+    fn pass_on_beyond_horizon(&mut self) {
+        while self.members.last().is_some_and(|last| last.0 > self.horizon) {
+            self.pass_on_last();
         }
     }
 
@@ -85,24 +133,18 @@ impl Set {
         while let Some((deadline, key)) = self.members.last()
             && self.bytes - member_bytes(key) > self.bytes_max
         {
-            self.bytes -= member_bytes(key);
             self.horizon = self.horizon.min(*deadline);
             if let Some(refill) = &mut self.refill {
                 refill.horizon = refill.horizon.min(*deadline);
             }
-            self.members.pop_last();
+            self.pass_on_last();
         }
     }
 
-    /// Also drops the members beyond the horizon: the next refill would wait for their room.
+    /// Also ends the overflow, because the refill may have taken deadlines from it, or may not have found all for it.
     fn abandon_refill(&mut self) {
-        self.refill = None;
-        while let Some((deadline, key)) = self.members.last()
-            && *deadline > self.horizon
-        {
-            self.bytes -= member_bytes(key);
-            self.members.pop_last();
-        }
+        (self.refill, self.overflow) = (None, None);
+        self.pass_on_beyond_horizon();
     }
 }
 
@@ -115,6 +157,26 @@ pub struct DeadlinesStatus {
     pub horizon: Timestamp,
     /// Whether half of the memory is free, so that a refill is worth its scan.
     pub has_room: bool,
+    /// All deadlines below it are in memory, or have overflowed. `None` without an overflow.
+    pub overflow_horizon: Option<Timestamp>,
+    /// Further memory, of those that have overflowed.
+    pub overflow_bytes: usize,
+}
+
+/// The memory that a set has left for a refill.
+pub struct DeadlineRoom(usize);
+
+impl DeadlineRoom {
+    /// Counts the deadline of `key`. Returns whether there is room for another.
+    pub fn take(&mut self, key: &[u8]) -> bool {
+        self.0 = self.0.saturating_sub(member_bytes(key));
+        !self.is_used_up()
+    }
+
+    /// Whether the set will be full.
+    pub fn is_used_up(&self) -> bool {
+        self.0 == 0
+    }
 }
 
 /// The earliest deadlines of the rows of a replica.
@@ -161,7 +223,45 @@ impl Deadlines {
     pub fn status(&self) -> DeadlinesStatus {
         let set = self.set.lock();
         let has_room = set.bytes <= set.bytes_max / 2;
-        DeadlinesStatus { bytes: set.bytes, horizon: set.horizon, has_room }
+        let (overflow_horizon, overflow_bytes) =
+            set.overflow.as_ref().map_or((None, 0), |own| (Some(own.horizon), own.bytes));
+        DeadlinesStatus {
+            bytes: set.bytes,
+            horizon: set.horizon,
+            has_room,
+            overflow_horizon,
+            overflow_bytes,
+        }
+    }
+
+    /// The memory that is left now.
+    pub fn room(&self) -> DeadlineRoom {
+        let set = self.set.lock();
+        DeadlineRoom(set.bytes_max.saturating_sub(set.bytes))
+    }
+
+    /// Begins a new overflow, right after a refill that will read all rows has begun.
+    pub fn begin_overflow(&self) {
+        let mut set = self.set.lock();
+        let overflow = Overflow { horizon: Timestamp::MAX, members: Vec::new(), bytes: 0 };
+        set.overflow = set.refill.is_some().then_some(overflow);
+    }
+
+    /// Takes the deadlines that have overflowed, and tells their memory, if that is at least `bytes_min`. The caller keeps them.
+    pub fn take_overflow(&self, bytes_min: usize) -> Option<(Vec<(Timestamp, Key)>, usize)> {
+        let mut set = self.set.lock();
+        let overflow = set.overflow.as_mut().filter(|own| own.bytes >= bytes_min.max(1))?;
+        Some((std::mem::take(&mut overflow.members), std::mem::take(&mut overflow.bytes)))
+    }
+
+    /// Notes that the caller could not keep deadlines from `earliest` on.
+    pub fn limit_overflow(&self, earliest: Timestamp) {
+        self.set.lock().overflow.iter_mut().for_each(|own| own.horizon = own.horizon.min(earliest));
+    }
+
+    /// Passes on no more deadlines.
+    pub fn end_overflow(&self) {
+        self.set.lock().overflow = None;
     }
 
     /// Limits the memory, which one member can exceed.
@@ -207,10 +307,11 @@ impl Deadlines {
     /// refill has failed, for example because the replica has other rows now.
     pub fn begin_slice(&self) -> Option<Timestamp> {
         let mut set = self.set.lock();
+        let passed_on = set.overflow.as_ref().map_or(Timestamp::ZERO, |own| own.horizon);
         let refill = set.refill.as_mut()?;
         refill.ended.clear();
         refill.ended_bytes = 0;
-        Some(refill.horizon)
+        Some(refill.horizon.max(passed_on))
     }
 
     /// Adds deadlines from the snapshot of the current slice.
@@ -229,6 +330,18 @@ impl Deadlines {
         self.change(|set| {
             let Some(refill) = set.refill.take() else { return false };
             set.horizon = refill.horizon;
+            true
+        })
+    }
+
+    /// Ends a refill that has read what had overflowed when it began, except for the deadlines from `next` on. Returns whether it
+    /// has succeeded.
+    pub fn finish_load(&self, next: Timestamp) -> bool {
+        self.change(|set| {
+            let (Some(refill), Some(overflow)) = (&set.refill, &set.overflow) else { return false };
+            set.horizon = set.horizon.max(refill.horizon.min(overflow.horizon).min(next));
+            set.refill = None;
+            set.pass_on_beyond_horizon();
             true
         })
     }
@@ -363,6 +476,58 @@ mod tests {
                 check(&deadlines, &rows, seed);
             }
         }
+    }
+
+    /// Moves the overflow into `file`, which refuses it now and then.
+    fn keep_overflow(deadlines: &Deadlines, file: &mut Vec<Member>, rng: &mut Rng) {
+        let Some((members, _)) = deadlines.take_overflow(0) else { return };
+        match members.iter().min() {
+            Some(first) if rng.u8(..20) == 0 => deadlines.limit_overflow(first.0),
+            _ => file.extend(members),
+        }
+        file.sort();
+    }
+
+    #[test]
+    fn set_is_complete_below_its_horizon_when_it_is_refilled_from_its_overflow() {
+        let mut raised = 0;
+        for seed in 0..300 {
+            let (mut rng, mut rows, mut file) = (Rng::with_seed(seed), Rows::new(), Vec::new());
+            let deadlines = Deadlines::default();
+            deadlines.set_bytes_max(rng.usize(..10 * MEMBER_BYTES));
+            (0..80).for_each(|_| write(&deadlines, &mut rows, &mut rng));
+            deadlines.begin_refill();
+            deadlines.begin_overflow();
+            for slice in 0..4 {
+                let limit = deadlines.begin_slice().expect("nothing has ended it");
+                let found = rows.iter().filter(|(key, at)| key[0] / 10 == slice && **at < limit);
+                let found: Vec<_> = found.map(|(key, at)| (*at, key.clone())).collect();
+                (0..3).for_each(|_| write(&deadlines, &mut rows, &mut rng));
+                deadlines.add_found(&found);
+                keep_overflow(&deadlines, &mut file, &mut rng);
+            }
+            assert!(deadlines.finish_refill());
+            for _ in 0..8 {
+                let due = Vec::from_iter(deadlines.set.lock().members.iter().take(4).cloned());
+                for (at, key) in due {
+                    rows.remove(&key);
+                    deadlines.apply(vec![DeadlineChange { key, old: Some(at), new: None }]);
+                }
+                write(&deadlines, &mut rows, &mut rng);
+                let before = deadlines.status().horizon;
+                deadlines.begin_refill();
+                keep_overflow(&deadlines, &mut file, &mut rng);
+                deadlines.begin_slice();
+                let mut found = Vec::from_iter(file.drain(..rng.usize(..=file.len().min(8))));
+                found.retain(|(at, key)| rows.get(key) == Some(at));
+                write(&deadlines, &mut rows, &mut rng);
+                deadlines.add_found(&found);
+                assert!(deadlines.finish_load(file.first().map_or(Timestamp::MAX, |next| next.0)));
+                check(&deadlines, &rows, seed);
+                raised += u32::from(deadlines.status().horizon > before);
+            }
+        }
+        assert!(raised > 500, "only {raised} loads have raised the horizon");
     }
 
     #[test]

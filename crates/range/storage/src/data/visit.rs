@@ -55,6 +55,13 @@ impl DataSnapshot {
         self.visit_versions(span, Timestamp::MAX, Timestamp::ZERO, true, see)
     }
 
+    /// The deadline of the newest version of a row, whether it has expired or not.
+    pub fn deadline(&self, key: &[u8]) -> Result<Option<Timestamp>> {
+        let Some(stored) = self.raw.get(LIVE, &key::encode(key))? else { return Ok(None) };
+        let row = RawRow::decode(&stored)?;
+        Ok(row.expires_at.filter(|_| row.kind == Kind::Value))
+    }
+
     fn visit_versions(
         &self,
         span: &KeyRange,

@@ -4,8 +4,9 @@ use crate::context::{RangeError, run_slice};
 use crate::replica::Replica;
 use isotherm_codec as codec;
 use isotherm_pacer::Class;
-use isotherm_storage::{DataBatch, LocalKey, StateKind, StorageError};
-use isotherm_types::{Key, KeyRange};
+use isotherm_rangestate::state::Deadlines;
+use isotherm_storage::{DataBatch, DataSnapshot, LocalKey, StateKind, StorageError};
+use isotherm_types::{Key, KeyRange, Timestamp};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -27,11 +28,10 @@ impl Replica {
         .await
     }
 
-    /// Reads the first rows of `span`. Returns the rest; `None` also if the refill has failed.
-    pub(crate) async fn refill_slice(
+    /// The timestamp below which a slice has to find deadlines, and its snapshot. `None` if the refill has failed.
+    pub(super) async fn begin_slice(
         self: &Arc<Self>,
-        span: KeyRange,
-    ) -> Result<Option<KeyRange>, RangeError> {
+    ) -> Result<Option<(Timestamp, DataSnapshot)>, RangeError> {
         if self.stop.is_cancelled() {
             return Err(RangeError::RangeNotFound(self.range));
         }
@@ -39,7 +39,28 @@ impl Replica {
             let _state = replica.state.blocking_lock();
             Ok((replica.deadlines().begin_slice(), replica.rows.snapshot()?))
         });
-        let (Some(horizon), snapshot) = begun.await? else { return Ok(None) };
+        let (horizon, snapshot) = begun.await?;
+        Ok(horizon.map(|horizon| (horizon, snapshot)))
+    }
+
+    /// Not in the slice that has found them: that can be paused, so it must hold no lock that apply needs.
+    pub(super) async fn add_found(
+        self: &Arc<Self>,
+        found: Vec<(Timestamp, Key)>,
+    ) -> Result<(), RangeError> {
+        self.refill_step(move |replica| {
+            found.chunks(ADDED_AT_ONCE).for_each(|some| replica.deadlines().add_found(some));
+            Ok(())
+        })
+        .await
+    }
+
+    /// Reads the first rows of `span`. Returns the rest; `None` also if the refill has failed.
+    pub(crate) async fn refill_slice(
+        self: &Arc<Self>,
+        span: KeyRange,
+    ) -> Result<Option<KeyRange>, RangeError> {
+        let Some((horizon, snapshot)) = self.begin_slice().await? else { return Ok(None) };
         let account = self.ctx.pacer.account(Class::Expiry);
         let read = run_slice(&account, move |budget| {
             let (mut found, mut bytes) = (Vec::new(), 0);
@@ -57,16 +78,14 @@ impl Replica {
             last.map(|last| (found, last.and_then(|last| span.after(&last))))
         });
         let (found, rest) = read.await?.map_err(|error| self.read_failed(error))?;
-        // Not in the slice: it can be paused, so it must hold no lock that apply needs.
-        self.refill_step(move |replica| {
-            found.chunks(ADDED_AT_ONCE).for_each(|some| replica.deadlines().add_found(some));
-            Ok(rest)
-        })
-        .await
+        self.add_found(found).await.map(|()| rest)
     }
 
-    /// Ends a refill, and stores the bound that it has found. Returns whether it has succeeded.
-    pub(crate) async fn finish_refill(self: &Arc<Self>) -> Result<bool, RangeError> {
+    /// Ends a refill by `finish`, and stores the bound that it has found. Returns whether it has succeeded.
+    pub(crate) async fn finish_refill(
+        self: &Arc<Self>,
+        finish: impl FnOnce(&Deadlines) -> bool + Send + 'static,
+    ) -> Result<bool, RangeError> {
         self.refill_step(|replica| {
             let (ctx, state) = (&replica.ctx, replica.state.blocking_lock());
             if replica.stop.is_cancelled() || replica.is_retired() {
@@ -77,7 +96,7 @@ impl Replica {
             let is_current = ctx.log.state(replica.key(), StateKind::InstallMarker)?.is_none()
                 && ctx.data.local(&LocalKey::Applied(replica.range))?
                     == Some(codec::encode(&state.applied));
-            if !is_current || !replica.deadlines().finish_refill() {
+            if !is_current || !finish(replica.deadlines()) {
                 return Ok(false);
             }
             let mut batch = DataBatch::new();

@@ -1,10 +1,12 @@
 //! Rows with deadlines. `store/expiry` decides when a replica sweeps them and when it scans for them.
 
 mod deadline_scan;
+mod overflow;
 mod sweep;
 
 use super::Replica;
 use isotherm_rangestate::state::Deadlines;
+use isotherm_storage::DeadlineFile;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -16,11 +18,14 @@ pub struct Expiry {
     sweeping: tokio::sync::Mutex<()>,
     /// Bytes that the last sweep would have taken, if it was postponed for lack of disk space.
     postponed_sweep: AtomicU64,
+    /// What has overflowed from `deadlines`. It is taken out while it is read or written.
+    file: parking_lot::Mutex<Option<DeadlineFile>>,
 }
 
 impl Expiry {
     pub fn new(deadlines: Arc<Deadlines>) -> Self {
-        Self { deadlines, sweeping: tokio::sync::Mutex::new(()), postponed_sweep: 0.into() }
+        let (sweeping, postponed_sweep, file) = Default::default();
+        Self { deadlines, sweeping, postponed_sweep, file }
     }
 }
 

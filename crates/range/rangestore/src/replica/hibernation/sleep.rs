@@ -36,7 +36,8 @@ impl Replica {
         if now < self.hibernation.not_before_ms.load(Ordering::Relaxed) || !self.is_idle(idle) {
             return None;
         }
-        if self.has_lossy() {
+        // Sweeps do not count as a use, but a backlog of them would wake it again and again.
+        if self.has_lossy() || self.deadlines().earliest() <= self.ctx.oracle.newest() {
             return None;
         }
         let instance = self.instance()?;

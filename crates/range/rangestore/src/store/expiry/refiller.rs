@@ -1,16 +1,18 @@
 //! Keeps the deadlines of all replicas within the node's budget, and reads further ones before they are due.
 //!
 //! One range is read at a time, in turns of the pacer. Only leaders sweep and answer reads, so a follower
-//! reads its rows only if it knows nothing about them, as after a snapshot.
+//! reads its rows only if it knows nothing about them, as after a snapshot. The scan of a leader leaves the deadlines that do not
+//! fit in a file, and its next refills read that.
 
 use super::memory::shares;
 use super::time_estimate::TimeEstimate;
-use crate::context::{RangeError, StoreContext};
+use crate::context::{DiskRoom, RangeError, StoreContext};
 use crate::metrics as names;
 use crate::replica::Replica;
 use crate::store::replica_table::ReplicaTable;
 use isotherm_memory::Pool;
-use isotherm_types::{RangeId, Timestamp};
+use isotherm_rangestate::state::Deadlines;
+use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -25,6 +27,10 @@ const REST: Duration = Duration::from_secs(1);
 const MEMORY_PART: usize = 8;
 /// They get this much even if indexes get nothing: expiry must go on.
 const MEMORY_BYTES_MIN: usize = 64 << 10;
+/// Deadlines that have overflowed are written when they take this much memory, …
+const RUN_BYTES: usize = 64 << 10;
+/// … or this much during a scan, so that a large range needs few runs.
+const SCAN_RUN_BYTES: usize = 1 << 20;
 
 /// Refills the deadlines of the replicas on a node.
 pub struct Refiller {
@@ -34,6 +40,12 @@ pub struct Refiller {
     /// When refills have failed.
     failed: HashMap<RangeId, Instant>,
     shared_at: Instant,
+    /// The estimated timestamp of that moment.
+    now: Timestamp,
+    /// The replicas that have an overflow.
+    overflowing: Vec<Arc<Replica>>,
+    /// The range whose rows are being read.
+    scanned: Option<RangeId>,
 }
 
 impl Refiller {
@@ -45,6 +57,9 @@ impl Refiller {
             time: TimeEstimate::default(),
             failed: HashMap::new(),
             shared_at: Instant::now(),
+            now: Timestamp::ZERO,
+            overflowing: Vec::new(),
+            scanned: None,
         }
     }
 
@@ -62,8 +77,13 @@ impl Refiller {
             if self.failed.contains_key(&replica.range) || !replica.deadlines().status().has_room {
                 continue;
             }
-            match self.refill(&replica).await {
-                Ok(true) => metrics::counter!(names::EXPIRY_SCANS).increment(1),
+            let reach = replica.deadlines().status().overflow_horizon;
+            let refilled = match reach.is_some_and(|reach| reach.minus_ms(LEAD_MS) > self.now) {
+                true => load(&replica).await,
+                false => self.scan(&replica).await,
+            };
+            match refilled {
+                Ok(true) => {}
                 result => {
                     tracing::debug!(range_id = %replica.range, ?result, "deadlines were not read");
                     replica.deadlines().abandon_refill();
@@ -81,7 +101,9 @@ impl Refiller {
         let needs_time =
             all.iter().any(|r| r.leadership().is_some() && !r.deadlines().is_unknown());
         let now = if needs_time { self.time.now(&self.ctx).await } else { Timestamp::ZERO };
-        let (mut demands, mut short, mut bytes) = (Vec::new(), Vec::new(), 0);
+        self.now = now;
+        let overflow_bytes = self.keep_overflows().await;
+        let (mut demands, mut short, mut bytes) = (Vec::new(), Vec::new(), overflow_bytes);
         for replica in &all {
             let status = replica.deadlines().status();
             let is_near = replica.leadership().is_some() && status.horizon.minus_ms(LEAD_MS) <= now;
@@ -94,7 +116,7 @@ impl Refiller {
             }
             bytes += status.bytes;
         }
-        let budget = (self.ctx.tuning.index_memory_bytes / MEMORY_PART).max(MEMORY_BYTES_MIN);
+        let budget = self.budget() - overflow_bytes.min(self.budget() / 2);
         for (replica, share) in all.iter().zip(shares(budget, &demands)) {
             replica.deadlines().set_bytes_max(share);
         }
@@ -103,15 +125,86 @@ impl Refiller {
         short
     }
 
+    fn budget(&self) -> usize {
+        (self.ctx.tuning.index_memory_bytes / MEMORY_PART).max(MEMORY_BYTES_MIN)
+    }
+
+    fn may_overflow(&self, replica: &Replica) -> bool {
+        replica.leadership().is_some() && self.ctx.disk_room() == DiskRoom::Enough
+    }
+
+    /// Writes what has overflowed, and ends the overflows that are of no use any more. Returns the memory of the others.
+    async fn keep_overflows(&mut self) -> usize {
+        let (mut disk_bytes, mut bytes) = (0, 0);
+        for replica in std::mem::take(&mut self.overflowing) {
+            let status = replica.deadlines().status();
+            let is_scanned = self.scanned == Some(replica.range);
+            let is_needed = status.horizon < Timestamp::MAX || is_scanned;
+            let is_hosted =
+                self.replicas.find(replica.range).is_ok_and(|own| Arc::ptr_eq(&own, &replica));
+            if status.overflow_horizon.is_none()
+                || !is_needed
+                || !is_hosted
+                || !self.may_overflow(&replica)
+            {
+                replica.end_overflow().await;
+                continue;
+            }
+            if !is_scanned {
+                replica.write_overflow(RUN_BYTES, false).await;
+            }
+            let (of_file, of_runs) = replica.overflow_usage();
+            disk_bytes += of_file;
+            bytes += of_runs + replica.deadlines().status().overflow_bytes;
+            self.overflowing.push(replica);
+        }
+        metrics::gauge!(names::EXPIRY_FILE_BYTES).set(disk_bytes as f64);
+        bytes
+    }
+
     /// Reads all rows of `replica`. Returns whether the refill has succeeded.
-    async fn refill(&mut self, replica: &Arc<Replica>) -> Result<bool, RangeError> {
-        let mut rest = Some(replica.begin_refill().await?);
+    async fn scan(&mut self, replica: &Arc<Replica>) -> Result<bool, RangeError> {
+        self.overflowing.retain(|own| !Arc::ptr_eq(own, replica));
+        replica.end_overflow().await;
+        let span = replica.begin_refill().await?;
+        // Each overflow has a run in memory, and an open file.
+        if self.may_overflow(replica) && self.overflowing.len() * 2 * RUN_BYTES < self.budget() {
+            replica.deadlines().begin_overflow();
+            self.overflowing.push(replica.clone());
+        }
+        self.scanned = Some(replica.range);
+        let read = self.read_rows(replica, span).await;
+        self.scanned = None;
+        read?;
+        replica.write_overflow(0, true).await;
+        let has_succeeded = replica.finish_refill(Deadlines::finish_refill).await?;
+        metrics::counter!(names::EXPIRY_SCANS).increment(has_succeeded.into());
+        Ok(has_succeeded)
+    }
+
+    async fn read_rows(
+        &mut self,
+        replica: &Arc<Replica>,
+        span: KeyRange,
+    ) -> Result<(), RangeError> {
+        let mut rest = Some(span);
         while let Some(span) = rest {
             if self.shared_at.elapsed() >= INTERVAL {
                 self.share_memory().await;
             }
             rest = replica.refill_slice(span).await?;
+            replica.write_overflow(SCAN_RUN_BYTES, true).await;
         }
-        replica.finish_refill().await
+        Ok(())
     }
+}
+
+/// Refills `replica` from its file. Returns whether that has succeeded.
+async fn load(replica: &Arc<Replica>) -> Result<bool, RangeError> {
+    // First, because what overflows from then on lies beyond the horizon of the refill.
+    replica.begin_refill().await?;
+    replica.write_overflow(0, false).await;
+    while replica.load_slice().await? {}
+    let next = replica.next_in_file();
+    replica.finish_refill(move |deadlines| deadlines.finish_load(next)).await
 }

@@ -18,27 +18,12 @@ use std::time::{Duration, Instant};
 const INTERVAL: Duration = Duration::from_millis(100);
 /// … and while none has.
 const LONG_INTERVAL: Duration = Duration::from_millis(500);
-/// Least time between two sweeps that wake the same range, unless the first has left a backlog.
+/// Least time between two sweeps that wake the same range. A range with a backlog does not fall asleep.
 const WAKE_INTERVAL: Duration = Duration::from_secs(60);
 /// Ranges that are swept concurrently.
 const AT_ONCE: usize = 16;
 /// Most entries per range and round.
 const SWEEPS_MAX: usize = 32;
-
-/// A sweep that has woken a range.
-struct Wake {
-    at: Instant,
-    /// The latest sweep of the range was for the rows that had expired at this time.
-    covered: Timestamp,
-}
-
-impl Wake {
-    /// Whether the range may sleep on, although its `earliest` deadline is due. Sweeps do not keep a range awake, so it can
-    /// fall asleep before they have deleted all that they were for.
-    fn delays(&self, earliest: Timestamp) -> bool {
-        earliest > self.covered
-    }
-}
 
 /// Sweeps the ranges that a node leads.
 pub struct Sweeper {
@@ -46,7 +31,7 @@ pub struct Sweeper {
     replicas: Arc<ReplicaTable>,
     time: TimeEstimate,
     /// When sweeps have woken ranges.
-    woken: HashMap<RangeId, Wake>,
+    woken: HashMap<RangeId, Instant>,
 }
 
 impl Sweeper {
@@ -66,7 +51,7 @@ impl Sweeper {
 
     /// Sweeps what is due. Returns the time until the next round.
     async fn round(&mut self) -> Duration {
-        self.woken.retain(|_, wake| wake.at.elapsed() < WAKE_INTERVAL);
+        self.woken.retain(|_, at| at.elapsed() < WAKE_INTERVAL);
         let mut led = self.replicas.select(|r| r.deadlines().earliest() < Timestamp::MAX);
         led.retain(|r| r.leadership().is_some() && !r.deadlines().is_unknown() && !r.is_frozen());
         let Some(earliest) = led.iter().map(|r| r.deadlines().earliest()).min() else {
@@ -77,27 +62,17 @@ impl Sweeper {
         let lag_ms = estimate.physical_ms().saturating_sub(earliest.physical_ms());
         metrics::gauge!(names::EXPIRY_LAG_SECONDS).set(lag_ms as f64 / 1000.0);
         led.retain(|r| r.deadlines().earliest() <= estimate);
-        led.retain(|r| {
-            !r.hibernation().is_asleep()
-                || !self
-                    .woken
-                    .get(&r.range)
-                    .is_some_and(|wake| wake.delays(r.deadlines().earliest()))
-        });
+        led.retain(|r| !r.hibernation().is_asleep() || !self.woken.contains_key(&r.range));
         if led.is_empty() || self.ctx.oracle.is_down() {
             return INTERVAL;
         }
         let Ok(now) = self.ctx.oracle.timestamp().await else { return INTERVAL };
-        for replica in &led {
-            self.woken.entry(replica.range).and_modify(|wake| wake.covered = now);
-        }
         led.sort_by_key(|replica| replica.range);
         let account = self.ctx.pacer.account(Class::Expiry);
         let sweeps: Vec<_> = led.into_iter().map(|replica| sweep(replica, now, &account)).collect();
         let mut sweeps = futures::stream::iter(sweeps).buffer_unordered(AT_ONCE);
         while let Some(woken) = sweeps.next().await {
-            self.woken
-                .extend(woken.map(|range| (range, Wake { at: Instant::now(), covered: now })));
+            self.woken.extend(woken.map(|range| (range, Instant::now())));
         }
         INTERVAL
     }
@@ -120,15 +95,4 @@ async fn sweep(replica: Arc<Replica>, now: Timestamp, account: &Account) -> Opti
         }
     }
     (was_asleep && has_swept).then_some(replica.range)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn backlog_wakes_a_range_again_but_a_later_deadline_waits() {
-        let wake = Wake { at: Instant::now(), covered: Timestamp(100) };
-        assert_eq!([99, 100, 101].map(|ts| wake.delays(Timestamp(ts))), [false, false, true]);
-    }
 }

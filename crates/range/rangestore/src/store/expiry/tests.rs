@@ -177,6 +177,25 @@ async fn more_deadlines_than_fit_into_memory_are_all_swept() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn range_with_a_backlog_stays_awake_and_is_swept_when_it_can_be() {
+    let tuning =
+        StoreTuning { hibernate_after: Duration::from_millis(50), ..StoreTuning::default() };
+    let cluster = start(1, tuning).await;
+    fill(&cluster, "k", 5, b"1", 1).await;
+    let ctx = cluster.store(1).ctx.clone();
+    ctx.set_disk_room(DiskRoom::None);
+    skip_hour(&cluster).await;
+    replica(&cluster).order_checksum().await.unwrap();
+    tokio::time::sleep(Duration::from_millis(1500)).await;
+    assert!(!replica(&cluster).hibernation().is_asleep());
+    ctx.set_disk_room(DiskRoom::Enough);
+    wait_until_swept(&cluster, R).await;
+    cluster.wait_for("the range sleeps", || replica(&cluster).hibernation().is_asleep()).await;
+    drop(ctx);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deadlines_survive_a_split_a_merge_and_a_crash() {
     let mut cluster = start(1, awake()).await;
     let right = fill(&cluster, "x", 5, b"1", 1).await;
