@@ -121,11 +121,11 @@ pub(super) struct Coordinator {
 }
 
 impl Coordinator {
-    /// Computes `query` over `span`. `template` describes it to the nodes, and has the timestamp. `timeout` applies to each step.
+    /// Computes `query` over disjoint `spans`. `template` describes it to the nodes, and has the timestamp. `timeout` applies to each step.
     pub async fn compute(
         client: &Client,
         (query, template): (Job, AggregateRequest),
-        span: KeyRange,
+        spans: &[KeyRange],
         timeout: Duration,
         memory: &mut Memory,
         keeper: &mut Keeper,
@@ -141,7 +141,7 @@ impl Coordinator {
                 template: template.clone(),
                 began,
                 query: query.clone(),
-                open: vec![span.clone()],
+                open: spans.to_vec(),
                 requests: HashMap::new(),
                 failed_route: None,
                 streams: JoinSet::new(),
@@ -294,6 +294,9 @@ impl Coordinator {
                 rows: work.cached_rows,
                 why_not: work.why_not_cached.clone(),
                 disk_rows: work.disk_rows,
+                skipped_rows: work.skipped_rows,
+                kept_rows: work.kept_rows,
+                why_not_kept: work.why_not_kept.clone(),
             })
             .collect();
         let work = self.work.into_iter().map(|((range, node), work)| RangeWork {
@@ -439,8 +442,14 @@ impl Coordinator {
             sum.indexed |= work.indexed;
             sum.cached_rows += work.cached_rows;
             sum.disk_rows += work.disk_rows;
+            sum.skipped_rows += work.skipped_rows;
             if !work.why_not_cached.is_empty() {
                 sum.why_not_cached = work.why_not_cached;
+            }
+            sum.kept_rows =
+                sum.kept_rows.into_iter().chain(work.kept_rows).reduce(u64::saturating_add);
+            if sum.why_not_kept.is_empty() {
+                sum.why_not_kept = work.why_not_kept;
             }
             if sum.why.is_empty() {
                 sum.why = work.why;

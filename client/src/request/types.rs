@@ -195,7 +195,7 @@ pub struct RangeWork {
     pub why: String,
 }
 
-/// The part that cached columns had in a [`RangeWork`].
+/// The part that cached columns and kept totals had in a [`RangeWork`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ColumnWork {
@@ -205,4 +205,10 @@ pub struct ColumnWork {
     pub why_not: String,
     /// How many of `rows` came from columns on disk. The columns of the others were in memory.
     pub disk_rows: u64,
+    /// Rows that were not read, because the bounds of their columns could not match.
+    pub skipped_rows: u64,
+    /// The rows that a kept total of a SQL statement has answered for, if one has. Only its changed and loose rows were read then.
+    pub kept_rows: Option<u64>,
+    /// Why none has; empty for other queries, and from older nodes.
+    pub why_not_kept: String,
 }

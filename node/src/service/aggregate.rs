@@ -222,6 +222,9 @@ fn next_message(
         cached_rows: work.cached_rows,
         disk_rows: work.disk_rows,
         why_not_cached: work.miss.map_or("", |miss| miss.describe().1).to_owned(),
+        skipped_rows: work.skipped_rows,
+        kept_rows: work.kept_rows,
+        why_not_kept: work.unkept.map_or("", |why| why.describe().1).to_owned(),
         why: work.why.unwrap_or_default().to_owned(),
     };
     Ok(pb::AggregateResponse {

@@ -53,7 +53,7 @@ pools! {
     Memtables = "memtables", 60, 0..=768, "rows that wait for a flush (`--memtable-bytes`)";
     Rows = "rows", 12, 0..=128, "rows that are written often (`--row-memory-bytes`)";
     Columns = "columns", 64, 0..=ANY, "cached columns (`--column-memory-bytes`)";
-    Indexes = "indexes", 32, 0..=256, "indexes (`--index-memory-bytes`)";
+    Indexes = "indexes", 32, 0..=256, "indexes and kept totals (`--index-memory-bytes`)";
     Expiry = "expiry", 4, 0..=32, "the earliest expiry times; an eighth of `indexes`";
     LogFiles = "log_files", 15, 0..=80, "the buffers and blocks of the files of the Raft log";
     LogEntries = "log_entries", 5, 0..=256, "the newest entries of the Raft log";

@@ -219,6 +219,11 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Bytes(2 * WORD),
         "crates/logic/columns/src/miss.rs",
     ),
+    (
+        "isotherm.internal.v1.AggregateWork.why_not_kept",
+        Bytes(2 * WORD),
+        "crates/logic/totals/src/unkept.rs",
+    ),
     ("isotherm.internal.v1.AggregateWork.why", Bytes(2 * WORD), "one of the reasons of an index"),
     ("isotherm.internal.v1.IndexInfo.state", Bytes(WORD), "a word"),
     (

@@ -1,6 +1,7 @@
 //! The executor over rows in memory.
 #![allow(clippy::unwrap_used)]
 
+use crate::Repeatable;
 use crate::limits::{ACTIVE_MAX, BRIEF_SLICES_MAX, SEND_EVERY, WAITING_MAX};
 use crate::{
     Executor, Part, Query, QueryError, ResultSink, Results, RowSource, Slice, SliceBudget,
@@ -10,6 +11,7 @@ use crate::{Indexed, ScanReason};
 use isotherm_aggregate::{Job, JobPartial, QueryText};
 use isotherm_columns::{Miss, StoredRow, StoredRows, Version};
 use isotherm_memory::ByteBudget;
+use isotherm_totals::{Answer, Found, Unkept};
 use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
 use std::cell::Cell;
 use std::ops::{ControlFlow, Range};
@@ -136,6 +138,21 @@ impl RowSource for Memory {
         }
         Ok(Err("there is no index"))
     }
+
+    fn find_total(&self, _: &Part, _: &Repeatable) -> Result<Found, Unkept> {
+        Err(Unkept::NotRepeated)
+    }
+
+    async fn read_total(
+        &self,
+        _: &Part,
+        _: (Found, Timestamp),
+        _: Duration,
+    ) -> Result<Result<Answer, Unkept>, Moved> {
+        unreachable!("it finds no total")
+    }
+
+    fn note_scanned(&self, _: &Part, _: &Repeatable, _: u64) {}
 
     async fn read_slice(&self, slice: Slice, _timeout: Duration) -> Result<SliceResult, Moved> {
         if slice.part.range != CACHED {

@@ -6,6 +6,7 @@
 //! | `executor.rs`, `admission.rs` | [`Executor`]: how many queries run, and how many wait |
 //! | `plan_memory.rs` | [`PlanMemory`]: limits the tables that plans bring along |
 //! | `reader.rs` | reads the parts of a [`Query`] slice by slice, large ones in parallel |
+//! | `repeated.rs` | [`Repeatable`]: a query that kept totals may answer |
 //! | `slice.rs`, `slice_budget.rs` | [`Slice`]: folds rows until a time budget is spent |
 //! | `stride.rs` | how many rows a slice evaluates at once |
 //! | `lane.rs` | the fold that one thread continues until it is sent |
@@ -34,6 +35,7 @@ mod limits;
 mod plan_memory;
 mod query;
 mod reader;
+mod repeated;
 mod result_sink;
 mod results;
 mod row_source;
@@ -47,6 +49,7 @@ pub use error::QueryError;
 pub use executor::Executor;
 pub use plan_memory::PlanMemory;
 pub use query::{Part, Query, UserShare};
+pub use repeated::Repeatable;
 pub use result_sink::ResultSink;
 pub use results::{Results, ScanReason, Work};
 pub use row_source::{ColumnRead, Indexed, RowSource};

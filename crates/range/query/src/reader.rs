@@ -11,11 +11,14 @@ use crate::metrics as names;
 use crate::results::{Covered, Piece, Work};
 use crate::slice::{Advance, Sliced};
 use crate::stride::Stride;
-use crate::{ColumnRead, Indexed, Part, Query, QueryError, RowSource, ScanReason, Slice};
+use crate::{
+    ColumnRead, Indexed, Part, Query, QueryError, Repeatable, RowSource, ScanReason, Slice,
+};
 use futures::future::join_all;
 use futures::{FutureExt, StreamExt, stream};
 use isotherm_aggregate::{Job, JobPartial};
 use isotherm_memory::ByteBudget;
+use isotherm_totals::{Found, Unkept};
 use isotherm_types::{KeyRange, Timestamp};
 use parking_lot::Mutex;
 use std::pin::pin;
@@ -29,6 +32,7 @@ pub struct Reader<S: RowSource> {
     aggregate: Arc<Job>,
     at: Timestamp,
     no_index: bool,
+    repeatable: Option<Result<Repeatable, Unkept>>,
     turn: Arc<Turn>,
     pieces: mpsc::Sender<Piece<S::Error>>,
     /// Limits the spans that are read at the same time: each keeps its unsent partial in memory.
@@ -39,10 +43,14 @@ pub struct Reader<S: RowSource> {
     oversized: Arc<Semaphore>,
 }
 
+/// Why no index has answered, and why no kept total.
+#[derive(Clone, Copy)]
+struct Reasons(Option<ScanReason>, Option<Unkept>);
+
 /// A span that is still to be read.
 struct Unread {
     part: Part,
-    why: Option<ScanReason>,
+    why: Reasons,
     stride: Stride,
 }
 
@@ -60,6 +68,7 @@ impl<S: RowSource> Reader<S> {
         let threads = source.threads().min(memory.bytes_max() / PIECE_BYTES).max(1);
         let reader = Self {
             source,
+            repeatable: Repeatable::of(&aggregate, at, no_index),
             aggregate,
             at,
             no_index,
@@ -124,7 +133,7 @@ impl<S: RowSource> Reader<S> {
             true => Ok(Err("a scan was requested")),
             false => self.ask_indexes(&part).await,
         };
-        let Part { range, version, span } = part;
+        let (whole, Part { range, version, span }) = (part.span.clone(), part);
         let Indexed { known, rest, why } = match indexed {
             Ok(Err(why)) => Indexed { known: Vec::new(), rest: vec![span], why: Some(why) },
             Ok(Ok(indexed)) => indexed,
@@ -134,6 +143,7 @@ impl<S: RowSource> Reader<S> {
             }
         };
         match (known.is_empty(), rest.is_empty()) {
+            (true, _) if rest == std::slice::from_ref(&whole) => {}
             (true, _) => metrics::counter!(names::PARTS, "by" => "scan").increment(1),
             (false, true) => metrics::counter!(names::PARTS, "by" => "index").increment(1),
             (false, false) => metrics::counter!(names::PARTS, "by" => "edge").increment(1),
@@ -153,24 +163,81 @@ impl<S: RowSource> Reader<S> {
         (rest.into_iter().map(|span| Part { range, version, span }).collect(), why)
     }
 
-    /// Reads a part of one range: what an index has, and then the rows of the rest.
+    /// Sends the answer of a kept total, or the refusal of its range. Fails if the rows have to be read.
+    async fn read_total(&self, part: &Part, found: Found) -> Result<(), Unkept> {
+        // It counts as one slice.
+        let (_permit, mut brief) = (self.reads.acquire().await, self.turn.slice().await);
+        // For the answer, and for the successor of the total.
+        let mut memory =
+            self.memory.try_take(2 * found.total.size_bytes()).ok_or(Unkept::NoMemory)?;
+        let Part { range, version, span } = part.clone();
+        let mut reading = pin!(self.source.read_total(part, (found, self.at), SLICE_TIMEOUT));
+        let early = timeout(BRIEF_TIME, &mut reading).await;
+        brief.iter_mut().for_each(Pass::make_way);
+        let read = match early {
+            Ok(read) => read,
+            Err(_) => {
+                self.turn.spend(BRIEF_TIME);
+                reading.await
+            }
+        };
+        let piece = match read {
+            Ok(answer) => {
+                let answer = answer?;
+                metrics::counter!(names::PARTS, "by" => "kept").increment(1);
+                let kept_rows = Some(answer.partial.findings().rows);
+                let work = Work { rows: answer.folded_rows, kept_rows, ..Work::default() };
+                memory.set(answer.partial.size_bytes());
+                let covered = vec![Covered { range, version, span, work }];
+                Piece::Folded(covered, JobPartial::Select(answer.partial.into()), memory)
+            }
+            Err(error) => Piece::Refused(range, QueryError::Read(error)),
+        };
+        // If the caller is gone, the channel stays closed.
+        let _ = self.pieces.send(piece).await;
+        Ok(())
+    }
+
+    /// Reads a part of one range: what an index has and the rows of the rest, or else a kept total, or else all rows.
     async fn read_part(&self, part: Part) {
         let asks_indexes = !self.no_index && !self.aggregate.index_queries().is_empty();
         let place = if asks_indexes { Some(self.turn.indexes().await) } else { None };
-        let whole = part.span.clone();
+        let whole = part.clone();
         let (rest, why) = self.read_index(part).await;
         drop(place);
-        join_all(rest.into_iter().map(|part| self.read_rest(part, &whole, why))).await;
+        if rest != std::slice::from_ref(&whole) {
+            let why = Reasons(why, None);
+            join_all(rest.into_iter().map(|part| self.read_rest(part, &whole.span, why))).await;
+            return;
+        }
+        let found = self
+            .repeatable
+            .as_ref()
+            .map(|query| self.source.find_total(&whole, query.as_ref().map_err(|why| *why)?));
+        let unkept = match found {
+            // Boxed, so that other parts do not pay for its size.
+            Some(Ok(found)) => match Box::pin(self.read_total(&whole, found)).await {
+                Ok(()) => return,
+                Err(why) => Some(why),
+            },
+            other => other.and_then(Result::err),
+        };
+        metrics::counter!(names::PARTS, "by" => "scan").increment(1);
+        let rows = self.read_rest(whole.clone(), &whole.span, Reasons(why, unkept)).await;
+        if let Some(Ok(query)) = &self.repeatable {
+            self.source.note_scanned(&whole, query, rows);
+        }
     }
 
-    /// Reads what no index has of the span `whole`. Rows that are likely to be quick need not wait for a place.
-    async fn read_rest(&self, part: Part, whole: &KeyRange, why: Option<ScanReason>) {
+    /// Reads what no index has of the span `whole`, and returns the number of these rows. Those that are likely to be quick need
+    /// not wait for a place.
+    async fn read_rest(&self, part: Part, whole: &KeyRange, why: Reasons) -> u64 {
         if !self.turn.try_rows() && (part.span != *whole || self.begins_in_columns(&part)) {
             // Boxed, so that other parts do not pay for its size.
             return Box::pin(self.read_piece(part, why)).await;
         }
         self.turn.rows().await;
-        self.read_all_rows(part, why).await;
+        self.read_all_rows(part, why).await
     }
 
     fn begins_in_columns(&self, part: &Part) -> bool {
@@ -182,7 +249,7 @@ impl<S: RowSource> Reader<S> {
     }
 
     /// Reads all rows of a part; if it is large, several pieces of it at the same time.
-    async fn read_all_rows(&self, part: Part, why: Option<ScanReason>) {
+    async fn read_all_rows(&self, part: Part, why: Reasons) -> u64 {
         let Part { range, version, span } = part;
         let spans = if self.aggregate.is_paged() {
             vec![span]
@@ -193,16 +260,17 @@ impl<S: RowSource> Reader<S> {
         };
         let reads =
             spans.into_iter().map(|span| self.read_piece(Part { range, version, span }, why));
-        join_all(reads).await;
+        join_all(reads).await.into_iter().sum()
     }
 
     /// Reads a span slice by slice.
-    async fn read_piece(&self, piece: Part, why: Option<ScanReason>) {
-        let Ok(_permit) = self.reads.acquire().await else { return };
+    async fn read_piece(&self, piece: Part, why: Reasons) -> u64 {
+        let Ok(_permit) = self.reads.acquire().await else { return 0 };
+        let mut rows = 0;
         let mut lane = self.idle.lock().pop().unwrap_or_else(|| Lane::new(&self.memory));
         let mut unread = vec![Unread { part: piece, why, stride: Stride::Full }];
         while let Some(next) = unread.pop() {
-            let Some(again) = self.read_span(next, &mut lane).await else { return };
+            let Some(again) = self.read_span(next, &mut lane, &mut rows).await else { return 0 };
             unread.extend(again);
             if !unread.is_empty() {
                 // The next overrun must not lose these rows again.
@@ -210,10 +278,16 @@ impl<S: RowSource> Reader<S> {
             }
         }
         self.idle.lock().push(lane);
+        rows
     }
 
     /// Reads until the end of the span or an overrun. Returns what is left to read, from last to first; `None` after an error.
-    async fn read_span(&self, unread: Unread, lane: &mut Lane) -> Option<Vec<Unread>> {
+    async fn read_span(
+        &self,
+        unread: Unread,
+        lane: &mut Lane,
+        rows: &mut u64,
+    ) -> Option<Vec<Unread>> {
         let Unread { part: Part { range, version, span }, why, mut stride } = unread;
         let (mut left, mut continues) = (Some(span), false);
         while let Some(span) = left.take() {
@@ -238,7 +312,7 @@ impl<S: RowSource> Reader<S> {
                     };
                     let again = |Covered { range, version, span, work }| Unread {
                         part: Part { range, version, span },
-                        why: work.why,
+                        why: Reasons(work.why, work.unkept),
                         stride,
                     };
                     return Some(
@@ -254,10 +328,12 @@ impl<S: RowSource> Reader<S> {
                 }
             };
             self.turn.spend(work.took);
+            *rows += work.rows;
             let end = rest.as_ref().map_or(span.end(), KeyRange::start);
             let span =
                 KeyRange::new(span.start().clone(), end.clone()).expect("a slice makes progress");
-            target.cover(Covered { range, version, span, work: Work { why, ..work } }, continues);
+            let work = Work { why: why.0, unkept: why.1, ..work };
+            target.cover(Covered { range, version, span, work }, continues);
             drop(oversized);
             (left, continues) = (rest, stand_in.is_none());
             if let Some(stand_in) = &mut stand_in {
@@ -366,6 +442,7 @@ impl<S: RowSource> Reader<S> {
         metrics::counter!(names::SCANNED_ROWS).increment(work.rows);
         metrics::counter!(names::COLUMN_ROWS).increment(work.cached_rows);
         metrics::counter!(names::COLUMN_DISK_ROWS).increment(work.disk_rows);
+        metrics::counter!(names::COLUMN_SKIPPED_ROWS).increment(work.skipped_rows);
         if let Some(miss) = work.miss {
             metrics::counter!(names::COLUMN_MISSES, "reason" => miss.describe().0)
                 .increment(work.rows - work.cached_rows);

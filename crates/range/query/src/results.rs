@@ -5,6 +5,7 @@ use crate::limits::{INLINE_BYTES_MAX, PARTIAL_BYTES_MAX};
 use isotherm_aggregate::{Job, JobPartial};
 use isotherm_columns::Miss;
 use isotherm_memory::BytesHeld;
+use isotherm_totals::Unkept;
 use isotherm_types::{KeyRange, RangeId};
 use std::collections::{HashMap, VecDeque};
 use std::ops::AddAssign;
@@ -22,7 +23,9 @@ pub struct Work {
     pub cached_rows: u64,
     /// Those of these whose columns were on disk.
     pub disk_rows: u64,
-    /// Why the others did not.
+    /// Further rows, which the bounds of their columns have ruled out.
+    pub skipped_rows: u64,
+    /// Why the others of `rows` did not come from columns.
     pub miss: Option<Miss>,
     /// Bytes of the keys and values of the others.
     pub bytes: u64,
@@ -32,6 +35,10 @@ pub struct Work {
     pub indexed: bool,
     /// Why rows were read.
     pub why: Option<ScanReason>,
+    /// The rows that a kept total has answered for. Then `rows` are only its loose and changed ones.
+    pub kept_rows: Option<u64>,
+    /// Why none has.
+    pub unkept: Option<Unkept>,
 }
 
 impl AddAssign for Work {
@@ -39,11 +46,14 @@ impl AddAssign for Work {
         self.rows += more.rows;
         self.cached_rows += more.cached_rows;
         self.disk_rows += more.disk_rows;
+        self.skipped_rows += more.skipped_rows;
         self.miss = more.miss.or(self.miss);
         self.bytes += more.bytes;
         self.took += more.took;
         self.indexed |= more.indexed;
         self.why = self.why.or(more.why);
+        self.kept_rows = self.kept_rows.into_iter().chain(more.kept_rows).reduce(|a, b| a + b);
+        self.unkept = self.unkept.or(more.unkept);
     }
 }
 

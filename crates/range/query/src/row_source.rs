@@ -1,8 +1,9 @@
 //! Where the rows of a query come from.
 
-use crate::{Part, ScanReason, Slice, SliceResult};
+use crate::{Part, Repeatable, ScanReason, Slice, SliceResult};
 use isotherm_aggregate::{Partial, Query};
 use isotherm_plan::batch::Field;
+use isotherm_totals::{Answer, Found, Unkept};
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::time::Duration;
 
@@ -71,6 +72,20 @@ pub trait RowSource: Send + Sync + 'static {
         aggregate: &Query,
         timeout: Duration,
     ) -> impl Future<Output = Result<Result<Indexed, ScanReason>, Self::Error>> + Send;
+
+    /// The kept total that can answer a query over `part`.
+    fn find_total(&self, part: &Part, query: &Repeatable) -> Result<Found, Unkept>;
+
+    /// Advances a total that was found to the timestamp of its query.
+    fn read_total(
+        &self,
+        part: &Part,
+        found: (Found, Timestamp),
+        timeout: Duration,
+    ) -> impl Future<Output = Result<Result<Answer, Unkept>, Self::Error>> + Send;
+
+    /// Notes that a query has read so many `rows` of `part`, because no index and no total has answered it.
+    fn note_scanned(&self, part: &Part, query: &Repeatable, rows: u64);
 
     /// Reads the first rows of a slice, by [`Slice::read`]. Runs outside of the async threads, within a time budget
     /// that is spent at once when the returned future is dropped.

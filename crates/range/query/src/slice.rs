@@ -7,7 +7,7 @@ use isotherm_aggregate::{AggregateError, Job, JobFold, PausedFold};
 use isotherm_columns::{Consumer, Miss, Outcome, Read, StoredRows, Ticket, Version};
 use isotherm_memory::ByteBudget;
 use isotherm_plan::PlanError;
-use isotherm_plan::batch::{Batch, Field};
+use isotherm_plan::batch::{Batch, Field, Outline};
 use isotherm_types::{KeyRange, Timestamp};
 use parking_lot::Mutex;
 use std::cell::RefCell;
@@ -116,6 +116,7 @@ impl Slice {
                 bytes: *bytes,
                 cached_rows: *cached_rows,
                 disk_rows: outcome.disk_rows,
+                skipped_rows: outcome.skipped_rows,
                 miss,
                 took: started.elapsed().saturating_sub(isotherm_pacer::paused_time()),
                 ..Work::default()
@@ -166,6 +167,14 @@ impl Consumer for SliceFold<'_, '_, '_> {
             self.wants_more = self.fold.add_batch(batch).map(|()| true);
             self.measure();
         }
+    }
+
+    fn may_skip(&mut self) -> bool {
+        self.fold.may_skip()
+    }
+
+    fn skip(&mut self, rows: &Outline<'_>) -> bool {
+        self.fold.skip(rows)
     }
 
     #[inline]

@@ -13,11 +13,18 @@ pub(crate) struct WorkDone {
     cached_rows: u64,
     /// Those of them whose columns were on disk.
     disk_rows: u64,
-    /// The other rows, by the reason.
+    /// Rows that were not read, because the bounds of their columns could not match.
+    skipped_rows: u64,
+    /// The rows that did not come from columns, by the reason.
     uncached: BTreeMap<String, u64>,
     bytes: u64,
     took: Duration,
     indexed: BTreeSet<RangeId>,
+    /// The ranges in which a kept total has answered, and the rows that those stand for.
+    kept: BTreeSet<RangeId>,
+    kept_rows: u64,
+    /// The others, by the reason.
+    unkept: BTreeMap<String, BTreeSet<RangeId>>,
     /// The ranges whose rows were read, by the reason.
     scanned: BTreeMap<String, BTreeSet<RangeId>>,
 }
@@ -26,9 +33,15 @@ impl WorkDone {
     pub fn add(&mut self, (work, columns): (RangeWork, ColumnWork)) {
         self.cached_rows += columns.rows;
         self.disk_rows += columns.disk_rows;
+        self.skipped_rows += columns.skipped_rows;
         if !columns.why_not.is_empty() {
             *self.uncached.entry(columns.why_not).or_default() +=
                 work.rows.saturating_sub(columns.rows);
+        }
+        self.kept.extend(columns.kept_rows.map(|_| work.range));
+        self.kept_rows += columns.kept_rows.unwrap_or(0);
+        if !columns.why_not_kept.is_empty() {
+            self.unkept.entry(columns.why_not_kept).or_default().insert(work.range);
         }
         self.ranges.insert(work.range);
         self.rows += work.rows;
@@ -46,6 +59,14 @@ impl WorkDone {
             format!("{} of {} ranges", ranges.len(), self.ranges.len())
         };
         let mut lines = vec![("index", share(&self.indexed))];
+        if !self.kept.is_empty() {
+            lines.push(("kept", format!("{}, with {} rows", share(&self.kept), self.kept_rows)));
+        }
+        lines.extend(
+            self.unkept
+                .iter()
+                .map(|(why, ranges)| ("not kept", format!("{}: {why}", share(ranges)))),
+        );
         lines.extend(
             self.scanned.iter().map(|(why, ranges)| ("scan", format!("{}: {why}", share(ranges)))),
         );
@@ -55,6 +76,9 @@ impl WorkDone {
                 "from disk",
                 format!("{} of {} rows in columns", self.disk_rows, self.cached_rows),
             ));
+        }
+        if self.skipped_rows > 0 {
+            lines.push(("skipped", format!("{} rows that cannot match", self.skipped_rows)));
         }
         lines.extend(
             self.uncached

@@ -32,10 +32,14 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Gets names and types from its caller, and can never read the rows of users.
     ("isotherm-catalog", &["pgtypes", "plan", "sql", "types"]),
     // Reads rows through a trait, which the range store implements.
-    ("isotherm-query", &["aggregate", "columns", "plan", "pacer", "task", "memory", "types"]),
+    (
+        "isotherm-query",
+        &["aggregate", "columns", "plan", "pacer", "task", "totals", "memory", "types"],
+    ),
     // Aggregates that follow changes, in memory only.
     ("isotherm-index", &["aggregate", "types"]),
     ("isotherm-columns", &["codec", "plan", "types"]),
+    ("isotherm-totals", &["memory", "plan", "types"]),
     // Knows files, and not where the rows come from.
     ("isotherm-backup", &["types"]),
     // Reads files, and does not know where the rows go.
@@ -70,6 +74,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "raft",
             "rangestate",
             "storage",
+            "totals",
             "pacer",
             "task",
             "memory",

@@ -2,7 +2,7 @@
 
 use super::{
     Claims, Clock, DataFlushes, DiskBudget, DiskRoom, Events, Liveness, OracleClient, PayloadForm,
-    PeerRooms, RateLimiter, Rounds, SafePoint, SpanTable, StoreOptions, StoreTuning,
+    PeerRooms, RateLimiter, Rounds, SafePoint, SharedTotals, SpanTable, StoreOptions, StoreTuning,
     TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
 };
 use crate::faults::Faults;
@@ -98,6 +98,8 @@ pub struct StoreContext {
     pub pacer: Pacer,
     /// The memory for the cached columns of all replicas.
     pub columns: Arc<isotherm_columns::Budget>,
+    /// The memory and the limits of the kept totals of all replicas.
+    pub totals: SharedTotals,
     /// The CPU time that stored columns have taken in the background, in microseconds.
     pub column_build_micros: AtomicU64,
     /// Slots for outgoing snapshots.
@@ -178,6 +180,7 @@ impl StoreContext {
             disk: DiskBudget::new(staging.clone(), data.clone(), &tuning),
             peer_rooms: PeerRooms::default(),
             changed_keys: Pool::ChangedKeys.budget(tuning.changed_keys_bytes),
+            totals: SharedTotals::new(&tuning),
             tuning,
             safe_point: SafePoint::new(log.clone(), data.clone()),
             data_flushes: DataFlushes::new(log.clone(), data.clone(), stop.clone()),

@@ -21,6 +21,7 @@
 //! | `rows.rs` | the rows, of which the last changes wait in memory |
 //! | `row_tally.rs` | how many rows it has in a span, without a request |
 //! | `read_slice.rs`, `indexes/` | reads for the executor of queries; the indexes that shorten them |
+//! | `totals/` | kept totals, which answer repeated plans |
 //! | `expiry/` | deletes expired rows; finds the next deadlines |
 //! | `feed/` | records and reads changes, for watches |
 //! | `request_span.rs` | spans of requests, at level DEBUG |
@@ -76,6 +77,7 @@ mod tail_attempts;
 #[cfg(test)]
 mod test_access;
 mod tombstone;
+mod totals;
 mod write_cost;
 
 pub(crate) use column_hints::MANY_COLUMN_ROWS;
@@ -177,6 +179,7 @@ pub struct Replica {
     /// The cached columns of the applied state.
     pub(crate) columns: Arc<isotherm_columns::ColumnCache>,
     disk_columns: columns::DiskColumns,
+    pub(crate) totals: isotherm_totals::RangeTotals,
     pub(crate) column_peers: column_hints::ColumnPeers,
     pub(crate) covered_columns: column_hints::CoveredColumns,
     pub(crate) disk_reads: column_hints::DiskReads,
@@ -206,6 +209,7 @@ impl Replica {
             id,
             stop: ctx.stop.child_token(),
             rows: Rows::new(&ctx.data),
+            totals: isotherm_totals::RangeTotals::new(ctx.totals.memory.clone()),
             ctx,
             host,
             generation: Arc::new(AtomicU64::new(state.generation)),

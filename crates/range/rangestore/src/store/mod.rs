@@ -25,6 +25,7 @@
 //! | `flush.rs`, `purge.rs`, `collect.rs`, `compaction_watch.rs`, `scrub.rs`, `stall.rs` | data and disk |
 //! | `mend/` | removes the damage of files |
 //! | `indexes/` | builds indexes, limits their memory, compares them with the rows |
+//! | `totals.rs` | builds kept totals, and compares them with the rows |
 //! | `expiry/` | deletes expired rows, and keeps the next deadlines in memory |
 //! | `hibernation/` | puts idle groups to sleep, and wakes them when a node fails or returns |
 
@@ -72,6 +73,7 @@ mod status;
 mod stop;
 #[cfg(test)]
 mod tests;
+mod totals;
 mod wait_until;
 mod write;
 

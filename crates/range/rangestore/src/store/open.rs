@@ -24,6 +24,7 @@ use super::scrub::Scrubber;
 use super::snapshot_slots::SnapshotSlots;
 use super::stall::StallWatch;
 use super::start::may_tick;
+use super::totals::keep_totals;
 use crate::context::{StoreContext, StoreError, StoreOptions, TimestampSource};
 use crate::replica::AppliedSplit;
 use futures::StreamExt;
@@ -152,6 +153,7 @@ impl Store {
         self.spawn_until_stop("indexes", indexer.run());
         let verifier = verify_indexes(ctx.clone(), replicas.clone(), self.indexes.subscribe());
         self.spawn_until_stop("verification of indexes", verifier);
+        self.spawn_until_stop("kept totals", keep_totals(ctx.clone(), replicas.clone()));
         self.spawn_until_stop("cached columns", trim_columns(ctx.clone(), replicas.clone()));
         self.spawn_until_stop("stored columns", ColumnKeeper::new(ctx, replicas).run());
         self.spawn_until_stop("wanted columns", announce_columns(ctx.clone(), replicas.clone()));

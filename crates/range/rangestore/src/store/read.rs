@@ -6,9 +6,10 @@ use crate::replica::{Page, PageRead, PointRead, Replica};
 use crate::stage_timer::StageTimer;
 use isotherm_pacer::{Class, Pacer};
 use isotherm_query::{
-    ColumnRead, Indexed, Part, RowSource, ScanReason, Slice, SliceBudget, SliceResult,
+    ColumnRead, Indexed, Part, Repeatable, RowSource, ScanReason, Slice, SliceBudget, SliceResult,
 };
 use isotherm_storage::Row;
+use isotherm_totals::{Answer, Found, Unkept};
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::time::{Duration, Instant};
 use tracing::Instrument;
@@ -205,6 +206,28 @@ impl RowSource for Store {
         let read = tokio::time::timeout(timeout, replica.read_index(part, at, aggregate));
         let read = read.instrument(replica.request_span("index")).await;
         read.map_err(|_| replica.span_timed_out())?.map_err(|e| self.with_neighbours(e))
+    }
+
+    fn find_total(&self, part: &Part, query: &Repeatable) -> Result<Found, Unkept> {
+        self.replicas.find(part.range).map_err(|_| Unkept::NotRepeated)?.find_total(part, query)
+    }
+
+    async fn read_total(
+        &self,
+        part: &Part,
+        found: (Found, Timestamp),
+        timeout: Duration,
+    ) -> Result<Result<Answer, Unkept>, RangeError> {
+        let replica = self.replicas.find(part.range)?;
+        let read =
+            replica.read_total(part, found, timeout).instrument(replica.request_span("total"));
+        read.await.map_err(|e| self.with_neighbours(e))
+    }
+
+    fn note_scanned(&self, part: &Part, query: &Repeatable, rows: u64) {
+        if let Ok(replica) = self.replicas.find(part.range) {
+            replica.note_scanned(part, query, rows);
+        }
     }
 
     async fn read_slice(&self, slice: Slice, timeout: Duration) -> Result<SliceResult, RangeError> {

@@ -1,4 +1,4 @@
-//! What a replica does for watches (ADR 0043). It keeps no position of any watcher.
+//! What a replica does for watches (ADR 0043), and for kept totals. It keeps no position of any watcher.
 //!
 //! | file | what |
 //! |---|---|
@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use recent::{Batch, Recent};
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 /// Most deadlines that are examined to find the next one of a span.
 const DEADLINES_MAX: usize = 64;
@@ -30,7 +31,7 @@ const BATCHES_MAX: usize = 256;
 /// Longer than an idle watch waits between two reads.
 const WATCHED_MS: u64 = 30_000;
 /// A watch that pauses for up to this time, or whose program is restarted, needs no scan.
-const RECORDED_MS: u64 = 300_000;
+const RECORDED: Duration = Duration::from_secs(300);
 
 /// The state of one replica for watches.
 pub struct Feed {
@@ -119,13 +120,18 @@ impl Replica {
     pub(crate) fn note_watched(&self) {
         let now = self.ctx.clock.now_ms();
         self.feed.watched_until_ms.store(now + WATCHED_MS, Ordering::Relaxed);
-        self.feed.recorded_until_ms.store(now + RECORDED_MS, Ordering::Relaxed);
+        self.record_for(RECORDED);
+    }
+
+    /// Has the replica record its changes for at least this `time`. Unlike a watch, that does not hasten the end of transactions.
+    pub(super) fn record_for(&self, time: Duration) {
+        let until = self.ctx.clock.now_ms() + time.as_millis() as u64;
+        self.feed.recorded_until_ms.fetch_max(until, Ordering::Relaxed);
     }
 
     /// Has a replica that starts record its changes until the watches of its range can have found it.
     pub(crate) fn expect_watches(&self) {
-        let until = self.ctx.clock.now_ms() + WATCHED_MS;
-        self.feed.recorded_until_ms.fetch_max(until, Ordering::Relaxed);
+        self.record_for(Duration::from_millis(WATCHED_MS));
     }
 
     /// For the children of a split that was just applied, under the lock of the state.

@@ -57,6 +57,22 @@ struct Candidates {
     from: Timestamp,
 }
 
+/// A snapshot in which the changes of a span are final within a window.
+pub struct Taken {
+    candidates: Option<Candidates>,
+    snapshot: DataSnapshot,
+    window: ChangeWindow,
+    /// The history from this timestamp on is needed.
+    oldest: Timestamp,
+}
+
+impl Taken {
+    /// Whether any key may have changed.
+    pub fn needs_scan(&self) -> bool {
+        self.candidates.is_none()
+    }
+}
+
 impl Candidates {
     fn count(&self) -> usize {
         self.expired.len() + self.written.iter().map(|batch| batch.count()).sum::<usize>()
@@ -98,47 +114,69 @@ impl Replica {
         self.note_watched();
         // First, and under the lock of the phase: whatever happens afterwards is noted as a wake.
         let is_asleep = self.hibernation.phase() == Phase::Leading;
+        let Some(taken) = self.take_changes(version, &span, window).await? else {
+            let quiet = if is_asleep { self.quiet(&span, window.after).await } else { None };
+            return Ok(ChangePage { covered: span, cut_at: None, changes: Vec::new(), quiet });
+        };
+        let source = if taken.needs_scan() { "scan" } else { "recent" };
+        metrics::counter!(names::WATCH_READS, "source" => source).increment(1);
+        Ok(self.read_taken(taken, span, Class::Scans).await?.0)
+    }
+
+    /// Waits until the changes of `span` within `window` are final. `None` if there are none.
+    pub(in crate::replica) async fn take_changes(
+        self: &Arc<Self>,
+        version: u64,
+        span: &KeyRange,
+        window: ChangeWindow,
+    ) -> Result<Option<Taken>, RangeError> {
         if !fault!(WatchIgnoresPending) {
             self.wait_for_writes_until(window.until).await?;
         }
         let take = || {
-            let candidates = self.candidates(&span, window);
+            let candidates = self.candidates(span, window);
             let is_unchanged = candidates.as_ref().is_some_and(|known| known.count() == 0);
             (!is_unchanged).then(|| (candidates, self.rows.snapshot()))
         };
-        let covers = |owned: &KeyRange| owned.covers(&span);
+        let covers = |owned: &KeyRange| owned.covers(span);
         let resolved = if fault!(WatchIgnoresIntents) { Timestamp::ZERO } else { window.until };
         let taken = match fault!(WatchTrustsLeader) {
             false => {
-                self.read_resolved(version, WhenAsleep::SleepOn, &span, resolved, covers, take)
+                self.read_resolved(version, WhenAsleep::SleepOn, span, resolved, covers, take)
                     .await?
             }
             true => take(),
         };
-        let Some((candidates, snapshot)) = taken else {
-            let quiet = if is_asleep { self.quiet(&span, window.after).await } else { None };
-            return Ok(ChangePage { covered: span, cut_at: None, changes: Vec::new(), quiet });
-        };
+        let Some((candidates, snapshot)) = taken else { return Ok(None) };
         let snapshot = snapshot.map_err(|error| self.rows_failed(error))?;
         // A watch that was idle for longer than history is kept needs none from before the first change.
         let oldest = candidates.as_ref().map_or(0, |known| known.from.get().saturating_sub(1));
         let oldest = window.after.max(Timestamp(oldest));
         self.ctx.safe_point.check(oldest)?;
-        let source = if candidates.is_some() { "recent" } else { "scan" };
-        metrics::counter!(names::WATCH_READS, "source" => source).increment(1);
-        let page = if candidates.as_ref().is_some_and(|known| known.count() <= INLINE_KEYS_MAX) {
-            page_of(&snapshot, span, candidates.as_ref(), window, |_| ControlFlow::Continue(()))
+        Ok(Some(Taken { candidates, snapshot, window, oldest }))
+    }
+
+    /// Reads the first changes of a part of what was `taken`, and gives that back. `class` applies if the caller has no account.
+    pub(in crate::replica) async fn read_taken(
+        self: &Arc<Self>,
+        taken: Taken,
+        span: KeyRange,
+        class: Class,
+    ) -> Result<(ChangePage, Taken), RangeError> {
+        let is_short = |known: &Candidates| known.count() <= INLINE_KEYS_MAX;
+        let (page, taken) = if taken.candidates.as_ref().is_some_and(is_short) {
+            (page_of(&taken, span, |_| ControlFlow::Continue(())), taken)
         } else {
             let read = move |budget: &mut SliceBudget<'_>| {
-                page_of(&snapshot, span, candidates.as_ref(), window, |cost| budget.spend(cost))
+                (page_of(&taken, span, |cost| budget.spend(cost)), taken)
             };
-            run_slice(&self.ctx.pacer.current_or(Class::Scans), read).await?
+            run_slice(&self.ctx.pacer.current_or(class), read).await?
         };
         let page = page.map_err(|error| self.read_failed(error))?;
         if !fault!(WatchChecksSafePointOnce) {
-            self.ctx.safe_point.check(oldest)?;
+            self.ctx.safe_point.check(taken.oldest)?;
         }
-        Ok(page)
+        Ok((page, taken))
     }
 
     /// `None`: any key may have changed.
@@ -176,16 +214,14 @@ impl Replica {
 }
 
 fn page_of(
-    snapshot: &DataSnapshot,
+    Taken { candidates, snapshot, window, .. }: &Taken,
     span: KeyRange,
-    candidates: Option<&Candidates>,
-    window: ChangeWindow,
     spend: impl FnMut(u64) -> ControlFlow<()>,
 ) -> Result<ChangePage, StorageError> {
-    let first = candidates.map(|candidates| candidates.first(&span));
+    let first = candidates.as_ref().map(|candidates| candidates.first(&span));
     let keys = first.as_ref().map(|(keys, _)| &keys[..]);
     let Changes { changes, last, cut_at } =
-        snapshot.changes(&span, keys, window, CHANGE_PAGE_BYTES, spend)?;
+        snapshot.changes(&span, keys, *window, CHANGE_PAGE_BYTES, spend)?;
     let last_candidate =
         first.as_ref().filter(|(_, has_more)| *has_more).and_then(|(keys, _)| keys.last());
     let covered = match last.as_deref().or(last_candidate.copied()) {

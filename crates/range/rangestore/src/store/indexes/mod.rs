@@ -60,7 +60,7 @@ impl Indexer {
         definitions: watch::Receiver<Definitions>,
     ) -> Self {
         let (ctx, replicas) = (ctx.clone(), replicas.clone());
-        let memory = IndexMemory::new(ctx.tuning.index_memory_bytes);
+        let memory = IndexMemory::new(&ctx.totals);
         Self {
             ctx,
             replicas,
