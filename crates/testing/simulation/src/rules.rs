@@ -156,6 +156,10 @@ const TRANSACTION_RULES: &[Rule] = &[
     Rule { name: "guard-deadline", switches: &[(Fault::CommitAfterExpiry, 1)] },
     Rule { name: "column-changes", switches: &[(Fault::ColumnsMissChanges, 1)] },
     Rule { name: "late-column-changes", switches: &[(Fault::ColumnsMissLateChanges, 1)] },
+    // Without watchers, only kept totals read changes.
+    Rule { name: "total-intents", switches: &[(Fault::WatchIgnoresIntents, 1)] },
+    Rule { name: "total-deadlines", switches: &[(Fault::WatchIgnoresDeadlines, 1)] },
+    Rule { name: "total-gaps", switches: &[(Fault::WatchIgnoresGaps, 1)] },
     Rule { name: "sweep-wait", switches: &[(Fault::SweepIgnoresIntents, 1)] },
 ];
 

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 const READER: &str = "reader of columns";
 /// The name of an event, its series, and its least number in a thousand lives with a reader. These are low, so that
 /// chance fails no run of any kind.
-const EVENTS: [(&str, &str, u64); 9] = [
+const EVENTS: [(&str, &str, u64); 12] = [
     ("row from stored columns", "isotherm_column_disk_rows_total", 200),
     ("patch of a stored chunk", "isotherm_column_patches_total", 1000),
     ("chunk stored from rows", r#"isotherm_column_builds_total{from="rows"}"#, 1000),
@@ -19,6 +19,9 @@ const EVENTS: [(&str, &str, u64); 9] = [
     ("sample of a cached chunk", "isotherm_column_samples_total", 200),
     ("chunk dropped with its rows", r#"isotherm_column_drops_total{reason="removed"}"#, 10),
     ("chunk dropped as damaged", r#"isotherm_column_drops_total{reason="unusable"}"#, 1),
+    ("answer of a kept total", r#"isotherm_aggregate_parts_total{by="kept"}"#, 500),
+    ("change of a kept total", "isotherm_kept_total_changes_total", 500),
+    ("sample of a kept total", "isotherm_kept_total_samples_total", 100),
     // Only lives with full disks have it.
     ("chunk dropped for space", r#"isotherm_column_drops_total{reason="no_space"}"#, 0),
 ];
@@ -36,7 +39,10 @@ pub(super) fn note_reader() {
 pub fn check_and_count(mut life: Summary) -> anyhow::Result<Summary> {
     let metrics = MetricsHandle::install().render();
     let mismatches = sum(&metrics, "isotherm_index_mismatches_total");
-    ensure!(mismatches == 0, "columns or indexes have differed from the rows {mismatches} times");
+    ensure!(
+        mismatches == 0,
+        "columns, indexes or kept totals have differed from the rows {mismatches} times"
+    );
     let counts = EVENTS.into_iter().map(|(name, series, _)| (name, sum(&metrics, series)));
     for (name, count) in counts.chain([(READER, u64::from(HAS_READER.load(Ordering::Relaxed)))]) {
         if count > 0 {

@@ -1,6 +1,7 @@
 //! Totals that no index answers.
 
 use super::coverage::note_reader;
+use super::panels::keep_refreshing;
 use crate::operator::wait_for;
 use anyhow::ensure;
 use futures::FutureExt;
@@ -33,6 +34,7 @@ pub async fn during<T>(reader: Option<&Client>, work: LocalBoxFuture<'_, T>) -> 
         biased;
         output = work => output,
         never = keep_reading(reader).boxed_local() => match never {},
+        never = keep_refreshing(reader).boxed_local() => match never {},
     }
 }
 
