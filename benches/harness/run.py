@@ -138,9 +138,16 @@ class Run:
                 self.clusters.remove(cluster)
                 cluster.down()
 
-    def cluster(self, binary: Path, *flags: object, ranges: int | None = 8, sync_delay_ms: int = 0) -> Cluster:
+    def cluster(
+        self,
+        binary: Path,
+        *flags: object,
+        ranges: int | None = 8,
+        sync_delay_ms: int = 0,
+        env: Mapping[str, str] | None = None,
+    ) -> Cluster:
         """The same for all rounds."""
-        return self.stack.enter_context(self.new_cluster(binary, *flags, ranges=ranges, sync_delay_ms=sync_delay_ms))
+        return self.stack.enter_context(self.new_cluster(binary, *flags, ranges=ranges, sync_delay_ms=sync_delay_ms, env=env))
 
     def wait_for_idle(self, limit_s: int = 5) -> None:
         """Waits for the compactions of one load, which would slow down the next."""

@@ -14,6 +14,8 @@ from harness.run import Run
 DISK_BUDGET, MEMORY_BUDGET = "ISOTHERM_COLUMN_DISK_BYTES", "ISOTHERM_COLUMN_MEMORY_BYTES"
 ON, OFF = "storing on", "storing off"
 SETTINGS = {ON: {}, OFF: {DISK_BUDGET: "0"}}
+# Benchmarks of reading repeat their statements, which a kept total would answer without reading.
+NO_KEPT_TOTALS = {"ISOTHERM_INDEX_MEMORY_BYTES": "0"}
 DISK_BYTES, STATES = "isotherm_column_disk_bytes", "isotherm_column_replicas"
 BUILDS, BUILD_SECONDS = "isotherm_column_builds_total", "isotherm_column_build_seconds_sum"
 DISK_ROWS = "isotherm_column_disk_rows_total"

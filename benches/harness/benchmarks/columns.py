@@ -24,7 +24,7 @@ TOTAL = "select count(*), sum(_value) from cached"
 
 
 def start(run: Run, stack: ExitStack, budget: str | None) -> Cluster:
-    env = stored.SETTINGS[stored.OFF] | ({stored.MEMORY_BUDGET: budget} if budget else {})
+    env = stored.NO_KEPT_TOTALS | stored.SETTINGS[stored.OFF] | ({stored.MEMORY_BUDGET: budget} if budget else {})
     return stack.enter_context(run.new_cluster(run.binaries[CURRENT], ranges=1, env=env))
 
 

@@ -6,6 +6,7 @@ The rows are those of `billing`. A total is also asked of the prefix and of a de
 from collections.abc import Iterator
 from pathlib import Path
 
+from harness import stored
 from harness.cluster import Cluster
 from harness.run import Run
 from harness.sql import billing, events
@@ -14,7 +15,7 @@ from harness.sql.comparison import Comparison
 from harness.sql.duck import Duck
 from harness.sql.queries import Query
 
-ENV = {"ISOTHERM_MEMORY_BYTES": str(2 << 30)}
+ENV = stored.NO_KEPT_TOTALS | {"ISOTHERM_MEMORY_BYTES": str(2 << 30)}
 LAYOUT = "ascending"
 DIVISORS = {"a tenth": 10, "whole": 1}
 EVENTS_PER_CUSTOMER = 10

@@ -49,7 +49,7 @@ class Comparison:
                 self.postgres = postgres.start(run, self.data)
         # The writeback of those files would stall the logs of the nodes.
         os.sync()
-        self.cluster = run.cluster(run.binaries[CURRENT], "--redis", ranges=None)
+        self.cluster = run.cluster(run.binaries[CURRENT], "--redis", ranges=None, env=stored.NO_KEPT_TOTALS)
         self.data.import_into(self.cluster)
         self.ask = partial(isotherm.measure, self.cluster, self.data.count)
         self.cold = cold.Cold(run, self.cluster, self.data.count)
@@ -91,7 +91,8 @@ class Comparison:
                     yield Variant(f"{query.name}: {name}", partial(session.measure, query, QUIET_TURN_S), base)
 
     def load_baseline(self) -> None:
-        older = self.older_stack.enter_context(self.run.new_cluster(self.run.binaries[BASELINE], "--redis", ranges=None))
+        started = self.run.new_cluster(self.run.binaries[BASELINE], "--redis", ranges=None, env=stored.NO_KEPT_TOTALS)
+        older = self.older_stack.enter_context(started)
         self.data.import_into(older)
         for query in self.queries:
             isotherm.measure(older, self.data.count, query, 0)

@@ -19,7 +19,7 @@ from harness.sql import duck, isotherm
 from harness.sql.duck import Duck
 from harness.sql.queries import Query
 
-ENV = {"ISOTHERM_COLUMN_MEMORY_BYTES": str(1 << 30)}
+ENV = stored.NO_KEPT_TOTALS | {stored.MEMORY_BUDGET: str(1 << 30)}
 TURN_S = 0.2
 
 
