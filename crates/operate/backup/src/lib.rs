@@ -19,6 +19,8 @@
 //! ```text
 //! segments/F.json                  the manifest of the changes after timestamp F, which has 20 digits; written last
 //! segments/F-5c1e07fa-00000.rows   an object with changes, in which a key can occur several times
+//! segments/L.json                  the manifest of merged segments, from timestamp F up to the one after L
+//! segments/L-from-F-5c1e07fa-….rows   an object with their changes
 //! segments/settings-F-9b0c…        the settings of the cluster, which later segments refer to until they change
 //! segments/idle.json               until when nothing has changed after the newest segment
 //! ```

@@ -22,7 +22,7 @@ impl Replay {
     /// Reads the segments from `backup` to the later timestamp `at`; `None` if they end before it, or have a gap. Blocks the
     /// thread.
     pub fn new(segments: &Segments, backup: &Manifest, at: Timestamp) -> Result<Option<Self>> {
-        Self::within(segments, backup, at, TABLE_BYTES)
+        segments.despite_merges(|listed| Self::within(listed, backup, at, TABLE_BYTES))
     }
 
     pub(crate) fn within(

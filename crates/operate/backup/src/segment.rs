@@ -40,7 +40,7 @@ pub struct Segment {
     pub rows: u64,
     /// Their digest, as in [`Manifest::digest`].
     pub digest: String,
-    /// The changes. Each object is sorted by key and timestamp, and has later changes of each key than the objects before it.
+    /// The changes, those of each key in the order of their timestamps. Unless it is merged, each object is sorted by key.
     pub objects: Vec<ObjectEntry>,
     /// The last recovery before it. Older software ignores this field and the next, and restores the same rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -52,6 +52,8 @@ pub struct Segment {
 
 impl Segment {
     const FORMAT: u32 = 1;
+    /// Format of merged segments. Software that does not know under which number they are filed would call them damaged.
+    const MERGED: u32 = 2;
 
     /// A segment without changes that begins with the rows of `backup`.
     pub fn after_backup(backup: &Manifest, follows: u64) -> Self {
@@ -74,12 +76,39 @@ impl Segment {
     pub fn successor(&self) -> Self {
         let settings = Vec::from_iter(self.settings.last().cloned());
         Self {
+            format: Self::FORMAT,
             follows: self.until,
             after: self.until,
             objects: Vec::new(),
             settings,
             ..self.clone()
         }
+    }
+
+    /// The segment from `first` to `last`, still without its objects.
+    pub(crate) fn merged(first: &Self, last: &Self) -> Self {
+        Self {
+            format: Self::MERGED,
+            follows: first.follows,
+            after: first.after,
+            objects: Vec::new(),
+            ..last.clone()
+        }
+    }
+
+    /// Whether one segment can stand for this one and `next`. Which settings and which recovery an instant has depends on
+    /// the bounds of the segment in which they change, so that one stays.
+    pub(crate) fn merges_with(&self, next: &Self) -> bool {
+        [next.follows, next.after] == [self.until; 2]
+            && (&next.cluster, &next.prefix) == (&self.cluster, &self.prefix)
+            && next.recovery == self.recovery
+            && next.settings == self.settings
+            && self.settings.iter().all(|saved| saved.after < self.after)
+    }
+
+    /// Bytes of the keys and values of its changes.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.objects.iter().map(|object| object.bytes).fold(0, u64::saturating_add)
     }
 
     /// The settings for the instant `at`, which lies in it. If they may have changed before `at`, also the timestamp until which
@@ -122,12 +151,12 @@ impl Segment {
         if stored != Some(checksum(&mut json)) {
             return Err(BackupError::damaged(name, "its checksum does not match"));
         }
-        if let Some(format) = json["format"].as_u64().filter(|own| *own > u64::from(Self::FORMAT)) {
+        if let Some(format) = json["format"].as_u64().filter(|own| *own > u64::from(Self::MERGED)) {
             return Err(BackupError::NewerFormat { place: name.to_owned(), format });
         }
         let segment: Self = serde_json::from_value(json)
             .map_err(|error| BackupError::damaged(name, error.to_string()))?;
-        let is_valid = segment.format == Self::FORMAT
+        let is_valid = [Self::FORMAT, Self::MERGED].contains(&segment.format)
             && segment.follows <= segment.after
             && segment.after < segment.until
             && hex::decode(&segment.prefix).is_ok()
@@ -179,8 +208,8 @@ mod tests {
 
     #[test]
     fn segment_of_a_newer_format_is_not_called_damaged() {
-        let newer = Segment { format: 2, ..sample() };
+        let newer = Segment { format: 3, ..sample() };
         let read = Segment::from_json(serde_json::from_value(newer.to_json()).unwrap(), "");
-        assert!(matches!(read, Err(BackupError::NewerFormat { format: 2, .. })));
+        assert!(matches!(read, Err(BackupError::NewerFormat { format: 3, .. })));
     }
 }

@@ -7,18 +7,18 @@ use isotherm_types::{KeyRange, Timestamp, ValueKind};
 use std::collections::BTreeMap;
 use tempfile::TempDir;
 
-fn directory() -> (TempDir, Place) {
+pub(crate) fn directory() -> (TempDir, Place) {
     let directory = tempfile::tempdir().unwrap();
     let place = Place::parse(directory.path().to_str().unwrap()).unwrap();
     (directory, place)
 }
 
-fn backup(at: u64) -> Manifest {
+pub(crate) fn backup(at: u64) -> Manifest {
     Manifest { at: at.to_string(), digest: "0".to_owned(), ..Manifest::default() }
 }
 
 /// Writes the segment `follows` with those of `changes` that are above `after` and up to `until`.
-fn append(place: &Place, [follows, after, until]: [u64; 3], changes: &[Change]) -> bool {
+pub(crate) fn append(place: &Place, [follows, after, until]: [u64; 3], changes: &[Change]) -> bool {
     let segments = place.segments().unwrap();
     segments.folder().create().unwrap();
     let mut segment = Segment { until, ..Segment::after_backup(&backup(after), follows) };

@@ -1,11 +1,12 @@
 //! Which instants a directory of backups and segments can restore.
 
+use crate::place::RELISTINGS_MAX;
 use crate::{Manifest, ObjectEntry, Place, Result, Segment, Segments};
 use isotherm_types::Timestamp;
 use std::collections::HashSet;
 
 /// What the segments of a directory cover.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Survey {
     /// The first and the last timestamp of each period that can be restored, oldest first. Between them are gaps.
     pub periods: Vec<(Timestamp, Timestamp)>,
@@ -15,6 +16,13 @@ pub struct Survey {
     pub size: u64,
     /// One of the segments, which says what they belong to.
     source: Option<Segment>,
+    /// The periods that intact segments have, whether or not a backup leads to them.
+    covered: Vec<(u64, u64)>,
+    /// The end of the last readable segment so far.
+    end: u64,
+    /// Whether the segment before the next one was readable, so that the next one has to follow `end`.
+    knows_end: bool,
+    seen_settings: HashSet<String>,
 }
 
 impl Survey {
@@ -25,37 +33,7 @@ impl Survey {
         reads_objects: bool,
     ) -> Result<Self> {
         let mut survey = Self::default();
-        let mut covered: Vec<(u64, u64)> = Vec::new();
-        // The end of the last segment; `None` after one that is unreadable.
-        let mut reached = None;
-        let mut seen_settings = HashSet::new();
-        for batch in segments.since(0) {
-            let mut files = Vec::new();
-            for segment in batch.iter().flatten() {
-                let settings = segment.settings.iter().map(|saved| &saved.object);
-                let settings = settings.filter(|object| seen_settings.insert(object.name.clone()));
-                files.extend(segment.objects.iter().chain(settings).cloned());
-            }
-            survey.size = files.iter().map(|file| file.size).fold(survey.size, u64::saturating_add);
-            files.retain(|file| reads_objects || !segments.has_file(&file.name));
-            let damaged = survey.damaged(segments.folder(), &files)?;
-            for segment in batch {
-                let Some(segment) = survey.intact(segment)? else {
-                    reached = None;
-                    continue;
-                };
-                if let Some(end) =
-                    reached.replace(segment.until).filter(|end| *end < segment.follows)
-                {
-                    survey.damage.push(segments.missing(end, segment.follows).to_string());
-                }
-                // The rows can be restored without the settings.
-                if !segment.objects.iter().any(|object| damaged.contains(&object.name)) {
-                    extend(&mut covered, segment.after, segment.until);
-                }
-                survey.source.get_or_insert(segment);
-            }
-        }
+        survey.walk(segments, reads_objects, RELISTINGS_MAX)?;
         let own = backups.iter().filter(|(_, manifest)| survey.is_for(manifest));
         let mut starts: Vec<_> = own.map(|(_, manifest)| manifest.timestamp().get()).collect();
         starts.sort_unstable();
@@ -66,7 +44,8 @@ impl Survey {
             survey.damage.push(segments.missing(start, first).to_string());
         }
         for start in starts {
-            let around = covered.iter().find(|(after, until)| (*after..*until).contains(&start));
+            let around =
+                survey.covered.iter().find(|(after, until)| (*after..*until).contains(&start));
             let end = around.map_or(start, |(_, until)| *until);
             extend(&mut survey.periods, Timestamp(start), Timestamp(end));
         }
@@ -83,6 +62,61 @@ impl Survey {
     /// The last instant before each gap, and the first one after it.
     pub fn gaps(&self) -> Vec<(Timestamp, Timestamp)> {
         self.periods.windows(2).map(|pair| (pair[0].1, pair[1].0)).collect()
+    }
+
+    /// Adds the segments after those that it has. Reading all files can take hours, during which the newest ones are merged.
+    /// So it continues with a new listing, at most `relistings` times.
+    fn walk(
+        &mut self,
+        segments: &Segments,
+        reads_objects: bool,
+        mut relistings: usize,
+    ) -> Result<()> {
+        for batch in segments.since(self.end) {
+            let before = (relistings > 0).then(|| self.clone());
+            self.add(segments, batch, reads_objects)?;
+            if let Some(before) = before.filter(|before| before.damage.len() < self.damage.len()) {
+                relistings -= 1;
+                if let Some(relisted) = segments.relisted()? {
+                    *self = before;
+                    return self.walk(&relisted, reads_objects, relistings);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add(
+        &mut self,
+        segments: &Segments,
+        batch: Vec<Result<Segment>>,
+        reads_objects: bool,
+    ) -> Result<()> {
+        let mut files = Vec::new();
+        for segment in batch.iter().flatten() {
+            let settings = segment.settings.iter().map(|saved| &saved.object);
+            let settings = settings.filter(|object| self.seen_settings.insert(object.name.clone()));
+            files.extend(segment.objects.iter().chain(settings).cloned());
+        }
+        self.size = files.iter().map(|file| file.size).fold(self.size, u64::saturating_add);
+        files.retain(|file| reads_objects || !segments.has_file(&file.name));
+        let damaged = self.damaged(segments.folder(), &files)?;
+        for segment in batch {
+            let Some(segment) = self.intact(segment)? else {
+                self.knows_end = false;
+                continue;
+            };
+            if self.knows_end && self.end < segment.follows {
+                self.damage.push(segments.missing(self.end, segment.follows).to_string());
+            }
+            (self.end, self.knows_end) = (segment.until, true);
+            // The rows can be restored without the settings.
+            if !segment.objects.iter().any(|object| damaged.contains(&object.name)) {
+                extend(&mut self.covered, segment.after, segment.until);
+            }
+            self.source.get_or_insert(segment);
+        }
+        Ok(())
     }
 
     fn is_for(&self, backup: &Manifest) -> bool {

@@ -4,12 +4,17 @@
 mod bucket;
 mod chain;
 mod directory;
+mod listing;
+mod merge;
+#[cfg(test)]
+mod merge_tests;
 #[cfg(feature = "s3")]
 mod s3_client;
 mod scratch;
 mod segments;
 mod storage;
 
+pub(crate) use segments::RELISTINGS_MAX;
 pub use segments::Segments;
 
 use crate::manifest::MANIFEST;

@@ -2,47 +2,66 @@
 //!
 //! Their folder has neither `manifest.json` nor `plan.json`, so software that knows no segments ignores it.
 
+use super::listing::{manifest_number, name_of, number_of, segments_in};
+use super::merge::may_be_merged;
 use super::{JSON_BYTES_MAX, Place, READS_AT_ONCE};
 use crate::segment::SETTINGS_PREFIX;
 use crate::{BackupError, Manifest, ObjectEntry, Result, Segment};
 use isotherm_types::Timestamp;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::io::{self, ErrorKind};
 
 const FOLDER: &str = "segments";
 /// A segment without changes after the newest one. It is replaced, so that an idle cluster adds no files.
 const IDLE: &str = "idle.json";
-const NUMBER_DIGITS: usize = 20;
+/// How often a reader lists the segments again, because merges have deleted files under it.
+pub(crate) const RELISTINGS_MAX: usize = 8;
+/// However small the rows are, a prune that keeps some backups must keep as many days.
+const BACKUP_AGE_MIN_MS: u64 = 24 * 3_600_000;
 
 /// The segments that a directory had when it was listed. All methods block the thread.
 #[derive(Debug)]
 pub struct Segments {
     folder: Place,
     /// Sorted names of all files.
-    files: Vec<String>,
+    pub(super) files: Vec<String>,
     /// Sorted numbers of the segments.
     numbers: Vec<u64>,
+    /// For the number of each merged segment, the one that it is filed under.
+    pub(super) merged: BTreeMap<u64, u64>,
     idle: Option<Segment>,
-}
-
-fn name_of(number: u64) -> String {
-    format!("{number:020}.json")
-}
-
-/// The number of the segment that a file belongs to.
-fn number_of(name: &str) -> Option<u64> {
-    name.get(..NUMBER_DIGITS)?.parse().ok()
-}
-
-/// The number of the segment whose manifest has this name.
-fn manifest_number(name: &str) -> Option<u64> {
-    number_of(name).filter(|number| name_of(*number) == name)
 }
 
 impl Place {
     /// Lists the segments in this directory of backups.
     pub fn segments(&self) -> Result<Segments> {
-        let folder = Self { storage: self.storage.folder(FOLDER) };
+        Segments::list(Self { storage: self.storage.folder(FOLDER) })
+    }
+
+    /// Whether its store replaces a file that it is told to write only if it is absent, so that two followers could fork.
+    pub fn ignores_conditions(&self) -> Result<bool> {
+        self.storage.folder(FOLDER).ignores_conditions().map_err(self.at(FOLDER))
+    }
+
+    pub(super) fn segment(&self, name: &str) -> Result<Option<Segment>> {
+        self.segment_of(name, self.storage.read(name, JSON_BYTES_MAX))
+    }
+
+    /// The same for several manifests, which are read at the same time.
+    pub(super) fn segments_named(&self, names: &[String]) -> Vec<Result<Option<Segment>>> {
+        let files: Vec<_> = names.iter().map(|name| (&**name, JSON_BYTES_MAX)).collect();
+        let reads = names.iter().zip(self.storage.read_all(&files));
+        reads.map(|(name, read)| self.segment_of(name, read)).collect()
+    }
+
+    fn segment_of(&self, name: &str, read: io::Result<Vec<u8>>) -> Result<Option<Segment>> {
+        let fields = self.json_of(name, read)?;
+        fields.map(|fields| Segment::from_json(fields, &format!("{self}/{name}"))).transpose()
+    }
+}
+
+impl Segments {
+    fn list(folder: Place) -> Result<Self> {
         // Before the listing, which then has all segments that precede it.
         let idle = match folder.segment(IDLE) {
             // It has no changes, and a follower replaces it.
@@ -55,28 +74,32 @@ impl Place {
             }
             files => files?,
         };
-        let numbers: Vec<_> =
-            files.iter().map(String::as_str).filter_map(manifest_number).collect();
+        let (numbers, merged) = segments_in(&folder, &files)?;
         let idle = idle.filter(|idle| numbers.last().is_some_and(|last| *last < idle.follows));
-        Ok(Segments { folder, files, numbers, idle })
+        Ok(Self { folder, files, numbers, merged, idle })
     }
 
-    /// Whether its store replaces a file that it is told to write only if it is absent, so that two followers could fork.
-    pub fn ignores_conditions(&self) -> Result<bool> {
-        self.storage.folder(FOLDER).ignores_conditions().map_err(self.at(FOLDER))
+    /// A new listing, if a merge or a prune has changed the segments of this one.
+    pub(crate) fn relisted(&self) -> Result<Option<Self>> {
+        let new = Self::list(self.folder.clone())?;
+        let is_same = new.numbers.starts_with(&self.numbers) && new.merged == self.merged;
+        Ok((!is_same).then_some(new))
     }
 
-    fn segment(&self, name: &str) -> Result<Option<Segment>> {
-        self.segment_of(name, self.storage.read(name, JSON_BYTES_MAX))
+    /// Calls `read`, and again with a new listing if what looks like damage can be the work of a merge.
+    pub fn despite_merges<T>(&self, mut read: impl FnMut(&Self) -> Result<T>) -> Result<T> {
+        let (mut result, mut relisted) = (read(self), None::<Self>);
+        for _ in 0..RELISTINGS_MAX {
+            if !result.as_ref().is_err_and(BackupError::is_damage) {
+                break;
+            }
+            let Some(new) = relisted.as_ref().unwrap_or(self).relisted()? else { break };
+            result = read(&new);
+            relisted = Some(new);
+        }
+        result
     }
 
-    fn segment_of(&self, name: &str, read: io::Result<Vec<u8>>) -> Result<Option<Segment>> {
-        let fields = self.json_of(name, read)?;
-        fields.map(|fields| Segment::from_json(fields, &format!("{self}/{name}"))).transpose()
-    }
-}
-
-impl Segments {
     /// Where their objects are.
     pub fn folder(&self) -> &Place {
         &self.folder
@@ -137,14 +160,19 @@ impl Segments {
         self.idle.clone().map(Ok).into_iter().chain(numbers.map(|number| self.read(*number)))
     }
 
-    fn read(&self, number: u64) -> Result<Segment> {
-        self.numbered(number, self.folder.storage.read(&name_of(number), JSON_BYTES_MAX))
+    /// The name of the manifest of a segment.
+    pub(super) fn name(&self, number: u64) -> String {
+        name_of(self.merged.get(&number).copied().unwrap_or(number))
     }
 
-    fn numbered(&self, number: u64, read: io::Result<Vec<u8>>) -> Result<Segment> {
-        let name = name_of(number);
+    fn read(&self, number: u64) -> Result<Segment> {
+        self.numbered(number, self.folder.segment(&self.name(number)))
+    }
+
+    fn numbered(&self, number: u64, read: Result<Option<Segment>>) -> Result<Segment> {
+        let name = self.name(number);
         let damaged = |why: &str| BackupError::damaged(&format!("{}/{name}", self.folder), why);
-        match self.folder.segment_of(&name, read)? {
+        match read? {
             Some(segment) if segment.follows == number => Ok(segment),
             Some(_) => Err(damaged("it is another segment than its name says")),
             None => Err(damaged("it was removed meanwhile")),
@@ -154,9 +182,8 @@ impl Segments {
     /// Reads the segments that can have changes above `after`, oldest first and several at a time.
     pub(crate) fn since(&self, after: u64) -> impl Iterator<Item = Vec<Result<Segment>>> {
         let read = move |numbers: &[u64]| {
-            let names: Vec<_> = numbers.iter().copied().map(name_of).collect();
-            let files: Vec<_> = names.iter().map(|name| (&**name, JSON_BYTES_MAX)).collect();
-            let reads = numbers.iter().zip(self.folder.storage.read_all(&files));
+            let names: Vec<_> = numbers.iter().map(|number| self.name(*number)).collect();
+            let reads = numbers.iter().zip(self.folder.segments_named(&names));
             reads.map(|(number, read)| self.numbered(*number, read)).collect::<Vec<_>>()
         };
         let is_idle = self.idle.as_ref().is_some_and(|idle| idle.follows <= after);
@@ -193,6 +220,25 @@ impl Segments {
         Ok(None)
     }
 
+    /// Whether a new backup is worth its cost at `now`: `backup` is a day old, and the changes since are larger than its rows.
+    /// The new one then has less than twice the bytes of these changes, however large the table is.
+    pub fn outweigh(&self, backup: &Manifest, now: Timestamp) -> Result<bool> {
+        let (at, mut bytes) = (backup.timestamp(), 0_u64);
+        if at > now.minus_ms(BACKUP_AGE_MIN_MS) {
+            return Ok(false);
+        }
+        for segment in self.since(at.get()).flatten() {
+            let segment = segment?;
+            if segment.until > at.get() {
+                bytes = bytes.saturating_add(segment.bytes());
+            }
+            if bytes > backup.bytes {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Whether the listing has this file.
     pub fn has_file(&self, name: &str) -> bool {
         self.files.binary_search_by(|file| file.as_str().cmp(name)).is_ok()
@@ -212,11 +258,13 @@ impl Segments {
 
     /// Deletes the segments that [`Self::count_before`] counts, and what interrupted attempts to write them have left.
     pub fn delete_before(&self, at: u64) -> Result<()> {
-        let (old, kept) = self.numbers.split_at(self.count_before(at));
-        let Some(first_kept) = kept.first() else { return Ok(()) };
+        let Some(first_kept) = self.numbers.get(self.count_before(at)) else { return Ok(()) };
         let remove = |names| self.folder.storage.remove(names).map_err(self.folder.at(""));
         // Oldest first and before the objects, so that an interruption leaves no hole.
-        old.iter().try_for_each(|number| remove(vec![name_of(*number)]))?;
+        let filed = self.files.iter().map(String::as_str).filter_map(manifest_number);
+        for number in filed.take_while(|number| number < first_kept) {
+            remove(vec![name_of(number)])?;
+        }
         let settings_number = |name: &str| number_of(name.strip_prefix(SETTINGS_PREFIX)?);
         // Segments refer to the settings that an earlier one has stored. If it is unknown to which, all stay.
         let first_settings = self.read(*first_kept).map_or(0, |kept| match kept.settings.first() {
@@ -234,7 +282,7 @@ impl Segments {
     /// Completes a segment whose objects are written. `previous` is the number of the newest one that the caller knows.
     /// Returns `false` if another follower was faster.
     pub fn append(&self, segment: &Segment, previous: Option<u64>) -> Result<bool> {
-        let is_current = self.is_current(previous);
+        let is_current = self.is_current(segment.follows, previous);
         if !matches!(is_current, Ok(true)) {
             // The next attempt writes its own objects.
             let removed = self.remove_objects(segment);
@@ -274,14 +322,21 @@ impl Segments {
     }
 
     /// After a long pause the name of a segment can be free again, because of a prune. That deletes `previous` first.
-    fn is_current(&self, previous: Option<u64>) -> Result<bool> {
-        Ok(match previous {
-            Some(number) => self.folder.segment(&name_of(number))?.is_some(),
-            None => self.folder.names()?.iter().all(|name| manifest_number(name).is_none()),
-        })
+    /// A merge can leave `previous` in place, so then only a listing shows that there are later segments.
+    fn is_current(&self, follows: u64, previous: Option<u64>) -> Result<bool> {
+        let Some(previous) = previous else {
+            return Ok(self.folder.names()?.iter().all(|name| manifest_number(name).is_none()));
+        };
+        if self.folder.segment(&self.name(previous))?.is_none() {
+            return Ok(false);
+        }
+        let names = if may_be_merged(follows) { self.folder.names()? } else { Vec::new() };
+        let mut filed = names.iter().map(String::as_str).filter_map(manifest_number);
+        let next = filed.find(|number| *number >= follows);
+        Ok(next.is_none_or(|number| number == follows))
     }
 
-    fn remove_objects(&self, segment: &Segment) -> Result<()> {
+    pub(super) fn remove_objects(&self, segment: &Segment) -> Result<()> {
         let objects = segment.objects.iter().map(|object| object.name.clone()).collect();
         self.folder.storage.remove(objects).map_err(self.folder.at(""))
     }
