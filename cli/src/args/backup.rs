@@ -89,7 +89,12 @@ pub struct FollowBackup {
     pub interval: Duration,
     /// Make a new backup when the newest one has this age, from 1m to 30days
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = duration(60 * S..=30 * DAY))]
-    pub base_interval: Duration,
+    #[arg(default_value_if("compact", "true", None::<&str>))]
+    pub base_interval: Option<Duration>,
+    /// Merge old segments, and make a new backup when the changes are larger than the newest one, at most once a day.
+    /// --base-interval then has no default
+    #[arg(long)]
+    pub compact: bool,
     /// Copy only two ranges at a time for a backup. This takes longer, and delays other clients less
     #[arg(long)]
     pub gentle: bool,
@@ -141,4 +146,28 @@ pub struct Restore {
     /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        follow: FollowBackup,
+    }
+
+    #[test]
+    fn compact_removes_only_the_default_of_the_base_interval() {
+        let hours = |line: &str| {
+            let parsed = Line::try_parse_from(line.split(' ')).unwrap();
+            parsed.follow.base_interval.map(|interval| interval.as_secs() / 3600)
+        };
+        assert_eq!(hours("follow b"), Some(24));
+        assert_eq!(hours("follow b --compact"), None);
+        assert_eq!(hours("follow b --compact --base-interval 48h"), Some(48));
+    }
 }

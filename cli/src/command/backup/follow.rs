@@ -10,7 +10,7 @@ use crate::output::{self, Format};
 use isotherm_backup::{BackupError, Place};
 use isotherm_client::Client;
 use isotherm_copier::CopyError;
-use isotherm_copier::follow::{Follower, Inspector, Step};
+use isotherm_copier::follow::{Compactor, Follower, Inspector, Step};
 use isotherm_types::{Backoff, Timestamp};
 use serde_json::json;
 use std::convert::Infallible;
@@ -31,6 +31,8 @@ const INSPECTION_PAUSE_PER_SEGMENT: Duration = Duration::from_millis(50);
 const INSPECTION_PAUSE_MAX: Duration = Duration::from_secs(3600);
 /// The first search also reads so much of the files. Reading all of them is the job of `backup verify`.
 const INSPECTED_BYTES: u64 = 64 << 20;
+/// Segments are merged by the hour, and each round lists them.
+const COMPACTION_PAUSE: Duration = Duration::from_secs(3600);
 /// A follower that is further behind says so, at most once in this time.
 const LAG_MAX: Duration = Duration::from_secs(60);
 /// The time for the last segment. Kubernetes kills a process 30 seconds after it has asked it to stop.
@@ -58,7 +60,7 @@ pub async fn run(global: &Global, args: FollowBackup) -> Result<(), Failure> {
     let work = async {
         tokio::select! {
             ended = job.write_segments(&mut follower) => ended,
-            never = job.renew_backups(), if !job.args.once => match never {},
+            never = job.maintain(), if !job.args.once => match never {},
         }
     };
     match stop_signal()?.run_until_cancelled(Box::pin(work)).await {
@@ -101,6 +103,9 @@ impl Job<'_> {
                     self.test_store();
                     self.mend(INSPECTED_BYTES).await?;
                     self.renew_backup().await?;
+                    if self.args.compact {
+                        self.compact(&mut Compactor::new(self.place.clone())).await?;
+                    }
                     return self.report(at);
                 }
                 Ok(step @ (Step::Reached(_) | Step::Behind)) => {
@@ -231,9 +236,37 @@ impl Job<'_> {
         }
     }
 
-    async fn renew_backups(&self) -> Infallible {
+    /// Everything that can take long, and so runs beside the segments.
+    async fn maintain(&self) -> Infallible {
         self.has_position.notified().await;
         self.test_store();
+        tokio::select! {
+            never = self.renew_backups() => match never {},
+            never = self.keep_compact(), if self.args.compact => match never {},
+        }
+    }
+
+    async fn keep_compact(&self) -> Infallible {
+        let mut compactor = Compactor::new(self.place.clone());
+        loop {
+            if let Err(failure) = self.compact(&mut compactor).await {
+                warn(&format!("--compact tries again in an hour: {}", failure.message));
+            }
+            sleep(COMPACTION_PAUSE).await;
+        }
+    }
+
+    /// Merges old segments, and makes a backup if they justify it. A failure of one does not prevent the other.
+    async fn compact(&self, compactor: &mut Compactor) -> Result<(), Failure> {
+        let now = self.client.timestamp().await?;
+        let merged = compactor.merge(now, warn_of_unmerged).await;
+        if let Some(newest) = self.inspector.outweighed_backup(now).await? {
+            self.make_backup(newest, Timestamp::ZERO).await?;
+        }
+        Ok(merged?)
+    }
+
+    async fn renew_backups(&self) -> Infallible {
         let (mut inspection_due, mut read_bytes) = (Instant::now(), INSPECTED_BYTES);
         loop {
             if inspection_due <= Instant::now() {
@@ -276,9 +309,9 @@ impl Job<'_> {
     }
 
     async fn renew_backup(&self) -> Result<(), Failure> {
+        let Some(interval) = self.args.base_interval else { return Ok(()) };
         let now = self.client.timestamp().await?;
-        self.make_backup(now.minus_ms(self.args.base_interval.as_millis() as u64), Timestamp::ZERO)
-            .await
+        self.make_backup(now.minus_ms(interval.as_millis() as u64), Timestamp::ZERO).await
     }
 
     /// Makes a backup, unless the directory has one that is newer than `after`. It continues an unfinished one only if that is
@@ -336,6 +369,10 @@ impl Job<'_> {
             }
         }
     }
+}
+
+fn warn_of_unmerged(damage: &BackupError) {
+    warn(&format!("some segments are kept as they are, because {damage}"));
 }
 
 fn step_failure(error: CopyError) -> Failure {

@@ -3,6 +3,7 @@
 mod after_recovery;
 mod bucket;
 mod catch_up;
+mod compact;
 mod deadlines;
 mod directory;
 mod failed_create;

@@ -37,6 +37,16 @@ impl Inspector {
         Ok(backups.into_iter().max_by_key(|(_, own)| own.timestamp()))
     }
 
+    /// The timestamp of the newest backup, if the segments since justify a new one at `now`.
+    pub async fn outweighed_backup(&self, now: Timestamp) -> Result<Option<Timestamp>> {
+        let Some((_, manifest)) = self.newest_backup().await? else { return Ok(None) };
+        let (place, at) = (self.place.clone(), manifest.timestamp());
+        let weigh = move || -> isotherm_backup::Result<bool> {
+            place.segments()?.despite_merges(|listed| listed.outweigh(&manifest, now))
+        };
+        Ok(blocking(weigh).await??.then_some(at))
+    }
+
     /// Checks the manifests of the newest backup and of the segments since, and that their objects exist. It compares up to
     /// `read_bytes` of these with their checksums, the newest first.
     pub async fn inspect(&self, read_bytes: u64) -> Result<Inspection> {
@@ -46,7 +56,9 @@ impl Inspector {
         let place = self.place.clone();
         let inspect = move || {
             let segments = place.segments()?;
-            let damage = match check(&segments, &backup, &manifest, read_bytes) {
+            let checked =
+                segments.despite_merges(|listed| check(listed, &backup, &manifest, read_bytes));
+            let damage = match checked {
                 Err(error) if error.is_damage() => Some((manifest.timestamp(), error.to_string())),
                 checked => checked.map(|()| None)?,
             };

@@ -2,10 +2,12 @@
 //!
 //! The files are the only state. After a crash a [`Follower`] reads the newest segment, and continues there.
 
+mod compactor;
 mod follower;
 mod inspector;
 mod open_segment;
 mod position;
 
+pub use compactor::Compactor;
 pub use follower::{Follower, Step};
 pub use inspector::{Inspection, Inspector};

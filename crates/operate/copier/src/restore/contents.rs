@@ -90,7 +90,7 @@ impl Contents {
         let backup = &self.backups[index].1;
         let mut last = Covered { at: backup.timestamp(), recovery: backup.recovery };
         if let Some(segments) = self.segments.as_ref().filter(|_| last.at < limit)
-            && let Some(segment) = segments.newest_before(limit)?
+            && let Some(segment) = segments.despite_merges(|listed| listed.newest_before(limit))?
             && segment.until > last.at.get()
         {
             last.at = Timestamp(segment.until).min(limit);

@@ -1,0 +1,43 @@
+//! Merges the old segments of a directory. It shares nothing with the follower, so that it cannot delay new segments.
+
+use crate::Result;
+use isotherm_backup::{BackupError, Place};
+use isotherm_task::blocking;
+use isotherm_types::Timestamp;
+use std::sync::Arc;
+
+/// Remembers how far it has come, so that it reads each segment only once.
+pub struct Compactor {
+    place: Place,
+    /// The segments with lower numbers are done.
+    from: u64,
+}
+
+impl Compactor {
+    /// For a directory that a follower has found to be its own.
+    pub fn new(place: Place) -> Self {
+        Self { place, from: 0 }
+    }
+
+    /// Merges the segments that are old enough at `now`. It passes over damaged ones, and tells `on_damage`. It can be
+    /// called again after any result, and after it was dropped.
+    pub async fn merge(&mut self, now: Timestamp, on_damage: fn(&BackupError)) -> Result<()> {
+        let place = self.place.clone();
+        let segments = Arc::new(blocking(move || place.segments()).await??);
+        loop {
+            let (segments, mut from) = (segments.clone(), self.from);
+            let step = move || {
+                let has_more = segments.merge_next(&mut from, now);
+                (has_more, from)
+            };
+            let (has_more, from) = blocking(step).await?;
+            self.from = from;
+            match has_more {
+                Ok(true) => {}
+                Ok(false) => return Ok(()),
+                Err(error) if error.is_damage() => on_damage(&error),
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+}
