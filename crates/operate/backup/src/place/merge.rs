@@ -96,7 +96,9 @@ impl Segments {
         let originals: Vec<_> = run.iter().flat_map(|own| &own.objects).cloned().collect();
         let (mut merged, filed) = (Segment::merged(first, last), last.until - 1);
         let copied = self.copy(&originals, &mut merged, filed);
-        if let Err(error) = copied.and_then(|()| self.compare(&originals, &merged.objects)) {
+        let compared = copied.and_then(|()| self.compare(&originals, &merged.objects));
+        // A prune deletes the oldest manifest first and the objects last, so the comparison may not have noticed it.
+        if let Err(error) = compared.and_then(|()| self.read(first.follows)) {
             // What is left goes with the originals.
             let _ = self.remove_objects(&merged);
             return Err(error);

@@ -14,9 +14,9 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::fs::{self, File};
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
+use std::sync::{Arc, OnceLock};
 use tempfile::TempDir;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -31,6 +31,8 @@ struct Faults {
     /// Whether objects are stored with a wrong byte.
     damages: AtomicBool,
     written_bytes: AtomicU64,
+    /// A file that vanishes at the next write.
+    pruned: OnceLock<String>,
 }
 
 /// A storage with faults.
@@ -75,6 +77,9 @@ impl Storage for Faulty {
 
     fn write(&self, name: &str, mut bytes: Vec<u8>, replaces: bool) -> io::Result<()> {
         self.step()?;
+        if let Some(pruned) = self.1.pruned.get() {
+            self.0.remove(vec![pruned.clone()])?;
+        }
         if self.1.damages.load(Relaxed) && name.ends_with(".rows") {
             *bytes.last_mut().unwrap() ^= 1;
         }
@@ -115,6 +120,7 @@ fn faulty(place: &Place, steps: i64) -> (Place, Arc<Faults>) {
         steps: AtomicI64::new(steps),
         damages: AtomicBool::new(false),
         written_bytes: AtomicU64::new(0),
+        pruned: OnceLock::new(),
     });
     (Place { storage: Arc::new(Faulty(place.storage.clone(), faults.clone())) }, faults)
 }
@@ -284,6 +290,39 @@ fn prune_beside_a_merge_keeps_what_its_backup_needs() {
         assert_eq!(files(&place).len(), 2);
         assert_restores(&place.segments().unwrap(), 36, &changes);
     }
+}
+
+#[test]
+fn prune_deletes_what_was_merged_since_its_listing() {
+    let (_directory, place, changes) = history(7);
+    let early = place.segments().unwrap();
+    merge_all(&place.segments().unwrap()).unwrap();
+    early.delete_before(36).unwrap();
+    assert_eq!(files(&place).len(), 2);
+    assert_restores(&place.segments().unwrap(), 36, &changes);
+}
+
+#[test]
+fn prune_keeps_merged_objects_whose_manifest_its_listing_has_missed() {
+    let (directory, place, changes) = history(8);
+    merge_all(&place.segments().unwrap()).unwrap();
+    let manifest = directory.path().join(format!("segments/{:020}.json", 35));
+    let aside = directory.path().join("aside");
+    fs::rename(&manifest, &aside).unwrap();
+    place.segments().unwrap().delete_before(32).unwrap();
+    fs::rename(&aside, &manifest).unwrap();
+    assert_restores(&place.segments().unwrap(), 32, &changes);
+}
+
+#[test]
+fn merge_that_a_prune_has_overtaken_leaves_no_file() {
+    let (_directory, place, _) = history(9);
+    let (mut expected, oldest) = (files(&place), format!("{:020}.json", 0));
+    expected.retain(|name| *name != oldest);
+    let (overtaken, faults) = faulty(&place, i64::MAX);
+    faults.pruned.set(oldest).unwrap();
+    merge_all(&overtaken.segments().unwrap()).unwrap();
+    assert_eq!(files(&place), expected);
 }
 
 /// Adds 100 events at a time to a table of `rows`, until a backup is due. Counts the segments, their merges and that backup.

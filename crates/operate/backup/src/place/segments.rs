@@ -165,7 +165,7 @@ impl Segments {
         name_of(self.merged.get(&number).copied().unwrap_or(number))
     }
 
-    fn read(&self, number: u64) -> Result<Segment> {
+    pub(super) fn read(&self, number: u64) -> Result<Segment> {
         self.numbered(number, self.folder.segment(&self.name(number)))
     }
 
@@ -258,7 +258,16 @@ impl Segments {
 
     /// Deletes the segments that [`Self::count_before`] counts, and what interrupted attempts to write them have left.
     pub fn delete_before(&self, at: u64) -> Result<()> {
-        let Some(first_kept) = self.numbers.get(self.count_before(at)) else { return Ok(()) };
+        let Some(&first_kept) = self.numbers.get(self.count_before(at)) else { return Ok(()) };
+        self.delete_listed_before(at)?;
+        // What was merged since the listing would stay in front of a hole.
+        Self::list(self.folder.clone())?.delete_listed_before(first_kept.min(at))
+    }
+
+    fn delete_listed_before(&self, at: u64) -> Result<()> {
+        // A listing beside a merge can miss the manifests around `at`, and yet have objects of the merged one.
+        let first_kept = self.numbers.get(self.count_before(at)).filter(|first| **first <= at);
+        let Some(first_kept) = first_kept else { return Ok(()) };
         let remove = |names| self.folder.storage.remove(names).map_err(self.folder.at(""));
         // Oldest first and before the objects, so that an interruption leaves no hole.
         let filed = self.files.iter().map(String::as_str).filter_map(manifest_number);
