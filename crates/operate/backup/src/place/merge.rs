@@ -33,7 +33,8 @@ pub(super) fn may_be_merged(number: u64) -> bool {
 impl Segments {
     /// Does the next merge of segments with numbers from `from` on, or completes an interrupted one, and advances `from`.
     /// Returns `false` if no segment is left whose hour has ended an hour before `now`. Damage leaves the originals in
-    /// place and advances `from` too, so that it does not hold up later merges.
+    /// place and advances `from` too, so that it does not hold up later merges. It also returns `false` if the listing is
+    /// outdated, because a prune or another follower was faster.
     pub fn merge_next(&self, from: &mut u64, now: Timestamp) -> Result<bool> {
         // A follower continues the newest one.
         let older = &self.numbers()[..self.numbers().len().saturating_sub(1)];
@@ -42,7 +43,7 @@ impl Segments {
             return Ok(false);
         };
         let mut last = first;
-        let mut done = match self.merged.get(&first) {
+        let done = match self.merged.get(&first) {
             Some(&filed) if self.originals(first, filed).any(|name| is_original(name, filed)) => {
                 self.remove_originals(filed)
             }
@@ -55,8 +56,9 @@ impl Segments {
         if done.as_ref().is_err_and(BackupError::is_damage)
             && matches!(self.folder().segment(&self.name(first)), Ok(None))
         {
-            // A prune or another follower was faster.
-            done = Ok(());
+            // Finding out which of the later ones are gone too would take a batch of reads for each.
+            *from = first + 1;
+            return Ok(false);
         }
         if done.as_ref().err().is_none_or(BackupError::is_damage) {
             *from = last + 1;

@@ -192,7 +192,7 @@ fn merged_segments_restore_every_instant_also_for_a_reader_that_listed_the_origi
         // The gate of earlier releases, which take every such name for a manifest.
         assert_eq!(after.folder().segment(&format!("{:020}.json", 35)).unwrap().unwrap().format, 2);
         // A second follower that has listed the originals.
-        merge_all(&before).unwrap();
+        assert!(!before.merge_next(&mut 0, LATER).unwrap());
         assert_restores(&place.segments().unwrap(), 1, &changes);
     }
 }
