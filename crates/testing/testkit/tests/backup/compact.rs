@@ -3,6 +3,8 @@
 use super::fixture::Fixture;
 use super::follow::segments;
 use super::{digest, text};
+use isotherm_backup::Place;
+use isotherm_copier::follow::Compactor;
 use isotherm_types::Timestamp;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -15,8 +17,9 @@ async fn merged_segments_are_continued_verified_restored_and_pruned() {
         f.ok("backup follow b --once --compact");
     }
     // The follower waits an hour for this.
-    let (originals, mut from) = (segments(&f), 0);
-    while originals.merge_next(&mut from, Timestamp::MAX).unwrap() {}
+    let originals = segments(&f);
+    let mut compactor = Compactor::new(Place::parse(f.path("b").to_str().unwrap()).unwrap());
+    compactor.merge(Timestamp::MAX, |damage| panic!("{damage}")).await.unwrap();
     assert!(segments(&f).numbers().len() < originals.numbers().len());
 
     f.ok("put k0 last");
