@@ -21,6 +21,7 @@ mod files;
 pub mod inspect;
 pub mod key;
 mod log;
+mod rewrite;
 pub mod sizes;
 
 use isotherm_types::metrics;

@@ -49,6 +49,7 @@ mod lock_tests;
 mod overlay;
 mod raw_snapshot;
 mod read_only;
+mod rewrite;
 mod row;
 mod row_buffer;
 #[cfg(test)]

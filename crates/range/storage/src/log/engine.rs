@@ -307,6 +307,10 @@ pub trait LogEngine: Send + Sync + 'static {
     /// space. Blocks for a long time.
     fn shrink(&self, bytes_min: u64) -> Result<()>;
 
+    /// Makes the entries that were removed so far leave all files. Returns false if a read or a flush was in the way, so that it has
+    /// to be repeated. Blocks for a long time.
+    fn rewrite(&self) -> Result<bool>;
+
     /// Writes all queued operations and stops. Blocks until then, unless a callback calls it.
     fn close(&self);
 }

@@ -7,7 +7,10 @@
 
 use super::keys;
 use crate::Result;
+use crate::files::PIECE_BYTES;
 use rocksdb::{DB, WriteBatch, WriteOptions};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 const CHUNK_BYTES: usize = 1 << 20;
@@ -15,6 +18,9 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// more than the time.
 const FREE_FACTOR: u64 = 16;
 const FILES: u64 = 2;
+/// Not zero: RocksDB treats a header of zeros as padding and reads on after it. The bytes after the
+/// last complete record must end the log.
+const FILLING: u8 = 0xff;
 
 /// The free space of the disk of `dir`.
 pub(super) fn free_bytes(dir: &Path) -> Result<u64> {
@@ -32,9 +38,7 @@ pub(super) fn prepare(db: &DB, dir: &Path, bytes: usize) -> Result<()> {
         );
         return Ok(());
     }
-    // Not zeros: RocksDB treats a header of zeros as padding and reads on after it. The bytes after the
-    // last complete record must end the log.
-    let filling = vec![0xff; CHUNK_BYTES];
+    let filling = vec![FILLING; CHUNK_BYTES];
     for _ in 0..FILES {
         for _ in 0..bytes.div_ceil(CHUNK_BYTES) {
             let mut batch = WriteBatch::default();
@@ -51,5 +55,17 @@ pub(super) fn prepare(db: &DB, dir: &Path, bytes: usize) -> Result<()> {
     Ok(())
 }
 
+/// Fills a write-ahead file that the log no longer needs. It keeps its size, so that it is still worth reusing.
+pub(super) fn overwrite(path: &Path) -> std::io::Result<()> {
+    let (file, filling) =
+        (File::options().write(true).open(path)?, vec![FILLING; PIECE_BYTES as usize]);
+    let bytes = file.metadata()?.len();
+    for offset in (0..bytes).step_by(filling.len()) {
+        file.write_all_at(&filling[..PIECE_BYTES.min(bytes - offset) as usize], offset)?;
+        file.sync_data()?;
+    }
+    Ok(())
+}
+
 /// Key of a record that exists only to be flushed. It is never read.
-const PREPARED: &str = "prepared";
+pub(super) const PREPARED: &str = "prepared";

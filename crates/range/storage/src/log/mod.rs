@@ -23,6 +23,7 @@ mod pending;
 mod progress;
 mod read_only;
 mod reclaim;
+mod rewrite;
 mod rocks;
 mod shrink;
 mod simulated;

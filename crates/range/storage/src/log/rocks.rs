@@ -9,7 +9,7 @@ use super::progress::Progress;
 use super::shrink::{self, Shrinker};
 use super::simulated::SimulatedWriter;
 use super::writer::{Message, Numbers, Writer};
-use super::{files, keys, reclaim};
+use super::{files, keys, reclaim, rewrite};
 use crate::metrics as names;
 use crate::{Result, StorageError};
 use bytes::Bytes;
@@ -347,6 +347,10 @@ impl LogEngine for RocksLog {
             Some(_) => Ok(()),
             None => self.shrinker.shrink(self, &self.db, bytes_min),
         }
+    }
+
+    fn rewrite(&self) -> Result<bool> {
+        self.shrinker.alone(|| rewrite::rewrite(self, &self.db))
     }
 
     fn close(&self) {

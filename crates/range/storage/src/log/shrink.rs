@@ -47,6 +47,12 @@ impl Shrinker {
         }
     }
 
+    /// Runs another compaction of the log, which [`Self::stop`] cancels too.
+    pub fn alone<T>(&self, compact: impl FnOnce() -> T) -> T {
+        let _running = self.running.lock();
+        compact()
+    }
+
     /// See [`LogEngine::shrink`]. `db` is the database of `log`.
     pub fn shrink(&self, log: &dyn LogEngine, db: &DB, bytes_min: u64) -> Result<()> {
         let _running = self.running.lock();

@@ -23,6 +23,7 @@ impl ChunkStore {
     pub fn begin(self: &Arc<Self>, span: &KeyRange) -> ChunkBuild {
         let number = self.next_id.fetch_add(1, SeqCst);
         let _gate = self.gate.write();
+        self.builds.lock().insert(number);
         self.directory
             .lock()
             .claims
@@ -82,5 +83,6 @@ impl Drop for ChunkBuild {
     fn drop(&mut self) {
         let _claim = self.store.directory.lock().claims.remove(&self.number);
         self.store.remove_files(self.chunks.iter().map(|chunk| chunk.id));
+        self.store.builds.lock().remove(&self.number);
     }
 }

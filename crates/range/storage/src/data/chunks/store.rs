@@ -8,6 +8,7 @@ use crate::data::batch::DataBatch;
 use crate::data::database::{AGG, Database};
 use crate::data::raw_snapshot::within;
 use crate::key::bounds;
+use crate::rewrite::numbered_files;
 use crate::{Result, metrics as names};
 use isotherm_types::{Fault, KeyRange};
 use parking_lot::{Mutex, RwLock, RwLockWriteGuard};
@@ -32,6 +33,8 @@ pub struct ChunkStore {
     /// Advances after chunks were added to the engine.
     clock: AtomicU64,
     pub(super) next_id: AtomicU64,
+    /// The numbers of the builds that exist. One whose claim has ended can still write files.
+    pub(super) builds: Mutex<BTreeSet<u64>>,
     /// The files that the next flush makes needless. Until then, a crash would bring their headers back.
     retired: Mutex<Vec<u64>>,
     needs_flush: AtomicBool,
@@ -103,6 +106,7 @@ impl ChunkStore {
             directory: Mutex::default(),
             clock: 0.into(),
             next_id: 0.into(),
+            builds: Mutex::default(),
             retired: Mutex::default(),
             needs_flush: false.into(),
             has_garbage: false.into(),
@@ -359,6 +363,24 @@ impl ChunkStore {
     pub(crate) fn begin_flush(&self) -> Vec<u64> {
         self.needs_flush.store(false, SeqCst);
         self.take_retired()
+    }
+
+    /// Later chunks and builds get at least this number.
+    pub fn next_id(&self) -> u64 {
+        self.next_id.load(SeqCst)
+    }
+
+    /// Whether a build, or the file of a dropped chunk, is left from before [`Self::next_id`] was `id`.
+    pub fn has_leftover(&self, id: u64) -> Result<bool> {
+        if self.builds.lock().range(..id).next().is_some() {
+            return Ok(true);
+        } else if !self.dir.try_exists()? {
+            return Ok(false);
+        }
+        let listed: BTreeSet<u64> =
+            self.list(&KeyRange::all()).iter().map(|chunk| chunk.id).collect();
+        let files = numbered_files(&self.dir, ".chunk")?;
+        Ok(files.iter().any(|(number, _)| *number < id && !listed.contains(number)))
     }
 
     /// Whether files may have patches that were deleted.
