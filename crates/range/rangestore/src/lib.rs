@@ -41,6 +41,6 @@ pub use replica::{
 };
 pub use stage_timer::{Stage, StageTimer};
 pub use store::{
-    Awaited, DeletedPage, ForcedRange, HeldRequests, LoadMeter, RangeAdmin, RangeLoadRates,
-    SpanDelete, Store, StoreSnapshot, distrust_all, start_over,
+    Awaited, DeletedPage, ErasureOrder, ErasureWait, ForcedRange, HeldRequests, LoadMeter,
+    RangeAdmin, RangeLoadRates, SpanDelete, Store, StoreSnapshot, distrust_all, start_over,
 };

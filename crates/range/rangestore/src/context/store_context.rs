@@ -1,9 +1,9 @@
 //! The services that all replicas of a node share.
 
 use super::{
-    Claims, Clock, DataFlushes, DiskBudget, DiskRoom, Events, Liveness, OracleClient, PayloadForm,
-    PeerRooms, RateLimiter, Rounds, SafePoint, SharedTotals, SpanTable, StoreOptions, StoreTuning,
-    TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
+    Claims, Clock, DataFlushes, DiskBudget, DiskRoom, ErasureWatches, Events, Liveness,
+    OracleClient, PayloadForm, PeerRooms, RateLimiter, Rounds, SafePoint, SharedTotals, SpanTable,
+    StoreOptions, StoreTuning, TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
 };
 use crate::faults::Faults;
 use isotherm_memory::{ByteBudget, Pool};
@@ -106,6 +106,8 @@ pub struct StoreContext {
     pub snapshots_out: Arc<Semaphore>,
     /// Rate of all outgoing snapshots together.
     pub snapshot_rate_limiter: RateLimiter,
+    /// The erasures that a snapshot can disturb.
+    pub erasure_watches: ErasureWatches,
     /// Events that subscribers report.
     pub events: Events,
     /// Fault switches of tests.
@@ -200,6 +202,7 @@ impl StoreContext {
             watchers: Watchers::default(),
             pacer,
             column_build_micros: AtomicU64::new(0),
+            erasure_watches: ErasureWatches::default(),
             events: Events::default(),
             faults,
             tasks,

@@ -4,7 +4,7 @@ use super::Replica;
 use super::state_lock::StateGuard;
 use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::{DataBatch, Garbage};
-use isotherm_types::{RangeId, Timestamp};
+use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::time::Duration;
 
 /// How long background work waits for the lock of a replica's state.
@@ -15,6 +15,16 @@ pub struct NeededResults {
     /// Ranges that wrote them: the range itself, and those that it descends from by splits and merges.
     pub of: Vec<RangeId>,
     /// Older results are not needed.
+    pub floor: Timestamp,
+}
+
+/// How far a replica has applied its log.
+pub struct AppliedMarks {
+    /// The index of the last entry.
+    pub index: u64,
+    /// The highest timestamp.
+    pub last_ts: Timestamp,
+    /// Results up to this timestamp are forgotten.
     pub floor: Timestamp,
 }
 
@@ -61,6 +71,23 @@ impl Replica {
         let memory = &state.applied.memory;
         let of = memory.origins.iter().map(|o| o.range).chain([self.range]).collect();
         Some(NeededResults { of, floor: memory.floor })
+    }
+
+    /// `None` if the replica is busy. Blocking.
+    pub(crate) fn applied_marks(&self) -> Option<AppliedMarks> {
+        let state = self.state_in_turn()?;
+        let applied = &state.applied;
+        Some(AppliedMarks {
+            index: applied.index(),
+            last_ts: applied.last_ts,
+            floor: applied.memory.floor,
+        })
+    }
+
+    /// Whether a transaction from up to `at` is undecided, or has yet to write a key of `span`.
+    pub(crate) fn has_intents_until(&self, span: &KeyRange, at: Timestamp) -> bool {
+        let locks = self.locks();
+        locks.first_writer_until(span, at).is_some() || !locks.undecided(at, 1).is_empty()
     }
 
     /// Number of remembered results, and the timestamp of the newest. `None` while an entry is being applied.

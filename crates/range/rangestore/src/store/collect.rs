@@ -40,7 +40,7 @@ const GARBAGE_PART: u64 = 8;
 /// A range is ignored if this many like it would not have enough garbage together.
 const NEIGHBOURS: u64 = 256;
 /// No further range is added to a compaction of this size.
-const COMPACTION_BYTES: u64 = 256 << 20;
+pub(super) const COMPACTION_BYTES: u64 = 256 << 20;
 
 /// Least garbage that is compacted while the disk is nearly full.
 const MIN_BYTES_DISK_NEARLY_FULL: u64 = 64 << 10;

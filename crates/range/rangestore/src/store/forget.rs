@@ -49,9 +49,7 @@ impl Forgetter {
         let interval = (retention / 4).clamp(Duration::from_millis(100), Duration::from_secs(10));
         while stop.run_until_cancelled(tokio::time::sleep(interval)).await.is_some() {
             let due = self.due_to_forget(retention);
-            let forget = due.into_iter().map(|replica| forget_results(&self.store, replica));
-            let all = futures::stream::iter(forget).buffer_unordered(AT_ONCE);
-            stop.run_until_cancelled(all.for_each(|()| std::future::ready(()))).await;
+            stop.run_until_cancelled(write_nothing(&self.store, due)).await;
         }
     }
 
@@ -81,6 +79,14 @@ impl Forgetter {
         metrics::gauge!(names::REMEMBERED_RESULTS).set(remembered as f64);
         due
     }
+}
+
+/// Writes an entry without operations to each of the `leaders`, as far as they accept it.
+pub(super) async fn write_nothing(store: &Store, leaders: Vec<Arc<Replica>>) {
+    // Collected, so that no closure is a part of this future, which has to be `Send`.
+    let writes: Vec<_> =
+        leaders.into_iter().map(|replica| forget_results(store, replica)).collect();
+    futures::stream::iter(writes).buffer_unordered(AT_ONCE).collect::<Vec<()>>().await;
 }
 
 /// Makes a range drop the results that are older than its retention time.

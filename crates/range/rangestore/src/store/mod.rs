@@ -9,6 +9,7 @@
 //! | `destroy.rs`, `stop.rs` | how they end |
 //! | `force.rs` | how a recovery replaces those without a quorum |
 //! | `read.rs`, `write.rs`, `admin/` | requests to ranges |
+//! | `erase/` | makes deleted values leave all files |
 //! | `feed.rs` | requests of watches |
 //! | `intents.rs` | unfinished transactions, for their recovery and for operators |
 //! | `admission/` | makes bulk writes yield to other clients |
@@ -40,6 +41,7 @@ mod create;
 mod delete_span;
 mod destroy;
 mod distrust;
+mod erase;
 mod expiry;
 mod feed;
 mod find_replicas;
@@ -81,6 +83,7 @@ pub use admin::RangeAdmin;
 pub(crate) use create::CreationRecord;
 pub use delete_span::{DeletedPage, SpanDelete};
 pub use distrust::distrust_all;
+pub use erase::{ErasureOrder, ErasureWait};
 pub use feed::Awaited;
 pub use force::ForcedRange;
 pub(crate) use hibernation::{Refused, SleepOrders};
@@ -112,6 +115,7 @@ pub struct Store {
     admin: RangeAdmin,
     admission: Admission,
     campaigner: Arc<Campaigner>,
+    erasures: erase::Erasures,
     hibernator: Arc<Hibernator>,
     holds: hold::Holds,
     liveness_watch: Arc<LivenessWatch>,

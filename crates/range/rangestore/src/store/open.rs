@@ -111,6 +111,7 @@ impl Store {
             admission: Admission::new(&ctx, &replicas),
             campaigner: Arc::new(Campaigner::new(&ctx, &replicas)),
             hibernator: Arc::new(Hibernator::new(&ctx, &replicas)),
+            erasures: Default::default(),
             holds: Default::default(),
             forcing: Default::default(),
             liveness_watch: Arc::new(LivenessWatch::new(&ctx, &replicas)),

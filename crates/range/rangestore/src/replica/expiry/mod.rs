@@ -20,12 +20,14 @@ pub struct Expiry {
     postponed_sweep: AtomicU64,
     /// What has overflowed from `deadlines`. It is taken out while it is read or written.
     file: parking_lot::Mutex<Option<DeadlineFile>>,
+    /// How often an overflow has ended, and its file was closed.
+    ended_overflows: AtomicU64,
 }
 
 impl Expiry {
     pub fn new(deadlines: Arc<Deadlines>) -> Self {
-        let (sweeping, postponed_sweep, file) = Default::default();
-        Self { deadlines, sweeping, postponed_sweep, file }
+        let (sweeping, postponed_sweep, file, ended_overflows) = Default::default();
+        Self { deadlines, sweeping, postponed_sweep, file, ended_overflows }
     }
 }
 

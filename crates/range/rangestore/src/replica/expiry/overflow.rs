@@ -7,6 +7,7 @@ use isotherm_pacer::Class;
 use isotherm_storage::{DataSnapshot, DeadlineFile, StorageError};
 use isotherm_types::{Key, Timestamp};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// Beside as many bytes as its scan has left, so many of later writes may be added to a file. They pay for the next scan.
 const GROWTH_BYTES: u64 = 16 << 20;
@@ -50,6 +51,23 @@ impl Replica {
             // Closing a large file frees its blocks.
             let _ = isotherm_task::blocking(move || drop(file)).await;
         }
+        self.expiry.ended_overflows.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Has the task that uses the file close it, because it keeps the keys of deleted rows. That is done once
+    /// [`Self::ended_overflows`] has reached the result.
+    pub(crate) fn abandon_overflow(&self) -> u64 {
+        let ended = self.ended_overflows();
+        if self.deadlines().status().overflow_horizon.is_none() {
+            return ended;
+        }
+        self.deadlines().abandon_refill();
+        ended + 1
+    }
+
+    /// How often an overflow has ended.
+    pub(crate) fn ended_overflows(&self) -> u64 {
+        self.expiry.ended_overflows.load(Ordering::Acquire)
     }
 
     /// Moves the deadlines that have overflowed into the file, if they take at least `bytes_min`. Only one task may use the file.

@@ -50,6 +50,14 @@ impl Replica {
         is_complete.then_some(rows)
     }
 
+    /// Whether rows of `span` may have expired at `at` without being swept. A follower can only tell of the deadlines in its memory.
+    pub(crate) fn may_have_unswept(&self, span: &KeyRange, at: Timestamp) -> bool {
+        match self.unswept(span, at) {
+            Some(rows) => rows > 0,
+            None => self.leadership().is_some(),
+        }
+    }
+
     /// The keys of `span` for the next sweep.
     fn due_keys(&self, span: &KeyRange, now: Timestamp) -> Vec<Key> {
         let wanted = if self.locks().has_intents() { EXAMINED_MAX } else { KEYS_MAX };

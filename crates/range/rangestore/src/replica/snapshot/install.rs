@@ -146,6 +146,7 @@ pub fn roll_forward(
     marker: &InstallMarker,
 ) -> Result<ReplicaState, StorageError> {
     let StagedSnapshot { header, dir, files, dedup_files } = &marker.staged;
+    ctx.erasure_watches.note_snapshot(&header.descriptor.span, header.applied.memory.floor);
     let absorbed = marker.absorbed.iter().map(|(_, span)| span);
     for span in marker.old_span.iter().chain([&header.descriptor.span]).chain(absorbed) {
         ctx.data.delete_span(span)?;
