@@ -20,6 +20,7 @@ mod activity;
 mod backup;
 mod certificates;
 mod checksum;
+mod erasure;
 mod health;
 mod hot;
 mod indexes;
@@ -49,6 +50,7 @@ pub use activity::{ActivityColumn, ActivityHistory, ClusterEvent, Diagnosis, Fin
 pub use backup::BackupPiece;
 pub use certificates::ReloadedCertificates;
 pub use checksum::ReplicaChecksum;
+pub use erasure::{Erasure, ErasureProgress, ErasureWait};
 pub use health::{HealthView, ProcessHealth};
 pub use hot::{HotRange, HotReport};
 pub use indexes::{Index, IndexState, RangeIndex};
@@ -71,12 +73,13 @@ pub use zones::{ZoneSurvival, Zones};
 /// The administrative operations of a [`Client`].
 pub struct Admin<'a> {
     connection: &'a Connection,
+    client: &'a Client,
 }
 
 impl Client {
     /// Administration of the cluster.
     pub fn admin(&self) -> Admin<'_> {
-        Admin { connection: &self.connection }
+        Admin { connection: &self.connection, client: self }
     }
 }
 

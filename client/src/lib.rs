@@ -96,6 +96,7 @@ pub use admin::{
     ReloadedCertificates, ReplicaChecksum, ReplicaCount, Rule, Setting, SpanLoad, TransactionWaits,
     UpgradeStatus, User, UserToken, ZoneSurvival, Zones,
 };
+pub use admin::{Erasure, ErasureProgress, ErasureWait};
 pub use admin::{HealthView, ProcessHealth, QueryId, QueryList, RunningQuery};
 pub use admin::{StatementCost, StatementList};
 #[doc(hidden)]

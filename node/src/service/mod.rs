@@ -18,6 +18,7 @@
 mod aggregate;
 mod backup;
 mod convert;
+mod erase;
 #[cfg(test)]
 mod fuzz_tests;
 mod merge;

@@ -272,6 +272,13 @@ impl RangeService for RangeRpc {
         ready.copies.start(request, outbound)?;
         Ok(Response::new(responses))
     }
+
+    async fn erase(
+        &self,
+        request: Request<pb::EraseRequest>,
+    ) -> Result<Response<pb::EraseResponse>, Status> {
+        super::erase::step(self.ready()?, request.into_inner()).await.map(Response::new)
+    }
 }
 
 fn check_split_keys(keys: &[Key]) -> Result<(), RangeError> {

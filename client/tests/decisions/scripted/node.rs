@@ -172,6 +172,13 @@ impl RangeService for Node {
         Ok(Response::new(pb::ListRoutesResponse { cluster_id, ranges, nodes: Vec::new() }))
     }
 
+    async fn erase(
+        &self,
+        _: Request<pb::EraseRequest>,
+    ) -> Result<Response<pb::EraseResponse>, Status> {
+        Err(Status::unimplemented("not scripted"))
+    }
+
     async fn copy_piece(
         &self,
         _: Request<pb::CopyPieceRequest>,

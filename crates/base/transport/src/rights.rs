@@ -62,6 +62,7 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
             ("ReadChecksum", Role::Admin),
             ("ListReplicas", Role::Admin),
             ("CopyPiece", Role::Admin),
+            ("Erase", Role::Admin),
         ],
     ),
     (

@@ -153,6 +153,8 @@ pub const POSTGRES_NAME_BYTES_MAX: usize = 256;
 pub const TEXT_BYTES_MAX: usize = 2 * 1024;
 /// Longest address of the place of a backup, in bytes: the longest path of Linux.
 pub const PLACE_BYTES_MAX: usize = 4 * 1024;
+/// Longest text in which a node says what an erasure waits for, in bytes.
+pub const OBSTACLE_BYTES_MAX: usize = 512;
 /// Largest command in the log of the meta service, in bytes: it is sent as one message.
 pub const META_COMMAND_BYTES_MAX: usize = 8 * 1024 * 1024;
 
