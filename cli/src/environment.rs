@@ -26,7 +26,7 @@ pub const PROCESS_VARIABLES: [&str; 12] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 37] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 39] = [
     ("put", "ttl"),
     ("cas", "ttl"),
     ("incr", "ttl"),
@@ -59,6 +59,8 @@ const COMMAND_LINE_ONLY: [(&str, &str); 37] = [
     ("undo", "to"),
     ("undo", "until"),
     ("undo", "yes"),
+    ("erase", "prefix"),
+    ("erase", "before"),
     ("transfer", "overwrite"),
     ("meter", "resume"),
     ("node", "insecure"),

@@ -30,10 +30,11 @@ const SELECTING: &[&str] = &[
 ];
 
 /// These would store or remove other data than was meant. Other commands only warn, because scripts override flags.
-const REFUSING: [&str; 8] = [
+const REFUSING: [&str; 9] = [
     "backup create",
     "backup follow",
     "delete",
+    "erase",
     "index create",
     "restore",
     "table alter",

@@ -1,4 +1,4 @@
-//! `watch` and `undo`: commands on the changes of keys.
+//! `watch`, `undo` and `erase`: commands on the changes of keys.
 
 use super::Span;
 use crate::text::At;
@@ -51,4 +51,17 @@ pub struct Undo {
     /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,
+}
+
+#[derive(Debug, ClapArgs)]
+pub struct Erase {
+    /// Erase the deleted, replaced and expired values of the keys with this prefix; current rows stay
+    #[arg(long)]
+    pub prefix: String,
+    /// Erase only what was deleted before this time: a timestamp, an age such as -1h, or an RFC 3339 time [default: now]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    pub before: Option<At>,
+    /// Show the retention, the backups and the absent nodes that it would wait for, and erase nothing
+    #[arg(long)]
+    pub dry_run: bool,
 }

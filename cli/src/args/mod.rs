@@ -27,7 +27,7 @@ pub use bench::{Bench, BenchTool, Distribution, LoadOptions, Meter, Sweep, Trans
 pub use bulk::{Export, ExportFormat, FileFormat, Import, Speed};
 pub use cert::{CertCommand, NewCert};
 pub use debug::{DebugCommand, Dump};
-pub use history::{Undo, Watch};
+pub use history::{Erase, Undo, Watch};
 pub use local::{Down, Up};
 pub use process::{Meta, MetaAdmin, Node, NodeCommand, Security};
 pub use recover::RecoverCommand;
@@ -252,6 +252,8 @@ pub enum Command {
     Restore(Restore),
     /// Return the keys of a prefix to a recent time, without a backup
     Undo(Undo),
+    /// Make the deleted values of a prefix leave the files of all nodes, and wait until they have
+    Erase(Erase),
     /// Continue after a loss of processes that has left no quorum
     Recover {
         #[command(subcommand)]

@@ -13,6 +13,7 @@ mod console;
 mod data;
 mod delete_span;
 mod dump;
+mod erase;
 mod expiry;
 mod export;
 mod export_resp;
@@ -244,6 +245,7 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Backup { command } => backup::run(global, command).await,
         Command::Restore(restore) => backup::restore(global, restore).await,
         Command::Undo(args) => Box::pin(undo::run(global, args)).await,
+        Command::Erase(args) => Box::pin(erase::run(global, args)).await,
         Command::Recover { command } => recover::run(global, command).await,
         Command::Healthcheck { address, can_stop: true, wait } => {
             can_stop::process(global, &address, wait).await

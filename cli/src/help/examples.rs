@@ -112,6 +112,7 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
             "undo --prefix orders/ --to -5min --until -3min",
         ],
     ),
+    ("erase", &["erase --prefix usage/acme/", "erase --prefix usage/acme/ --before -1h --dry-run"]),
     ("status", &["status", "status --why-slow"]),
     ("health", &["health"]),
     (

@@ -1,4 +1,4 @@
-//! `watch` and `undo` on a cluster. Rows cannot name a timestamp, so those with changes are in `undo.rs`.
+//! `watch`, `undo` and `erase` on a cluster. Rows cannot name a timestamp, so those with changes are in `undo.rs`.
 
 use super::row::{Row, row};
 
@@ -33,6 +33,20 @@ pub const CHANGES: &[Row] = &[
         "",
     ),
     row("undo --prefix w/ --to -1ms -o json", 0, "{\"changed\":0,…\"undo_to\":null,…}\n", ""),
+    row(
+        "erase --prefix w/ --dry-run -o table",
+        0,
+        "The values that were deleted before …\nwaiting: history.retention keeps the values until …",
+        "",
+    ),
+    row("erase --prefix ''", 2, "", "isotherm: an empty prefix matches every key…"),
+    row("erase --prefix w/ --prefix x/", 2, "", "isotherm: erase takes one --prefix…"),
+    row(
+        "erase --prefix w/ --before 2099-01-01T00:00:00Z",
+        8,
+        "",
+        "isotherm: --before is in the future…",
+    ),
     row("undo --prefix w/", 2, "", "error: …--to…"),
     row("undo --prefix '' --to -1ms", 2, "", "isotherm: an empty prefix matches every key…"),
     row("undo --prefix w/ --prefix x/ --to -1ms", 2, "", "isotherm: undo takes one --prefix…"),

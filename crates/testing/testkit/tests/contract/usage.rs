@@ -232,6 +232,7 @@ pub const NO_CLUSTER: &[Row] = &[
     row("aggregate --watch", 3, "", NO_PROCESS),
     row("sql 'DESCRIBE t' --watch", 3, "", NO_PROCESS),
     row("watch", 3, "", NO_PROCESS),
+    row("erase --prefix k", 3, "", NO_PROCESS),
     row("undo --prefix k --to -1s --yes", 3, "", NO_PROCESS),
     row("sql 'DESCRIBE t'", 3, "", NO_PROCESS),
     row("export", 3, "", NO_PROCESS),

@@ -28,6 +28,7 @@ const CHANGES: &[&str] = &[
     "delete --prefix gone --yes",
     "put undone 1",
     "undo --prefix undone --to $BEGAN --yes",
+    "erase --prefix gone --dry-run",
     "index create total --prefix k --fn count,sum --group-by prefix:2",
     "table create keys --key k{id} --column _value:date",
     "user create shop",
