@@ -27,6 +27,7 @@ mod decommission;
 mod delete;
 mod deploy_files;
 mod disk_space;
+mod erasure;
 mod examples;
 mod failed_syncs;
 mod foreign_directory;
