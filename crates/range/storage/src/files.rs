@@ -11,7 +11,7 @@ const TEXT_LOG_FILE_BYTES: usize = 2 << 20;
 
 /// What background work gives the disk at a time. A sync of the log waits for all writes that the disk has queued, and a whole
 /// file would take tens of milliseconds.
-pub(crate) const PIECE_BYTES: u64 = 256 << 10;
+const PIECE_BYTES: u64 = 256 << 10;
 
 /// Writes a file to the disk piece by piece. Left to itself, the kernel writes all files of half a minute at once.
 pub(crate) fn write_paced(path: &Path, content: &[u8]) -> io::Result<()> {

@@ -6,12 +6,11 @@
 //! one waiting, and overwrites from the first entry on.
 
 use super::keys;
-use crate::Result;
-use crate::files::PIECE_BYTES;
+use crate::files::write_paced;
+use crate::{Result, StorageError};
 use rocksdb::{DB, WriteBatch, WriteOptions};
-use std::fs::File;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::{fs, io};
 
 const CHUNK_BYTES: usize = 1 << 20;
 /// Files are prepared only if the disk has this many times their size free; otherwise the space is worth
@@ -24,7 +23,7 @@ const FILLING: u8 = 0xff;
 
 /// The free space of the disk of `dir`.
 pub(super) fn free_bytes(dir: &Path) -> Result<u64> {
-    let disk = rustix::fs::statvfs(dir).map_err(std::io::Error::from)?;
+    let disk = rustix::fs::statvfs(dir).map_err(io::Error::from)?;
     Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
@@ -55,16 +54,18 @@ pub(super) fn prepare(db: &DB, dir: &Path, bytes: usize) -> Result<()> {
     Ok(())
 }
 
-/// Fills a write-ahead file that the log no longer needs. It keeps its size, so that it is still worth reusing.
-pub(super) fn overwrite(path: &Path) -> std::io::Result<()> {
-    let (file, filling) =
-        (File::options().write(true).open(path)?, vec![FILLING; PIECE_BYTES as usize]);
-    let bytes = file.metadata()?.len();
-    for offset in (0..bytes).step_by(filling.len()) {
-        file.write_all_at(&filling[..PIECE_BYTES.min(bytes - offset) as usize], offset)?;
-        file.sync_data()?;
-    }
-    Ok(())
+/// Replaces a write-ahead file that the log no longer needs by a filled one of the same size, which is as good for reuse. The old
+/// file is not written to: RocksDB may still have it open. The caller syncs the directory.
+pub(super) fn replace(path: &Path) -> Result<()> {
+    let bytes = match fs::metadata(path) {
+        // Its deletion had begun already.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        found => found.map_err(StorageError::at(path))?.len(),
+    };
+    // RocksDB deletes files with this extension when deletions are enabled again, and when it is opened.
+    let filled = path.with_extension("dbtmp");
+    write_paced(&filled, &vec![FILLING; bytes as usize]).map_err(StorageError::at(&filled))?;
+    fs::rename(&filled, path).map_err(StorageError::at(path))
 }
 
 /// Key of a record that exists only to be flushed. It is never read.

@@ -2,19 +2,20 @@
 //!
 //! A compaction does that for the tables. But write-ahead files are reused, and keep their old content until new entries have
 //! overwritten it, which can take for ever. RocksDB reuses none while it may delete no files. A flush then begins a new file, and all
-//! earlier ones can be overwritten.
+//! earlier ones can be replaced. Their names must stay, because RocksDB stops if a file that it wants to reuse is missing.
 
 use super::engine::LogEngine;
 use super::{files, shrink};
 use crate::rewrite::{compact_fully, has_replaced_table, last_table, numbered_files};
 use crate::{Result, StorageError};
 use rocksdb::{DB, properties};
+use std::fs::File;
 use std::io;
 
 /// See [`LogEngine::rewrite`]. `db` is the database of `log`.
 pub(super) fn rewrite(log: &dyn LogEngine, db: &DB) -> Result<bool> {
     // A flush that fails would stop the log. Other writers keep half of the space.
-    if files::free_bytes(db.path())? < 2 * shrink::stored_bytes(db) {
+    if files::free_bytes(db.path())? < 2 * (shrink::stored_bytes(db) + write_ahead_bytes(db)?) {
         return Err(io::Error::other("the disk has no space for a copy of the log").into());
     }
     db.disable_file_deletions()?;
@@ -30,6 +31,12 @@ pub(super) fn rewrite(log: &dyn LogEngine, db: &DB) -> Result<bool> {
     Ok(!has_replaced_table(db, last_table(db)?)?)
 }
 
+/// Their replacements take as much again, as long as RocksDB has the old ones open.
+fn write_ahead_bytes(db: &DB) -> Result<u64> {
+    let all = numbered_files(db.path(), ".log")?;
+    Ok(all.iter().filter_map(|(_, path)| path.metadata().ok()).map(|file| file.len()).sum())
+}
+
 /// Returns the number of a write that follows all removals, or `None` if an earlier file is still needed.
 fn wipe_write_ahead_files(log: &dyn LogEngine, db: &DB) -> Result<Option<u64>> {
     // It follows the queued removals, and gives the flush something to write.
@@ -42,12 +49,10 @@ fn wipe_write_ahead_files(log: &dyn LogEngine, db: &DB) -> Result<Option<u64>> {
         return Ok(None);
     }
     for (_, path) in earlier {
-        match files::overwrite(&path) {
-            // Its deletion had begun already.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            written => written.map_err(StorageError::at(&path))?,
-        }
+        files::replace(&path)?;
     }
+    // Otherwise a power loss could bring the old files back.
+    File::open(db.path()).and_then(|dir| dir.sync_all()).map_err(StorageError::at(db.path()))?;
     Ok(Some(sequence))
 }
 
@@ -87,7 +92,7 @@ mod tests {
         assert!(has(dir.path(), "forget me"));
         assert!((0..10).any(|_| log.rewrite().unwrap()));
         assert!(!has(dir.path(), "forget me"));
-        // These reuse the files that were overwritten.
+        // These reuse the files that were replaced.
         append(61..100, "keep this ");
         drop(log);
         let log = RocksLog::open(dir.path(), options).unwrap();
