@@ -122,15 +122,15 @@ impl Job {
             }
             Stage::Rows(span) => {
                 let (piece, rest) = first_piece(store, span);
-                with_space(ctx, || ctx.data.rewrite_span(&piece))?;
+                compact(store, || ctx.data.rewrite_span(&piece))?;
                 rest.map_or(Stage::Records, Stage::Rows)
             }
             Stage::Records => {
-                with_space(ctx, || ctx.data.rewrite_records())?;
+                compact(store, || ctx.data.rewrite_records())?;
                 Stage::Log(ctx.data.last_table()?)
             }
             Stage::Log(last_table) => {
-                require(ctx.disk_room() == DiskRoom::Enough, ErasureWait::Disk)?;
+                check_space(ctx)?;
                 require(ctx.log.rewrite()?, ErasureWait::Read)?;
                 Stage::Files(last_table)
             }
@@ -159,7 +159,7 @@ impl Job {
         for range in ctx.data.local_ranges()? {
             require(checked.contains(&range), ErasureWait::Replica(range))?;
         }
-        require(ctx.disk_room() == DiskRoom::Enough, ErasureWait::Disk)?;
+        check_space(ctx)?;
         // The engine needs the floors before the results go: after a crash the log is replayed from what it has.
         for replica in &replicas {
             require(replica.needed_results().is_some(), ErasureWait::Replica(replica.range))?;
@@ -242,16 +242,28 @@ fn first_piece(store: &Store, span: KeyRange) -> (KeyRange, Option<KeyRange>) {
     (span, None)
 }
 
-/// Runs a compaction if the disk has space for it.
-fn with_space(
-    ctx: &StoreContext,
-    compact: impl FnOnce() -> Result<(), StorageError>,
+/// After a flush that has failed, RocksDB accepts no writes.
+fn check_space(ctx: &StoreContext) -> Result<(), ErasureWait> {
+    require(ctx.disk_room() == DiskRoom::Enough && ctx.disk.can_flush(), ErasureWait::Disk)
+}
+
+/// Runs a compaction if the disk has space for it, and no damage is known.
+fn compact(
+    store: &Store,
+    run: impl FnOnce() -> Result<(), StorageError>,
 ) -> Result<(), ErasureWait> {
-    require(ctx.disk_room() == DiskRoom::Enough, ErasureWait::Disk)?;
+    let ctx = &*store.ctx;
+    // A compaction that reads a damaged block fails, and neighbours share files.
+    for replica in store.all() {
+        require(!replica.is_damaged(), ErasureWait::Replica(replica.range))?;
+    }
+    check_space(ctx)?;
     let bytes = ctx.data.compaction_bytes_max()?;
     let reserved = ctx.disk.reserve(bytes, Floor::Collection, Purpose::Compaction);
     let _reserved = reserved.map_err(|_| ErasureWait::Disk)?;
-    compact()?;
+    run()?;
+    // The space may have gone meanwhile.
+    check_space(ctx)?;
     // An engine that has stopped skips compactions without an error, but refuses this.
     Ok(ctx.data_flushes.flush()?)
 }
