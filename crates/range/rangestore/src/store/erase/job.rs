@@ -179,9 +179,11 @@ impl Job {
 
     /// Also deletes the results of ranges that have left the node, which otherwise stay until its next start.
     fn delete_results(&self, ctx: &StoreContext) -> Result<(), ErasureWait> {
+        // On a node without replicas, no floor has limited the timestamp of the request.
+        let end = Timestamp(self.settled_at.get().saturating_add(1));
         let mut batch = DataBatch::new();
         for origin in ctx.data.result_origins()? {
-            batch.delete_dedup_below(origin, self.settled_at.next());
+            batch.delete_dedup_below(origin, end);
         }
         // A replica that has arrived since the floors were checked may need them.
         let is_disturbed = self.watch.is_disturbed.lock();
