@@ -6,7 +6,8 @@ use crate::{ClientError, ErrorKind};
 use futures::future::{BoxFuture, join_all};
 use isotherm_proto::internal as pb;
 use isotherm_transport::status_text;
-use isotherm_types::{KeyRange, NodeId, Timestamp};
+use isotherm_types::{KeyRange, NodeId, RangeId, Timestamp};
+use std::collections::HashSet;
 use tonic::Code;
 
 /// An erasure, which [`Admin::advance_erasure`] carries out. Dropping it cancels it.
@@ -69,10 +70,8 @@ impl Admin<'_> {
                 settled_at: erasure.settled_at.map_or(0, Timestamp::get),
             };
             let steps = join_all(nodes.iter().map(|node| self.erase_on(node.id, request.clone())));
-            let mut waits = Vec::new();
-            for (node, step) in nodes.iter().zip(steps.await) {
-                waits.extend(step?.map(|wait| (node.id, wait)));
-            }
+            let steps = steps.await.into_iter().collect::<Result<Vec<_>, _>>()?;
+            let waits = waits_of(nodes.iter().map(|node| node.id).zip(steps).collect());
             if !waits.is_empty() {
                 return Ok(ErasureProgress { is_done: false, waits });
             }
@@ -86,12 +85,8 @@ impl Admin<'_> {
         })
     }
 
-    async fn erase_on(
-        &self,
-        node: NodeId,
-        request: pb::EraseRequest,
-    ) -> Result<Option<ErasureWait>, ClientError> {
-        let absent = |why: String| Ok(Some(ErasureWait::Absent(why)));
+    async fn erase_on(&self, node: NodeId, request: pb::EraseRequest) -> Result<Step, ClientError> {
+        let absent = |why: String| Ok(Err(ErasureWait::Absent(why)));
         let mut rpc = match self.connection.rpc(node).await {
             Ok(rpc) => rpc,
             Err(error) => return absent(error.message),
@@ -110,15 +105,48 @@ impl Admin<'_> {
             Ok(Err(status)) => return absent(status_text(&status)),
             Err(_) => return absent("it did not answer in time".to_owned()),
         };
-        let wait = match response.safe_point {
-            Some(safe_point) => ErasureWait::History(Timestamp(safe_point)),
-            None => ErasureWait::Working(response.obstacle),
-        };
-        Ok((!response.done).then_some(wait))
+        Ok(match response.safe_point {
+            _ if response.done => Ok(response),
+            Some(safe_point) => Err(ErasureWait::History(Timestamp(safe_point))),
+            None => Err(ErasureWait::Working(response.obstacle)),
+        })
     }
+}
+
+/// The response of a node that is done with the phase.
+type Step = Result<pb::EraseResponse, ErasureWait>;
+
+/// A node also waits while no replica of one of its ranges knows that the expired rows are swept, as during a change of the leader.
+fn waits_of(steps: Vec<(NodeId, Step)>) -> Vec<(NodeId, ErasureWait)> {
+    let done = steps.iter().filter_map(|(_, step)| step.as_ref().ok());
+    let swept: HashSet<u64> = done.flat_map(|response| &response.swept_ranges).copied().collect();
+    let wait_of = |step: Step| match step {
+        Ok(response) => {
+            let range = response.unsure_ranges.into_iter().find(|range| !swept.contains(range))?;
+            Some(ErasureWait::Working(format!("{} is looking for expired rows", RangeId(range))))
+        }
+        Err(wait) => Some(wait),
+    };
+    steps.into_iter().filter_map(|(node, step)| Some((node, wait_of(step)?))).collect()
 }
 
 /// Whether the request would be refused again.
 fn is_refusal(code: Code) -> bool {
     matches!(code, Code::PermissionDenied | Code::Unauthenticated | Code::InvalidArgument)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn erasure_waits_for_a_range_of_whose_expired_rows_no_replica_knows() {
+        let done = |node, swept_ranges, unsure_ranges| {
+            let response = pb::EraseResponse { swept_ranges, unsure_ranges, ..Default::default() };
+            (NodeId(node), Ok(response))
+        };
+        assert_eq!(waits_of(vec![done(1, vec![7], vec![8]), done(2, vec![8], vec![7])]), []);
+        let waits = waits_of(vec![done(1, vec![7], vec![8]), done(2, vec![], vec![7])]);
+        assert!(matches!(&waits[..], [(NodeId(1), ErasureWait::Working(_))]), "{waits:?}");
+    }
 }

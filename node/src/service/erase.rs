@@ -3,9 +3,9 @@
 use super::convert::{invalid, status};
 use super::ready::Ready;
 use isotherm_proto::internal as pb;
-use isotherm_rangestore::{ErasureOrder, ErasureWait};
-use isotherm_types::limits::{BOUND_BYTES_MAX, OBSTACLE_BYTES_MAX, cut_to};
-use isotherm_types::{KeyRange, Timestamp};
+use isotherm_rangestore::{ErasureOrder, ErasureWait, Sweeps};
+use isotherm_types::limits::{BOUND_BYTES_MAX, OBSTACLE_BYTES_MAX, RANGES_MAX, cut_to};
+use isotherm_types::{KeyRange, RangeId, Timestamp};
 use tonic::Status;
 
 pub(super) async fn step(
@@ -14,8 +14,18 @@ pub(super) async fn step(
 ) -> Result<pb::EraseResponse, Status> {
     ready.check_cluster(request.cluster_id)?;
     let order = order_of(request).map_err(|why| status(invalid(why.to_owned())))?;
-    let Err(wait) = ready.store.erase(order).await else {
-        return Ok(pb::EraseResponse { done: true, ..Default::default() });
+    let wait = match ready.store.erase(order).await {
+        Ok(Sweeps { complete, unknown }) => {
+            let [swept_ranges, unsure_ranges] = [complete, unknown]
+                .map(|ranges| ranges.into_iter().take(RANGES_MAX).map(RangeId::get).collect());
+            return Ok(pb::EraseResponse {
+                done: true,
+                swept_ranges,
+                unsure_ranges,
+                ..Default::default()
+            });
+        }
+        Err(wait) => wait,
     };
     let mut obstacle = wait.to_string();
     cut_to(&mut obstacle, OBSTACLE_BYTES_MAX);
@@ -23,7 +33,7 @@ pub(super) async fn step(
         ErasureWait::History(safe_point) => Some(safe_point.get()),
         _ => None,
     };
-    Ok(pb::EraseResponse { done: false, obstacle, safe_point })
+    Ok(pb::EraseResponse { done: false, obstacle, safe_point, ..Default::default() })
 }
 
 fn order_of(request: pb::EraseRequest) -> Result<ErasureOrder, &'static str> {

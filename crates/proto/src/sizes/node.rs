@@ -9,7 +9,7 @@ use isotherm_types::limits::{
     FILTER_BYTES_MAX, GATHERED_BYTES_MAX, INDEXES_MAX, KEY_BYTES_MAX, LISTED_BYTES_MAX,
     MESSAGE_BYTES_MAX, NODES_MAX, OBSTACLE_BYTES_MAX, PARTIAL_BYTES_MAX, PARTS_BYTES_MAX,
     PAYLOAD_BYTES_MAX, PIECES_BYTES_MAX, PLACE_BYTES_MAX, PLAN_BYTES_MAX, QUERY_TEXT_BYTES_MAX,
-    RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX, READ_KEYS_MAX, REPLICAS_MAX,
+    RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX, RANGES_MAX, READ_KEYS_MAX, REPLICAS_MAX,
     REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX, ROUTES_MAX, SCAN_PAGE_KEYS_MAX, SEEN_BYTES_MAX,
     SETTING_BYTES_MAX, SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX, VALUE_BYTES_MAX, VOTE_CHECKS_MAX,
     WAKES_MAX, WANTED_RANGES_MAX, WANTS_BYTES_MAX,
@@ -240,6 +240,16 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "isotherm.internal.v1.CopyPieceRequest.place",
         Bytes(PLACE_BYTES_MAX),
         "node/src/service/backup.rs",
+    ),
+    (
+        "isotherm.internal.v1.EraseResponse.swept_ranges",
+        Items(RANGES_MAX),
+        "node/src/service/erase.rs",
+    ),
+    (
+        "isotherm.internal.v1.EraseResponse.unsure_ranges",
+        Items(RANGES_MAX),
+        "node/src/service/erase.rs",
     ),
     (
         "isotherm.internal.v1.EraseResponse.obstacle",

@@ -42,5 +42,5 @@ pub use replica::{
 pub use stage_timer::{Stage, StageTimer};
 pub use store::{
     Awaited, DeletedPage, ErasureOrder, ErasureWait, ForcedRange, HeldRequests, LoadMeter,
-    RangeAdmin, RangeLoadRates, SpanDelete, Store, StoreSnapshot, distrust_all, start_over,
+    RangeAdmin, RangeLoadRates, SpanDelete, Store, StoreSnapshot, Sweeps, distrust_all, start_over,
 };

@@ -83,7 +83,7 @@ pub use admin::RangeAdmin;
 pub(crate) use create::CreationRecord;
 pub use delete_span::{DeletedPage, SpanDelete};
 pub use distrust::distrust_all;
-pub use erase::{ErasureOrder, ErasureWait};
+pub use erase::{ErasureOrder, ErasureWait, Sweeps};
 pub use feed::Awaited;
 pub use force::ForcedRange;
 pub(crate) use hibernation::{Refused, SleepOrders};

@@ -37,7 +37,7 @@ const NOT_SWEPT: ScanReason = "expired rows are being deleted";
 
 impl Replica {
     /// The number of rows of `span` that have expired at `at` and are not swept. `None`: unknown, or too many to wait for.
-    fn unswept(&self, span: &KeyRange, at: Timestamp) -> Option<usize> {
+    pub(crate) fn unswept(&self, span: &KeyRange, at: Timestamp) -> Option<usize> {
         if at < self.deadlines().earliest() {
             return Some(0);
         }
@@ -48,14 +48,6 @@ impl Replica {
             break_if(examined > EXAMINED_MAX || rows > KEYS_MAX * SWEEPS_PER_READ)
         });
         is_complete.then_some(rows)
-    }
-
-    /// Whether rows of `span` may have expired at `at` without being swept. A follower can only tell of the deadlines in its memory.
-    pub(crate) fn may_have_unswept(&self, span: &KeyRange, at: Timestamp) -> bool {
-        match self.unswept(span, at) {
-            Some(rows) => rows > 0,
-            None => self.leadership().is_some(),
-        }
     }
 
     /// The keys of `span` for the next sweep.

@@ -18,7 +18,7 @@ use super::Store;
 use super::forget::write_nothing;
 use crate::replica::Replica;
 use isotherm_pacer::Class;
-use isotherm_types::{KeyRange, Timestamp};
+use isotherm_types::{KeyRange, RangeId, Timestamp};
 use job::Job;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -44,12 +44,22 @@ pub struct ErasureOrder {
     pub settled_at: Option<Timestamp>,
 }
 
+/// What the replicas of a node know of the expired rows of an erasure. A follower knows only the deadlines in its memory, so the
+/// first phase needs one replica of each range that has seen all of them swept.
+#[derive(Debug, Default)]
+pub struct Sweeps {
+    /// The ranges that have swept them all.
+    pub complete: Vec<RangeId>,
+    /// Those whose replica cannot tell.
+    pub unknown: Vec<RangeId>,
+}
+
 /// The erasures in their second phase. A step holds the lock, so that the node runs one at a time.
 pub(super) type Erasures = Arc<Mutex<Vec<Job>>>;
 
 impl Store {
     /// Takes the next step of an erasure. Succeeds if its phase is complete on this node.
-    pub async fn erase(self: &Arc<Self>, order: ErasureOrder) -> Result<(), ErasureWait> {
+    pub async fn erase(self: &Arc<Self>, order: ErasureOrder) -> Result<Sweeps, ErasureWait> {
         let step = async {
             let jobs = self.erasures.clone().lock_owned().await;
             let (store, (sender, result)) = (self.clone(), oneshot::channel());
@@ -57,7 +67,9 @@ impl Store {
                 let step = async {
                     match order.settled_at {
                         None => settle(&store, order).await,
-                        Some(settled_at) => remove(&store, jobs, order, settled_at).await,
+                        Some(settled_at) => remove(&store, jobs, order, settled_at)
+                            .await
+                            .map(|()| Sweeps::default()),
                     }
                 };
                 if let Some(result) = store.ctx.stop.run_until_cancelled(step).await {
@@ -72,7 +84,7 @@ impl Store {
 }
 
 /// The first phase.
-async fn settle(store: &Arc<Store>, order: ErasureOrder) -> Result<(), ErasureWait> {
+async fn settle(store: &Arc<Store>, order: ErasureOrder) -> Result<Sweeps, ErasureWait> {
     let ErasureOrder { span, before, .. } = order;
     let replicas = store.replicas.select(|replica| replica.descriptor().span.overlaps(&span));
     // Only a later entry proves to a follower that it has all earlier ones.
@@ -81,16 +93,20 @@ async fn settle(store: &Arc<Store>, order: ErasureOrder) -> Result<(), ErasureWa
     };
     advance_leaders(store, replicas.clone(), is_behind).await;
     let check = move || {
+        let mut sweeps = Sweeps::default();
         for replica in &replicas {
             if is_behind(replica) {
                 return Err(ErasureWait::Replica(replica.range));
             } else if replica.has_intents_until(&span, before) {
                 return Err(ErasureWait::Transaction(replica.range));
-            } else if replica.may_have_unswept(&span, before) {
-                return Err(ErasureWait::Expiry(replica.range));
+            }
+            match replica.unswept(&span, before) {
+                Some(0) => sweeps.complete.push(replica.range),
+                Some(_) => return Err(ErasureWait::Expiry(replica.range)),
+                None => sweeps.unknown.push(replica.range),
             }
         }
-        Ok(())
+        Ok(sweeps)
     };
     isotherm_task::blocking(check).await.unwrap_or(Err(ErasureWait::Working))
 }
