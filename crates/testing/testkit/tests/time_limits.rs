@@ -222,6 +222,9 @@ async fn commands_with_wait_end_in_time_and_name_what_is_left() {
         assert!(ended.took <= ENDS_WITHIN, "{line}: {:?}", ended.took);
     };
     assert_eq!(one(&format!("import {}", file.display())).code, 0);
+    // A new meta leader names no obstacle before its scheduler has seen the cluster.
+    let is_young = || one("node drain 1 --wait").err.contains("decides nothing yet");
+    assert!((0..15).any(|_| !is_young()), "the scheduler does not begin");
     // Each range has only one replica, so no other node can lead it.
     fails("node drain 1 --wait", 7, "no other voter is live on a node that may lead");
     fails("node drain 1 --wait", 7, "left");
