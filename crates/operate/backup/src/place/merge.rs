@@ -5,14 +5,13 @@
 //! verified segment that contains it. So an interruption or a second merge can waste work, but loses nothing.
 
 use super::listing::{manifest_number, merged_from, merged_object_name, name_of, number_of};
+use super::segments::HOUR_MS;
 use super::{Place, READS_AT_ONCE, Segments};
 use crate::{BackupError, Change, ObjectEntry, ObjectWriter, Result, Segment};
 use isotherm_types::Timestamp;
 use std::io::ErrorKind;
 use std::mem;
-use std::time::{SystemTime, UNIX_EPOCH};
 
-const HOUR_MS: u64 = 3_600_000;
 /// Most segments, and most bytes of keys and values, in one merge. They bound the wait of a follower that is stopped, and
 /// what a restore reads beyond its instant.
 const RUN_SEGMENTS_MAX: usize = 1024;
@@ -22,12 +21,6 @@ const OBJECT_BYTES: u64 = 32 << 20;
 
 fn hour(at: u64) -> u64 {
     Timestamp(at).physical_ms() / HOUR_MS
-}
-
-/// Whether a segment with this number can have been merged. That takes an hour, of which half allows for a wrong clock.
-pub(super) fn may_be_merged(number: u64) -> bool {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    now.as_millis() > u128::from(Timestamp(number).physical_ms() + HOUR_MS / 2)
 }
 
 impl Segments {

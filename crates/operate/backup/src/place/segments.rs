@@ -3,13 +3,16 @@
 //! Their folder has neither `manifest.json` nor `plan.json`, so software that knows no segments ignores it.
 
 use super::listing::{manifest_number, name_of, number_of, segments_in};
-use super::merge::may_be_merged;
 use super::{JSON_BYTES_MAX, Place, READS_AT_ONCE};
 use crate::segment::SETTINGS_PREFIX;
 use crate::{BackupError, Manifest, ObjectEntry, Result, Segment};
 use isotherm_types::Timestamp;
 use std::collections::{BTreeMap, HashSet};
 use std::io::{self, ErrorKind};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// The segments of each hour are merged.
+pub(super) const HOUR_MS: u64 = 3_600_000;
 
 const FOLDER: &str = "segments";
 /// A segment without changes after the newest one. It is replaced, so that an idle cluster adds no files.
@@ -354,4 +357,10 @@ impl Segments {
     pub fn set_idle(&self, segment: &Segment) -> Result<()> {
         self.folder.write_json(IDLE, &segment.to_json(), true)
     }
+}
+
+/// Whether a segment with this number can have been merged. That takes an hour, of which half allows for a wrong clock.
+fn may_be_merged(number: u64) -> bool {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    now.as_millis() > u128::from(Timestamp(number).physical_ms() + HOUR_MS / 2)
 }
