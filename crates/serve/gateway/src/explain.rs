@@ -63,12 +63,12 @@ impl WorkDone {
             lines.push(("kept", format!("{}, with {} rows", share(&self.kept), self.kept_rows)));
         }
         lines.extend(
+            self.scanned.iter().map(|(why, ranges)| ("scan", format!("{}: {why}", share(ranges)))),
+        );
+        lines.extend(
             self.unkept
                 .iter()
                 .map(|(why, ranges)| ("not kept", format!("{}: {why}", share(ranges)))),
-        );
-        lines.extend(
-            self.scanned.iter().map(|(why, ranges)| ("scan", format!("{}: {why}", share(ranges)))),
         );
         lines.push(("columns", format!("{} of {} rows", self.cached_rows, self.rows)));
         if self.disk_rows > 0 {
