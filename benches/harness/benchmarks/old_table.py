@@ -24,14 +24,14 @@ from harness.meters import Load
 from harness.process import Skipped, require
 from harness.results import CURRENT, Figures
 from harness.run import Run, Variant
-from harness.sql import comparison, duck, history, isotherm, usage
+from harness.sql import duck, history, isotherm, usage
 from harness.sql.duck import Duck
 from harness.sql.history import History
 from harness.sql.sockets import Port
 from harness.sql.usage import Refresh, Usage
 
 PARTS, LAYOUTS = ("first", "refresh", "duckdb", "top"), ("spread", "one-range")
-ENV = comparison.ENV | {"ISOTHERM_MEMORY_BYTES": str(2 << 30)}
+ENV = {"ISOTHERM_MEMORY_BYTES": str(2 << 30), stored.MEMORY_BUDGET: str(1 << 30)}
 MONTH_EVENTS, RANGES, SECONDS, PERIOD_S, QUESTIONS, DUCK_REFRESHES = 1_000_000, 8, 12, 2, 9, 5
 # `bench meter` scans all events before and after a turn.
 PATIENCE = "10min"
