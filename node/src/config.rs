@@ -100,6 +100,8 @@ pub struct NodeTuning {
     pub column_disk_bytes: u64,
     /// Rows of a chunk of cached columns.
     pub column_chunk_rows: usize,
+    /// A span with fewer rows than so many chunks gets no kept total.
+    pub total_chunks_min: usize,
     /// Rows that a backup reads between two pauses. The threads that serve clients encode and decode them.
     pub backup_page_bytes: u32,
     /// Compare every answer of an index with the rows before it is given.
@@ -132,6 +134,7 @@ impl Default for NodeTuning {
             column_memory_bytes: store.column_memory_bytes,
             column_disk_bytes: store.column_disk_bytes,
             column_chunk_rows: store.column_chunk_rows,
+            total_chunks_min: store.total_chunks_min,
             backup_page_bytes: 256 << 10,
             verify_indexes: store.verify_indexes,
         }
@@ -197,6 +200,7 @@ impl NodeTuning {
             column_memory_bytes: self.column_memory_bytes,
             column_disk_bytes: self.column_disk_bytes,
             column_chunk_rows: self.column_chunk_rows,
+            total_chunks_min: self.total_chunks_min,
             verify_indexes: self.verify_indexes,
             ..StoreTuning::default()
         }

@@ -8,8 +8,6 @@ use std::time::Duration;
 /// A total that no query has used for so long is dropped.
 pub const IDLE_MAX: Duration = Duration::from_secs(15 * 60);
 
-/// Fewer chunks of columns are folded in less time than it takes to look for changes.
-const CHUNKS_MIN: usize = 5;
 /// Every query folds the loose rows, and fewer of them mean more builds. Near this number the sum is least for a range of some
 /// million rows that gets some hundred per second.
 const LOOSE_CHUNKS_MAX: usize = 8;
@@ -35,10 +33,10 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// For a pool of so many bytes, on a node whose chunks of columns have so many rows.
-    pub fn new(pool_bytes: usize, chunk_rows: usize) -> Self {
+    /// For a pool of so many bytes, on a node whose chunks of columns have so many rows. A span needs `chunks_min` of them.
+    pub fn new(pool_bytes: usize, chunk_rows: usize, chunks_min: usize) -> Self {
         Self {
-            rows_min: (CHUNKS_MIN * chunk_rows) as u64,
+            rows_min: (chunks_min * chunk_rows) as u64,
             loose_rows_max: LOOSE_CHUNKS_MAX * chunk_rows,
             bytes_max: (pool_bytes / POOL_PARTS).min(BYTES_MAX),
         }

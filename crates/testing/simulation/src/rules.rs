@@ -33,7 +33,7 @@ impl Rule {
 
     /// Whether it matters only in lives with transactions.
     pub fn needs_transactions(&self) -> bool {
-        [WATCH_DEADLINES, WATCH_INTENTS].contains(&self.name)
+        [TOTAL_DEADLINES, TOTAL_INTENTS, WATCH_DEADLINES, WATCH_INTENTS].contains(&self.name)
             || TRANSACTION_RULES.iter().any(|rule| rule.name == self.name)
     }
 
@@ -91,6 +91,8 @@ const ROOM_YIELD: &str = "room-yield";
 const DISK_BUDGET: &str = "disk-budget";
 const SUSPICION: &str = "suspicion";
 const IMPAIRMENTS: &str = "impairments";
+const TOTAL_DEADLINES: &str = "total-deadlines";
+const TOTAL_INTENTS: &str = "total-intents";
 const WATCH_DEADLINES: &str = "watch-deadlines";
 const WATCH_INTENTS: &str = "watch-intents";
 const WATCH_RECOVERY: &str = "watch-recovery";
@@ -157,8 +159,8 @@ const TRANSACTION_RULES: &[Rule] = &[
     Rule { name: "column-changes", switches: &[(Fault::ColumnsMissChanges, 1)] },
     Rule { name: "late-column-changes", switches: &[(Fault::ColumnsMissLateChanges, 1)] },
     // Without watchers, only kept totals read changes.
-    Rule { name: "total-intents", switches: &[(Fault::WatchIgnoresIntents, 1)] },
-    Rule { name: "total-deadlines", switches: &[(Fault::WatchIgnoresDeadlines, 1)] },
+    Rule { name: TOTAL_INTENTS, switches: &[(Fault::WatchIgnoresIntents, 1)] },
+    Rule { name: TOTAL_DEADLINES, switches: &[(Fault::WatchIgnoresDeadlines, 1)] },
     Rule { name: "total-gaps", switches: &[(Fault::WatchIgnoresGaps, 1)] },
     Rule { name: "sweep-wait", switches: &[(Fault::SweepIgnoresIntents, 1)] },
 ];

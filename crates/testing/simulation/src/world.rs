@@ -247,6 +247,8 @@ impl World {
                 tuning: NodeTuning {
                     block_cache_bytes: 4 << 20,
                     column_chunk_rows: 4,
+                    // Most ranges have only a few rows.
+                    total_chunks_min: 0,
                     column_memory_bytes: COLUMN_MEMORY_BYTES
                         [rng.usize(..COLUMN_MEMORY_BYTES.len())],
                     verify_indexes: true,

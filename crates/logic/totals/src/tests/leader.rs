@@ -35,7 +35,7 @@ impl Leader {
             history: History::default(),
             totals: RangeTotals::new(memory.clone()),
             memory,
-            limits: Limits::new(pool_bytes, chunk_rows),
+            limits: Limits::new(pool_bytes, chunk_rows, 5),
             now: Instant::now(),
             builds: 0,
             reads: Vec::new(),

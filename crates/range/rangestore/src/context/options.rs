@@ -107,6 +107,8 @@ pub struct StoreTuning {
     pub column_disk_bytes: u64,
     /// Rows of a chunk of cached columns.
     pub column_chunk_rows: usize,
+    /// A span with fewer rows than so many chunks gets no kept total.
+    pub total_chunks_min: usize,
     /// Every answer of an index is compared with the rows before it is given.
     pub verify_indexes: bool,
 }
@@ -156,6 +158,8 @@ impl Default for StoreTuning {
             column_memory_bytes: 256 << 20,
             column_disk_bytes: 64 << 30,
             column_chunk_rows: 4096,
+            // Fewer are folded in less time than it takes to look for changes.
+            total_chunks_min: 5,
             verify_indexes: false,
         }
     }

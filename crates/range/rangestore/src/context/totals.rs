@@ -24,7 +24,11 @@ impl SharedTotals {
         Self {
             memory: pool.share(tuning.index_memory_bytes),
             pool,
-            limits: Limits::new(tuning.index_memory_bytes, tuning.column_chunk_rows),
+            limits: Limits::new(
+                tuning.index_memory_bytes,
+                tuning.column_chunk_rows,
+                tuning.total_chunks_min,
+            ),
             wished: Notify::new(),
         }
     }
