@@ -13,8 +13,9 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::sync::Arc;
 
-/// With more changes than one for so many rows, it is quicker to read the rows.
-const ROWS_PER_CHANGE: u64 = 8;
+/// With more changes than one for so many rows, it is quicker to read the rows. A change costs as much as about a hundred rows
+/// of a plain sum by columns, or ten of one that computes its key. The totals of a span share that cost.
+const ROWS_PER_CHANGE: u64 = 32;
 /// So many changes are read in a few milliseconds, …
 const CHANGES_MIN: u64 = 1 << 10;
 /// … and so many in less than a second, during which the query shows no progress.
