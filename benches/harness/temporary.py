@@ -7,7 +7,7 @@ import signal
 import socket
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
@@ -40,7 +40,7 @@ def free_ports(blocks: int = 1) -> Iterator[int]:
 
 
 @contextmanager
-def temporary_cluster(*flags: object, members: int = 1) -> Iterator[Cluster]:
+def temporary_cluster(*flags: object, members: int = 1, env: Mapping[str, str] | None = None) -> Iterator[Cluster]:
     """A cluster of the binary in ISOTHERM_BIN. `flags` are those of `isotherm up`."""
     # The processes are detached, and would outlive a test that a signal ends without unwinding.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -53,6 +53,7 @@ def temporary_cluster(*flags: object, members: int = 1) -> Iterator[Cluster]:
         else:
             print(f"the files of the test and its cluster are kept in {folder}", file=sys.stderr)
         cluster = Cluster(binary, folder, port, members, flags)
+        cluster.env.update(env or {})
         stack.callback(cluster.down)
         cluster.up()
         yield cluster

@@ -3,7 +3,7 @@
 import json
 import subprocess
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from decimal import Decimal
@@ -18,9 +18,9 @@ ANSWER_MAX_S = 60
 
 
 @contextmanager
-def new_cluster(nodes: int = 3) -> Iterator[Cluster]:
+def new_cluster(nodes: int = 3, env: Mapping[str, str] | None = None) -> Iterator[Cluster]:
     """It has one range, which only the test divides."""
-    with temporary_cluster("--nodes", nodes, "--ranges", 1, "--redis") as cluster:
+    with temporary_cluster("--nodes", nodes, "--ranges", 1, "--redis", env=env) as cluster:
         cluster.schedule(False)
         yield cluster
 

@@ -14,6 +14,7 @@ from comparison import difference
 from expressions import QUOTIENT_TOLERANCE
 from harness.cluster import Cluster, kill
 from harness.process import output, wait_until
+from harness.stored import NO_KEPT_TOTALS
 from local import Refused, Shell, Value, new_cluster, spread_leaders
 from oracle import Oracle
 from terms import Term
@@ -86,7 +87,8 @@ def in_duckdb(oracle: Oracle, name: str) -> list[tuple[object, ...]]:
 class Tpch(unittest.TestCase):
     def test_results_equal_those_of_duckdb_and_stay_exact_during_faults(self) -> None:
         """The parts share the cluster, which takes longer to fill than to query."""
-        with new_cluster() as cluster, closing(Shell(cluster)) as shell:
+        # The faults should meet scans, which a kept total would replace.
+        with new_cluster(env=NO_KEPT_TOTALS) as cluster, closing(Shell(cluster)) as shell:
             oracle = generate(cluster.dir)
             expected = exact_results(cluster.dir / "lineitem.csv")
             self.duckdb_confirms(oracle, expected)
