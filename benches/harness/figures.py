@@ -17,10 +17,8 @@ class Member:
 
 # Each comment has the calculation: rounds × variants × the seconds of a turn with its checks and waits, and the rest.
 SET = {
-    # 5 × 19 × 6 s, 40 s for the trials of pools, 100 s of loading.
-    "meter": Member(
-        12, {"BENCH_PARTS": "clients,batches,nodes", "BENCH_LAYOUTS": "spread,one-range", "BENCH_POOLS": "4 8 16 32"}
-    ),
+    # 5 × 19 × 6 s, 60 s for the trials of pools, 90 s of loading.
+    "meter": Member(12, {"BENCH_PARTS": "clients,batches,nodes", "BENCH_LAYOUTS": "spread,one-range"}),
     # 5 × 5 × 6 s, 105 s of starts and warm-ups.
     "merging": Member(4, {"BENCH_CLIENTS": "64"}),
     # 5 × 8 × 3.5 s, 60 s of warm-ups, 120 s of loading.
