@@ -57,7 +57,7 @@ impl Findings {
 /// Rows of a result, in their order.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Page {
-    /// Each is for [`decode_row`](crate::sink::decode_row).
+    /// Each is for [`decode_row`].
     pub rows: Vec<Box<[u8]>>,
     /// If set, the keys after this one are still to be read.
     pub last_key: Option<Key>,
