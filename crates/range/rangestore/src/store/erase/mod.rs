@@ -28,7 +28,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Most erasures whose progress a node keeps.
 const JOBS_MAX: usize = 16;
-/// An erasure that nobody has asked for during this time gives way to a new one.
+/// A new erasure can replace one that has had no request for this long.
 const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 /// Most idle ranges that one step wakes.
 const WOKEN_MAX: usize = 256;
