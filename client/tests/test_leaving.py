@@ -71,8 +71,11 @@ def test_cancelled_calls_leave_their_node(driver, nodes, faults, prefix, method)
     with driver.connect([*nodes], **PATIENT) as client:
         bad = node_of(client, nodes)
         # As many as there are nodes, so that a step for each would end at the same one.
-        calls = [start(client, prefix) for _ in nodes]
-        wait_until("the calls arrive", lambda: len(bad.calls(method)) == len(calls), WAIT_MAX_S)
+        calls = []
+        for _ in nodes:
+            # One after the other, because calls that begin together may be joined into a request of another method.
+            calls.append(start(client, prefix))
+            wait_until("the call arrives", lambda: len(bad.calls(method)) == len(calls), WAIT_MAX_S)
         assert node_of(client, nodes) is bad
         for started in calls:
             cancel(started)
