@@ -179,9 +179,9 @@ impl JobFold<'_> {
     }
 
     /// Adds rows by the bounds of the [`Job::columns`], if none of them can be accepted. Returns whether it has.
-    pub fn skip(&mut self, rows: &Outline<'_>) -> bool {
+    pub fn skip(&mut self, parts: &[Outline<'_>]) -> bool {
         let Self::Select(plan, _, fold, _) = self else { return false };
-        fold.skip(plan, rows)
+        fold.skip(plan, parts)
     }
 
     /// Evaluates the rows that wait for a batch.

@@ -306,7 +306,9 @@ impl HoldsUnread for ColumnCache {
 
 impl Ticket {
     /// A chunk may be younger than the ticket: it still has every change that the snapshot has.
-    pub(crate) fn find(&self, span: &KeyRange) -> Found {
+    ///
+    /// Apply has to copy a tail that a read holds, so none is taken ahead of its turn, unless the read `is_skipping`.
+    pub(crate) fn find(&self, span: &KeyRange, is_skipping: bool) -> Found {
         let state = self.cache.0.lock();
         if !state.watches.contains_key(&self.number) {
             return Found::Gap { span: span.clone(), has_neighbour: false };
@@ -314,12 +316,11 @@ impl Ticket {
         let mut chunks = state.chunks_in(span);
         if let Some(first) = chunks.next().filter(|first| first.base.span.start() <= span.start()) {
             let mut end = first.base.span.end();
-            // Apply has to copy a tail that a read holds, so none is taken ahead of its turn.
-            let quiet = chunks.take(FOUND_MAX - 1).take_while(|next| {
-                next.tail.changes().is_empty()
+            let further = chunks.take(FOUND_MAX - 1).take_while(|next| {
+                (is_skipping || next.tail.changes().is_empty())
                     && std::mem::replace(&mut end, next.base.span.end()) == next.base.span.start()
             });
-            return Found::Chunks([first].into_iter().chain(quiet).cloned().collect());
+            return Found::Chunks([first].into_iter().chain(further).cloned().collect());
         }
         let before = state
             .chunks

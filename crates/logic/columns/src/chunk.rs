@@ -1,16 +1,17 @@
 //! The rows of an interval of keys, at any timestamp from some time on.
 
+use crate::bounds::LazyBounds;
 use crate::budget::{Budget, Charge, IDLE_TICKS};
 use crate::delta::Delta;
-use crate::segment::{Position, Segment};
+use crate::segment::{Lookup, Position, Segment};
 use crate::tail::{Tail, effect};
 use crate::usage::Usage;
-use isotherm_plan::batch::{Batch, Bounds, Field};
+use isotherm_plan::batch::{Batch, Field};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, OnceLock};
 
 /// Changes stay in the tail for so long if they can, so that slow queries and reads of the recent past can use the chunk.
 const RECENT_MS: u64 = 5000;
@@ -24,8 +25,7 @@ pub(crate) struct Base {
     pub valid_from: Timestamp,
     pub segment: Segment,
     pub usage: Usage,
-    /// Those of each column, once a read has asked for them.
-    bounds: Box<[OnceLock<Bounds>]>,
+    pub bounds: LazyBounds,
     /// What the last read has made of the tail.
     delta: Mutex<Option<(Arc<Delta>, Charge)>>,
     charge: Charge,
@@ -60,7 +60,7 @@ impl Base {
         Some(Arc::new(Self {
             span,
             valid_from,
-            bounds: vec![OnceLock::new(); segment.columns.len()].into(),
+            bounds: LazyBounds::new(&segment),
             segment,
             usage,
             delta: Mutex::default(),
@@ -72,7 +72,7 @@ impl Base {
 
     fn size_bytes(span: &KeyRange, segment: &Segment, usage: &Usage) -> usize {
         let ends = span.start().len() + span.end().len();
-        let bounds = segment.columns.len() * Bounds::BYTES_MAX;
+        let bounds = LazyBounds::bytes_max(segment);
         2 * size_of::<Self>() + ends + bounds + segment.size_bytes() + usage.heap_bytes()
     }
 
@@ -85,7 +85,7 @@ impl Base {
         Some(Arc::new(Self {
             charge: self.charge.split_off(Self::size_bytes(&self.span, &segment, &usage)),
             span: self.span.clone(),
-            bounds: vec![OnceLock::new(); segment.columns.len()].into(),
+            bounds: LazyBounds::new(&segment),
             segment,
             usage,
             delta: Mutex::default(),
@@ -96,11 +96,6 @@ impl Base {
 
     pub fn budget(&self) -> &Arc<Budget> {
         &self.charge.budget
-    }
-
-    pub fn bounds(&self, position: Position) -> &Bounds {
-        let Some(at) = position else { return Bounds::MISSING };
-        self.bounds[at].get_or_init(|| Bounds::of(&self.segment.columns[at]))
     }
 
     pub fn note_use(&self, positions: &[Position]) {
@@ -154,10 +149,11 @@ impl Chunk {
         if self.tail.changes().is_empty() {
             return Some(vec![base.batch(positions, at, within, &[])]);
         }
-        let delta = self.delta(fields, at)?;
+        let mut lookup = Lookup::new(fields);
+        let delta = self.delta(&mut lookup, at)?;
         Some(vec![
             base.batch(positions, at, within, &delta.replaced),
-            delta.segment.batch(&delta.segment.positions(fields)?, at, within, &[]),
+            delta.segment.batch(lookup.positions(&delta.segment)?, at, within, &[]),
         ])
     }
 
@@ -166,10 +162,11 @@ impl Chunk {
         *self.base.delta.lock() = None;
     }
 
-    fn delta(&self, fields: &[Field], at: Timestamp) -> Option<Arc<Delta>> {
-        let (base, tail) = (&self.base.segment, &self.tail);
+    /// The effect of the tail at `at`, with the fields of the `lookup`. `None` if they are too large.
+    pub(crate) fn delta(&self, lookup: &mut Lookup<'_>, at: Timestamp) -> Option<Arc<Delta>> {
+        let (base, tail, fields) = (&self.base.segment, &self.tail, lookup.fields);
         let known = self.base.delta.lock().as_ref().map(|(delta, _)| delta.clone());
-        let usable = known.as_ref().filter(|known| known.has(fields));
+        let usable = known.as_ref().filter(|known| lookup.positions(&known.segment).is_some());
         if usable.is_some_and(|known| known.shows(tail, at)) {
             return known;
         }

@@ -1,5 +1,6 @@
 //! A tail as columns. Each read extends what the last one has parsed, so a dashboard pays only for the changes since its last query.
 
+use crate::bounds::LazyBounds;
 use crate::segment::Segment;
 use crate::tail::{Tail, effect};
 use isotherm_plan::batch::Field;
@@ -14,6 +15,7 @@ pub(crate) struct Delta {
     pub replaced: Vec<u16>,
     /// Their new versions, and the new rows.
     pub segment: Segment,
+    pub bounds: LazyBounds,
 }
 
 impl Delta {
@@ -47,7 +49,13 @@ impl Delta {
         let times = || tail.changes().iter().map(|change| change.ts);
         let times = times().filter(|ts| *ts <= at).max().unwrap_or_default()
             ..times().filter(|ts| *ts > at).min().unwrap_or(Timestamp::MAX);
-        Self { changes: tail.changes().len(), times, replaced, segment }
+        Self {
+            changes: tail.changes().len(),
+            times,
+            replaced,
+            bounds: LazyBounds::new(&segment),
+            segment,
+        }
     }
 
     /// Whether it is the effect of `tail` at `at`.
@@ -60,6 +68,9 @@ impl Delta {
     }
 
     pub fn size_bytes(&self) -> usize {
-        size_of::<Self>() + self.replaced.capacity() * size_of::<u16>() + self.segment.size_bytes()
+        size_of::<Self>()
+            + self.replaced.capacity() * size_of::<u16>()
+            + self.segment.size_bytes()
+            + LazyBounds::bytes_max(&self.segment)
     }
 }

@@ -13,11 +13,12 @@
 //! | `cache.rs` | the chunks of a replica; all that apply calls |
 //! | `read.rs`, `fill.rs` | reads a span from memory, from chunks on disk, and from stored rows |
 //! | `format.rs`, `disk.rs`, `load.rs`, `image.rs` | chunks on disk: their bytes, how they are read, and how they are made |
-//! | `summary.rs` | skips a chunk on disk by the bounds of its columns |
+//! | `skip.rs`, `bounds.rs`, `summary.rs` | skips chunks by the bounds of their columns, in memory and on disk |
 //! | `demand.rs` | the spans and fields that are worth storing |
 //! | `check.rs` | compares a chunk with the stored rows |
 //! | `budget.rs`, `usage.rs` | the memory of a node, and which columns deserve it |
 
+mod bounds;
 mod budget;
 mod cache;
 mod check;
@@ -43,6 +44,7 @@ mod miss;
 mod read;
 mod rows;
 mod segment;
+mod skip;
 #[cfg(test)]
 mod skip_tests;
 mod source;

@@ -8,11 +8,11 @@ use crate::disk::{OnDisk, Request};
 use crate::fill::Filling;
 use crate::load::Loaded;
 use crate::miss::Miss;
-use crate::segment::{Lookup, Position, Segment};
+use crate::segment::{Lookup, Segment};
+use crate::skip::{Pass, SKIP_COST};
 use crate::source::{Consumer, StoredRow, StoredRows};
-use crate::summary;
 use crate::usage::Usage;
-use isotherm_plan::batch::{Batch, Field, Outline, Step};
+use isotherm_plan::batch::{Batch, Field, Step};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -21,8 +21,6 @@ use std::sync::Arc;
 const SMALLEST_PART: usize = 4;
 /// The cost that is reported for a chunk: enough for the consumer to look at its clock.
 const CHUNK_COST: u64 = 1 << 20;
-/// The same for one that is skipped.
-const SKIP_COST: u64 = 1 << 9;
 
 /// One read of a snapshot.
 pub struct Read<'a, S, C> {
@@ -93,7 +91,7 @@ impl Outcome {
 }
 
 /// The first key that was not read, or empty at the end of all keys.
-type Reached = Key;
+pub(crate) type Reached = Key;
 
 fn after(key: &[u8]) -> Reached {
     KeyRange::point(key).end().clone()
@@ -125,12 +123,12 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
     }
 
     fn read_span(&mut self, mut span: KeyRange) -> Result<Option<KeyRange>, S::Error> {
-        let mut lookup = Lookup::new(self.fields);
+        let mut pass = Pass::new(self.fields);
         loop {
-            let reached = match self.ticket.find(&span) {
-                Found::Chunks(chunks) => self.read_chunks(chunks, &span, &mut lookup)?,
+            let reached = match self.ticket.find(&span, pass.is_skipping) {
+                Found::Chunks(chunks) => self.read_chunks(chunks, &span, &mut pass)?,
                 Found::Gap { span: gap, .. }
-                    if let Some(reached) = self.skip_disk(&gap, &mut lookup)? =>
+                    if let Some(reached) = self.skip_disk(&gap, &mut pass.bases)? =>
                 {
                     reached
                 }
@@ -164,48 +162,6 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
             OnDisk::Found(part, ..) => Ok(part.end().clone()),
             OnDisk::Lacking(part) => self.scan(&part, why),
         }
-    }
-
-    /// Passes the chunks on disk with which a `gap` begins, as long as the consumer skips them. `None` if it skips none.
-    fn skip_disk(
-        &mut self,
-        gap: &KeyRange,
-        lookup: &mut Lookup<'_>,
-    ) -> Result<Option<Reached>, S::Error> {
-        let (mut rest, mut reached) = (self.consumer.may_skip().then(|| gap.clone()), None);
-        while let Some(span) = rest
-            && let Some(chunk) = self.stored.disk_chunk(&span)
-            && chunk.span().start() == span.start()
-            && span.covers(chunk.span())
-            && (!self.verifies || check::equals_rows(&*chunk, self.stored)? == Some(true))
-            && let Some(rows) =
-                summary::skip(&*chunk, (self.at, lookup), &self.ticket.budget, self.consumer)
-        {
-            self.outcome.skipped_rows += rows as u64;
-            reached = Some(chunk.span().end().clone());
-            rest =
-                span.beyond(chunk.span()).filter(|_| self.consumer.spend(SKIP_COST).is_continue());
-        }
-        Ok(reached)
-    }
-
-    /// Offers the consumer to skip a `base`, of whose rows so many are `hidden`. Returns whether it has.
-    fn skip(&mut self, base: &Base, positions: &[Position], hidden: usize) -> bool {
-        let (rows, bounds) = (base.segment.rows(), &|field: usize| base.bounds(positions[field]));
-        let is_skipped = self.consumer.skip(&Outline { rows, hidden, bounds });
-        self.outcome.skipped_rows += if is_skipped { (rows - hidden) as u64 } else { 0 };
-        is_skipped
-    }
-
-    /// The quick way for a chunk that nothing has happened to. It does not count as read, so its columns can make room.
-    fn skip_whole(&mut self, chunk: &Chunk, lookup: &mut Lookup<'_>) -> bool {
-        let Base { valid_from, segment, .. } = &*chunk.base;
-        !self.verifies
-            && self.consumer.may_skip()
-            && *valid_from <= self.at
-            && chunk.is_unchanged(self.at)
-            && !chunk.base.is_sparse(segment.rows())
-            && lookup.positions(segment).is_some_and(|own| self.skip(&chunk.base, own, 0))
     }
 
     /// Gives the consumer the chunk on disk with which `span` begins. It loads the `further` fields too.
@@ -258,17 +214,26 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         &mut self,
         chunks: Vec<Chunk>,
         span: &KeyRange,
-        lookup: &mut Lookup<'_>,
+        pass: &mut Pass<'_>,
     ) -> Result<Reached, S::Error> {
-        let (last, mut chunks) = (chunks.len() - 1, chunks.into_iter().enumerate());
+        let may_have_tails = pass.is_skipping;
+        let (mut last, mut chunks) = (chunks.len() - 1, chunks.into_iter().enumerate());
         loop {
             let (at, chunk) = chunks.next().expect("the last chunk ends the loop");
             let whole = &chunk.base.span;
             let is_cut = (at == 0 || at == last) && !span.covers(whole);
             let cut = if is_cut { whole.intersect(span) } else { None };
             let part = cut.as_ref().unwrap_or(whole);
-            let is_skipped = !is_cut && self.skip_whole(&chunk, lookup);
-            if !is_skipped && let Some(why) = self.read_chunk(&chunk, cut.as_ref(), lookup)? {
+            let is_skipped =
+                !is_cut && self.is_trusted(&chunk, part)? && self.skip_whole(&chunk, pass);
+            pass.is_skipping = is_skipped;
+            if may_have_tails && !is_skipped {
+                // Apply would have to copy the later tails while this chunk is read.
+                (last, chunks) = (at, Vec::new().into_iter().enumerate());
+            }
+            if !is_skipped
+                && let Some(why) = self.read_chunk(&chunk, cut.as_ref(), &mut pass.bases)?
+            {
                 // Their memory could not be freed meanwhile.
                 drop(chunks);
                 let part = part.clone();
@@ -282,6 +247,20 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
             if at == last || self.consumer.spend(cost).is_break() {
                 return Ok(part.end().clone());
             }
+        }
+    }
+
+    /// Whether a chunk may be skipped unseen. A read that verifies skips in the same way as others, but compares it first.
+    fn is_trusted(&mut self, chunk: &Chunk, span: &KeyRange) -> Result<bool, S::Error> {
+        let Self { fields, at, .. } = *self;
+        if !self.verifies || !self.consumer.may_skip() {
+            return Ok(!self.verifies);
+        }
+        let positions =
+            chunk.base.segment.positions(fields).filter(|_| chunk.base.valid_from <= at);
+        match positions.and_then(|positions| chunk.batches(fields, &positions, at, None)) {
+            Some(batches) => self.verify(&batches, span),
+            None => Ok(false),
         }
     }
 
@@ -309,8 +288,8 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         if !self.verify(&batches, part)? {
             return Ok(Some(Miss::Wrong));
         }
-        // The changes are always folded, whatever the bounds of the base are.
-        let is_skipped = self.skip(&chunk.base, positions, batches[0].hidden.len());
+        // The changes are folded, whatever the bounds of the base are.
+        let is_skipped = self.skip_base(&chunk.base, positions, batches[0].hidden.len());
         let rows: usize = batches.iter().map(Batch::visible_rows).sum();
         let is_passed_over = is_skipped && chunk.is_unchanged(self.at);
         if !self.is_warm_up() && !is_passed_over {

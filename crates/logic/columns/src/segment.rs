@@ -50,7 +50,7 @@ pub(crate) struct Mixture {
 
 /// Finds the columns of the same fields in many segments. Most share their list of fields, so names are rarely compared.
 pub(crate) struct Lookup<'a> {
-    fields: &'a [Field],
+    pub fields: &'a [Field],
     /// Then the names of each segment matter too.
     has_star: bool,
     last: Option<(Arc<[Field]>, Mixture)>,
@@ -417,6 +417,15 @@ impl Segment {
         })
     }
 
+    fn expired(&self, at: Timestamp) -> impl Iterator<Item = u16> {
+        self.deadlines.iter().take_while(move |(deadline, _)| *deadline <= at).map(|(_, row)| *row)
+    }
+
+    /// The number of the rows that are among the ascending `hidden` ones, or have expired by `at`.
+    pub fn count_hidden(&self, hidden: &[u16], at: Timestamp) -> usize {
+        hidden.len() + self.expired(at).filter(|row| hidden.binary_search(row).is_err()).count()
+    }
+
     /// The columns at `positions` without the `hidden` rows, those that have expired by `at`, and those that are not `within` a span.
     pub fn batch(
         &self,
@@ -429,9 +438,7 @@ impl Segment {
         let column = |at: &Position| at.map_or_else(missing, |at| self.columns[at].clone());
         let columns = positions.iter().map(column).collect();
         let mut hidden = hidden.to_vec();
-        hidden.extend(
-            self.deadlines.iter().take_while(|(deadline, _)| *deadline <= at).map(|(_, row)| row),
-        );
+        hidden.extend(self.expired(at));
         if let Some(span) = within {
             let Range { start, end } = self.rows_in(span);
             hidden.extend((0..start).chain(end..self.rows()).map(|row| row as u16));

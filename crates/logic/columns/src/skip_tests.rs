@@ -33,8 +33,8 @@ impl Consumer for Folding<'_> {
         self.1.may_skip(self.0)
     }
 
-    fn skip(&mut self, rows: &Outline<'_>) -> bool {
-        self.1.skip(self.0, rows)
+    fn skip(&mut self, parts: &[Outline<'_>]) -> bool {
+        self.1.skip(self.0, parts)
     }
 
     fn spend(&mut self, _: u64) -> ControlFlow<()> {
@@ -136,6 +136,23 @@ fn skipped_chunks_hide_no_late_write_no_expiry_and_no_warning() {
         }
     }
     assert!(skipped > 20_000, "only {skipped} rows were skipped");
+}
+
+#[test]
+fn changes_are_skipped_with_their_chunk_unless_they_can_match() {
+    let (mut table, recent) = (Table::new(), since(72, false));
+    table.counts(&since(0, false));
+    (0..9).for_each(|chunk| table.write(8 * chunk, Some(r#"{"day":1}"#.into()), None));
+    table.write(1, None, None);
+    table.write(9, Some(r#"{"day":1}"#.into()), None);
+    // A later read would merge the changes.
+    let counts = |table: &Table| {
+        let outcome = table.read(&recent, &KeyRange::all(), second(1));
+        [outcome.skipped_rows, outcome.cached_rows]
+    };
+    assert_eq!(counts(&table), [71, 8]);
+    table.write(17, Some(r#"{"day":99}"#.into()), None);
+    assert_eq!(counts(&table), [69, 10]);
 }
 
 #[test]

@@ -102,8 +102,8 @@ pub trait Consumer {
         false
     }
 
-    /// Takes rows by the bounds of their columns, if it needs no more of them. Returns whether it has.
-    fn skip(&mut self, _rows: &Outline<'_>) -> bool {
+    /// Takes the rows of all `parts` by the bounds of their columns, if it needs no more of them. Otherwise it takes none, and returns false.
+    fn skip(&mut self, _parts: &[Outline<'_>]) -> bool {
         false
     }
 

@@ -42,7 +42,7 @@ impl Summary {
         let positions = lookup.positions(&self.fields).filter(|_| is_usable)?;
         let bounds =
             &|field: usize| positions[field].map_or(Bounds::MISSING, |at| &self.bounds[at]);
-        consumer.skip(&Outline { rows: self.rows, hidden: 0, bounds }).then_some(self.rows)
+        consumer.skip(&[Outline { rows: self.rows, hidden: 0, bounds }]).then_some(self.rows)
     }
 }
 

@@ -107,7 +107,7 @@ fn wide_row(number: u32) -> String {
 
 #[test]
 fn unread_columns_of_any_replica_make_room_at_once() {
-    let mut world = World::with_rows(1000, 100, 80_000, wide_row);
+    let mut world = World::with_rows(1000, 100, 81_000, wide_row);
     world.warm_up();
     world.cached_rows("a");
     let first = std::mem::take(&mut world.cache);

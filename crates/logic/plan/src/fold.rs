@@ -75,9 +75,9 @@ impl Fold {
     }
 
     /// Adds rows without their cells, if their bounds tell all that they would add. Returns whether they do. Not for a page.
-    pub fn skip(&mut self, plan: &Plan, rows: &Outline<'_>) -> bool {
+    pub fn skip(&mut self, plan: &Plan, parts: &[Outline<'_>]) -> bool {
         let pruner = self.pruner.get_or_insert_with(|| Pruner::of(plan));
-        pruner.as_ref().is_some_and(|pruner| pruner.skip(plan, rows, &mut self.partial.findings))
+        pruner.as_ref().is_some_and(|pruner| pruner.skip(plan, parts, &mut self.partial.findings))
     }
 
     /// The partial of computed rows, which have a value for each field. It may grow to `bytes_max`.

@@ -225,9 +225,10 @@ impl Pruner {
         compiler.has_comparison.then_some(Self(test))
     }
 
-    /// If the condition rejects all these rows and has no remark on any, it adds them to the `findings`. Returns whether it has.
-    pub fn skip(&self, plan: &Plan, rows: &Outline<'_>, findings: &mut Findings) -> bool {
-        if self.0.verdict(rows) > Verdict::NotTrue {
+    /// If the condition rejects all rows of the `parts` and has no remark on any, it adds them to the `findings`. Returns whether it has.
+    pub fn skip(&self, plan: &Plan, parts: &[Outline<'_>], findings: &mut Findings) -> bool {
+        let parts = || parts.iter().filter(|part| part.rows > 0);
+        if parts().any(|part| self.0.verdict(part) > Verdict::NotTrue) {
             return false;
         }
         let mut seen = Vec::new();
@@ -235,15 +236,17 @@ impl Pruner {
             if *field == Field::Unlisted || findings.seen.contains(&at) {
                 continue;
             }
-            match (rows.bounds)(at).having as usize {
-                0 => {}
-                // Perhaps only hidden rows have it.
-                having if having <= rows.hidden || *field == Field::Broken => return false,
-                _ => seen.push(at),
+            for part in parts() {
+                match (part.bounds)(at).having as usize {
+                    0 => {}
+                    // Perhaps only hidden rows have it.
+                    having if having <= part.hidden || *field == Field::Broken => return false,
+                    _ => seen.push(at),
+                }
             }
         }
         findings.seen.extend(seen);
-        findings.rows += (rows.rows - rows.hidden) as u64;
+        findings.rows += parts().map(|part| (part.rows - part.hidden) as u64).sum::<u64>();
         true
     }
 }

@@ -112,16 +112,17 @@ impl RunningPartial {
     pub fn skip(
         &mut self,
         RunningPlan { plan, pruner, .. }: &RunningPlan,
-        rows: &Outline<'_>,
+        parts: &[Outline<'_>],
     ) -> bool {
         // Nothing tells how many hidden rows have a field.
-        let pruner = pruner.as_ref().filter(|_| rows.hidden == 0);
-        let is_skipped = pruner.is_some_and(|own| own.skip(plan, rows, &mut self.partial.findings));
+        let pruner = pruner.as_ref().filter(|_| parts.iter().all(|part| part.hidden == 0));
+        let is_skipped =
+            pruner.is_some_and(|own| own.skip(plan, parts, &mut self.partial.findings));
         if is_skipped {
             self.having.resize(plan.fields.len(), 0);
-            (0..)
-                .zip(&mut self.having)
-                .for_each(|(at, own)| *own += u64::from((rows.bounds)(at).having));
+            for (at, own) in self.having.iter_mut().enumerate() {
+                *own += parts.iter().map(|part| u64::from((part.bounds)(at).having)).sum::<u64>();
+            }
         }
         is_skipped
     }

@@ -215,11 +215,12 @@ impl Draft {
     }
 
     /// Adds rows by the bounds of their columns, if no plan that it admits accepts any. Returns whether it has.
-    pub fn skip(&mut self, rows: &Outline<'_>) -> bool {
+    pub fn skip(&mut self, parts: &[Outline<'_>]) -> bool {
         let plan = self.grouped.as_ref().unwrap_or(&self.template.running);
-        let is_skipped = self.margins.as_ref().is_none_or(|margins| margins.exclude(rows))
-            && Arc::make_mut(&mut self.total.settled).skip(plan, rows);
-        self.total.skipped_rows += if is_skipped { rows.rows as u64 } else { 0 };
+        let is_skipped =
+            self.margins.as_ref().is_none_or(|own| parts.iter().all(|part| own.exclude(part)))
+                && Arc::make_mut(&mut self.total.settled).skip(plan, parts);
+        self.total.skipped_rows += if is_skipped { Outline::visible_rows(parts) as u64 } else { 0 };
         is_skipped
     }
 

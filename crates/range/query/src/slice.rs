@@ -173,8 +173,8 @@ impl Consumer for SliceFold<'_, '_, '_> {
         self.fold.may_skip()
     }
 
-    fn skip(&mut self, rows: &Outline<'_>) -> bool {
-        self.fold.skip(rows)
+    fn skip(&mut self, parts: &[Outline<'_>]) -> bool {
+        self.fold.skip(parts)
     }
 
     #[inline]

@@ -39,6 +39,13 @@ pub struct Outline<'b> {
     pub bounds: &'b dyn Fn(usize) -> &'b Bounds,
 }
 
+impl Outline<'_> {
+    /// The number of the rows of all `parts` that count.
+    pub fn visible_rows(parts: &[Self]) -> usize {
+        parts.iter().map(|part| part.rows - part.hidden).sum()
+    }
+}
+
 impl Bounds {
     /// Those of a field that no row has.
     pub const MISSING: &'static Self =

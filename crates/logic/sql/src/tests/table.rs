@@ -50,7 +50,7 @@ pub(crate) fn fold(
             let all = Vec::from_iter(batch.columns.iter().map(|column| Bounds::of(column)));
             let outline = Outline { rows: batch.rows, hidden: 0, bounds: &|field| &all[field] };
             let may_skip = batch_rows < usize::MAX && !matches!(plan.sink, Sink::Page { .. });
-            if !(may_skip && fold.skip(plan, &outline)) {
+            if !(may_skip && fold.skip(plan, &[outline])) {
                 fold.add(plan, &batch)?;
             }
         }

@@ -25,7 +25,7 @@ pub struct Leader {
 fn add(draft: &mut Draft, batch: &Batch) -> Result<(), Unkept> {
     let all = Vec::from_iter(batch.columns.iter().map(|column| Bounds::of(column)));
     let outline = Outline { rows: batch.rows, hidden: 0, bounds: &|field| &all[field] };
-    if draft.skip(&outline) { Ok(()) } else { draft.add(batch, &|| false) }
+    if draft.skip(&[outline]) { Ok(()) } else { draft.add(batch, &|| false) }
 }
 
 impl Leader {

@@ -89,8 +89,8 @@ impl Consumer for Drafting<'_, '_> {
         self.draft.may_skip()
     }
 
-    fn skip(&mut self, rows: &Outline<'_>) -> bool {
-        self.outcome.is_ok() && self.draft.skip(rows)
+    fn skip(&mut self, parts: &[Outline<'_>]) -> bool {
+        self.outcome.is_ok() && self.draft.skip(parts)
     }
 
     fn spend(&mut self, cost: u64) -> ControlFlow<()> {
