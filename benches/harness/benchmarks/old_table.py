@@ -3,7 +3,8 @@
 A larger table has more months of the same size. The layouts are those of `meter`, with 8 ranges and no scheduler at every size.
 Each node has 2 GiB of memory, and 1 GiB for columns. A refresh asks four panels through the PostgreSQL port, every two seconds.
 Ratios are to the smallest table, and those of top rates to that table without panels. DuckDB has typed columns, one copy, no
-network and no writers. All processes share the cores. The [method](README.md#an-old-table) has the details.
+network and no writers. With the part `expiry`, the earlier events have a deadline in all parts. The bytes of a backup's merges and
+later bases are calculated. All processes share the cores. The [method](README.md#an-old-table) has the details.
 """
 
 import itertools
@@ -11,7 +12,7 @@ import os
 import re
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -29,8 +30,9 @@ from harness.sql.duck import Duck
 from harness.sql.history import History
 from harness.sql.sockets import Port
 from harness.sql.usage import Refresh, Usage
+from harness.upkeep import backup, expiry, statements
 
-PARTS, LAYOUTS = ("first", "refresh", "duckdb", "top"), ("spread", "one-range")
+PARTS, LAYOUTS = ("first", "refresh", "duckdb", "top", "backup", "expiry", "statements"), ("spread", "one-range")
 ENV = {"ISOTHERM_MEMORY_BYTES": str(2 << 30), stored.MEMORY_BUDGET: str(1 << 30)}
 MONTH_EVENTS, RANGES, SECONDS, PERIOD_S, QUESTIONS, DUCK_REFRESHES = 1_000_000, 8, 12, 2, 9, 5
 # `bench meter` scans all events before and after a turn.
@@ -54,14 +56,14 @@ def by_panel(refreshes: Sequence[Refresh]) -> dict[str, Figures]:
 class Table:
     """A cluster with a history. Its turns yield rows by what they measure."""
 
-    def __init__(self, run: Run, binary: Path, earlier: History) -> None:
+    def __init__(self, run: Run, binary: Path, earlier: History, ttl: str | None = None) -> None:
         cluster = run.stack.enter_context(run.new_cluster(binary, "--postgres", "--timeout", PATIENCE, ranges=1, env=ENV))
         # An older binary may have no layouts in its `bench meter`.
         driven = cluster.driven_by(run.binaries[CURRENT])
         self.cluster, self.usage = cluster, Usage(earlier)
         self.system = meters.Isotherm(driven, 0, RANGES, is_together=earlier.is_together)
         # The units of the events that `bench meter` has added.
-        self.live = earlier.add_to(driven)
+        self.live = earlier.add_to(driven, ttl)
 
     def connect(self) -> closing[Port]:
         return closing(Port(self.cluster.nodes()[0]["postgres"], is_extended=True))
@@ -151,7 +153,7 @@ def duck_refreshes(peer: Duck, panels: Usage) -> dict[str, Figures]:
 def base(smallest: int, row: str) -> str:
     if AGAINST_DUCK in row:
         return row.replace(AGAINST_DUCK, DUCK)
-    return re.sub(r": .*", f": {smallest:,} events", row.replace(WITH_PANELS, ALONE))
+    return re.sub(r": .*", f": {smallest:,} events", row.replace(WITH_PANELS, ALONE).replace(statements.WITH, statements.WITHOUT))
 
 
 class Layout:
@@ -181,7 +183,7 @@ class Layout:
                 run.note(f"SKIPPED: {why}")
                 self.parts.remove("duckdb")
         for build, binary in run.binaries.items():
-            table = self.tables[build][size] = Table(run, binary, earlier)
+            table = self.tables[build][size] = Table(run, binary, earlier, expiry.HISTORY_TTL if "expiry" in self.parts else None)
             table.warm_up()
             stored.wait(run, table.cluster, limit_s=10 + size // 20_000)
         path.unlink()
@@ -209,14 +211,60 @@ class Layout:
                 yield self.variant(ALONE, size, partial(table.top_rate, self.seconds, False))
             yield self.variant(WITH_PANELS, size, partial(table.top_rate, self.seconds, True))
 
+    def take_turns(self, variants: Callable[[str], Iterable[Variant]], rounds: int = 0) -> None:
+        by_build = {build: variants(build) for build in self.tables}
+        stages.take_turns(self.run, by_build, rounds or self.rounds, partial(base, self.sizes[0]))
+
+    def measure_backup(self) -> None:
+        def of(table: Table) -> backup.Backup:
+            rates = self.paced.rate, self.month * 1000 / history.MONTH_MS
+            return backup.Backup(table.cluster, lambda: table.send(self.paced, self.seconds, False)[0], *rates)
+
+        # An older binary has no `--compact`.
+        backups = {size: of(table) for size, table in self.tables[CURRENT].items()}
+        turns = [self.variant("backup", size, partial(own.turn)) for size, own in backups.items()]
+        self.take_turns(lambda build: turns if build == CURRENT else ())
+        for own in backups.values():
+            own.finish()
+
+    def measure_expiry(self) -> None:
+        tables = [table for tables in self.tables.values() for table in tables.values()]
+        parts = {table: expiry.Expiry(table.cluster, table.usage.earlier, self.seconds) for table in tables}
+
+        def turns(suffix: str, build: str) -> Iterator[Variant]:
+            for size, table in self.tables[build].items():
+                yield self.variant(f"expiry{suffix}", size, partial(parts[table].turn, suffix))
+
+        # A leader scans its range once in its term. That grows with the table, so it gets rows of its own.
+        self.take_turns(partial(turns, ", first time"), rounds=1)
+        self.take_turns(partial(turns, ""))
+        for table in tables:
+            table.warm_up()
+
+    def measure_statements(self) -> None:
+        size = self.sizes[0]
+        try:
+            part = statements.Statements(self.run, self.tables[CURRENT][size].system, Load(meter.CLIENTS), self.seconds)
+        except Skipped as why:
+            self.run.note(f"SKIPPED in {self.name}: {why}")
+            return
+        turns = [self.variant(name, size, partial(part.turn, name == statements.WITH)) for name in (statements.WITHOUT, statements.WITH)]
+        self.take_turns(lambda build: turns if build == CURRENT else ())
+
     def measure(self) -> None:
         for size in self.sizes:
             self.fill(size)
-        # The top rates come last, because they make the smallest table much larger.
+        # The top rates come after the fixed ones, because they make the smallest table much larger.
         for variants in (self.at_a_fixed_rate, self.at_the_top_rate):
-            stages.take_turns(self.run, {build: variants(build) for build in self.tables}, self.rounds, partial(base, self.sizes[0]))
+            self.take_turns(variants)
         for table in itertools.chain.from_iterable(tables.values() for tables in self.tables.values()):
             table.compare_with_scans()
+        # These follow the comparison, because expiry and restarts drop the kept totals that it checks.
+        later = {"backup": self.measure_backup, "expiry": self.measure_expiry, "statements": self.measure_statements}
+        for part, measure_part in later.items():
+            if part in self.parts:
+                with self.run.surviving(f"{self.name}, {part}"):
+                    measure_part()
 
 
 def measure(run: Run) -> None:

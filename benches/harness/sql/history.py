@@ -77,6 +77,7 @@ class History:
 
     def __init__(self, path: Path, end_ms: int, months: int, events_each: int, *, is_together: bool = False) -> None:
         self.path, self.end_ms, self.is_together, self.shares = path, end_ms, is_together, shares(events_each)
+        self.start_ms = end_ms - months * MONTH_MS
         # The units by customer and feature.
         self.units: dict[int, Counter[str]] = defaultdict(Counter)
         self.last_week: list[tuple[int, int]] = []
@@ -114,7 +115,7 @@ class History:
                 found[event.feature] += event.units
         return found
 
-    def add_to(self, cluster: Cluster) -> int:
+    def add_to(self, cluster: Cluster, ttl: str | None = None) -> int:
         """Imports the events after a first `bench meter`, and returns the units of that one.
 
         That command checks all events of a customer against one counter, so this gets the units of all months.
@@ -125,8 +126,8 @@ class History:
         earlier = Counter({f"{table}{customer:06}{suffix}": units.total() for customer, units in self.units.items()})
         counters = cluster.dir / "counters.tsv"
         counters.write_text("".join(f"{key}\t{units}\n" for key, units in (live + earlier).items()))
-        for path in (self.path, counters):
-            cluster.run("import", path, "--timeout", "300s")
+        cluster.run("import", self.path, *(["--ttl", ttl] if ttl else []), "--timeout", "300s")
+        cluster.run("import", counters, "--timeout", "300s")
         return live.total()
 
     def copy_to(self, duck: Session) -> None:

@@ -84,6 +84,7 @@ class OldTableTest(unittest.TestCase):
         for row, base in {
             "spread, refresh: 3,000 events": "spread, refresh: 1,000 events",
             "spread, refresh against DuckDB: 3,000 events": "spread, DuckDB: 3,000 events",
+            "spread, writers after the statements: 1,000 events": "spread, writers without kept totals: 1,000 events",
             "spread, top rate with panels: 3,000 events": "spread, top rate alone: 1,000 events",
         }.items():
             self.assertEqual(old_table.base(1000, row), base)
