@@ -148,7 +148,9 @@ pub(crate) fn check(
         }
     };
     let all = gaps(operations, |_| true, options.seconds, &excuses);
-    let of_writes = gaps(operations, |f| !f.is_read(), options.seconds, &excuses);
+    // A step of an operator can succeed without a write to any range.
+    let of_writes =
+        gaps(operations, |f| !f.is_read() && f != Function::Operate, options.seconds, &excuses);
     let checked = faults
         .iter()
         .try_for_each(|record| check_ranges(record, disk_stalls))

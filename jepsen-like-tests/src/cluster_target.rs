@@ -130,6 +130,10 @@ impl Target for ClusterTarget {
         Ok(Self { client, ..self.clone() })
     }
 
+    fn native(&self) -> Option<&Client> {
+        Some(&self.client)
+    }
+
     async fn get(&self, key: &str) -> Result<Option<String>, OpError> {
         let row = self.client.get(key.to_owned()).await.map_err(op_error)?;
         Ok(row.map(|row| text(&row.value)))

@@ -75,6 +75,10 @@ pub enum Function {
     Snapshot,
     /// Reads and writes that are sent together, each with an outcome of its own.
     Pipeline,
+    /// Asks a statement as usual and as a scan, at one timestamp.
+    Compare,
+    /// A step of an operator, such as an undo.
+    Operate,
 }
 
 impl Function {
@@ -97,6 +101,8 @@ impl Function {
             Function::Entry => "entry",
             Function::Snapshot => "snapshot",
             Function::Pipeline => "pipeline",
+            Function::Compare => "compare",
+            Function::Operate => "operate",
         }
     }
 
@@ -104,6 +110,7 @@ impl Function {
     pub fn is_read(self) -> bool {
         matches!(self, Function::Read | Function::Scan | Function::Sum | Function::Join)
             || matches!(self, Function::View | Function::Entry | Function::Snapshot)
+            || self == Function::Compare
     }
 }
 

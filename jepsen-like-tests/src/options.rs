@@ -151,6 +151,10 @@ impl RunOptions {
             // So every total reads the disk there.
             columns.extend((number == 1).then_some(("ISOTHERM_COLUMN_MEMORY_BYTES", "1")));
         }
+        if self.workload == Workload::Dashboard && number.is_multiple_of(2) {
+            // A node that verifies its answers replaces a wrong one, and the clients would have nothing to find.
+            columns.push(("ISOTHERM_VERIFY_INDEXES", "false"));
+        }
         let columns = columns.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
         variables.chain(columns).chain(self.node_env.clone()).collect()
     }

@@ -6,7 +6,7 @@ use anyhow::{Context, bail};
 use isotherm_client::{Client, ErrorKind};
 use tokio::time::sleep;
 
-use crate::workload::Workload;
+use crate::workload::{Workload, create_dashboard_table};
 
 /// Longest wait until old versions are removed: a new leader of the meta service begins after a minute, when all
 /// reads that earlier leaders knew have ended.
@@ -22,6 +22,9 @@ pub(crate) async fn prepare(
     let lulls = lulls.then_some(&("range.hibernate_after", "50ms"));
     for (name, value) in workload.settings().iter().chain(lulls) {
         client.admin().set_setting(name, value).await.with_context(|| format!("set {name}"))?;
+    }
+    if workload == Workload::Dashboard {
+        Box::pin(create_dashboard_table(client)).await?;
     }
     if workload == Workload::Reinsert {
         wait_for_removal(client).await.context("old versions are not removed")?;

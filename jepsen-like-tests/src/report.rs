@@ -40,6 +40,9 @@ pub struct Report {
     /// What the nodes have done with stored columns under faults, if the workload reads columns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored_columns: Option<StoredColumns>,
+    /// The answers that kept totals have given under faults, one for each range, if the workload has totals in SQL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kept_answers: Option<u64>,
     /// What the watchers have compared, if there were any.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub watches: BTreeMap<String, u64>,
@@ -80,6 +83,7 @@ impl Report {
             info: 0,
             hot_reads: None,
             stored_columns: None,
+            kept_answers: None,
             watches: BTreeMap::new(),
             valid: false,
             undecided: false,

@@ -16,6 +16,7 @@ use crate::disk_watch::DiskWatch;
 use crate::evidence;
 use crate::history::{Event, Meta, Recorder, save};
 use crate::hot_reads;
+use crate::kept_answers;
 use crate::nemesis::{FaultOutcome, Nemesis, NemesisReport, is_expected};
 use crate::operation::{Counts, Outcome, pair};
 use crate::options::RunOptions;
@@ -146,20 +147,25 @@ async fn work(
         None
     };
     let has_hot_keys = options.workload == Workload::Register;
-    let [hot, storing] = [has_hot_keys, options.reads_columns()].map(|is_watched| {
-        let watched = if is_watched { cluster.nodes() } else { Vec::new() };
-        Vec::from_iter(watched.into_iter().map(|node| cluster.process(node).http()))
-    });
+    let has_totals = options.workload.has_sql_totals();
+    let [hot, storing, keeping] =
+        [has_hot_keys, options.reads_columns(), has_totals].map(|is_watched| {
+            let watched = if is_watched { cluster.nodes() } else { Vec::new() };
+            Vec::from_iter(watched.into_iter().map(|node| cluster.process(node).http()))
+        });
     let end = Instant::now() + Duration::from_secs(options.seconds);
     let mut running = start_clients(options, &meta, redis.as_ref(), Arc::clone(recorder))?;
     let nemesis = Nemesis::new(cluster, last.client().clone(), options.seed, recorder)
         .splitting_under(options.workload.row_prefixes());
-    let injected = Box::pin(nemesis.run(&options.nemesis, end));
+    let injected = nemesis.run(&options.nemesis, end).boxed_local();
+    let injected = running.with_operator(last.clone(), injected).boxed_local();
+    let injected = Box::pin(kept_answers::count_during(&keeping, injected));
     let injected = Box::pin(stored_columns::count_during(&storing, injected));
-    let ((injected, columns), reads) = hot_reads::count_during(&hot, injected).await;
+    let (((injected, kept), columns), reads) = hot_reads::count_during(&hot, injected).await;
     let injected = injected?;
     report.hot_reads = has_hot_keys.then_some(reads);
     report.stored_columns = options.reads_columns().then_some(columns);
+    report.kept_answers = has_totals.then_some(kept);
     running.stop();
     cluster.heal()?;
     let healed = Instant::now();

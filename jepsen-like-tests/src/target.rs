@@ -6,6 +6,7 @@ use std::future::Future;
 
 use futures::future::BoxFuture;
 use futures::future::join_all;
+use isotherm_client::Client;
 use isotherm_types::KeyRange;
 
 use crate::sql_joins::{self, JoinForm};
@@ -56,6 +57,11 @@ pub struct Totals {
 pub trait Target: TransactionTarget + Clone + Send + Sync + 'static {
     /// Another client of the same store, without anything of this one.
     fn another(&self) -> Result<Self, OpError>;
+
+    /// The client of a cluster, for what only that can do. `None` for other stores and ports.
+    fn native(&self) -> Option<&Client> {
+        None
+    }
 
     /// Reads `key`; `None` if it is absent.
     fn get(&self, key: &str) -> impl Future<Output = Result<Option<String>, OpError>> + Send;

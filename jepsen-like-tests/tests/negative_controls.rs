@@ -86,3 +86,9 @@ async fn expiry_check_finds_renewals_that_commit_after_the_deadline() {
     assert_rejected(on_one_node(Workload::Expiry), Switch::CommitAfterExpiry, "does not hold")
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dashboard_check_finds_kept_groups_without_rows() {
+    let options = on_one_node(Workload::Dashboard);
+    assert_rejected(options, Switch::TotalsKeepEmptyGroups, "differs from a scan").await;
+}

@@ -7,6 +7,7 @@ mod bank;
 mod comments;
 mod commits;
 mod counter;
+mod dashboard;
 mod dependencies;
 mod expiry;
 mod joins;
@@ -103,6 +104,7 @@ pub fn check_operations(workload: Workload, operations: &[Operation]) -> Verdict
         Workload::Sums => sums::check(operations),
         Workload::Bank | Workload::RedisBank => bank::check(operations),
         Workload::RedisPipeline => pipeline::check(operations),
+        Workload::Dashboard => dashboard::check(operations),
         Workload::Redis => redis::check(operations),
         Workload::Skew => skew::check(operations).err().unwrap_or(Verdict::Valid),
         Workload::Ledger => ledger::check(operations).err().unwrap_or(Verdict::Valid),

@@ -263,6 +263,8 @@ fn action(operation: &Operation, known: bool, numbers: &mut Numbers) -> Option<A
         | Function::View
         | Function::Entry
         | Function::Snapshot
+        | Function::Compare
+        | Function::Operate
         | Function::Pipeline => return None,
     })
 }

@@ -44,6 +44,13 @@ const REDIS_SAMPLE: Pair = Pair {
     is_long: false,
 };
 
+/// The run of the sample about kept totals, with the faults that take them away from a leader.
+const DASHBOARD_SAMPLE: Pair = Pair {
+    workload: Workload::Dashboard,
+    faults: &[Fault::Kill, Fault::Split, Fault::Merge],
+    is_long: false,
+};
+
 /// All runs but the long ones.
 pub(super) fn pairs() -> Vec<Pair> {
     let mut all = native_pairs();
@@ -57,10 +64,14 @@ fn native_workloads() -> Vec<Workload> {
     Workload::value_variants().iter().copied().filter(|workload| !workload.is_redis()).collect()
 }
 
-/// Every native workload with every fault. The order spreads both, so that a session that ends early has run each
-/// workload and each fault.
 fn native_pairs() -> Vec<Pair> {
-    let (workloads, faults) = (native_workloads(), Fault::value_variants());
+    pairs_of(&native_workloads())
+}
+
+/// Each of `workloads` with every fault. The order spreads both, so that a session that ends early has run each
+/// workload and each fault.
+fn pairs_of(workloads: &[Workload]) -> Vec<Pair> {
+    let faults = Fault::value_variants();
     let pair = |(place, fault): (usize, &'static Fault)| Pair {
         workload: workloads[place % workloads.len()],
         faults: slice::from_ref(fault),
@@ -74,11 +85,13 @@ pub(super) fn long_pairs() -> Vec<Pair> {
     LONG.map(pair).to_vec()
 }
 
-/// One run for every fault under which a run can pass, with the workloads in turn, and one through the Redis port.
-/// None has a least duration.
+/// One run for every fault under which a run can pass, with the workloads in turn, one about kept totals, and one
+/// through the Redis port. None has a least duration.
 pub(super) fn sample_pairs() -> Vec<Pair> {
     let mut sample: Vec<Pair> = Vec::new();
-    for pair in native_pairs() {
+    let mut workloads = native_workloads();
+    workloads.retain(|workload| *workload != DASHBOARD_SAMPLE.workload);
+    for pair in pairs_of(&workloads) {
         // In one short run, `kill` may never choose a member of the meta service.
         let is_useful = pair.why_not().is_none() || matches!(pair.faults, [Fault::MetaKill]);
         let is_new = sample.iter().all(|other| other.faults != pair.faults);
@@ -86,7 +99,7 @@ pub(super) fn sample_pairs() -> Vec<Pair> {
             sample.push(pair);
         }
     }
-    sample.push(REDIS_SAMPLE);
+    sample.extend([DASHBOARD_SAMPLE, REDIS_SAMPLE]);
     sample
 }
 
@@ -147,11 +160,12 @@ mod tests {
     fn sample_has_every_fault_once_and_every_workload() {
         let mut sample = sample_pairs();
         assert_eq!(sample.pop(), Some(REDIS_SAMPLE));
+        assert_eq!(sample.pop(), Some(DASHBOARD_SAMPLE));
         for fault in Fault::value_variants() {
             let runs = sample.iter().filter(|pair| pair.faults.contains(fault)).count();
             assert_eq!(runs, usize::from(*fault != Fault::DiskLies), "{fault:?}");
         }
-        for workload in &native_workloads() {
+        for workload in native_workloads().iter().filter(|own| **own != Workload::Dashboard) {
             assert!(sample.iter().any(|pair| pair.workload == *workload), "{workload:?}");
         }
         assert!(sample.iter().all(|pair| pair.seconds(10) == 10), "{sample:?}");

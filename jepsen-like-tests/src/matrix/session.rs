@@ -179,6 +179,9 @@ fn say_result(cell: &Cell, report: &Report) {
     if let Some(joins) = report.ok_by_function.get("join") {
         say(&format!("  {joins} joins were checked"));
     }
+    if let Some(answers) = report.kept_answers {
+        say(&format!("  {answers} answers came from kept totals"));
+    }
     for record in &report.faults {
         if let Some(probed) = &record.probed {
             say(&format!("  {}: interrupted until {} ms", record.target, probed.served_after_ms));

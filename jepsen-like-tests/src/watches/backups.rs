@@ -2,18 +2,18 @@
 
 use super::plan::Plan;
 use super::replay::Rows;
+use crate::plain_backup::back_up;
 use anyhow::{Context, bail, ensure};
 use fastrand::Rng;
 use isotherm_backup::Place;
 use isotherm_client::Client;
 use isotherm_client::aggregate::Digest;
+use isotherm_copier::CopyError;
 use isotherm_copier::follow::{Follower, Step};
 use isotherm_copier::restore::ChosenBackup;
-use isotherm_copier::{BegunBackup, Copier, CopyError, Pace};
 use isotherm_types::{KeyRange, Timestamp};
 use std::cell::Cell;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
@@ -98,14 +98,8 @@ impl Backups {
     /// Returns its timestamp.
     async fn make_backup(&self, number: u32) -> anyhow::Result<Timestamp> {
         let at = self.client.timestamp().await?;
-        let _history = self.client.hold(at).await?;
         let place = Place::parse(&format!("{}/{number}", self.place))?;
-        let plan = isotherm_backup::Plan::new(number, at, &KeyRange::all(), &[], None);
-        place.create()?;
-        place.begin(&plan)?;
-        let backup = Arc::new(BegunBackup::new(place, plan, Vec::new())?);
-        let piece = Copier::new(self.client.clone(), backup.clone()).piece(0, &|_| true).await?;
-        backup.complete(&self.client, vec![piece], Pace::Fast).await?;
+        back_up(&self.client, place, number, &KeyRange::all(), at).await?;
         Ok(at)
     }
 

@@ -7,6 +7,7 @@ mod churn;
 mod client;
 mod comments;
 mod counter;
+mod dashboard;
 mod expiry;
 mod generations;
 mod hot_register;
@@ -29,6 +30,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
 use serde::Serialize;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -39,6 +42,7 @@ use client::WorkloadClient;
 
 pub(crate) use abuse::TOO_LARGE;
 pub(crate) use comments::COMMENT_GROUP_BYTES;
+pub use dashboard::create_dashboard_table;
 pub(crate) use ledger::OPENING_SUM;
 pub(crate) use pace::LULL;
 pub use pace::Pace;
@@ -85,6 +89,8 @@ pub enum Workload {
     Lists,
     /// Rows with deadlines, and renewals; every kind of read must see a row exactly until its deadline.
     Expiry,
+    /// Repeated statements beside writes, undos, restores and changed declarations; each answer must equal a scan.
+    Dashboard,
     /// `register` through the Redis port, with `WATCH` and `MULTI` as compare-and-set.
     RedisRegister,
     /// `counter` through the Redis port, with `INCRBY`, `HINCRBY` and scripts.
@@ -98,13 +104,19 @@ pub enum Workload {
 }
 
 impl Workload {
-    /// The workloads with transactions across ranges.
+    /// The workloads about transactions across ranges.
     pub const TRANSACTIONAL: [Workload; 4] =
         [Workload::Skew, Workload::Ledger, Workload::Lists, Workload::Expiry];
 
-    /// Whether this is one of [`Self::TRANSACTIONAL`].
+    /// Whether it has transactions across ranges.
     pub fn is_transactional(self) -> bool {
-        Self::TRANSACTIONAL.contains(&self)
+        Self::TRANSACTIONAL.contains(&self) || self == Workload::Dashboard
+    }
+
+    /// Whether it repeats totals in SQL, which leaders can keep.
+    pub(crate) fn has_sql_totals(self) -> bool {
+        use Workload as W;
+        matches!(self, W::Sums | W::Bank | W::Dashboard | W::RedisBank | W::Redis)
     }
 
     /// The workloads that [`Self::Redis`] combines.
@@ -124,6 +136,7 @@ impl Workload {
     pub(crate) fn row_prefixes(self) -> Vec<String> {
         let accounts = format!("{REDIS_PREFIX}{}", spread_bank::PREFIX);
         match self {
+            Workload::Dashboard => vec![dashboard::PREFIX.to_owned()],
             Workload::RedisBank => vec![accounts],
             Workload::Redis => vec![accounts, REDIS_PREFIX.to_owned()],
             _ if self.is_redis() => vec![REDIS_PREFIX.to_owned()],
@@ -148,6 +161,7 @@ impl Workload {
             Workload::Ledger => "ledger",
             Workload::Lists => "lists",
             Workload::Expiry => "expiry",
+            Workload::Dashboard => "dashboard",
             Workload::RedisRegister => "redis-register",
             Workload::RedisCounter => "redis-counter",
             Workload::RedisBank => "redis-bank",
@@ -161,7 +175,7 @@ impl Workload {
         match self {
             Workload::Comments | Workload::Sums => 16,
             // Few, so that faults of single ranges hit the one in use, and old versions gather in few ranges.
-            Workload::Bank | Workload::Append | Workload::Reinsert => 2,
+            Workload::Bank | Workload::Append | Workload::Reinsert | Workload::Dashboard => 2,
             // A Redis database lies in one of the first ranges, and is split afterwards.
             _ if self.is_redis() => 2,
             _ => 8,
@@ -190,6 +204,8 @@ impl Workload {
         match self {
             // The rows of a transfer or a batch must stay in one range, so load must not split any.
             Workload::Bank | Workload::Abuse => &[("split.hot_cores", "64")],
+            // The rows of a customer must stay in one range, so that they are enough for a total.
+            Workload::Dashboard => &[("split.hot_cores", "64")],
             Workload::Sums => &[("split.hot_cores", "64"), INDEX],
             Workload::Comments | Workload::Ledger | Workload::Expiry => &[INDEX],
             Workload::RedisBank => &[INDEX],
@@ -218,6 +234,7 @@ enum Plan {
     Ledger(ledger::Ledger),
     Lists(lists::Lists),
     Expiry(expiry::Expiry),
+    Dashboard(dashboard::Dashboard),
     SpreadBank(spread_bank::SpreadBank),
     Pipelines(pipeline::Pipelines),
     Redis(Box<redis::Redis>),
@@ -243,6 +260,7 @@ impl Plan {
             Workload::Ledger => Plan::Ledger(ledger::Ledger::default()),
             Workload::Lists => Plan::Lists(lists::Lists::default()),
             Workload::Expiry => Plan::Expiry(expiry::Expiry::default()),
+            Workload::Dashboard => Plan::Dashboard(dashboard::Dashboard::default()),
             Workload::RedisBank => Plan::SpreadBank(spread_bank::SpreadBank::default()),
             Workload::RedisPipeline => Plan::Pipelines(pipeline::Pipelines::default()),
             Workload::Redis => Plan::Redis(Box::default()),
@@ -267,6 +285,7 @@ impl Plan {
             Plan::Ledger(ledger) => ledger.step(client).await,
             Plan::Lists(lists) => lists.step(client).await,
             Plan::Expiry(expiry) => expiry.step(client).await,
+            Plan::Dashboard(dashboard) => Box::pin(dashboard.step(client)).await,
             Plan::SpreadBank(bank) => bank.step(client).await,
             Plan::Pipelines(pipelines) => pipelines.step(client).await,
             Plan::Redis(redis) => Box::pin(redis.step(client)).await,
@@ -292,6 +311,10 @@ impl Plan {
             Plan::Churn(churn) => churn.finish(client, deadline).await,
             Plan::Abuse(abuse) => abuse.finish(client, deadline).await,
             Plan::Ledger(_) | Plan::Expiry(_) => client.snapshots_until(deadline).await,
+            Plan::Dashboard(_) => {
+                let finished = dashboard::finish(client, deadline).boxed_local().await;
+                finished.map_err(|error| format!("{error:#}"))
+            }
             Plan::SpreadBank(bank) => bank.finish(client, deadline).await,
             Plan::Pipelines(pipelines) => pipelines.finish(client, deadline).await,
             Plan::Redis(redis) => Box::pin(redis.finish(client, deadline)).await,
@@ -353,6 +376,21 @@ impl Running {
         running
     }
 
+    /// Runs `work`, and meanwhile the operator of the workload on `target`, if it has one. The operator is no task as the
+    /// clients are, so that undos and restores need not be `Send`.
+    pub async fn with_operator<T: Target, R>(&self, target: T, work: LocalBoxFuture<'_, R>) -> R {
+        let (Plan::Dashboard(_), Some(cluster)) = (&*self.plan, target.native().cloned()) else {
+            return work.await;
+        };
+        let mut client = self.client(usize::MAX - 1, target);
+        let operating = dashboard::keep_operating(&mut client, &cluster).boxed_local();
+        tokio::select! {
+            biased;
+            output = work => output,
+            never = operating => match never {},
+        }
+    }
+
     /// Stops the clients after their current operation.
     pub fn stop(&self) {
         self.stop.cancel();
@@ -410,13 +448,15 @@ mod tests {
         check(workload, &recorder.events())
     }
 
+    /// The store in memory has no SQL, which `dashboard` needs.
+    fn workloads() -> Vec<Workload> {
+        Workload::value_variants().iter().copied().filter(|w| *w != Workload::Dashboard).collect()
+    }
+
     #[tokio::test]
     async fn correct_store_passes_every_workload() {
         // `redis` runs its parts.
-        for workload in
-            Workload::value_variants().iter().filter(|w| !Workload::REDIS_PARTS.contains(w))
-        {
-            let workload = *workload;
+        for workload in workloads().into_iter().filter(|w| !Workload::REDIS_PARTS.contains(w)) {
             assert_eq!(verdict(workload, Defect::None).await, Verdict::Valid, "{workload:?}");
         }
     }
@@ -425,9 +465,10 @@ mod tests {
     async fn every_defect_is_found() {
         use Defect as D;
         use Workload as W;
+        let all = workloads();
         // Each defect with the workloads that it concerns.
         let cases: &[(Defect, &[Workload])] = &[
-            (D::LosesWrites, Workload::value_variants()),
+            (D::LosesWrites, all.as_slice()),
             (D::AppliesRefused, &[W::Register, W::Set, W::Counter, W::Comments, W::Sums, W::Bank]),
             (D::AppliesRefused, &[W::Append, W::Reinsert, W::Churn, W::Abuse, W::RedisPipeline]),
             (D::ServesStaleReads, &[W::Register, W::Set, W::Counter, W::Comments, W::Sums]),

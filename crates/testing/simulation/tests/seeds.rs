@@ -127,6 +127,13 @@ fn transactions_and_expiry_keep_their_guarantees_under_faults() {
 }
 
 #[test]
+fn kept_answers_equal_scans_beside_undos_restores_and_changed_declarations() {
+    let runs = [(); 2].map(|()| text(&seeds(&["--seed", "12", "--transactions"])));
+    assert!(runs[0].contains(r#""workload":"dashboard""#), "{}", runs[0]);
+    assert_eq!(runs[0], runs[1]);
+}
+
+#[test]
 fn watches_return_every_change_under_faults() {
     assert_green(3, &["--watches", "--transactions", "--keep-going"]);
 }

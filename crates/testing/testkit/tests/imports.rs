@@ -243,7 +243,18 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-compat", &["codec"]),
     (
         "isotherm-jepsen",
-        &["backup", "client", "copier", "load", "proto", "testkit", "transport", "types"],
+        &[
+            "backup",
+            "client",
+            "copier",
+            "load",
+            "proto",
+            "schema",
+            "task",
+            "testkit",
+            "transport",
+            "types",
+        ],
     ),
     // Runs whole clusters inside of one process, and sends some requests as other processes would.
     (

@@ -5,6 +5,7 @@ use crate::journal;
 use crate::operator::RECOVERY_MAX;
 use anyhow::bail;
 use fastrand::Rng;
+use futures::future::LocalBoxFuture;
 use isotherm_client::Client;
 use isotherm_jepsen::check::{Verdict, check};
 use isotherm_jepsen::cluster_target::{ClusterTarget, Timeouts};
@@ -51,6 +52,14 @@ impl Clients {
             tasks.spawn_local(run_mixed(target.client().clone(), rng.fork(), stop.clone()));
         }
         Ok(Self::Mixed { stop, tasks })
+    }
+
+    /// Runs `work`, and meanwhile the operator of the workload on `target`, if it has one.
+    pub async fn with_operator<T>(&self, target: ClusterTarget, work: LocalBoxFuture<'_, T>) -> T {
+        match self {
+            Self::Recorded { running, .. } => running.with_operator(target, work).await,
+            Self::Mixed { .. } => work.await,
+        }
     }
 
     /// Stops them after their current operations.

@@ -34,7 +34,7 @@ use isotherm_jepsen::aftermath;
 use isotherm_jepsen::cluster_target::{ClusterTarget, Timeouts};
 use isotherm_jepsen::counters;
 use isotherm_jepsen::lives::Summary;
-use isotherm_jepsen::workload::Workload;
+use isotherm_jepsen::workload::{Workload, create_dashboard_table};
 use isotherm_telemetry::MetricsHandle;
 use isotherm_types::{Fault, KeyRange};
 use mixed::Seen;
@@ -46,6 +46,8 @@ use tokio::time::{sleep, timeout};
 const STOPS_ONE_IN: [u64; 3] = [15, 30, 60];
 const SLOW_ONE_IN: [u64; 4] = [0, 40, 80, 160];
 const METAS: [u8; 7] = [1, 3, 1, 1, 3, 1, 1];
+/// The last two of so many lives run `dashboard` instead. A sixth turn would have a divisor in common with the others.
+const DASHBOARD_PERIOD: u64 = 13;
 
 const NODES: u8 = 4;
 /// Number of faults of a life, and of changes.
@@ -73,6 +75,8 @@ pub fn set_switches(seed: u64) {
 pub fn live(seed: u64) -> anyhow::Result<Summary> {
     let workloads: Vec<_> = Workload::TRANSACTIONAL.into_iter().map(Some).chain([None]).collect();
     let (workload, metas) = (turn(&workloads, seed), turn(&METAS, seed));
+    let is_dashboard = seed % DASHBOARD_PERIOD >= DASHBOARD_PERIOD - 2;
+    let workload = if is_dashboard { Some(Workload::Dashboard) } else { workload };
     let name = workload.map_or("mixed", Workload::name);
     journal::begin();
     let life = Planned { seed, name: name.to_owned(), workload: name, metas, nodes: NODES };
@@ -115,6 +119,7 @@ impl Scenario {
             wait_for("commits", async || has_enough_commits()).await
         };
         let disturbed = columns::during(Some(&client), disturbed.boxed_local());
+        let disturbed = clients.with_operator(last.clone(), disturbed.boxed_local());
         watches::with_total(bank, disturbed.boxed_local()).await?;
         clients.stop();
         let mut seen = Vec::new();
@@ -156,6 +161,9 @@ impl Scenario {
             .await?;
         for (name, value) in self.workload.map(Workload::settings).unwrap_or_default() {
             client.admin().set_setting(name, value).await.context(*name)?;
+        }
+        if self.workload == Some(Workload::Dashboard) {
+            create_dashboard_table(client).boxed_local().await?;
         }
         let hibernates = self.rng.bool();
         if hibernates {
