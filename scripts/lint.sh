@@ -18,8 +18,8 @@ while IFS= read -r file; do
     if [[ $file == *.py || $first =~ ^#!.*[/\ ]python ]]; then
         python+=("$file")
         case $file in
-        # These tests have no type annotations, and the package is checked below.
-        deploy/tests/test_files.py | client/tests/* | client/python/*) ;;
+        # These tests have no type annotations, and the package and its programs are checked below.
+        deploy/tests/test_files.py | client/tests/* | client/python/* | client/examples/metering/* | scripts/demo-invoice.py) ;;
         *) typed[$(dirname "$file")]+=$file$'\n' ;;
         esac
     elif [[ /$file == */package.json ]]; then
@@ -55,7 +55,8 @@ done
 if scripts/deps.sh package-tools; then
     # This mypy has the types of the libraries beside it.
     "$(scripts/deps.sh --dir package-tools)/newest/bin/mypy" --strict --no-error-summary --cache-dir "$cache/mypy-package" \
-        --config-file client/python/pyproject.toml client/python/src || failed+=("mypy of client/python")
+        --config-file client/python/pyproject.toml client/python/src client/examples/metering scripts/demo-invoice.py ||
+        failed+=("mypy of client/python")
 else
     scripts/skip.sh "the types of client/python were not checked: its libraries could not be installed" || failed+=(mypy)
 fi
