@@ -138,7 +138,7 @@ dist-binary:
 binary: deps ## Build: build only the product
 	$(COMPILE) build $(ALL) --bin isotherm
 
-demo: ## Test: run a real cluster, kill a node, verify every key
+demo: ## Test: run a real cluster, kill a node, verify every key and an invoice
 	$(COMPILE) build $(CHECKED) --bin isotherm
 	@scripts/deps.sh redis || scripts/skip.sh "redis-cli could not be installed"
 	@echo "The demo runs the build of the tests, which is slower than that of 'make dist'."

@@ -1,7 +1,8 @@
 #!/bin/bash
 # Demonstrates a real cluster in two minutes: starts one meta process and three nodes, imports real data, sums it
 # up, queries it in SQL, spreads a hot range and a hot key, counts with redis-cli, kills a node under load, and verifies
-# every key. On a terminal the cluster then runs until Enter is pressed.
+# every key. It ends with usage events through another kill, and their invoice. On a terminal the cluster then runs until Enter
+# is pressed.
 #
 #   BIN=path/to/isotherm   the binary          DEMO_KEEP=1  leave the cluster running
 #   DEMO_DIR=dir           data directory      DEMO_PORT=N  first port
@@ -11,6 +12,7 @@ set -euo pipefail
 BIN=${BIN:?"set it to the path of the isotherm binary"}
 DIR=${DEMO_DIR:-$(mktemp -d /tmp/isotherm-demo.XXXXXX)}
 PORT=${DEMO_PORT:-7400}
+ROOT=$(cd "$(dirname "$0")/.." && pwd)
 export ISOTHERM_META=127.0.0.1:$PORT
 export ISOTHERM_OUTPUT=table # readable output, also through a pipe
 WORK=$(mktemp -d)
@@ -120,6 +122,15 @@ finish() {
 }
 trap finish EXIT
 trap 'exit 130' INT TERM
+
+# Before the cluster starts, because it may ask for a password. The package is used from its source, with these libraries.
+python=
+if "$ROOT/scripts/deps.sh" python && python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
+    && "$ROOT/scripts/deps.sh" load-libraries; then
+    python=$("$ROOT/scripts/deps.sh" --dir load-libraries)/oldest/bin/python
+else
+    "$ROOT/scripts/skip.sh" "the invoice of the demo needs Python 3.11 to 3.13, and its library for gRPC"
+fi
 
 step "collect data: the installed packages with their sizes, and all of their files"
 if command -v dpkg-query >/dev/null 2>&1; then
@@ -282,9 +293,19 @@ sed 's/^/file/' "$WORK/files.tsv" | LC_ALL=C sort | cmp - "$WORK/files.out" \
 "$BIN" range checksum --all >/dev/null || fail "the replicas of a range differ"
 checked=$("$BIN" range list | tail -n +2 | wc -l)
 
+if [ -n "$python" ]; then
+    step "meter usage with client/examples/metering, kill a node meanwhile, and close the month"
+    BIN=$BIN "$ROOT/client/examples/metering/tables.sh"
+    PYTHONPATH=$ROOT/client/python/src:$ROOT/client/examples/metering "$python" "$ROOT/scripts/demo-invoice.py" "$BIN" "$DIR/cluster.json" \
+        || fail "the metering has failed"
+    run "${UP[@]}"
+    run sql 'SELECT customer, month, total FROM invoices'
+fi
+
 step "summary"
 echo "$((packages + files)) rows in $checked ranges: every byte is intact after a node was killed under load"
 echo "all replicas of these ranges are equal; writes continued with $errors errors at clients"
+[ -z "$python" ] || echo "the invoice has each admitted event once, although a node was killed while they arrived"
 if [ "${DEMO_KEEP:-0}" = 1 ]; then
     exit 0
 elif [ -t 0 ]; then
