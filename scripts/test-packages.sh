@@ -65,7 +65,7 @@ wait $typescript || code=$?
 sync
 installed=$(echo "$out"/newest/lib/*/site-packages)
 run_tests() {
-    PYTHONPATH=$installed:$root/benches:$root/crates/testing/testkit/tests/api_pages \
+    PYTHONPATH=$installed:$root/benches:$root/crates/testing/testkit/tests/api_pages:$root/client/examples/metering \
         timeout --foreground $((900 + ${ISOTHERM_KILL_SECONDS:-0})) "$tools/newest/bin/python" -m pytest \
         -p no:cacheprovider --quiet --tb=short "$@"
 }

@@ -7,6 +7,7 @@ import pytest
 from isotherm_client import Client
 from isotherm_client._stubs import kv_pb2 as pb
 
+from faults import forward, lose
 from harness.temporary import temporary_cluster
 from proxy import Proxy
 from remote import start_driver
@@ -34,6 +35,21 @@ def direct(addresses):
     """Prepares and checks keys, past every proxy."""
     with Client(addresses) as client:
         yield client
+
+
+@pytest.fixture
+def lossy(addresses):
+    """The address of a proxy that loses the first response to every other write."""
+    seen = set()
+
+    def fault(call):
+        request_id = getattr(call.request, "request_id", None)
+        is_lost = request_id and request_id not in seen and call.number % 2
+        seen.add(request_id)
+        return (lose if is_lost else forward)(call)
+
+    with Proxy(pb, addresses[0], fault) as proxy:
+        yield proxy.address
 
 
 @pytest.fixture

@@ -11,6 +11,9 @@ PACKAGES = Path(os.environ["ISOTHERM_PACKAGES"])
 TOOLS = Path(os.environ["ISOTHERM_PACKAGE_TOOLS"])
 NODE_PROJECT = PACKAGES / "node"
 PAGES = ("python", "node", "packages", "recipes")
+EXAMPLE = ROOT / "client/examples/metering"
+# A block whose first line names a file is a part of that file of the example, and no program.
+EXCERPT = re.compile(r"# (\w+\.py)\n")
 
 
 def python(libraries):
@@ -23,6 +26,10 @@ def output(*argv, **options):
     done = subprocess.run(argv, capture_output=True, text=True, timeout=120, check=False, **options)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
+
+
+def declare_tables(cluster):
+    output(EXAMPLE / "tables.sh", env={**cluster.env, "BIN": str(cluster.binary)})
 
 
 def with_examples(page):
@@ -40,7 +47,7 @@ def programs(language):
             blocks = re.findall(r"^```(\w+)\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
             name = re.sub(r"\W+", "-", f"{page} {section.partition(chr(10))[0].lower()}")
             for at, (kind, source) in enumerate(blocks):
-                if kind == language:
+                if kind == language and not EXCERPT.match(source):
                     assert name not in found, f"{name} has two programs"
                     found[name] = source, next((text for kind, text in blocks[at:] if kind == "text"), "")
     return found

@@ -1,23 +1,17 @@
 """The programs of the manual print what their pages show, and the recipes hold under concurrency and lost responses."""
 
-import json
 import runpy
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from datetime import UTC, datetime
 from decimal import Decimal
 
 import pytest
-from isotherm_client import GuardFailedError, IsothermError, op
-from isotherm_client._stubs import kv_pb2 as pb
+from isotherm_client import GuardFailedError, op
 
-from faults import forward, lose
 from harness.process import wait_until
 from installed import NODE_PROJECT, TOOLS, output, programs, python
-from proxy import Proxy
 
 PYTHON, TYPESCRIPT = programs("python"), programs("ts")
-METERING = "recipes-usage-metering-with-a-quota"
 # Each is a prefix, a pattern, an escape or another spelling of a neighbour.
 NAMES = ["a", "a_b", "a-b", "a%", "a/b", "a%2Fb", "a/2026-05", "a\\_b", "a'\"\0é", "1e3", "1000"]
 
@@ -27,22 +21,7 @@ def empty_cluster(direct):
     direct.batch([op.delete(entry.key_bytes) for entry in direct.scan("", keys_only=True)])
 
 
-@pytest.fixture
-def lossy(addresses):
-    """The address of a proxy that loses the first response to every other write."""
-    seen = set()
-
-    def fault(call):
-        request_id = getattr(call.request, "request_id", None)
-        is_lost = request_id and request_id not in seen and call.number % 2
-        seen.add(request_id)
-        return (lose if is_lost else forward)(call)
-
-    with Proxy(pb, addresses[0], fault) as proxy:
-        yield proxy.address
-
-
-@pytest.mark.parametrize(("name", "libraries"), [*((name, "newest") for name in PYTHON), (METERING, "oldest")])
+@pytest.mark.parametrize(("name", "libraries"), [*((name, "newest") for name in PYTHON), ("recipes-a-wallet", "oldest")])
 def test_python_program_prints_what_its_page_shows(tmp_path, addresses, name, libraries):
     source, shown = PYTHON[name]
     (tmp_path / "example.py").write_text(source)
@@ -81,93 +60,6 @@ def recipe(tmp_path, lossy, monkeypatch):
 def at_once(function, arguments):
     with ThreadPoolExecutor(8) as pool:
         return list(pool.map(function, arguments))
-
-
-def test_metering_counts_each_event_once_up_to_the_quota(recipe, direct):
-    record = recipe(METERING)["record"]
-    events = [f"event-{n // 2}" for n in range(30)]
-    answers = at_once(lambda event: record("busy", "2026-05", event, "search", 10), events)
-    assert answers[::2] == answers[1::2] and sum(answers[::2]) == 10
-    assert direct.get("used/busy/2026-05") == b"100"
-    assert direct.query('SELECT sum(units) FROM "usage/busy/" WHERE counted').rows == [(100,)]
-
-
-def test_overlapping_batches_give_each_event_one_answer(recipe, direct):
-    record_all = recipe("recipes-batches-from-a-queue")["record_all"]
-    events = [("busy", "2026-05", f"event-{n // 2}", 10) for n in range(30)]
-    first, *others = at_once(record_all, [events] * 4)
-    assert first[::2] == first[1::2] and sum(first[::2]) == 10 and others == [first] * 3
-    assert direct.get("usage/busy/2026-05/used") == b"100"
-
-
-@pytest.fixture(params=["python", "ts"])
-def metering(request, recipe, lossy):
-    """Makes calls, which are lists of a name and arguments. Returns their results as JSON has them, or their errors."""
-
-    def in_python(calls):
-        names, outcomes = recipe(METERING), []
-        for name, *arguments in calls:
-            try:
-                outcomes.append(names[name](*arguments))
-            except ValueError as error:
-                outcomes.append(str(error))
-        return json.loads(json.dumps(outcomes, default=str))
-
-    def in_typescript(calls):
-        ending = f"""const outcomes = [];
-            for (const [name, ...args] of {json.dumps(calls)})
-              outcomes.push(await {{ record, bill }}[name](...args).catch((error) => error.message));
-            console.log(JSON.stringify(outcomes));"""
-        source = (NODE_PROJECT / f"{METERING}.js").read_text()
-        (NODE_PROJECT / "metering.js").write_text(source.replace("db.close();", ending))
-        return json.loads(output("node", "metering.js", lossy, cwd=NODE_PROJECT).splitlines()[-1])
-
-    return in_python if request.param == "python" else in_typescript
-
-
-def test_bill_has_only_the_events_of_its_customer(metering):
-    events = [["record", name, "2026-05", "e/1", name, 100] for name in NAMES]
-    outcomes = metering(events + [["bill", name, "2026-05"] for name in [*NAMES, "%"]])
-    assert outcomes == [True] * len(NAMES) + [[[name, "1.5"]] for name in NAMES] + [[]]
-
-
-def test_event_id_has_one_outcome_and_one_content(metering, direct):
-    steps = [
-        (["e1", "search", 60], "True"),
-        (["e1", "search", 1], "another event"),
-        (["e1", "export", 60], "another event"),
-        (["e2", "search", 50], "False"),
-        (["e2", "search", 1], "another event"),
-        (["e2", "search", 50], "False"),
-        (["e3", "search", -1000], "not negative"),
-        (["e3", "search", 0.5], "whole units"),
-        (["", "search", 1], "not empty"),
-        ([None, "search", 1], "must be text"),
-    ]
-    outcomes = metering([["record", "mill", "2026-05", *event] for event, _ in steps])
-    assert all(expected in str(outcome) for (_, expected), outcome in zip(steps, outcomes, strict=True)), outcomes
-    assert direct.get("used/mill/2026-05") == b"60"
-
-
-def test_invoices_follow_the_local_month_and_hide_no_missing_rate(recipe, direct):
-    invoices = recipe("recipes-a-monthly-invoice-with-graduated-prices")["invoices"]
-    # October begins in summer time in Berlin, and ends in winter time.
-    edges = ["09-30T21:59:59.999", "09-30T22:00:00", "10-31T22:59:59.999", "10-31T23:00:00"]
-    for sent, units in zip(edges, [1, 20, 300, 4000], strict=True):
-        for feature in ("export", "search"):
-            event = {"customer": "acme", "feature": feature, "units": units, "sent": f"2026-{sent}Z"}
-            direct.put(f"events/{feature}/{units}", event)
-    assert invoices(2026, 10) == [("acme", "export", 320, None), ("acme", "search", 320, Decimal("9.4"))]
-    assert invoices(2026, 12) == []
-    direct.put("customers/acme", {"id": "acme", "plan": "pro", "zone": "Europe/Berlim"})
-    with pytest.raises(IsothermError, match="Europe/Berlim"):
-        invoices(2026, 10)
-
-
-def test_chart_has_every_hour_from_any_start(recipe):
-    chart = recipe("recipes-an-hourly-chart-with-zeros-for-gaps")["chart"]
-    assert [row[1:] for row in chart(datetime(2026, 5, 4, 8, 30, tzinfo=UTC), 3)] == [(4, 4), (5, 9), (0, 9)]
-    assert [row[1:] for row in chart(datetime(2026, 6, 1, tzinfo=UTC), 720)] == [(0, 0)] * 720
 
 
 def test_payment_id_has_one_outcome_and_one_content(recipe, direct):
