@@ -9,8 +9,9 @@ use crate::fill::Filling;
 use crate::load::Loaded;
 use crate::miss::Miss;
 use crate::segment::{Lookup, Segment};
-use crate::skip::{Pass, SKIP_COST};
+use crate::skip::{Pass, skip_base};
 use crate::source::{Consumer, StoredRow, StoredRows};
+use crate::summary;
 use crate::usage::Usage;
 use isotherm_plan::batch::{Batch, Field, Step};
 use isotherm_types::{Key, KeyRange, Timestamp};
@@ -21,6 +22,8 @@ use std::sync::Arc;
 const SMALLEST_PART: usize = 4;
 /// The cost that is reported for a chunk: enough for the consumer to look at its clock.
 const CHUNK_COST: u64 = 1 << 20;
+/// The same for one that is skipped.
+const SKIP_COST: u64 = 1 << 9;
 
 /// One read of a snapshot.
 pub struct Read<'a, S, C> {
@@ -91,7 +94,7 @@ impl Outcome {
 }
 
 /// The first key that was not read, or empty at the end of all keys.
-pub(crate) type Reached = Key;
+type Reached = Key;
 
 fn after(key: &[u8]) -> Reached {
     KeyRange::point(key).end().clone()
@@ -164,6 +167,29 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         }
     }
 
+    /// Passes the chunks on disk with which a `gap` begins, as long as the consumer skips them. `None` if it skips none.
+    fn skip_disk(
+        &mut self,
+        gap: &KeyRange,
+        lookup: &mut Lookup<'_>,
+    ) -> Result<Option<Reached>, S::Error> {
+        let (mut rest, mut reached) = (self.consumer.may_skip().then(|| gap.clone()), None);
+        while let Some(span) = rest
+            && let Some(chunk) = self.stored.disk_chunk(&span)
+            && chunk.span().start() == span.start()
+            && span.covers(chunk.span())
+            && (!self.verifies || check::equals_rows(&*chunk, self.stored)? == Some(true))
+            && let Some(rows) =
+                summary::skip(&*chunk, (self.at, lookup), &self.ticket.budget, self.consumer)
+        {
+            self.outcome.skipped_rows += rows as u64;
+            reached = Some(chunk.span().end().clone());
+            rest =
+                span.beyond(chunk.span()).filter(|_| self.consumer.spend(SKIP_COST).is_continue());
+        }
+        Ok(reached)
+    }
+
     /// Gives the consumer the chunk on disk with which `span` begins. It loads the `further` fields too.
     fn read_disk(&mut self, span: &KeyRange, further: &[Field]) -> Result<OnDisk, S::Error> {
         let Self { stored, at, fields, weight, .. } = *self;
@@ -224,8 +250,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
             let is_cut = (at == 0 || at == last) && !span.covers(whole);
             let cut = if is_cut { whole.intersect(span) } else { None };
             let part = cut.as_ref().unwrap_or(whole);
-            let is_skipped =
-                !is_cut && self.is_trusted(&chunk, part)? && self.skip_whole(&chunk, pass);
+            let is_skipped = !is_cut && self.skip_whole(&chunk, pass)?;
             pass.is_skipping = is_skipped;
             if may_have_tails && !is_skipped {
                 // Apply would have to copy the later tails while this chunk is read.
@@ -250,18 +275,19 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         }
     }
 
-    /// Whether a chunk may be skipped unseen. A read that verifies skips in the same way as others, but compares it first.
-    fn is_trusted(&mut self, chunk: &Chunk, span: &KeyRange) -> Result<bool, S::Error> {
-        let Self { fields, at, .. } = *self;
-        if !self.verifies || !self.consumer.may_skip() {
-            return Ok(!self.verifies);
+    /// Returns whether the consumer has skipped the chunk. A read that verifies skips as others do, but compares it first.
+    fn skip_whole(&mut self, chunk: &Chunk, pass: &mut Pass<'_>) -> Result<bool, S::Error> {
+        let (base, fields, at) = (&*chunk.base, self.fields, self.at);
+        if self.verifies && self.consumer.may_skip() {
+            let positions = pass.bases.positions(&base.segment).filter(|_| base.valid_from <= at);
+            match positions.and_then(|positions| chunk.batches(fields, positions, at, None)) {
+                Some(batches) if self.verify(&batches, &base.span)? => {}
+                _ => return Ok(false),
+            }
         }
-        let positions =
-            chunk.base.segment.positions(fields).filter(|_| chunk.base.valid_from <= at);
-        match positions.and_then(|positions| chunk.batches(fields, &positions, at, None)) {
-            Some(batches) => self.verify(&batches, span),
-            None => Ok(false),
-        }
+        let skipped = pass.skip(chunk, at, self.consumer);
+        self.outcome.skipped_rows += skipped.unwrap_or(0) as u64;
+        Ok(skipped.is_some())
     }
 
     /// Gives a chunk to the consumer, or only the part that is `cut` out of it. Returns why it could not.
@@ -289,7 +315,8 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
             return Ok(Some(Miss::Wrong));
         }
         // The changes are folded, whatever the bounds of the base are.
-        let is_skipped = self.skip_base(&chunk.base, positions, batches[0].hidden.len());
+        let is_skipped = skip_base(&chunk.base, positions, batches[0].hidden.len(), self.consumer);
+        self.outcome.skipped_rows += if is_skipped { batches[0].visible_rows() as u64 } else { 0 };
         let rows: usize = batches.iter().map(Batch::visible_rows).sum();
         let is_passed_over = is_skipped && chunk.is_unchanged(self.at);
         if !self.is_warm_up() && !is_passed_over {
