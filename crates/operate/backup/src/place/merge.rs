@@ -28,7 +28,14 @@ impl Segments {
     /// Returns `false` if no segment is left whose hour has ended an hour before `now`. Damage leaves the originals in
     /// place and advances `from` too, so that it does not hold up later merges. It also returns `false` if the listing is
     /// outdated, because a prune or another follower was faster.
-    pub fn merge_next(&self, from: &mut u64, now: Timestamp) -> Result<bool> {
+    ///
+    /// A merge begins anew at each of the `backups`, so that a prune can delete the changes before it, and the values in them.
+    pub fn merge_next(
+        &self,
+        from: &mut u64,
+        now: Timestamp,
+        backups: &[Timestamp],
+    ) -> Result<bool> {
         // A follower continues the newest one.
         let older = &self.numbers()[..self.numbers().len().saturating_sub(1)];
         let rest = &older[older.partition_point(|number| *number < *from)..];
@@ -41,7 +48,7 @@ impl Segments {
                 self.remove_originals(filed)
             }
             Some(_) => Ok(()),
-            None => self.next_run(rest).and_then(|run| {
+            None => self.next_run(rest, backups).and_then(|run| {
                 last = run.last().map_or(first, |segment| segment.follows);
                 self.merge(&run)
             }),
@@ -60,7 +67,7 @@ impl Segments {
     }
 
     /// The longest beginning of the segments `numbers`, of which there is at least one, that can become one segment.
-    fn next_run(&self, numbers: &[u64]) -> Result<Vec<Segment>> {
+    fn next_run(&self, numbers: &[u64], backups: &[Timestamp]) -> Result<Vec<Segment>> {
         let first = numbers[0];
         let fits =
             |number: &&u64| hour(**number) == hour(first) && !self.merged.contains_key(*number);
@@ -72,7 +79,9 @@ impl Segments {
                 segment => segment?,
             };
             bytes = bytes.saturating_add(segment.bytes());
-            if run.last().is_some_and(|last| bytes > RUN_BYTES_MAX || !last.merges_with(&segment)) {
+            let begins_anew = bytes > RUN_BYTES_MAX
+                || backups.iter().any(|at| (segment.follows..segment.until).contains(&at.get()));
+            if run.last().is_some_and(|last| begins_anew || !last.merges_with(&segment)) {
                 break;
             }
             run.push(segment);

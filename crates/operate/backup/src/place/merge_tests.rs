@@ -148,7 +148,7 @@ fn history(seed: u64) -> (TempDir, Place, Vec<Change>) {
 
 fn merge_all(segments: &Segments) -> Result<()> {
     let mut from = 0;
-    while segments.merge_next(&mut from, LATER)? {}
+    while segments.merge_next(&mut from, LATER, &[])? {}
     Ok(())
 }
 
@@ -180,7 +180,7 @@ fn merged_segments_restore_every_instant_also_for_a_reader_that_listed_the_origi
         let before = place.segments().unwrap();
         assert_restores(&before, 1, &changes);
         let too_early = Timestamp::from_physical_ms(2 * HOUR_MS - 1);
-        assert!(!before.merge_next(&mut 0, too_early).unwrap());
+        assert!(!before.merge_next(&mut 0, too_early, &[]).unwrap());
         merge_all(&before).unwrap();
         let after = place.segments().unwrap();
         assert_eq!(after.numbers(), [0, 36]);
@@ -192,7 +192,7 @@ fn merged_segments_restore_every_instant_also_for_a_reader_that_listed_the_origi
         // The gate of earlier releases, which take every such name for a manifest.
         assert_eq!(after.folder().segment(&format!("{:020}.json", 35)).unwrap().unwrap().format, 2);
         // A second follower that has listed the originals.
-        assert!(!before.merge_next(&mut 0, LATER).unwrap());
+        assert!(!before.merge_next(&mut 0, LATER, &[]).unwrap());
         assert_restores(&place.segments().unwrap(), 1, &changes);
     }
 }
@@ -251,7 +251,7 @@ fn merge_passes_over_damage_and_keeps_gaps() {
     }
     fs::write(directory.path().join(format!("segments/{:020}.json", 10)), "damaged").unwrap();
     let (segments, mut from) = (place.segments().unwrap(), 0);
-    let steps = [(); 5].map(|()| segments.merge_next(&mut from, LATER).ok());
+    let steps = [(); 5].map(|()| segments.merge_next(&mut from, LATER, &[]).ok());
     assert_eq!(steps, [Some(true), None, Some(true), Some(true), Some(false)]);
     let segments = place.segments().unwrap();
     assert_eq!(segments.numbers(), [0, 10, 20, 40, 70]);
@@ -363,4 +363,19 @@ fn bytes_per_event(rows: u64) -> u64 {
 fn bytes_per_event_do_not_grow_with_the_table() {
     let (small, large) = (bytes_per_event(200), bytes_per_event(2000));
     assert!(2 * large <= 3 * small, "{small} bytes, and {large} with ten times the rows");
+}
+
+#[test]
+fn prune_deletes_as_many_changes_as_it_would_without_merges() {
+    for (at, first_kept) in [(10, 10), (20, 11), (29, 11), (30, 30)] {
+        let (_directory, place, changes) = history(0);
+        let (segments, mut from) = (place.segments().unwrap(), 0);
+        while segments.merge_next(&mut from, LATER, &[Timestamp(at)]).unwrap() {}
+        let merged = place.segments().unwrap();
+        assert!(merged.numbers().len() < BOUNDS.len(), "{:?}", merged.numbers());
+        merged.delete_before(at).unwrap();
+        let left = place.segments().unwrap();
+        assert_eq!(left.numbers()[0], first_kept, "a backup at {at}");
+        assert_restores(&left, at, &changes);
+    }
 }

@@ -23,11 +23,18 @@ impl Compactor {
     /// called again after any result, and after it was dropped.
     pub async fn merge(&mut self, now: Timestamp, on_damage: fn(&BackupError)) -> Result<()> {
         let place = self.place.clone();
-        let segments = Arc::new(blocking(move || place.segments()).await??);
+        let list = move || -> isotherm_backup::Result<_> {
+            // In this order, a backup that is completed meanwhile is not missed.
+            let mut backups = place.unfinished_timestamps()?;
+            backups.extend(place.readable_backups()?.iter().map(|(_, own)| own.timestamp()));
+            Ok((place.segments()?, backups))
+        };
+        let listed = Arc::new(blocking(list).await??);
         loop {
-            let (segments, mut from) = (segments.clone(), self.from);
+            let (listed, mut from) = (listed.clone(), self.from);
             let step = move || {
-                let has_more = segments.merge_next(&mut from, now);
+                let (segments, backups) = &*listed;
+                let has_more = segments.merge_next(&mut from, now, backups);
                 (has_more, from)
             };
             let (has_more, from) = blocking(step).await?;
