@@ -23,7 +23,8 @@ const SLOW_POLL: Duration = Duration::from_secs(5);
 struct Report {
     before: Timestamp,
     is_done: bool,
-    has_rows: bool,
+    /// `None` if the rows could not be read.
+    has_rows: Option<bool>,
     obstacles: Vec<Obstacle>,
     decommissioned: Vec<NodeId>,
 }
@@ -44,12 +45,19 @@ pub async fn run(global: &Global, args: args::Erase) -> Result<(), Failure> {
     } else if before == Timestamp::ZERO {
         return Err(Failure::usage("--before is too long ago: name a time after the delete"));
     }
-    let has_rows = has_rows(&client, span.clone()).await?;
-    if has_rows {
-        output::stderr_line(
+    // The rows only decide a warning, so a range without a quorum must not keep it from naming the absent nodes.
+    let has_rows = has_rows(&client, span.clone()).await;
+    match &has_rows {
+        Ok(false) => {}
+        Ok(true) => output::stderr_line(
             "warning: the prefix has rows, which stay: to erase them too, run `isotherm delete --prefix` first",
-        );
+        ),
+        Err(failure) => output::stderr_line(&format!(
+            "warning: the prefix may have rows, which would stay: {}",
+            failure.message
+        )),
     }
+    let has_rows = has_rows.ok();
     let mut report =
         Report { before, is_done: false, has_rows, obstacles: Vec::new(), decommissioned: vec![] };
     let nodes = client.admin().nodes().await?;
@@ -115,6 +123,7 @@ async fn erase(
         ),
         _ => failure,
     };
+    let mut has_paused = false;
     loop {
         let progress = wait.step(admin.advance_erasure(&mut erasure)).await.map_err(stopped)?;
         if progress.is_done {
@@ -126,8 +135,11 @@ async fn erase(
         report.obstacles =
             wait.step(name(client, &progress.waits, before)).await.map_err(stopped)?;
         let texts: Vec<_> = report.obstacles.iter().map(|own| own.text.as_str()).collect();
-        wait.report(texts.join("; "));
         let is_brief = report.obstacles.iter().all(Obstacle::is_brief);
+        // At the first question, even healthy followers lack the entry that their leader has just written.
+        if std::mem::replace(&mut has_paused, true) || !is_brief {
+            wait.report(texts.join("; "));
+        }
         wait.pause(if is_brief { POLL } else { SLOW_POLL }).await.map_err(stopped)?;
     }
 }

@@ -73,7 +73,7 @@ pub fn list(
             Obstacle { kind: "work", node: None, text }
         } else {
             let text = format!(
-                "a hold, a long read or a watch keeps the history from {} (timestamp {at}): end that program",
+                "a hold, a long read or a watch keeps the history from {} (timestamp {at}): if that lasts for minutes, end that program",
                 time(at.physical_ms())
             );
             Obstacle { kind: "hold", node: None, text }

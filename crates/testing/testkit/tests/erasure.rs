@@ -146,3 +146,16 @@ async fn erasure_removes_expired_values_and_the_file_of_deadlines() {
     assert!(places(&operator, node, "Wd2-expired").is_empty());
     assert_eq!(answer(&client, "SELECT count(*) FROM other").await, "2000");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn erasure_names_the_absent_nodes_of_a_range_without_a_quorum() {
+    let options = ClusterOptions { nodes: 3, ranges: 1, ..ClusterOptions::default() };
+    let mut operator = Operated::start_empty(options).await;
+    operator.kill(&[Member::Node(0), Member::Node(1)]);
+    operator.until("erase --prefix acme/ --dry-run --timeout 2s", |output| {
+        output.code == 0 && output.out.matches("is absent").count() == 2
+    });
+    let output = operator.ok("erase --prefix acme/ --dry-run --timeout 2s");
+    assert!(output.json()["has_rows"].is_null(), "{output:?}");
+    assert!(output.err.contains("may have rows"), "{output:?}");
+}
