@@ -1,4 +1,4 @@
-//! The keys, rows and calls of one usage event: `record` of `docs/book/programming/recipes.md`.
+//! The keys, rows and calls of one usage event: the core of the recipe in `docs/book/programming/recipes.md`.
 
 use crate::link::{Ending, transact_many};
 use crate::{CallError, Link, Operation};
