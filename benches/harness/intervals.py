@@ -3,7 +3,7 @@
 import threading
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
@@ -15,21 +15,33 @@ Summaries = Mapping[str, Callable[[list[float]], float]]
 
 
 class Samples:
-    """Any thread may add some."""
+    """Any thread may add some. Each keeps its time, so that the seconds of a figure can be chosen afterwards."""
 
     def __init__(self, summaries: Summaries) -> None:
-        self.summaries, self.lock = summaries, threading.Lock()
-        self.values: dict[str, list[float]] = defaultdict(list)
+        self.summaries, self.lock, self.start = summaries, threading.Lock(), time.monotonic()
+        self.values: dict[str, list[tuple[float, float]]] = defaultdict(list)
+
+    def restart(self) -> None:
+        with self.lock:
+            self.values.clear()
+            self.start = time.monotonic()
+
+    def now(self) -> float:
+        return time.monotonic() - self.start
 
     def add(self, figures: Figures) -> None:
         with self.lock:
             for name, value in figures.items():
-                self.values[name].append(value)
+                self.values[name].append((self.now(), value))
 
-    def take(self) -> Figures:
-        """Ends an interval. Without samples a sum is zero, and any other figure is missing."""
+    def of(self, name: str) -> list[tuple[float, float]]:
+        """The times and the values."""
         with self.lock:
-            values, self.values = self.values, defaultdict(list)
+            return list(self.values[name])
+
+    def during(self, seconds: Container[int]) -> Figures:
+        """Without samples a sum is zero, and any other figure is missing."""
+        values = {name: [value for at, value in self.of(name) if int(at) in seconds] for name in self.summaries}
         return {name: summary(values[name]) for name, summary in self.summaries.items() if values[name] or summary is sum}
 
 

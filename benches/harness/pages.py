@@ -93,7 +93,8 @@ UNPUBLISHED = {
     "meter": {"timestamp requests", "TCP packets", "of meta, µs", "of the load generator, µs", "ranges afterwards"},
     "column-writes": {"chunks built", "rows from memory", "from disk", "scanned"},
     "dashboard-faults": {"answers", "rows from memory", "patches", "chunks built", "chunks merged", "chunks dropped"},
-    "soak": {"max, ms", "other nodes, MiB", "meta member, MiB", "follower, MiB", "disk of a node, MB", "of the backup"},
+    "soak": {"max, ms", "other nodes, MiB", "meta member, MiB", "follower, MiB", "disk of a node, MB", "of the backup"}
+    | {"CPU of the nodes, s", "rows given a deadline", "lag of the sweeps, s"},
     "redis-multiplexed": {"timestamps per operation", "oracle rounds per operation"},
     "steady-leaders": {"operations/s", "p50, ms", "p99, ms"},
 }

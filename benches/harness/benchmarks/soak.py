@@ -5,118 +5,58 @@ processes share the cores, and the dashboard reads a growing table. A failed del
 memory; one node is never killed, so that a leak would show. The [method](README.md#an-hour-with-kills) has the details.
 """
 
-import itertools
 import json
+import os
 import shutil
+import signal
 import sys
-import threading
 import time
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing
 from pathlib import Path
 from statistics import median
 
-from harness import loads, meters, pages, peaks
-from harness.benchmarks import meter
-from harness.cluster import Cluster, Json, allocated_bytes, kill, result
+from harness import loads, meters, pages, stored
+from harness.benchmarks import growth, meter
+from harness.cluster import Cluster, Command, Json, allocated_bytes, metric, result
 from harness.intervals import Samples, Summaries, repeated
-from harness.process import has_ended, require, wait_until
+from harness.overload import offers
+from harness.process import require
 from harness.results import CURRENT, Figures, Series
 from harness.run import Run
-from harness.sql import panels
+from harness.soak import retention, seconds
+from harness.soak.backup import LAG, Backup, content
+from harness.soak.plan import BURST_FACTOR, KILL_PHASE, Plan
+from harness.soak.processes import (
+    CPU,
+    FOLLOWER,
+    META,
+    META_KILLS,
+    NODE_KILLS,
+    OTHERS,
+    SPARED,
+    SWEEP_LAG,
+    SWEPT,
+    Fault,
+    Processes,
+)
+from harness.soak.verdict import Verdict
+from harness.sql import history, panels
+from harness.sql.history import History
+from harness.sql.usage import Usage
+from harness.upkeep.expiry import HISTORY_TTL
 
-SPARED, OTHERS, META, FOLLOWER = "node without kills, MiB", "other nodes, MiB", "meta member, MiB", "follower, MiB"
-LAG, NODE_KILLS, META_KILLS = "backup lag, s", "killed nodes", "killed members"
 SUMMARIES: Summaries = {
-    **dict.fromkeys((NODE_KILLS, META_KILLS, panels.FAILED), sum),
+    **dict.fromkeys((NODE_KILLS, META_KILLS, panels.FAILED, retention.WRITTEN, SWEPT, CPU), sum),
     panels.TYPICAL: median,
-    **dict.fromkeys((panels.SLOWEST, LAG, SPARED, OTHERS, META, FOLLOWER), max),
+    **dict.fromkeys((panels.SLOWEST, LAG, SWEEP_LAG, SPARED, OTHERS, META, FOLLOWER), max),
 }
 # The samples of the lag must not keep step with the segments, which come every 5 seconds.
-MEMORY_PERIOD_S, LAG_PERIOD_S, DOWN_S = 1, 7, 10
-LOGICAL_BITS = 18
-# Enough for several ranges. Fewer would share one with their counters, at a top rate that the first split halves.
-EARLIER_EVENTS = 4_000_000
-# The last check scans all events of the hour.
-PATIENCE = ("--timeout", "10min")
-
-
-class Backup:
-    """A running `backup follow` that has caught up."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        self.cluster, self.place = cluster, cluster.dir / "backup"
-        require(cluster.succeeds("backup", "follow", self.place, "--once", *PATIENCE), "the first backup has failed")
-        self.follower = cluster.start("backup", "follow", self.place)
-        # It would stop at a full pipe.
-        for pipe in (self.follower.stdout, self.follower.stderr):
-            threading.Thread(target=sys.stderr.writelines, args=((f"backup: {line}" for line in pipe or ()),), daemon=True).start()
-
-    def end(self) -> float:
-        """The newest instant that can be restored, in seconds since 1970."""
-        out, errors = self.cluster.start("backup", "list", self.place).communicate(timeout=600)
-        require(out, f"no backup is listed: {errors}")
-        newest = json.loads(out.splitlines()[-1])
-        return (int(newest.get("restorable_until") or newest["at"]) >> LOGICAL_BITS) / 1000
-
-    def lag(self) -> float:
-        """The clock is read last, so that a slow listing cannot hide a lag."""
-        end = self.end()
-        return max(0, time.time() - end)
-
-    def verify(self) -> int:
-        """Stops the follower, and returns the number of segments."""
-        require(self.follower.poll() is None, f"the follower has ended with {self.follower.returncode}")
-        now = time.time()
-        wait_until("the backup has the last event", lambda: self.end() >= now)
-        self.follower.terminate()
-        require(self.follower.wait(60) == 0, f"the follower has stopped with {self.follower.returncode}")
-        found = self.cluster.run("backup", "verify", self.place, "--deep")
-        require(not found["gaps"], f"the backup has gaps: {found['gaps']}")
-        return int(found["segments"])
-
-
-class Processes:
-    def __init__(self, cluster: Cluster, samples: Samples, down_s: float) -> None:
-        self.cluster, self.samples, self.down_s = cluster, samples, down_s
-        self.nodes, self.members, self.turns = cluster.nodes(), cluster.nodes("meta"), itertools.count()
-
-    def ended(self) -> list[str]:
-        return [Path(process["data_dir"]).name for process in self.nodes + self.members if has_ended(process["pid"])]
-
-    def check(self, killed: str = "") -> None:
-        others = [name for name in self.ended() if name != killed]
-        require(not others, f"ended without a kill: {', '.join(others)}")
-
-    def kill_next(self) -> None:
-        turn, is_member = divmod(next(self.turns), 2)
-        group = self.members if is_member else self.nodes[:-1]
-        victim = group[turn % len(group)]
-        name = Path(victim["data_dir"]).name
-        try:
-            self.check()
-            print(f"killing {name} at {time.strftime('%T')}", file=sys.stderr)
-            kill(victim)
-            self.samples.add({META_KILLS if is_member else NODE_KILLS: 1})
-            time.sleep(self.down_s)
-            # `up` would hide a crash, because it starts every process that is missing.
-            self.check(name)
-        finally:
-            self.cluster.up()
-            self.nodes, self.members = self.cluster.nodes(), self.cluster.nodes("meta")
-
-    def sample_memory(self, follower: int) -> None:
-        groups = {SPARED: self.nodes[-1:], OTHERS: self.nodes[:-1], META: self.members, FOLLOWER: [{"pid": follower}]}
-        for name, group in groups.items():
-            for process in group:
-                # A killed process has no memory.
-                with suppress(OSError, KeyError):
-                    self.samples.add({name: peaks.anonymous(process)[peaks.ANONYMOUS]})
-
-
-def speed(measured: Json) -> Figures:
-    quantiles = ("p50", "p99", "max") if measured["ops_per_s"] else ()
-    latencies = {f"{quantile}, ms": loads.ms(measured, quantile) for quantile in quantiles}
-    return {meters.RATE: measured["ops_per_s"], **latencies, "failed deliveries": measured["errors"]}
+USE_PERIOD_S, LAG_PERIOD_S, SWEEPS_PERIOD_S = 1, 3, 7
+# The check of the top ten needs more than ten customers.
+EARLIER_EVENTS, MONTHS, MONTH_EVENTS_MIN = 10_000_000, 10, 100
+# `bench meter` scans all events before and after it sends.
+PATIENCE = "10min"
+SNAPSHOT_BYTES = "isotherm_snapshot_sent_bytes_total"
 
 
 def report(run: Run, name: str, figures: Figures) -> None:
@@ -124,63 +64,156 @@ def report(run: Run, name: str, figures: Figures) -> None:
     print(f"{name}: {'; '.join(f'{key} {pages.number(value)}' for key, value in figures.items())}", flush=True)
 
 
-def top_rate(run: Run, cluster: Cluster) -> float:
-    seconds = run.count("BENCH_WARM_UP", 20)
-    load = ("meter", "--clients", meter.CLIENTS, "--report-seconds", seconds)
-    # The scheduler adapts the ranges to the load.
-    loads.bench(cluster, seconds, *load, "--earlier-events", meter.earlier_events(run, EARLIER_EVENTS))
-    measured = loads.bench(cluster, seconds, *load, "--resume")
-    report(run, "top rate, alone", speed(measured))
-    return float(measured["ops_per_s"])
+def fill(run: Run, cluster: Cluster) -> History:
+    month = max(MONTH_EVENTS_MIN, meter.earlier_events(run, EARLIER_EVENTS) // MONTHS)
+    earlier = History(cluster.dir / "events.tsv", history.now_ms(), MONTHS, month)
+    # The writeback of that file would stall the logs of the nodes.
+    os.sync()
+    meters.Isotherm(cluster, 0, None)
+    earlier.add_to(cluster, HISTORY_TTL)
+    earlier.path.unlink()
+    run.note(f"The table began with {MONTHS} months of {month:,} events.")
+    run.wait_for_idle(300)
+    return earlier
 
 
-def soak(run: Run, cluster: Cluster) -> None:
-    seconds, interval_s = run.seconds(3600), run.count("BENCH_INTERVAL_SECONDS", 120)
-    kill_s, refresh_s = run.count("BENCH_KILL_SECONDS", 240), run.count("BENCH_REFRESH_SECONDS", 10)
-    paced, samples = meters.Load(meter.CLIENTS, max(1, round(top_rate(run, cluster) / 2))), Samples(SUMMARIES)
-    backup, processes = Backup(cluster), Processes(cluster, samples, min(DOWN_S, kill_s / 4))
-    dashboard = run.stack.enter_context(closing(panels.Panels([node["postgres"] for node in processes.nodes], samples)))
-    dashboard.refresh()
-    samples.take()
-    flags = ["--resume", "--accept-delays", "--report-seconds", interval_s, *paced.flags(seconds), *PATIENCE]
-    load = cluster.start("bench", "meter", *flags)
-    meters.wait_for_line(load, meters.BEGIN)
-    run.keeps_going = True
-    with run.surviving("the events"):
+def top_rate(run: Run, cluster: Cluster, seconds_each: int) -> Json:
+    flags = ("meter", "--resume", *meters.Load(meter.CLIENTS).flags(seconds_each))
+    # The scheduler adapts the ranges to the first load.
+    _, measured = (loads.checked(result(loads.start(cluster, *flags, timeout=PATIENCE))) for _ in range(2))
+    latencies = {f"{quantile}, ms": loads.ms(measured, quantile) for quantile in ("p50", "p99", "max")}
+    report(run, "top rate, alone", {meters.RATE: measured["ops_per_s"]} | latencies)
+    return measured
+
+
+def next_second(load: Command) -> Json:
+    while b'"until_s"' not in (line := meters.wait_for_line(load, b"\n")):
+        sys.stderr.write(line.decode(errors="replace"))
+    return dict(json.loads(line))
+
+
+class Soak:
+    """A filled cluster with its dashboard and its backup."""
+
+    def __init__(self, run: Run, cluster: Cluster, plan: Plan) -> None:
+        self.run, self.cluster, self.plan, self.samples = run, cluster, plan, Samples(SUMMARIES)
+        earlier, self.processes = fill(run, cluster), Processes(cluster, self.samples, plan.down_s)
+        top = top_rate(run, cluster, plan.warm_up_s)
+        self.rate, self.burst_rate = max(1, round(top["ops_per_s"] / 2)), round(top["ops_per_s"] * BURST_FACTOR)
+        self.first_events: int = top["verified"]["events"]
+        pool = run.stack.enter_context(closing(panels.Pool([node["postgres"] for node in cluster.nodes()], self.samples)))
+        self.dashboard = panels.Panels(pool, Usage(earlier), self.samples)
+        self.dashboard.refresh()
+        stored.wait(run, cluster, limit_s=10 + self.first_events // 50_000)
+        self.retention = retention.Retention(cluster, self.samples, earlier, self.rate, plan.ttl_s)
+        self.backup = Backup(cluster)
+
+    def sample_use(self) -> None:
+        self.processes.sample_memory(self.backup.follower.pid)
+        self.processes.sample_cpu()
+
+    def watch(self, load: Command) -> list[Json]:
+        """Runs the other activities beside the load, and returns its seconds."""
+        run, plan, samples = self.run, self.plan, self.samples
+        lines: list[Json] = []
         with ExitStack() as stack:
             for activity in (
-                repeated(run, "the dashboard", dashboard.refresh, refresh_s),
-                repeated(run, "the memory", lambda: processes.sample_memory(backup.follower.pid), MEMORY_PERIOD_S),
-                repeated(run, "the lag", lambda: samples.add({LAG: backup.lag()}), LAG_PERIOD_S),
-                # By default a kill comes early in every other interval, which then has all of its effects.
-                repeated(run, "a kill", processes.kill_next, kill_s, first_s=0.55 * kill_s),
+                repeated(run, "the dashboard", self.dashboard.refresh, plan.refresh_s),
+                repeated(run, "the expiring events", self.retention.write, retention.PERIOD_S),
+                repeated(run, "the memory and CPU time", self.sample_use, USE_PERIOD_S),
+                repeated(run, "the sweeps", self.processes.sample_sweeps, SWEEPS_PERIOD_S),
+                repeated(run, "the lag", lambda: samples.add({LAG: self.backup.lag()}), LAG_PERIOD_S),
+                repeated(run, "a kill", self.processes.kill_next, plan.kill_s, first_s=KILL_PHASE * plan.kill_s),
             ):
                 stack.enter_context(activity)
-            while (line := meters.wait_for_line(load, b"\n")) != meters.END:
-                if b'"until_s"' not in line:
-                    sys.stderr.write(line.decode(errors="replace"))
-                    continue
-                interval = json.loads(line)
-                disk = {"disk of a node, MB": cluster.disk_mb(), "of the backup": allocated_bytes(backup.place) / 1e6}
-                report(run, f"until {interval['until_s']} s", speed(interval) | samples.take() | disk)
-        measured = result(load)
-        report(run, "whole run", speed(measured))
-        run.note(f"The load was {paced}. At its end, {measured['never_begun']:,} deliveries were due and had not begun.")
-        run.note(f"All {measured['verified']['events']:,} events agree with the counters and the acknowledgements.")
-        dashboard.refresh()
-        require(dashboard.units == measured["verified"]["units"], f"the port has {dashboard.units} units, unlike the scan")
-    with run.surviving("the backup"):
-        run.note(f"The backup has {backup.verify():,} segments, no gap and no damage.")
-    with run.surviving("the processes"):
-        processes.check()
+            for start in range(0, plan.seconds, plan.interval_s):
+                span = range(start, min(plan.seconds, start + plan.interval_s))
+                lines += [next_second(load) for _ in span]
+                require(lines[-1]["until_s"] == span.stop, f"the load has left out a second before {span.stop}")
+                disk = {"disk of a node, MB": self.cluster.disk_mb(), "of the backup": allocated_bytes(self.backup.place) / 1e6}
+                report(run, f"until {span.stop} s", seconds.speed(lines[start:]) | samples.during(span) | disk)
+        report(run, "whole run", seconds.speed(lines))
+        return lines
+
+    def send(self) -> tuple[Verdict, Json]:
+        """The verdict is reported before the checks, so that a failed one does not cost it."""
+        run, plan = self.run, self.plan
+        flags = ("--resume", "--clients", offers.CONNECTIONS, "--rates", offers.rates(plan.steps(self.rate, self.burst_rate)))
+        load = loads.start(self.cluster, "meter", *flags, timeout=PATIENCE)
+        meters.wait_for_line(load, meters.BEGIN)
+        # The CPU time of the preparation is not that of the first second.
+        self.processes.sample_cpu()
+        self.samples.restart()
+        run.keeps_going = True
+        lines = self.watch(load)
+        bursts = [Fault("burst", burst.start, burst.stop) for burst in plan.bursts]
+        verdict = Verdict(plan, lines, self.samples, self.processes.faults + bursts)
+        while time.monotonic() < self.retention.expired_at:
+            next_second(load)
+        load.send_signal(signal.SIGINT)
+        rows, missed = verdict.judge()
+        # Failed or slow batches make the run easier.
+        if self.samples.during(range(plan.seconds))[retention.WRITTEN] < self.rate * plan.seconds / 2:
+            missed.append("half of the planned expiring rows")
+        for name, figures in rows.items():
+            report(run, name, figures)
+        offered = " and ".join(f"{sum(lines[at]['offered'] for at in burst) // len(burst):,}" for burst in plan.bursts)
+        run.note(f"The load was {self.rate:,} events/s. The bursts offered {offered} of {self.burst_rate:,} planned events/s.")
+        run.note(f"The run has MISSED these targets: {'; '.join(missed)}." if missed else "The run has met all its targets.")
+        return verdict, result(load, 130)["verified"]
+
+    def check_totals(self, verified: Json) -> None:
+        self.run.note(f"All {verified['events']:,} events agree with the counters and the acknowledgements.")
+        self.dashboard.balance()
+        self.dashboard.refresh()
+        require(self.dashboard.units == verified["units"], f"the port has {self.dashboard.units} units, unlike the scan")
+        counts = self.samples.during(range(self.plan.seconds))
+        require(counts[SWEPT], "no expired event was swept")
+        self.run.note(f"{counts[retention.WRITTEN]:,.0f} more events got a short TTL, and {counts[SWEPT]:,.0f} keys were swept.")
+
+    def costs(self, verdict: Verdict, events: int) -> Figures:
+        return verdict.cpu_per_event() | {
+            "disk of a node, bytes": self.cluster.disk_mb() * 1e6 / events,
+            "base of the backup, bytes": self.backup.base_bytes / self.first_events,
+            "changes in the backup, bytes": (self.backup.size() - self.backup.base_bytes) / (events - self.first_events),
+        }
+
+    def replace_a_node(self) -> Figures:
+        # The first node is replaced, and its counters are lost.
+        senders = self.cluster.nodes()[1:]
+        before = sum(metric(node, SNAPSHOT_BYTES) for node in senders)
+        found = growth.replace(self.cluster)
+        moved = sum(metric(node, SNAPSHOT_BYTES) for node in senders) - before
+        require(self.cluster.succeeds("range", "checksum", "--all", "--timeout", PATIENCE), "the replicas differ")
+        return found | {"moved, MB": moved / 1e6, "ranges": len(self.cluster.run("range", "list"))}
+
+    def measure(self) -> None:
+        run = self.run
+        verdict, verified = self.send()
+        with run.surviving("the totals"):
+            self.check_totals(verified)
+        with run.surviving("the processes"):
+            self.processes.check()
+        expected = content(self.cluster)
+        with run.surviving("the backup"):
+            run.note(f"The backup has {self.backup.verify():,} segments, no gap and no damage.")
+            report(run, "per event", self.costs(verdict, verified["events"]))
+        with run.surviving("the new node"):
+            report(run, "a new node", self.replace_a_node())
+        # The restore gets the memory and the cores, as after a real loss.
+        self.cluster.down()
+        with run.surviving("the restore"):
+            report(run, "restore", self.backup.restore(run, expected))
+            run.note("The restored cluster has the same number of rows and the same digest.")
 
 
 def measure(run: Run) -> None:
     if logs := run.env.get("BENCH_LOGS"):
         Path(logs).mkdir(parents=True, exist_ok=True)
-    cluster = run.cluster(run.binaries[CURRENT], "--postgres", *PATIENCE, ranges=None)
+    plan = Plan(run)
+    cluster = run.cluster(run.binaries[CURRENT], "--postgres", "--timeout", PATIENCE, ranges=None)
     try:
-        soak(run, cluster)
+        Soak(run, cluster, plan).measure()
     finally:
         if logs:
             for log in (cluster.dir / "cluster").glob("*.log*"):

@@ -16,6 +16,10 @@ RANGES, CONNECTIONS, RUST_CLIENTS = 6, 32, 4
 Step = tuple[float, int]
 
 
+def rates(steps: Sequence[Step]) -> str:
+    return ",".join(f"{max(1, round(rate))}:{seconds}" for rate, seconds in steps)
+
+
 @dataclass
 class Load:
     run: Run
@@ -44,8 +48,7 @@ class Load:
 
     def start(self, steps: Sequence[Step], *flags: object) -> Command:
         """Returns when the schedule begins."""
-        rates = ",".join(f"{max(1, round(rate))}:{seconds}" for rate, seconds in steps)
-        flags = (*(flags or self.clients()), "--rates", rates)
+        flags = (*(flags or self.clients()), "--rates", rates(steps))
         is_meter = self.workload == "events"
         command = loads.start(self.cluster, "meter", "--resume", *flags) if is_meter else self.tool(*flags)
         meters.wait_for_line(command, meters.BEGIN)

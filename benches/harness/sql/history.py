@@ -72,6 +72,15 @@ def events_of(customer: int, count: int, start_ms: int) -> Iterator[Event]:
         )
 
 
+def line(customer: int, event: Event, is_together: bool = False) -> str:
+    sent = iso(event.ms)
+    return (
+        f"{EVENTS}{customer:06}/{sent[:7]}/{'event/' if is_together else ''}{event.id}\t"
+        f'{{"customer":"{name(customer)}","feature":"{event.feature}","units":{event.units},"time":"{sent}",'
+        f'"counted":{"true" if event.is_counted else "false"}}}\n'
+    )
+
+
 class History:
     """Months of 30 days with equally many events, up to `end_ms`. It writes them to `path`, and keeps the sums of the counted ones."""
 
@@ -93,12 +102,7 @@ class History:
             self.units[customer][event.feature] += event.units
             if event.ms >= self.end_ms - WEEK_MS:
                 self.last_week.append((event.ms, event.units))
-        sent = iso(event.ms)
-        return (
-            f"{EVENTS}{customer:06}/{sent[:7]}/{'event/' if self.is_together else ''}{event.id}\t"
-            f'{{"customer":"{name(customer)}","feature":"{event.feature}","units":{event.units},"time":"{sent}",'
-            f'"counted":{"true" if event.is_counted else "false"}}}\n'
-        )
+        return line(customer, event, self.is_together)
 
     def hours(self, since_ms: int) -> Counter[int]:
         """The units by the epoch of their hour, since a time in the last week."""

@@ -1,4 +1,4 @@
-"""The panels and the questions of `old-table`, and the checks of their answers."""
+"""The panels of `old-table` and `soak`, the questions of the former, and the checks of their answers."""
 
 import itertools
 import random
