@@ -15,6 +15,14 @@ fn star_warns_of_a_field_that_the_sample_lacks() {
     );
 }
 
+#[test]
+fn join_on_a_missing_field_has_the_same_warnings_through_files() {
+    let sql = "SELECT a.*, b.zip FROM t a JOIN (SELECT * FROM t WHERE _key > 't/0') b USING (ron) \
+               CROSS JOIN t2 WHERE a.qty NOT IN (SELECT -qty FROM t)";
+    let warnings = "unseen_column 4|unknown_column 5|empty_text 0";
+    assert_eq!(Table::orders().ask(sql).as_deref(), Ok(warnings));
+}
+
 fn column() -> impl Strategy<Value = Vec<String>> {
     let patterns = [
         "[0-3]",

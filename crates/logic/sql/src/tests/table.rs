@@ -23,6 +23,15 @@ pub(crate) struct Answer {
     pub warnings: Vec<Warning>,
 }
 
+impl Answer {
+    /// Those of the rows, and those of the warnings.
+    fn lines(&self) -> [Vec<String>; 2] {
+        let rows = self.rows.iter().map(|row| Vec::from_iter(row.iter().map(shown)).join(","));
+        let warnings = self.warnings.iter().map(|own| format!("{} {}", own.code, own.count));
+        [rows.collect(), warnings.collect()]
+    }
+}
+
 /// Rows of a part, rows of a batch, bytes of a message, and whether all that can move to temporary files does.
 pub(crate) type Division = (usize, usize, usize, bool);
 pub(crate) const WHOLE: Division = (usize::MAX, usize::MAX, usize::MAX, false);
@@ -182,24 +191,26 @@ impl Table {
 
     /// The rows and then the warnings, separated by `|`.
     pub fn run(&self, sql: &str, context: Context, division: Division) -> Result<String> {
-        let Answer { rows, warnings, .. } = self.answer(sql, context, division)?;
-        let rows = rows.iter().map(|row| Vec::from_iter(row.iter().map(shown)).join(","));
-        let warnings = warnings.iter().map(|warning| format!("{} {}", warning.code, warning.count));
-        Ok(Vec::from_iter(rows.chain(warnings)).join("|"))
+        Ok(self.answer(sql, context, division)?.lines().concat().join("|"))
     }
 
     /// The result, which must not depend on how the rows are divided.
     pub fn ask(&self, sql: &str) -> Result<String> {
-        let whole = self.run(sql, Context::default(), WHOLE)?;
+        let whole = self.answer(sql, Context::default(), WHOLE)?.lines();
         for division in DIVIDED {
-            let found = self.run(sql, Context::default(), division)?;
-            // "The warnings about a fetched table or a stage can also concern rows that find no partner."
-            let more = found.strip_prefix(&whole).filter(|_| division == SPILLED);
-            assert!(
-                found == whole || more == Some("|empty_text 0"),
-                "{sql} by {division:?}: {found}, not {whole}"
-            );
+            let [mut found, mut expected] =
+                [self.answer(sql, Context::default(), division)?.lines(), whole.clone()];
+            if division == SPILLED {
+                // "The warnings about a fetched table or a stage can also concern rows that find no partner."
+                // They come in the order of the reads, which temporary files change.
+                if found[1].len() > expected[1].len() {
+                    expected[1].push("empty_text 0".to_owned());
+                }
+                found[1].sort();
+                expected[1].sort();
+            }
+            assert_eq!(found, expected, "{sql} by {division:?}");
         }
-        Ok(whole)
+        Ok(whole.concat().join("|"))
     }
 }
