@@ -6,12 +6,12 @@ from dataclasses import replace
 from pathlib import Path
 from statistics import median
 
-from harness import results
+from harness import results, sizing
 from harness.process import require
 from harness.results import BASELINE, CURRENT, Figures, Result, Series
 
 BEGIN, END = "<!-- figures -->\n", "<!-- /figures -->"
-PRODUCTION = "docs/book/operating/production.md"
+PRODUCTION, SIZING = "docs/book/operating/production.md", "docs/book/operating/sizing.md"
 INTRODUCTION = """# Benchmark results
 
 `benches/run --pages` generates this page; do not edit it. A cell shows the median of the rounds, with the lowest and the
@@ -30,12 +30,20 @@ The [method](README.md#method) applies to all sections."""
 HEADLINES = [
     (
         "meter",
-        "usage events against quotas, by gRPC",
+        "single usage events against quotas",
         "PostgreSQL",
         [
-            ("with 256 clients, in {ranges}", "256 clients: spread", "256 clients: PostgreSQL"),
-            ("with 16 clients", "16 clients: spread", "16 clients: PostgreSQL"),
-            ("with one", "1 client: spread", "1 client: PostgreSQL"),
+            ("with 256 clients, within a range", "256 clients: one-range", "256 clients: PostgreSQL"),
+            ("with one client, across two", "1 client: spread", "1 client: PostgreSQL"),
+        ],
+    ),
+    (
+        "meter",
+        "batches of 250 events",
+        "PostgreSQL",
+        [
+            ("within a range", "4 clients with batches of 250: one-range", "4 clients with batches of 250: PostgreSQL"),
+            ("across two", "4 clients with batches of 250: spread", "4 clients with batches of 250: PostgreSQL"),
         ],
     ),
     (
@@ -54,15 +62,6 @@ HEADLINES = [
         [
             ("batched from Rust", "get, 256 clients: Isotherm", "get, 256 clients: etcd"),
             ("by single gRPC calls", "get, 256 clients: Isotherm, unary", "get, 256 clients: etcd"),
-        ],
-    ),
-    (
-        "transfers",
-        "transfers, batched from Rust",
-        "PostgreSQL",
-        [
-            ("with a hot account", "hot account: Isotherm", "hot account: PostgreSQL, 2 clients"),
-            ("without one", "transfer: Isotherm", "transfer: PostgreSQL"),
         ],
     ),
     (
@@ -85,7 +84,7 @@ HEADLINES = [
         ],
     ),
 ]
-IN_README = [name for name, *_ in HEADLINES]
+IN_README = list(dict.fromkeys(name for name, *_ in HEADLINES))
 # The figures that only the JSON file and the output of a run have. Most would make a table too wide to read.
 UNPUBLISHED = {
     # This difference to a new node includes the Raft log, whose size varies so much that the figure can be negative.
@@ -293,6 +292,21 @@ def zone_latencies(result: Result | None) -> str:
     return f"{table(rows.values())}\n\n`{result.command}` measured {built(result)} on {hardware(result)}."
 
 
+def source(result: Result) -> str:
+    return f"[`{result.benchmark}`](../../../benches/RESULTS.md#{result.benchmark}) measured {built(result)} on {hardware(result)}"
+
+
+def event_costs(found: Mapping[str, Result]) -> str:
+    parts = []
+    if "meter" in found and (rows := sizing.cpu_times(published(found["meter"]))):
+        parts += [f"{source(found['meter'])}. These are the CPU times of an event on all three replicas together:", table(rows)]
+    if "soak" not in found or not (cost := sizing.costs(found["soak"])):
+        return "\n\n".join([*parts, "The other costs are not recorded. `benches/run soak` measures them."])
+    parts += [f"{source(found['soak'])}, with single events beside a dashboard, a backup and expiry:", table(sizing.measured(cost))]
+    needs = table(sizing.needs(cost, *service) for service in sizing.SERVICES)
+    return "\n\n".join([*parts, "**The next table is calculated from those costs**, for three nodes:", needs])
+
+
 def with_generated(path: Path, generated: str) -> str:
     """The text of a page, with `generated` between its markers."""
     before, _, rest = path.read_text(encoding="utf-8").partition(BEGIN)
@@ -311,6 +325,7 @@ def update(root: Path, descriptions: Mapping[str, str], check: bool = False) -> 
         "benches/README.md": with_generated(root / "benches/README.md", unmeasured(descriptions, found)),
         "README.md": with_generated(root / "README.md", headlines(found)),
         PRODUCTION: with_generated(root / PRODUCTION, zone_latencies(found.get("zone-latency"))),
+        SIZING: with_generated(root / SIZING, event_costs(found)),
     }
     for name, text in texts.items():
         path = root / name

@@ -15,7 +15,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 from statistics import median
 
-from harness import loads, meters, pages, stored
+from harness import loads, meters, pages, sizing, stored
 from harness.benchmarks import growth, meter
 from harness.cluster import Cluster, Command, Json, allocated_bytes, metric, result
 from harness.intervals import Samples, Summaries, repeated
@@ -56,6 +56,8 @@ USE_PERIOD_S, LAG_PERIOD_S, SWEEPS_PERIOD_S = 1, 3, 7
 EARLIER_EVENTS, MONTHS, MONTH_EVENTS_MIN = 10_000_000, 10, 100
 # `bench meter` scans all events before and after it sends.
 PATIENCE = "10min"
+# Two runs ask for a total, and the third gets it. The kills show what it costs to begin without them.
+FIRST_REFRESHES = 3
 SNAPSHOT_BYTES = "isotherm_snapshot_sent_bytes_total"
 
 
@@ -103,9 +105,10 @@ class Soak:
         self.first_events: int = top["verified"]["events"]
         pool = run.stack.enter_context(closing(panels.Pool([node["postgres"] for node in cluster.nodes()], self.samples)))
         self.dashboard = panels.Panels(pool, Usage(earlier), self.samples)
-        self.dashboard.refresh()
-        stored.wait(run, cluster, limit_s=10 + self.first_events // 50_000)
-        self.retention = retention.Retention(cluster, self.samples, earlier, self.rate, plan.ttl_s)
+        for _ in range(FIRST_REFRESHES):
+            self.dashboard.refresh()
+            stored.wait(run, cluster, limit_s=10 + self.first_events // 50_000)
+        self.retention = retention.Retention(cluster, self.samples, earlier, self.rate * plan.expiring, plan.ttl_s)
         self.backup = Backup(cluster)
 
     def sample_use(self) -> None:
@@ -153,7 +156,7 @@ class Soak:
         load.send_signal(signal.SIGINT)
         rows, missed = verdict.judge()
         # Failed or slow batches make the run easier.
-        if self.samples.during(range(plan.seconds))[retention.WRITTEN] < self.rate * plan.seconds / 2:
+        if self.samples.during(range(plan.seconds))[retention.WRITTEN] < self.retention.rate * plan.seconds / 2:
             missed.append("half of the planned expiring rows")
         for name, figures in rows.items():
             report(run, name, figures)
@@ -173,9 +176,9 @@ class Soak:
 
     def costs(self, verdict: Verdict, events: int) -> Figures:
         return verdict.cpu_per_event() | {
-            "disk of a node, bytes": self.cluster.disk_mb() * 1e6 / events,
-            "base of the backup, bytes": self.backup.base_bytes / self.first_events,
-            "changes in the backup, bytes": (self.backup.size() - self.backup.base_bytes) / (events - self.first_events),
+            sizing.DISK: self.cluster.disk_mb() * 1e6 / events,
+            sizing.BASE: self.backup.base_bytes / self.first_events,
+            sizing.CHANGES: (self.backup.size() - self.backup.base_bytes) / (events - self.first_events),
         }
 
     def replace_a_node(self) -> Figures:
@@ -197,13 +200,13 @@ class Soak:
         expected = content(self.cluster)
         with run.surviving("the backup"):
             run.note(f"The backup has {self.backup.verify():,} segments, no gap and no damage.")
-            report(run, "per event", self.costs(verdict, verified["events"]))
+            report(run, sizing.PER_EVENT, self.costs(verdict, verified["events"]))
         with run.surviving("the new node"):
-            report(run, "a new node", self.replace_a_node())
+            report(run, sizing.NEW_NODE, self.replace_a_node())
         # The restore gets the memory and the cores, as after a real loss.
         self.cluster.down()
         with run.surviving("the restore"):
-            report(run, "restore", self.backup.restore(run, expected))
+            report(run, sizing.RESTORE, self.backup.restore(run, expected))
             run.note("The restored cluster has the same number of rows and the same digest.")
 
 

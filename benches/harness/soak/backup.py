@@ -5,6 +5,7 @@ import sys
 import threading
 import time
 
+from harness import sizing
 from harness.cluster import Cluster, Json
 from harness.process import require, wait_until
 from harness.results import Figures
@@ -64,4 +65,4 @@ class Backup:
             target.run("restore", self.place, "--latest", "--yes", *PATIENCE)
             seconds, found = time.monotonic() - begun, content(target)
         require(found == expected, f"the restored cluster has {found} instead of {expected}")
-        return {"restored, s": seconds, "rows": found["count"]}
+        return {sizing.RESTORED: seconds, sizing.ROWS: found["count"]}

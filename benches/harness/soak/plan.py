@@ -20,6 +20,8 @@ class Plan:
         self.down_s = min(seconds / 360, self.kill_s / 4)
         self.grace_s, self.ttl_s = self.share(60), self.share(60)
         self.bursts = [range(start := round(seconds * at), start + self.share(240)) for at in BURSTS_AT]
+        # Writing these rows is load on top of half the top rate.
+        self.expiring = run.count("BENCH_EXPIRING_PERCENT", 25) / 100
         # These two set the load of each second, which must be that of the hour. So they shrink only below ten minutes.
         self.warm_up_s = run.count("BENCH_WARM_UP", min(20, self.share(30)))
         self.refresh_s = run.count("BENCH_REFRESH_SECONDS", min(10, self.share(60)))

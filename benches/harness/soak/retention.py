@@ -24,7 +24,7 @@ CATCH_UP_MAX_S = 4
 
 
 class Retention:
-    def __init__(self, cluster: Cluster, samples: Samples, earlier: History, rate: int, ttl_s: int) -> None:
+    def __init__(self, cluster: Cluster, samples: Samples, earlier: History, rate: float, ttl_s: int) -> None:
         self.cluster, self.samples, self.rate, self.ttl_s = cluster, samples, rate, ttl_s
         # Each start is another seed, and so gives other keys.
         self.starts_ms = itertools.count(earlier.start_ms - MONTH_MS, -1)

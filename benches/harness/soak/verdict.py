@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from harness import loads
+from harness import loads, sizing
 from harness.cluster import Json
 from harness.intervals import Samples
 from harness.results import Figures
@@ -51,7 +51,7 @@ class Verdict:
     def cpu_per_event(self) -> Figures:
         chosen = self.outside(range(self.plan.seconds))
         events = sum(self.load[at]["succeeded"] for at in chosen)
-        return {"CPU of all nodes, µs": 1e6 * self.samples.during(chosen)[CPU] / events} if events else {}
+        return {sizing.CPU: 1e6 * self.samples.during(chosen)[CPU] / events} if events else {}
 
     def recoveries(self) -> Iterator[tuple[str, Figures]]:
         """Each is searched for until the next fault. The usual p99 is that before the first, which no backlog of one can raise."""

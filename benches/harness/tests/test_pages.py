@@ -30,6 +30,8 @@ class PagesTest(unittest.TestCase):
         self.production = self.root / pages.PRODUCTION
         self.production.parent.mkdir(parents=True)
         self.production.write_text(pages.BEGIN + pages.END)
+        self.sizing = self.root / pages.SIZING
+        self.sizing.write_text(pages.BEGIN + pages.END)
         series = [puts("Isotherm", 100, 900, 200), puts("baseline", 50, 450, 100), puts("etcd", 400, 1000, 250)]
         gets = {"Isotherm": 300, "Isotherm, unary": 80, "etcd": 100}
         series += [Series(f"get, 256 clients: {name}", rounds=[{"operations/s": rate}]) for name, rate in gets.items()]
@@ -64,6 +66,21 @@ class PagesTest(unittest.TestCase):
         results.write(replace(self.result, benchmark="zone-latency", series=series), self.results)
         pages.update(self.root, DESCRIPTIONS)
         self.assertIn("| 1 ms | 4 ms (p99 8) | 3 ms (p99 6) |", self.production.read_text())
+
+    def test_the_needs_of_a_service_follow_from_the_costs_of_an_event(self) -> None:
+        each = {"CPU of all nodes, µs": 400.0, "disk of a node, bytes": 100, "base of the backup, bytes": 40}
+        series = [
+            Series("per event", rounds=[each | {"changes in the backup, bytes": 50}]),
+            Series("a new node", rounds=[{"replaced, s": 20}]),
+            Series("restore", rounds=[{"restored, s": 100, "rows": 10_000_000}]),
+        ]
+        results.write(replace(self.result, benchmark="soak", series=series), self.results)
+        pages.update(self.root, DESCRIPTIONS)
+        self.assertIn("| time to copy it to a new node | 2 µs |", self.sizing.read_text())
+        self.assertIn("| 10 | 12 | 310 million | 1 | 31 GB | 12 GB | 43 MB | 10 min | 52 min |", self.sizing.read_text())
+        self.assertIn("| 10,000 | 3 | 78 billion | 2 | 7.8 TB | 3.1 TB | 43 GB | 43 h | 220 h |", self.sizing.read_text())
+        # A run whose restore has failed gives no table.
+        self.assertNotIn("|", pages.event_costs({"soak": replace(self.result, benchmark="soak", series=series[:2])}))
 
     def test_each_quantity_has_its_own_table(self) -> None:
         quantities = {"put": "operations/s", "restart": "ready, s", "get": "operations/s"}
