@@ -42,7 +42,10 @@ const ZSTD: [(&str, &str); 2] = [
     ("bottommost_compression", "kZSTD"),
     ("bottommost_compression_opts", "{level=1;enabled=true}"),
 ];
-/// Size of one step of a compaction, in files. RocksDB's 25 would need more than the reserve of a disk.
+/// RocksDB ends a file once it has so many files' worth of bytes together with those below it. With more, the base level is
+/// one file, and its compaction rewrites the whole next level in one burst of CPU time.
+const OVERLAP_FILES: u64 = 2;
+/// The files that one step of a compaction or of an ingest may take. RocksDB's 25 would need more than the reserve of a disk.
 pub(super) const STEP_FILES: u64 = 8;
 /// With so much free space every compaction fits: RocksDB stops writes at 36 files in level 0.
 pub const COMPACTION_BYTES_MAX: u64 = 4 << 30;
@@ -164,7 +167,7 @@ fn cf_options(
     cf.set_max_write_buffer_number(MEMTABLES_PER_FAMILY);
     cf.set_target_file_size_base(options.file_bytes);
     cf.set_max_bytes_for_level_base(options.file_bytes * BASE_LEVEL_FILES);
-    cf.set_max_compaction_bytes(options.file_bytes * STEP_FILES);
+    cf.set_max_compaction_bytes(options.file_bytes * OVERLAP_FILES);
     cf.set_level_compaction_dynamic_level_bytes(true);
     cf.set_compression_type(DBCompressionType::Lz4);
     cf.set_block_based_table_factory(&tables::cached(name, cache));

@@ -29,6 +29,8 @@ mod chunks;
 mod collector;
 mod compaction_space;
 #[cfg(test)]
+mod compaction_tests;
+#[cfg(test)]
 mod compression_tests;
 mod cursor;
 mod damage;
