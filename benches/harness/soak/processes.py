@@ -69,20 +69,21 @@ class Processes:
                 with suppress(OSError, KeyError):
                     self.samples.add({name: peaks.anonymous(process)[peaks.ANONYMOUS]})
 
-    def count(self, name: str, pid: int, value: float) -> None:
-        """Adds an increase, because the counters of a restarted node begin anew."""
-        self.samples.add({name: value - self.counters.get((name, pid), 0)})
-        self.counters[name, pid] = value
+    def count(self, name: str, node: int, value: float) -> None:
+        """Adds an increase. The counters of a restarted node begin anew, and it can answer before its pid is known."""
+        before = self.counters.get((name, node), 0)
+        self.samples.add({name: value - before if value >= before else value})
+        self.counters[name, node] = value
 
     def sample_cpu(self) -> None:
         for node in self.nodes:
             with suppress(OSError):
-                self.count(CPU, node["pid"], cpu_seconds(node["pid"]))
+                self.count(CPU, node["id"], cpu_seconds(node["pid"]))
 
     def sample_sweeps(self) -> None:
         for node in self.nodes:
             # `check` reports a node that has ended without a kill.
             with suppress(*FAILURES, http.client.HTTPException):
                 lines = metric_lines(node)
-                self.count(SWEPT, node["pid"], metric_in(lines, expiry.SWEPT))
+                self.count(SWEPT, node["id"], metric_in(lines, expiry.SWEPT))
                 self.samples.add({SWEEP_LAG: metric_in(lines, expiry.LAG)})
