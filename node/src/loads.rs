@@ -75,6 +75,7 @@ struct Reported {
     cores: f64,
     fast_cores: f64,
     has_columns: bool,
+    kept_totals: u32,
     stored_on: Vec<NodeId>,
     storing_on: Vec<NodeId>,
     has_hot_keys: bool,
@@ -205,6 +206,7 @@ impl Loads {
         known.has_hot_keys
             || !load.hot_keys.is_empty()
             || (known.term, known.has_columns) != (load.term, load.has_columns)
+            || known.kept_totals != load.kept_totals
             || (&known.stored_on, &known.storing_on) != (&load.stored_on, &load.storing_on)
             || change > CHANGE_CORES.max(CHANGE_SHARE * known.cores)
             // The end of a short burst hardly changes the slow average.
@@ -224,6 +226,7 @@ impl Loads {
                 cores: load.slow.map_or(0.0, |slow| slow.cores),
                 fast_cores: load.fast.map_or(0.0, |fast| fast.cores),
                 has_columns: load.has_columns,
+                kept_totals: load.kept_totals,
                 stored_on: load.stored_on.into_iter().map(NodeId).collect(),
                 storing_on: load.storing_on.into_iter().map(NodeId).collect(),
                 has_hot_keys: !load.hot_keys.is_empty(),
@@ -304,6 +307,7 @@ fn report(
         middle,
         cost: Some(load.cost.into()),
         has_columns: load.has_columns,
+        kept_totals: load.kept_totals,
         stored_on: load.stored_on.iter().map(|node| node.get()).collect(),
         storing_on: load.storing_on.iter().map(|node| node.get()).collect(),
         ..measured.into()
@@ -328,6 +332,7 @@ mod tests {
                 slow: Rates::default(),
                 cost: RangeCost::default(),
                 has_columns: false,
+                kept_totals: 0,
                 stored_on: Vec::new(),
                 storing_on: Vec::new(),
                 hot_keys: if is_marked { vec![hot] } else { Vec::new() },

@@ -21,6 +21,8 @@ pub struct Load {
     pub cost: RangeCost,
     /// Whether queries use many of its rows as columns, in memory or on disk.
     pub has_columns: bool,
+    /// The totals that its leader keeps.
+    pub kept_totals: u32,
     /// The nodes whose replica has all wanted columns on disk.
     pub stored_on: Vec<NodeId>,
     /// The nodes that are expected to have them soon.
@@ -60,6 +62,7 @@ impl Load {
             load,
             cost: RangeCost::default(),
             has_columns: false,
+            kept_totals: 0,
             stored_on: Vec::new(),
             storing_on: Vec::new(),
             middle: Some(middle).filter(fits).map(|key| Key::copy_from_slice(&key)),

@@ -198,6 +198,7 @@ impl Views {
             load: load.map(|reported| reported.load.clone()).unwrap_or_default(),
             cost: load.map(|reported| reported.cost).unwrap_or_default(),
             has_columns: load.is_some_and(|reported| reported.has_columns),
+            kept_totals: load.map_or(0, |reported| reported.kept_totals),
             stored_on: load.map(|reported| reported.stored_on.clone()).unwrap_or_default(),
             storing_on: load.map(|reported| reported.storing_on.clone()).unwrap_or_default(),
             is_automatic: known.state.is_automatic(d.id),

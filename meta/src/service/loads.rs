@@ -19,6 +19,7 @@ pub(super) fn received(mut message: pb::RangeLoad) -> (RangeId, u64, Load) {
         Load {
             cost,
             has_columns: message.has_columns,
+            kept_totals: message.kept_totals,
             stored_on: nodes(&message.stored_on),
             storing_on: nodes(&message.storing_on),
             ..Load::received(message.into(), middle)

@@ -15,6 +15,8 @@ const SERVE_STORED_MS: u64 = 10_000;
 /// So many loads of stored columns cost as much as one scan, roughly.
 const LOADS_PER_SCAN: u64 = 30;
 const LOAD_MIN_MS: u64 = 100;
+/// A total takes three reads of columns, which cost about one scan. Of many totals, few are repeated soon.
+const PRICED_TOTALS_MAX: u32 = 8;
 /// A node stores with a small share of its CPU. It is awaited for this time and so many scans, up to a limit.
 const WAIT_MS: u64 = 120_000;
 const WAIT_SCANS: u64 = 40;
@@ -115,13 +117,15 @@ impl SchedulingRound<'_> {
         }
     }
 
-    /// The CPU time in which a new leader with `stock` gets the columns of range `i`.
+    /// The CPU time in which a new leader with `stock` gets the columns and the kept totals of range `i`.
     fn price_ms(&self, i: usize, stock: Stock) -> u64 {
-        let scan_ms = scan_ms(self.range(i));
-        match stock {
+        let range = self.range(i);
+        let scan_ms = scan_ms(range);
+        let columns_ms = match stock {
             Stock::Stored => (scan_ms / LOADS_PER_SCAN).max(LOAD_MIN_MS),
             Stock::Storing | Stock::Nothing => scan_ms,
-        }
+        };
+        columns_ms + u64::from(range.kept_totals.min(PRICED_TOTALS_MAX)) * scan_ms
     }
 
     /// Weighs `benefit` against the price of a new leader with `stock` for range `i`. Without columns, that is free.
@@ -133,6 +137,8 @@ impl SchedulingRound<'_> {
         let price = price_ms as f64;
         let serve_ms = if stock == Stock::Stored { SERVE_STORED_MS } else { SERVE_MS };
         let paused_until = self.memory.paused_until.get(&self.node_id(self.leaders[i]));
+        // A relief saves no CPU time. It shortens queues, of which a node that is mostly idle has few.
+        let busy = self.node(self.leaders[i]).map_or(1.0, |from| from.load().min(1.0));
         let why = match benefit {
             _ if stock == Stock::Storing => "that node is still storing them",
             Benefit::Share if now.saturating_sub(columns.since_ms) < serve_ms => "they are too new",
@@ -140,7 +146,7 @@ impl SchedulingRound<'_> {
                 "they are too new to know its load"
             }
             Benefit::Relief(cores)
-                if cores * PAYBACK_MS < price || cores < RELIEF_MIN * self.cores[i] =>
+                if busy * cores * PAYBACK_MS < price || cores < RELIEF_MIN * self.cores[i] =>
             {
                 "the relief is not worth that"
             }

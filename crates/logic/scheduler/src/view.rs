@@ -87,6 +87,8 @@ pub struct RangeView {
     pub cost: RangeCost,
     /// Whether queries read many rows as columns, which another leader would have to load or to scan.
     pub has_columns: bool,
+    /// The totals that another leader would have to build again.
+    pub kept_totals: u32,
     /// Nodes whose replica has all wanted columns on disk. That of the leader may be among them.
     pub stored_on: Vec<NodeId>,
     /// Nodes that are expected to have them soon.

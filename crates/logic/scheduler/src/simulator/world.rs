@@ -95,6 +95,7 @@ impl Setup {
                 load: RangeLoad::default(),
                 cost: RangeCost::default(),
                 has_columns: false,
+                kept_totals: 0,
                 stored_on: Vec::new(),
                 storing_on: Vec::new(),
                 is_automatic: true,

@@ -133,6 +133,7 @@ fn range() -> impl Strategy<Value = Part> {
                     read_cores: fast.cores,
                 },
                 has_columns: weight.is_multiple_of(5),
+                kept_totals: (weight % 11) as u32,
                 stored_on: replicas.keys().step_by(3).map(|&n| NodeId(n)).collect(),
                 storing_on: replicas.keys().step_by(2).map(|&n| NodeId(n)).collect(),
                 is_automatic: weight.is_multiple_of(2),

@@ -59,8 +59,10 @@ pub struct RangeLoadRates {
     pub slow: Rates,
     /// What its CPU is spent on.
     pub cost: RangeCost,
-    /// Whether queries use many of its rows as columns, in memory or on disk.
+    /// Whether queries use many of its rows as columns, in memory or on disk, or through kept totals.
     pub has_columns: bool,
+    /// The totals that another leader would have to build again.
+    pub kept_totals: u32,
     /// The nodes whose replica has all wanted columns on disk.
     pub stored_on: Vec<NodeId>,
     /// The nodes that are expected to have them soon.
@@ -198,7 +200,10 @@ impl LoadMeter {
             averages.cost =
                 averages.cost.zip(cost, |old, new| old + (new - old) * weight(elapsed, FAST));
             let cost = averages.cost.map(|average| average / weight(age, FAST).max(0.02));
-            let has_columns = replica.columns.has_used_rows(MANY_COLUMN_ROWS)
+            let kept_totals = u32::try_from(replica.totals.count()).unwrap_or(u32::MAX);
+            // A query that a total answers reads no columns, but it would at another leader.
+            let has_columns = kept_totals > 0
+                || replica.columns.has_used_rows(MANY_COLUMN_ROWS)
                 || replica.disk_reads.were_many_lately();
             averages.has_columns = has_columns;
             let nodes = |state| replica.column_peers.nodes(&replica.descriptor(), state);
@@ -209,6 +214,7 @@ impl LoadMeter {
                 slow,
                 cost,
                 has_columns,
+                kept_totals,
                 stored_on: nodes(ColumnState::Stored),
                 storing_on: nodes(ColumnState::Storing),
                 hot_keys: replica.load().demand.hot_keys().to_vec(),
