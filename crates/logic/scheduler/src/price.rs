@@ -17,6 +17,8 @@ const LOADS_PER_SCAN: u64 = 30;
 const LOAD_MIN_MS: u64 = 100;
 /// A total takes three reads of columns, which cost about one scan. Of many totals, few are repeated soon.
 const PRICED_TOTALS_MAX: u32 = 8;
+/// The totals of large ranges can cost more than any relief repays, which would keep them on a saturated node for good.
+const TOTALS_PRICE_MAX_MS: u64 = 30_000;
 /// A node stores with a small share of its CPU. It is awaited for this time and so many scans, up to a limit.
 const WAIT_MS: u64 = 120_000;
 const WAIT_SCANS: u64 = 40;
@@ -125,7 +127,8 @@ impl SchedulingRound<'_> {
             Stock::Stored => (scan_ms / LOADS_PER_SCAN).max(LOAD_MIN_MS),
             Stock::Storing | Stock::Nothing => scan_ms,
         };
-        columns_ms + u64::from(range.kept_totals.min(PRICED_TOTALS_MAX)) * scan_ms
+        let totals_ms = u64::from(range.kept_totals.min(PRICED_TOTALS_MAX)) * scan_ms;
+        columns_ms + totals_ms.min(TOTALS_PRICE_MAX_MS)
     }
 
     /// Weighs `benefit` against the price of a new leader with `stock` for range `i`. Without columns, that is free.

@@ -80,15 +80,17 @@ fn load_moves_cached_columns_only_if_the_relief_pays_for_the_scan() {
 #[test]
 fn kept_totals_leave_only_a_busy_node() {
     let cases = [
-        (0.1, 0, "hand r1"),
-        (0.1, 5, "about 12 s of CPU: the relief is not"),
-        (0.3, 5, "hand r1"),
+        (0.1, 0, 150, "hand r1"),
+        (0.1, 5, 150, "about 12 s of CPU: the relief is not"),
+        (0.3, 5, 150, "hand r1"),
+        (0.1, 8, 4096, "about 32 s of CPU: the relief is not"),
+        (0.45, 8, 4096, "hand r1"),
     ];
-    for (cores, totals, wanted) in cases {
+    for (cores, totals, mib, wanted) in cases {
         let mut world = led([&[cores, cores], &[0.0, 0.0], &[0.02, 0.03]]);
         set_columns(&mut world, &[1, 2, 3], &[]);
         for range in &mut world.view.ranges {
-            (range.kept_totals, range.size_bytes) = (totals, 150 << 20);
+            (range.kept_totals, range.size_bytes) = (totals, mib << 20);
         }
         assert!(world.decided_by(Rule::LeaderLoad).contains("too new to know its load"));
         world.wait(200_000);
