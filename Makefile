@@ -266,7 +266,7 @@ compare: DIST_TOOLS = compare disk-sync port-load postgres-meter
 compare: dist ## Measure: compare with etcd and other systems
 	@$(BENCH) meter compare redis redis-pipelines redis-multiplexed redis-idle hot-key cpu tpch
 
-# Takes a calculated 70 minutes after the build. Only root can run `overload`, `zone-latency` and a part of `meter`.
+# Takes a calculated 85 minutes after the build. Only root can run `overload`, `zone-latency` and a part of `meter`.
 .PHONY: figures
 figures: DIST_TOOLS = compare disk-sync etcd-transfers open-load port-load postgres-meter
 figures: dist ## Measure: record the figures for choosing and sizing with one binary

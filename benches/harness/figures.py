@@ -40,6 +40,8 @@ SET = {
             "BENCH_ROUNDS": "5",
         },
     ),
+    # 5 × 2 × (8 + 25) s at a fixed rate, 5 × 3 × 25 s at the top rate, 240 s of loading.
+    "old-table": Member(16, {"BENCH_SIZES": "1000000 10000000", "BENCH_LAYOUTS": "spread", "BENCH_PARTS": "first,refresh,top"}),
     # 5 × 3 × 5 s, 45 s of starts.
     "ranges": Member(2),
     # 5 × 2 × (3 + 3 + 8 + 7 + 11) s, 40 s of replacing, 210 s of loading.

@@ -25,8 +25,10 @@ release, or was not built as for production. Where a command has `BASELINE`, an 
 Its figures, and the minor ones of wide tables, are only in the [JSON files](results).
 A description covers all parts and peers of its benchmark, and the parameters say which of them ran.
 The [method](README.md#method) applies to all sections."""
+BURST_RATIO, RECOVERY = "successes, × top rate", "until 99 % succeed, s"
 # The rows of the README: the benchmark, the load, the one system that the row is compared with, and its cases, of which the
-# first is the good one. A case has a label, its variant, and the variant of that system in the same run.
+# first is the good one. A case has a label, its variant, and the variant of that system in the same run. In place of the
+# latter it can name a figure of its own that is a ratio already.
 HEADLINES = [
     (
         "meter",
@@ -44,6 +46,24 @@ HEADLINES = [
         [
             ("within a range", "4 clients with batches of 250: one-range", "4 clients with batches of 250: PostgreSQL"),
             ("across two", "4 clients with batches of 250: spread", "4 clients with batches of 250: PostgreSQL"),
+        ],
+    ),
+    (
+        "overload",
+        "a burst of events",
+        "its peak before",
+        [
+            ("if twice as many arrive", "events × 2, grpc: quotas", BURST_RATIO),
+            ("if ten times as many do", "events × 10, grpc: quotas", BURST_RATIO),
+        ],
+    ),
+    (
+        "old-table",
+        "panels on 10 million events",
+        "one million",
+        [
+            ("with kept totals, beside writers", "spread, refresh: 10,000,000 events", "spread, refresh: 1,000,000 events"),
+            ("at first", "spread, first refresh: 10,000,000 events", "spread, first refresh: 1,000,000 events"),
         ],
     ),
     (
@@ -236,11 +256,13 @@ def measure_of(series: Series) -> tuple[str, str]:
 
 def headline_cell(result: Result, label: str, variant: str, reference: str) -> str:
     series = result.find(variant)
-    ratio = ratios(series, result.find(reference)) if series else []
+    ratio = (series.values(reference) or ratios(series, result.find(reference))) if series else []
     if not series or not ratio:
         return f"not measured: {variant}"
     ranges = spread(series.values("ranges afterwards"))
     label = label.format(ranges=f"{ranges} range{'' if ranges == '1' else 's'}")
+    if reference == BURST_RATIO:
+        return f"**{number(median(ratio))}×** {label} (normal {number(median(series.values(RECOVERY)))} s later)"
     quantity, unit = measure_of(series)
     # A bare factor reads as a gain, but more time is a loss.
     factor = f"{number(median(ratio))}×" + ("" if quantity == "rate" else " as long")

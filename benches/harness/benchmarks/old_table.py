@@ -140,7 +140,10 @@ class Table:
             counts = stored.Counts(self.cluster)
             found = times([self.usage.first_question(port) for _ in range(QUESTIONS)])
             counts.sample()
-        return {"first question": found, "rows per first question": rows_read(counts, QUESTIONS)}
+            refresh = self.usage.refresh(port, is_first=True)
+            self.usage.check(port, refresh, self.live, self.live)
+        first = {"first question": found, "first refresh": times([refresh.ms])}
+        return first | {"rows per first question": rows_read(counts, QUESTIONS)}
 
 
 def duck_refreshes(peer: Duck, panels: Usage) -> dict[str, Figures]:

@@ -66,18 +66,21 @@ class Usage:
         self.earlier, self.owner = earlier, owner
         customers = random.Random(1).sample(list(earlier.units), len(earlier.units))
         self.of_panels, self.of_questions = itertools.cycle(customers), enumerate(itertools.cycle(customers[::-1]))
+        self.bounds = itertools.count(1_000_000)
         self.by_feature = sum(earlier.units.values(), Counter[str]())
         self.by_customer: dict[Label, int] = {customer: units.total() for customer, units in earlier.units.items()}
 
-    def refresh(self, client: Client) -> Refresh:
+    def refresh(self, client: Client, is_first: bool = False) -> Refresh:
+        """With `is_first`, the statements have a new bound of the units. It drops no row, but no kept total can answer then."""
         now, customer = history.now_ms(), next(self.of_panels)
+        counted = f"{COUNTED} and units < {next(self.bounds)}" if is_first else COUNTED
         require(now >= self.earlier.end_ms, "the times of `bench meter` have begun their month again: repeat the run")
         statements = {
-            BY_FEATURE: TOTAL,
-            BY_HOUR: f"""select date_trunc('hour', "time"), sum(units) {COUNTED}"""
+            BY_FEATURE: TOTAL.replace(COUNTED, counted),
+            BY_HOUR: f"""select date_trunc('hour', "time"), sum(units) {counted}"""
             f""" and "time" >= '{iso(now - WEEK_MS)}' group by 1 order by 1""",
-            TOP_TEN: f"select {self.owner}, sum(units) {COUNTED} group by 1 order by 2 desc, 1 limit 10",
-            ONE_CUSTOMER: f"select feature, sum(units) {COUNTED} and customer = '{history.name(customer)}' group by 1",
+            TOP_TEN: f"select {self.owner}, sum(units) {counted} group by 1 order by 2 desc, 1 limit 10",
+            ONE_CUSTOMER: f"select feature, sum(units) {counted} and customer = '{history.name(customer)}' group by 1",
         }
         return Refresh(now - WEEK_MS, customer, statements, {name: client.ask(text) for name, text in statements.items()})
 

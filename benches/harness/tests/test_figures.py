@@ -17,6 +17,7 @@ from harness.benchmarks import (
     BENCHMARKS,
     growth,
     meter,
+    old_table,
     overload,
     redis_pipelines,
     tpch,
@@ -42,7 +43,7 @@ class SetTest(unittest.TestCase):
             for variable in member.variables.keys() - {"BENCH_ROUNDS"}:
                 self.assertTrue(f'"{variable}"' in source, f"{name} does not read {variable}")
         parts = {"meter": meter.PARTS, "tpch": tpch.PARTS, "growth": growth.PARTS, "redis-pipelines": (*redis_pipelines.LOADS,)}
-        for name, known in parts.items():
+        for name, known in (parts | {"old-table": old_table.PARTS}).items():
             run_of(name).choices("BENCH_PARTS", known)
 
     def test_overload_has_two_bursts(self) -> None:

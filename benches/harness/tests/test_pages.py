@@ -126,10 +126,19 @@ class PagesTest(unittest.TestCase):
         self.assertNotIn("not measured", pages.headlines(recorded))
 
     def test_every_headline_has_a_bad_case_and_keeps_its_base(self) -> None:
-        for _, load, base, cases in pages.HEADLINES:
+        own = {"overload": pages.BURST_RATIO, "old-table": ": 1,000,000 events"}
+        for name, load, base, cases in pages.HEADLINES:
             self.assertGreater(len(cases), 1, load)
             for *_, reference in cases:
-                self.assertIn(f": {base.split()[0]}", reference)
+                self.assertIn(own.get(name, f": {base.split()[0]}"), reference)
+
+    def test_a_burst_shows_its_share_of_the_top_rate_and_its_recovery(self) -> None:
+        series = [
+            Series(f"events × {factor}, grpc: quotas", rounds=[{"top rate": 900, pages.BURST_RATIO: ratio, pages.RECOVERY: took}])
+            for factor, ratio, took in ((2, 1.1, 1), (10, 0.7, 4))
+        ]
+        text = pages.headlines({"overload": replace(self.result, benchmark="overload", series=series)})
+        self.assertIn("**1.10×** if twice as many arrive (normal 1 s later) | **0.70×** if ten times as many do (normal 4 s", text)
 
     def test_the_comparison_shows_ranges_only_for_a_system_that_reports_them(self) -> None:
         measured = {"ops_per_s": 10, "p50_us": 1, "p99_us": 2, "ops_per_server_cpu_s": 4}
