@@ -1,12 +1,14 @@
 """Generates RESULTS.md, the figures of the README and the manual, and the list of benchmarks without a result."""
 
 import re
+import sys
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from statistics import median
 
 from harness import results, sizing
+from harness.figures import SET
 from harness.process import require
 from harness.results import BASELINE, CURRENT, Figures, Result, Series
 
@@ -337,11 +339,22 @@ def with_generated(path: Path, generated: str) -> str:
     return f"{before}{BEGIN}\n{generated}\n\n{END}{after}"
 
 
+def current(found: Mapping[str, Result]) -> dict[str, Result]:
+    """Without the results of other builds, once the whole set is of one. The soak takes too long to be repeated with each."""
+    builds = {built(found[name]) if name in found else None for name in SET}
+    if len(builds) > 1 or None in builds:
+        return dict(found)
+    return {name: result for name, result in found.items() if built(result) in builds or name == "soak"}
+
+
 def update(root: Path, descriptions: Mapping[str, str], check: bool = False) -> None:
     """Writes the pages, or with `check` fails if that would change one."""
-    found = {path.stem: results.read(path) for path in (root / "benches/results").glob("*.json")}
-    unknown = sorted(found.keys() - descriptions.keys())
+    recorded = {path.stem: results.read(path) for path in (root / "benches/results").glob("*.json")}
+    unknown = sorted(recorded.keys() - descriptions.keys())
     require(not unknown, f"benches/results has files of no benchmark; remove them: {', '.join(unknown)}")
+    found = current(recorded)
+    for name in sorted(recorded.keys() - found.keys()):
+        print(f"The pages leave out {name}, because its build is not that of the set of figures.", file=sys.stderr)
     texts = {
         "benches/RESULTS.md": page(descriptions, found),
         "benches/README.md": with_generated(root / "benches/README.md", unmeasured(descriptions, found)),

@@ -8,6 +8,7 @@ from pathlib import Path
 from harness import cli, pages, results
 from harness.benchmarks import DESCRIPTIONS, compare
 from harness.benchmarks.redis_port import CPU
+from harness.figures import SET
 from harness.process import Failed
 from harness.results import CURRENT, Result, Series
 
@@ -112,6 +113,13 @@ class PagesTest(unittest.TestCase):
         self.assertIn("* `compare`: commit abc (dist)", text)
         self.assertIn("* `merging`: commit def (release)", text)
         self.assertIn("| **0.50×** by single gRPC calls, in 8 ranges (30/s) |", text)
+
+    def test_other_builds_are_left_out_once_the_whole_set_is_of_one(self) -> None:
+        other = replace(self.result, builds={CURRENT: {"commit": "def", "built": "dist"}})
+        whole = dict.fromkeys([*SET, "cpu"], self.result) | {"tls": other, "soak": other}
+        self.assertEqual(whole.keys() - pages.current(whole).keys(), {"tls"})
+        for unfinished in (whole | {"meter": other}, {name: whole[name] for name in whole.keys() - {"meter"}}, {"tls": other}):
+            self.assertEqual(pages.current(unfinished), unfinished)
 
     def test_results_share_an_origin_only_if_build_and_machine_are_equal(self) -> None:
         same = replace(self.result, benchmark="merging")
