@@ -37,6 +37,10 @@ use std::time::{Duration, Instant};
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Least share of garbage in the data that a compaction reads: one part in this many.
 const GARBAGE_PART: u64 = 8;
+/// The same if the data is estimated from samples, with a margin for their error.
+const SAMPLED_GARBAGE_PART: u64 = 10;
+/// Samples may compress far better than the other rows, so no more than this factor is believed.
+const COMPRESSION_MAX: u64 = 4;
 /// A range is ignored if this many like it would not have enough garbage together.
 const NEIGHBOURS: u64 = 256;
 /// No further range is added to a compaction of this size.
@@ -62,6 +66,8 @@ struct RangeGarbage {
     /// Whether it goes back to a stored survey, which can lack some garbage if older software wrote it.
     is_loaded: bool,
     stored: Option<Stored>,
+    /// The least garbage in `live` that is worth a compaction, by the last sample of the rows.
+    worthwhile_bytes: u64,
 }
 
 /// What the stored survey was made from. Batches have added their garbage to it since.
@@ -74,7 +80,15 @@ struct Stored {
 
 impl RangeGarbage {
     fn new(garbage: Garbage, counter: Garbage, until: Timestamp, version: u64) -> Self {
-        Self { garbage, until, counter, version, is_loaded: false, stored: None }
+        Self {
+            garbage,
+            until,
+            counter,
+            version,
+            is_loaded: false,
+            stored: None,
+            worthwhile_bytes: 0,
+        }
     }
 
     fn to_stored(self, has_small_values: bool) -> Stored {
@@ -124,6 +138,13 @@ struct Round {
     safe_point: Timestamp,
     /// Whether disk space is short.
     is_urgent: bool,
+}
+
+impl Round {
+    /// Whether samples of the rows decide which garbage of `family` is enough.
+    fn samples(self, family: Family) -> bool {
+        family == Family::Live && !self.is_urgent
+    }
 }
 
 fn size(data: &DataEngine, family: Family, span: &KeyRange) -> u64 {
@@ -306,27 +327,48 @@ impl Collector {
         isotherm_task::blocking(load).await.ok()?
     }
 
-    /// Compacts the spans of `family` that contain enough garbage. `replicas` are in the order of their keys.
-    async fn collect(&mut self, family: Family, replicas: &[Arc<Replica>], round: Round) {
+    /// The spans of `family` that contain enough garbage. `replicas` are in the order of their keys.
+    async fn planned(
+        &self,
+        family: Family,
+        replicas: &[Arc<Replica>],
+        round: Round,
+    ) -> Vec<Compaction> {
         let (mut garbage, mut descriptors) = (Vec::new(), Vec::new());
         for replica in replicas {
             // A compaction that reads a damaged block fails.
             let known = self.found.get(&replica.range).filter(|_| !replica.is_damaged());
             let due = known.map(|known| known.due(family, round)).unwrap_or_default();
-            garbage.push(due.history_bytes + due.tombstone_bytes + due.hidden_bytes);
+            let bytes = due.history_bytes + due.tombstone_bytes + due.hidden_bytes;
+            let waits =
+                round.samples(family) && known.is_some_and(|known| bytes < known.worthwhile_bytes);
+            garbage.push(if waits { 0 } else { bytes });
             descriptors.push(replica.descriptor());
         }
-        let (ctx, all) = (self.ctx.clone(), descriptors.clone());
+        let ctx = self.ctx.clone();
         let planned = isotherm_task::blocking(move || match round.is_urgent {
             false => plan(&garbage, ctx.tuning.collect_bytes, |at| {
-                size(&ctx.data, family, &all[at].span)
+                size(&ctx.data, family, &descriptors[at].span)
             }),
             // Disk space is scarce: the share of garbage does not matter, and each compaction must be small.
             true => plan_singly(&garbage),
         });
+        planned.await.unwrap_or_default()
+    }
+
+    /// Compacts those spans.
+    async fn collect(&mut self, family: Family, replicas: &[Arc<Replica>], round: Round) {
+        let descriptors = Vec::from_iter(replicas.iter().map(|replica| replica.descriptor()));
+        let mut planned = self.planned(family, replicas, round).await;
+        if round.samples(family) && !planned.is_empty() {
+            for at in planned.iter().flat_map(|compaction| compaction.positions.clone()) {
+                self.sample(&replicas[at]).await;
+            }
+            planned = self.planned(family, replicas, round).await;
+        }
         let account = self.ctx.pacer.account(Class::Collection);
         let mut sizer = CompactionSizer::new(&self.ctx.data, family);
-        for Compaction { positions, garbage_bytes, .. } in planned.await.unwrap_or_default() {
+        for Compaction { positions, garbage_bytes, .. } in planned {
             if self.may_wait(round) {
                 account.wait_for_share().await;
             }
@@ -362,9 +404,31 @@ impl Collector {
             for replica in &replicas[positions] {
                 if let Some(known) = self.found.get_mut(&replica.range) {
                     known.garbage = known.garbage.since(known.due(family, round));
+                    if family == Family::Live {
+                        known.worthwhile_bytes = 0;
+                    }
                 }
             }
             account.charge_duration(took);
+        }
+    }
+
+    /// Finds how much garbage is worth a compaction of the rows of a range. Garbage is counted before compression, so by the
+    /// size of the files alone a few expired rows would rewrite the whole range.
+    async fn sample(&mut self, replica: &Arc<Replica>) {
+        let (data, descriptor) = (self.ctx.data.clone(), replica.descriptor());
+        let estimate = move || {
+            let bytes_max = data.live_size(&descriptor.span).saturating_mul(COMPRESSION_MAX);
+            data.estimate_bytes(&descriptor.span).map(|bytes| bytes.min(bytes_max))
+        };
+        let account = self.ctx.pacer.account(Class::Collection);
+        match isotherm_task::blocking(move || account.measure(estimate)).await {
+            Ok(Ok(bytes)) => {
+                let known = self.found.entry(replica.range);
+                known.and_modify(|known| known.worthwhile_bytes = bytes / SAMPLED_GARBAGE_PART);
+            }
+            Ok(Err(error)) => replica.disk_failed(&error),
+            Err(_) => {}
         }
     }
 

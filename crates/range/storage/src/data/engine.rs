@@ -586,9 +586,11 @@ impl DataEngine {
         }
         rows.status()?;
         // No iterator shows hidden rows. They take the space that the visible ones do not explain. Compression can
-        // conceal that, so each tombstone is assumed to hide at least an average row.
+        // conceal that, so each tombstone is assumed to hide at least an average row, before compression.
         let size = self.live_size(span);
-        let hidden_bytes = size.saturating_sub(bytes).max(size / count.max(1) * tombstones);
+        let value_bytes = bytes - tombstone_bytes - tombstones * ROW_OVERHEAD_BYTES;
+        let average = (size / count.max(1)).max(value_bytes / (count - tombstones).max(1));
+        let hidden_bytes = size.saturating_sub(bytes).max(average * tombstones);
         let history_bytes = self.history_size(span);
         Ok((Garbage { history_bytes, tombstone_bytes, hidden_bytes }, largest))
     }

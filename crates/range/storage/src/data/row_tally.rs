@@ -1,4 +1,4 @@
-//! Estimates the number of rows in a span, at a cost that does not depend on its size.
+//! Estimates the number of rows in a span and their bytes, at a cost that does not depend on its size.
 //!
 //! Sizes alone do not tell it: a tombstone takes space like a value, and a small span shares its blocks with its
 //! neighbours. So a few rows are read, and the sizes say only how many more there are like them.
@@ -73,18 +73,11 @@ impl DataEngine {
         range: &KeyRange,
         counted: Option<u64>,
     ) -> Result<RowTally> {
-        let cuts = snapshot.cuts(part, SAMPLES)?;
         let (mut tally, mut is_exact) = (RowTally::default(), true);
-        for piece in part.split_at(&cuts).unwrap_or_else(|| vec![part.clone()]) {
-            let (found, next) = sample(snapshot, &piece)?;
-            let rows = match next.and_then(|next| KeyRange::new(piece.start().clone(), next).ok()) {
-                Some(sampled) => {
-                    is_exact = false;
-                    self.extrapolate(found.rows, &sampled, &piece)
-                }
-                None => found.rows,
-            };
-            tally += found.scaled(&piece, rows);
+        for piece in pieces(snapshot, part)? {
+            let Sample { found, next, .. } = sample(snapshot, &piece)?;
+            is_exact &= next.is_none();
+            tally += found.scaled(&piece, self.extrapolate(found.rows, next, &piece));
         }
         if !is_exact
             && let Some(counted) = counted
@@ -95,8 +88,22 @@ impl DataEngine {
         Ok(tally)
     }
 
-    /// The rows of `piece`, if they are as dense as the `rows` in `sampled`.
-    fn extrapolate(&self, rows: u64, sampled: &KeyRange, piece: &KeyRange) -> u64 {
+    /// Estimates the bytes of the newest versions in `span` before compression. Blocking; reads at most four samples.
+    pub fn estimate_bytes(&self, span: &KeyRange) -> Result<u64> {
+        let (snapshot, mut sum) = (self.snapshot(), 0_u64);
+        for piece in pieces(&snapshot, span)? {
+            let Sample { bytes, next, .. } = sample(&snapshot, &piece)?;
+            sum = sum.saturating_add(self.extrapolate(bytes as u64, next, &piece));
+        }
+        Ok(sum)
+    }
+
+    /// How much `piece` has of something, if all of it is as dense as the `amount` before the key `next`.
+    fn extrapolate(&self, amount: u64, next: Option<Key>, piece: &KeyRange) -> u64 {
+        let Some(sampled) = &next.and_then(|next| KeyRange::new(piece.start().clone(), next).ok())
+        else {
+            return amount;
+        };
         let in_memory = |span: &KeyRange| self.unflushed.within(&bounds(span));
         let (mut sampled_bytes, mut bytes) = (self.live_size(sampled), self.live_size(piece));
         // The size in memory counts every write to a hot key, so it is used only where the files say too little.
@@ -105,12 +112,23 @@ impl DataEngine {
             sampled_bytes += unflushed;
             bytes += in_memory(piece);
         }
-        if sampled_bytes == 0 { rows } else { scale(rows, bytes, sampled_bytes).max(rows) }
+        if sampled_bytes == 0 { amount } else { scale(amount, bytes, sampled_bytes).max(amount) }
     }
 }
 
-/// Counts the first rows of `span`. Also returns the first key that was left out, if there is one.
-fn sample(snapshot: &DataSnapshot, span: &KeyRange) -> Result<(RowTally, Option<Key>)> {
+fn pieces(snapshot: &DataSnapshot, span: &KeyRange) -> Result<Vec<KeyRange>> {
+    Ok(span.split_at(&snapshot.cuts(span, SAMPLES)?).unwrap_or_else(|| vec![span.clone()]))
+}
+
+/// The first rows of a span.
+struct Sample {
+    found: RowTally,
+    bytes: usize,
+    /// The first key that was left out.
+    next: Option<Key>,
+}
+
+fn sample(snapshot: &DataSnapshot, span: &KeyRange) -> Result<Sample> {
     let (mut found, mut bytes) = (RowTally::default(), 0);
     let next = snapshot.visit(span, Timestamp::MAX, false, |row| {
         if bytes >= SAMPLE_BYTES {
@@ -124,7 +142,7 @@ fn sample(snapshot: &DataSnapshot, span: &KeyRange) -> Result<(RowTally, Option<
         }
         ControlFlow::Continue(())
     })?;
-    Ok((found, next))
+    Ok(Sample { found, bytes, next })
 }
 
 /// The number of rows in `range` before and after `part`, if one sample on each side has them all.
@@ -134,7 +152,9 @@ fn rows_beside(snapshot: &DataSnapshot, part: &KeyRange, range: &KeyRange) -> Re
         if start != end
             && let Ok(side) = KeyRange::new(start.clone(), end.clone())
         {
-            let (found, None) = sample(snapshot, &side)? else { return Ok(None) };
+            let Sample { found, next: None, .. } = sample(snapshot, &side)? else {
+                return Ok(None);
+            };
             rows += found.rows;
         }
     }
@@ -196,6 +216,22 @@ mod tests {
             }
             engine.flush().unwrap();
         }
+    }
+
+    #[test]
+    fn bytes_are_those_before_compression_and_a_survey_counts_hidden_values_alike() {
+        let tmp = tempfile::tempdir().unwrap();
+        let engine = DataEngine::open(tmp.path(), &DataOptions::default()).unwrap();
+        let (span, wanted) = (KeyRange::prefix(b"a/"), 8_000_000);
+        fill(&engine, "a/", 8_000, Some(1_000));
+        engine.flush().unwrap();
+        assert!(engine.live_size(&span) < wanted / 8);
+        let bytes = engine.estimate_bytes(&span).unwrap();
+        assert!(bytes.abs_diff(wanted) < wanted / 4, "{bytes}");
+        fill(&engine, "a/", 2_000, None);
+        engine.flush().unwrap();
+        let hidden = engine.survey(&span).unwrap().0.hidden_bytes;
+        assert!(hidden.abs_diff(wanted / 4) < wanted / 16, "{hidden}");
     }
 
     #[test]

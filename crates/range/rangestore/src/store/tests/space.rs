@@ -92,6 +92,50 @@ async fn deleted_values_free_their_space_also_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn compressed_range_is_rewritten_only_when_an_eighth_of_it_is_deleted() {
+    let cluster = start(1).await;
+    let (data, all) = (cluster.store(1).ctx.data.clone(), KeyRange::all());
+    let key = |n| format!("k{n:03}");
+    let mut rng = fastrand::Rng::with_seed(1);
+    let put = |n| {
+        let mut value = vec![b'v'; 2_000];
+        rng.fill(&mut value[..500]);
+        Write::Put { key: key(n).into(), value: value.into() }
+    };
+    cluster.write((0..400).map(put).collect()).await;
+    cluster.wait_for("the rows are flushed", || data.live_size(&all) > 0).await;
+    let delete = async |first, step| {
+        let deletes = (first..400).step_by(step).map(|n| Write::delete(key(n))).collect();
+        let deleted = cluster.write(deletes).await.ts;
+        cluster.wait_for("the history is flushed", || data.history_size(&all) > 0).await;
+        cluster.raise_safe_point(deleted).await;
+        cluster.wait_for("the history is collected", || data.history_size(&all) == 0).await;
+    };
+    let has_tombstones = || data.survey(&all).unwrap().0.tombstone_bytes > 0;
+
+    delete(0, 16).await;
+    tokio::time::sleep(10 * tuning().collect_interval).await;
+    assert!(has_tombstones());
+    delete(1, 8).await;
+    cluster.wait_for("the range is rewritten", || !has_tombstones()).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn first_rows_that_compress_well_do_not_keep_the_deleted_others() {
+    let cluster = start(1).await;
+    let size = || cluster.store(1).ctx.data.live_size(&KeyRange::all());
+    let put = |n| Write::Put { key: format!("a{n:03}").into(), value: vec![0; 2_000].into() };
+    cluster.write((0..200).map(put).collect()).await;
+    fill(&cluster).await;
+    cluster.wait_for("the rows are flushed", || size() > 150_000).await;
+    let deletes = (ROWS / 2..ROWS).map(|n| Write::delete(format!("k{n}"))).collect();
+    cluster.raise_safe_point(cluster.write(deletes).await.ts).await;
+    cluster.wait_for("the space is free", || size() < 140_000).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn values_that_were_deleted_after_the_last_survey_free_their_space_after_a_crash() {
     // The collector has no round before the crash.
     let collect_interval = Duration::from_secs(3600);
