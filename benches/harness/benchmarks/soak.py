@@ -79,12 +79,15 @@ def fill(run: Run, cluster: Cluster) -> History:
     return earlier
 
 
-def top_rate(run: Run, cluster: Cluster, seconds_each: int) -> Json:
-    flags = ("meter", "--resume", *meters.Load(meter.CLIENTS).flags(seconds_each))
-    # The scheduler adapts the ranges to the first load.
-    _, measured = (loads.checked(result(loads.start(cluster, *flags, timeout=PATIENCE))) for _ in range(2))
+def saturate(cluster: Cluster, duration_s: int) -> Json:
+    flags = ("meter", "--resume", *meters.Load(meter.CLIENTS).flags(duration_s))
+    return loads.checked(result(loads.start(cluster, *flags, timeout=PATIENCE)))
+
+
+def top_rate(run: Run, cluster: Cluster, name: str, duration_s: int) -> Json:
+    measured = saturate(cluster, duration_s)
     latencies = {f"{quantile}, ms": loads.ms(measured, quantile) for quantile in ("p50", "p99", "max")}
-    report(run, "top rate, alone", {meters.RATE: measured["ops_per_s"]} | latencies)
+    report(run, name, {meters.RATE: measured["ops_per_s"]} | latencies)
     return measured
 
 
@@ -100,16 +103,24 @@ class Soak:
     def __init__(self, run: Run, cluster: Cluster, plan: Plan) -> None:
         self.run, self.cluster, self.plan, self.samples = run, cluster, plan, Samples(SUMMARIES)
         earlier, self.processes = fill(run, cluster), Processes(cluster, self.samples, plan.down_s)
-        top = top_rate(run, cluster, plan.warm_up_s)
-        self.rate, self.burst_rate = max(1, round(top["ops_per_s"] / 2)), round(top["ops_per_s"] * BURST_FACTOR)
-        self.first_events: int = top["verified"]["events"]
+        # The scheduler adapts the ranges to the first load.
+        saturate(cluster, plan.warm_up_s)
+        peak = top_rate(run, cluster, "short peak, before any query", plan.warm_up_s)
         pool = run.stack.enter_context(closing(panels.Pool([node["postgres"] for node in cluster.nodes()], self.samples)))
         self.dashboard = panels.Panels(pool, Usage(earlier), self.samples)
-        for _ in range(FIRST_REFRESHES):
-            self.dashboard.refresh()
-            stored.wait(run, cluster, limit_s=10 + self.first_events // 50_000)
+        self.warm_panels(peak)
+        # The peak has no stored columns to patch, and ends before the compactions of its writes begin.
+        top = top_rate(run, cluster, "top rate, alone", plan.top_s)
+        self.rate, self.burst_rate = max(1, round(top["ops_per_s"] / 2)), round(top["ops_per_s"] * BURST_FACTOR)
+        self.first_events: int = top["verified"]["events"]
+        self.warm_panels(top)
         self.retention = retention.Retention(cluster, self.samples, earlier, self.rate * plan.expiring, plan.ttl_s)
         self.backup = Backup(cluster)
+
+    def warm_panels(self, last_load: Json) -> None:
+        for _ in range(FIRST_REFRESHES):
+            self.dashboard.refresh()
+            stored.wait(self.run, self.cluster, limit_s=10 + last_load["verified"]["events"] // 50_000)
 
     def sample_use(self) -> None:
         self.processes.sample_memory(self.backup.follower.pid)
