@@ -113,6 +113,7 @@ class Soak:
         top = top_rate(run, cluster, "top rate, alone", plan.top_s)
         self.rate, self.burst_rate = max(1, round(top["ops_per_s"] / 2)), round(top["ops_per_s"] * BURST_FACTOR)
         self.first_events: int = top["verified"]["events"]
+        run.wait_for_idle(300)
         self.warm_panels(top)
         self.retention = retention.Retention(cluster, self.samples, earlier, self.rate * plan.expiring, plan.ttl_s)
         self.backup = Backup(cluster)
