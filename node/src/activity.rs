@@ -3,6 +3,7 @@
 use crate::request_meter::RequestMeter;
 use isotherm_admission::Door;
 use isotherm_gateway::RunningQueries;
+use isotherm_pacer::Class;
 use isotherm_rangestore::{RangeWaits, Store};
 use isotherm_storage::RocksLog;
 use isotherm_telemetry::ThrottlingMeter;
@@ -46,7 +47,8 @@ impl ActivityMeter {
         let mut overload = self.door.take_report();
         for (class, total) in store.pacer().cpu_times() {
             let used = total.saturating_sub(self.paced.insert(class, total).unwrap_or_default());
-            if !used.is_zero() {
+            // The report names work that could run at another time, and compactions follow from the writes.
+            if !used.is_zero() && class != Class::Compactions.name() {
                 overload.paced.add(class, used.as_micros() as u64);
             }
         }

@@ -13,7 +13,7 @@ pub enum Class {
     Columns,
     /// Builds and checks of indexes, and counts of rows.
     Indexes,
-    /// Surveys and compactions of garbage.
+    /// Surveys of garbage, and erasures.
     Collection,
     /// The search for damaged blocks.
     Scrubs,
@@ -21,13 +21,15 @@ pub enum Class {
     Backups,
     /// Bulk writes beside other clients.
     Imports,
+    /// RocksDB's compactions of rows.
+    Compactions,
 }
 
 /// A value for each class, at the number of its variant.
 pub type PerClass<T> = [T; Class::ALL.len()];
 
 impl Class {
-    pub(crate) const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::Queries,
         Self::Scans,
         Self::Expiry,
@@ -37,6 +39,7 @@ impl Class {
         Self::Scrubs,
         Self::Backups,
         Self::Imports,
+        Self::Compactions,
     ];
 
     /// Its label in metrics.
@@ -51,6 +54,7 @@ impl Class {
             Self::Scrubs => "scrubs",
             Self::Backups => "backups",
             Self::Imports => "imports",
+            Self::Compactions => "compactions",
         }
     }
 
@@ -58,7 +62,7 @@ impl Class {
     pub(crate) fn floor(self) -> f64 {
         match self {
             Self::Queries => 0.1,
-            Self::Scans | Self::Expiry | Self::Columns | Self::Indexes => 0.05,
+            Self::Scans | Self::Expiry | Self::Columns | Self::Indexes | Self::Compactions => 0.05,
             Self::Collection | Self::Backups | Self::Imports => 0.03,
             Self::Scrubs => 0.01,
         }

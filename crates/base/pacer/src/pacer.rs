@@ -183,6 +183,12 @@ impl Account {
         self.pacer.0.pool.charge_budget(self.class, took);
     }
 
+    /// For a thread of a library, which has `used` so much CPU time: blocks it until its class may run, for at most half a second.
+    /// Only the part `counted` of the time is charged, so that work which falls behind can catch up. Needs an entered runtime.
+    pub fn pause_after(&self, used: Duration, counted: f64) {
+        self.pacer.0.pool.pause(self.class, used, counted);
+    }
+
     /// Calls `work` at once, and charges its CPU time.
     pub fn measure<T>(&self, work: impl FnOnce() -> T) -> T {
         let begun = thread_time();

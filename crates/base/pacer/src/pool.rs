@@ -26,6 +26,8 @@ const SAMPLE_EVERY: Duration = Duration::from_millis(10);
 const SCHEDULING_DELAY_MAX: Duration = Duration::from_millis(2);
 /// The kernel visits every thread for the CPU time of the process, so the budget advances in such steps.
 const RESOLUTION: Duration = Duration::from_micros(500);
+/// A thread of a library may be what a shutdown waits for.
+const FOREIGN_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// Idle threads that are kept beyond one per core.
 const SPARE_THREADS: usize = 16;
 
@@ -84,6 +86,10 @@ impl State {
 
     fn charge(&mut self, class: Class, used: Duration) {
         self.budget.charge(class, used);
+        self.report(class, used);
+    }
+
+    fn report(&mut self, class: Class, used: Duration) {
         self.totals[class as usize] += used;
         metrics::histogram!(names::PACER_CPU_SECONDS, "class" => class.name())
             .record(used.as_secs_f64());
@@ -156,16 +162,44 @@ impl Pool {
     /// Queues a job, and returns its number.
     pub fn submit(self: &Arc<Self>, path: Path, work: Work) -> u64 {
         let mut state = self.current();
-        if !state.has_timer {
-            let (pool, runtime) = (self.clone(), Handle::current());
-            state.has_timer = start_thread("pacer-timer", move || pool.keep_time(&runtime));
-        }
+        self.start_timer(&mut state);
         state.submitted += 1;
         let job = state.submitted;
         state.queue.push(&path, job, false);
         state.waiting.insert(job, (path, Waiter::New(work)));
         self.dispatch(state);
         job
+    }
+
+    fn start_timer(self: &Arc<Self>, state: &mut State) {
+        if !state.has_timer {
+            let (pool, runtime) = (self.clone(), Handle::current());
+            state.has_timer = start_thread("pacer-timer", move || pool.keep_time(&runtime));
+        }
+    }
+
+    /// Reports `used`, charges the part `counted` of it, and blocks until `class` may run. It takes no turn, because the jobs that
+    /// have them may wait for this thread.
+    pub fn pause(self: &Arc<Self>, class: Class, used: Duration, counted: f64) {
+        let (mut state, end) = (self.current(), Instant::now() + FOREIGN_PAUSE_MAX);
+        state.report(class, used);
+        state.budget.charge(class, used.mul_f64(counted));
+        while counted > 0.0 && state.budget.load != Load::Idle && Instant::now() < end {
+            // The elastic share follows the foreground only while the timer samples it.
+            self.start_timer(&mut state);
+            self.wake_timer_in(&mut state, Instant::now(), SAMPLE_EVERY);
+            let (closed_for, must_yield) =
+                (state.budget.closed_for(class), state.budget.must_yield(class));
+            drop(state);
+            if closed_for.is_zero() {
+                if must_yield {
+                    std::thread::yield_now();
+                }
+                return;
+            }
+            isotherm_task::pause_thread(closed_for.clamp(SHORT_TURN, SAMPLE_EVERY));
+            state = self.current();
+        }
     }
 
     /// Drops a job that has not begun. One that is paused goes on without a turn, to free what it holds.
@@ -253,6 +287,10 @@ impl Pool {
             None if state.running.is_empty() || state.budget.load == Load::Idle => return,
             _ => SAMPLE_EVERY,
         };
+        self.wake_timer_in(state, now, pause);
+    }
+
+    fn wake_timer_in(&self, state: &mut State, now: Instant, pause: Duration) {
         if state.alarm.is_none_or(|alarm| now + pause + RESOLUTION < alarm) {
             state.alarm = Some(now + pause);
             self.alarm_changed.notify_one();

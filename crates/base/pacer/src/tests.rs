@@ -3,7 +3,7 @@
 use crate::{Class, Pacer, checkpoint, is_abandoned, is_slice_over};
 use futures::FutureExt;
 use std::sync::mpsc::channel;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc::unbounded_channel;
 
 #[tokio::test]
@@ -67,4 +67,25 @@ async fn slice_ends_under_overload_and_is_charged_to_its_class() {
     for (class, time) in pacer.cpu_times() {
         assert_eq!(time >= Duration::from_millis(20), class == "indexes", "{class}: {time:?}");
     }
+}
+
+#[tokio::test]
+async fn foreign_thread_pays_its_debt_while_all_turns_are_blocked() {
+    let (pacer, (note, mut begun)) = (Pacer::new(1.0), unbounded_channel());
+    let (scans, mut blocked) = (pacer.account(Class::Scans), Vec::new());
+    for note in std::iter::repeat_n(note, 2) {
+        let (release, gate) = channel::<()>();
+        let mut job = scans.run(move || (note.send(()), gate.recv())).boxed();
+        assert!(job.as_mut().now_or_never().is_none());
+        blocked.push((job, release));
+        begun.recv().await.unwrap();
+    }
+    let (account, start) = (pacer.account(Class::Compactions), Instant::now());
+    let used = Duration::from_millis(20);
+    pacer.note_foreground();
+    account.charge_duration(Duration::from_secs(1));
+    account.pause_after(used, 1.0);
+    assert!(start.elapsed() >= Duration::from_millis(250), "{:?}", start.elapsed());
+    account.pause_after(used, 0.0);
+    assert!(pacer.cpu_times().contains(&("compactions", used * 2)));
 }

@@ -31,8 +31,8 @@ pub use data::{
     ChunkStore, ChunkUsage, ChunkView, CompactionSizer, DataBatch, DataEngine, DataOptions,
     DataSnapshot, DeadlineChange, DropReason, Extent, Family, Garbage, InMemory, LockRow, Loss,
     MvccScan, Overlay, PatchCount, Row, RowBuffer, RowCount, RowTally, Scanned, SizedCompaction,
-    SnapshotCf, SnapshotExport, SnapshotFile, StepHook, StoredChunk, TableNumber, VerifyPosition,
-    Visited,
+    SnapshotCf, SnapshotExport, SnapshotFile, StepEvent, StepHook, StoredChunk, TableNumber,
+    VerifyPosition, Visited,
 };
 pub use deadline_file::DeadlineFile;
 pub use dir::{

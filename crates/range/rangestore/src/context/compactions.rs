@@ -5,10 +5,14 @@ use isotherm_storage::{COMPACTION_BYTES_MAX, StorageError};
 use std::sync::Arc;
 
 impl StoreContext {
+    /// Whether a compaction may not fit. Blocking.
+    pub(crate) fn is_disk_tight(&self) -> bool {
+        self.disk.above(Floor::Margin) < COMPACTION_BYTES_MAX
+    }
+
     /// Keeps other writers out of the space of a running compaction. Returns what one can need. Blocking.
     pub(crate) fn note_compaction(&self) -> Result<u64, StorageError> {
-        let is_tight = self.disk.above(Floor::Margin) < COMPACTION_BYTES_MAX;
-        let needed = if is_tight { self.data.compaction_bytes_max()? } else { 0 };
+        let needed = if self.is_disk_tight() { self.data.compaction_bytes_max()? } else { 0 };
         // With half as much again, because the writes of this time make the next compaction larger.
         self.disk.set_compacting(if self.data.is_compacting() { needed + needed / 2 } else { 0 });
         Ok(needed)

@@ -108,6 +108,8 @@ pub struct StoreContext {
     pub snapshot_rate_limiter: RateLimiter,
     /// The erasures that a snapshot can disturb.
     pub erasure_watches: ErasureWatches,
+    /// Held during a step of an erasure. It waits for compactions, so they do not pause then.
+    pub erasure_step: parking_lot::Mutex<()>,
     /// Events that subscribers report.
     pub events: Events,
     /// Fault switches of tests.
@@ -203,6 +205,7 @@ impl StoreContext {
             pacer,
             column_build_micros: AtomicU64::new(0),
             erasure_watches: ErasureWatches::default(),
+            erasure_step: parking_lot::Mutex::default(),
             events: Events::default(),
             faults,
             tasks,

@@ -14,8 +14,8 @@
 //!
 //! Neighbours share files, so they are compacted together, and their garbage counts together.
 //!
-//! One span is compacted at a time, on a blocking thread. Each compaction waits for the pacer. RocksDB's threads do the work, so
-//! its whole duration is charged.
+//! One span is compacted at a time, on a blocking thread. Each compaction waits for the pacer, and is then paced like
+//! those that RocksDB starts (`compaction_pace.rs`).
 //!
 //! It runs at any fill level, but only compactions that fit. While space is short it is *urgent*: it does not wait, and
 //! drops hidden values at once. Reads find these in the history, so a delete then only moves its bytes.
@@ -409,7 +409,6 @@ impl Collector {
                     }
                 }
             }
-            account.charge_duration(took);
         }
     }
 

@@ -3,7 +3,9 @@
 //! RocksDB would write until the disk is full, and the log could fail in that moment. While it is paused, only the
 //! collector compacts.
 
+use super::compaction_pace::CompactionPace;
 use crate::context::StoreContext;
+use isotherm_storage::StepEvent;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -17,12 +19,24 @@ const STEP_WAIT_MAX: Duration = Duration::from_secs(60);
 pub async fn watch_compactions(ctx: Arc<StoreContext>) {
     let ended = ctx.stop.child_token();
     let (owned, is_ended) = (ctx.clone(), ended.clone());
-    let _hook = ctx.data.before_each_step(move || wait_for_replaced_files(&owned, &is_ended));
-    // Dropped first, so that removing the hook does not wait.
+    let (pace, has_reserve) = (CompactionPace::new(&ctx), ctx.tuning.disk_reserve_bytes > 0);
+    let _hook = ctx.data.watch_steps(move |event| match event {
+        StepEvent::Begins => {
+            if has_reserve {
+                wait_for_replaced_files(&owned, &is_ended);
+            }
+            CompactionPace::begin_step(&owned);
+        }
+        StepEvent::Progresses if is_ended.is_cancelled() => {}
+        StepEvent::Progresses => pace.pause(&owned),
+    });
+    // Dropped first, so that removing the hook waits for one pause at most.
     let _ends = ended.drop_guard();
-    while ctx.stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_some() {
+    while has_reserve && ctx.stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await.is_some()
+    {
         ctx.adjust_compactions().await;
     }
+    ctx.stop.cancelled().await;
 }
 
 /// Delays a step that does not fit until reads have released the files of the earlier steps. Blocking.

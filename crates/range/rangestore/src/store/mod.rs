@@ -23,7 +23,7 @@
 //! |---|---|
 //! | `campaign.rs` | has new ranges elect a leader |
 //! | `reconcile.rs`, `raise.rs`, `forget.rs` | background work of leaders |
-//! | `flush.rs`, `purge.rs`, `collect.rs`, `compaction_watch.rs`, `scrub.rs`, `stall.rs` | data and disk |
+//! | `flush.rs`, `purge.rs`, `collect.rs`, `compaction_watch.rs`, `compaction_pace.rs`, `scrub.rs`, `stall.rs` | data and disk |
 //! | `mend/` | removes the damage of files |
 //! | `indexes/` | builds indexes, limits their memory, compares them with the rows |
 //! | `totals.rs` | builds kept totals, and compares them with the rows |
@@ -35,6 +35,7 @@ mod admission;
 mod campaign;
 mod collect;
 mod columns;
+mod compaction_pace;
 mod compaction_watch;
 mod coordinate;
 mod create;

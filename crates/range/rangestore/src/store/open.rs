@@ -161,7 +161,7 @@ impl Store {
         self.spawn_until_stop("space of stored columns", watch_column_space(ctx.clone()));
         self.spawn_until_stop("stall watch", StallWatch::new(ctx, replicas).run());
         // In a simulation RocksDB starts no compactions.
-        if ctx.tuning.disk_reserve_bytes > 0 && !isotherm_task::is_simulated() {
+        if !isotherm_task::is_simulated() {
             self.spawn_until_stop("compaction watch", watch_compactions(ctx.clone()));
         }
         if !self.ctx.tuning.scrub_interval.is_zero() {

@@ -19,9 +19,9 @@
 
 use super::database::{HISTORY, LIVE};
 use super::row::{Kind, RawRow};
+use super::step_hook::{HookSlot, StepProgress};
 use crate::metrics as names;
 use isotherm_types::Timestamp;
-use parking_lot::RwLock;
 use rocksdb::CompactionDecision as Decision;
 use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
@@ -64,10 +64,6 @@ impl Family {
     }
 }
 
-/// What each step of a compaction calls first. A step only borrows it, because it may own the engine, which cannot close on
-/// the thread of a compaction.
-pub(super) type HookSlot = Arc<RwLock<Option<Box<dyn Fn() + Send + Sync>>>>;
-
 /// Creates a [`Collector`] for every compaction.
 pub(super) struct Collectors {
     pub(super) family: Family,
@@ -80,11 +76,9 @@ impl CompactionFilterFactory for Collectors {
     type Filter = Collector;
 
     fn create(&mut self, _: CompactionFilterContext) -> Collector {
-        if let Some(hook) = &*self.step_hook.read() {
-            hook();
-        }
+        let progress = StepProgress::begin(self.step_hook.clone());
         let safe_point = Timestamp(self.safe_point.load(Ordering::SeqCst));
-        Collector { family: self.family, safe_point, rows: 0, bytes: 0 }
+        Collector { family: self.family, safe_point, progress, rows: 0, bytes: 0 }
     }
 
     fn name(&self) -> &CStr {
@@ -96,12 +90,14 @@ impl CompactionFilterFactory for Collectors {
 pub(super) struct Collector {
     family: Family,
     safe_point: Timestamp,
+    progress: StepProgress,
     rows: u64,
     bytes: u64,
 }
 
 impl CompactionFilter for Collector {
     fn filter(&mut self, _level: u32, key: &[u8], value: &[u8]) -> Decision {
+        self.progress.note_row(key.len() + value.len());
         if self.safe_point == Timestamp::ZERO || !self.family.is_garbage(value, self.safe_point) {
             return Decision::Keep;
         }

@@ -1,12 +1,13 @@
 //! The data engine: opening, writing, flushing and compaction.
 
 use super::chunks::{ChunkStore, PatchDamage};
-use super::collector::{Collectors, Family, HookSlot};
+use super::collector::{Collectors, Family};
 use super::database::{AGG, ALL, Database, HISTORY, LIVE, LOCAL, LOCK};
 use super::deleted_runs::DeletedRuns;
 use super::export::{SnapshotCf, SnapshotFile};
 use super::row::{Kind, RawRow};
 use super::row_memory::{RowMemory, RowMemoryTotal};
+use super::step_hook::HookSlot;
 use super::suspects::{self, Suspects};
 use super::unflushed::Unflushed;
 use super::{DataBatch, DataSnapshot, Garbage, tables};

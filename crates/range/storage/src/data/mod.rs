@@ -93,6 +93,6 @@ pub use row_count::RowCount;
 pub use row_tally::RowTally;
 pub use scan::{MvccScan, Scanned};
 pub use snapshot::{Checksum, DataSnapshot, LockRow};
-pub use step_hook::StepHook;
+pub use step_hook::{StepEvent, StepHook};
 pub use suspects::TableNumber;
 pub use visit::Visited;

@@ -1,12 +1,58 @@
-//! Lets the owner of the engine delay a step of a compaction.
+//! Lets the owner of the engine delay a step of a compaction, before it begins and while it runs.
 //!
 //! A step frees the files that it replaces only when nothing reads them any more. RocksDB begins the next step without
 //! waiting for that, so beside a long read the steps would add up until the disk is full.
 
 use super::DataEngine;
-use super::collector::HookSlot;
 use super::database::{HISTORY, LIVE};
+use super::engine::ROW_OVERHEAD_BYTES;
+use parking_lot::RwLock;
 use rocksdb::properties::{LIVE_SST_FILES_SIZE, TOTAL_SST_FILES_SIZE};
+use std::sync::Arc;
+
+/// A compaction takes one or two milliseconds for so many bytes of rows.
+const PROGRESS_BYTES: u64 = 256 << 10;
+
+/// Why the hook is called.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StepEvent {
+    /// A step is about to read its first row.
+    Begins,
+    /// It has read some more rows.
+    Progresses,
+}
+
+/// A step only borrows the hook, because that may own the engine, which cannot close on the thread of a compaction.
+pub(super) type HookSlot = Arc<RwLock<Option<Box<dyn Fn(StepEvent) + Send + Sync>>>>;
+
+/// Calls the hook for one step.
+pub(super) struct StepProgress {
+    hook: HookSlot,
+    /// Since the last call.
+    bytes: u64,
+}
+
+impl StepProgress {
+    pub fn begin(hook: HookSlot) -> Self {
+        let progress = Self { hook, bytes: 0 };
+        progress.call(StepEvent::Begins);
+        progress
+    }
+
+    pub fn note_row(&mut self, bytes: usize) {
+        self.bytes += bytes as u64 + ROW_OVERHEAD_BYTES;
+        if self.bytes >= PROGRESS_BYTES {
+            self.bytes = 0;
+            self.call(StepEvent::Progresses);
+        }
+    }
+
+    fn call(&self, event: StepEvent) {
+        if let Some(hook) = &*self.hook.read() {
+            hook(event);
+        }
+    }
+}
 
 /// Removes the hook when it is dropped, after a running call has returned.
 pub struct StepHook(HookSlot);
@@ -19,8 +65,8 @@ impl Drop for StepHook {
 }
 
 impl DataEngine {
-    /// Calls `hook` on the thread of a compaction of rows before each step, which waits for it.
-    pub fn before_each_step(&self, hook: impl Fn() + Send + Sync + 'static) -> StepHook {
+    /// Calls `hook` on the thread of each compaction of rows, which waits for it.
+    pub fn watch_steps(&self, hook: impl Fn(StepEvent) + Send + Sync + 'static) -> StepHook {
         *self.step_hook.write() = Some(Box::new(hook));
         StepHook(self.step_hook.clone())
     }
@@ -60,7 +106,7 @@ mod tests {
         engine.flush().unwrap();
         let ((sender, seen), observed) = (mpsc::channel(), engine.clone());
         let hook =
-            engine.before_each_step(move || sender.send(observed.purge_replaced_files()).unwrap());
+            engine.watch_steps(move |_| sender.send(observed.purge_replaced_files()).unwrap());
         let first_step = || {
             engine.collect_tombstones(&KeyRange::all());
             seen.try_iter().collect::<Vec<bool>>().first().copied()
@@ -72,5 +118,28 @@ mod tests {
         assert_eq!(first_step(), Some(false));
         drop(hook);
         assert_eq!(first_step(), None);
+    }
+
+    #[test]
+    fn step_reports_its_progress_by_the_bytes_of_its_rows() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = DataEngine::open(dir.path(), &DataOptions::default()).unwrap();
+        for version in 1..=2 {
+            let (mut overlay, mut batch) = (Overlay::new(&engine), DataBatch::new());
+            for row in 0..1000 {
+                let (key, value) = (Key::from(format!("{row:04}")), vec![0; 1000].into());
+                overlay.set(&key, Some(value), Timestamp(version), 0).unwrap();
+            }
+            overlay.drain_into(&mut batch);
+            engine.write(batch).unwrap();
+            engine.flush().unwrap();
+        }
+        assert_eq!(engine.level_0_files(), 2);
+        let (sender, seen) = mpsc::channel();
+        let _hook = engine.watch_steps(move |event| sender.send(event).unwrap());
+        engine.collect_tombstones(&KeyRange::all());
+        let first_step = Vec::from_iter(seen.try_iter().take(4));
+        assert_eq!(first_step[0], StepEvent::Begins);
+        assert_eq!(first_step[1..], [StepEvent::Progresses; 3]);
     }
 }

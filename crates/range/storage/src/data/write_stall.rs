@@ -1,8 +1,11 @@
 //! Whether RocksDB makes writers wait for its flushes and compactions.
 
 use super::DataEngine;
-use super::database::{AGG, ALL, LIVE};
+use super::database::{AGG, ALL};
 use super::engine::STEP_FILES;
+use rocksdb::properties::{
+    ESTIMATE_PENDING_COMPACTION_BYTES, NUM_IMMUTABLE_MEM_TABLE, PropName, num_files_at_level,
+};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -14,6 +17,28 @@ const LEVEL_0_FILES: u64 = 16;
 const COMPACTION_WAIT_MAX: Duration = Duration::from_secs(5 * 60);
 
 impl DataEngine {
+    /// The most files that a column family has in level 0. RocksDB wants to compact them from four on.
+    pub fn level_0_files(&self) -> u64 {
+        let property = num_files_at_level(0);
+        self.of_compacted_families(&property).max().unwrap_or(0)
+    }
+
+    /// What RocksDB has to compact until all levels have their size, by its estimate.
+    pub fn compaction_backlog_bytes(&self) -> u64 {
+        self.of_compacted_families(ESTIMATE_PENDING_COMPACTION_BYTES).sum()
+    }
+
+    /// Leaves out the damaged ones. Their files stay in level 0, where they stall nothing.
+    fn of_compacted_families(&self, property: &PropName) -> impl Iterator<Item = u64> {
+        let is_given_up = |family: &str| {
+            (family == AGG && self.chunks().is_damaged()) || self.suspects.blocks(family)
+        };
+        let families = ALL.into_iter().filter(move |family| !is_given_up(family));
+        families.filter_map(move |family| {
+            self.db.property_int_value_cf(self.cf(family), property).ok().flatten()
+        })
+    }
+
     /// Waits until level 0 of a column family can take a step of files without a stall. RocksDB stalls nothing while its
     /// compactions are off. Blocking.
     pub(super) fn wait_for_level_0(&self, family: &str, begun: Instant) {
@@ -35,19 +60,15 @@ impl DataEngine {
         if isotherm_task::is_simulated() {
             return false;
         }
-        let int = |family: &str, property: &str| {
-            self.db.property_int_value_cf(self.cf(family), property).ok().flatten().unwrap_or(0)
+        let is_set = |property: &str| {
+            self.db.property_int_value(property).is_ok_and(|value| value > Some(0))
         };
-        // Its files stay in level 0, where they stall nothing.
-        let is_given_up = |family: &str| {
-            (family == AGG && self.chunks().is_damaged()) || self.suspects.blocks(family)
-        };
-        int(LIVE, "rocksdb.is-write-stopped") > 0
-            || int(LIVE, "rocksdb.actual-delayed-write-rate") > 0
-            || ALL.into_iter().filter(|family| !is_given_up(family)).any(|family| {
-                int(family, "rocksdb.num-immutable-mem-table") >= FULL_MEMTABLES
-                    || int(family, "rocksdb.num-files-at-level0") >= LEVEL_0_FILES
-            })
+        is_set("rocksdb.is-write-stopped")
+            || is_set("rocksdb.actual-delayed-write-rate")
+            || self
+                .of_compacted_families(NUM_IMMUTABLE_MEM_TABLE)
+                .any(|full| full >= FULL_MEMTABLES)
+            || self.level_0_files() >= LEVEL_0_FILES
     }
 }
 

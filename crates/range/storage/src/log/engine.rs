@@ -302,6 +302,9 @@ pub trait LogEngine: Send + Sync + 'static {
     /// Approximate size of all logs in bytes, with removed entries whose space is not free yet.
     fn stored_bytes(&self) -> u64;
 
+    /// The files that wait for their first compaction.
+    fn level_0_files(&self) -> u64;
+
     /// Frees the space of removed entries if they take at least `bytes_min` and half of the files. To be called every
     /// few seconds: it does nothing if the files have changed since the previous call, because then writes free the
     /// space. Blocks for a long time.

@@ -341,6 +341,11 @@ impl LogEngine for RocksLog {
         shrink::stored_bytes(&self.db)
     }
 
+    fn level_0_files(&self) -> u64 {
+        let files = self.db.property_int_value(rocksdb::properties::num_files_at_level(0));
+        files.ok().flatten().unwrap_or(0)
+    }
+
     fn shrink(&self, bytes_min: u64) -> Result<()> {
         match self.simulated {
             // The sizes of the files depend on RocksDB's threads.

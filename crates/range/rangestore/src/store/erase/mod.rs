@@ -141,7 +141,7 @@ async fn remove(
     let (store, account) = (store.clone(), store.ctx.pacer.account(Class::Collection));
     account.wait_for_share().await;
     let step = move || {
-        let begun = Instant::now();
+        let (begun, _step) = (Instant::now(), store.ctx.erasure_step.lock());
         let result = jobs[at].advance(&store);
         // RocksDB's threads do the work.
         account.charge_duration(begun.elapsed());

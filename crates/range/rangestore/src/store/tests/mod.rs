@@ -4,6 +4,7 @@
 mod catch_up;
 mod cluster;
 mod columns;
+mod compaction_pace;
 mod crash;
 mod damage;
 mod disk_budget;
