@@ -37,8 +37,11 @@ impl Admin<'_> {
                     in_turn(&location.descriptor, turn)
                 });
                 let mut rpc = self.connection.rpc(node).await.map_err(|error| open.error(error))?;
-                let request =
-                    pb::TransferLeaderRequest { range_id: range.get(), to_node: to.get() };
+                let request = pb::TransferLeaderRequest {
+                    range_id: range.get(),
+                    to_node: to.get(),
+                    can_wait: false,
+                };
                 let call = rpc.transfer_leader(request);
                 let Err(error) = self.response_to_change(node, attempts.left(), call).await else {
                     return Ok(());

@@ -1,6 +1,6 @@
 //! The scheduling loop.
 
-use super::execute::Executor;
+use super::execute::{Executor, POSTPONED};
 use super::journal::{Journal, JournalEntry};
 use super::view::Views;
 use crate::load_history::LoadEvent;
@@ -132,9 +132,10 @@ impl Dispatcher {
         let id = |range: &RangeView| range.descriptor.id;
         self.registry.update_ranges(leaderless.map(id), silent.map(id));
         for action in self.decide(&view) {
-            let executor = self.executor.clone();
+            let (executor, can_wait) =
+                (self.executor.clone(), self.scheduler.lock().can_wait(&action));
             running.spawn(guarded("scheduled action", async move {
-                let result = executor.execute(term, &action).await;
+                let result = executor.execute(term, &action, can_wait).await;
                 (action, result)
             }));
         }
@@ -186,6 +187,12 @@ impl Dispatcher {
     }
 
     fn note_result(&self, action: &Action, result: Result<String, String>, now_ms: u64) {
+        if result.as_deref() == Ok(POSTPONED) {
+            tracing::info!(range_id = %action.range(), %action, "scheduled action postponed");
+            self.scheduler.lock().note_postponed(action, now_ms);
+            self.journal.lock().note_outcome(action, result);
+            return;
+        }
         if let Err(error) = &result {
             tracing::info!(range_id = %action.range(), %action, error, "scheduled action failed");
         }

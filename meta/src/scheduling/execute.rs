@@ -10,6 +10,8 @@ use std::sync::Arc;
 
 /// Outcome of an action that was executed at once.
 const DONE: &str = "done";
+/// That of a transfer that can wait, and whose target was not ready.
+pub(super) const POSTPONED: &str = "postponed until the target has found its expiry times";
 
 /// Lets range leaders and the driver of operations do what the scheduler decided.
 pub(super) struct Executor {
@@ -21,15 +23,20 @@ pub(super) struct Executor {
 impl Executor {
     /// Executes an action as the leader of `term`, and returns its outcome. Moves and merges continue as
     /// operations; all other actions are done when this returns. The error says what went wrong.
-    pub(super) async fn execute(&self, term: u64, action: &Action) -> Result<String, String> {
+    pub(super) async fn execute(
+        &self,
+        term: u64,
+        action: &Action,
+        can_wait: bool,
+    ) -> Result<String, String> {
         self.meta.check_term(term).await.map_err(|error| error.message)?;
         let new = match action {
             Action::Split { range, keys } => {
                 return self.split(term, *range, keys).await;
             }
             Action::Transfer { range, to } => {
-                self.step(*range, Step::TransferLeader { to: *to }).await?;
-                return Ok(DONE.to_owned());
+                let result = self.step(*range, Step::TransferLeader { to: *to, can_wait }).await?;
+                return Ok(if result.is_postponed { POSTPONED } else { DONE }.to_owned());
             }
             Action::Remove { range, from } => return self.remove(*range, *from).await,
             Action::CancelMove { range } => return self.cancel_move(*range, term).await,

@@ -33,7 +33,7 @@ impl GrpcNodes {
 
 fn received(descriptors: impl IntoIterator<Item = pb::Descriptor>) -> StepResult {
     let descriptors = descriptors.into_iter().filter_map(|d| d.try_into().ok()).collect();
-    StepResult { descriptors, has_absorbed: false }
+    StepResult { descriptors, ..StepResult::default() }
 }
 
 async fn change(
@@ -81,10 +81,13 @@ async fn request(
             let request = pb::RemoveLearnerRequest { range_id, epoch, replica_id };
             change(members.remove_learner(request)).await
         }
-        Step::TransferLeader { to } => {
-            let request = pb::TransferLeaderRequest { range_id, to_node: to.get() };
+        Step::TransferLeader { to, can_wait } => {
+            let request =
+                pb::TransferLeaderRequest { range_id, to_node: to.get(), can_wait: *can_wait };
             let done = ranges.transfer_leader(request).await;
-            done.map(|_| StepResult::default()).map_err(|status| status_error(&status))
+            let is_postponed =
+                done.map_err(|status| status_error(&status))?.into_inner().is_postponed;
+            Ok(StepResult { is_postponed, ..StepResult::default() })
         }
         Step::Split { keys } => {
             let (epoch, keys) = (current, keys.clone());

@@ -13,6 +13,8 @@ pub(crate) struct StepResult {
     pub descriptors: Vec<RangeDescriptor>,
     /// Of a fence: the right range had been absorbed already.
     pub has_absorbed: bool,
+    /// Of a transfer that can wait: its target was not ready.
+    pub is_postponed: bool,
 }
 
 /// Why a node did not do what it was asked for.

@@ -27,6 +27,8 @@ pub(crate) enum Step {
     },
     TransferLeader {
         to: NodeId,
+        /// Whether it only balances load.
+        can_wait: bool,
     },
     Split {
         keys: Vec<Key>,
@@ -64,7 +66,7 @@ impl Step {
                 format!("let replica {promote} vote in the place of {drop}")
             }
             Self::RemoveLearner { replica } => format!("remove learner {replica}"),
-            Self::TransferLeader { to } => format!("hand leadership to {to}"),
+            Self::TransferLeader { to, .. } => format!("hand leadership to {to}"),
             Self::Split { keys } => format!("cut at {} keys", keys.len()),
             Self::Freeze { .. } => format!("freeze {range}"),
             Self::Absorb { right, .. } => format!("absorb {right} into {range}"),

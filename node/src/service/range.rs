@@ -191,8 +191,11 @@ impl RangeService for RangeRpc {
         let request = request.into_inner();
         let store = &self.ready()?.store;
         let (range, to) = (RangeId(request.range_id), NodeId(request.to_node));
-        store.admin().transfer_leader(range, to).await.map_err(status)?;
-        Ok(Response::new(pb::TransferLeaderResponse {}))
+        let is_postponed = request.can_wait && store.admin().is_cold(range, to).await;
+        if !is_postponed {
+            store.admin().transfer_leader(range, to).await.map_err(status)?;
+        }
+        Ok(Response::new(pb::TransferLeaderResponse { is_postponed }))
     }
 
     async fn order_checksum(

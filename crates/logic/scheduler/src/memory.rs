@@ -38,6 +38,8 @@ pub(crate) struct Order {
     pub pieces: Vec<Piece>,
     /// Whether the moved replica is to become the leader: its load counts on the target already.
     pub leads: bool,
+    /// Whether it only balances load, and nothing is measured by it.
+    pub can_wait: bool,
 }
 
 /// All state between two views. Losing it costs only time: cold ranges start their merge delay again, and
@@ -141,6 +143,16 @@ impl Memory {
                 let times = history.failed.as_ref().map_or(0, |&(_, _, times)| times);
                 history.failed = Some((now_ms, why.to_owned(), times.saturating_add(1)));
             }
+        }
+    }
+
+    /// Removes the order of a transfer whose target was not ready. Only the rules that balance avoid that node for a while, as if the
+    /// range had just left it. A failure would also hold up repairs, drains and splits.
+    pub fn postpone_order(&mut self, action: &Action, now_ms: u64) {
+        let Action::Transfer { range, to } = *action else { return };
+        if self.orders.get(&range).is_some_and(|order| order.action == *action) {
+            self.orders.remove(&range);
+            self.ranges.entry(range).and_modify(|history| history.note_left(to, now_ms));
         }
     }
 

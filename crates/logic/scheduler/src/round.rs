@@ -273,6 +273,7 @@ impl<'a> SchedulingRound<'a> {
             from: range.leader,
             pieces: Vec::<Piece>::new(),
             leads: false,
+            can_wait: matches!(rule, Rule::LeaderLoad | Rule::Count),
         };
         more(&mut order);
         let leader = self.leaders[i];

@@ -50,6 +50,16 @@ impl Scheduler {
         }
     }
 
+    /// Whether a transfer that was just decided may be postponed while its target is not ready.
+    pub fn can_wait(&self, action: &Action) -> bool {
+        self.memory.order(action.range()).is_some_and(|order| order.can_wait)
+    }
+
+    /// Reports that it was. That is no failure: other actions on its range need not wait.
+    pub fn note_postponed(&mut self, action: &Action, now_ms: u64) {
+        self.memory.postpone_order(action, now_ms);
+    }
+
     /// What every rule decides about one range in `view`. Changes no state.
     pub fn explain(&self, view: &ClusterView, range: RangeId) -> Vec<Decision> {
         let mut copy = self.clone();

@@ -135,7 +135,8 @@ fn place_piece(round: &mut SchedulingRound<'_>, trial: &Trial, i: usize, target:
     let leader = index(&target.leader);
     let mut wanted: Vec<_> = target.members.iter().map(index).collect();
     if round.candidates(i).any(|n| n == leader) {
-        round.order(i, Rule::LeaderLoad, Action::Transfer { range, to: target.leader }, reason);
+        let transfer = Action::Transfer { range, to: target.leader };
+        round.order_with(i, Rule::LeaderLoad, transfer, reason, |order| order.can_wait = false);
         return false;
     }
     // The future leader comes first and the current one leaves last, so that the leader changes once.

@@ -47,6 +47,27 @@ fn an_action_is_ordered_again_only_after_failure_or_timeout() {
 }
 
 #[test]
+fn postponed_transfer_avoids_its_target_and_holds_up_nothing_else() {
+    let mut world = World::new(3);
+    for start in ["", "b", "c", "d", "e", "f"] {
+        world.range(start, &[1, 2, 3]);
+    }
+    let actions = |world: &mut World| {
+        Vec::from_iter(world.decide().into_iter().filter_map(|decision| decision.action))
+    };
+    let first = actions(&mut world);
+    assert!(matches!(first[0], Action::Transfer { .. }), "{first:?}");
+    for action in &first {
+        assert!(world.scheduler.can_wait(action));
+        world.scheduler.note_postponed(action, world.view.now_ms);
+    }
+    world.wait(300);
+    let next = actions(&mut world);
+    assert!(next.iter().all(|action| !first.contains(action)), "{next:?}");
+    assert!(next.iter().any(|action| action.range() == first[0].range()), "{next:?}");
+}
+
+#[test]
 fn a_move_is_cancelled_when_its_range_has_to_split() {
     let mut world = hot();
     world.moving(1, 3, 4);

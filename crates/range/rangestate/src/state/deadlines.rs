@@ -57,6 +57,8 @@ struct Set {
     bytes_max: usize,
     refill: Option<Refill>,
     overflow: Option<Overflow>,
+    /// Whether the horizon comes from a stored bound, and not from a lack of memory.
+    is_restored: bool,
 }
 
 impl Set {
@@ -68,6 +70,7 @@ impl Set {
             bytes_max,
             refill: None,
             overflow: None,
+            is_restored: false,
         }
     }
 
@@ -161,6 +164,8 @@ pub struct DeadlinesStatus {
     pub overflow_horizon: Option<Timestamp>,
     /// Further memory, of those that have overflowed.
     pub overflow_bytes: usize,
+    /// Whether the horizon is a stored bound that no refill has raised yet.
+    pub is_restored: bool,
 }
 
 /// The memory that a set has left for a refill.
@@ -231,6 +236,7 @@ impl Deadlines {
             has_room,
             overflow_horizon,
             overflow_bytes,
+            is_restored: set.is_restored,
         }
     }
 
@@ -329,7 +335,7 @@ impl Deadlines {
     pub fn finish_refill(&self) -> bool {
         self.change(|set| {
             let Some(refill) = set.refill.take() else { return false };
-            set.horizon = refill.horizon;
+            (set.horizon, set.is_restored) = (refill.horizon, false);
             true
         })
     }
@@ -349,6 +355,11 @@ impl Deadlines {
     /// Ends a refill that has not read all rows.
     pub fn abandon_refill(&self) {
         self.change(Set::abandon_refill);
+    }
+
+    /// Accepts a restored horizon as it is.
+    pub fn forgo_refill(&self) {
+        self.set.lock().is_restored = false;
     }
 
     /// Takes the changes of applied entries, in their order.
@@ -378,14 +389,16 @@ impl Deadlines {
     /// Starts anew, for rows of which only a lower bound of the deadlines is known.
     pub(super) fn reset(&self, earliest: Timestamp) {
         self.stored.store(NOT_STORED, Ordering::Relaxed);
-        self.change(|set| *set = Set::new(earliest, set.bytes_max));
+        let is_restored = earliest < Timestamp::MAX;
+        self.change(|set| *set = Set { is_restored, ..Set::new(earliest, set.bytes_max) });
     }
 
     /// Moves deadlines to the `children` of a split, which are in key order.
     pub(super) fn split(&self, children: &[(&KeyRange, &Self)]) {
         self.change(|set| {
             set.abandon_refill();
-            let new = || Set::new(set.horizon, set.bytes_max);
+            let new =
+                || Set { is_restored: set.is_restored, ..Set::new(set.horizon, set.bytes_max) };
             let mut parts: Vec<_> = std::iter::repeat_with(new).take(children.len() + 1).collect();
             for member in std::mem::take(&mut set.members) {
                 let at = children.partition_point(|(span, _)| *span.start() <= member.1);
@@ -410,6 +423,7 @@ impl Deadlines {
             set.bytes += right.bytes;
             set.bytes_max = set.bytes_max.saturating_add(right.bytes_max);
             set.horizon = set.horizon.min(right.horizon);
+            set.is_restored |= right.is_restored;
             set.abandon_refill();
         });
     }

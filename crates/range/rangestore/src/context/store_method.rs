@@ -33,7 +33,7 @@ pub enum StoreMethod {
     /// Whether the replica leads the range.
     Leads = 108,
     /// Whether the replica could take over the leadership now. The response is a byte, 0 or 1: nodes that do not know
-    /// this request refuse it, which does not mean no.
+    /// this request refuse it, which does not mean no. With a payload, it also has to be warm; older nodes ignore that.
     MayLead = 109,
     /// Whether followers recognize their leaders (`vote_checks.rs`). Nodes that do not know this request refuse it.
     CheckVotes = 110,

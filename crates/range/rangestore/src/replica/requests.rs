@@ -24,7 +24,16 @@ impl Replica {
 
     /// Whether the replica `other` responds and could take over the leadership now.
     pub(crate) async fn can_hand_over_to(&self, other: &ReplicaDescriptor) -> bool {
-        match self.request(other, StoreMethod::MayLead, Bytes::new()).await {
+        self.may_other_lead(other, Bytes::new()).await
+    }
+
+    /// Whether it also knows its next deadlines.
+    pub(crate) async fn is_warm(&self, other: &ReplicaDescriptor) -> bool {
+        self.may_other_lead(other, Bytes::from_static(&[1])).await
+    }
+
+    async fn may_other_lead(&self, other: &ReplicaDescriptor, payload: Bytes) -> bool {
+        match self.request(other, StoreMethod::MayLead, payload).await {
             Ok(may_lead) => may_lead[..] != [0],
             Err(error) => StoreMethod::is_unknown_to_peer(&error),
         }

@@ -11,9 +11,11 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use isotherm_raft::network::Method;
 use isotherm_raft::{FrameHeader, FrameReceiver, FrameSink, FrameSource, SendError};
-use isotherm_types::NodeId;
+use isotherm_types::{NodeId, Timestamp};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+const ORACLE_WAIT_MAX: Duration = Duration::from_millis(200);
 
 impl Store {
     /// Handles a request of another store. An error is the reason of a refusal.
@@ -57,7 +59,10 @@ impl Store {
                 _ => Err("this replica does not lead the range".into()),
             },
             StoreMethod::MayLead => {
-                let may_lead = self.named(header)?.may_lead_now();
+                let replica = self.named(header)?;
+                let is_cold =
+                    !payload.is_empty() && replica.awaits_deadlines(self.recent_timestamp().await);
+                let may_lead = !is_cold && replica.may_lead_now();
                 Ok(Bytes::copy_from_slice(&[u8::from(may_lead)]))
             }
             StoreMethod::CheckVotes => answer_vote_checks(payload, |check| {
@@ -106,6 +111,12 @@ impl Store {
             return Err("the disk of this node is full".into());
         }
         self.ctx.oracle.timestamp().await.map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Waits only briefly for the oracle, because the caller has a time limit.
+    async fn recent_timestamp(&self) -> Timestamp {
+        let _ = tokio::time::timeout(ORACLE_WAIT_MAX, self.ctx.oracle.timestamp()).await;
+        self.ctx.oracle.newest()
     }
 
     /// The replica that a request names.

@@ -145,7 +145,8 @@ impl Node {
 
     /// Has the node transfer the leadership of `range` to another one. Fails if that is not possible yet.
     pub async fn transfer(&self, range: RangeId, to: &Self) {
-        let request = TransferLeaderRequest { range_id: range.get(), to_node: to.id.get() };
+        let request =
+            TransferLeaderRequest { range_id: range.get(), to_node: to.id.get(), can_wait: false };
         let _ = succeeded(self.ranges().transfer_leader(request)).await;
     }
 }

@@ -7,8 +7,12 @@ mod sweep;
 use super::Replica;
 use isotherm_rangestate::state::Deadlines;
 use isotherm_storage::DeadlineFile;
+use isotherm_types::Timestamp;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+
+/// A refill begins so long before the horizon is reached, so that indexes go on answering.
+pub const REFILL_LEAD_MS: u64 = 30_000;
 
 /// Expiry state of one replica.
 pub struct Expiry {
@@ -35,5 +39,12 @@ impl Replica {
     /// The earliest deadlines of the rows.
     pub(crate) fn deadlines(&self) -> &Deadlines {
         &self.expiry.deadlines
+    }
+
+    /// Whether it lacks deadlines that are due soon, only because it has restarted or installed a snapshot. As a leader, it would
+    /// scan the range for every watch and total until it has found them.
+    pub(crate) fn awaits_deadlines(&self, now: Timestamp) -> bool {
+        let status = self.deadlines().status();
+        status.is_restored && status.horizon.minus_ms(REFILL_LEAD_MS) <= now
     }
 }

@@ -111,7 +111,8 @@ impl Replica {
         until > 0 && self.ctx.clock.now_ms() < until
     }
 
-    fn is_recording(&self) -> bool {
+    /// Whether a watch or a total has needed its changes lately.
+    pub(crate) fn is_recording(&self) -> bool {
         let until = self.feed.recorded_until_ms.load(Ordering::Relaxed);
         until > 0 && self.ctx.clock.now_ms() < until
     }

@@ -23,6 +23,16 @@ const AT_ONCE: usize = 32;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 impl RangeAdmin {
+    /// Whether the replica on `to` could lead `range`, but would have to scan it for its watches and totals.
+    pub async fn is_cold(&self, range: RangeId, to: NodeId) -> bool {
+        let Ok(replica) = self.replicas.find(range) else { return false };
+        let Some(target) = replica.descriptor().replica_on(to).copied() else { return false };
+        target.id != replica.id
+            && replica.is_recording()
+            && !replica.is_warm(&target).await
+            && replica.can_hand_over_to(&target).await
+    }
+
     /// Transfers the leadership of `range` to its replica on `to`.
     pub async fn transfer_leader(&self, range: RangeId, to: NodeId) -> Result<(), RangeError> {
         let replica = self.replicas.find(range)?;

@@ -1,26 +1,27 @@
 //! Keeps the deadlines of all replicas within the node's budget, and reads further ones before they are due.
 //!
 //! One range is read at a time, in turns of the pacer. Only leaders sweep and answer reads, so a follower
-//! reads its rows only if it knows nothing about them, as after a snapshot. The scan of a leader leaves the deadlines that do not
-//! fit in a file, and its next refills read that.
+//! reads its rows only if it knows nothing about them, as after a snapshot, or once when it nears the bound that it has restarted with.
+//! The scan of a leader leaves the deadlines that do not fit in a file, and its next refills read that.
 
 use super::memory::shares;
 use super::time_estimate::TimeEstimate;
 use crate::context::{DiskRoom, RangeError, StoreContext};
 use crate::metrics as names;
-use crate::replica::Replica;
+use crate::replica::{REFILL_LEAD_MS, Replica};
 use crate::store::replica_table::ReplicaTable;
 use isotherm_memory::Pool;
 use isotherm_rangestate::state::Deadlines;
 use isotherm_types::{KeyRange, RangeId, Timestamp};
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Interval between two looks at all replicas.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// A refill begins so long before the horizon is reached, so that indexes go on answering.
-const LEAD_MS: u64 = 30_000;
+/// A follower is read for so long before the leaders are looked at again.
+const FOLLOWER_TURN: Duration = Duration::from_secs(2);
 /// Time after a failed refill until the next one of that replica.
 const REST: Duration = Duration::from_secs(1);
 /// Deadlines may take one part in this many of the memory for indexes.
@@ -46,6 +47,15 @@ pub struct Refiller {
     overflowing: Vec<Arc<Replica>>,
     /// The range whose rows are being read.
     scanned: Option<RangeId>,
+    /// The scan of a restarted follower. It gives way to all other refills.
+    follower: Option<FollowerScan>,
+}
+
+struct FollowerScan {
+    replica: Arc<Replica>,
+    /// The span of the range when it began, and what is left of it.
+    span: KeyRange,
+    rest: KeyRange,
 }
 
 impl Refiller {
@@ -60,6 +70,7 @@ impl Refiller {
             now: Timestamp::ZERO,
             overflowing: Vec::new(),
             scanned: None,
+            follower: None,
         }
     }
 
@@ -77,11 +88,13 @@ impl Refiller {
             if self.failed.contains_key(&replica.range) || !replica.deadlines().status().has_room {
                 continue;
             }
+            self.follower.take_if(|scan| Arc::ptr_eq(&scan.replica, &replica));
             let reach = replica.deadlines().status().overflow_horizon;
-            let refilled = match reach.is_some_and(|reach| reach.minus_ms(LEAD_MS) > self.now) {
-                true => load(&replica).await,
-                false => self.scan(&replica).await,
-            };
+            let refilled =
+                match reach.is_some_and(|reach| reach.minus_ms(REFILL_LEAD_MS) > self.now) {
+                    true => load(&replica).await,
+                    false => self.scan(&replica).await,
+                };
             match refilled {
                 Ok(true) => {}
                 result => {
@@ -91,6 +104,34 @@ impl Refiller {
                 }
             }
         }
+        self.read_followers().await;
+    }
+
+    /// Goes on with the followers that [await their deadlines](Replica::awaits_deadlines), the watched ones first.
+    async fn read_followers(&mut self) {
+        let (begun, now) = (Instant::now(), self.now);
+        let waits = |r: &Replica| {
+            r.deadlines().earliest() < Timestamp::MAX
+                && r.leadership().is_none()
+                && !r.is_damaged()
+                && !r.deadlines().is_unknown()
+                && r.awaits_deadlines(now)
+        };
+        let mut waiting = self.replicas.select(|r| waits(r));
+        waiting.sort_by_cached_key(|r| Reverse((!r.is_recording(), r.range)));
+        while begun.elapsed() < FOLLOWER_TURN {
+            if let Some(scan) = self.follower.take() {
+                self.follower = read_slice(scan).await;
+                continue;
+            }
+            let Some(replica) = waiting.pop() else { return };
+            if waits(&replica)
+                && let Ok(span) = replica.begin_refill().await
+            {
+                self.follower = Some(FollowerScan { replica, rest: span.clone(), span });
+                self.share_memory().await;
+            }
+        }
     }
 
     /// Gives each replica its share. Returns those that need more deadlines soon, the most urgent first.
@@ -98,17 +139,21 @@ impl Refiller {
         self.shared_at = Instant::now();
         let mut all = self.replicas.select(|r| r.deadlines().earliest() < Timestamp::MAX);
         all.sort_by_cached_key(|r| (r.leadership().is_none(), r.deadlines().earliest(), r.range));
-        let needs_time =
-            all.iter().any(|r| r.leadership().is_some() && !r.deadlines().is_unknown());
+        let refills = |r: &Replica| r.leadership().is_some() || r.deadlines().status().is_restored;
+        let needs_time = all.iter().any(|r| refills(r) && !r.deadlines().is_unknown());
         let now = if needs_time { self.time.now(&self.ctx).await } else { Timestamp::ZERO };
         self.now = now;
         let overflow_bytes = self.keep_overflows().await;
         let (mut demands, mut short, mut bytes) = (Vec::new(), Vec::new(), overflow_bytes);
         for replica in &all {
             let status = replica.deadlines().status();
-            let is_near = replica.leadership().is_some() && status.horizon.minus_ms(LEAD_MS) <= now;
+            let is_near =
+                replica.leadership().is_some() && status.horizon.minus_ms(REFILL_LEAD_MS) <= now;
             if (is_near || replica.deadlines().is_unknown()) && !replica.is_damaged() {
                 short.push(replica.clone());
+                demands.push(usize::MAX);
+            } else if self.follower.as_ref().is_some_and(|scan| Arc::ptr_eq(&scan.replica, replica))
+            {
                 demands.push(usize::MAX);
             } else {
                 // Room to grow until the next round.
@@ -207,4 +252,24 @@ async fn load(replica: &Arc<Replica>) -> Result<bool, RangeError> {
     while replica.load_slice().await? {}
     let next = replica.next_in_file();
     replica.finish_refill(move |deadlines| deadlines.finish_load(next)).await
+}
+
+/// Returns the scan if it has not ended.
+async fn read_slice(FollowerScan { replica, span, rest }: FollowerScan) -> Option<FollowerScan> {
+    let finished = match replica.refill_slice(rest).await {
+        Ok(Some(rest)) => return Some(FollowerScan { replica, span, rest }),
+        Ok(None) => replica.finish_refill(Deadlines::finish_refill).await,
+        Err(error) => Err(error),
+    };
+    if matches!(finished, Ok(true)) {
+        metrics::counter!(names::EXPIRY_SCANS).increment(1);
+    } else {
+        tracing::debug!(range_id = %replica.range, ?finished, "deadlines were not read");
+        replica.deadlines().abandon_refill();
+        // After a split or a merge it tries again. Other causes may last, and transfers must not wait for ever.
+        if replica.descriptor().span == span {
+            replica.deadlines().forgo_refill();
+        }
+    }
+    None
 }

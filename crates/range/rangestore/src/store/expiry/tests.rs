@@ -6,8 +6,10 @@ use crate::replica::Replica;
 use crate::store::ForcedRange;
 use crate::testing::{Cluster, put};
 use bytes::Bytes;
+use futures::FutureExt;
 use isotherm_aggregate::{Query, QueryText};
 use isotherm_index::{IndexDefinition, IndexState};
+use isotherm_pacer::Class;
 use isotherm_query::Part;
 use isotherm_rangestate::ops::{Op, Put};
 use isotherm_rangestate::state::ReplicaState;
@@ -17,6 +19,7 @@ use isotherm_types::{
 };
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::RwLock;
 
 const R: RangeId = RangeId(1);
 const HOUR_MS: u64 = 3_600_000;
@@ -212,6 +215,45 @@ async fn deadlines_survive_a_split_a_merge_and_a_crash() {
     cluster.wait_for("the sweep", || stored(&cluster, 1, R) == Some(left)).await;
     cluster.wait_for("the count", || replica(&cluster).rows().is_counted()).await;
     assert_eq!(total(&cluster, now(&cluster).await).await, Some(3));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restarted_follower_is_cold_until_it_has_found_its_deadlines() {
+    let mut cluster = Cluster::start(3, awake()).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.raise_version(ClusterVersion::EXPIRY).await;
+    cluster.lead(R, 1).await;
+    let deadline = fill(&cluster, "k", 5, b"1", 1).await;
+    cluster.wait_for("the follower's bound", || stored(&cluster, 2, R) == Some(deadline)).await;
+    cluster.stop_node(2).await;
+    cluster.start_node(2).await;
+    let follower = cluster.store(2).replica(R).unwrap();
+    cluster.wait_for("the follower votes", || follower.may_lead_now()).await;
+    assert_eq!(follower.deadlines().status().horizon, deadline);
+
+    // The scan needs a turn.
+    let (pacer, gate) = (cluster.store(2).ctx.pacer.clone(), Arc::new(RwLock::new(())));
+    let (closed, scans) = (gate.write().await, pacer.account(Class::Scans));
+    let (note, mut begun) = tokio::sync::mpsc::unbounded_channel();
+    let mut blockers = Vec::new();
+    for _ in 0..pacer.threads() * 2 {
+        let (gate, note) = (gate.clone(), note.clone());
+        let mut blocker = Box::pin(scans.run(move || drop((note.send(()), gate.blocking_read()))));
+        assert!(blocker.as_mut().now_or_never().is_none());
+        blockers.push(blocker);
+        begun.recv().await.unwrap();
+    }
+    cluster.oracle.skip_ms(HOUR_MS - 25_000);
+    replica(&cluster).note_watched();
+    let is_cold = |node| cluster.store(1).admin().is_cold(R, NodeId(node));
+    assert_eq!([is_cold(2).await, is_cold(3).await], [true, false]);
+
+    drop(closed);
+    cluster.wait_for("the scan", || follower.deadlines().status().horizon == Timestamp::MAX).await;
+    assert!(follower.leadership().is_none());
+    assert!(!is_cold(2).await);
+    drop((blockers, follower));
     cluster.stop().await;
 }
 
