@@ -19,7 +19,7 @@
 
 use super::database::{HISTORY, LIVE};
 use super::row::{Kind, RawRow};
-use super::step_hook::{HookSlot, StepProgress};
+use super::step_progress::{HookSlot, StepProgress};
 use crate::metrics as names;
 use isotherm_types::Timestamp;
 use rocksdb::CompactionDecision as Decision;

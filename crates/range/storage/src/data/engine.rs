@@ -7,7 +7,7 @@ use super::deleted_runs::DeletedRuns;
 use super::export::{SnapshotCf, SnapshotFile};
 use super::row::{Kind, RawRow};
 use super::row_memory::{RowMemory, RowMemoryTotal};
-use super::step_hook::HookSlot;
+use super::step_progress::HookSlot;
 use super::suspects::{self, Suspects};
 use super::unflushed::Unflushed;
 use super::{DataBatch, DataSnapshot, Garbage, tables};

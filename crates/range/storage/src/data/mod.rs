@@ -62,6 +62,7 @@ mod row_tally;
 mod scan;
 mod snapshot;
 mod step_hook;
+mod step_progress;
 mod suspects;
 mod tables;
 #[cfg(test)]
@@ -93,6 +94,7 @@ pub use row_count::RowCount;
 pub use row_tally::RowTally;
 pub use scan::{MvccScan, Scanned};
 pub use snapshot::{Checksum, DataSnapshot, LockRow};
-pub use step_hook::{StepEvent, StepHook};
+pub use step_hook::StepHook;
+pub use step_progress::StepEvent;
 pub use suspects::TableNumber;
 pub use visit::Visited;

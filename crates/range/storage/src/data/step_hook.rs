@@ -5,54 +5,8 @@
 
 use super::DataEngine;
 use super::database::{HISTORY, LIVE};
-use super::engine::ROW_OVERHEAD_BYTES;
-use parking_lot::RwLock;
+use super::step_progress::{HookSlot, StepEvent};
 use rocksdb::properties::{LIVE_SST_FILES_SIZE, TOTAL_SST_FILES_SIZE};
-use std::sync::Arc;
-
-/// A compaction takes one or two milliseconds for so many bytes of rows.
-const PROGRESS_BYTES: u64 = 256 << 10;
-
-/// Why the hook is called.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StepEvent {
-    /// A step is about to read its first row.
-    Begins,
-    /// It has read some more rows.
-    Progresses,
-}
-
-/// A step only borrows the hook, because that may own the engine, which cannot close on the thread of a compaction.
-pub(super) type HookSlot = Arc<RwLock<Option<Box<dyn Fn(StepEvent) + Send + Sync>>>>;
-
-/// Calls the hook for one step.
-pub(super) struct StepProgress {
-    hook: HookSlot,
-    /// Since the last call.
-    bytes: u64,
-}
-
-impl StepProgress {
-    pub fn begin(hook: HookSlot) -> Self {
-        let progress = Self { hook, bytes: 0 };
-        progress.call(StepEvent::Begins);
-        progress
-    }
-
-    pub fn note_row(&mut self, bytes: usize) {
-        self.bytes += bytes as u64 + ROW_OVERHEAD_BYTES;
-        if self.bytes >= PROGRESS_BYTES {
-            self.bytes = 0;
-            self.call(StepEvent::Progresses);
-        }
-    }
-
-    fn call(&self, event: StepEvent) {
-        if let Some(hook) = &*self.hook.read() {
-            hook(event);
-        }
-    }
-}
 
 /// Removes the hook when it is dropped, after a running call has returned.
 pub struct StepHook(HookSlot);

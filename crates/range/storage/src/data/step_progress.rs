@@ -1,0 +1,50 @@
+//! What a step of a compaction tells the hook of `step_hook.rs`.
+
+use parking_lot::RwLock;
+use std::sync::Arc;
+
+/// A compaction takes one or two milliseconds for so many bytes of rows.
+const PROGRESS_BYTES: u64 = 256 << 10;
+/// What a row counts beside its key and its value.
+const ROW_BYTES: u64 = 16;
+
+/// Why the hook is called.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StepEvent {
+    /// A step is about to read its first row.
+    Begins,
+    /// It has read some more rows.
+    Progresses,
+}
+
+/// A step only borrows the hook, because that may own the engine, which cannot close on the thread of a compaction.
+pub(super) type HookSlot = Arc<RwLock<Option<Box<dyn Fn(StepEvent) + Send + Sync>>>>;
+
+/// Calls the hook for one step.
+pub(super) struct StepProgress {
+    hook: HookSlot,
+    /// Since the last call.
+    bytes: u64,
+}
+
+impl StepProgress {
+    pub fn begin(hook: HookSlot) -> Self {
+        let progress = Self { hook, bytes: 0 };
+        progress.call(StepEvent::Begins);
+        progress
+    }
+
+    pub fn note_row(&mut self, bytes: usize) {
+        self.bytes += bytes as u64 + ROW_BYTES;
+        if self.bytes >= PROGRESS_BYTES {
+            self.bytes = 0;
+            self.call(StepEvent::Progresses);
+        }
+    }
+
+    fn call(&self, event: StepEvent) {
+        if let Some(hook) = &*self.hook.read() {
+            hook(event);
+        }
+    }
+}
