@@ -1,6 +1,6 @@
 //! The scheduling loop.
 
-use super::execute::{Executor, POSTPONED};
+use super::execute::{Executor, Outcome};
 use super::journal::{Journal, JournalEntry};
 use super::view::Views;
 use crate::load_history::LoadEvent;
@@ -29,7 +29,7 @@ const PAUSED_AFTER: Duration = Duration::from_secs(5);
 const WARM_CORES: f64 = 0.005;
 
 /// An action with its outcome; the error says what went wrong.
-type Executed = (Action, Result<String, String>);
+type Executed = (Action, Result<Outcome, String>);
 
 /// Asks the scheduler what to do, lets it be done, and remembers why. Used by the leader only.
 pub(crate) struct Dispatcher {
@@ -186,8 +186,10 @@ impl Dispatcher {
         actions
     }
 
-    fn note_result(&self, action: &Action, result: Result<String, String>, now_ms: u64) {
-        if result.as_deref() == Ok(POSTPONED) {
+    fn note_result(&self, action: &Action, result: Result<Outcome, String>, now_ms: u64) {
+        let is_postponed = result == Ok(Outcome::Postponed);
+        let result = result.map(|outcome| outcome.to_string());
+        if is_postponed {
             tracing::info!(range_id = %action.range(), %action, "scheduled action postponed");
             self.scheduler.lock().note_postponed(action, now_ms);
             self.journal.lock().note_outcome(action, result);

@@ -6,12 +6,31 @@ use crate::state::Command;
 use crate::steps::{NodeError, RangeLeaders, Step, StepResult};
 use isotherm_scheduler::Action;
 use isotherm_types::{Key, NodeId, RangeId, ReplicaId};
+use std::fmt;
 use std::sync::Arc;
 
-/// Outcome of an action that was executed at once.
-const DONE: &str = "done";
-/// That of a transfer that can wait, and whose target was not ready.
-pub(super) const POSTPONED: &str = "postponed until the target has found its expiry times";
+/// What has become of an action that did not fail.
+#[derive(PartialEq, Eq)]
+pub(super) enum Outcome {
+    Done,
+    /// It goes on as this operation, or has cancelled it.
+    Operation(u64),
+    /// The move that it should cancel had ended.
+    HadEnded,
+    /// The target of a transfer that can wait was not ready.
+    Postponed,
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Done => f.write_str("done"),
+            Self::Operation(id) => write!(f, "operation {id}"),
+            Self::HadEnded => f.write_str("it had ended"),
+            Self::Postponed => f.write_str("postponed until the target has found its expiry times"),
+        }
+    }
+}
 
 /// Lets range leaders and the driver of operations do what the scheduler decided.
 pub(super) struct Executor {
@@ -28,7 +47,7 @@ impl Executor {
         term: u64,
         action: &Action,
         can_wait: bool,
-    ) -> Result<String, String> {
+    ) -> Result<Outcome, String> {
         self.meta.check_term(term).await.map_err(|error| error.message)?;
         let new = match action {
             Action::Split { range, keys } => {
@@ -36,7 +55,7 @@ impl Executor {
             }
             Action::Transfer { range, to } => {
                 let result = self.step(*range, Step::TransferLeader { to: *to, can_wait }).await?;
-                return Ok(if result.is_postponed { POSTPONED } else { DONE }.to_owned());
+                return Ok(if result.is_postponed { Outcome::Postponed } else { Outcome::Done });
             }
             Action::Remove { range, from } => return self.remove(*range, *from).await,
             Action::CancelMove { range } => return self.cancel_move(*range, term).await,
@@ -47,21 +66,21 @@ impl Executor {
             Action::Add { range, to } => NewOperation::Add { range: *range, to: *to },
         };
         let started = self.operations.start(new, None, Some(term)).await;
-        started.map(|id| format!("operation {id}")).map_err(|error| error.message)
+        started.map(Outcome::Operation).map_err(|error| error.message)
     }
 
-    async fn split(&self, term: u64, range: RangeId, keys: &[Key]) -> Result<String, String> {
+    async fn split(&self, term: u64, range: RangeId, keys: &[Key]) -> Result<Outcome, String> {
         let pieces = self.step(range, Step::Split { keys: keys.to_vec() }).await?.descriptors;
         let ranges: Vec<_> =
             pieces.iter().filter(|d| keys.contains(d.span.start())).map(|d| d.id).collect();
         if let Err(error) = self.meta.propose(Command::MarkAutomatic { ranges }, Some(term)).await {
             tracing::debug!(range_id = %range, %error, "the new boundaries count as an operator's");
         }
-        Ok(DONE.to_owned())
+        Ok(Outcome::Done)
     }
 
     /// Needs no operation: there is nothing to undo, and the range completes a joint configuration by itself.
-    async fn remove(&self, range: RangeId, from: NodeId) -> Result<String, String> {
+    async fn remove(&self, range: RangeId, from: NodeId) -> Result<Outcome, String> {
         // The setting or the range may have changed since the decision. The step is bound to the epoch of this descriptor.
         let descriptor = {
             let state = self.meta.state();
@@ -72,7 +91,7 @@ impl Executor {
         let drop = descriptor.replica_on(from).ok_or("the replica is gone")?.id;
         let step = Step::ReplaceVoter { promote: ReplicaId(0), drop };
         self.leaders.execute(&descriptor, &step).await.map_err(|error| error.message)?;
-        Ok(DONE.to_owned())
+        Ok(Outcome::Done)
     }
 
     async fn step(&self, range: RangeId, step: Step) -> Result<StepResult, String> {
@@ -82,9 +101,9 @@ impl Executor {
         executed.map_err(|error: NodeError| error.message)
     }
 
-    async fn cancel_move(&self, range: RangeId, term: u64) -> Result<String, String> {
-        let Some(id) = self.operations.move_of(range) else { return Ok("it had ended".to_owned()) };
+    async fn cancel_move(&self, range: RangeId, term: u64) -> Result<Outcome, String> {
+        let Some(id) = self.operations.move_of(range) else { return Ok(Outcome::HadEnded) };
         let cancelled = self.operations.cancel(id, Some(term)).await;
-        cancelled.map(|()| format!("operation {id}")).map_err(|error| error.message)
+        cancelled.map(|()| Outcome::Operation(id)).map_err(|error| error.message)
     }
 }

@@ -38,7 +38,7 @@ impl fmt::Display for Refusals {
             (self.full, "with too full a disk"),
             (self.zone, "ruled out by labels (replicas would be spread worse)"),
             (self.uneven, "with too much to carry already"),
-            (self.left, "that it left lately"),
+            (self.left, "that it left lately or that were not ready for it"),
             (self.busy, "receiving as many replicas as it may at once"),
         ];
         let mut between = ": ";

@@ -193,8 +193,8 @@ fn why_it_stays(
         None if round.candidates(i).next().is_some() => {
             let recent = Seconds(round.settings.return_after_ms);
             format!(
-                "{head}, but it left its other nodes within the last {recent} and does not return so \
-                 soon"
+                "{head}, but within the last {recent} it left its other nodes or found them not \
+                 ready, and it does not try them again so soon"
             )
         }
         None => format!("{head}, but no other voter is live on a node that may lead"),
