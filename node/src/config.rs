@@ -102,6 +102,8 @@ pub struct NodeTuning {
     pub column_chunk_rows: usize,
     /// A span with fewer rows than so many chunks gets no kept total.
     pub total_chunks_min: usize,
+    /// Most keys that one page of recorded changes examines.
+    pub change_page_keys: usize,
     /// Rows that a backup reads between two pauses. The threads that serve clients encode and decode them.
     pub backup_page_bytes: u32,
     /// Compare every answer of an index with the rows before it is given.
@@ -135,6 +137,7 @@ impl Default for NodeTuning {
             column_disk_bytes: store.column_disk_bytes,
             column_chunk_rows: store.column_chunk_rows,
             total_chunks_min: store.total_chunks_min,
+            change_page_keys: store.change_page_keys,
             backup_page_bytes: 256 << 10,
             verify_indexes: store.verify_indexes,
         }
@@ -201,6 +204,7 @@ impl NodeTuning {
             column_disk_bytes: self.column_disk_bytes,
             column_chunk_rows: self.column_chunk_rows,
             total_chunks_min: self.total_chunks_min,
+            change_page_keys: self.change_page_keys,
             verify_indexes: self.verify_indexes,
             ..StoreTuning::default()
         }

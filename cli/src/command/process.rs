@@ -196,6 +196,7 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
         column_disk_bytes: args.column_disk_bytes.unwrap_or(defaults.column_disk_bytes),
         column_chunk_rows: args.column_chunk_rows.map_or(defaults.column_chunk_rows, usize::from),
         total_chunks_min: defaults.total_chunks_min,
+        change_page_keys: defaults.change_page_keys,
         verify_indexes: args.verify_indexes,
         request_memory_bytes: args.request_memory_bytes.unwrap_or(defaults.request_memory_bytes),
     };

@@ -109,6 +109,8 @@ pub struct StoreTuning {
     pub column_chunk_rows: usize,
     /// A span with fewer rows than so many chunks gets no kept total.
     pub total_chunks_min: usize,
+    /// Most keys that one page of recorded changes examines.
+    pub change_page_keys: usize,
     /// Every answer of an index is compared with the rows before it is given.
     pub verify_indexes: bool,
 }
@@ -160,6 +162,7 @@ impl Default for StoreTuning {
             column_chunk_rows: 4096,
             // Fewer are folded in less time than it takes to look for changes.
             total_chunks_min: 5,
+            change_page_keys: 8192,
             verify_indexes: false,
         }
     }

@@ -89,7 +89,7 @@ struct Reader<'a> {
 
 impl DataSnapshot {
     /// The changes in `span`, until they have about `bytes_max`, or `spend` breaks. That is called with the cost of each key.
-    /// `candidates` are ascending keys among which all changed ones are; without them, all rows are examined.
+    /// `candidates` are ascending keys of `span` among which all changed ones are; without them, all rows are examined.
     pub fn changes(
         &self,
         span: &KeyRange,
@@ -112,6 +112,7 @@ impl DataSnapshot {
         };
         if let Some(candidates) = candidates {
             for candidate in candidates {
+                debug_assert!(span.contains(candidate), "a candidate lies outside of the span");
                 let encoded = key::encode(candidate);
                 let Some(live) = snapshot.get(LIVE, &encoded)? else { continue };
                 if reader.examine(&encoded, &live, &mut spend)?.is_break() {

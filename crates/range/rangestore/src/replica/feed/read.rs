@@ -19,8 +19,6 @@ use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Most candidates of one page.
-const PAGE_KEYS_MAX: usize = 8192;
 /// So many candidates are read on an async thread, as point reads are.
 const INLINE_KEYS_MAX: usize = 256;
 /// With more deadlines in the window the rows are scanned, because apply waits while the deadlines are copied.
@@ -78,10 +76,12 @@ impl Candidates {
         self.expired.len() + self.written.iter().map(|batch| batch.count()).sum::<usize>()
     }
 
-    /// The first ones in ascending order, and whether others follow.
-    fn first<'a>(&'a self, span: &'a KeyRange) -> (Vec<&'a [u8]>, bool) {
+    /// The first ones of `span` in ascending order, and whether others follow.
+    fn first<'a>(&'a self, span: &'a KeyRange, keys_max: usize) -> (Vec<&'a [u8]>, bool) {
         let mut batches: Vec<_> = self.written.iter().map(|batch| batch.keys_in(span)).collect();
-        let mut expired = self.expired.iter().map(|key| &key[..]);
+        let passed = self.expired.partition_point(|key| key < span.start());
+        let expired = self.expired[passed..].iter().map(|key| &key[..]);
+        let mut expired = expired.take_while(|key| span.is_before_end(key));
         let sources = batches.len() + 1;
         let mut next = |source: usize| {
             let key = batches.get_mut(source).map_or_else(|| expired.next(), Iterator::next)?;
@@ -92,7 +92,7 @@ impl Candidates {
         let mut keys = Vec::new();
         while let Some(Reverse((key, source))) = heads.pop() {
             if keys.last() != Some(&key) {
-                if keys.len() == PAGE_KEYS_MAX {
+                if keys.len() == keys_max {
                     return (keys, true);
                 }
                 keys.push(key);
@@ -163,12 +163,13 @@ impl Replica {
         span: KeyRange,
         class: Class,
     ) -> Result<(ChangePage, Taken), RangeError> {
+        let keys_max = self.ctx.tuning.change_page_keys.max(1);
         let is_short = |known: &Candidates| known.count() <= INLINE_KEYS_MAX;
         let (page, taken) = if taken.candidates.as_ref().is_some_and(is_short) {
-            (page_of(&taken, span, |_| ControlFlow::Continue(())), taken)
+            (page_of(&taken, span, keys_max, |_| ControlFlow::Continue(())), taken)
         } else {
             let read = move |budget: &mut SliceBudget<'_>| {
-                (page_of(&taken, span, |cost| budget.spend(cost)), taken)
+                (page_of(&taken, span, keys_max, |cost| budget.spend(cost)), taken)
             };
             run_slice(&self.ctx.pacer.current_or(class), read).await?
         };
@@ -216,9 +217,10 @@ impl Replica {
 fn page_of(
     Taken { candidates, snapshot, window, .. }: &Taken,
     span: KeyRange,
+    keys_max: usize,
     spend: impl FnMut(u64) -> ControlFlow<()>,
 ) -> Result<ChangePage, StorageError> {
-    let first = candidates.as_ref().map(|candidates| candidates.first(&span));
+    let first = candidates.as_ref().map(|candidates| candidates.first(&span, keys_max));
     let keys = first.as_ref().map(|(keys, _)| &keys[..]);
     let Changes { changes, last, cut_at } =
         snapshot.changes(&span, keys, *window, CHANGE_PAGE_BYTES, spend)?;
@@ -240,7 +242,42 @@ mod tests {
     use crate::context::StoreTuning;
     use crate::testing::{Cluster, put};
     use futures::FutureExt;
+    use isotherm_rangestate::ops::{Op, Put};
+    use isotherm_types::{ClusterVersion, Expiry};
     use tokio::sync::RwLock;
+
+    #[tokio::test]
+    async fn pages_of_one_snapshot_have_each_expired_row_once() {
+        const HOUR_MS: u64 = 3_600_000;
+        let tuning = StoreTuning { change_page_keys: 3, ..StoreTuning::default() };
+        let cluster = Cluster::start(1, tuning).await;
+        let range = cluster.seed(&[("", "")]).await.remove(0);
+        cluster.raise_version(ClusterVersion::EXPIRY).await;
+        let replica = cluster.store(1).replica(range.id).unwrap();
+        let expiry = Some(Expiry::AfterMs(HOUR_MS));
+        let expiring =
+            |key: &'static str| Op::Put(Put { key: key.into(), value: "v".into(), expiry });
+        cluster.write_as(cluster.write_id(), vec![expiring("a"), expiring("e")]).await;
+        replica.record_for(std::time::Duration::from_secs(600));
+        let after = replica.ctx.oracle.timestamp().await.unwrap();
+        cluster.write(["b", "c", "d", "f", "g"].map(|key| put(key, "v")).into()).await;
+        cluster.oracle.skip_ms(HOUR_MS);
+        let until = replica.ctx.oracle.timestamp().await.unwrap();
+
+        let (all, mut keys) = (KeyRange::all(), Vec::new());
+        let window = ChangeWindow { after, until, coalesce: true, ..ChangeWindow::default() };
+        let mut taken = replica.take_changes(range.epoch.version, &all, window).await.unwrap();
+        assert!(!taken.as_ref().unwrap().needs_scan());
+        let mut rest = Some(all);
+        while let Some((source, span)) = taken.zip(rest) {
+            let read = replica.read_taken(source, span.clone(), Class::Queries);
+            let (page, source) = read.await.unwrap();
+            keys.extend(page.changes.into_iter().map(|change| change.key));
+            (taken, rest) = (Some(source), span.beyond(&page.covered));
+        }
+        assert_eq!(keys, ["a", "b", "c", "d", "e", "f", "g"]);
+        cluster.stop().await;
+    }
 
     #[tokio::test]
     async fn read_of_changes_fails_if_the_safe_point_passes_it_meanwhile() {
