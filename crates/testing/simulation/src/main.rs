@@ -60,6 +60,7 @@ mod losses;
 mod mistakes;
 mod network;
 mod operator;
+mod panic_count;
 mod payments;
 mod pipe;
 mod planned;
@@ -81,6 +82,7 @@ use crate::error_count::ErrorCount;
 use crate::life::Life;
 use crate::losses::Loss;
 use crate::mistakes::Mistake;
+use crate::panic_count::PanicCount;
 use crate::rules::{controls, is_any_broken, rule};
 use crate::runner::Runner;
 use crate::shortages::Shortage;
@@ -280,7 +282,7 @@ fn main() -> ExitCode {
         Err(error) => return runner::report(seed, Err(anyhow::Error::msg(error))),
     };
     let log = tracing_subscriber::fmt().with_timer(SimulatedTime).with_ansi(false);
-    let errors = ErrorCount::default();
+    let (errors, panics) = (ErrorCount::default(), PanicCount::install());
     log.with_writer(std::io::stderr).with_env_filter(filter).finish().with(errors.clone()).init();
     // It calibrates its clock for a while, which would never end by simulated time.
     system::with_fast_clock(isotherm_telemetry::MetricsHandle::install);
@@ -318,6 +320,6 @@ fn main() -> ExitCode {
     // A mistake, a loss or a full disk needs an operator, so processes are right to log errors.
     let needs_operator =
         mistake.is_some() || loss.is_some() || shortage.is_some_and(Shortage::is_of_space);
-    let logged = if needs_operator { Ok(()) } else { errors.check() };
+    let logged = panics.check().and_then(|()| if needs_operator { Ok(()) } else { errors.check() });
     runner::report(seed, lived.and_then(|summary| logged.map(|()| watches::with_counts(summary))))
 }

@@ -249,6 +249,7 @@ impl World {
                     column_chunk_rows: 4,
                     // Most ranges have only a few rows.
                     total_chunks_min: 0,
+                    change_page_keys: 3,
                     column_memory_bytes: COLUMN_MEMORY_BYTES
                         [rng.usize(..COLUMN_MEMORY_BYTES.len())],
                     verify_indexes: true,
