@@ -1,8 +1,8 @@
-"""An hour of usage events at half the top rate, with a dashboard, a continuous backup and kills.
+"""An hour of usage events at half the top rate, with a dashboard, a continuous backup, expiry, kills and bursts.
 
-The cluster has the default ranges and settings. Latencies count from the scheduled start, so they include any backlog. All
-processes share the cores, and the dashboard reads a growing table. A failed delivery is repeated. Memory is the peak of anonymous
-memory; one node is never killed, so that a leak would show. The [method](README.md#an-hour-with-kills) has the details.
+The cluster has the default settings, and begins with ten million events. All processes share the cores. Senders do not wait for answers,
+and an event that gets none counts with a latency of 10 s. The quarters leave out each fault and the minute after it. Memory is the peak of
+anonymous memory; one node is never killed, so that a leak would show. The [method](README.md#an-hour-with-kills) has the details.
 """
 
 import json
@@ -23,7 +23,7 @@ from harness.overload import offers
 from harness.process import require
 from harness.results import CURRENT, Figures, Series
 from harness.run import Run
-from harness.soak import retention, seconds
+from harness.soak import machine, retention, seconds
 from harness.soak.backup import LAG, Backup, content
 from harness.soak.plan import BURST_FACTOR, KILL_PHASE, Plan
 from harness.soak.processes import (
@@ -47,11 +47,11 @@ from harness.upkeep.expiry import HISTORY_TTL
 
 SUMMARIES: Summaries = {
     **dict.fromkeys((NODE_KILLS, META_KILLS, panels.FAILED, retention.WRITTEN, SWEPT, CPU), sum),
-    panels.TYPICAL: median,
+    **dict.fromkeys((panels.TYPICAL, machine.FIXED_WORK), median),
     **dict.fromkeys((panels.SLOWEST, LAG, SWEEP_LAG, SPARED, OTHERS, META, FOLLOWER), max),
 }
 # The samples of the lag must not keep step with the segments, which come every 5 seconds.
-USE_PERIOD_S, LAG_PERIOD_S, SWEEPS_PERIOD_S = 1, 3, 7
+USE_PERIOD_S, LAG_PERIOD_S, SWEEPS_PERIOD_S, MACHINE_PERIOD_S = 1, 3, 7, 4
 # The check of the top ten needs more than ten customers.
 EARLIER_EVENTS, MONTHS, MONTH_EVENTS_MIN = 10_000_000, 10, 100
 # `bench meter` scans all events before and after it sends.
@@ -137,6 +137,7 @@ class Soak:
                 repeated(run, "the expiring events", self.retention.write, retention.PERIOD_S),
                 repeated(run, "the memory and CPU time", self.sample_use, USE_PERIOD_S),
                 repeated(run, "the sweeps", self.processes.sample_sweeps, SWEEPS_PERIOD_S),
+                repeated(run, "the machine", lambda: machine.sample(samples), MACHINE_PERIOD_S),
                 repeated(run, "the lag", lambda: samples.add({LAG: self.backup.lag()}), LAG_PERIOD_S),
                 repeated(run, "a kill", self.processes.kill_next, plan.kill_s, first_s=KILL_PHASE * plan.kill_s),
             ):
@@ -209,6 +210,7 @@ class Soak:
             self.check_totals(verified)
         with run.surviving("the processes"):
             self.processes.check()
+            self.processes.check_logs()
         expected = content(self.cluster)
         with run.surviving("the backup"):
             run.note(f"The backup has {self.backup.verify():,} segments, no gap and no damage.")

@@ -10,6 +10,7 @@ from harness.intervals import Samples
 from harness.results import Figures
 from harness.soak import seconds
 from harness.soak.backup import LAG
+from harness.soak.machine import FIXED_WORK
 from harness.soak.plan import Plan
 from harness.soak.processes import CPU, OTHERS, SPARED, SWEPT, Fault
 from harness.soak.seconds import P99, UNANSWERED
@@ -46,7 +47,7 @@ class Verdict:
         lines, sampled = [self.load[at] for at in chosen], self.samples.during(chosen)
         sweeps = {"swept keys/s": sampled[SWEPT] / len(chosen)}
         found = {"seconds": float(len(chosen))} | seconds.speed(lines) | seconds.p99_bounds(lines)
-        return found | {name: sampled[name] for name in (LAG, SPARED, OTHERS) if name in sampled} | sweeps
+        return found | {name: sampled[name] for name in (LAG, SPARED, OTHERS, FIXED_WORK) if name in sampled} | sweeps
 
     def cpu_per_event(self) -> Figures:
         chosen = self.outside(range(self.plan.seconds))
