@@ -7,7 +7,8 @@
 use super::DataEngine;
 use super::collector::Family;
 use super::database::{HISTORY, LIVE};
-use super::engine::{COMPACTION_BYTES_MAX, ROW_OVERHEAD_BYTES, STEP_FILES};
+use super::engine::{COMPACTION_BYTES_MAX, STEP_FILES};
+use super::row::ROW_OVERHEAD_BYTES;
 use super::suspects::FAMILIES;
 use crate::Result;
 use crate::key::bounds;

@@ -5,7 +5,7 @@ use super::collector::{Collectors, Family};
 use super::database::{AGG, ALL, Database, HISTORY, LIVE, LOCAL, LOCK};
 use super::deleted_runs::DeletedRuns;
 use super::export::{SnapshotCf, SnapshotFile};
-use super::row::{Kind, RawRow};
+use super::row::{Kind, ROW_OVERHEAD_BYTES, RawRow};
 use super::row_memory::{RowMemory, RowMemoryTotal};
 use super::step_progress::HookSlot;
 use super::suspects::{self, Suspects};
@@ -31,8 +31,6 @@ use std::time::Instant;
 const MEMTABLES_PER_FAMILY: i32 = 4;
 /// A file of `lock` is compacted at once if it has so many deletions among twice as many consecutive rows.
 const LOCK_DELETIONS: usize = 1024;
-/// What a file adds to a row: its sequence number, lengths, and a share of the filter and the index.
-pub(super) const ROW_OVERHEAD_BYTES: u64 = 16;
 /// [`DataEngine::pending_bytes`] may miss a batch up to this size.
 const UNCOUNTED_BYTES_MAX: u64 = 64 << 10;
 /// Size of the level below level 0, in files. Scattered keys have all of it rewritten after every few flushes.

@@ -17,6 +17,8 @@ const HEADER_BYTES: usize = 14;
 const EXTENDED_FORMAT: u8 = 2;
 /// What format 2 adds to the header.
 const EXTENSION_BYTES: usize = 9;
+/// What a file adds to a row: its sequence number, lengths, and a share of the filter and the index.
+pub(super) const ROW_OVERHEAD_BYTES: u64 = 16;
 
 /// A visible version of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,12 +1,11 @@
 //! What a step of a compaction tells the hook of `step_hook.rs`.
 
+use super::row::ROW_OVERHEAD_BYTES;
 use parking_lot::RwLock;
 use std::sync::Arc;
 
 /// A compaction takes one or two milliseconds for so many bytes of rows.
 const PROGRESS_BYTES: u64 = 256 << 10;
-/// What a row counts beside its key and its value.
-const ROW_BYTES: u64 = 16;
 
 /// Why the hook is called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +34,7 @@ impl StepProgress {
     }
 
     pub fn note_row(&mut self, bytes: usize) {
-        self.bytes += bytes as u64 + ROW_BYTES;
+        self.bytes += bytes as u64 + ROW_OVERHEAD_BYTES;
         if self.bytes >= PROGRESS_BYTES {
             self.bytes = 0;
             self.call(StepEvent::Progresses);
