@@ -12,6 +12,8 @@ const REMEMBERED_MS: u64 = 120_000;
 const FILL_MARGIN_MS: u64 = 20_000;
 /// Queries come in bursts, so their load is averaged over this time.
 const AVERAGED_MS: u64 = 30_000;
+/// A split or a new leader loses the kept totals, and a busy node needs minutes to build them again.
+const TOTALS_REMEMBERED_MS: u64 = 300_000;
 
 /// The CPU time in which a new leader rebuilds the columns of `range`.
 pub(crate) fn scan_ms(range: &RangeView) -> u64 {
@@ -29,6 +31,10 @@ pub(crate) struct ColumnUse {
     measured_ms: u64,
     reported_ms: u64,
     is_reported: bool,
+    /// The most kept totals that it has had lately. Without those that are on their way, a transfer would seem cheapest just while
+    /// their builds raise the load.
+    pub totals: u32,
+    totals_reported_ms: u64,
 }
 
 impl ColumnUse {
@@ -42,6 +48,13 @@ impl ColumnUse {
         let is_reported = range.has_columns;
         let reported_ms = if is_reported { now_ms } else { before?.reported_ms };
         let measured_ms = before.map_or(0, |before| before.measured_ms);
+        let is_missed = |before: &Self| {
+            before.totals > range.kept_totals
+                && now_ms.saturating_sub(before.totals_reported_ms) < TOTALS_REMEMBERED_MS
+        };
+        let (totals, totals_reported_ms) = before
+            .filter(is_missed)
+            .map_or((range.kept_totals, now_ms), |old| (old.totals, old.totals_reported_ms));
         let before = before.filter(|_| !is_changed);
         let filled_ms = match before {
             Some(before) if before.is_reported || !is_reported => before.filled_ms,
@@ -49,7 +62,20 @@ impl ColumnUse {
         };
         let since_ms = before.map_or(now_ms, |before| before.since_ms);
         let is_remembered = now_ms.saturating_sub(reported_ms) < REMEMBERED_MS;
-        is_remembered.then_some(Self { since_ms, filled_ms, measured_ms, reported_ms, is_reported })
+        is_remembered.then_some(Self {
+            since_ms,
+            filled_ms,
+            measured_ms,
+            reported_ms,
+            is_reported,
+            totals,
+            totals_reported_ms,
+        })
+    }
+
+    /// What a range inherits when it is split off this one: the statements of its totals will read that piece too.
+    pub fn of_piece(self) -> Option<Self> {
+        (self.totals > 0).then_some(Self { measured_ms: 0, ..self })
     }
 
     /// Counts the last `elapsed_ms` as measured, and returns their weight in the average of the load.

@@ -167,6 +167,7 @@ impl Memory {
         let elapsed = self.last_ms.map(|last| now.saturating_sub(last));
         self.paused_until.retain(|_, until| now < *until);
         let mut ordered = HashMap::new();
+        let mut columns_to_the_left = None;
         for range in &view.ranges {
             let id = range.descriptor.id;
             if self.orders.contains_key(&id) {
@@ -202,7 +203,12 @@ impl Memory {
             }
             let has_other_leader = range.leader.is_some() && history.leader != range.leader;
             let is_changed = has_other_leader || history.version != version;
+            if is_new && elapsed.is_some() {
+                // The first piece of a split keeps the id, and with it the history.
+                history.columns = columns_to_the_left.and_then(ColumnUse::of_piece);
+            }
             history.columns = ColumnUse::next(history.columns, range, is_changed, now);
+            columns_to_the_left = history.columns;
             history.update_storing(range, now);
             if has_other_leader {
                 if history.leader.is_some() {

@@ -127,7 +127,9 @@ impl SchedulingRound<'_> {
             Stock::Stored => (scan_ms / LOADS_PER_SCAN).max(LOAD_MIN_MS),
             Stock::Storing | Stock::Nothing => scan_ms,
         };
-        let totals_ms = u64::from(range.kept_totals.min(PRICED_TOTALS_MAX)) * scan_ms;
+        let totals =
+            self.history(i).and_then(|history| history.columns).map_or(0, |own| own.totals);
+        let totals_ms = u64::from(totals.min(PRICED_TOTALS_MAX)) * scan_ms;
         columns_ms + totals_ms.min(TOTALS_PRICE_MAX_MS)
     }
 

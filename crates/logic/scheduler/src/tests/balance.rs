@@ -99,6 +99,24 @@ fn kept_totals_leave_only_a_busy_node() {
     }
 }
 
+#[test]
+fn totals_keep_their_price_while_the_pieces_of_a_split_build_them_again() {
+    let mut world = led([&[0.2], &[0.0, 0.0], &[0.02, 0.03]]);
+    world.scheduler.set(Settings { cold_cores: 0.0, ..Settings::default() });
+    set_columns(&mut world, &[1, 2, 3], &[]);
+    (world.get(1).kept_totals, world.get(1).size_bytes) = (5, 250 << 20);
+    world.decide();
+    world.carry_out(&Action::Split { range: RangeId(1), keys: vec!["a".into()] });
+    for piece in [1, 6] {
+        world.get(piece).kept_totals = 0;
+        world.cores(piece, 0.1);
+    }
+    assert_eq!(world.run(240_000), []);
+    // No statement has come back, so the pieces are cheap to move.
+    let later = world.run(120_000);
+    assert!(matches!(later[..], [Action::Transfer { range: RangeId(1 | 6), .. }, ..]), "{later:?}");
+}
+
 /// Makes all ranges queried, with their columns on these nodes.
 fn set_columns(world: &mut World, stored: &[u64], storing: &[u64]) {
     for range in &mut world.view.ranges {
