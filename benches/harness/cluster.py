@@ -18,6 +18,7 @@ from harness.process import COMMAND_MAX_S, cpu_seconds, has_ended, require, wait
 Json = dict[str, Any]
 Command = subprocess.Popen[str]
 REPLICAS = 3
+PANIC = "panicked at"
 
 
 class Cluster:
@@ -44,6 +45,17 @@ class Cluster:
             command.kill()
             command.wait()
         self.succeeds("down", "--dir", self.dir / "cluster")
+
+    def log_files(self) -> list[Path]:
+        """Those that `up` writes, with the rotated ones."""
+        return sorted((self.dir / "cluster").glob("*.log*"))
+
+    def check_logs(self) -> None:
+        """The panic of a job fails only its request, which a client may repeat without telling."""
+        logs = self.log_files()
+        require(logs, "the cluster has no logs")
+        panicked = [log.name for log in logs if PANIC.encode() in log.read_bytes()]
+        require(not panicked, f"a panic in {', '.join(panicked)}")
 
     def driven_by(self, binary: Path) -> "Cluster":
         """The same processes, for commands of another binary. `down` of this cluster ends those commands too."""

@@ -137,6 +137,8 @@ class Run:
             finally:
                 self.clusters.remove(cluster)
                 cluster.down()
+            with self.surviving("the logs"):
+                cluster.check_logs()
 
     def cluster(
         self,

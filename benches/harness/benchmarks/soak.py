@@ -210,7 +210,6 @@ class Soak:
             self.check_totals(verified)
         with run.surviving("the processes"):
             self.processes.check()
-            self.processes.check_logs()
         expected = content(self.cluster)
         with run.surviving("the backup"):
             run.note(f"The backup has {self.backup.verify():,} segments, no gap and no damage.")
@@ -233,5 +232,5 @@ def measure(run: Run) -> None:
         Soak(run, cluster, plan).measure()
     finally:
         if logs:
-            for log in (cluster.dir / "cluster").glob("*.log*"):
+            for log in cluster.log_files():
                 shutil.copy(log, logs)

@@ -63,7 +63,7 @@ class Nodes:
 def keep_logs(cluster: Cluster, parent: Path) -> None:
     parent.mkdir(parents=True, exist_ok=True)
     folder = Path(tempfile.mkdtemp(prefix=time.strftime("%H%M%S-"), dir=parent))
-    for log in (cluster.dir / "cluster").glob("*.log*"):
+    for log in cluster.log_files():
         shutil.copy(log, folder)
     for node in cluster.running():
         (folder / f"node-{node['id']}.metrics").write_text("\n".join(metric_lines(node)))

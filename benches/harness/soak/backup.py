@@ -4,9 +4,10 @@ import json
 import sys
 import threading
 import time
+from collections.abc import Iterable
 
 from harness import sizing
-from harness.cluster import Cluster, Json
+from harness.cluster import PANIC, Cluster, Json
 from harness.process import require, wait_until
 from harness.results import Figures
 from harness.run import Run
@@ -29,9 +30,16 @@ class Backup:
         require(cluster.succeeds("backup", "follow", self.place, "--compact", "--once", *PATIENCE), "the first backup has failed")
         self.base_bytes = self.size()
         self.follower = cluster.start("backup", "follow", self.place, "--compact")
+        self.has_panicked = False
         # It would stop at a full pipe.
         for pipe in (self.follower.stdout, self.follower.stderr):
-            threading.Thread(target=sys.stderr.writelines, args=((f"backup: {line}" for line in pipe or ()),), daemon=True).start()
+            threading.Thread(target=self.relay, args=(pipe or (),), daemon=True).start()
+
+    def relay(self, lines: Iterable[str]) -> None:
+        for line in lines:
+            if PANIC in line:
+                self.has_panicked = True
+            sys.stderr.write(f"backup: {line}")
 
     def size(self) -> int:
         return sum(sizes(self.place).values())
@@ -57,6 +65,7 @@ class Backup:
         require(self.follower.wait(60) == 0, f"the follower has stopped with {self.follower.returncode}")
         found = self.cluster.run("backup", "verify", self.place, "--deep")
         require(found["ok"] and not found["gaps"], f"the backup is not intact: {found}")
+        require(not self.has_panicked, "a panic in the follower")
         return int(found["segments"])
 
     def restore(self, run: Run, expected: Json) -> Figures:

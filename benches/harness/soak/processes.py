@@ -41,13 +41,6 @@ class Processes:
         others = [name for name in self.ended() if name != killed]
         require(not others, f"ended without a kill: {', '.join(others)}")
 
-    def check_logs(self) -> None:
-        """The panic of a job fails only its query, which the dashboard repeats."""
-        logs = sorted((self.cluster.dir / "cluster").glob("*.log*"))
-        require(logs, "the cluster has no logs")
-        panicked = [log.name for log in logs if b"panicked at" in log.read_bytes()]
-        require(not panicked, f"a panic in {', '.join(panicked)}")
-
     def kill_next(self) -> None:
         turn, is_member = divmod(next(self.turns), 2)
         group = self.members if is_member else self.nodes[:-1]

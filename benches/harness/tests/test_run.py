@@ -5,8 +5,10 @@ import unittest
 from decimal import Decimal
 from functools import partial
 from pathlib import Path
+from unittest.mock import patch
 
 from harness import loads, origin, rows
+from harness.cluster import Cluster
 from harness.process import ROOT, Failed, output
 from harness.results import BASELINE, CURRENT, Figures
 from harness.run import Run, Variant
@@ -34,6 +36,17 @@ class RunTest(unittest.TestCase):
         run.take_turns(variants, 2)
         self.assertEqual([(series.variant, series.values()) for series in run.series], [("b", [1, 1])])
         self.assertEqual(run.failures, ["round 1, a (current): wrong total"])
+
+    def test_a_panic_in_a_rotated_log_fails_the_run_when_its_cluster_ends(self) -> None:
+        def use_cluster(rotated: str) -> None:
+            with Run({}, {}).new_cluster(Path("isotherm"), ranges=None) as cluster:
+                (cluster.dir / "cluster").mkdir()
+                (cluster.dir / "cluster/node-1.log").write_text("INFO node started")
+                (cluster.dir / "cluster/node-1.log.1").write_text(rotated)
+
+        with patch.object(Cluster, "up"), patch.object(Cluster, "down"):
+            use_cluster("INFO node stopped")
+            self.assertRaisesRegex(Failed, "a panic in node-1.log.1", use_cluster, "thread 'pacer' panicked at read.rs:1:1:")
 
     def test_the_command_has_the_given_parameters_and_the_result_all(self) -> None:
         run = Run({}, {"BENCH_SIZES": "20 10", "BENCH_UNUSED": "1"})

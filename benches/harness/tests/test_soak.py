@@ -1,11 +1,9 @@
 """The intervals, the checks and the verdict of the long run."""
 
-import tempfile
 import threading
 import unittest
 from collections import Counter
 from decimal import Decimal
-from pathlib import Path
 from unittest.mock import Mock, patch
 
 from harness.benchmarks.soak import SUMMARIES
@@ -16,7 +14,7 @@ from harness.run import Run
 from harness.soak import seconds
 from harness.soak.backup import LAG
 from harness.soak.plan import Plan
-from harness.soak.processes import OTHERS, SPARED, Fault, Processes
+from harness.soak.processes import OTHERS, SPARED, Fault
 from harness.soak.verdict import RECOVERY, Verdict
 from harness.sql.panels import Panels
 
@@ -66,16 +64,6 @@ class SoakTest(unittest.TestCase):
 
     def test_growing_memory_misses_its_target(self) -> None:
         self.assertEqual(judged(range(0), late_mib=121)[1], [f'"{SPARED}" within 1.2 times'])
-
-    def test_a_panic_in_a_rotated_log_fails_the_run(self) -> None:
-        with tempfile.TemporaryDirectory() as folder:
-            logs = Path(folder) / "cluster"
-            logs.mkdir()
-            (logs / "node-1.log").write_text("INFO node started")
-            processes = Processes(Mock(dir=Path(folder)), Samples(SUMMARIES), 1)
-            processes.check_logs()
-            (logs / "node-1.log.1").write_text("thread 'pacer' panicked at read.rs:1:1:")
-            self.assertRaisesRegex(Failed, "a panic in node-1.log.1", processes.check_logs)
 
     def test_an_activity_goes_on_after_a_failure_and_fails_the_run(self) -> None:
         run, again = Run({}, {}), threading.Event()

@@ -64,6 +64,9 @@ class ZonedCluster(Cluster):
             with command:
                 command.kill()
 
+    def log_files(self) -> list[Path]:
+        return sorted(self.logs.glob("*.log"))
+
     def start(self, *args: object, wrapper: Sequence[object] = ()) -> Command:
         with self.network.inside(self.home):
             return super().start(*args, wrapper=wrapper)
@@ -118,3 +121,4 @@ def zoned_cluster(
         cluster.split()
         cluster.spread()
         yield cluster
+        cluster.check_logs()
