@@ -56,6 +56,17 @@ func errorInfo(err error) *errdetails.ErrorInfo {
 	return nil
 }
 
+// retryPause returns how long to wait after an error. An overloaded node asks for more than the usual pause.
+func retryPause(err error) time.Duration {
+	pause := 50 * time.Millisecond
+	for _, detail := range status.Convert(err).Details() {
+		if info, ok := detail.(*errdetails.RetryInfo); ok && info.GetRetryDelay().AsDuration() > pause {
+			pause = info.GetRetryDelay().AsDuration()
+		}
+	}
+	return pause
+}
+
 // errOutcomeUnknown says that the write may have been applied.
 var errOutcomeUnknown = errors.New("the outcome of the write is unknown")
 
@@ -98,7 +109,7 @@ func write(attempt func(ctx context.Context, node pb.KvClient, id []byte, since 
 			}
 			return err
 		}
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(retryPause(err))
 	}
 }
 
