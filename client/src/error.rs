@@ -113,7 +113,8 @@ impl ClientError {
         self.source.as_deref()?.downcast_ref()
     }
 
-    /// Whether the operation was certainly not applied, and will not be.
+    /// Whether the operation was certainly not applied, and will not be. With [`ErrorKind::Expired`] that holds only for this call,
+    /// and not for an earlier one with the same request id.
     pub fn is_definite(&self) -> bool {
         self.kind != ErrorKind::Indeterminate
     }

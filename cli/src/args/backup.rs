@@ -138,7 +138,7 @@ pub struct Restore {
     /// Complete a restore that was interrupted: its rows may exist already
     #[arg(long)]
     pub resume: bool,
-    /// Also restore the settings of the cluster, and its indexes
+    /// Also restore the settings of the cluster, its users, indexes and declared tables
     #[arg(long)]
     pub settings: bool,
     #[command(flatten)]

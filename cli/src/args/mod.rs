@@ -76,7 +76,7 @@ pub struct Global {
     #[arg(short, long, global = true, env = "ISOTHERM_OUTPUT", hide_possible_values = true)]
     pub output: Option<Output>,
     /// Time limit, from 1ms to 1day: of the command, or of each request of a long-running one [default: 10s;
-    /// none with --wait]
+    /// none with --wait or for erase]
     #[arg(long, global = true, env = "ISOTHERM_TIMEOUT", value_parser = duration(MS..=DAY))]
     pub timeout: Option<Duration>,
     /// Read and print keys and values as hexadecimal
