@@ -16,11 +16,10 @@ fn key(n: usize) -> String {
     format!("k{n:03}")
 }
 
-/// A value of random letters, which cannot be compressed and so can be found in the files.
-fn value(n: usize) -> String {
+/// Random bytes, which can be found in the files. Zstandard would pack letters into fewer bits once a compaction rewrites them.
+fn value(n: usize) -> Vec<u8> {
     let mut random = fastrand::Rng::with_seed(n as u64);
-    let noise: String = std::iter::repeat_with(|| random.alphanumeric()).take(400).collect();
-    format!("value-{n:03}-{noise}")
+    std::iter::repeat_with(|| random.u8(..)).take(410).collect()
 }
 
 struct Damaged {
@@ -132,7 +131,7 @@ impl Damaged {
 
 /// Flips one bit at each occurrence of `text` in the files below `dir` with the extension `kind`, while
 /// processes may use them. Returns the number of occurrences.
-fn flip(dir: &Path, kind: &str, text: &str) -> usize {
+fn flip(dir: &Path, kind: &str, text: &[u8]) -> usize {
     let mut flipped = 0;
     let Ok(entries) = std::fs::read_dir(dir) else { return 0 };
     for path in entries.flatten().map(|entry| entry.path()) {
@@ -145,7 +144,7 @@ fn flip(dir: &Path, kind: &str, text: &str) -> usize {
         }
         let Ok(bytes) = std::fs::read(&path) else { continue };
         let places = bytes.windows(text.len()).enumerate();
-        for (at, _) in places.filter(|(_, window)| *window == text.as_bytes()) {
+        for (at, _) in places.filter(|(_, window)| *window == text) {
             let file = std::fs::File::options().write(true).open(&path).unwrap();
             file.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap();
             flipped += 1;
@@ -155,7 +154,7 @@ fn flip(dir: &Path, kind: &str, text: &str) -> usize {
 }
 
 /// The part of a value to search for in the files.
-fn needle(n: usize) -> String {
+fn needle(n: usize) -> Vec<u8> {
     value(n)[20..60].to_owned()
 }
 
@@ -232,7 +231,7 @@ async fn node_with_a_damaged_log_starts_only_after_damage_is_cleared() {
     let member = Member::Node(1);
     cluster.kill(&[member]).unwrap();
     let log = cluster.process(member).spec().data_dir.join("raft");
-    assert!(flip(&log, "log", "value-020-of-the-log") > 0);
+    assert!(flip(&log, "log", b"value-020-of-the-log") > 0);
     for _ in 0..2 {
         cluster.start_member(member).unwrap();
         let process = cluster.process_mut(member);
