@@ -27,7 +27,7 @@ release, or was not built as for production. Where a command has `BASELINE`, an 
 Its figures, and the minor ones of wide tables, are only in the [JSON files](results).
 A description covers all parts and peers of its benchmark, and the parameters say which of them ran.
 The [method](README.md#method) applies to all sections."""
-BURST_RATIO, RECOVERY = "successes, × top rate", "until 99 % succeed, s"
+OFFERED, BURST_RATIO, RECOVERY = "offered, × top rate", "successes, × top rate", "until 99 % succeed, s"
 # The rows of the README: the benchmark, the load, the one system that the row is compared with, and its cases, of which the
 # first is the good one. A case has a label, its variant, and the variant of that system in the same run. In place of the
 # latter it can name a figure of its own that is a ratio already.
@@ -55,8 +55,8 @@ HEADLINES = [
         "a burst of events",
         "its peak before",
         [
-            ("if twice as many arrive", "events × 2, grpc: quotas", BURST_RATIO),
-            ("if ten times as many do", "events × 10, grpc: quotas", BURST_RATIO),
+            ("if {offered} times as many arrive", "events × 2, grpc: quotas", BURST_RATIO),
+            ("if {offered} times as many do", "events × 10, grpc: quotas", BURST_RATIO),
         ],
     ),
     (
@@ -65,7 +65,7 @@ HEADLINES = [
         "one million",
         [
             ("with kept totals, beside writers", "spread, refresh: 10,000,000 events", "spread, refresh: 1,000,000 events"),
-            ("at first", "spread, first refresh: 10,000,000 events", "spread, first refresh: 1,000,000 events"),
+            ("when first asked", "spread, first refresh: 10,000,000 events", "spread, first refresh: 1,000,000 events"),
         ],
     ),
     (
@@ -261,14 +261,16 @@ def headline_cell(result: Result, label: str, variant: str, reference: str) -> s
     ratio = (series.values(reference) or ratios(series, result.find(reference))) if series else []
     if not series or not ratio:
         return f"not measured: {variant}"
+    if reference == BURST_RATIO:
+        # The load generator may have offered less than its variant names.
+        label = label.format(offered=f"{median(series.values(OFFERED)):.2g}")
+        return f"**{number(median(ratio))}×** {label} (normal {number(median(series.values(RECOVERY)))} s later)"
     ranges = spread(series.values("ranges afterwards"))
     label = label.format(ranges=f"{ranges} range{'' if ranges == '1' else 's'}")
-    if reference == BURST_RATIO:
-        return f"**{number(median(ratio))}×** {label} (normal {number(median(series.values(RECOVERY)))} s later)"
     quantity, unit = measure_of(series)
     # A bare factor reads as a gain, but more time is a loss.
     factor = f"{number(median(ratio))}×" + ("" if quantity == "rate" else " as long")
-    return f"**{factor}** {label} ({number(median(series.values()))}{unit})"
+    return f"**{factor}** {label} ({number(median(series.values()))}{unit}{', one round' if len(ratio) == 1 else ''})"
 
 
 def headline(result: Result, load: str, base: str, cases: Sequence[tuple[str, str, str]]) -> dict[str, str]:

@@ -98,6 +98,10 @@ class Counts:
         read, columns, disk = map(self.increase, ROWS)
         return {"rows from memory": columns - disk, "from disk": disk, "scanned": read - columns}
 
+    def kept_parts(self) -> float:
+        """How often a kept total has answered for its range."""
+        return self.increase("isotherm_aggregate_parts_total", '"kept"')
+
     def cpu_by_class(self) -> Figures:
         """The seconds of queries and background work. An older binary reports no classes."""
         lines = "\n".join(line for lines in self.latest.values() for line in lines)

@@ -140,10 +140,12 @@ class Table:
             counts = stored.Counts(self.cluster)
             found = times([self.usage.first_question(port) for _ in range(QUESTIONS)])
             counts.sample()
+            per_question = rows_read(counts, QUESTIONS)
             refresh = self.usage.refresh(port, is_first=True)
+            counts.sample()
             self.usage.check(port, refresh, self.live, self.live)
-        first = {"first question": found, "first refresh": times([refresh.ms])}
-        return first | {"rows per first question": rows_read(counts, QUESTIONS)}
+        require(not counts.kept_parts(), "a kept total has answered a statement that should have been new")
+        return {"first question": found, "first refresh": times([refresh.ms]), "rows per first question": per_question}
 
 
 def duck_refreshes(peer: Duck, panels: Usage) -> dict[str, Figures]:

@@ -10,7 +10,7 @@ from typing import TypeVar
 from harness.process import require
 from harness.sql import history, sockets
 from harness.sql.dashboard import EVENTS, TOTAL
-from harness.sql.history import HOUR_MS, MONTH_MS, UNITS_MAX, WEEK_MS, History, iso
+from harness.sql.history import HOUR_MS, MONTH_MS, WEEK_MS, History, iso
 from harness.sql.queries import Cell, Table
 from harness.sql.session import Answer, Client
 
@@ -65,15 +65,18 @@ class Usage:
     def __init__(self, earlier: History, owner: str = OWNER) -> None:
         self.earlier, self.owner = earlier, owner
         customers = random.Random(1).sample(list(earlier.units), len(earlier.units))
-        self.of_panels, self.of_questions = itertools.cycle(customers), enumerate(itertools.cycle(customers[::-1]))
-        self.bounds = itertools.count(1_000_000)
+        self.of_panels, self.of_questions = itertools.cycle(customers), itertools.cycle(customers[::-1])
+        self.absent_units = itertools.count(1_000_000)
         self.by_feature = sum(earlier.units.values(), Counter[str]())
         self.by_customer: dict[Label, int] = {customer: units.total() for customer, units in earlier.units.items()}
 
+    def counted_anew(self) -> str:
+        """The same rows, by a condition that no kept total has. A new bound would not do, because a total follows its bounds."""
+        return f"{COUNTED} and units <> {next(self.absent_units)}"
+
     def refresh(self, client: Client, is_first: bool = False) -> Refresh:
-        """With `is_first`, the statements have a new bound of the units. It drops no row, but no kept total can answer then."""
         now, customer = history.now_ms(), next(self.of_panels)
-        counted = f"{COUNTED} and units < {next(self.bounds)}" if is_first else COUNTED
+        counted = self.counted_anew() if is_first else COUNTED
         require(now >= self.earlier.end_ms, "the times of `bench meter` have begun their month again: repeat the run")
         statements = {
             BY_FEATURE: TOTAL.replace(COUNTED, counted),
@@ -106,11 +109,11 @@ class Usage:
         require(is_right, f"wrong total of {TOP_TEN}: {found}, after at most {most} new units, and another has {others}")
 
     def first_question(self, client: Client) -> float:
-        """Returns its time. The bound of the units drops no row, but no total for other customers can answer then."""
-        (number, customer), end = next(self.of_questions), self.earlier.end_ms
+        """Returns its time."""
+        customer, end = next(self.of_questions), self.earlier.end_ms
         answer = client.ask(
-            f"select feature, sum(units) {COUNTED} and customer = '{history.name(customer)}'"
-            f""" and "time" >= '{iso(end - MONTH_MS)}' and "time" < '{iso(end)}' and units <= {UNITS_MAX + number} group by 1"""
+            f"select feature, sum(units) {self.counted_anew()} and customer = '{history.name(customer)}'"
+            f""" and "time" >= '{iso(end - MONTH_MS)}' and "time" < '{iso(end)}' group by 1"""
         )
         require_equal(f"the month of customer {customer}", client.rows(answer), self.earlier.last_month(customer))
         return answer.ms

@@ -112,7 +112,7 @@ class PagesTest(unittest.TestCase):
         text = self.readme.read_text()
         self.assertIn("* `compare`: commit abc (dist)", text)
         self.assertIn("* `merging`: commit def (release)", text)
-        self.assertIn("| **0.50×** by single gRPC calls, in 8 ranges (30/s) |", text)
+        self.assertIn("| **0.50×** by single gRPC calls, in 8 ranges (30/s, one round) |", text)
 
     def test_other_builds_are_left_out_once_the_whole_set_is_of_one(self) -> None:
         other = replace(self.result, builds={CURRENT: {"commit": "def", "built": "dist"}})
@@ -140,13 +140,18 @@ class PagesTest(unittest.TestCase):
             for *_, reference in cases:
                 self.assertIn(own.get(name, f": {base.split()[0]}"), reference)
 
-    def test_a_burst_shows_its_share_of_the_top_rate_and_its_recovery(self) -> None:
+    def test_a_median_of_several_rounds_has_no_remark(self) -> None:
+        rates = {"Isotherm": (200, 900, 300), "etcd": (100, 100, 100)}
+        series = [Series(f"get, 256 clients: {name}", rounds=[{"operations/s": n} for n in own]) for name, own in rates.items()]
+        self.assertIn("**3×** batched from Rust (300/s) |", pages.headlines({"compare": replace(self.result, series=series)}))
+
+    def test_a_burst_shows_what_was_offered_its_share_of_the_top_rate_and_its_recovery(self) -> None:
         series = [
-            Series(f"events × {factor}, grpc: quotas", rounds=[{"top rate": 900, pages.BURST_RATIO: ratio, pages.RECOVERY: took}])
-            for factor, ratio, took in ((2, 1.1, 1), (10, 0.7, 4))
+            Series(f"events × {factor}, grpc: quotas", rounds=[{pages.OFFERED: sent, pages.BURST_RATIO: ratio, pages.RECOVERY: took}])
+            for factor, sent, ratio, took in ((2, 2.001, 1.1, 1), (10, 3.84, 0.7, 4))
         ]
         text = pages.headlines({"overload": replace(self.result, benchmark="overload", series=series)})
-        self.assertIn("**1.10×** if twice as many arrive (normal 1 s later) | **0.70×** if ten times as many do (normal 4 s", text)
+        self.assertIn("**1.10×** if 2 times as many arrive (normal 1 s later) | **0.70×** if 3.8 times as many do (normal 4 s", text)
 
     def test_the_comparison_shows_ranges_only_for_a_system_that_reports_them(self) -> None:
         measured = {"ops_per_s": 10, "p50_us": 1, "p99_us": 2, "ops_per_server_cpu_s": 4}
@@ -162,16 +167,16 @@ class PagesTest(unittest.TestCase):
         series = [Series(f"GET, pipelines of 16: {name}", rounds=[{CPU: time}]) for name, time in times.items()]
         results.write(replace(self.result, benchmark="redis-pipelines", series=series), self.results)
         pages.update(self.root, DESCRIPTIONS)
-        self.assertIn("| CPU time of Redis without replicas | **10× as long** for `GET` (20 µs) |", self.readme.read_text())
+        self.assertIn("| CPU time of Redis without replicas | **10× as long** for `GET` (20 µs, one round) |", self.readme.read_text())
 
     def test_the_readme_shows_a_loss_and_keeps_its_other_text(self) -> None:
         text = self.readme.read_text()
-        self.assertIn("| **3×** batched from Rust (300/s) | **0.80×** by single gRPC calls (80/s) |", text)
+        self.assertIn("| **3×** batched from Rust (300/s, one round) | **0.80×** by single gRPC calls (80/s, one round) |", text)
         self.assertTrue(text.startswith(f"before\n{pages.BEGIN}") and text.endswith(f"{pages.END}\nafter\n"))
 
     def test_the_readme_says_that_a_bad_case_is_missing(self) -> None:
         self.result.series = [series for series in self.result.series if "unary" not in series.variant]
-        self.assertIn("(300/s) | not measured: ", pages.headlines({"compare": self.result}))
+        self.assertIn("(300/s, one round) | not measured: ", pages.headlines({"compare": self.result}))
 
     def test_the_check_finds_an_edited_figure_and_writes_nothing(self) -> None:
         pages.update(self.root, DESCRIPTIONS, check=True)

@@ -79,7 +79,7 @@ class Statements:
                 if number % 50 == 0:
                     peak = max(peak, pool_bytes(self.cluster))
             counts.sample()
-            if (answered := counts.increase("isotherm_aggregate_parts_total", '"kept"')) >= STATEMENTS:
+            if (answered := counts.kept_parts()) >= STATEMENTS:
                 break
             self.run.wait_for_idle(60)
         require(answered >= STATEMENTS, f"kept totals answer only {answered:.0f} of {STATEMENTS} statements after {PASSES_MAX} runs")
