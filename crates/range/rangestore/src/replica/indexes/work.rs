@@ -68,7 +68,12 @@ pub enum WorkEnd {
 impl Replica {
     /// Whether the number of rows is unknown, and they can be counted.
     pub(crate) fn is_count_due(&self) -> bool {
-        !self.rows.is_counted() && !self.is_damaged() && !self.stop.is_cancelled()
+        !self.rows.is_counted() && !self.is_damaged() && !self.has_lost_rows()
+    }
+
+    /// Whether nothing will read the rows through this replica. An absorbed one ends only when the merge is on disk.
+    fn has_lost_rows(&self) -> bool {
+        self.is_ending() || self.is_retired()
     }
 
     /// Begins to count the rows, unless their number was stored. Blocking: it waits for a running apply.
@@ -93,6 +98,9 @@ impl Replica {
     /// Begins the next builds, or a repair. Blocking: it waits for a running apply.
     pub(crate) fn next_index_work(&self) -> Option<IndexWork> {
         let state = self.state.blocking_lock();
+        if self.has_lost_rows() {
+            return None;
+        }
         // On an error the state is loaded again, and the work begins anew.
         self.rows.write().ok()?;
         let at = state.applied.last_ts;
@@ -126,7 +134,7 @@ impl Replica {
     /// Notes how far the work is. Returns whether its rows are still needed.
     pub(crate) fn note_index_progress(&self, rows: &mut WorkRows) -> bool {
         match rows {
-            _ if self.stop.is_cancelled() => false,
+            _ if self.has_lost_rows() => false,
             WorkRows::Builds(builds) => {
                 let rows =
                     |build: &SharedBuild| build.builder.as_ref().map_or(0, IndexBuilder::rows);

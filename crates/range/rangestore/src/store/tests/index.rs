@@ -1,5 +1,6 @@
 //! Totals from indexes are those of a scan at the same timestamp, whatever happens to the ranges.
 
+use super::merge::{R, halves};
 use crate::context::{RangeError, StoreTuning, TimestampSource};
 use crate::replica::PageRead;
 use crate::store::Store;
@@ -314,5 +315,20 @@ async fn evicted_index_is_rebuilt_for_a_read_in_place_of_one_that_is_not_read() 
     cluster.wait_for("another build", || is(read, IndexState::Ready)).await;
     assert_eq!(compare(&cluster, &ranges[read]).await.unwrap(), 1);
     assert_eq!(evicted(), Some(1 - read));
+    cluster.stop().await;
+}
+
+/// The indexer can meet an absorbed replica while the merge is being flushed. Its indexes then belong to its neighbour.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn absorbed_replica_builds_no_index() {
+    let cluster = Cluster::start(1, StoreTuning::default()).await;
+    cluster.seed(&halves()).await;
+    cluster.write(vec![put("z", "1")]).await;
+    let right = cluster.store(1).replica(R).unwrap();
+    cluster.merge("a").await;
+    let definition = IndexDefinition::new(KeyRange::all(), "sum", "i64", "").unwrap();
+    right.set_index_definitions(&[Arc::new(definition)]);
+    assert!(right.indexes().is_work_due());
+    assert!(right.next_index_work().is_none());
     cluster.stop().await;
 }
