@@ -332,7 +332,7 @@ test test-long jepsen jepsen-sample: disks network
 # The fault `coordinator` needs fault switches.
 jepsen jepsen-sample: faults
 
-# Runs SEEDS simulated clusters, with the seeds from FROM on, under every fault. With RECORD=1 the first SEEDS seeds are
+# Runs SEEDS simulated clusters, with the seeds from FROM on, under every fault. With RECORD=1 the record's SEEDS seeds are
 # divided among all kinds of lives and run,
 # as far as jepsen-like-tests/results/seeds.json does not say that they have passed. With WITHOUT=RULE a rule of the
 # protocol is broken, and a seed must fail (crates/testing/simulation/src/rules.rs). With THIS_COMMIT=1 recorded seeds of other
@@ -343,8 +343,8 @@ jepsen jepsen-sample: faults
 # With TRANSACTIONS=1 the clients use transactions and expiry, and the run prints what it has covered.
 # With WATCHES=1 watchers and a continuous backup run beside the clients.
 seeds: build ## Faults: simulated clusters under faults
-	$(CARGO_TARGET_DIR)/release/seeds $(if $(WITHOUT),--without $(WITHOUT)) --count $(SEEDS) \
-	  $(if $(RECORD),--results $(RESULTS) --keep-going,--from $(FROM)) $(if $(filter-out 0,$(THIS_COMMIT)),--this-commit) \
+	$(CARGO_TARGET_DIR)/release/seeds $(if $(WITHOUT),--without $(WITHOUT)) --from $(FROM) --count $(SEEDS) \
+	  $(if $(RECORD),--results $(RESULTS) --keep-going) $(if $(filter-out 0,$(THIS_COMMIT)),--this-commit) \
 	  $(if $(filter-out 0,$(MISTAKES)),--mistakes $(filter-out 1,$(MISTAKES))) \
 	  $(if $(filter-out 0,$(LOSSES)),--losses $(filter-out 1,$(LOSSES))) \
 	  $(if $(filter-out 0,$(SHORTAGES)),--shortages $(filter-out 1,$(SHORTAGES))) \

@@ -20,7 +20,10 @@ struct Totals {
     /// The seeds that ran with other commits, in the order of their runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     later: Vec<Span>,
-    /// All seeds from 1 to this one have run.
+    /// The record begins after this seed.
+    #[serde(default)]
+    after: u64,
+    /// Number of consecutive seeds that have run.
     seeds: u64,
     /// Those of them that have not passed.
     #[serde(default)]
@@ -46,13 +49,19 @@ struct Span {
 }
 
 impl Totals {
-    /// What a run with `commit` continues from. `this_commit`: seeds of other commits do not count.
-    fn continued(self, commit: &str, this_commit: bool) -> Self {
+    /// What a run with `commit` continues from. `this_commit`: seeds of other commits do not count. A record that
+    /// begins again does so with the seed `from`.
+    fn continued(self, commit: &str, this_commit: bool, from: u64) -> Self {
         let is_current = self.commit == commit && self.later.is_empty();
         if self.seeds > 0 && (is_current || !this_commit) {
             return self;
         }
-        Self { commit: commit.to_owned(), ..Self::default() }
+        Self { commit: commit.to_owned(), after: from.saturating_sub(1), ..Self::default() }
+    }
+
+    /// The first seed that has not run.
+    fn next(&self) -> u64 {
+        self.after.saturating_add(self.seeds + 1)
     }
 
     fn note_commit(&mut self, seed: u64, commit: &str) {
@@ -89,26 +98,27 @@ pub struct Record {
 
 impl Record {
     /// Reads the file in `folder`. With `this_commit` it begins again, unless all seeds ran with the current code of the
-    /// cluster.
-    pub fn load(folder: &Path, this_commit: bool) -> anyhow::Result<Self> {
+    /// cluster. A new record begins with the seed `from`.
+    pub fn load(folder: &Path, this_commit: bool, from: u64) -> anyhow::Result<Self> {
         let (commit, file) = (tested_commit(folder, this_commit)?, folder.join(FILE));
         let totals = match std::fs::read(&file) {
             Err(error) if error.kind() == ErrorKind::NotFound => Totals::default(),
             read => serde_json::from_slice(&read?).with_context(|| file.display().to_string())?,
         };
-        let totals = totals.continued(&commit, this_commit);
+        let totals = totals.continued(&commit, this_commit, from);
         Ok(Self { file, commit, totals, early: BTreeMap::new() })
     }
 
-    /// The seeds up to `last` that have not passed yet: first those that failed, then those that have not run.
-    pub fn missing(&self, last: u64) -> Vec<u64> {
+    /// Which of the record's first `count` seeds have not passed yet: those that failed, then those that have not run.
+    pub fn missing(&self, count: u64) -> Vec<u64> {
+        let last = self.totals.after.saturating_add(count);
         let failed = self.totals.failed.range(..=last).copied();
-        failed.chain(self.totals.seeds + 1..=last).collect()
+        failed.chain(self.totals.next()..=last).collect()
     }
 
     /// Adds the life of `seed`, or with `None` its failure.
     pub fn add(&mut self, seed: u64, life: Option<Summary>) {
-        if seed > self.totals.seeds {
+        if seed >= self.totals.next() {
             self.early.insert(seed, life);
         } else if let Some(life) = life
             && self.totals.failed.remove(&seed)
@@ -116,12 +126,12 @@ impl Record {
             self.totals.note_commit(seed, &self.commit);
             self.totals.add(life);
         }
-        while let Some(next) = self.early.remove(&(self.totals.seeds + 1)) {
+        while let Some((seed, next)) = self.early.remove_entry(&self.totals.next()) {
             self.totals.seeds += 1;
-            self.totals.note_commit(self.totals.seeds, &self.commit);
+            self.totals.note_commit(seed, &self.commit);
             match next {
                 Some(life) => self.totals.add(life),
-                None => _ = self.totals.failed.insert(self.totals.seeds),
+                None => _ = self.totals.failed.insert(seed),
             }
         }
     }
@@ -181,7 +191,7 @@ mod tests {
 
     #[test]
     fn seeds_outlast_their_commit_and_later_ones_name_theirs() {
-        let totals = recorded().continued("def", false);
+        let totals = recorded().continued("def", false, 1);
         let mut record = Record { commit: "def".to_owned(), totals, ..empty() };
         assert_eq!(record.missing(5), [2, 4, 5]);
         for seed in [2, 5, 4] {
@@ -194,12 +204,24 @@ mod tests {
 
     #[test]
     fn only_seeds_of_this_commit_count_for_a_release() {
-        assert_eq!(recorded().continued("abc", true), recorded());
-        let anew = recorded().continued("def", true);
+        assert_eq!(recorded().continued("abc", true, 1), recorded());
+        let anew = recorded().continued("def", true, 1);
         assert_eq!((anew.commit.as_str(), anew.seeds), ("def", 0));
         let mut mixed = recorded();
         mixed.note_commit(2, "def");
-        assert_eq!(mixed.continued("abc", true).seeds, 0);
+        assert_eq!(mixed.continued("abc", true, 1).seeds, 0);
+    }
+
+    #[test]
+    fn new_record_begins_with_the_given_seed_and_keeps_it() {
+        let totals = recorded().continued("def", true, 101);
+        let mut record = Record { commit: "def".to_owned(), totals, ..empty() };
+        assert_eq!(record.missing(3), [101, 102, 103]);
+        for seed in [102, 101] {
+            record.add(seed, (seed != 102).then(|| life(seed)));
+        }
+        record.totals = record.totals.continued("def", true, 1);
+        assert_eq!((record.totals.seeds, record.missing(3)), (2, vec![102, 103]));
     }
 
     #[test]

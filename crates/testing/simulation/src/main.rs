@@ -111,7 +111,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 #[derive(Parser)]
 #[command(about = "Runs simulated clusters, one per seed, and checks their guarantees")]
 struct Args {
-    /// First seed
+    /// First seed; with --results, that of a record that begins again
     #[arg(long, default_value_t = 1)]
     from: u64,
     /// Number of seeds
@@ -132,8 +132,8 @@ struct Args {
     /// Break this rule of the protocol
     #[arg(long, conflicts_with = "seed")]
     without: Option<String>,
-    /// Run the first seeds as --all-kinds does, and record in this folder of the repository which of them have passed. Continues from there
-    #[arg(long, conflicts_with_all = ["seed", "from", "without"])]
+    /// Run seeds as --all-kinds does, and record in this folder of the repository which of them have passed. Continues from there
+    #[arg(long, conflicts_with_all = ["seed", "without"])]
     results: Option<PathBuf>,
     /// Divide the seeds among plain lives and those with losses, mistakes, shortages, zones, transactions and watches
     #[arg(long, conflicts_with_all = ["seed", "without", "mistakes", "losses", "shortages", "transactions", "watches"])]
@@ -228,7 +228,7 @@ fn run_many(args: Args) -> anyhow::Result<ExitCode> {
         }
         rule => transactions || rule.is_some_and(|rule| rule.needs_transactions()),
     };
-    let record = results.as_deref().map(|folder| Record::load(folder, this_commit)).transpose()?;
+    let record = results.map(|folder| Record::load(&folder, this_commit, from)).transpose()?;
     Runner {
         from,
         count,
