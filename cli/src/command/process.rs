@@ -12,9 +12,10 @@ use isotherm_telemetry::{
 };
 use isotherm_types::labels::zone_of;
 use std::collections::BTreeMap;
+use std::ffi::{CString, OsString};
 use std::fs;
 use std::net::SocketAddr;
-use std::os::unix::process::CommandExt;
+use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -230,13 +231,16 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
 
 /// Replaces this process by a new one with the same id and arguments. If it returns, whatever has started the process has to.
 fn restart() {
+    let text = |text: OsString| CString::new(text.into_vec());
     // systemd was told that the service stops, and would kill the new process.
     if std::env::var_os("NOTIFY_SOCKET").is_none()
         && let Ok(program) = std::env::current_exe()
+        && let Ok(program) = text(program.into())
+        && let Ok(args) = std::env::args_os().map(text).collect::<Result<Vec<_>, _>>()
     {
-        let (mut command, mut args) = (std::process::Command::new(program), std::env::args_os());
+        // `Command::exec` would first make SIGPIPE fatal, while other threads still write to connections that are closing.
         // After an error, the process ends with that of its damage.
-        let _ = command.arg0(args.next().unwrap_or_default()).args(args).exec();
+        let _ = nix::unistd::execv(&program, &args);
     }
 }
 

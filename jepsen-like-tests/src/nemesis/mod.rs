@@ -210,8 +210,11 @@ impl<'a> Nemesis<'a> {
     }
 
     fn record_crash(&mut self, member: Member) {
-        let log = tail(self.cluster.process(member).log(), 15);
-        self.crashes.push(format!("{member} ended by itself; its log ends:\n{log}"));
+        let process = self.cluster.process(member);
+        // A signal leaves no line in the log.
+        let how = process.last_end().map(|status| format!(" ({status})")).unwrap_or_default();
+        let log = tail(process.log(), 15);
+        self.crashes.push(format!("{member} ended by itself{how}; its log ends:\n{log}"));
     }
 
     fn elapsed_ms(&self) -> u64 {

@@ -42,12 +42,13 @@ pub struct Process {
     child: Option<Child>,
     paused: bool,
     starts: u32,
+    last_end: Option<ExitStatus>,
 }
 
 impl Process {
     /// Creates the handle; does not start the process.
     pub fn new(spec: ProcessSpec) -> Self {
-        Self { spec, child: None, paused: false, starts: 0 }
+        Self { spec, child: None, paused: false, starts: 0, last_end: None }
     }
 
     /// The settings for every start.
@@ -63,6 +64,11 @@ impl Process {
     /// Number of starts so far.
     pub fn starts(&self) -> u32 {
         self.starts
+    }
+
+    /// How the process ended when it last did so by itself.
+    pub fn last_end(&self) -> Option<ExitStatus> {
+        self.last_end
     }
 
     /// Process id; `None` unless the process runs. A paused process counts as running.
@@ -187,6 +193,7 @@ impl Process {
         let Some(child) = self.child.as_mut() else { return Ok(None) };
         let status = child.try_wait()?;
         if status.is_some() {
+            self.last_end = status;
             self.child = None;
             self.paused = false;
         }

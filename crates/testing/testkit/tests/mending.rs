@@ -5,6 +5,7 @@ use crate::common::{client, eventually, ranges, replicas_are_equal};
 use isotherm_client::{Client, Write};
 use isotherm_testkit::{ClusterOptions, Member};
 use isotherm_types::{NodeId, ReplicaId};
+use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
@@ -18,7 +19,7 @@ fn key(table: &str, n: usize) -> String {
     format!("{table}/{n:03}")
 }
 
-/// Compression leaves it as it is.
+/// The compression of a flush leaves it as it is.
 fn value(table: &str, n: usize) -> String {
     let mut random = fastrand::Rng::with_seed(n as u64 * 256 + u64::from(table.as_bytes()[0]));
     std::iter::repeat_with(|| random.alphanumeric()).take(400).collect()
@@ -50,17 +51,19 @@ impl Mended {
     }
 
     /// The files of rows that contain `part`, with its place.
-    fn find(&self, node: Member, part: &[u8]) -> Vec<(PathBuf, usize)> {
+    fn search(&self, node: Member, part: &[u8]) -> Vec<(PathBuf, usize)> {
         let files = fs::read_dir(self.operator.data_dir(node).join("data")).unwrap();
         let tables = files.map(|file| file.unwrap().path());
         let place = |path: PathBuf| {
             let at = fs::read(&path).ok()?.windows(part.len()).position(|bytes| bytes == part)?;
             Some((path, at))
         };
-        let found: Vec<_> = tables
-            .filter(|path| path.extension() == Some("sst".as_ref()))
-            .filter_map(place)
-            .collect();
+        tables.filter(|path| path.extension() == Some("sst".as_ref())).filter_map(place).collect()
+    }
+
+    /// The same, where there must be one.
+    fn find(&self, node: Member, part: &[u8]) -> Vec<(PathBuf, usize)> {
+        let found = self.search(node, part);
         assert!(!found.is_empty(), "no file has {}", part.escape_ascii());
         found
     }
@@ -229,8 +232,14 @@ async fn running_node_that_loses_a_file_of_level_0_waits_for_the_others_and_rebu
     env.insert("ISOTHERM_BLOCK_CACHE_BYTES".to_owned(), "4096".to_owned());
     m.operator.launch(&[node]);
     m.operator.cluster.wait_ready(PATIENCE).await.unwrap();
+    // RocksDB soon rewrites its only file of rows, in the same level and with Zstandard, which leaves no value readable.
+    eventually(PATIENCE, async || {
+        let plain = m.search(node, &value("m", 0).as_bytes()[100..130]);
+        plain.is_empty().then_some(()).ok_or(format!("{plain:?}"))
+    })
+    .await;
     m.operator.kill(&[Member::Node(2)]);
-    for (path, _) in m.find(node, &value("m", 0).as_bytes()[100..130]) {
+    for (path, _) in m.find(node, b"live") {
         let file = fs::File::options().write(true).open(path).unwrap();
         file.set_len(file.metadata().unwrap().len() / 2).unwrap();
     }
@@ -244,6 +253,15 @@ async fn running_node_that_loses_a_file_of_level_0_waits_for_the_others_and_rebu
     })
     .await;
     m.client.put("a", "needs this node").await.unwrap();
+    // Every write to a connection that its peer has closed raises this signal, also while the node replaces its process.
+    let pid = m.operator.cluster.process(node).pid().unwrap();
+    let process = pidfd_open(Pid::from_raw(pid.cast_signed()).unwrap(), PidfdFlags::empty());
+    let process = process.unwrap();
+    std::thread::spawn(move || {
+        while pidfd_send_signal(&process, Signal::PIPE).is_ok() {
+            std::thread::sleep(Duration::from_micros(200));
+        }
+    });
     m.operator.launch(&[Member::Node(2)]);
     m.wait_until_rebuilt(node, &before, [true; 3]).await;
     m.assert_whole().await;
