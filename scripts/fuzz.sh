@@ -12,10 +12,14 @@ root=$PWD
 cache=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}/fuzz
 host=$(rustc -vV | sed -n 's/^host: //p')
 
+shopt -s nullglob
+seed_files=("$root"/{crates/proto,crates/*/*,meta,node,client,cli}/fuzz/*.hex)
+
+# name_of PACKAGE_DIRECTORY
+name_of() { sed -n 's/^name = "\(.*\)"/\1/p' "$1/Cargo.toml" | head -1; }
+
 # The packages with targets.
-packages="isotherm-aggregate isotherm-backup isotherm-catalog isotherm-net isotherm-pgtypes isotherm-plan isotherm-proto isotherm-redis isotherm-sql isotherm-storage
-    isotherm-raft isotherm-rangestate isotherm-rangestore isotherm-meta isotherm-node isotherm-client isotherm-postgres isotherm
-    isotherm-columns isotherm-recovery isotherm-tables isotherm-values"
+packages=$(for seeds in "${seed_files[@]}"; do name_of "${seeds%/fuzz/*}"; done | sort -u)
 
 # The flags of cargo-fuzz without a sanitizer, which would need a nightly compiler. With --target they do not apply
 # to build scripts and macros. Debug assertions check more, for example the size of every encoded record.
@@ -26,7 +30,7 @@ flags="-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4
 # Prints `Executable unittests PATH (FILE)` for every package.
 build() {
     RUSTFLAGS=$(echo $flags) CARGO_INCREMENTAL=0 CARGO_TARGET_DIR=$cache/target \
-        cargo test --release --target "$host" --lib --bins --no-run --features isotherm-fuzz/libfuzzer \
+        cargo test --release --target "$host" --lib --no-run --features isotherm-fuzz/libfuzzer \
         -p isotherm-fuzz $(printf -- '-p %s ' $packages)
 }
 
@@ -34,7 +38,7 @@ build() {
 run() {
     local package=$1 target=$2 seconds=$3
     local name file inputs log
-    name=$(sed -n 's/^name = "\(.*\)"/\1/p' "$package/Cargo.toml" | head -1 | tr - _)
+    name=$(name_of "$package" | tr - _)
     file=$(sed -n "s|^ *Executable .*(\(.*/$name-[0-9a-f]*\))$|\1|p" "$cache/build.log" | head -1)
     inputs=$cache/inputs/$target log=$cache/$target.log
     mkdir -p "$inputs" "$cache/failures"
@@ -43,7 +47,8 @@ run() {
             ISOTHERM_FUZZ_FLAGS="-max_total_time=$seconds -timeout=10 -rss_limit_mb=2048 -max_len=4096 -len_control=20
                 -print_final_stats=1 -artifact_prefix=$cache/failures/$target-" \
             "$file" --test-threads=1 --nocapture fuzz_tests:: model_tests:: object::tests::changed_file_is_refused \
-            frames::tests::any_bytes bounds::tests::any_footer parse_tests::any_input_is_refused
+            frames::tests::any_bytes bounds::tests::any_footer parse_tests::any_input_is_refused \
+            tests::any_text_is_refused
     ) >"$log" 2>&1
     local code=$?
     # If the filter misses the test of a target, nothing runs and nothing fails.
@@ -70,9 +75,9 @@ build 2>&1 | tee "$cache/build.log"
 [ "$1" != --build ] || exit 0
 
 failed=0 found=0
-for seeds in "$root"/{crates/proto,crates/*/*,meta,node,client,cli}/fuzz/*.hex; do
+for seeds in "${seed_files[@]}"; do
     target=$(basename "$seeds" .hex)
-    [ -e "$seeds" ] && [ "${2:-$target}" = "$target" ] || continue
+    [ "${2:-$target}" = "$target" ] || continue
     found=1
     run "$(dirname "$(dirname "$seeds")")" "$target" "$1" || failed=1
 done
