@@ -90,6 +90,7 @@ impl Description {
         let is_valid = rows <= ROWS_MAX
             && u32::try_from(row_bytes).is_ok()
             && fields.first() == Some(&Field::Key)
+            && !fields.contains(&Field::Unlisted)
             && (1..fields.len()).all(|at| !fields[..at].contains(&fields[at]))
             && (*format == FIRST_FORMAT || bounds.len() == fields.len())
             && deadlines.is_sorted()

@@ -64,6 +64,10 @@ impl TryFrom<Vec<u8>> for Distinct {
         if sketch.lg_config_k() != LG_REGISTERS {
             return Err("a sketch of another precision".to_owned());
         }
+        // Among values that are kept one by one the library accepts an empty one, and then writes what it cannot read.
+        if sketch.estimated_size() < 1 << LG_REGISTERS {
+            HllSketch::deserialize(&sketch.serialize()).map_err(|e| e.to_string())?;
+        }
         Ok(Self(sketch))
     }
 }
