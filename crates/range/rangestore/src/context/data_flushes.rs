@@ -21,6 +21,8 @@ use tokio_util::sync::CancellationToken;
 const RECORD: &str = "data-flush";
 /// A flush that returned too early is repeated. The next one waits for it, so this is never reached.
 const ATTEMPTS_MAX: usize = 100;
+/// A disk that damages more new files in a row cannot make anything durable.
+const DAMAGED_FILES_MAX: usize = 3;
 const SPACE_PAUSE: Duration = Duration::from_millis(200);
 
 /// Flushes the data engine of one node and numbers the flushes.
@@ -59,7 +61,7 @@ impl DataFlushes {
     /// because a split or an install cannot be left half done. Blocking.
     pub fn flush(&self) -> Result<(), StorageError> {
         let may_wait = || !self.stop.is_cancelled() && !isotherm_task::is_simulated();
-        let mut is_reported = false;
+        let (mut is_reported, mut damaged_files) = (false, 0);
         loop {
             match self.flush_once() {
                 Err(error) if error.is_out_of_space() && may_wait() => {
@@ -67,6 +69,12 @@ impl DataFlushes {
                         tracing::error!(%error, "a flush waits for disk space");
                     }
                     isotherm_task::pause_thread(SPACE_PAUSE);
+                }
+                // The engine still takes writes, and the mender deals with that file. The next number goes into a newer one.
+                Err(error @ StorageError::RocksDb(_))
+                    if error.is_damage() && damaged_files < DAMAGED_FILES_MAX =>
+                {
+                    damaged_files += 1;
                 }
                 flushed => return flushed,
             }
@@ -112,7 +120,10 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use isotherm_storage::{DataOptions, LogOptions, RocksLog};
-    use isotherm_types::KeyRange;
+    use isotherm_types::{KeyRange, RangeId};
+    use std::fs::{self, File};
+    use std::os::unix::fs::FileExt;
+    use std::path::Path;
     use std::sync::atomic::{AtomicBool, Ordering};
     use std::thread;
 
@@ -152,5 +163,42 @@ mod tests {
     fn flushed_rows_are_durable_also_beside_other_flushes() {
         // A flush that returns too early is most likely soon after the start.
         assert!((0..20).all(|_| records_only_what_is_durable()));
+    }
+
+    /// Flips a bit in the first block of a table file in `dir`. Returns whether one has been begun.
+    fn damage_first_block(dir: &Path) -> bool {
+        let mut paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+        paths.find(|path| path.extension().is_some_and(|e| e == "sst")).is_some_and(|path| {
+            let (file, mut byte) =
+                (File::options().read(true).write(true).open(path).unwrap(), [0]);
+            file.read_exact_at(&mut byte, 0).is_ok() && file.write_all_at(&[byte[0] ^ 1], 0).is_ok()
+        })
+    }
+
+    /// Damages the file of a flush while it is written. Returns whether that was in time for the flush to notice it.
+    fn flushes_beside_damage() -> bool {
+        let dir = tempfile::tempdir().unwrap();
+        let log = Arc::new(RocksLog::open(&dir.path().join("log"), LogOptions::default()).unwrap());
+        let data = DataEngine::open(&dir.path().join("data"), &DataOptions::default()).unwrap();
+        // These rows follow the number of the flush, and take long to write.
+        let (mut batch, mut value) = (DataBatch::new(), vec![0; 1 << 16]);
+        fastrand::Rng::with_seed(1).fill(&mut value);
+        (1..=256).for_each(|id| batch.put_local(&LocalKey::Survey(RangeId(id)), &value));
+        data.write(batch).unwrap();
+        let flushes = DataFlushes::new(log.clone(), data.clone(), CancellationToken::new());
+        let flushing = thread::spawn(move || flushes.flush());
+        while !damage_first_block(&dir.path().join("data")) && !flushing.is_finished() {}
+        flushing.join().unwrap().unwrap();
+        if data.suspects().is_empty() {
+            return false;
+        }
+        assert_eq!(number(log.node_state(RECORD).unwrap()).unwrap(), 2);
+        assert_eq!(number(data.durable_local(&LocalKey::LastFlush).unwrap()).unwrap(), 2);
+        true
+    }
+
+    #[test]
+    fn flush_whose_file_is_damaged_at_once_reports_it_and_succeeds() {
+        assert!((0..20).any(|_| flushes_beside_damage()), "no flush has met the damage");
     }
 }

@@ -436,11 +436,13 @@ impl DataEngine {
         }
     }
 
-    /// Reads a `local` row in its durable state: memtables are ignored.
+    /// Reads a `local` row in its durable state: memtables are ignored. A damaged file becomes a suspect, because no
+    /// replica may read it for a long time.
     pub fn durable_local(&self, key: &LocalKey) -> Result<Option<Vec<u8>>> {
         let mut options = ReadOptions::default();
         options.set_read_tier(ReadTier::Persisted);
-        Ok(self.db.get_cf_opt(self.cf(LOCAL), key.encode(), &options)?)
+        let row = self.db.get_cf_opt(self.cf(LOCAL), key.encode(), &options);
+        Ok(row.inspect_err(|error| self.note_damage(error.as_ref()))?)
     }
 
     /// Reads a `local` row.

@@ -192,6 +192,20 @@ fn block_with_descriptors_costs_everything() {
 }
 
 #[test]
+fn damage_in_the_durable_state_makes_its_file_a_suspect() {
+    let tmp = tempfile::tempdir().unwrap();
+    let engine = open(tmp.path());
+    let mut batch = DataBatch::new();
+    batch.put_local(&LocalKey::LastFlush, b"1");
+    engine.write(batch).unwrap();
+    engine.flush().unwrap();
+    flip(&newest_file(&engine, LOCAL), 0);
+    assert!(engine.durable_local(&LocalKey::LastFlush).unwrap_err().is_damage());
+    let [table] = engine.suspects()[..] else { panic!("{:?}", engine.suspects()) };
+    assert_eq!(engine.examine(table).unwrap().unwrap().extent, Extent::Everything);
+}
+
+#[test]
 fn suspect_that_can_be_read_again_costs_nothing() {
     let tmp = tempfile::tempdir().unwrap();
     let engine = open(tmp.path());
