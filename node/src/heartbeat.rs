@@ -23,7 +23,7 @@ use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{
     HeartbeatRequest, HeartbeatResponse, RegisterNodeRequest, TransactionWaits,
 };
-use isotherm_rangestore::{RangeWaits, Store};
+use isotherm_rangestore::{RangeWaits, Store, StoreError};
 use isotherm_storage::{KnownPeer, LogEngine, RocksLog};
 use isotherm_telemetry::resident_bytes;
 use isotherm_transport::{Incarnations, MetaLink, Peers};
@@ -370,7 +370,13 @@ impl Heartbeat {
         let descriptors: Result<Vec<RangeDescriptor>, _> =
             descriptors.into_iter().map(TryInto::try_into).collect();
         let seeded = match descriptors {
-            Ok(descriptors) => self.store.seed(&descriptors).await.map_err(|e| e.to_string()),
+            Ok(descriptors) => match self.store.seed(&descriptors).await {
+                // Its leader creates that replica. The request stays open, in case the range needs this node to elect one.
+                Err(StoreError::Overlap(overlap)) => {
+                    return tracing::info!(%overlap, "a first range has changed before this node got it");
+                }
+                seeded => seeded.map_err(|e| e.to_string()),
+            },
             Err(error) => Err(error.to_string()),
         };
         match seeded {

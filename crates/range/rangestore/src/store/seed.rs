@@ -14,13 +14,17 @@ use std::sync::Arc;
 impl Store {
     /// Creates empty ranges at the request of the meta service, when the cluster is bootstrapped. Skips
     /// ranges that exist on this node, are being created, or were removed for good: a restarted node may get
-    /// the same request again. Boxed, as [`Store::open`].
+    /// the same request again.
+    ///
+    /// A node that has missed the bootstrap can already have the child of a split. The other ranges are then created, and
+    /// [`StoreError::Overlap`] names one that was not. Boxed, as [`Store::open`].
     pub fn seed<'a>(
         self: &'a Arc<Self>,
         descriptors: &'a [RangeDescriptor],
     ) -> BoxFuture<'a, Result<(), StoreError>> {
         Box::pin(async move {
             let (mut states, mut claims, mut spans) = (Vec::new(), Vec::new(), Vec::new());
+            let mut outcome = Ok(());
             for descriptor in descriptors {
                 let claim = self.ctx.claims.take(descriptor.id);
                 let Some(claim) = claim.filter(|_| self.replica(descriptor.id).is_none()) else {
@@ -35,13 +39,19 @@ impl Store {
                     tracing::info!(range_id = %descriptor.id, replica_id = %me, "a first range was removed from this node: not creating it again");
                     continue;
                 }
+                match self.ctx.spans.reserve_new(descriptor.id, &descriptor.span) {
+                    Ok(span) => spans.push(span),
+                    Err(overlap) => {
+                        outcome = Err(overlap.into());
+                        continue;
+                    }
+                }
                 claims.push(claim);
-                spans.push(self.ctx.spans.reserve_new(descriptor.id, &descriptor.span)?);
                 let memory = SessionMemory::default();
                 states.push((me, ReplicaState::seed(descriptor.clone(), Timestamp::ZERO, memory)));
             }
             if states.is_empty() {
-                return Ok(());
+                return outcome;
             }
             // From here on the ranges may be on disk, and the next start of the store starts them.
             spans.into_iter().for_each(|span| span.keep());
@@ -72,7 +82,7 @@ impl Store {
             // For ranges whose first candidate is not elected.
             let delay = self.ctx.timing.vote_withholding() + ELECTION_EACH * count as u32;
             self.liveness_watch.begin_elections(delay);
-            Ok(())
+            outcome
         })
     }
 }

@@ -1,6 +1,6 @@
 //! Tests of removed and lossy replicas: when they are destroyed, when they must not be, and after crashes.
 
-use crate::context::{StoreMethod, StoreTuning};
+use crate::context::{StoreError, StoreMethod, StoreTuning};
 use crate::replica::{DestroyPhase, Tombstone, elect};
 use crate::store::create::CreationRecord;
 use crate::testing::{Cluster, put};
@@ -427,6 +427,22 @@ async fn lossy_learner_beside_a_single_voter_is_removed() {
     let again = cluster.add_learner(R, 2).await;
     cluster.promote(R, again, ReplicaId(0)).await;
     cluster.assert_replicas_agree("k").await;
+    cluster.stop().await;
+}
+
+/// A node that has missed the bootstrap can get the child of a split before the first ranges.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn late_seed_skips_only_the_range_whose_keys_have_another_one() {
+    let cluster = Cluster::start(1, frequent_flushes()).await;
+    cluster.seed_on(&[1], &[("t", "")], 3).await;
+    let first = [(1, "", "m"), (2, "m", "")].map(|(id, start, end)| {
+        let span = KeyRange::new(start.to_owned(), end.to_owned()).unwrap();
+        RangeDescriptor::first(RangeId(id), span, &[NodeId(1)])
+    });
+    let seeded = cluster.store(1).seed(&first).await;
+    assert!(matches!(seeded, Err(StoreError::Overlap(_))), "{seeded:?}");
+    let is_hosted = |id| cluster.store(1).replica(RangeId(id)).is_some();
+    assert_eq!([1, 2, 3].map(is_hosted), [true, false, true]);
     cluster.stop().await;
 }
 
