@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
 """Lets a released binary write the archive that crates/testing/testkit/tests/golden/release.rs opens.
 
-    scripts/golden.py "$(scripts/released.sh)" crates/testing/testkit/tests/golden/cluster-version-11.tar.gz
+    scripts/golden.py "$(scripts/released.sh)" crates/testing/testkit/tests/golden/cluster-version-12.tar.gz
 
 The archive has the directories of three meta members and three nodes, a full, an incremental and a continuous backup, and
 expected.json: commands, with what the release printed for them. It has no certificates: the test makes its own.
-The directories contain stored columns with patches, rows that expire while they are down, and transactions that were interrupted.
-The latter depends on timing: `isotherm debug dump` should show a Prepare without a Commit, and a Commit without a Resolve.
+The directories contain declared tables, stored columns with patches, rows that expire while they are down, and transactions that were
+interrupted. The latter depends on timing: `isotherm debug dump` should show a Prepare without a Commit, and a Commit without a Resolve.
+The continuous backup has a merged segment.
+
+An archive that is named cluster-version-2.tar.gz gets a cluster that got its first ranges while a member was down, and so has the first
+cluster version. It has only the directories.
 """
 
 import hashlib
@@ -15,11 +19,13 @@ import os
 import shutil
 import socket
 import ssl
+import struct
 import subprocess
 import sys
 import tarfile
 import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +42,10 @@ FOLLOW = "backup follow /proc/self/cwd/followed --once"
 END, END_SECONDS = "3000-01-01T00:00:00.000Z", 32503680000
 META_SNAPSHOT_ENTRIES = 5000
 TRANSFERS = 30
+FAKE_CLOCK = Path(__file__).resolve().parents[1] / "crates/testing/testkit/src/fake_clock.c"
+# A follower merges the segments of an hour that ended at least an hour ago.
+HOURS_BEHIND = 3
+FIRST_VERSION_ARCHIVE = "cluster-version-2.tar.gz"
 TOTALS = "--prefix sales/ --fn count,sum --group-by prefix:7"
 # The rows of the table `usage`, which fill more than one chunk of columns. Scans end before it, and totals check it.
 EVENTS = 5000
@@ -44,7 +54,21 @@ STATEMENTS = [
     "SELECT count(*), sum(units), sum(price), sum(cost), min(seen), max(seen), min(_key), max(_key) FROM usage",
     "SELECT plan, paid, count(note), sum(length(note)), sum(tags.size), sum(units * price) FROM usage GROUP BY ALL",
     "SELECT customer, sum(units), max(day), sum(TRY_CAST(mixed AS DECIMAL)) FROM usage GROUP BY customer",
+    "SELECT plan, paid, count(id), sum(cost), max(seen), max(day), max(tags->>'size') FROM events GROUP BY 1, 2 ORDER BY 1, 2",
 ]
+COLUMNS = "units:bigint cost:numeric seen:timestamptz day:date plan:text paid:boolean tags:json"
+
+
+def until_ok(attempt: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 60
+    while True:
+        try:
+            attempt()
+            return
+        except RuntimeError:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.2)
 
 
 class Cluster:
@@ -81,25 +105,30 @@ class Cluster:
                 raise RuntimeError(f"{line}: {first}")
             return replies.readline().strip() if first.startswith("$") else first[1:]
 
-    def start(self, node_flags: str = "") -> None:
+    def set_clock_back(self, hours: int) -> None:
+        """Applies to the processes that start from now on."""
+        if not Path("clock.so").exists():
+            subprocess.check_call(["cc", "-shared", "-fPIC", "-DSETTINGS_BYTES=64", "-o", "clock.so", FAKE_CLOCK, "-ldl"])
+        Path("clock").write_bytes(struct.pack("8q", 0, 0, 0, -hours * 3600 * 10**9, 0, 0, 0, 0))
+        self.env |= {"LD_PRELOAD": os.path.abspath("clock.so"), "ISOTHERM_FAKE_CLOCK": os.path.abspath("clock")}
+
+    def launch(self, members: list[str], node_flags: str = "") -> None:
         join = ",".join(f"{n + 1}={address}" for n, address in enumerate(META))
-        for n, member in enumerate(MEMBERS):
+        for member in members:
+            n = MEMBERS.index(member)
             line = f"meta --id {n + 1} --join {join} --bootstrap-ranges 2" if n < 3 else f"node --label zone=z{n - 2}"
             line += f" --listen {HOST}:{PORT + n} --data-dir {member}-data --certs node --log error"
             if n >= 3:
                 line += f" --redis-listen {HOST}:{REDIS_PORT + n - 3} {node_flags}"
             self.processes[member] = subprocess.Popen([self.binary, *line.split()], env=self.env)
-        deadline = time.monotonic() + 60
-        while True:
-            try:
-                self.run("status")
-                self.run("range checksum --all")
-                self.redis("DBSIZE")
-                return
-            except RuntimeError:
-                if time.monotonic() > deadline:
-                    raise
-                time.sleep(0.2)
+
+    def start(self, node_flags: str = "") -> None:
+        self.launch(MEMBERS, node_flags)
+        until_ok(lambda: (self.run("status"), self.run("range checksum --all")))
+
+    def start_with_redis(self, node_flags: str = "") -> None:
+        self.start(node_flags)
+        until_ok(lambda: self.redis("DBSIZE"))
 
     def stop(self) -> None:
         for process in reversed(self.processes.values()):
@@ -171,12 +200,14 @@ def patch_columns(cluster: Cluster, first: int) -> None:
     cluster.run(f"put usage/{first + 3:04}-late", event(first, plan="trial"))
 
 
-def write_first_half(cluster: Cluster) -> str:
-    """Writes what the full backup contains. Returns the protected timestamp."""
-    cluster.run("config set scheduler.enabled false")
-    cluster.run("config set history.retention 20m")
+def write_tables_and_hashes(cluster: Cluster) -> None:
+    """Writes the part of the first half that the first cluster version cannot store."""
     cluster.run("config set redis.prefixes 1=cache/")
     cluster.run("config set sql.tables planned/")
+    cluster.run("table create events --key usage/{id}", *(f"--column={column}" for column in COLUMNS.split()))
+    cluster.run("table create sales_of_shops --key sales/{shop}/{id} --column _value:bigint")
+    cluster.run("table create dropped --key dropped/{id}")
+    cluster.run("index create by_shop --table sales_of_shops --fn count,sum --group-by shop")
     for line in [
         f"SET lease holder EXAT {END_SECONDS}",
         f"SET persisted yes EXAT {END_SECONDS}",
@@ -185,6 +216,12 @@ def write_first_half(cluster: Cluster) -> str:
         f"EXPIREAT session {END_SECONDS}",
     ]:
         cluster.redis(line)
+
+
+def write_first_half(cluster: Cluster) -> str:
+    """Writes what the full backup contains. Returns a timestamp at which all of it is stored."""
+    cluster.run("config set scheduler.enabled false")
+    cluster.run("config set history.retention 20m")
     cluster.run("import -", stdin="".join(f"sales/{'abc'[n % 3]}/{n:03}\t{n}\n" for n in range(60)))
     for line in [
         f"index create sales {TOTALS}",
@@ -206,9 +243,7 @@ def write_first_half(cluster: Cluster) -> str:
     cluster.run(f"range merge r{left} --wait")
     for user in ("shop", "ops", "idle"):
         cluster.token(user, user)
-    at = str(cluster.values("cas swapped first --absent")[0]["ts"])
-    cluster.run("config set protected.golden", f"{at} until {END} for the golden cluster")
-    return at
+    return str(cluster.values("cas swapped first --absent")[0]["ts"])
 
 
 def fill_meta_log(cluster: Cluster) -> None:
@@ -225,9 +260,14 @@ def fill_meta_log(cluster: Cluster) -> None:
         raise RuntimeError(f"changes were refused: {responses[-200:]!r}")
 
 
-def write_second_half(cluster: Cluster) -> None:
+def change_tables_and_hashes(cluster: Cluster) -> None:
+    cluster.run("table alter events --column note:text")
+    cluster.run("table drop dropped")
     for line in [f"EXPIREAT lease {END_SECONDS + 1}", "PERSIST persisted", "HINCRBY cart pears 5", "HDEL cart plums"]:
         cluster.redis(line)
+
+
+def write_second_half(cluster: Cluster) -> None:
     cluster.run("user create dropped")
     cluster.run("grant dropped read")
     cluster.token("dropped", "dropped")
@@ -242,7 +282,6 @@ def write_second_half(cluster: Cluster) -> None:
         "cas swapped first second",
         "incr counter 2",
         "put sales/a/000 1000",
-        "delete --prefix sales/c/05 --yes",
     ]:
         cluster.run(line)
 
@@ -278,6 +317,7 @@ def contents(cluster: Cluster) -> list[dict[str, Any]]:
         *rows(cluster),
         cluster.answer("user list"),
         cluster.answer("index list", "name fn value group_by from to"),
+        cluster.answer("table list"),
         cluster.answer("config show", "history.retention scheduler.enabled certificate.revoked redis.prefixes sql.tables"),
     ]
 
@@ -302,27 +342,51 @@ def interrupt_transactions(cluster: Cluster) -> None:
     cluster.kill()
 
 
+def keep(*names: str) -> None:
+    for name in [*names, *(f"{member}-data" for member in MEMBERS)]:
+        shutil.copytree(name, f"archive/{name}")
+
+
+def write_segments_to_merge(cluster: Cluster) -> dict[str, Any]:
+    """Returns an instant between the segments."""
+    for n in range(4):
+        cluster.run(f"put merged/{n % 2} {n}")
+        cluster.run(FOLLOW)
+        if n == 1:
+            between = instant(cluster)
+    return between
+
+
 def write(cluster: Cluster) -> dict[str, Any]:
-    cluster.start()
+    cluster.set_clock_back(HOURS_BEHIND)
+    cluster.start_with_redis()
+    write_tables_and_hashes(cluster)
     at = write_first_half(cluster)
+    cluster.run("config set protected.golden", f"{at} until {END} for the golden cluster")
     store_columns(cluster)
     cluster.run(f"backup create {BACKUPS}/full")
     expected = {"full": contents(cluster)}
     cluster.run(FOLLOW)
+    expected["instants"] = [write_segments_to_merge(cluster)]
     fill_meta_log(cluster)
     patch_columns(cluster, 10)
     # A clean stop flushes the first half into tables. The second half stays in the logs.
     cluster.stop()
+    cluster.set_clock_back(0)
     # Slow syncs give transactions the time to be interrupted.
-    cluster.start("--log-sync-delay 200ms")
-    # The first instant is inside of a segment, and the second at its end.
-    expected["instants"] = [instant(cluster)]
+    cluster.start_with_redis("--log-sync-delay 200ms")
+    # This instant is inside of a segment, and the next one at its end.
+    expected["instants"].append(instant(cluster))
+    change_tables_and_hashes(cluster)
     write_second_half(cluster)
+    cluster.run("delete --prefix sales/c/05 --yes")
     patch_columns(cluster, EVENTS - 10)
     expected["instants"].append(instant(cluster))
     cluster.run(FOLLOW)
     write_in_bulk(cluster)
-    cluster.run(FOLLOW)
+    cluster.run(f"{FOLLOW} --compact")
+    if not any(Path("followed/segments").glob("*-from-*")):
+        raise RuntimeError("no segments were merged")
     # Without changes it writes the file of an idle follower.
     cluster.run(FOLLOW)
     expected["latest"] = expected["incremental"] = contents(cluster)
@@ -335,11 +399,10 @@ def write(cluster: Cluster) -> dict[str, Any]:
     time.sleep(3)
     cluster.run("get sales/b/offer")
     interrupt_transactions(cluster)
-    for name in ["backups", "followed", *(f"{member}-data" for member in MEMBERS)]:
-        shutil.copytree(name, f"archive/{name}")
+    keep("backups", "followed")
     # The release shows what becomes of those rows and of the transactions.
     time.sleep(40)
-    cluster.start()
+    cluster.start_with_redis()
     expected["cluster"] = [
         *contents(cluster),
         cluster.answer(SCAN),
@@ -352,6 +415,39 @@ def write(cluster: Cluster) -> dict[str, Any]:
         cluster.answer("operation list", "id kind range state"),
     ]
     return expected
+
+
+def write_at_first_version(cluster: Cluster) -> dict[str, Any]:
+    silent = "meta-3"
+    cluster.launch(MEMBERS[:3])
+    until_ok(lambda: cluster.run("node list"))
+    cluster.processes[silent].kill()
+    cluster.launch(MEMBERS[3:])
+    until_ok(lambda: cluster.run("put founded yes"))
+    cluster.launch([silent])
+    until_ok(lambda: cluster.run("status"))
+    write_first_half(cluster)
+    # A clean stop flushes the first half into tables. The second half stays in the logs.
+    cluster.stop()
+    cluster.start()
+    write_second_half(cluster)
+    cluster.run("put unflushed yes")
+    answers = [
+        cluster.answer(SCAN),
+        cluster.answer(f"aggregate {TOTALS}", "rows groups"),
+        cluster.answer("user list"),
+        cluster.answer("token list"),
+        cluster.answer("index list", "name fn value group_by from to"),
+        cluster.answer("config show", "history.retention scheduler.enabled certificate.revoked"),
+        cluster.answer("range list --hex", "id start end"),
+    ]
+    if (version := cluster.values("upgrade status")[0]["cluster_version"]) != 2:
+        raise RuntimeError(f"the cluster has version {version}")
+    # Nodes store the policy that their next heartbeat returns.
+    time.sleep(3)
+    cluster.kill()
+    keep()
+    return {"cluster": answers}
 
 
 def portable(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
@@ -374,7 +470,8 @@ def main() -> None:
         os.chdir(directory)
         cluster = Cluster(binary)
         try:
-            Path("archive/expected.json").write_text(json.dumps(write(cluster), indent=1))
+            expected = write_at_first_version(cluster) if out.name == FIRST_VERSION_ARCHIVE else write(cluster)
+            Path("archive/expected.json").write_text(json.dumps(expected, indent=1))
         finally:
             cluster.kill()
         with tarfile.open(out, "w:gz") as archive:

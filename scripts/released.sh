@@ -1,9 +1,11 @@
 #!/bin/sh
 # Prints the path of the released binary. Builds it first, from the history of this clone, if the cache lacks it.
+# With --commit it prints only the released commit.
 set -eu
 cd "$(dirname "$0")/.."
 
-commit=1ab4473c
+commit=c3300c34
+[ "${1:-}" != --commit ] || exec echo "$commit"
 dir=${ISOTHERM_CACHE:-$HOME/.cache/isotherm}/released/$commit
 
 mkdir -p "$dir"

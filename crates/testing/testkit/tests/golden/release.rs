@@ -1,4 +1,4 @@
-//! What the releases with cluster versions 8 to 11 have stored opens whole. `scripts/golden.py` wrote the archives.
+//! What the releases with cluster versions 8 to 12 have stored opens whole. `scripts/golden.py` wrote the archives.
 
 use super::unpack;
 use crate::common::operated::{PATIENCE, with_members, with_redis};
@@ -100,6 +100,17 @@ async fn released_cluster_keeps_everything_with_stored_columns_and_their_patches
     upgrade_and_restart(11).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn released_cluster_keeps_everything_with_declared_tables_and_merged_segments() {
+    upgrade_and_restart(12).await;
+}
+
+/// Release 5 founds a cluster at version 2 if a process has not reported its version.
+#[tokio::test(flavor = "multi_thread")]
+async fn released_cluster_keeps_everything_although_it_was_founded_at_the_first_version() {
+    upgrade_and_restart(2).await;
+}
+
 /// The first query after a start reads the chunks of the release. Right totals do not prove that, because a node
 /// drops a chunk that it cannot read, and reads the rows.
 async fn assert_columns_are_read(root: &Operator, cluster: &ProcessCluster) {
@@ -137,6 +148,9 @@ async fn upgrade_and_restart(released: u16) {
     root.wait_ready(&cluster);
     check(&cluster, ClusterVersion::CURRENT).await;
 
+    if !dir.path().join("backups").exists() {
+        return;
+    }
     // The chain of backups goes on, and pruning keeps the bases that the release wrote.
     root.ok("backup create backups/next --base backups/incremental");
     root.ok("backup prune backups --keep 1 --yes");
@@ -184,6 +198,16 @@ async fn released_backups_restore_bulk_writes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn released_backups_restore_a_table_that_had_stored_columns() {
     restore(11).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn released_backups_restore_declared_tables() {
+    restore(12).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn released_segments_restore_an_instant_inside_of_a_merged_one() {
+    restore_segments(12).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
