@@ -24,5 +24,8 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v7
+        with:
+          # `make tidy` compares the snapshots with those of the released commit.
+          fetch-depth: 0
       - uses: ./.github/actions/prepare
       - run: make ${{ matrix.target }}

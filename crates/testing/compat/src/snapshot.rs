@@ -53,7 +53,7 @@ impl Snapshot {
         let lost: Vec<&str> = self.lines.difference(current).map(String::as_str).collect();
         assert!(
             lost.is_empty(),
-            "released programs rely on these lines of {}, which were removed or changed; keep them, and add what is new beside them:\n{}",
+            "released programs rely on these lines of {}, which were removed or changed; keep them, or delete them and name the break (docs/compatibility.md):\n{}",
             self.path.display(),
             lost.join("\n")
         );
