@@ -63,6 +63,7 @@ mod nesting;
 mod node_address;
 mod numbers;
 mod observe;
+mod odd_row;
 mod older_copy;
 mod other_software;
 mod overload;
