@@ -73,14 +73,7 @@ pub fn table(header: &[&str], rows: Vec<Vec<String>>) -> Result<(), Failure> {
 
 /// Formats a size with a binary unit, such as `1.5 MiB`.
 pub fn bytes(n: u64) -> String {
-    const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
-    let mut value = n as f64;
-    let mut unit = 0;
-    while value >= 1024.0 && unit + 1 < UNITS.len() {
-        value /= 1024.0;
-        unit += 1;
-    }
-    if unit == 0 { format!("{n} B") } else { format!("{value:.1} {}", UNITS[unit]) }
+    bytesize::ByteSize(n).display().iec().to_string()
 }
 
 /// Formats a number of things: `1 node`, `3 nodes`.

@@ -164,45 +164,20 @@ impl std::str::FromStr for When {
         if let Ok(ts) = typed.parse::<u64>() {
             return Ok(Self::Exactly(Timestamp(ts)));
         }
-        let ms = rfc3339_ms(typed).ok_or_else(|| {
+        let time: jiff::Timestamp = typed.parse().map_err(|_| {
             format!(
                 "{typed:?} is neither a timestamp, nor an age such as -30s, nor a time with its \
                  zone such as 2026-01-31T12:00:00Z or 2026-01-31T13:00:00+01:00"
             )
         })?;
-        Ok(Self::Time(u64::try_from(ms).unwrap_or(0)))
+        Ok(Self::Time(u64::try_from(time.as_millisecond()).unwrap_or(0)))
     }
-}
-
-/// Parses an RFC 3339 time to milliseconds since 1970-01-01 UTC; -1 for earlier times. `None` if it is not
-/// valid or has no time zone.
-fn rfc3339_ms(typed: &str) -> Option<i64> {
-    let (time, offset_ms) = match typed.strip_suffix(['Z', 'z']) {
-        Some(time) => (time, 0),
-        None => {
-            let (time, zone) = typed.split_at_checked(typed.len().checked_sub(6)?)?;
-            let sign = if zone.starts_with('-') { -1 } else { 1 };
-            let (hours, minutes) = zone.strip_prefix(['+', '-'])?.split_once(':')?;
-            let number = |digits: &str, most: i64| {
-                let is_number = digits.len() == 2 && digits.bytes().all(|b| b.is_ascii_digit());
-                digits.parse::<i64>().ok().filter(|n| is_number && *n <= most)
-            };
-            (time, sign * (number(hours, 23)? * 60 + number(minutes, 59)?) * 60_000)
-        }
-    };
-    // The library rejects years before 1970. Such a time is validated with the leap year 1972 instead.
-    let year = time.split_once('-').map(|(year, _)| year).filter(|year| year.len() == 4)?;
-    let is_before = year.parse::<u16>().ok()? < 1970;
-    let known =
-        if is_before { format!("1972{}", time.strip_prefix(year)?) } else { time.to_owned() };
-    let utc = humantime::parse_rfc3339(&format!("{known}Z")).ok()?;
-    let ms = utc.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis();
-    if is_before { Some(-1) } else { Some(i64::try_from(ms).ok()? - offset_ms) }
 }
 
 /// `text` as one word of a shell command.
 pub fn shell_word(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
+    let word = shlex::Quoter::new().allow_nul(true).quote(text);
+    word.expect("only a NUL can be refused").into_owned()
 }
 
 #[cfg(test)]

@@ -435,14 +435,14 @@ mod tests {
 
     #[test]
     fn values_are_listed_as_written_and_unreadable_ones_are_replaced_in_use() {
-        let changed = [(HISTORY_RETENTION.name, "90 s"), ("split.size", "1 PiB")];
+        let changed = [(HISTORY_RETENTION.name, "90 s"), ("split.size", "1 disk")];
         let changed = changed.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         let settings = Settings::parse(&changed, Some(&FOUNDING));
         assert_eq!(settings.retention, Duration::from_secs(90));
         assert_eq!(settings.scheduler.split_bytes, 256 << 20);
         let value = |name| settings.iter().find(|(d, _)| d.name == name).map(|(_, value)| value);
         assert_eq!(value(HISTORY_RETENTION.name).unwrap(), "90 s");
-        assert_eq!(value("split.size").unwrap(), "1 PiB");
+        assert_eq!(value("split.size").unwrap(), "1 disk");
         assert_eq!(value(REPLICA_COUNT.name).unwrap(), "3");
         let unreadable = [(HISTORY_RETENTION.name.to_owned(), "for ever".to_owned())].into();
         assert_eq!(Settings::parse(&unreadable, None).retention, DURATION_MAX);

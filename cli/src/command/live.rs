@@ -12,7 +12,7 @@ const REFRESH_EVERY: Duration = Duration::from_secs(1);
 
 /// Clears the screen and moves the cursor to the top left.
 pub fn clear_screen() -> Result<(), Failure> {
-    output::line("\x1b[2J\x1b[H")
+    Ok(console::Term::stdout().clear_screen()?)
 }
 
 /// Begins the table of a result at `at`. On a terminal it replaces the one before.

@@ -47,9 +47,7 @@ fn listen(
 
 /// Whether the process was started with SIGHUP ignored.
 fn is_hangup_ignored() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mut ignored = status.lines().filter_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = ignored.next().and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    let status = procfs::process::Process::myself().and_then(|process| process.status());
     // SIGHUP is signal 1, the lowest bit.
-    mask.is_some_and(|mask| mask & 1 == 1)
+    status.is_ok_and(|status| status.sigign & 1 == 1)
 }

@@ -161,7 +161,9 @@ mod tests {
     #[test]
     fn paths_are_quoted_for_libpq_and_for_the_shell() {
         let command = psql_command("127.0.0.1:7430", Some(Path::new("/ada's data")));
-        assert!(command.ends_with(r" sslkey=/ada'\''s\ data/tls.key'"), "{command}");
+        let words = shlex::split(&command).unwrap();
+        assert_eq!(words.len(), 2, "{command}");
+        assert!(words[1].ends_with(r" sslkey=/ada's\ data/tls.key"), "{command}");
     }
 
     #[test]

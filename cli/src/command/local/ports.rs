@@ -1,6 +1,7 @@
 //! Finds the processes that listen on ports of this machine, from `/proc`.
 
-use std::fs;
+use procfs::net::{TcpState, tcp, tcp6};
+use procfs::process::{FDTarget, Process, all_processes};
 use std::net::{SocketAddr, TcpListener};
 use std::time::{Duration, Instant};
 
@@ -8,7 +9,7 @@ use std::time::{Duration, Instant};
 const RELEASE_MAX: Duration = Duration::from_secs(1);
 
 /// Inode numbers of sockets.
-type Inodes = Vec<String>;
+type Inodes = Vec<u64>;
 
 /// Whether a process listens at `address`, and does not stop within a moment. Blocking.
 pub fn is_taken(address: &str) -> bool {
@@ -32,45 +33,33 @@ fn is_bound(address: &str) -> bool {
 /// so no other process can respond there.
 pub fn is_served_by(address: &str, pid: u32) -> bool {
     let listening = listening(address);
-    !listening.is_empty() && has_socket(pid, &listening)
+    let process = Process::new(pid.cast_signed());
+    !listening.is_empty() && process.is_ok_and(|process| has_socket(&process, &listening))
 }
 
 /// Describes the process that listens at `address`: its pid and its command line.
 pub fn owner(address: &str) -> Option<String> {
     let listening = listening(address);
-    let pids = fs::read_dir("/proc").ok()?.flatten();
-    let mut pids = pids.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    let pid = pids.find(|pid| has_socket(*pid, &listening))?;
-    let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    let line: Vec<_> = line.split(|b| *b == 0).map(String::from_utf8_lossy).collect();
-    let shown: String = line.join(" ").trim().chars().take(300).collect();
-    Some(format!("process {pid} ({shown})"))
+    let process =
+        all_processes().ok()?.flatten().find(|process| has_socket(process, &listening))?;
+    let shown: String = process.cmdline().unwrap_or_default().join(" ").chars().take(300).collect();
+    Some(format!("process {} ({shown})", process.pid))
 }
 
-fn has_socket(pid: u32, inodes: &Inodes) -> bool {
-    let open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    let mut links = open.filter_map(|fd| fs::read_link(fd.path()).ok());
-    links.any(|link| {
-        let name = link.to_string_lossy();
-        let inode = name.strip_prefix("socket:[").and_then(|rest| rest.strip_suffix(']'));
-        inode.is_some_and(|inode| inodes.iter().any(|known| known == inode))
-    })
+fn has_socket(process: &Process, inodes: &Inodes) -> bool {
+    let mut open = process.fd().into_iter().flatten().flatten();
+    open.any(|file| matches!(file.target, FDTarget::Socket(inode) if inodes.contains(&inode)))
 }
 
 /// The sockets that listen on the port of `address`, on any address of this machine.
 fn listening(address: &str) -> Inodes {
     let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
-    let Some(port) = port else { return Vec::new() };
-    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(fs::read_to_string);
-    let rows = tables.iter().flatten().flat_map(|table| table.lines().skip(1));
-    let inode = |row: &str| {
-        let fields: Vec<_> = row.split_whitespace().collect();
-        // The columns: number, local address, remote address, state (0A: listening), …, inode.
-        let (local, state, inode) = (fields.get(1)?, fields.get(3)?, fields.get(9)?);
-        let at = local.rsplit_once(':').and_then(|(_, hex)| u16::from_str_radix(hex, 16).ok());
-        (at == Some(port) && *state == "0A").then(|| (*inode).to_owned())
-    };
-    rows.filter_map(inode).collect()
+    let sockets = [tcp(), tcp6()].into_iter().flatten().flatten();
+    sockets
+        .filter(|socket| socket.state == TcpState::Listen)
+        .filter(|socket| Some(socket.local_address.port()) == port)
+        .map(|socket| socket.inode)
+        .collect()
 }
 
 #[cfg(test)]

@@ -3,7 +3,8 @@
 use super::ports;
 use crate::environment::PROCESS_VARIABLES;
 use crate::failure::{Failure, UNEXPECTED};
-use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+use procfs::process::{Process as Running, all_processes};
+use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -42,19 +43,17 @@ pub struct Process {
 }
 
 /// The arguments of a process without the program name.
-type Arguments = Vec<Vec<u8>>;
+type Arguments = Vec<String>;
 
-fn arguments(pid: u32) -> Arguments {
-    let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    let line = line.split(|b| *b == 0).filter(|a| !a.is_empty());
-    line.skip(1).map(<[u8]>::to_vec).collect()
+fn arguments(process: &Running) -> Arguments {
+    process.cmdline().unwrap_or_default().into_iter().skip(1).collect()
 }
 
 /// The pids of all processes of this machine, by their arguments.
 pub fn by_arguments() -> HashMap<Arguments, u32> {
-    let pids = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = pids.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    pids.map(|pid| (arguments(pid), pid)).filter(|(args, _)| !args.is_empty()).collect()
+    let all = all_processes().into_iter().flatten().flatten();
+    let all = all.map(|process| (arguments(&process), process.pid.cast_unsigned()));
+    all.filter(|(args, _)| !args.is_empty()).collect()
 }
 
 impl Process {
@@ -74,13 +73,17 @@ impl Process {
     }
 
     fn own_arguments(&self) -> Arguments {
-        let own = self.argv.iter().skip(1).filter(|arg| !arg.is_empty());
-        own.map(|arg| arg.as_bytes().to_vec()).collect()
+        self.argv.iter().skip(1).filter(|arg| !arg.is_empty()).cloned().collect()
+    }
+
+    /// The process that has the stored pid, which may be another program by now.
+    fn holder_of_pid(&self) -> Option<Running> {
+        Running::new(self.pid.cast_signed()).ok()
     }
 
     /// Whether the process runs. Compares the arguments too, because the pid may have been reused.
     pub fn is_running(&self) -> bool {
-        self.pid != 0 && arguments(self.pid) == self.own_arguments()
+        self.holder_of_pid().is_some_and(|process| arguments(&process) == self.own_arguments())
     }
 
     /// Updates the pid if the process runs under another one than stored. The command that started it may
@@ -137,21 +140,14 @@ impl Process {
     pub fn exists(&self) -> bool {
         // A child process that has ended is a zombie until it is waited for.
         reap();
-        let Some(pid) = Pid::from_raw(self.pid as i32) else { return false };
-        let line = fs::read(format!("/proc/{}/cmdline", self.pid)).unwrap_or_default();
-        test_kill_process(pid).is_ok()
-            && (self.is_running() || (line.is_empty() && !self.is_zombie()))
+        let Some(process) = self.holder_of_pid() else { return false };
+        let is_starting = process.cmdline().is_ok_and(|line| line.is_empty()) && process.is_alive();
+        is_starting || self.is_running()
     }
 
     /// Whether this process, and not another one, listens at its address.
     pub fn is_serving(&self) -> bool {
         self.is_running() && ports::is_served_by(&self.address, self.pid)
-    }
-
-    fn is_zombie(&self) -> bool {
-        let stat = fs::read_to_string(format!("/proc/{}/stat", self.pid)).unwrap_or_default();
-        // The state follows the name, which is in parentheses.
-        stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('Z'))
     }
 
     /// The failure for a process that has ended, with the last lines of its log.

@@ -5,6 +5,7 @@ use crate::failure::Failure;
 use crate::text::{Encoding, escaped};
 use isotherm_client::SqlValue;
 use std::io::{BufWriter, Stdout, Write, stdout};
+use unicode_width::UnicodeWidthStr;
 
 /// A wider cell shifts the rest of its own row, so that one long value does not pad all rows.
 const WIDTH_MAX: usize = 100;
@@ -85,14 +86,7 @@ struct Cell {
 
 impl Cell {
     fn new(text: String, is_right: bool) -> Self {
-        let width = match text.is_ascii() {
-            true => text.len(),
-            // Wide and combining characters are measured as in all other tables.
-            false => {
-                comfy_table::Table::new().add_row([&text]).column_max_content_widths()[0].into()
-            }
-        };
-        Self { text, width: width.min(WIDTH_MAX), is_right }
+        Self { width: text.width().min(WIDTH_MAX), text, is_right }
     }
 
     fn of(value: &SqlValue, encoding: Encoding, is_in_numeric_column: bool) -> Self {

@@ -1,5 +1,7 @@
 //! The limits that control groups of version 1 or 2 set for this process.
 
+use procfs::process::MountInfo;
+use procfs::{FromBufRead, ProcessCGroup, ProcessCGroups};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -34,28 +36,28 @@ pub(crate) fn read(dir: &Path, name: &str) -> String {
 
 /// The directories of the groups of a process and of their ancestors, as far as they are mounted.
 fn groups(memberships: &str, mounts: &str, controller: &str) -> Vec<PathBuf> {
-    mounts.lines().filter_map(|mount| groups_in(mount, memberships, controller)).flatten().collect()
+    let Ok(ProcessCGroups(own)) = ProcessCGroups::from_buf_read(memberships.as_bytes()) else {
+        return Vec::new();
+    };
+    // Line by line, so that a mount with an odd name does not hide the limits.
+    let mounts = mounts.lines().flat_map(MountInfo::from_line);
+    mounts.filter_map(|mount| groups_in(&mount, &own, controller)).flatten().collect()
 }
 
-/// The same for one line of `mountinfo`.
-fn groups_in(mount: &str, memberships: &str, controller: &str) -> Option<Vec<PathBuf>> {
-    let has = |list: &str, name: &str| list.split(',').any(|item| item == name);
-    let (place, system) = mount.split_once(" - ")?;
-    let mut system = system.split(' ');
-    let wanted = match (system.next()?, system.nth(1)?) {
-        ("cgroup2", _) => "",
-        ("cgroup", options) if has(options, controller) => controller,
+/// The same for one mount.
+fn groups_in(mount: &MountInfo, own: &[ProcessCGroup], controller: &str) -> Option<Vec<PathBuf>> {
+    let own = match mount.fs_type.as_str() {
+        "cgroup2" => own.iter().find(|group| group.controllers.is_empty())?,
+        "cgroup" if mount.super_options.contains_key(controller) => {
+            own.iter().find(|group| group.controllers.iter().any(|name| name == controller))?
+        }
         _ => return None,
     };
-    let own = memberships.lines().find_map(|line| {
-        let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-        has(controllers, wanted).then_some(path)
-    })?;
-    let mut paths =
-        place.split(' ').skip(3).map(|path| path.replace("\\040", " ").replace("\\134", "\\"));
+    // The library leaves the kernel's escapes in the paths, and systemd puts backslashes into names.
+    let unescaped = |path: &str| PathBuf::from(path.replace("\\040", " ").replace("\\134", "\\"));
+    let dir = unescaped(mount.mount_point.to_str()?);
     // A container may mount only its own group, while its processes see their whole path.
-    let (root, dir) = (paths.next()?, PathBuf::from(paths.next()?));
-    let below = Path::new(own).strip_prefix(root).ok()?;
+    let below = Path::new(&own.pathname).strip_prefix(unescaped(&mount.root)).ok()?;
     Some(below.ancestors().map(|group| dir.join(group)).collect())
 }
 

@@ -1,8 +1,8 @@
 //! Resource usage and limits of this process, from the kernel.
 
+use procfs::process::Process;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::fmt::Write;
-use std::fs;
 
 /// Maximum number of open files of the process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,7 +66,7 @@ pub fn raise_file_limit() -> FileLimit {
 
 /// The type, name and help text of each metric of resource usage, and its value if that can be read.
 pub(crate) fn usage() -> [(&'static str, &'static str, &'static str, Option<f64>); 6] {
-    let open = fs::read_dir("/proc/self/fd").ok().map(|files| files.count() as f64);
+    let open = Process::myself().and_then(|own| own.fd_count()).ok().map(|files| files as f64);
     let limit = getrlimit(Resource::Nofile).current.map(|files| files as f64);
     let resident = resident_bytes().map(|bytes| bytes as f64);
     let (allocated, held) = allocator_bytes().unzip();
@@ -99,9 +99,7 @@ pub(crate) fn render() -> String {
 
 /// The resident memory of this process; `None` without `/proc`.
 pub fn resident_bytes() -> Option<u64> {
-    let statm = fs::read_to_string("/proc/self/statm").ok()?;
-    let pages: u64 = statm.split_whitespace().nth(1)?.parse().ok()?;
-    Some(pages * rustix::param::page_size() as u64)
+    Some(Process::myself().ok()?.statm().ok()?.resident * procfs::page_size())
 }
 
 /// Allocated bytes, and resident bytes of the pages that the allocator holds. `None` if the program does not
@@ -116,13 +114,8 @@ fn allocator_bytes() -> Option<(f64, f64)> {
 }
 
 fn cpu_seconds() -> Option<f64> {
-    let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    // The second field is a name in parentheses that may hold spaces.
-    let (_, after) = stat.rsplit_once(')')?;
-    let mut fields = after.split_whitespace().skip(11);
-    let user: u64 = fields.next()?.parse().ok()?;
-    let system: u64 = fields.next()?.parse().ok()?;
-    Some((user + system) as f64 / rustix::param::clock_ticks_per_second() as f64)
+    let stat = Process::myself().ok()?.stat().ok()?;
+    Some((stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64)
 }
 
 #[cfg(test)]

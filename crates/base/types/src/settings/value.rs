@@ -123,11 +123,9 @@ pub fn time(value: &str) -> Result<Option<SystemTime>, String> {
 
 /// In bytes, at least 1 MiB.
 pub fn size(value: &str) -> Result<u64, String> {
-    let units = [("KiB", 1_u64 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30)];
-    let split = units.iter().find_map(|(name, unit)| value.strip_suffix(name).map(|n| (n, unit)));
-    let bytes = split.and_then(|(n, unit)| n.trim().parse::<u64>().ok()?.checked_mul(*unit));
-    match bytes {
-        Some(bytes) if bytes >= SIZE_MIN => Ok(bytes),
+    // `1G` and `1GB` are powers of 1000 for some programs, and of 1024 for others.
+    match value.parse::<bytesize::ByteSize>().ok().filter(|_| value.ends_with("iB")) {
+        Some(size) if size.as_u64() >= SIZE_MIN => Ok(size.as_u64()),
         Some(_) => Err(format!("{value:?} is less than 1MiB")),
         None => Err(format!("{value:?} is not a size such as 256MiB or 1GiB")),
     }
@@ -141,6 +139,15 @@ mod tests {
     fn prefixes_end_with_a_separator() {
         assert_eq!(prefixes(" a/b/, %2C:,"), Ok(vec!["a/b/".into(), ",:".into()]));
         assert!(prefixes("a/,orders").is_err_and(|why| why.contains("write orders/")));
+    }
+
+    #[test]
+    fn size_needs_a_unit_with_one_meaning() {
+        assert_eq!(size("1024KiB"), Ok(1 << 20));
+        assert_eq!(size("2 GiB"), Ok(2 << 30));
+        for bad in ["1023KiB", "256", "1G", "1GB", "GiB", "-1GiB", ""] {
+            assert!(size(bad).is_err(), "{bad}");
+        }
     }
 
     #[test]

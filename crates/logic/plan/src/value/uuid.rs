@@ -1,39 +1,25 @@
 //! UUIDs as numbers. Only the usual spelling in lower case counts, so the numbers are equal and sorted as their texts are.
 
-const DIGITS: &[u8; 16] = b"0123456789abcdef";
-/// Where the two digits of each byte are.
-const PLACES: [usize; 16] = [0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34];
-static VALUES: [u8; 256] = {
-    let (mut values, mut value) = ([u8::MAX; 256], 0);
-    while value < DIGITS.len() {
-        values[DIGITS[value] as usize] = value as u8;
-        value += 1;
-    }
-    values
-};
+use ::uuid::Uuid;
 
 #[inline]
 pub(crate) fn parse(text: &[u8]) -> Option<u128> {
     let text: &[u8; 36] = text.try_into().ok()?;
-    let (mut bytes, mut all) = ([0; 16], 0);
-    for (byte, at) in bytes.iter_mut().zip(PLACES) {
-        let (high, low) = (VALUES[usize::from(text[at])], VALUES[usize::from(text[at + 1])]);
-        (*byte, all) = (high << 4 | low, all | high | low);
-    }
-    (all < 16 && [text[8], text[13], text[18], text[23]] == [b'-'; 4])
-        .then_some(u128::from_be_bytes(bytes))
+    let uuid = Uuid::try_parse_ascii(text).ok()?;
+    // Unlike `all`, a fold has no early exit, so it is vectorized.
+    text.iter()
+        .fold(true, |is_lower, byte| is_lower & !byte.is_ascii_uppercase())
+        .then(|| uuid.as_u128())
 }
 
 #[inline]
 pub(crate) fn text(uuid: u128) -> [u8; 36] {
-    let mut text = [b'-'; 36];
-    for (byte, at) in uuid.to_be_bytes().into_iter().zip(PLACES) {
-        (text[at], text[at + 1]) = (DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]);
-    }
+    let mut text = [0; 36];
+    Uuid::from_u128(uuid).hyphenated().encode_lower(&mut text);
     text
 }
 
-/// What a cast takes: also capitals, braces, and hyphens in other places or none.
+/// What a cast takes: also capitals, braces, and hyphens in other places or none. The library takes fewer forms than PostgreSQL.
 pub(crate) fn parse_any(text: &[u8]) -> Option<u128> {
     let text = if let [b'{', inner @ .., b'}'] = text { inner } else { text };
     let mut digits = text.iter().filter(|byte| **byte != b'-');
