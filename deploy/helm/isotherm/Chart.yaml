@@ -2,7 +2,7 @@ apiVersion: v2
 name: isotherm
 description: Durable, replicated, range-partitioned key-value store
 type: application
-version: 0.5.0
-appVersion: 0.5.0
+version: 0.6.0
+appVersion: 0.6.0
 # Numbers of pods begin at 1, and pods know theirs.
 kubeVersion: ">=1.31.0-0"
