@@ -21,6 +21,7 @@ mod command;
 mod config_file;
 mod environment;
 mod failure;
+mod formulas;
 mod help;
 mod leading_comment;
 mod numbers;

@@ -46,6 +46,17 @@ pub fn part_of_line(text: &str) -> Result<(), Failure> {
     Ok(out.flush()?)
 }
 
+/// Prints a single value. Only a terminal gets escapes. Text is followed by a line break, and other bytes by nothing.
+pub fn value(encoding: Encoding, value: &[u8]) -> Result<(), Failure> {
+    if *IS_TERMINAL || encoding != Encoding::Text {
+        return values(encoding, &[value]);
+    }
+    let end: &[u8] = if std::str::from_utf8(value).is_ok() { b"\n" } else { b"" };
+    let mut out = std::io::stdout().lock();
+    out.write_all(&[value, end].concat())?;
+    Ok(out.flush()?)
+}
+
 /// Prints keys and values on one line, separated by tabs.
 pub fn values(encoding: Encoding, values: &[&[u8]]) -> Result<(), Failure> {
     let is_terminal = std::io::stdout().is_terminal();

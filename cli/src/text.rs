@@ -89,14 +89,6 @@ pub fn is_unsafe(c: char) -> bool {
     is_control(c) && !matches!(c, '\n' | '\t')
 }
 
-/// Whether a spreadsheet may evaluate the cell. A negative number stays a number.
-pub fn is_formula(cell: &str) -> bool {
-    let is_negative =
-        |rest: &str| rest.starts_with(|c: char| c.is_ascii_digit()) && rest.parse::<f64>().is_ok();
-    (cell.starts_with(['\t', '\r']) || cell.trim_start().starts_with(['=', '+', '-', '@']))
-        && !cell.strip_prefix('-').is_some_and(is_negative)
-}
-
 /// Writes the control characters that JSON allows in strings as its escapes.
 pub fn escape_high_controls(text: &str) -> Cow<'_, str> {
     escape_chars(text, |c| c >= '\u{7f}' && is_control(c))
@@ -217,16 +209,6 @@ mod tests {
         assert_eq!(Encoding::Text.plain(b"two\nlines", true), "two\nlines");
         assert!(!Encoding::Text.plain(b"\x1b[31m", true).contains('\x1b'));
         assert!(!Encoding::Text.show("\u{9b}31m".as_bytes()).contains('\u{9b}'));
-    }
-
-    #[test]
-    fn formulas_are_told_from_numbers_and_text() {
-        for cell in ["=1+1", "+41 44", "-1+1", "-inf", "@A1", " =A1", "\tx"] {
-            assert!(is_formula(cell), "{cell:?}");
-        }
-        for cell in ["", "-1.50", "-1e3", "a=b", "7"] {
-            assert!(!is_formula(cell), "{cell:?}");
-        }
     }
 
     #[test]

@@ -383,7 +383,20 @@ pub struct Export {
     /// With --format resp: remove --prefix from the keys, instead of the prefix of their Redis database
     #[arg(long, requires = "prefix")]
     pub strip_prefix: bool,
-    /// With --format csv: put ' before cells such as =1+1, so that a spreadsheet keeps them as text
+    /// Leave out expiry times, so that the copies are permanent; CSV and TSV need this for rows that expire
+    #[arg(long)]
+    pub drop_expiry: bool,
+    #[command(flatten)]
+    pub formulas: Formulas,
+}
+
+// What CSV does with a cell such as =1+1, which is an error without either flag.
+#[derive(Debug, Clone, Copy, Default, ClapArgs)]
+pub struct Formulas {
+    /// In CSV: put ' before cells such as =1+1, so that a spreadsheet keeps them as text
     #[arg(long)]
     pub spreadsheet: bool,
+    /// In CSV: write cells such as =1+1 as they are, although a spreadsheet would run them
+    #[arg(long, conflicts_with = "spreadsheet")]
+    pub verbatim: bool,
 }

@@ -24,7 +24,7 @@ pub use admin::{
 };
 pub use backup::{BackupCommand, CreateBackup, FollowBackup, Restore};
 pub use bench::{Bench, BenchTool, Distribution, LoadOptions, Meter, Sweep, Transfer, Workload};
-pub use bulk::{Export, ExportFormat, FileFormat, Import, Speed};
+pub use bulk::{Export, ExportFormat, FileFormat, Formulas, Import, Speed};
 pub use cert::{CertCommand, NewCert};
 pub use debug::{DebugCommand, Dump};
 pub use history::{Erase, Undo, Watch};

@@ -20,6 +20,8 @@ pub struct Sql {
     /// Print the result again whenever it changes, until Ctrl-C; on a terminal in place
     #[arg(long, requires = "query", conflicts_with = "at")]
     pub watch: bool,
+    #[command(flatten)]
+    pub formulas: super::Formulas,
 }
 
 #[derive(Debug, Subcommand)]

@@ -94,7 +94,9 @@ pub async fn get(
         return Err(Failure::new(NOT_FOUND, format!("{key}: no such key")));
     };
     if row.kind == ValueKind::Hash && (out.is_some() || global.plain() == Format::Table) {
-        hash::warn(encoding, &bytes);
+        let why =
+            format!("{key} is a hash: -o json shows its fields, as does HGETALL on the Redis port");
+        return Err(Failure::new(CONDITION, why));
     }
     if let Some(out) = out {
         let shown = out.display();
@@ -114,7 +116,7 @@ pub async fn get(
             object.extend(traced.json().map(|trace| ("trace".to_owned(), trace)));
             output::json(&Value::from(object))
         }
-        Format::Table => output::values(encoding, &[&row.value]),
+        Format::Table => output::value(encoding, &row.value),
     }
 }
 
@@ -164,7 +166,7 @@ pub async fn cas(
                 hash::warn(encoding, &bytes);
             }
             if let Some(current) = &outcome.current {
-                output::values(encoding, &[current])?;
+                output::value(encoding, current)?;
             }
         }
     }

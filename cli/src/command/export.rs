@@ -3,20 +3,18 @@
 use super::at::ReadTime;
 use super::export_resp::Commands;
 use super::{client, hash, limit_step, span};
-use crate::args::{Export, ExportFormat, FileFormat, Global};
+use crate::args::{Export, ExportFormat, FileFormat, Formulas, Global};
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
-use crate::text::{Encoding, escape_high_controls, is_formula, is_unsafe};
-use isotherm_client::{ScanOptions, ValueKind};
+use crate::text::{Encoding, escape_high_controls, is_unsafe};
+use isotherm_client::{ScanOptions, Timestamp, ValueKind};
 use isotherm_tables::ParquetExport;
 use serde_json::{Map, Value};
 use std::io::{IsTerminal, Write};
 use std::time::Instant;
 
 pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
-    if args.spreadsheet && args.format != ExportFormat::Csv {
-        return Err(Failure::usage("--spreadsheet needs --format csv"));
-    }
+    args.formulas.check_format(args.format == ExportFormat::Csv, "--format csv")?;
     if args.strip_prefix && args.format != ExportFormat::Resp {
         return Err(Failure::usage("--strip-prefix needs --format resp"));
     }
@@ -42,9 +40,7 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
                 global.encoding(),
                 std::io::stdout().is_terminal(),
             );
-            if args.spreadsheet {
-                rows.formulas = Formulas::Escape;
-            }
+            rows.formulas = args.formulas;
             rows.begin()?;
             Sink::File(Box::new(rows))
         }
@@ -52,7 +48,6 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
         None => Sink::Redis(Commands::new(global, &client, &args).await?),
     };
     let mut count = 0u64;
-    let mut has_warned = false;
     while let Some(scan) = &mut scan {
         limit_step(global, &client, started);
         let page = match scan.next_entries().await {
@@ -61,28 +56,20 @@ pub async fn run(global: &Global, args: Export) -> Result<(), Failure> {
             Err(error) => return Err(read_time.failure(&client, error).await),
         };
         count += page.entries.len() as u64;
-        for (key, row) in page.entries {
-            let rows = match &mut sink {
-                Sink::File(rows) => rows,
+        for (key, mut row) in page.entries {
+            row.expires_at = row.expires_at.filter(|_| !args.drop_expiry);
+            match &mut sink {
+                Sink::File(rows) => {
+                    rows.row(&key, (&row.value[..], row.kind), row.ts, row.expires_at)?
+                }
                 Sink::Parquet(file) => {
                     let fields = (row.kind == ValueKind::Hash)
                         .then(|| hash::fields(Encoding::Text, &row.value).to_string());
                     let value = fields.as_ref().map_or(&row.value[..], String::as_bytes);
                     file.row(&key, value, row.kind, row.ts, row.expires_at)?;
-                    continue;
                 }
-                Sink::Redis(commands) => {
-                    commands.row(&key, &row)?;
-                    continue;
-                }
-            };
-            if row.expires_at.is_some() && !std::mem::replace(&mut has_warned, true) {
-                output::stderr_line(&format!(
-                    "warning: an export drops deadlines, such as that of {}: `isotherm backup create` keeps them",
-                    global.encoding().show(&key)
-                ));
+                Sink::Redis(commands) => commands.row(&key, &row)?,
             }
-            rows.row(&key, &row.value, row.kind, row.ts.get())?;
         }
     }
     match sink {
@@ -100,14 +87,6 @@ enum Sink {
     File(Box<Rows<std::io::Stdout>>),
     Parquet(ParquetExport),
     Redis(Commands),
-}
-
-/// What happens to the next cell that a spreadsheet would take for a formula.
-#[derive(Clone, Copy)]
-enum Formulas {
-    Keep,
-    Warn,
-    Escape,
 }
 
 /// Writes rows in a file format.
@@ -129,8 +108,7 @@ impl<W: Write> Rows<W> {
                 FileFormat::Tsv | FileFormat::Jsonl => csv::QuoteStyle::Never,
             })
             .from_writer(std::io::BufWriter::new(out));
-        let formulas = if format == FileFormat::Csv { Formulas::Warn } else { Formulas::Keep };
-        Self { format, encoding, is_terminal, formulas, out }
+        Self { format, encoding, is_terminal, formulas: Formulas::default(), out }
     }
 
     fn begin(&mut self) -> Result<(), Failure> {
@@ -140,7 +118,13 @@ impl<W: Write> Rows<W> {
         }
     }
 
-    fn row(&mut self, key: &[u8], value: &[u8], kind: ValueKind, ts: u64) -> Result<(), Failure> {
+    fn row(
+        &mut self,
+        key: &[u8],
+        (value, kind): (&[u8], ValueKind),
+        ts: Timestamp,
+        expires_at: Option<Timestamp>,
+    ) -> Result<(), Failure> {
         if self.format == FileFormat::Jsonl {
             let mut object = Map::new();
             self.encoding.field(&mut object, "key", key);
@@ -149,7 +133,8 @@ impl<W: Write> Rows<W> {
                 self.encoding.field(&mut object, "value", value);
             }
             hash::describe(&mut object, self.encoding, kind, Some(value));
-            object.insert("ts".to_owned(), output::digits(ts));
+            object.insert("ts".to_owned(), output::digits(ts.get()));
+            object.extend(expires_at.map(|at| ("expires_at".to_owned(), output::digits(at.get()))));
             let mut line = Value::from(object).to_string();
             if self.is_terminal {
                 line = escape_high_controls(&line).into_owned();
@@ -160,21 +145,17 @@ impl<W: Write> Rows<W> {
             let why = format!("the row of {} is a hash: use --format jsonl", key.escape_ascii());
             return Err(Failure::new(UNEXPECTED, why));
         }
-        let mut record = [self.field(key, key)?, self.field(key, value)?];
-        for cell in &mut record {
-            match self.formulas {
-                Formulas::Escape if is_formula(cell) => cell.insert(0, '\''),
-                Formulas::Warn if is_formula(cell) => {
-                    self.formulas = Formulas::Keep;
-                    output::stderr_line(&format!(
-                        "warning: a spreadsheet would take a cell in the row of {} for a formula: \
-                         --spreadsheet keeps such cells as text",
-                        self.encoding.show(key)
-                    ));
-                }
-                _ => {}
-            }
+        let place = || format!("the row of {}", key.escape_ascii());
+        if expires_at.is_some() {
+            let why =
+                "has an expiry time: use --format jsonl, or --drop-expiry for a permanent copy";
+            return Err(Failure::new(UNEXPECTED, format!("{} {why}", place())));
         }
+        let cell = |bytes: &[u8]| match self.format {
+            FileFormat::Csv => self.formulas.cell(self.field(key, bytes)?, place),
+            FileFormat::Tsv | FileFormat::Jsonl => self.field(key, bytes),
+        };
+        let record = [cell(key)?, cell(value)?];
         self.record(record)
     }
 
@@ -234,7 +215,9 @@ mod tests {
         let mut writer = Rows::new(&mut out, format, encoding, false);
         writer.begin().unwrap();
         for (key, value) in rows {
-            writer.row(key, value, ValueKind::String, 7).map_err(|failure| failure.message)?;
+            writer
+                .row(key, (*value, ValueKind::String), Timestamp(7), None)
+                .map_err(|failure| failure.message)?;
         }
         writer.end().unwrap();
         Ok(out)

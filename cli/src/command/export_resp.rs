@@ -2,8 +2,7 @@
 
 use super::redis_prefixes;
 use crate::args::{Export, Global};
-use crate::failure::Failure;
-use crate::output;
+use crate::failure::{Failure, UNEXPECTED};
 use crate::text::Encoding;
 use bytes::Bytes;
 use isotherm_client::values::hash;
@@ -57,6 +56,14 @@ impl Commands {
             Some((number, _)) => self.seen.0 |= number == 0,
             None => drop(self.seen.1.get_or_insert_with(|| stored_key.clone())),
         }
+        if let (true, Some(key)) = &self.seen {
+            let why = format!(
+                "rows of no Redis database, such as {}, go to database 0 with their whole keys, where they could \
+                 replace its own rows: select one kind with --prefix",
+                self.encoding.show(key)
+            );
+            return Err(Failure::new(UNEXPECTED, why));
+        }
         let (database, key) = place.unwrap_or((0, stored_key));
         let has_database = (place.is_some() && !self.is_stripping) || self.selected.is_some();
         if has_database && self.selected.replace(database) != Some(database) {
@@ -77,13 +84,6 @@ impl Commands {
     }
 
     pub fn end(mut self) -> Result<(), Failure> {
-        if let (true, Some(key)) = &self.seen {
-            output::stderr_line(&format!(
-                "warning: rows of no Redis database, such as {}, go to database 0 with their whole keys, and can collide \
-                 with its own: --prefix selects one kind",
-                self.encoding.show(key)
-            ));
-        }
         Ok(self.out.flush()?)
     }
 }

@@ -3,7 +3,7 @@ import { FORGOTTEN, type IsothermError, OutcomeUnknownError } from './errors.js'
 import { type Call, checkOptions } from './known-options.js';
 import * as op from './op.js';
 import type * as Options from './options.js';
-import { Entry, getMany } from './reads.js';
+import { type Entry, getMany, requestedEntry } from './reads.js';
 import * as scan from './scan.js';
 import * as sql from './sql.js';
 import { Kv } from './stubs/isotherm/v1/kv_pb.js';
@@ -41,7 +41,7 @@ export class Client {
   async getEntry(key: Key, options: Options.ReadOptions = {}): Promise<Entry | undefined> {
     const request = { key: values.keyBytes(key), at: values.optionalTimestamp(options.at, 'at') };
     const row = await this.#attempts('get', options).read(Kv.method.get, request);
-    return row.found ? new Entry(request.key, row) : undefined;
+    return requestedEntry(request.key, row);
   }
 
   /** The entries of any number of keys at one timestamp, in the order of the keys. */

@@ -1,7 +1,8 @@
 // Rows, and reads of given keys.
 
 import type { Attempts } from './attempts.js';
-import { type GetResponse, type KeyValue, Kv } from './stubs/isotherm/v1/kv_pb.js';
+import { NotAppliedError } from './errors.js';
+import { type GetResponse, type KeyValue, Kv, ValueType } from './stubs/isotherm/v1/kv_pb.js';
 import { buffer, keyText, parseJson } from './values.js';
 
 const KEYS_PER_REQUEST = 1000;
@@ -31,6 +32,15 @@ export class Entry {
   }
 }
 
+/** The entry of a key that was asked for. A hash has no value, only an encoded form. */
+export function requestedEntry(key: Uint8Array, row: GetResponse): Entry | undefined {
+  if (row.valueType === ValueType.HASH) {
+    const why = 'is a hash: read its fields with sql, or with HGETALL on the Redis port';
+    throw new NotAppliedError(`the key ${JSON.stringify(buffer(key).toString())} ${why}`, 'CONDITION');
+  }
+  return row.found ? new Entry(key, row) : undefined;
+}
+
 /** The rows, and the timestamp at which all were read. */
 export async function getMany(attempts: Attempts, keys: Buffer[], at: bigint | undefined) {
   const entries: (Entry | undefined)[] = [];
@@ -39,7 +49,7 @@ export async function getMany(attempts: Attempts, keys: Buffer[], at: bigint | u
     const response = await attempts.read(Kv.method.getMany, { keys: rest, at });
     at = response.at;
     // A response has only as many values as fit.
-    entries.push(...response.values.map((row, n) => (row.found ? new Entry(rest[n] as Buffer, row) : undefined)));
+    entries.push(...response.values.map((row, n) => requestedEntry(rest[n] as Buffer, row)));
   }
   return { entries, at };
 }

@@ -24,6 +24,7 @@ pub async fn run(global: &Global, args: Sql) -> Result<(), Failure> {
         }
         crate::output::check_takes_parquet()?;
     }
+    args.formulas.check_format(global.output == Some(Output::Csv), "--output csv")?;
     let runner = Runner::new(global, &args).await?;
     match &args.query {
         Some(query) if args.watch => super::live::until_stopped(runner.watch(query)).await,

@@ -24,6 +24,7 @@ pub struct Runner<'a> {
     /// An age is resolved once, so that all statements see the same rows.
     read_time: ReadTime,
     no_index: bool,
+    formulas: args::Formulas,
 }
 
 impl<'a> Runner<'a> {
@@ -33,7 +34,14 @@ impl<'a> Runner<'a> {
         let parameters = args.parameters.iter().map(parse).collect::<Result<_, _>>()?;
         let client = client(global)?;
         let read_time = ReadTime::resolve(&client, args.at.clone()).await?;
-        Ok(Self { global, client, parameters, read_time, no_index: args.no_index })
+        Ok(Self {
+            global,
+            client,
+            parameters,
+            read_time,
+            no_index: args.no_index,
+            formulas: args.formulas,
+        })
     }
 
     /// Runs one statement. Dropping the future ends it on the nodes.
@@ -93,7 +101,7 @@ impl<'a> Runner<'a> {
         let encoding = self.global.encoding();
         match self.global.output {
             Some(Output::Json) => Box::new(JsonLine::new(encoding, at)),
-            Some(Output::Csv) => Box::new(CsvRows::new(encoding)),
+            Some(Output::Csv) => Box::new(CsvRows::new(encoding, self.formulas)),
             Some(Output::Parquet) => Box::<ParquetFile>::default(),
             _ => Box::new(Table::new(encoding)),
         }

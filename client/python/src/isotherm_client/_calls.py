@@ -43,7 +43,7 @@ class Calls:
         """The value of a key, with the timestamps of its write and of its expiry."""
         request = pb.GetRequest(key=values.key_bytes(key), at=values.optional_integer(at, "at", UINT64))
         row = await self._session.attempts(timeout).read("Get", request, pb.GetResponse)
-        return reads.entry(request.key, row) if row.found else None
+        return reads.requested_entry(request.key, row)
 
     async def get_many(
         self, keys: Iterable[Key], *, at: int | None = None, timeout: Duration | None = None

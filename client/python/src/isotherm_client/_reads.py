@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._attempts import Attempts
+from ._errors import NotAppliedError
 from ._stubs import kv_pb2 as pb
 from ._values import key_text, parse_json
 
@@ -32,6 +33,14 @@ def entry(key: bytes, row: pb.GetResponse | pb.KeyValue) -> Entry:
     return Entry(key, row.value, row.ts, row.expires_at if row.HasField("expires_at") else None)
 
 
+def requested_entry(key: bytes, row: pb.GetResponse) -> Entry | None:
+    """The entry of a key that was asked for. A hash has no value, only an encoded form."""
+    if row.value_type == pb.VALUE_TYPE_HASH:
+        why = "is a hash: read its fields with sql, or with HGETALL on the Redis port"
+        raise NotAppliedError(f"the key {key.decode(errors='backslashreplace')!r} {why}", "CONDITION")
+    return entry(key, row) if row.found else None
+
+
 async def get_many(attempts: Attempts, keys: list[bytes], at: int | None) -> tuple[list[Entry | None], int | None]:
     """The rows, and the timestamp at which all were read."""
     entries: list[Entry | None] = []
@@ -40,5 +49,5 @@ async def get_many(attempts: Attempts, keys: list[bytes], at: int | None) -> tup
         response = await attempts.read("GetMany", pb.GetManyRequest(keys=rest, at=at), pb.GetManyResponse)
         at = response.at
         # A response has only as many values as fit.
-        entries += [entry(key, row) if row.found else None for key, row in zip(rest, response.values, strict=False)]
+        entries += [requested_entry(key, row) for key, row in zip(rest, response.values, strict=False)]
     return entries, at

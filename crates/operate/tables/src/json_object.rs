@@ -8,7 +8,7 @@ use crate::json_wrapper;
 use crate::message::{listed, quoted, utf8};
 use crate::options::{CellEncoding, Options};
 use crate::sink::{Sink, Typed};
-use isotherm_types::ValueKind;
+use isotherm_types::{Timestamp, ValueKind};
 use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -18,7 +18,7 @@ use std::fmt;
 
 /// The error for a missing field lists the fields of objects up to this size.
 const LISTED_BYTES_MAX: usize = 64 << 10;
-/// The field in which `get` and `scan` print a deadline.
+/// The field in which `export`, `get` and `scan` print a deadline.
 const DEADLINE: &str = "expires_at";
 
 pub struct Objects<'a> {
@@ -143,10 +143,9 @@ impl<'a> Objects<'a> {
             Some(template) => cells.decode(&template.fill(part, || sink.row_number())?)?,
             None => bytes(0)?,
         };
-        if self.hash_at.and_then(|at| given(at + 1)).is_some() {
-            let why = "is ignored: rows expire only with --ttl, and `isotherm backup create` keeps deadlines";
-            sink.warn(("deadline", 0), number, DEADLINE.as_bytes(), why);
-        }
+        let expiry = self.hash_at.and_then(|at| given(at + 1));
+        sink.deadline =
+            expiry.filter(|_| !self.options.replaces_deadlines).map(deadline).transpose()?;
         if let Some(raw) = self.hash_at.and_then(given) {
             return Ok((key, json_hash::parse(raw.get(), cells)?, ValueKind::Hash));
         }
@@ -155,6 +154,15 @@ impl<'a> Objects<'a> {
             false => Ok((key, bytes(self.names.len() - 2)?, ValueKind::String)),
         }
     }
+}
+
+/// A Unix time would be read as a timestamp in 1970, and its row would be left out as expired. So only the form of an export counts.
+fn deadline(raw: &RawValue) -> Result<Timestamp, String> {
+    const YEAR_2020_MS: u64 = 1_577_836_800_000;
+    let at = string(raw).ok().and_then(|digits| digits.parse().ok()).map(Timestamp);
+    at.filter(|at| at.physical_ms() >= YEAR_2020_MS).ok_or_else(|| {
+        format!("{DEADLINE} is no timestamp of an export: --value value ignores it, and --ttl replaces it")
+    })
 }
 
 fn missing(name: &str, object: &[u8]) -> String {

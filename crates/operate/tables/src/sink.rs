@@ -8,6 +8,7 @@ use crate::options::{CellEncoding, Charset, Options};
 use bytes::Bytes;
 use isotherm_types::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use isotherm_types::{Key, Timestamp, ValueKind};
+use std::time::UNIX_EPOCH;
 
 /// Number of columns that get the same warning.
 const WARNED_COLUMNS_MAX: usize = 10;
@@ -72,7 +73,7 @@ pub struct Sink<'a> {
     /// When that row expires.
     pub deadline: Option<Timestamp>,
     /// Number of rows that were left out for their deadline, and the first key in quotes.
-    pub expired: Option<(u64, String)>,
+    expired: Option<(u64, String)>,
     /// `None` if the keys cannot repeat.
     pub seen: Option<SeenKeys>,
     pub summary: Summary,
@@ -160,11 +161,21 @@ impl<'a> Sink<'a> {
     }
 
     pub fn send_typed(&mut self, number: u64, parsed: Typed) {
-        if self.is_open {
+        let has_passed = |at: Timestamp| {
+            UNIX_EPOCH.elapsed().is_ok_and(|now| now.as_millis() >= u128::from(at.physical_ms()))
+        };
+        if let Ok((key, ..)) = &parsed
+            && self.deadline.is_some_and(has_passed)
+            && !self.options.replaces_deadlines
+        {
+            // Writing it would delete its key, which may have a newer value.
+            self.expired.get_or_insert_with(|| (0, quoted(key))).0 += 1;
+        } else if self.is_open {
             let line = parsed.and_then(|(key, value, kind)| self.checked(number, key, value, kind));
             self.sent += 1;
             self.is_open = (self.send)(line.unwrap_or_else(|why| Line::Bad(number, why)));
         }
+        self.deadline = None;
     }
 
     pub fn finish(&mut self) -> Summary {

@@ -155,10 +155,10 @@ fn values(script: &Script, dir: &std::path::Path) {
         script.command(&["put", "any", "-"]).stdin(std::fs::File::open(&from).unwrap()).output();
     assert!(piped.unwrap().status.success());
     script.expect(&["get", "any"], 0, "from a pipe\n\n");
-    // A byte that is not text is printed as an escape, and text that looks like one as it is.
+    // A list prints a byte that is not text as an escape. Text that looks like one stays as it is.
     script.expect(&["put", "ff", "--hex", "ff"], 0, "");
     script.expect(&["put", "6666", "--hex", "ff"], 0, "");
-    script.expect(&["get", "ff"], 0, "b\"\\xff\"\n");
+    script.expect(&["scan", "--prefix", "ff"], 0, "ff\tb\"\\xff\"\n");
     script.expect(&["put", "ff", "\\xff"], 0, "");
     script.expect(&["get", "ff"], 0, "\\xff\n");
     script.fails(&["put", "k"], 2, "file");

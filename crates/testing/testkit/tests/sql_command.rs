@@ -106,7 +106,8 @@ async fn formats_keep_digits_and_nulls_and_make_text_harmless() {
         r#" b"\x1b"                 7"#,
     ];
     assert_eq!(print("-otable").lines().collect::<Vec<_>>(), table);
-    assert_eq!(print("-ocsv"), "item,n\n日本,9007199254740993\n\"'=1,2\",-1.5\nNULL,\n\x1b,7\n");
+    let marked = succeed(&script, &["sql", "-ocsv", "--spreadsheet", "SELECT item, n FROM t"]).out;
+    assert_eq!(marked, "item,n\n日本,9007199254740993\n\"'=1,2\",-1.5\nNULL,\n\x1b,7\n");
     let rows = r#"[["日本",9007199254740993],["=1,2",-1.5],["NULL",null],["\u001b",7]]"#;
     assert!(print("-ojson").contains(rows));
 

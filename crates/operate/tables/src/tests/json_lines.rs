@@ -56,14 +56,21 @@ fn number_in_a_hash_keeps_its_digits() {
 }
 
 #[test]
-fn first_deadline_of_a_file_gets_a_warning() {
-    let objects = ["null", "\"7\"", "\"8\""]
-        .map(|at| format!(r#"{{"key":"k","value":"v","expires_at":{at}}}"#));
+fn row_that_has_expired_is_left_out_and_a_unix_time_is_a_bad_line() {
+    let of_year = |year: u64| {
+        let at = isotherm_types::Timestamp::from_physical_ms((year - 1970) * 365 * 86_400_000);
+        format!("\"{}\"", at.get())
+    };
+    let times = ["null".to_owned(), of_year(2021), of_year(2120), "\"1900000000\"".to_owned()];
+    let object = |(key, at)| format!(r#"{{"key":"{key}","value":"v","expires_at":{at}}}"#);
+    let objects = Vec::from_iter(["a", "b", "c", "d"].into_iter().zip(times).map(object));
     for file in [objects.join("\n"), format!("[{}]", objects.join(",\n"))] {
         let (rows, notes) = outcome_of(&piped(), file.as_bytes());
-        assert_eq!(rows, ["k=v"; 3]);
-        assert!(notes.contains("line 2: \"expires_at\" is ignored"), "{notes}");
-        assert_eq!(notes.matches("warning").count(), 1, "{notes}");
+        assert!(rows.len() == 3 && rows[..2] == ["a=v", "c=v"], "{rows:?}");
+        assert!(rows[2].contains("expires_at is no timestamp"), "{rows:?}");
+        assert!(notes.contains("expired rows are left out (1, the first is \"b\")"), "{notes}");
+        let replacing = crate::Options { replaces_deadlines: true, ..piped() };
+        assert_eq!(outcome_of(&replacing, file.as_bytes()).0, ["a=v", "b=v", "c=v", "d=v"]);
     }
 }
 

@@ -49,7 +49,7 @@ async fn hash_is_shown_exported_and_imported_as_a_hash() {
     let fields = json!([{"name": "n", "value": "1"}, {"name_base64": "/w==", "value": ""}]);
     assert_eq!(f.ok("get a/h -o json").json()["hash_fields"], fields);
     assert_eq!(f.ok("scan --prefix a/ --keys-only -o json").json()["type"], "hash");
-    f.ends("get a/h", 0, "a/h is a hash");
+    f.ends("get a/h", 5, "a/h is a hash");
     let csv = f.run("export --prefix a/ --format csv");
     assert!(csv.code != 0 && csv.err.contains("is a hash: use --format jsonl"), "{csv:?}");
     let hash = row(&f, "a/h").await.0;

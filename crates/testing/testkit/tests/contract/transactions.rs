@@ -87,9 +87,9 @@ pub const EXPIRY: &[Row] = &[
     row("import - --ttl 90min", 0, "{\"bad_lines\":0,\"rows\":1,…}\n", "").reads("e/row\t1\n"),
     row("ttl e/row", 0, "1h #m…", ""),
     row(
-        "export --prefix e/ --format tsv",
+        "export --prefix e/ --format tsv --drop-expiry",
         0,
         "e/cas\tv\ne/incr\t3\ne/put\tw\ne/row\t1\ne/txn\tv\n",
-        "warning: an export drops deadlines, such as that of e/cas: `isotherm backup create` keeps them\n",
+        "",
     ),
 ];

@@ -3,13 +3,12 @@
 use super::column_type::{Cell, ColumnType, parse_time};
 use super::writer::ParquetWriter;
 use crate::json_hash::{self, HASH_FIELDS};
-use crate::message::{quoted, utf8};
+use crate::message::utf8;
 use crate::options::{CellEncoding, Options};
 use crate::sink::{Sink, Typed};
 use crate::typed::value::Value;
 use isotherm_types::{Timestamp, ValueKind};
 use std::io::{self, Write};
-use std::time::UNIX_EPOCH;
 
 const COLUMNS: [&str; 5] = ["key", "value", HASH_FIELDS, "expires_at", "ts"];
 /// A program that filters an export may drop `ts`, or add columns.
@@ -68,17 +67,8 @@ pub fn is_export(names: &[String], options: &Options) -> bool {
 /// Sends a row of an export, unless it has expired.
 pub fn send(cells: &[Value], sink: &mut Sink<'_>) {
     let deadline = deadline(&cells[3]);
-    if let Ok(Some(at)) = deadline
-        && !sink.options.replaces_deadlines
-        && UNIX_EPOCH.elapsed().is_ok_and(|now| now.as_millis() >= u128::from(at.physical_ms()))
-    {
-        // Writing it would delete its key, which may have a newer value.
-        sink.expired.get_or_insert_with(|| (0, quoted(cells[0].bytes()))).0 += 1;
-        return;
-    }
     sink.deadline = deadline.clone().unwrap_or_default();
     sink.send_typed(sink.row, deadline.and_then(|_| key_and_value(cells)));
-    sink.deadline = None;
 }
 
 fn deadline(cell: &Value) -> Result<Option<Timestamp>, String> {
