@@ -1,7 +1,7 @@
 //! Errors of operations.
 
 use crate::SizeLimit;
-use isotherm_proto::internal::error::Code;
+use isotherm_proto::internal::error::{Code, Reason};
 use isotherm_proto::{ConvertError, WireError};
 use isotherm_types::{NodeId, Timestamp};
 use std::error::Error;
@@ -65,6 +65,21 @@ pub struct ClientError {
     pub(crate) source: Option<Arc<dyn Error + Send + Sync>>,
 }
 
+/// See [`ClientError::unusable_rows_at`].
+#[derive(Debug)]
+struct UnusableRows {
+    message: String,
+    at: Timestamp,
+}
+
+impl fmt::Display for UnusableRows {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl Error for UnusableRows {}
+
 impl fmt::Display for ClientError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
@@ -107,6 +122,22 @@ impl ClientError {
     /// sets. The kind is then [`ErrorKind::Condition`].
     pub fn needs_upgrade(&self) -> bool {
         self.kind == ErrorKind::Condition && self.wire().is_some_and(WireError::needs_upgrade)
+    }
+
+    /// If an aggregate has failed for a value that it cannot use, or for a field that no row has: the timestamp at which it has read
+    /// the rows. The kind is then [`ErrorKind::Invalid`], and the same request succeeds when the rows are corrected.
+    pub fn unusable_rows_at(&self) -> Option<Timestamp> {
+        self.source.as_deref()?.downcast_ref().map(|rows: &UnusableRows| rows.at)
+    }
+
+    pub(crate) fn of_rows(message: String, at: Timestamp) -> Self {
+        Self::from_source(ErrorKind::Invalid, UnusableRows { message, at })
+    }
+
+    /// Adds the timestamp of an aggregate, if a node has refused one of its rows.
+    pub(crate) fn of_rows_at(self, at: Timestamp) -> Self {
+        let is_of_row = self.wire().is_some_and(|wire| wire.0.reason() == Reason::UnusableRow);
+        if is_of_row { Self::of_rows(self.message, at) } else { self }
     }
 
     fn wire(&self) -> Option<&WireError> {

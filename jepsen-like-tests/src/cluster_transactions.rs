@@ -159,9 +159,9 @@ async fn scan(client: &Client, at: Timestamp) -> Result<Vec<(String, Row)>, Clie
 fn total_options(method: Method, at: Timestamp) -> AggregateOptions {
     let (functions, value) = match method {
         Method::Count => ("count", ""),
-        // No index has this kind of value.
-        Method::Columns => ("sum,count", "i64"),
-        Method::Index | Method::Scan => ("sum,count", "text"),
+        // No index has this kind of value. Receipts are no numbers.
+        Method::Columns => ("sum,count", "try:i64"),
+        Method::Index | Method::Scan => ("sum,count", "try:text"),
     };
     let query = QueryText {
         functions: functions.to_owned(),

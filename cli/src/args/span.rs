@@ -59,7 +59,7 @@ pub struct Aggregate {
     #[arg(long = "fn", value_name = "FUNCTIONS", default_value = "count")]
     pub functions: String,
     /// Encoding of the number in a value: text, i64, f64 (all as text), i64le, i64be, f64le, f64be (8 bytes),
-    /// json:PATH, json-f64:PATH, field:NAME (of a hash)
+    /// json:PATH, json-f64:PATH, field:NAME (of a hash). A value that is no such number is an error; try:KIND skips it
     #[arg(long, value_name = "KIND", default_value = "text")]
     pub value: String,
     /// Include only rows that meet a condition, such as: value > 10 and not json:country = 'CH'

@@ -3,7 +3,7 @@
 use super::at::ReadTime;
 use super::outages::Outages;
 use super::trace::Traced;
-use super::{client, field_warnings, live, span};
+use super::{client, live, span};
 use crate::args::{Aggregate, Global};
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output::{self, Format};
@@ -59,7 +59,7 @@ pub async fn run(global: &Global, mut args: Aggregate) -> Result<(), Failure> {
     let mut bar = None;
     let traced = Traced::new(client.clone(), args.trace);
     let progress = |progress| show_progress(&mut bar, started, progress);
-    let done = traced.client.aggregate_explained(options.clone(), progress).await;
+    let done = traced.client.aggregate_explained(options, progress).await;
     if let Some(bar) = bar {
         bar.finish_and_clear();
     }
@@ -74,13 +74,7 @@ pub async fn run(global: &Global, mut args: Aggregate) -> Result<(), Failure> {
     if global.format() == Format::Table {
         traced.print_with(&done);
     }
-    print(global, &args, &done, &columns, took, traced.json_of(&done))?;
-    if done.response.skipped > 0 {
-        let flags = flags_for_skipped(&args);
-        output::stderr_line(&format!("To see their keys, repeat the command with: {flags}"));
-    }
-    field_warnings::print(global, &client, options, Some(&done.response)).await;
-    Ok(())
+    print(global, &args, &done, &columns, took, traced.json_of(&done))
 }
 
 /// Prints each new result.
@@ -90,10 +84,14 @@ async fn watch(
     client: &Client,
     options: AggregateOptions,
 ) -> Result<(), Failure> {
-    let (mut results, mut outages) = (client.watch_aggregate(options.clone()), Outages::default());
+    let (mut results, mut outages) = (client.watch_aggregate(options), Outages::default());
     loop {
         let done = match results.next().await {
             Ok(done) => done,
+            Err(error) if let Some(at) = error.unusable_rows_at() => {
+                live::show_error(global, at, &error.message, outages.note_result())?;
+                continue;
+            }
             Err(error) => {
                 outages.wait(error).await?;
                 continue;
@@ -105,34 +103,6 @@ async fn watch(
         }
         // Only `--explain` shows columns and the duration.
         print(global, args, &done, &[], Duration::ZERO, None)?;
-        if is_first {
-            field_warnings::print(global, client, options.clone(), Some(&done.response)).await;
-        }
-    }
-}
-
-/// Flags that show each skipped row as a group with the name of its key.
-fn flags_for_skipped(args: &Aggregate) -> String {
-    const NO_NUMBER: &str = "not (value < 0 or value >= 0)";
-    let by_key = format!("--group-by prefix:{}", limits::KEY_BYTES_MAX);
-    // A condition cannot tell 1.5 from a whole number, so all rows are listed, each with its count of skipped rows.
-    if args.value == "i64" {
-        return by_key;
-    }
-    let condition = match args.filter.as_deref().filter(|filter| !filter.trim().is_empty()) {
-        Some(filter) => format!("({filter}) and {NO_NUMBER}"),
-        None => NO_NUMBER.to_owned(),
-    };
-    format!("{by_key} --where '{}'", condition.replace('\'', r"'\''"))
-}
-
-/// Why rows are skipped with this `--value`.
-fn why_skipped(value: &str) -> String {
-    match (value, value.split_once(':')) {
-        (_, Some((_, path))) => format!("their fields {path} are missing or are not numbers"),
-        ("text" | "f64", _) => "their values are not numbers".to_owned(),
-        ("i64", _) => "their values are not whole numbers of 64 bits".to_owned(),
-        _ => "their values are not numbers of 8 bytes".to_owned(),
     }
 }
 
@@ -146,15 +116,9 @@ pub fn print(
     trace: Option<serde_json::Value>,
 ) -> Result<(), Failure> {
     match global.format() {
-        Format::Json => json(global, args, done, columns, took, trace)?,
-        Format::Table => table(global, args, done, columns, took)?,
+        Format::Json => json(global, args, done, columns, took, trace),
+        Format::Table => table(global, args, done, columns, took),
     }
-    let (skipped, rows) = (done.response.skipped, done.response.rows);
-    if skipped > 0 {
-        let why = why_skipped(&args.value);
-        output::stderr_line(&format!("{skipped} of {rows} rows were skipped: {why}"));
-    }
-    Ok(())
 }
 
 fn show_progress(bar: &mut Option<ProgressBar>, started: Instant, progress: AggregateProgress) {

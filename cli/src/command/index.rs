@@ -1,11 +1,10 @@
 //! `index …`: indexes for aggregates.
 
-use super::{client, field_warnings, span};
+use super::{client, span};
 use crate::args::{CreateIndex, Global, IndexCommand};
 use crate::failure::{Failure, NOT_FOUND};
 use crate::output::{self, Format};
-use isotherm_client::aggregate::QueryText;
-use isotherm_client::{AggregateOptions, Client, Index, RangeIndex};
+use isotherm_client::{Client, Index, RangeIndex};
 
 pub async fn run(global: &Global, command: IndexCommand) -> Result<(), Failure> {
     match command {
@@ -25,13 +24,7 @@ async fn create(global: &Global, create: CreateIndex) -> Result<(), Failure> {
     if let Some(table) = table {
         index = super::table::index_of(&client, &table, index).await?;
     }
-    let Index { span, functions, value, group_by, .. } = index.clone();
-    let query = QueryText { functions, value, group_by, ..QueryText::default() };
-    let options = AggregateOptions { span, query, ..AggregateOptions::default() };
-    let admin = client.admin();
-    // At the same time, so that the sample takes nothing from the time limit of the command.
-    let warned = field_warnings::print(global, &client, options, None);
-    Ok(tokio::join!(admin.create_index(&index), warned).0?)
+    Ok(client.admin().create_index(&index).await?)
 }
 
 /// The index `name`.

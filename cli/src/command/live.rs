@@ -2,9 +2,11 @@
 
 use super::at::time;
 use super::signals::stop_signal;
+use crate::args::Global;
 use crate::failure::Failure;
-use crate::output;
+use crate::output::{self, Format};
 use isotherm_types::Timestamp;
+use serde_json::json;
 use std::io::IsTerminal;
 use std::time::Duration;
 
@@ -23,6 +25,21 @@ pub fn begin_table(at: Timestamp, is_first: bool) -> Result<(), Failure> {
         output::line("")?;
     }
     output::line(&format!("as of {} (timestamp {at})", time(at.physical_ms())))
+}
+
+/// Shows why there is no result at `at`, in the place of one.
+pub fn show_error(
+    global: &Global,
+    at: Timestamp,
+    message: &str,
+    is_first: bool,
+) -> Result<(), Failure> {
+    match global.format() {
+        Format::Json => output::json(&json!({"at": output::digits(at.get()), "error": message}))?,
+        Format::Table => begin_table(at, is_first)?,
+    }
+    output::stderr_line(&format!("error: {message}"));
+    Ok(())
 }
 
 /// Runs a view that waits for its results itself, until Ctrl-C or a failure.

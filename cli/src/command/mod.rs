@@ -17,7 +17,6 @@ mod erase;
 mod expiry;
 mod export;
 mod export_resp;
-mod field_warnings;
 mod hash;
 mod health;
 mod healthcheck;

@@ -1,6 +1,6 @@
 //! `top`: the largest groups of an index, live on a terminal.
 
-use super::{aggregate, client, field_warnings, index, live};
+use super::{aggregate, client, index, live};
 use crate::args::{Aggregate, Global, Span, Top};
 use crate::failure::Failure;
 use crate::output::Format;
@@ -56,11 +56,12 @@ async fn show(global: &Global, client: &Client, top: &Top, is_live: bool) -> Res
     };
     let started = Instant::now();
     let options = AggregateOptions { span: index.span, query, at: None, no_index: false };
-    let mut done = client.aggregate(options.clone()).await?;
-    // A live view would read the sample every second.
-    if !is_live {
-        field_warnings::print(global, client, options, Some(&done.response)).await;
-    }
+    let mut done = match client.aggregate(options).await {
+        Err(error) if is_live && let Some(at) = error.unusable_rows_at() => {
+            return live::show_error(global, at, &error.message, true);
+        }
+        done => done?,
+    };
     let size_of = |group: &GroupResult| {
         group.figures.iter().find(|(f, _)| f.to_string() == by).and_then(|(_, figure)| size(figure))
     };

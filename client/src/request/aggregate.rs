@@ -8,13 +8,18 @@ use super::read::{check_at, unexpected_response};
 use super::types::{AggregateProgress, ColumnWork, RangeWork};
 use crate::client::Client;
 use crate::tracer::TracePart;
-use crate::{ClientError, ErrorKind};
+use crate::{ClientError, ErrorKind, ScanOptions};
 use futures::future::BoxFuture;
-use isotherm_aggregate::{AggregateResult, Finishing, GroupResult, Job, Query, QueryText, Rules};
+use isotherm_aggregate::{
+    AggregateResult, Finishing, GroupResult, Job, JobPartial, Query, QueryText, RULES, SimilarNames,
+};
 use isotherm_proto::internal::{AggregateQuery, AggregateRequest};
 use isotherm_types::{KeyRange, Timestamp};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
+
+/// The size of the sample in which a misspelled field is looked for.
+const NAMES_PAGE_BYTES: u32 = 32 << 10;
 
 /// Options of an aggregate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -78,7 +83,7 @@ pub struct AggregatedGroups {
     pub ranges: u64,
     /// Number of rows that the filter accepted.
     pub rows: u64,
-    /// Number of these rows whose value is not a number although a function needs one.
+    /// As in [`AggregateResult`].
     pub skipped: u64,
     /// Number of rows that were read because no index had their result.
     pub rows_read: u64,
@@ -105,7 +110,7 @@ impl Iterator for AggregatedGroups {
 
 impl Client {
     /// Computes an aggregate. The timeout of the client applies to each step: the call fails if no further
-    /// part of the span is completed within it.
+    /// part of the span is completed within it. It also fails for [rows that it cannot use](ClientError::unusable_rows_at).
     pub async fn aggregate(&self, options: AggregateOptions) -> Result<Aggregated, ClientError> {
         self.aggregate_with(options, |_| ()).await
     }
@@ -231,36 +236,49 @@ impl Client {
         self.mark(TracePart::Timestamp);
         let mut keeper = Keeper::new(self.clone(), options.at.is_some());
         let tag = self.query_tag(text_of(&options));
-        // Try the newest rules first, and fall back if a node supports only the older ones.
-        for rules in [Rules::Second, Rules::First] {
-            let query = query.clone().under(rules);
-            let QueryText { functions, value, filter, group_by, groups_max } =
-                options.query.clone();
-            let request = AggregateRequest {
-                query: Some(AggregateQuery { functions, value, filter, group_by, groups_max }),
-                at: at.get(),
-                rules: rules.number(),
-                no_index: options.no_index,
-                tag: Some(tag.clone()),
-                ..AggregateRequest::default()
-            };
-            let job = (Job::Totals(query.clone().into()), request);
-            let computed = Coordinator::compute(
-                self,
-                job,
-                std::slice::from_ref(&options.span),
-                self.timeout(),
-                memory,
-                &mut keeper,
-                progress,
-            );
-            if let Outcome::Done(done) = computed.await? {
-                keeper.release().await;
-                self.connection.observe_ts(at);
-                self.mark(TracePart::Read);
-                return Ok((done, query));
-            }
+        let QueryText { functions, value, filter, group_by, groups_max } = options.query;
+        let request = AggregateRequest {
+            query: Some(AggregateQuery { functions, value, filter, group_by, groups_max }),
+            at: at.get(),
+            rules: RULES.into(),
+            no_index: options.no_index,
+            tag: Some(tag),
+            ..AggregateRequest::default()
+        };
+        let computed = Coordinator::compute(
+            self,
+            (Job::Totals(query.clone().into()), request),
+            std::slice::from_ref(&options.span),
+            self.timeout(),
+            memory,
+            &mut keeper,
+            progress,
+        );
+        let Outcome::Done(done) = computed.await.map_err(|error| error.of_rows_at(at))? else {
+            return Err(unexpected_response());
+        };
+        if let JobPartial::Totals(partial) = &done.partial
+            && partial.lacks_a_field(&query)
+        {
+            let names = Box::pin(self.field_names(options.span, at)).await;
+            let checked = partial.check_fields(&query, &names);
+            checked.map_err(|error| ClientError::of_rows(error.to_string(), at))?;
         }
-        Err(unexpected_response())
+        keeper.release().await;
+        self.connection.observe_ts(at);
+        self.mark(TracePart::Read);
+        Ok((done, query))
+    }
+
+    /// The fields of the first rows of `span`. They only improve a message, so there are none if the rows cannot be read.
+    async fn field_names(&self, span: KeyRange, at: Timestamp) -> SimilarNames {
+        let (at, page_bytes_max) = (Some(at), NAMES_PAGE_BYTES);
+        let mut scan =
+            self.scan(ScanOptions { span, at, page_bytes_max, ..ScanOptions::default() });
+        let mut names = SimilarNames::default();
+        if let Ok(Some(page)) = scan.next_entries().await {
+            page.entries.iter().for_each(|(_, row)| names.add_row(&row.value, row.kind));
+        }
+        names
     }
 }

@@ -6,7 +6,7 @@
 //! spans that are still open in its request.
 
 use super::leader::retry_routing;
-use super::partials::{Merged, Read, merge, read_partial};
+use super::partials::{Merged, merge, read_partial};
 use super::protected_timestamp::Keeper;
 use super::query_memory::Memory;
 use super::read::unexpected_response;
@@ -41,9 +41,6 @@ const PARTS_MAX: usize = 50_000;
 /// The outcome of a coordinator.
 pub(super) enum Outcome {
     Done(Sum),
-    /// A node of an older version returned a partial by older rules than requested. All partials of one
-    /// result must be computed by the same rules, so the whole aggregate must be repeated by the older ones.
-    OlderRules,
     /// Another query needs the memory that the earlier stages of this statement hold.
     GaveWay,
 }
@@ -61,9 +58,7 @@ pub(super) struct Sum {
 /// An event of the response stream of one request.
 pub(super) enum Event {
     /// A message, and its decoded partial.
-    Message(AggregateResponse, Option<JobPartial>),
-    /// A partial that was computed by older rules than requested.
-    OlderRules,
+    Message(Box<AggregateResponse>, Option<JobPartial>),
     /// The end of the stream, with its error if it failed.
     End(Option<CallError>),
 }
@@ -196,7 +191,6 @@ impl Coordinator {
                 event = incoming.recv() => {
                     let Some((id, event)) = event else { return Err(unexpected_response()) };
                     match event {
-                        Event::OlderRules => return Ok(Some(Outcome::OlderRules)),
                         Event::Message(message, mut partial) => {
                             if let Some(JobPartial::Select(partial)) = &mut partial {
                                 partial.allow(memory.allowed_bytes());
@@ -209,7 +203,7 @@ impl Coordinator {
                                 // The wait for memory is not the fault of a range.
                                 attempts.deadline += began.elapsed();
                             }
-                            if self.accept(id, message, partial).await? {
+                            if self.accept(id, *message, partial).await? {
                                 failing_since = None;
                                 attempts = connection.attempts_until(Instant::now() + timeout);
                                 progress(self.progress());
@@ -417,7 +411,11 @@ impl Coordinator {
             return Ok(false);
         }
         (request.advanced, request.is_slow) = (Instant::now(), false);
-        merge(&mut request.begun, partial.unwrap_or_default(), &self.query).await?;
+        let mut partial = partial.unwrap_or_default();
+        partial
+            .set_found_fields(message.found_fields.as_deref(), &self.query)
+            .map_err(|error| ClientError::from_source(ErrorKind::Unavailable, error))?;
+        merge(&mut request.begun, partial, &self.query).await?;
         if message.has_more {
             return Ok(false);
         }
@@ -555,12 +553,8 @@ async fn stream(
         let message = tokio::time::timeout(SILENCE_MAX, responses.message()).await;
         match message.map_err(silent)?? {
             Some(mut message) => {
-                let event = match read_partial(std::mem::take(&mut message.partial), query).await? {
-                    Read::Nothing => Event::Message(message, None),
-                    Read::Partial(partial) => Event::Message(message, Some(partial)),
-                    Read::Older => Event::OlderRules,
-                };
-                if events.send((id, event)).await.is_err() {
+                let partial = read_partial(std::mem::take(&mut message.partial), query).await?;
+                if events.send((id, Event::Message(message.into(), partial))).await.is_err() {
                     return Ok(());
                 }
             }

@@ -3,7 +3,7 @@
 use super::read::unexpected_response;
 use crate::{ClientError, ErrorKind};
 use bytes::Bytes;
-use isotherm_aggregate::{AggregateError, Job, JobPartial};
+use isotherm_aggregate::{Job, JobPartial};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use std::sync::Arc;
@@ -50,26 +50,17 @@ pub(super) async fn merge(
     Ok(())
 }
 
-/// The partial of a message.
-pub(super) enum Read {
-    Nothing,
-    Partial(JobPartial),
-    /// The partial was computed by older rules than requested.
-    Older,
-}
-
-/// Decodes the partial of a message.
-pub(super) async fn read_partial(bytes: Bytes, query: &Arc<Job>) -> Result<Read, WireError> {
+/// Decodes the partial of a message, if it has one.
+pub(super) async fn read_partial(
+    bytes: Bytes,
+    query: &Arc<Job>,
+) -> Result<Option<JobPartial>, WireError> {
     if bytes.is_empty() {
-        return Ok(Read::Nothing);
+        return Ok(None);
     }
     let (is_large, query) = (bytes.len() > BYTES_INLINE_MAX, query.clone());
     let work = move || JobPartial::decode(&bytes, &query);
     let unexpected = |error: ClientError| WireError::new(Code::Internal, error.message);
     let read = if is_large { off_thread(work).await.map_err(unexpected)? } else { work() };
-    match read {
-        Ok(partial) => Ok(Read::Partial(partial)),
-        Err(AggregateError::OlderRules) => Ok(Read::Older),
-        Err(_) => Err(unexpected(unexpected_response())),
-    }
+    read.map(Some).map_err(|_| unexpected(unexpected_response()))
 }

@@ -129,7 +129,6 @@ impl PlanReader {
                     work: sum.work.into_iter().zip(sum.columns).collect(),
                 })),
                 Ok(Outcome::GaveWay) => Ok(None),
-                Ok(Outcome::OlderRules) => Err(unexpected_response()),
                 Err(error) if error.message.contains(OLDER_NODE) => {
                     Err(ClientError::from_source(ErrorKind::Invalid, PlanError::TooNew))
                 }

@@ -69,7 +69,8 @@ pub struct LiveAggregate {
     client: Client,
     options: AggregateOptions,
     refresh: Refresh,
-    last: Option<AggregateResult>,
+    /// The last result, or the message about the rows that took its place.
+    last: Option<Result<AggregateResult, String>>,
 }
 
 impl Client {
@@ -86,7 +87,8 @@ impl Client {
 
 impl LiveAggregate {
     /// The current result at first, and then the next one that is different. Each is exact at its timestamp; those in between
-    /// can be left out. After an error, or after the future was dropped, another call tries again.
+    /// can be left out. After an error, or after the future was dropped, another call tries again. After one for
+    /// [unusable rows](ClientError::unusable_rows_at), that call waits until the result or the error is different.
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> BoxFuture<'_, Result<Aggregated, ClientError>> {
         Box::pin(async move {
@@ -98,17 +100,21 @@ impl LiveAggregate {
                 self.refresh.wait().await;
                 let began = Instant::now();
                 let result = self.client.aggregate(self.options.clone()).await;
-                // The caller may have shown an error in place of the last result.
-                let result =
-                    result.inspect_err(|_| (self.last, self.refresh.last) = (None, None))?;
-                self.refresh.note(
-                    std::slice::from_ref(&self.options.span),
-                    result.at,
-                    began.elapsed(),
-                );
-                if self.last.as_ref() != Some(&result.response) {
-                    self.last = Some(result.response.clone());
-                    return Ok(result);
+                let (at, outcome) = match &result {
+                    Ok(done) => (done.at, Ok(&done.response)),
+                    Err(error) if let Some(at) = error.unusable_rows_at() => {
+                        (at, Err(&error.message))
+                    }
+                    Err(_) => {
+                        // The caller may have shown the error in place of the last result.
+                        (self.last, self.refresh.last) = (None, None);
+                        return result;
+                    }
+                };
+                self.refresh.note(std::slice::from_ref(&self.options.span), at, began.elapsed());
+                if self.last.as_ref().map(Result::as_ref) != Some(outcome) {
+                    self.last = Some(outcome.cloned().map_err(String::clone));
+                    return result;
                 }
             }
         })

@@ -1,7 +1,7 @@
 //! Aggregates: every key counts exactly once, also when ranges change meanwhile.
 
 use crate::scripted::{Reply, Scripted, range};
-use isotherm_client::aggregate::{Fold, Query, QueryText, Rules};
+use isotherm_client::aggregate::{Fold, Query, QueryText};
 use isotherm_client::{AggregateOptions, ClientError, ErrorKind};
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{self as pb};
@@ -267,25 +267,16 @@ async fn parts_with_long_keys_are_sent_in_several_requests() {
     assert!(parts(&cluster).len() > 3, "{} requests", parts(&cluster).len());
 }
 
-/// Partials by the older rules lack some information and treat some different values as equal: partials by
-/// both rules must not be merged.
+/// Such a node sends no `found_fields`, and leaves out the rows that it cannot compare.
 #[tokio::test]
-async fn all_partials_are_computed_by_rules_that_every_node_supports() {
-    let part = |rules: Rules, start: &str, end: &str| {
-        let query = Query::parse(&counting()).unwrap().under(rules);
-        let mut fold = Fold::new(&query);
-        fold.add(b"k", b"").unwrap();
-        let partial = fold.finish().encode(&query).unwrap().into();
-        pb::AggregateResponse { covered: vec![span(start, end)], partial, ..Default::default() }
-    };
-    let ranges = vec![range(1, "", "m", 1), range(2, "m", "", 1)];
-    let cluster = start(ranges, move |_, _, request| {
-        // The node of the second range has an older version, which ignores the requested rules.
-        vec![part(Rules::agreed(request.rules), "", "m"), part(Rules::First, "m", "")]
-    })
-    .await;
+async fn node_of_release_5_gets_the_second_rules_and_cannot_answer_a_condition() {
+    let cluster = start(vec![range(1, "", "", 1)], |_, _, _| vec![rows("", "", 2)]).await;
     assert_eq!(count(&cluster).await.unwrap(), (2, 0));
+    let query = QueryText { filter: "json:year != 2025".into(), ..counting() };
+    let options = AggregateOptions { query, ..AggregateOptions::default() };
+    let error = cluster.client.aggregate(options).await.unwrap_err();
+    assert!(error.kind == ErrorKind::Unavailable && error.message.contains("release 5"), "{error}");
     let rules: Vec<_> =
         cluster.state.aggregates().into_iter().map(|(_, request)| request.rules).collect();
-    assert_eq!(rules, [Rules::Second.number(), Rules::First.number()]);
+    assert_eq!(rules, [2, 2]);
 }

@@ -62,7 +62,7 @@ impl WireError {
     pub fn needs_upgrade(&self) -> bool {
         match self.0.reason() {
             Reason::NeedsUpgrade => true,
-            Reason::Other | Reason::Overloaded => false,
+            Reason::Other | Reason::Overloaded | Reason::UnusableRow => false,
             // Older nodes send only these words. Older commands look for them, so messages must keep them.
             Reason::Unspecified => {
                 self.code() == Code::Condition && self.0.message.contains("upgrade finalize")

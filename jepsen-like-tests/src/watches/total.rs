@@ -30,7 +30,7 @@ impl Plan {
 
 /// Ends only with an error.
 async fn follow(plan: &Plan, client: &Client) -> anyhow::Result<()> {
-    let (functions, value) = ("sum".to_owned(), "text".to_owned());
+    let (functions, value) = ("sum".to_owned(), "try:text".to_owned());
     let query = QueryText { functions, value, ..QueryText::default() };
     let options = AggregateOptions { span: KeyRange::all(), query, at: None, no_index: false };
     let (mut live, mut opening) = (client.watch_aggregate(options), None);

@@ -3,7 +3,7 @@
 
 use super::convert::{invalid, key_range, status, wire_error};
 use crate::request_meter::RequestMeter;
-use isotherm_aggregate::{AggregateError, Job, JobPartial, QueryText, Rules};
+use isotherm_aggregate::{AggregateError, Job, JobPartial, QueryText};
 use isotherm_gateway::Authorized;
 use isotherm_gateway::grpc::ResponseSender;
 use isotherm_proto::internal as pb;
@@ -21,12 +21,11 @@ use std::time::Instant;
 /// Most parts of one request.
 const PARTS_MAX: usize = 100_000;
 
-fn job(query: Option<pb::AggregateQuery>, plan: &[u8], rules: Rules) -> Result<Job, RangeError> {
+fn job(query: Option<pb::AggregateQuery>, plan: &[u8]) -> Result<Job, RangeError> {
     let job = match (query, plan) {
         (Some(pb::AggregateQuery { functions, value, filter, group_by, groups_max }), []) => {
             let text = QueryText { functions, value, filter, group_by, groups_max };
-            isotherm_aggregate::Query::parse(&text)
-                .map(|query| Job::Totals(query.under(rules).into()))
+            isotherm_aggregate::Query::parse(&text).map(|query| Job::Totals(query.into()))
         }
         (None, [_, ..]) => Job::decode(plan),
         _ => return Err(invalid("an aggregate needs either a query or a plan")),
@@ -54,7 +53,7 @@ pub(super) async fn admit(
 }
 
 fn query(request: pb::AggregateRequest) -> Result<Query, RangeError> {
-    let aggregate = Arc::new(job(request.query, &request.plan, Rules::agreed(request.rules))?);
+    let aggregate = Arc::new(job(request.query, &request.plan)?);
     if request.at == 0 {
         return Err(invalid("an aggregate without a timestamp"));
     }
@@ -205,13 +204,23 @@ fn next_message(
     aggregate: &Job,
 ) -> Result<pb::AggregateResponse, QueryError<RangeError>> {
     let partial = results.partial.pop_front().unwrap_or_default();
+    let found_fields = matches!(aggregate, Job::Totals(_)).then(|| partial.found_fields().into());
     let partial = partial.encode(aggregate).map_err(QueryError::Aggregate)?.into();
     if !results.partial.is_empty() {
-        return Ok(pb::AggregateResponse { partial, has_more: true, ..Default::default() });
+        return Ok(pb::AggregateResponse {
+            partial,
+            found_fields,
+            has_more: true,
+            ..Default::default()
+        });
     }
-    let refusal = |(range, error): (RangeId, QueryError<RangeError>)| pb::AggregateRefusal {
-        range_id: range.get(),
-        error: Some(wire_error(range_error(error)).into()),
+    let refusal = |(range, error): (RangeId, QueryError<RangeError>)| {
+        let is_of_row = matches!(error, QueryError::Aggregate(AggregateError::Rows(_)));
+        let mut error = pb::Error::from(wire_error(range_error(error)));
+        if is_of_row {
+            error.set_reason(pb::error::Reason::UnusableRow);
+        }
+        pb::AggregateRefusal { range_id: range.get(), error: Some(error) }
     };
     let work = |(range, work): (RangeId, Work)| pb::AggregateWork {
         range_id: range.get(),
@@ -229,6 +238,7 @@ fn next_message(
     };
     Ok(pb::AggregateResponse {
         partial,
+        found_fields,
         covered: results.covered.iter().map(Into::into).collect(),
         refusals: results.refusals.drain().map(refusal).collect(),
         work: results.work.drain().map(work).collect(),

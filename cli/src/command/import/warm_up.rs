@@ -21,7 +21,7 @@ pub async fn run(client: &Client, prefix: &[u8], took: Duration) {
 async fn cache_usual_fields(client: &Client, span: KeyRange) -> Option<()> {
     let query = QueryText {
         functions: "sum".to_owned(),
-        value: r#"json:[""]"#.to_owned(),
+        value: r#"try:json:[""]"#.to_owned(),
         ..QueryText::default()
     };
     client

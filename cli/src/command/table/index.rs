@@ -26,12 +26,15 @@ fn source(table: &Table, name: &str, is_value: bool) -> Option<Result<String, Fa
 /// The `index` for only the rows of the table of this `name`.
 pub async fn index_of(client: &Client, name: &str, index: Index) -> Result<Index, Failure> {
     let (table, _) = find(client, name).await?;
-    let resolve = |text: String, is_value| match source(&table, &text, is_value) {
-        Some(source) => source,
-        None if matches!(&*text, "" | "text") || text.contains(':') => Ok(text),
-        None => Err(Failure::usage(format!(
-            "the table {name} has no column {text}: see `isotherm table show {name}`"
-        ))),
+    let resolve = |text: String, is_value| {
+        let column = text.strip_prefix("try:").unwrap_or(&text);
+        match source(&table, column, is_value) {
+            Some(source) => Ok(format!("{}{}", &text[..text.len() - column.len()], source?)),
+            None if matches!(column, "" | "text") || column.contains(':') => Ok(text.clone()),
+            None => Err(Failure::usage(format!(
+                "the table {name} has no column {column}: see `isotherm table show {name}`"
+            ))),
+        }
     };
     let value = value_for_keys(&table.key().to_string(), &resolve(index.value, true)?);
     let (span, group_by) =

@@ -1,6 +1,7 @@
 //! Errors of aggregates.
 
 use isotherm_plan::PlanError;
+use std::borrow::Cow;
 
 /// Why an aggregate cannot be computed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -26,8 +27,14 @@ pub enum AggregateError {
         /// The limit.
         max: usize,
     },
-    /// A partial was computed by older rules than those of the query.
-    #[error("a partial aggregate was computed by rules of an older version")]
+    /// A row has a value that cannot be used, or no row has a field. The text names the key or the field, and the way out.
+    #[error("{0}")]
+    Rows(String),
+    /// A partial is from a node that does not check the rows, and may have left out some.
+    #[error(
+        "a node still runs release 5, which may leave rows out of this total: repeat it when all \
+         nodes are upgraded"
+    )]
     OlderRules,
     /// A partial cannot be decoded, or does not belong to the query.
     #[error("a partial aggregate is malformed: {0}")]
@@ -52,9 +59,21 @@ impl AggregateError {
 pub type Result<T> = std::result::Result<T, AggregateError>;
 
 /// The beginning of a user's text, for an error message. Keeps messages about long texts short.
-pub(crate) fn excerpt(text: &str) -> std::borrow::Cow<'_, str> {
-    const CHARS_MAX: usize = 80;
-    match text.char_indices().nth(CHARS_MAX) {
+pub(crate) fn excerpt(text: &str) -> Cow<'_, str> {
+    beginning(text, 80)
+}
+
+/// A key in quotes, for an error message.
+pub(crate) fn quoted_key(key: &[u8]) -> String {
+    const CHARS_MAX: usize = 256;
+    match std::str::from_utf8(key) {
+        Ok(text) => format!("{:?}", beginning(text, CHARS_MAX)),
+        Err(_) => format!("b\"{}\"", beginning(&key.escape_ascii().to_string(), CHARS_MAX)),
+    }
+}
+
+fn beginning(text: &str, chars_max: usize) -> Cow<'_, str> {
+    match text.char_indices().nth(chars_max) {
         Some((end, _)) => format!("{}…", &text[..end]).into(),
         None => text.into(),
     }

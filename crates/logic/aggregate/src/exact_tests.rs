@@ -1,9 +1,9 @@
-//! Tests that every number is either part of the result or counted as skipped, that different values are
-//! distinct, and that partials by the first rules have not changed.
+//! Tests that with `try:` every number is either part of the result or counted as skipped, and that different values are
+//! distinct.
 #![allow(clippy::unwrap_used)]
 
 use crate::tests::{figures, fold, query};
-use crate::{AggregateError, Figure, Fold, Partial, Query, QueryText, Rules};
+use crate::{AggregateError, Figure, Fold, Query, QueryText};
 
 /// `function=figure` for the only group, under a condition.
 fn figures_where(functions: &str, value: &str, filter: &str, values: &[&str]) -> String {
@@ -44,7 +44,7 @@ fn every_decimal_text_of_a_double_is_a_number() {
     );
     // Malformed numbers, and those beyond every double, are counted as skipped.
     let odd = ["1e309", "1e-400", "inf", "NaN", "e5", "1e", ".", "1e5.5", "x", "7"];
-    assert_eq!(figures("count,sum", "text", &odd), "count=10 sum=7 skipped=9");
+    assert_eq!(figures("count,sum", "try:text", &odd), "count=10 sum=7 skipped=9");
 }
 
 #[test]
@@ -67,15 +67,15 @@ fn means_and_deviations_have_18_significant_digits() {
 fn unsummable_values_are_skipped_under_a_condition_too() {
     let shown = |figure: &str| format!("sum=Number({figure:?})");
     for (value, values) in [
-        ("text", ["1e400", "6", "4"]),
-        ("f64", ["1e999", "6", "4"]),
-        ("i64", ["99999999999999999999", "6", "4"]),
+        ("try:text", ["1e400", "6", "4"]),
+        ("try:f64", ["1e999", "6", "4"]),
+        ("try:i64", ["99999999999999999999", "6", "4"]),
     ] {
         let found = figures_where("sum", value, "value > 5", &values);
         assert_eq!(found, format!("{} rows=2 skipped=1", shown("6")), "{value}");
         assert_eq!(figures("sum", value, &values), "sum=10 skipped=1", "{value}");
     }
-    assert_eq!(figures("max", "f64", &["inf", "-1e999", "2"]), "max=Infinity skipped=1");
+    assert_eq!(figures("max", "try:f64", &["inf", "-1e999", "2"]), "max=Infinity skipped=1");
 }
 
 #[test]
@@ -146,36 +146,4 @@ fn values_of_different_types_are_distinct_and_in_different_groups() {
     let mut seen = names.clone();
     seen.dedup();
     assert_eq!((names.len(), seen.len()), (12, 12), "{names:?}");
-}
-
-/// Partial of `sum,distinct` over 1.5 and -2.25, as the previous version encoded it.
-const PREVIOUS: &[u8] = &[
-    1, 1, 0, 2, 0, 1, 2, 0, 254, 0, 0, 117, 66, 249, 118, 151, 245, 255, 255, 255, 255, 255, 255,
-    255, 255, 1, 0, 253, 255, 255, 65, 113, 40, 54, 115, 62, 253, 0, 0, 44, 246, 26, 36, 162, 41,
-    0, 1, 16, 2, 1, 7, 12, 3, 8, 2, 8, 162, 194, 87, 9, 181, 23, 236, 5,
-];
-
-/// A process of the previous version requests and decodes partials of this form.
-#[test]
-fn partials_by_the_first_rules_are_unchanged() {
-    let of = |functions: &str, group_by: &str| {
-        query(functions, "text", "", group_by).under(Rules::First)
-    };
-    let first = of("sum,p50,stddev", "");
-    assert_eq!(
-        (Rules::agreed(0), Rules::agreed(1), Rules::agreed(9)),
-        (Rules::First, Rules::First, Rules::Second)
-    );
-    let partial = fold(&first, [("k", "1.5"), ("k", "1e25"), ("k", "2.5")]);
-    let bytes = partial.encode(&first).unwrap();
-    assert_eq!(bytes[0], 1);
-    let result = Partial::decode(&bytes, &first).unwrap().finish(&first);
-    assert_eq!((result.rows, result.skipped), (3, 1));
-    assert_eq!(result.groups[0].figures[0].1, Figure::Number("4".to_owned()));
-    let sum = query("sum,distinct", "text", "", "").under(Rules::First);
-    let partial = fold(&sum, [("k", "1.5"), ("k", "-2.25")]);
-    assert_eq!(Partial::decode(PREVIOUS, &sum).unwrap().finish(&sum), partial.clone().finish(&sum));
-    assert_eq!(partial.encode(&sum).unwrap(), PREVIOUS);
-    let second = query("sum,distinct", "text", "", "");
-    assert_eq!(Partial::decode(PREVIOUS, &second).map(|_| ()), Err(AggregateError::OlderRules));
 }

@@ -38,11 +38,15 @@ fn firsts(query: &Query) -> Vec<String> {
 #[test]
 fn fields_read_only_hashes_and_other_sources_only_strings() {
     assert_eq!(firsts(&query("sum", "field:n", "", "")), ["0.3"]);
-    assert_eq!(firsts(&query("distinct", "text", "", "")), ["2"]);
+    assert_eq!(firsts(&query("distinct", "try:text", "", "")), ["2"]);
     for (source, skipped) in
         [("field:n", 3), ("text", 4), ("i64be", 5), ("f64le", 5), ("json:n", 5)]
     {
-        assert_eq!(result(&query("sum", source, "", "")).skipped, skipped, "{source}");
+        assert_eq!(
+            result(&query("sum", &format!("try:{source}"), "", "")).skipped,
+            skipped,
+            "{source}"
+        );
     }
 }
 
@@ -55,7 +59,7 @@ fn fields_filter_and_group() {
         ("not field:n > 0", "3"),
         ("value != 'x'", "2"),
     ] {
-        assert_eq!(firsts(&query("count", "", filter, "")), [count], "{filter}");
+        assert_eq!(firsts(&query("count", "try:text", filter, "")), [count], "{filter}");
     }
     let grouped = query("count", "", "", "field:paid by");
     assert_eq!(firsts(&grouped), ["1", "1", "3"]);

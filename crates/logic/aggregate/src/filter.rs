@@ -4,18 +4,18 @@
 //! condition  = and { "or" and }
 //! and        = not { "and" not }
 //! not        = "not" not | "(" condition ")" | operand comparison operand
-//! operand    = "value" | "key" | "json:" path | "field:" name | number | 'text' | "text" | true | false | null
+//! operand    = "value" | "key" | [ "try:" ] field | number | 'text' | "text" | true | false | null
+//! field      = "json:" path | "field:" name
 //! ```
-//! A comparison is false if one side is missing or if the types differ.
+//! A comparison is false if a field is missing or null, and an error if its sides cannot be converted to one type.
 
 use crate::error::excerpt;
-use crate::field_names::FieldNames;
-use crate::json_paths::JsonPaths;
+use crate::input::{Input, Place, split_try};
 use crate::lexer::{Token, tokens};
 use crate::number::Number;
-use crate::row::Row;
-use crate::scalar::Scalar;
+use crate::scalar::{Manner, Scalar};
 use crate::{AggregateError, JsonPath, Result};
+use isotherm_plan::expr::Comparison;
 use isotherm_types::limits::FILTER_BYTES_MAX;
 
 /// Deepest nesting of conditions: evaluation recurses.
@@ -32,40 +32,24 @@ pub(crate) enum Node {
     Or(Vec<Node>),
     And(Vec<Node>),
     Not(Box<Node>),
-    Compare(Operand, &'static str, Operand),
+    /// If only one side is a literal, it is the right one.
+    Compare(Operand, Comparison, Operand),
 }
 
 #[derive(Debug, Clone)]
 pub(crate) enum Operand {
     Value,
-    Key,
-    /// Slot of a path in [`JsonPaths`].
-    Json(usize),
-    /// Slot of a name in [`FieldNames`].
-    Field(usize),
+    /// The key or a field.
+    Input(Input),
     Literal(Scalar<'static>),
 }
 
-/// One comparison of a condition.
-pub(crate) struct Comparison<'f> {
-    pub sides: [&'f Operand; 2],
-    pub operator: &'static str,
-    /// Whether it holds for every row that the condition accepts.
-    pub is_required: bool,
-}
-
 impl Filter {
-    /// Parses a condition, and adds its JSON paths to `paths` and its fields to `fields`.
-    pub(crate) fn parse(
-        text: &str,
-        paths: &mut JsonPaths,
-        fields: &mut FieldNames,
-    ) -> Result<Self> {
+    pub(crate) fn parse(text: &str) -> Result<Self> {
         if text.len() > FILTER_BYTES_MAX {
             return Err(bad(format!("the condition has more than {FILTER_BYTES_MAX} bytes")));
         }
-        let mut parser =
-            Parser { tokens: tokens(text)?, at: 0, depth: 0, comparisons: 0, paths, fields };
+        let mut parser = Parser { tokens: tokens(text)?, at: 0, depth: 0, comparisons: 0 };
         let node = parser.or()?;
         match parser.next() {
             None => Ok(Self(node)),
@@ -74,35 +58,33 @@ impl Filter {
             }
         }
     }
-
-    /// All comparisons, from left to right.
-    pub(crate) fn comparisons(&self) -> Vec<Comparison<'_>> {
-        self.0.comparisons(true)
-    }
 }
 
-impl Node {
-    fn comparisons(&self, is_required: bool) -> Vec<Comparison<'_>> {
-        match self {
-            Self::Or(any) => any.iter().flat_map(|node| node.comparisons(false)).collect(),
-            Self::And(all) => all.iter().flat_map(|node| node.comparisons(is_required)).collect(),
-            Self::Not(node) => node.comparisons(false),
-            Self::Compare(left, operator, right) => {
-                vec![Comparison { sides: [left, right], operator, is_required }]
-            }
+/// The comparison of two operands, with a single literal on the right.
+fn comparison(left: Operand, operator: &str, right: Operand) -> Result<Node> {
+    let (comparison, mirrored) = match operator {
+        "=" => (Comparison::Equal, Comparison::Equal),
+        "!=" => (Comparison::NotEqual, Comparison::NotEqual),
+        "<" => (Comparison::Less, Comparison::Greater),
+        "<=" => (Comparison::LessOrEqual, Comparison::GreaterOrEqual),
+        ">" => (Comparison::Greater, Comparison::Less),
+        _ => (Comparison::GreaterOrEqual, Comparison::LessOrEqual),
+    };
+    let is_equality = comparison == mirrored;
+    match (&left, &right) {
+        (Operand::Literal(Scalar::Null), _) | (_, Operand::Literal(Scalar::Null))
+            if !is_equality =>
+        {
+            Err(bad("null has no order, so compare it with = or !="))
         }
-    }
-}
-
-impl Operand {
-    pub fn scalar<'a>(&'a self, row: &'a Row<'_, '_>) -> Option<&'a Scalar<'a>> {
-        match self {
-            Self::Key => Some(row.key_scalar()),
-            Self::Value => row.value_scalar(),
-            Self::Json(slot) => row.json_scalar(*slot),
-            Self::Field(slot) => row.field_scalar(*slot),
-            Self::Literal(literal) => Some(literal),
+        (Operand::Literal(a), Operand::Literal(b)) => {
+            let order = a.compare(b, Manner { is_equality, has_literal: true });
+            let (a, b) = (a.described(), b.described());
+            order.map_err(|_| bad(format!("{a} cannot be compared with {b}")))?;
+            Ok(Node::Compare(left, comparison, right))
         }
+        (Operand::Literal(_), _) => Ok(Node::Compare(right, mirrored, left)),
+        _ => Ok(Node::Compare(left, comparison, right)),
     }
 }
 
@@ -122,16 +104,14 @@ fn shown(token: &Token) -> String {
     }
 }
 
-struct Parser<'p> {
+struct Parser {
     tokens: Vec<Token>,
     at: usize,
     depth: usize,
     comparisons: usize,
-    paths: &'p mut JsonPaths,
-    fields: &'p mut FieldNames,
 }
 
-impl Parser<'_> {
+impl Parser {
     fn next(&mut self) -> Option<Token> {
         let token = self.tokens.get(self.at).cloned();
         self.at += 1;
@@ -183,8 +163,12 @@ impl Parser<'_> {
                 Some(Token::Compare(operator)) => operator,
                 Some(token) => {
                     let hint = match left {
-                        Operand::Json(_) => r#" (write a name with spaces as json:["paid by"])"#,
-                        Operand::Field(_) => r#" (write a name with spaces as field:["paid by"])"#,
+                        Operand::Input(Input { place: Place::Json(_), .. }) => {
+                            r#" (write a name with spaces as json:["paid by"])"#
+                        }
+                        Operand::Input(Input { place: Place::Hash(_), .. }) => {
+                            r#" (write a name with spaces as field:["paid by"])"#
+                        }
                         _ => "",
                     };
                     let found = shown(&token);
@@ -197,7 +181,7 @@ impl Parser<'_> {
                 let max = COMPARISONS_MAX;
                 return Err(bad(format!("the condition has more than {max} comparisons")));
             }
-            Node::Compare(left, operator, self.operand()?)
+            comparison(left, operator, self.operand()?)?
         };
         if negations % 2 == 1 {
             node = Node::Not(Box::new(node));
@@ -223,15 +207,17 @@ impl Parser<'_> {
                 ));
             }
         };
-        if let Some(path) = word.strip_prefix("json:") {
-            return Ok(Operand::Json(self.paths.add(&JsonPath::parse(path)?)));
-        }
-        if let Some(slot) = self.fields.parse(&word)? {
-            return Ok(Operand::Field(slot));
+        let (is_tried, name) = split_try(&word);
+        let place = match name.strip_prefix("json:") {
+            Some(path) => Some(Place::Json(JsonPath::parse(path)?)),
+            None => Place::of_hash(name)?,
+        };
+        if let Some(place) = place {
+            return Ok(Operand::Input(Input { place, name: name.to_owned(), is_tried }));
         }
         Ok(match word.as_str() {
             "value" => Operand::Value,
-            "key" => Operand::Key,
+            "key" => Operand::Input(Input::key()),
             "true" => Operand::Literal(Scalar::Bool(true)),
             "false" => Operand::Literal(Scalar::Bool(false)),
             "null" => Operand::Literal(Scalar::Null),
@@ -256,7 +242,7 @@ mod tests {
     use crate::{Query, QueryText};
 
     fn parse(text: &str) -> Result<Filter> {
-        Filter::parse(text, &mut JsonPaths::default(), &mut FieldNames::default())
+        Filter::parse(text)
     }
 
     fn holds(condition: &str, key: &str, value: &str, source: &str) -> bool {
@@ -299,7 +285,7 @@ mod tests {
             "0.1",
             "f64"
         ));
-        // Numbers that cannot be summed are compared too, so that their rows are counted as skipped.
+        // Numbers that cannot be summed are compared too, so that a condition can leave out their rows.
         for (value, source) in
             [("1e999", "f64"), ("99999999999999999999", "i64"), ("1e400", "text")]
         {
@@ -309,19 +295,12 @@ mod tests {
     }
 
     #[test]
-    fn comparison_with_a_missing_value_or_another_type_is_false() {
-        for condition in [
-            "json:b = 1",
-            "json:b != 1",
-            "json:a = '1'",
-            "json:a = true",
-            "value = null",
-            "json:c > 0",
-        ] {
-            assert!(!holds(condition, "k", r#"{"a":1,"c":[1]}"#, "text"), "{condition}");
+    fn comparison_with_a_missing_value_is_false() {
+        for condition in ["json:b = 1", "json:b != 1", "json:c != 1", "value = null"] {
+            assert!(!holds(condition, "k", r#"{"a":1,"c":null}"#, "text"), "{condition}");
         }
         assert!(holds("not json:b = 1", "k", "{}", "text"));
-        assert!(!holds("value > 1", "k", "abc", "text"));
+        assert!(!holds("value > 1", "k", "abc", "try:text"));
         assert!(holds("value = 'abc'", "k", "abc", "text"));
     }
 
@@ -360,6 +339,9 @@ mod tests {
             "value = 1 value = 2",
             "json:a..b = 1",
             "value = nan",
+            "value < null",
+            "1 < 'x'",
+            "try:key = 1",
         ] {
             let error = parse(bad).map(|_| ()).unwrap_err();
             assert!(error.to_string().len() > 20, "{bad}: {error}");

@@ -1,10 +1,11 @@
 //! Folding rows into a partial.
 
-use crate::lowered::{GroupName, decimal_places, part_of};
+use crate::input::Flaw;
+use crate::lowered::{Reader, decimal_places};
 use crate::number::Number;
 use crate::numbers::Needs;
 use crate::{AggregateError, Decimal, Digest, Partial, Query, Result, distinct};
-use isotherm_plan::batch::{Batch, BatchBuilder, Cell, Column, Field};
+use isotherm_plan::batch::{Batch, BatchBuilder, Cell, Column};
 use isotherm_plan::expr::{Evaluation, Input, Integers};
 use isotherm_plan::spelled::{CellGroups, bare_number};
 use isotherm_types::{Timestamp, ValueKind};
@@ -12,7 +13,13 @@ use isotherm_types::{Timestamp, ValueKind};
 /// Neighbours of one group are added at once if there are so many on average.
 const RUN_MIN: usize = 8;
 
-/// Folds rows into a [`Partial`], one after the other.
+/// Whether a cell has a value, but no `number` that can be added.
+#[inline]
+pub(crate) fn is_unusable(cell: Cell<'_>, number: Option<&Number>) -> bool {
+    !number.is_some_and(Number::is_summable) && !matches!(cell, Cell::Missing | Cell::Json(b"null"))
+}
+
+/// Folds rows into a [`Partial`], one after the other. After an error it is of no use.
 pub struct Fold<'q> {
     query: &'q Query,
     needs: Needs,
@@ -109,7 +116,8 @@ impl<'q> Fold<'q> {
     #[doc(hidden)]
     pub fn flush(&mut self) -> Result<()> {
         let batch = self.pending.take();
-        let added = self.add_batch(&batch);
+        // The builder has kept the limits of a part, and measuring its keys again would slow a scan down.
+        let added = if batch.rows > 0 { self.add_part(&batch, 0..batch.rows) } else { Ok(()) };
         self.digests.clear();
         added
     }
@@ -123,10 +131,18 @@ impl<'q> Fold<'q> {
     fn add_part(&mut self, batch: &Batch, part: std::ops::Range<usize>) -> Result<()> {
         let lowered = &self.query.lowered;
         let mut rows = Evaluation::new(&lowered.program, Input::Batch(batch), part);
-        rows.filter(lowered.condition).map_err(AggregateError::of_plan)?;
+        if lowered.shape.is_some() {
+            rows.filter(lowered.shape).map_err(AggregateError::of_plan)?;
+        }
+        self.note_fields(batch, &rows);
+        let undecided = rows.filter(lowered.condition).map_err(AggregateError::of_plan)?;
+        if let Some(row) = undecided.first() {
+            let error = lowered.comparisons.iter().find_map(|own| own.error(batch, (*row).into()));
+            return Err(error.expect("only a comparison makes a condition invalid"));
+        }
         let groups = match &lowered.group {
             _ if rows.rows() == 0 => return Ok(()),
-            Some(name) => self.groups(name, &batch.columns[name.column], &rows)?,
+            Some(reader) => self.groups(reader, batch, &rows)?,
             None => vec![self.group(None)?; rows.rows()],
         };
         if self.needs.digest.is_some() {
@@ -134,18 +150,21 @@ impl<'q> Fold<'q> {
                 self.partial.groups[*group as usize].digest.merge(self.digests[rows.row(at)])
             });
         }
-        let Some(column) = lowered.value.map(|at| &*batch.columns[at]) else {
+        let Some(reader) = &lowered.value else {
             match &mut self.partial.groups[..] {
                 [only] => only.rows += groups.len() as u64,
                 all => groups.iter().for_each(|group| all[*group as usize].rows += 1),
             }
             return Ok(());
         };
-        let (source, Needs { distinct, squares, quantiles, .. }) =
-            (&self.query.values.source, self.needs);
+        let (source, Needs { distinct, squares, quantiles, .. }) = (&self.query.source, self.needs);
         let is_plain = !(distinct || squares || quantiles || self.query.needs_integers);
-        if let Column::Integers(column) = column
-            && is_plain
+        let (column, is_direct) = (&*batch.columns[reader.column], reader.is_direct(batch));
+        // The loop takes empty text for null.
+        let suits_loop =
+            is_plain && is_direct && (reader.input.is_tried || !column.has_empty_text());
+        if let Column::Integers(column) | Column::Quoted(column) = column
+            && suits_loop
             && let Some(places) = decimal_places(column, source)
         {
             self.add_integers(&groups, &Integers::of(column, rows.selection()), places);
@@ -155,7 +174,7 @@ impl<'q> Fold<'q> {
         for (at, group) in groups.into_iter().enumerate() {
             let (row, group) = (rows.row(at), group as usize);
             match bare_number(column, row)
-                .filter(|_| !distinct)
+                .filter(|_| is_direct && !distinct)
                 .and_then(|units| source.number_of_units(units))
             {
                 Some(Number::Decimal(value)) if is_plain => {
@@ -163,12 +182,34 @@ impl<'q> Fold<'q> {
                 }
                 number @ Some(_) => self.accumulate(group, number, None)?,
                 None => {
-                    let part = part_of(column.cell(row, &mut buffer));
-                    self.accumulate(group, part.and_then(|part| self.query.number(part)), part)?;
+                    let error = |flaw| reader.error(batch, row, flaw);
+                    let cell = reader.cell(batch, row, &mut buffer).map_err(error)?;
+                    let number = cell.bytes().and_then(|part| source.number(part));
+                    if self.needs.numbers
+                        && !reader.input.is_tried
+                        && is_unusable(cell, number.as_ref())
+                    {
+                        return Err(error(Flaw::IsNot(source.wanted(number.as_ref()))));
+                    }
+                    self.accumulate(group, number, cell.bytes())?;
                 }
             }
         }
         Ok(())
+    }
+
+    /// Notes the fields of the selected rows. Usually the first row has all, and later batches are not searched.
+    fn note_fields(&mut self, batch: &Batch, rows: &Evaluation<'_>) {
+        let is_visible = |row: &usize| batch.hidden.binary_search(&(*row as u16)).is_err();
+        let visible = || (0..rows.rows()).map(|at| rows.row(at)).filter(is_visible);
+        if visible().next().is_some() {
+            let mut buffer = Vec::new();
+            self.partial.found.note_rows(self.query, |_, column| {
+                let column = &batch.columns[column];
+                !column.is_missing()
+                    && visible().any(|row| column.cell(row, &mut buffer) != Cell::Missing)
+            });
+        }
     }
 
     /// Only for counts, sums and extremes.
@@ -215,7 +256,7 @@ impl<'q> Fold<'q> {
         }
         if let (Some(distinct), Some(part)) = (&mut group.distinct, part) {
             let before = distinct.size_bytes();
-            distinct::add(distinct, number.as_ref(), &query.values.source, part, query.rules);
+            distinct::add(distinct, number.as_ref(), &query.source, part);
             grown += distinct.size_bytes().saturating_sub(before);
         }
         if grown > 0 {
@@ -226,28 +267,33 @@ impl<'q> Fold<'q> {
 
     fn groups(
         &mut self,
-        name: &GroupName,
-        column: &Column,
+        reader: &Reader,
+        batch: &Batch,
         rows: &Evaluation<'_>,
     ) -> Result<Vec<u32>> {
+        let (query, column) = (self.query, &*batch.columns[reader.column]);
         if let Column::Keys(keys) = column {
             return keys
                 .cells(rows.selection())
                 .iter()
-                .map(|key| self.group(name.of(key).as_deref()))
+                .map(|key| self.group(query.group_name(key).as_deref()))
                 .collect();
         }
         // Keys never repeat, and a single row does not pay for the tables.
-        if rows.rows() == 1 || self.query.lowered.fields[name.column] == Field::Key {
+        if rows.rows() == 1 || !reader.input.place.is_field() || !reader.is_direct(batch) {
             let mut buffer = Vec::new();
-            return (0..rows.rows())
-                .map(|at| self.group(name.of(column.cell(rows.row(at), &mut buffer)).as_deref()))
-                .collect();
+            let of_row = |at| {
+                let row = rows.row(at);
+                let cell = reader.cell(batch, row, &mut buffer);
+                let cell = cell.map_err(|flaw| reader.error(batch, row, flaw))?;
+                self.group(query.group_name(cell).as_deref())
+            };
+            return (0..rows.rows()).map(of_row).collect();
         }
         let (mut known, mut last) = (self.known.take().unwrap_or_default(), Ok(0));
         let group_of = |cell: Cell<'_>| {
             if last.is_ok() {
-                last = self.group(name.of(cell).as_deref());
+                last = self.group(query.group_name(cell).as_deref());
             }
             *last.as_ref().unwrap_or(&0)
         };

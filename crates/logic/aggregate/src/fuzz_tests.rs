@@ -1,7 +1,9 @@
 //! Texts of queries, values, and partial results of other nodes.
 
 use crate::tests::{fold, query};
-use crate::{Decimal, Fold, Functions, GroupBy, Partial, Query, QueryText, Rules, ValueSource};
+use crate::{
+    Decimal, Fold, Functions, GroupBy, Partial, Query, QueryText, SimilarNames, ValueSource,
+};
 use isotherm_fuzz::fuzz;
 use isotherm_types::ValueKind;
 use std::fmt::{Debug, Display};
@@ -14,6 +16,10 @@ fn check_shown<T: FromStr<Err: Debug> + Display + PartialEq + Debug>(text: &str)
     }
 }
 
+fn check_message(error: &crate::AggregateError) {
+    assert!(error.to_string().len() < 4096, "{error}");
+}
+
 /// An input has one line per part of the query, and then the keys and values of rows.
 #[test]
 fn query_of_any_text_is_refused_or_computed() {
@@ -22,6 +28,7 @@ fn query_of_any_text_is_refused_or_computed() {
         "min,max,stddev,distinct,p99.9\njson:a.b[0]\nvalue.a != null or json(x) = \"y\"\njson:c\n\
          k\n{\"a\":{\"b\":[1.5]},\"c\":\"g\"}",
         "p50\nf64be\nkey >= 'b'\nsplit:/:2\nb/c/d\n12345678",
+        "sum\ntry:json:a\ntry:json:b > 1\ntry:field:g\nk\n{\"a\":\"1\",\"b\":[]}",
         "sum\nfield:n\nfield:[\"n\"] > 1\nfield:g\nk\n\0\0\0\x01n\0\0\0\x015",
     ];
     fuzz("query", samples, |input| {
@@ -35,19 +42,19 @@ fn query_of_any_text_is_refused_or_computed() {
         let text = QueryText { functions, value, filter, group_by, groups_max: 10 };
         let Ok(query) = Query::parse(&text) else { return };
         let mut fold = Fold::new(&query);
-        let mut check = crate::FieldCheck::new(&query, None);
+        let mut names = SimilarNames::default();
         while let (Some(key), Some(value)) = (lines.next(), lines.next()) {
             let (key, value) = (key.as_bytes(), value.as_bytes());
-            check.add(key, value, ValueKind::String);
-            check.add(key, value, ValueKind::Hash);
-            if fold.add(key, value).is_err()
-                || fold.add_typed(key, value, ValueKind::Hash, None).is_err()
-            {
-                return;
+            for kind in [ValueKind::String, ValueKind::Hash] {
+                names.add_row(value, kind);
+                query.item_typed(key, value, kind);
+                if let Err(error) = fold.add_typed(key, value, kind, None) {
+                    return check_message(&error);
+                }
             }
         }
-        assert!(check.warnings(true).iter().all(|warning| warning.len() < 4096));
         let partial = fold.finish();
+        partial.check_fields(&query, &names).err().iter().for_each(check_message);
         let encoded = partial.encode(&query).expect("encodes");
         let again = Partial::decode(&encoded, &query).expect("just encoded");
         assert_eq!(again.encode(&query).expect("encodes"), encoded);
@@ -68,7 +75,8 @@ fn number_of_any_text_is_refused_or_shown_as_the_same_number() {
         }
         let text = String::from_utf8_lossy(input);
         for source in ["text", "i64", "f64", "i64be", "f64le", "json:a"] {
-            let query = query("sum,avg,min,max,stddev,distinct,p50", source, "", "");
+            let query =
+                query("sum,avg,min,max,stddev,distinct,p50", &format!("try:{source}"), "", "");
             fold(&query, [("k", &*text), ("k", &*text)]).finish(&query);
         }
     });
@@ -78,15 +86,14 @@ fn number_of_any_text_is_refused_or_shown_as_the_same_number() {
 fn damaged_partial_is_refused_or_read_the_same_again_and_merged() {
     let rows = [("a", "1.5"), ("b", "-1.7"), ("a", "1.6"), ("b", "x")];
     let queries = [
-        query("count,avg,min,max,stddev,distinct,p50,p99", "text", "", ""),
-        query("sum,stddev,p50", "f64", "", "prefix:1"),
+        query("count,avg,min,max,stddev,distinct,p50,p99", "try:text", "", ""),
+        query("sum,stddev,p50", "try:f64", "", "prefix:1"),
         query("count,distinct", "text", "", "prefix:1"),
-        query("sum,p50", "text", "", "").under(Rules::First),
     ];
     let mut samples: Vec<_> =
         queries.iter().map(|query| fold(query, rows).encode(query).expect("encodes")).collect();
     // Numbers that do not fit into the usual sums are encoded separately.
-    let wide = query("sum,stddev", "text", "", "");
+    let wide = query("sum,stddev", "try:text", "", "");
     samples.push(fold(&wide, [("a", "1e300"), ("a", "-2e-300")]).encode(&wide).expect("encodes"));
     let queries = queries.into_iter().chain([wide]).collect::<Vec<_>>();
     fuzz("partial", samples, |input| {

@@ -2,7 +2,7 @@
 
 use crate::error::excerpt;
 use crate::value::json_text;
-use crate::{AggregateError, JsonPath, Result, Rules};
+use crate::{AggregateError, JsonPath, Result};
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
 use std::fmt;
@@ -28,38 +28,32 @@ pub enum GroupBy {
 }
 
 impl GroupBy {
-    /// Returns the name of a row's group; `None` is the group `null`. `json` returns the text at the JSON
-    /// path.
+    /// Returns the name of a row's group; `None` is the group `null`. `part` is the key, or the text at the
+    /// JSON path.
     ///
     /// A JSON value names its group by its text. A string names it by its content, unless that is also the
     /// text of another JSON value: "5" keeps its quotes, since 5 has none.
-    pub(crate) fn group<'a>(
-        &self,
-        key: &'a [u8],
-        rules: Rules,
-        json: impl FnOnce() -> Option<&'a str>,
-    ) -> Option<Cow<'a, [u8]>> {
+    pub(crate) fn group<'a>(&self, part: &'a [u8]) -> Option<Cow<'a, [u8]>> {
         match self {
-            Self::Prefix(bytes) => Some(key[..key.len().min(*bytes)].into()),
+            Self::Prefix(bytes) => Some(part[..part.len().min(*bytes)].into()),
             Self::Split { separator, field } => {
-                let mut rest = key;
+                let mut rest = part;
                 for _ in 1..*field {
                     rest = &rest[find(rest, separator.as_bytes())? + separator.len()..];
                 }
                 let end = find(rest, separator.as_bytes()).unwrap_or(rest.len());
                 Some(rest[..end].into())
             }
-            Self::Json(..) => match json()? {
-                "null" => None,
-                text => {
-                    let name = json_text(text.as_bytes());
-                    if rules >= Rules::Second && text.starts_with('"') && is_json(&name) {
-                        let quoted = std::str::from_utf8(&name).ok().map(serde_json::to_string);
-                        return Some(quoted?.ok()?.into_bytes().into());
-                    }
-                    Some(name)
+            Self::Json(..) if part == b"null" => None,
+            Self::Json(..) => {
+                let name = json_text(part);
+                if part.starts_with(b"\"") && is_json(&name) {
+                    let quoted = std::str::from_utf8(&name).ok().map(serde_json::to_string);
+                    let quoted = quoted.and_then(|quoted| quoted.ok());
+                    return Some(quoted.map_or(part.into(), |text| text.into_bytes().into()));
                 }
-            },
+                Some(name)
+            }
         }
     }
 }
@@ -136,11 +130,11 @@ mod tests {
         let group = |by: &str, key: &str, value: &str| {
             let by: GroupBy = by.parse().unwrap();
             assert_eq!(by.to_string().parse::<GroupBy>().unwrap(), by);
-            let json = || match &by {
-                GroupBy::Json(path, _) => path.find(value.as_bytes()),
-                _ => None,
+            let part = match &by {
+                GroupBy::Json(path, _) => path.find(value.as_bytes())?,
+                _ => key,
             };
-            let group = by.group(key.as_bytes(), Rules::default(), json);
+            let group = by.group(part.as_bytes());
             group.map(|g| String::from_utf8(g.into_owned()).unwrap())
         };
         assert_eq!(group("prefix:3", "abcdef", "").as_deref(), Some("abc"));

@@ -1,7 +1,8 @@
 //! Answers plans from indexes, which are defined by queries of this crate.
 //!
-//! An index reads less than SQL does: `json:price` ignores hashes, `"5"` and `Price`. It counts such rows as skipped, or puts them
-//! into the group `null`. So its answer is used only if it has neither, which proves that SQL reads the same in every row.
+//! An index reads less than SQL does: `json:price` does not find `Price`. It counts such rows as skipped, or puts them into the group
+//! `null`. So its answer is used only if it has neither, which proves that SQL reads the same in every row. Where it has hashes among
+//! JSON, or numbers in quotes, it gives no answer.
 
 use crate::group_by::is_json;
 use crate::numbers::Kind;
@@ -30,7 +31,9 @@ pub(crate) fn queries(plan: &Plan) -> Vec<Query> {
         .iter()
         .any(|one| converted(plan, one.argument).1.contains(&Op::OnlyInteger));
     let all = texts.iter().filter_map(|text| Query::parse(text).ok());
-    all.map(|query| Query { keys: keys.clone(), needs_integers, ..query }.lower()).collect()
+    let for_plan =
+        |query| Query { keys: keys.clone(), needs_integers, needs_bare_numbers: true, ..query };
+    all.map(|query| for_plan(query).lower()).collect()
 }
 
 /// The shape of keys that a condition demands, if it demands nothing else.

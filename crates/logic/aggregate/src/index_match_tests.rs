@@ -72,11 +72,10 @@ fn scanned(plan: &Plan, rows: &[(Vec<u8>, ValueKind)]) -> Partial {
 
 fn indexed(plan: &Plan, rows: &[(Vec<u8>, ValueKind)]) -> Option<Partial> {
     index_match::queries(plan).iter().find_map(|query| {
-        let mut fold = Fold::new(query);
-        for (value, kind) in rows {
-            fold.add_typed(b"t", value, *kind, None).expect("a small row");
-        }
-        index_match::convert(&fold.finish(), query, plan)
+        let (mut live, mut known) = (LiveAggregate::new(query), crate::Partial::new());
+        rows.iter().for_each(|(value, kind)| live.add(&query.item_typed(b"t", value, *kind)));
+        let is_known = live.merge_into(&mut known, query, None).expect("few groups");
+        is_known.then(|| index_match::convert(&known, query, plan))?
     })
 }
 
@@ -191,7 +190,10 @@ fn index_answers_a_declared_table_as_a_scan_does() {
                 builder.push(key, &value, ValueKind::String).expect("a small row");
             }
             let (mut known, mut scan) = (crate::Partial::new(), isotherm_plan::Fold::default());
-            assert!(live.merge_into(&mut known, query, None).expect("few groups"));
+            if !live.merge_into(&mut known, query, None).expect("few groups") {
+                assert!(n.starts_with('"'), "{key} with {n}");
+                continue;
+            }
             let rows = |partial: &crate::Partial| {
                 partial.groups.iter().map(|group| 100 * group.rows + group.skipped).sum::<u64>()
             };

@@ -238,7 +238,7 @@ impl JobPartial {
     pub fn is_empty(&self) -> bool {
         match self {
             Self::Empty => true,
-            Self::Totals(partial) => partial.groups() == 0,
+            Self::Totals(partial) => partial.groups() == 0 && partial.found.0.is_empty(),
             Self::Select(partial) => partial.is_empty(),
         }
     }
@@ -304,6 +304,19 @@ impl JobPartial {
         match job {
             Job::Totals(query) => self.into_totals().encode(query),
             Job::Select(..) => lift(self.into_select().encode()),
+        }
+    }
+
+    /// Which fields of a [`Job::Totals`] its rows have. That is sent beside its [encoded form](Self::encode).
+    pub fn found_fields(&self) -> Vec<u8> {
+        if let Self::Totals(partial) = self { partial.found.0.clone() } else { Vec::new() }
+    }
+
+    /// Completes a decoded partial with the [fields](Self::found_fields) that were sent beside it.
+    pub fn set_found_fields(&mut self, sent: Option<&[u8]>, job: &Job) -> Result<()> {
+        match (self, job) {
+            (Self::Totals(partial), Job::Totals(query)) => partial.set_found(sent, query),
+            _ => Ok(()),
         }
     }
 

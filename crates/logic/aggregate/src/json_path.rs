@@ -5,7 +5,8 @@
 
 use crate::error::excerpt;
 use crate::{AggregateError, Result};
-use isotherm_plan::batch::{self, Extractor};
+use isotherm_plan::batch::{self, Extractor, Places, Records};
+use isotherm_types::ValueKind;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Step {
@@ -63,6 +64,15 @@ impl JsonPath {
         Ok(Self(steps))
     }
 
+    /// Returns the JSON text at the path; `None` if the value is not JSON or has nothing there. If a name
+    /// occurs twice in an object, the first one counts.
+    pub fn find<'a>(&self, value: &'a [u8]) -> Option<&'a str> {
+        let (mut extractor, mut places) = (Extractor::default(), Places::default());
+        let slot = extractor.add(&self.exact_steps(), Records::Json);
+        extractor.find(value, ValueKind::String, &mut places);
+        std::str::from_utf8(extractor.cell(slot, value, ValueKind::String, &places).bytes()?).ok()
+    }
+
     /// The same steps for the extractor.
     pub(crate) fn exact_steps(&self) -> Vec<batch::Step> {
         let exact = |step: &Step| match step {
@@ -96,6 +106,8 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use super::*;
+    use proptest::prelude::*;
+    use serde_json::Value;
 
     #[test]
     fn paths_return_the_original_text() {
@@ -134,6 +146,85 @@ mod tests {
         for bad in ["a..b", ".", "a[", "a[x]", "a]b[0]c", "[\"a", "a[0]b"] {
             let error = JsonPath::parse(bad).map(|_| ());
             assert!(error.is_err() || bad == "a]b[0]c", "{bad}");
+        }
+    }
+
+    /// The texts at several paths, from one pass over the value.
+    fn found(paths: &[&str], value: &str) -> Vec<Option<String>> {
+        let (mut all, mut places, value) =
+            (Extractor::default(), Places::default(), value.as_bytes());
+        let steps = paths.iter().map(|path| JsonPath::parse(path).unwrap().exact_steps());
+        let slots: Vec<_> = steps.map(|steps| all.add(&steps, Records::Json)).collect();
+        all.find(value, ValueKind::String, &mut places);
+        let text = |slot| {
+            let bytes = all.cell(slot, value, ValueKind::String, &places).bytes()?;
+            Some(String::from_utf8(bytes.to_vec()).unwrap())
+        };
+        slots.into_iter().map(text).collect()
+    }
+
+    #[test]
+    fn paths_with_a_common_prefix_are_all_found() {
+        let value =
+            r#" { "a" : { "b" : [ 1 , {"c": -1.50e2} , null ] , "b":2 } , "x\"y" : "p\"q" } "#;
+        let some = |text: &str| Some(text.to_owned());
+        assert_eq!(
+            found(&["a.b[1].c", "a.b[1]", "a.b[2]", "a.b[3]", "a.b.c", "a.b[0]", "a[0]"], value),
+            [some("-1.50e2"), some(r#"{"c": -1.50e2}"#), some("null"), None, None, some("1"), None]
+        );
+        assert_eq!(found(&[r#"["x"y"]"#, "a", "a"], value)[0], some(r#""p\"q""#));
+        assert_eq!(found(&["$"], " [1, 2] "), [some("[1, 2]")]);
+        assert_eq!(found(&["a", "b"], r#"{"a":1,"b":2"#), [None, None], "not JSON");
+    }
+
+    fn json() -> impl Strategy<Value = Value> {
+        let leaf = prop_oneof![
+            Just(Value::Null),
+            any::<bool>().prop_map(Value::from),
+            any::<i64>().prop_map(Value::from),
+            "[a-c\\\\\"\\[{}:, \u{e9}]{0,6}".prop_map(Value::from),
+        ];
+        leaf.prop_recursive(4, 40, 4, |inner| {
+            prop_oneof![
+                prop::collection::vec(inner.clone(), 0..4).prop_map(Value::from),
+                prop::collection::btree_map("[a-c\\\\]{1,2}", inner, 0..4)
+                    .prop_map(|map| Value::Object(map.into_iter().collect())),
+            ]
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn paths_find_the_same_values_as_a_parser(
+            value in json(),
+            is_pretty in any::<bool>(),
+            paths in prop::collection::vec(prop::collection::vec((any::<bool>(), "[a-c\\\\]{1,2}", 0_usize..4), 0..4), 1..8),
+        ) {
+            let (mut texts, mut expected) = (Vec::new(), Vec::new());
+            for path in &paths {
+                let (mut text, mut place) = ("$".to_owned(), Some(&value));
+                for (is_name, name, index) in path {
+                    if *is_name {
+                        text += &format!("[\"{name}\"]");
+                        place = place.and_then(|place| place.get(name.as_str()));
+                    } else {
+                        text += &format!("[{index}]");
+                        place = place.and_then(|place| place.get(*index));
+                    }
+                }
+                texts.push(text);
+                expected.push(place);
+            }
+            let text = if is_pretty {
+                serde_json::to_string_pretty(&value).unwrap()
+            } else {
+                value.to_string()
+            };
+            let texts = Vec::from_iter(texts.iter().map(String::as_str));
+            for (found, place) in found(&texts, &text).into_iter().zip(expected) {
+                let found: Option<Value> = found.map(|text| serde_json::from_str(&text).unwrap());
+                prop_assert_eq!(found.as_ref(), place);
+            }
         }
     }
 }

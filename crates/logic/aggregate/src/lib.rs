@@ -13,15 +13,17 @@
 //! | `text`, `i64`, `i64le`, `i64be`, `json:PATH`, `field:NAME` | [`Decimal`]: multiples of 10⁻¹⁸ in 128 bits; other decimals digit by digit, from 10⁻³⁴² to the largest double | exact: 192 bits, and decimal limbs for the others |
 //! | `f64`, `f64le`, `f64be`, `json-f64:PATH` | IEEE doubles | [`FloatSum`], exact, rounded once |
 //!
-//! `field:NAME` reads only hashes, and the other kinds read only strings.
+//! `field:NAME` reads only hashes, and the other kinds read only strings. A row without the field, or with `null`, is
+//! counted as skipped. A value that is present and cannot be used is an error, unless the query has `try:` (`input.rs`),
+//! and so is a field that no row has (`found.rs`).
+//!
 //! `avg` and `stddev` (of the sample, as in PostgreSQL) are computed from exact sums of values and squares.
 //! `digest` identifies a set of rows ([`Digest`]).
 //! `distinct` is a HyperLogLog sketch (Flajolet et al. 2007; Heule et al. 2013), quantiles come from a
-//! DDSketch (Masson, Rim and Lee 2019) with 1 % relative error over all doubles. Values that are not numbers
-//! are counted as skipped. [`Rules`] says which of this a process of another version supports. No IO, no
-//! clock.
+//! DDSketch (Masson, Rim and Lee 2019) with 1 % relative error over all doubles. No IO, no clock.
 
 mod big_decimal;
+mod compare;
 mod decimal;
 mod decimal_sum;
 mod digest;
@@ -29,15 +31,12 @@ mod distinct;
 mod error;
 #[cfg(test)]
 mod exact_tests;
-mod field_check;
-#[cfg(test)]
-mod field_check_tests;
-mod field_names;
 #[cfg(test)]
 mod field_tests;
 mod filter;
 mod float_sum;
 mod fold;
+mod found;
 mod function;
 #[cfg(test)]
 mod fuzz_tests;
@@ -45,9 +44,9 @@ mod group_by;
 mod index_match;
 #[cfg(test)]
 mod index_match_tests;
+mod input;
 mod job;
 mod json_path;
-mod json_paths;
 mod key_shape;
 mod lexer;
 mod live;
@@ -59,23 +58,20 @@ mod oracle_tests;
 mod partial;
 mod query;
 mod ratio;
+#[cfg(test)]
+mod refusal_tests;
 mod result;
-mod row;
-mod rules;
 mod scalar;
 mod similar_names;
 #[cfg(test)]
 mod tests;
 mod value;
-mod value_reader;
 mod wide_sum;
 
 pub use decimal::Decimal;
 pub use decimal_sum::DecimalSum;
 pub use digest::Digest;
 pub use error::{AggregateError, Result};
-#[doc(hidden)]
-pub use field_check::FieldCheck;
 pub use filter::Filter;
 pub use float_sum::FloatSum;
 pub use fold::Fold;
@@ -87,7 +83,10 @@ pub use json_path::JsonPath;
 pub use key_shape::{is_value_for_keys, value_for_keys};
 pub use live::{Item, LiveAggregate, LiveResults, Undone};
 pub use partial::Partial;
+#[doc(hidden)]
+pub use partial::RULES;
 pub use query::{GROUPS_MAX, GROUPS_MAX_DEFAULT, Query, QueryText};
 pub use result::{AggregateResult, Figure, Finishing, GroupResult};
-pub use rules::Rules;
+#[doc(hidden)]
+pub use similar_names::SimilarNames;
 pub use value::ValueSource;

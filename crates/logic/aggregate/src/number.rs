@@ -42,6 +42,12 @@ impl Number {
         Self::decimal(text.as_bytes()).or_else(float)
     }
 
+    /// Whether it is within the range of sums.
+    #[inline]
+    pub fn is_summable(&self) -> bool {
+        !matches!(self, Self::Big(big) if !big.is_summable())
+    }
+
     pub fn to_f64(&self) -> f64 {
         match self {
             Self::Decimal(decimal) => decimal.to_f64(),

@@ -5,7 +5,7 @@ use crate::decimal_sum::SquareSum;
 use crate::function::Function;
 use crate::number::Number;
 use crate::wide_sum::WideSum;
-use crate::{Decimal, DecimalSum, FloatSum, Query, Rules};
+use crate::{Decimal, DecimalSum, FloatSum, Query};
 use isotherm_plan::sink::COUNT_MAX;
 use isotherm_plan::sink::Quantiles;
 use num_bigint::BigInt;
@@ -21,7 +21,6 @@ pub(crate) struct Needs {
     /// Leaves out this many bytes of each key.
     pub digest: Option<u32>,
     pub float: bool,
-    pub rules: Rules,
 }
 
 impl Needs {
@@ -36,8 +35,7 @@ impl Needs {
                 Function::Digest(skipped) => Some(skipped),
                 _ => None,
             }),
-            float: query.values.source.is_float(),
-            rules: query.rules,
+            float: query.source.is_float(),
         }
     }
 }
@@ -49,8 +47,6 @@ pub(crate) struct Numbers {
     pub count: u64,
     pub kind: Kind,
     pub quantiles: Option<Box<Quantiles>>,
-    #[serde(skip)]
-    rules: Rules,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -60,8 +56,7 @@ pub(crate) enum Kind {
         squares: Option<Box<SquareSum>>,
         min: i128,
         max: i128,
-        /// Decimals that do not fit into a [`Decimal`]. They are encoded after the groups, because the first
-        /// rules do not know them.
+        /// Decimals that do not fit into a [`Decimal`]. They are encoded after the groups.
         #[serde(skip)]
         wide: Option<Box<Wide>>,
     },
@@ -153,8 +148,8 @@ impl Numbers {
                 wide: None,
             }
         };
-        let quantiles = needs.quantiles.then(|| Box::new(Quantiles::new(needs.rules.reach())));
-        Self { count: 0, kind, quantiles, rules: needs.rules }
+        let quantiles = needs.quantiles.then(Box::default);
+        Self { count: 0, kind, quantiles }
     }
 
     /// Adds a number; returns by how many bytes the aggregate has grown. `None`: the number cannot be summed.
@@ -175,7 +170,7 @@ impl Numbers {
                 }
             }
             (Kind::Decimal { squares, wide, .. }, Number::Big(value)) => {
-                if self.rules < Rules::Second || !value.is_summable() {
+                if !value.is_summable() {
                     return None;
                 }
                 match wide {
@@ -293,8 +288,8 @@ impl Numbers {
         }
     }
 
-    /// Whether decoded numbers can be merged with others under `rules`.
-    pub fn is_valid(&self, rules: Rules) -> bool {
+    /// Whether decoded numbers can be merged with others.
+    pub fn is_valid(&self) -> bool {
         let has_valid_sums = match &self.kind {
             Kind::Decimal { wide, .. } => wide.as_ref().is_none_or(|wide| {
                 !wide.sum.is_of_squares()
@@ -308,7 +303,7 @@ impl Numbers {
         };
         has_valid_sums
             && self.count <= COUNT_MAX
-            && self.quantiles.as_ref().is_none_or(|quantiles| quantiles.is_valid(rules.reach()))
+            && self.quantiles.as_ref().is_none_or(|quantiles| quantiles.is_valid())
     }
 
     /// Whether this has exactly the data that a query needs.

@@ -1,57 +1,126 @@
-//! Compares the evaluation in batches with a plain loop over rows, which defines the released results.
+//! Compares the evaluation in batches, and indexes, with a plain loop over rows.
 
-use crate::filter::Node;
+use crate::filter::{Node, Operand};
+use crate::fold::is_unusable;
+use crate::input::{Input, Place};
 use crate::numbers::Needs;
-use crate::row::Row;
+use crate::scalar::{Manner, Scalar};
 use crate::tests::query;
-use crate::{AggregateError, Fold, Job, Partial, PausedFold, Query, Rules, distinct};
+use crate::{
+    AggregateError, Fold, Job, LiveAggregate, Partial, PausedFold, Query, ValueSource, distinct,
+};
+use isotherm_plan::batch::{Cell, Extractor, Field, Places, begins_like_object};
+use isotherm_plan::expr::Comparison;
 use isotherm_types::ValueKind;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
-use std::cmp::Ordering;
 
-impl Node {
-    fn holds(&self, row: &Row<'_, '_>) -> bool {
-        match self {
-            Self::Or(any) => any.iter().any(|node| node.holds(row)),
-            Self::And(all) => all.iter().all(|node| node.holds(row)),
-            Self::Not(node) => !node.holds(row),
-            Self::Compare(left, operator, right) => {
-                let (Some(left), Some(right)) = (left.scalar(row), right.scalar(row)) else {
-                    return false;
+/// Its methods return `None` where the query fails.
+#[derive(Clone, Copy)]
+struct Row<'r> {
+    key: &'r [u8],
+    value: &'r [u8],
+    kind: ValueKind,
+}
+
+impl<'r> Row<'r> {
+    /// With whether its JSON is broken.
+    fn stored(self, place: &Place) -> (Cell<'r>, bool) {
+        let (mut extractor, mut places) = (Extractor::default(), Places::default());
+        match place.field() {
+            Field::Key => (Cell::Plain(self.key), false),
+            Field::Path(steps, records) => {
+                let slot = extractor.add(&steps, records);
+                let is_record = extractor.find(self.value, self.kind, &mut places);
+                let cell = extractor.cell(slot, self.value, self.kind, &places);
+                (cell, !is_record && begins_like_object(self.value))
+            }
+            _ if self.kind == ValueKind::Hash => (Cell::Missing, false),
+            _ => (Cell::Plain(self.value), false),
+        }
+    }
+
+    fn cell(self, input: &Input) -> Option<Cell<'r>> {
+        let (cell, is_broken) = self.stored(&input.place);
+        match input.place.flaw(cell, is_broken) {
+            Some(_) => input.is_tried.then_some(Cell::Missing),
+            None => Some(cell),
+        }
+    }
+
+    /// With whether the operand has `try:`.
+    fn scalar(self, operand: &Operand, query: &Query) -> Option<(Option<Scalar<'r>>, bool)> {
+        let (input, source) = match operand {
+            Operand::Literal(literal) => return Some((Some(literal.clone()), false)),
+            Operand::Input(Input { place: Place::Key, .. }) => {
+                return Some((Some(Scalar::Text(self.key.into())), false));
+            }
+            Operand::Input(input) => (input, &ValueSource::Text),
+            Operand::Value => (&query.value, &query.source),
+        };
+        Some((Scalar::of_cell(self.cell(input)?, source), input.is_tried))
+    }
+
+    fn meets(self, node: &Node, query: &Query) -> Option<bool> {
+        let connect = |nodes: &[Node], decisive: bool| {
+            let all = Vec::from_iter(nodes.iter().map(|node| self.meets(node, query)));
+            let is_decided = all.contains(&Some(decisive));
+            (is_decided || !all.contains(&None)).then_some(is_decided == decisive)
+        };
+        match node {
+            Node::Or(any) => connect(any, true),
+            Node::And(all) => connect(all, false),
+            Node::Not(node) => self.meets(node, query).map(|holds| !holds),
+            Node::Compare(left, comparison, right) => {
+                let manner = Manner {
+                    is_equality: matches!(comparison, Comparison::Equal | Comparison::NotEqual),
+                    has_literal: matches!(right, Operand::Literal(_)),
                 };
-                left.compare(right).is_some_and(|order| match *operator {
-                    "=" => order == Ordering::Equal,
-                    "!=" => order != Ordering::Equal,
-                    "<" => order == Ordering::Less,
-                    "<=" => order != Ordering::Greater,
-                    ">" => order == Ordering::Greater,
-                    _ => order != Ordering::Less,
-                })
+                let (left, right) = (self.scalar(left, query)?, self.scalar(right, query)?);
+                let Some((a, b)) = left.0.zip(right.0) else { return Some(false) };
+                match a.compare(&b, manner) {
+                    Ok(order) => Some(order.is_some_and(|order| comparison.holds(order))),
+                    Err(_) => (left.1 || right.1).then_some(false),
+                }
             }
         }
     }
+
+    fn add_to(self, partial: &mut Partial, query: &Query) -> Option<()> {
+        partial.found.note_rows(query, |input, _| self.stored(&input.place).0 != Cell::Missing);
+        if let Some(filter) = &query.filter
+            && !self.meets(&filter.0, query)?
+        {
+            return Some(());
+        }
+        let name =
+            if query.is_grouped() { query.group_name(self.cell(&query.group)?) } else { None };
+        let needs = Needs::of(query);
+        let at = partial.find(name.as_deref(), needs, query.groups_max).expect("few groups");
+        let reads_value = needs.numbers || needs.distinct;
+        let cell = if reads_value { self.cell(&query.value)? } else { Cell::Missing };
+        let (group, number) =
+            (&mut partial.groups[at], cell.bytes().and_then(|part| query.source.number(part)));
+        group.rows += 1;
+        group.digest.add_typed(self.key, self.value, self.kind, None, &mut Vec::new());
+        if let Some(numbers) = &mut group.numbers {
+            if is_unusable(cell, number.as_ref()) && !query.value.is_tried {
+                return None;
+            }
+            group.skipped +=
+                u64::from(number.as_ref().and_then(|number| numbers.add(number)).is_none());
+        }
+        if let (Some(sketch), Some(part)) = (&mut group.distinct, cell.bytes()) {
+            distinct::add(sketch, number.as_ref(), &query.source, part);
+        }
+        Some(())
+    }
 }
 
-fn add_row(partial: &mut Partial, query: &Query, key: &[u8], value: &[u8], kind: ValueKind) {
-    let row = Row::new(&query.values, key, value, kind);
-    if query.filter.as_ref().is_some_and(|filter| !filter.0.holds(&row)) {
-        return;
-    }
-    let at = partial
-        .find(query.group_of(&row).as_deref(), Needs::of(query), query.groups_max)
-        .expect("few groups");
-    let (group, number) = (&mut partial.groups[at], row.part().and_then(|part| query.number(part)));
-    group.rows += 1;
-    group.digest.add_typed(key, value, kind, None, &mut Vec::new());
-    if let Some(numbers) = &mut group.numbers {
-        group.skipped +=
-            u64::from(number.as_ref().and_then(|number| numbers.add(number)).is_none());
-    }
-    if let (Some(sketch), Some(part)) = (&mut group.distinct, row.part()) {
-        distinct::add(sketch, number.as_ref(), &query.values.source, part, query.rules);
-    }
+/// All that a node sends.
+fn sent(partial: &Partial, query: &Query) -> (Vec<u8>, Vec<u8>) {
+    (partial.encode(query).expect("encodes"), partial.found.0.clone())
 }
 
 const CELLS: &[&[u8]] = &[
@@ -78,13 +147,17 @@ const CELLS: &[&[u8]] = &[
     b"\"\xff\"",
     b"007",
 ];
-const OPERANDS: &[&str] = &["value", "key", "json:a", "json:b", "field:a", "1"];
+const OPERANDS: &[&str] =
+    &["value", "key", "json:a", "json:b", "field:a", "try:json:a", "try:field:a"];
 const LITERALS: &[&str] =
     &["1", "1.25", "-3", "'1'", "''", "'2024-02-29'", "'2024'", "null", "true", "inf", "json:b"];
 
 fn comparison() -> impl Strategy<Value = String> {
-    (select(OPERANDS), select(&["=", "!=", "<", "<=", ">", ">="]), select(LITERALS))
-        .prop_map(|(a, operator, b)| format!("{a} {operator} {b}"))
+    (select(OPERANDS), select(&["=", "!=", "<", "<=", ">", ">="]), select(LITERALS)).prop_map(
+        |(a, operator, b)| {
+            format!("{a} {} {b}", if b == "null" && operator != "=" { "!=" } else { operator })
+        },
+    )
 }
 
 proptest! {
@@ -98,11 +171,12 @@ proptest! {
         functions in select(&["count", "sum,min,max,stddev", "sum,distinct,digest"]),
         source in select(&["text", "i64", "f64", "i64le", "json:a", "json-f64:a", "field:a"]),
         filter in prop_oneof![Just(String::new()), comparison(), (comparison(), comparison()).prop_map(|(a, b)| format!("not {a} and ({a} or {b})"))],
-        group_by in select(&["", "prefix:1", "split:1:2", "json:b", "field:b"]),
-        rules in select(&[Rules::First, Rules::Second]),
+        group_by in select(&["", "prefix:1", "split:1:2", "json:b", "field:b", "try:json:b", "try:field:b"]),
+        prefix in select(&["", "try:"]),
     ) {
-        let query = query(functions, source, &filter, group_by).under(rules);
-        let (mut fold, mut expected) = (Fold::new(&query), Partial::new());
+        let query = query(functions, &format!("{prefix}{source}"), &filter, group_by);
+        let (mut fold, mut expected, mut fails) = (Fold::new(&query), Partial::new(), false);
+        let mut live = LiveAggregate::new(&query);
         for (number, [a, b, shape]) in rows.into_iter().enumerate() {
             let (key, a, b) = (number.to_string(), cells[a % cells.len()], cells[b % cells.len()]);
             let (value, kind) = match shapes[shape % shapes.len()] {
@@ -111,10 +185,21 @@ proptest! {
                 _ => (isotherm_values::hash::encode([("a", a), ("b", b)]).to_vec(), ValueKind::Hash),
             };
             fold.push(key.as_bytes(), &value, kind, None)?;
-            add_row(&mut expected, &query, key.as_bytes(), &value, kind);
+            live.add(&query.item_typed(key.as_bytes(), &value, kind));
+            fails |= Row { key: key.as_bytes(), value: &value, kind }.add_to(&mut expected, &query).is_none();
         }
-        fold.flush()?;
-        prop_assert_eq!(fold.finish().encode(&query)?, expected.encode(&query)?);
+        prop_assert_eq!(fold.flush().is_err(), fails);
+        if !fails {
+            prop_assert_eq!(sent(&fold.finish(), &query), sent(&expected, &query));
+        }
+        if query.is_answered_by(&query) {
+            prop_assert_eq!(live.has_unusable_rows(&query, None), fails);
+            let mut known = Partial::new();
+            if live.merge_into(&mut known, &query, None)? {
+                prop_assert_eq!(&known.found, &expected.found);
+                prop_assert_eq!(known.finish(&query), expected.finish(&query));
+            }
+        }
     }
 }
 
@@ -138,7 +223,7 @@ fn packed_cell(form: usize, n: u16) -> String {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 600, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn packed_columns_give_the_bytes_of_the_plain_loop_across_slices(
@@ -147,16 +232,16 @@ proptest! {
         functions in select(&["count", "sum", "sum,stddev"]),
         source in select(&["json:a", "json-f64:a", "field:a", "i64", "f64"]),
         (operator, length, is_text) in (select(&["=", "!=", "<", "<=", ">", ">="]), 3..60_usize, any::<bool>()),
-        operand in select(&["json:a", "value", "key"]),
-        rules in select(&[Rules::First, Rules::Second]),
+        operand in select(&["json:a", "try:json:a", "value", "key"]),
+        prefix in select(&["", "try:"]),
     ) {
         let literal: String = packed_cell(forms[0], rows[0]).replace(['"', '\\'], "").chars().take(length).collect();
         let quote = if is_text || literal.parse::<f64>().is_err() { "'" } else { "" };
         let filter = format!("{operand} {operator} {quote}{literal}{quote}");
-        let query = query(functions, source, &filter, if source == "field:a" { "field:b" } else { "json:b" }).under(rules);
+        let query = query(functions, &format!("{prefix}{source}"), &filter, if source == "field:a" { "field:b" } else { "json:b" });
         let (job, mut paused, mut expected) = (Job::Totals(query.clone().into()), PausedFold::Empty, Partial::new());
         for (slice, group_form) in rows.chunks(200).zip([forms[1], forms[2], forms[1]]) {
-            let mut fold = job.fold(paused);
+            let (mut fold, mut fails) = (job.fold(paused), false);
             for (a, b) in slice.iter().zip(slice.iter().rev()) {
                 let [a, b] = [(forms[0], *a), (group_form, *b)].map(|(form, n)| {
                     ["null", "\"\""][..nulls].get(usize::from(n + 5) % 40).map_or_else(|| packed_cell(form, n), |null| (*null).to_owned())
@@ -168,11 +253,14 @@ proptest! {
                     _ => (format!("{{\"a\":{a},\"b\":{b}}}").into_bytes(), ValueKind::String),
                 };
                 fold.push(b"k", &value, kind, None)?;
-                add_row(&mut expected, &query, b"k", &value, kind);
+                fails |= Row { key: b"k", value: &value, kind }.add_to(&mut expected, &query).is_none();
             }
-            paused = fold.pause()?;
+            let result = fold.pause();
+            prop_assert_eq!(result.is_err(), fails);
+            let Ok(next) = result else { return Ok(()) };
+            paused = next;
         }
-        prop_assert_eq!(paused.finish().encode(&job)?, expected.encode(&query)?);
+        prop_assert_eq!(sent(&paused.finish().into_totals(), &query), sent(&expected, &query));
     }
 }
 

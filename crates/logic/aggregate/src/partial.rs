@@ -1,11 +1,16 @@
 //! Partial results.
 
+use crate::found::Found;
 use crate::numbers::{Needs, Numbers, Wide};
-use crate::{AggregateError, Decimal, Digest, Query, Result, Rules};
+use crate::{AggregateError, Decimal, Digest, Query, Result};
 use isotherm_codec::decode_prefix;
 use isotherm_plan::sink::{COUNT_MAX, Distinct, MEMORY_MAX};
 use serde::{Deserialize, Serialize};
 use std::hash::BuildHasher;
+
+/// The number of the rules that partials are computed by, and their first byte. A request has to name it, or else a node of
+/// release 5 computes by older rules.
+pub const RULES: u8 = 2;
 
 /// Partials with more groups than this are not merged on async threads.
 const GROUPS_INLINE_MAX: usize = 1_000;
@@ -16,6 +21,9 @@ const GROUPS_SMALL: usize = 4;
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Partial {
     pub(crate) groups: Vec<Group>,
+    /// It is sent beside the encoded partial.
+    #[serde(skip)]
+    pub(crate) found: Found,
     /// Positions in `groups`, each with the hash of its name.
     #[serde(skip)]
     index: hashbrown::HashTable<(usize, u64)>,
@@ -38,7 +46,7 @@ pub(crate) struct Group {
     pub name: Option<Vec<u8>>,
     /// Number of rows.
     pub rows: u64,
-    /// Rows whose value is not a number although a function needs one.
+    /// Rows without a number although a function needs one.
     pub skipped: u64,
     pub numbers: Option<Numbers>,
     pub distinct: Option<Distinct>,
@@ -186,6 +194,7 @@ impl Partial {
 
     /// Adds the partial of other rows under the same query.
     pub fn merge(&mut self, other: Self, query: &Query) -> Result<()> {
+        self.found.merge(&other.found);
         self.merge_groups(other.groups, query)
     }
 
@@ -217,7 +226,7 @@ impl Partial {
         if self.bytes <= bytes_max {
             return vec![self];
         }
-        let mut parts = vec![Self::new()];
+        let mut parts = vec![Self { found: self.found, ..Self::new() }];
         let mut bytes = 0;
         for group in self.groups {
             let size = group.size_bytes();
@@ -232,19 +241,17 @@ impl Partial {
         parts
     }
 
-    /// Encodes the number of the rules and the groups. Since the second rules, the data that the first do not
-    /// know follows, with the positions of its groups; then the digests, if the query has that function.
+    /// Encodes the number of the rules and the groups. Decimals beyond 128 bits follow, with the positions of their
+    /// groups; then the digests, if the query has that function.
     pub fn encode(&self, query: &Query) -> Result<Vec<u8>> {
-        let mut bytes = vec![query.rules.number() as u8];
+        let mut bytes = vec![RULES];
         let config = bincode::config::standard();
         let bad = |e: bincode::error::EncodeError| AggregateError::Partial(e.to_string());
         bincode::serde::encode_into_std_write(&self.groups, &mut bytes, config).map_err(bad)?;
-        if query.rules >= Rules::Second {
-            let wide = self.groups.iter().enumerate();
-            let wide = wide.filter_map(|(at, group)| Some((at, group.numbers.as_ref()?.wide()?)));
-            let wide: Vec<(usize, &Wide)> = wide.collect();
-            bincode::serde::encode_into_std_write(&wide, &mut bytes, config).map_err(bad)?;
-        }
+        let wide = self.groups.iter().enumerate();
+        let wide = wide.filter_map(|(at, group)| Some((at, group.numbers.as_ref()?.wide()?)));
+        let wide: Vec<(usize, &Wide)> = wide.collect();
+        bincode::serde::encode_into_std_write(&wide, &mut bytes, config).map_err(bad)?;
         // Software that knows the function knows this part, too.
         if Needs::of(query).digest.is_some() {
             self.groups.iter().for_each(|group| bytes.extend(group.digest.0.to_be_bytes()));
@@ -256,25 +263,18 @@ impl Partial {
     pub fn decode(bytes: &[u8], query: &Query) -> Result<Self> {
         let bad = |why: String| AggregateError::Partial(why);
         let (&format, rest) = bytes.split_first().ok_or_else(|| bad("it is empty".to_owned()))?;
-        let wanted = query.rules.number();
-        if format > 0 && u32::from(format) < wanted {
-            return Err(AggregateError::OlderRules);
-        }
-        if u32::from(format) != wanted {
+        if format != RULES {
             return Err(bad(format!("unknown format {format}")));
         }
         let (mut groups, mut read): (Vec<Group>, _) =
             decode_prefix(rest, MEMORY_MAX).map_err(|e| bad(e.to_string()))?;
-        if query.rules >= Rules::Second {
-            let (wide, more): (Vec<(usize, Wide)>, _) =
-                decode_prefix(&rest[read..], MEMORY_MAX).map_err(|e| bad(e.to_string()))?;
-            read += more;
-            for (at, wide) in wide {
-                let numbers = groups.get_mut(at).and_then(|group| group.numbers.as_mut());
-                let numbers =
-                    numbers.ok_or_else(|| bad("decimals of an unknown group".to_owned()))?;
-                numbers.set_wide(wide).map_err(bad)?;
-            }
+        let (wide, more): (Vec<(usize, Wide)>, _) =
+            decode_prefix(&rest[read..], MEMORY_MAX).map_err(|e| bad(e.to_string()))?;
+        read += more;
+        for (at, wide) in wide {
+            let numbers = groups.get_mut(at).and_then(|group| group.numbers.as_mut());
+            let numbers = numbers.ok_or_else(|| bad("decimals of an unknown group".to_owned()))?;
+            numbers.set_wide(wide).map_err(bad)?;
         }
         if Needs::of(query).digest.is_some() {
             for group in &mut groups {
@@ -298,7 +298,7 @@ impl Partial {
                 return Err(bad("it belongs to another query".to_owned()));
             }
             let is_valid = group.rows.max(group.skipped) <= COUNT_MAX
-                && group.numbers.as_ref().is_none_or(|n| n.is_valid(query.rules));
+                && group.numbers.as_ref().is_none_or(Numbers::is_valid);
             if !is_valid {
                 return Err(bad("its fields contradict each other".to_owned()));
             }

@@ -13,7 +13,7 @@ use num_bigint::BigInt;
 pub struct AggregateResult {
     /// Rows that the condition accepted.
     pub rows: u64,
-    /// Accepted rows whose value is not a number although a function needs one.
+    /// Accepted rows that lack the number which a function needs: its field is missing or null, or has `try:` and another value.
     pub skipped: u64,
     /// The groups: `null` first, then by name. If rows are not grouped, a single one without a name.
     pub groups: Vec<GroupResult>,
@@ -26,7 +26,7 @@ pub struct GroupResult {
     pub name: Option<Vec<u8>>,
     /// Number of rows in the group.
     pub rows: u64,
-    /// Rows of the group whose value is not a number although a function needs one.
+    /// The same as [`AggregateResult::skipped`], for the rows of the group.
     pub skipped: u64,
     /// Result of each function.
     pub figures: Vec<(Function, Figure)>,

@@ -1,8 +1,10 @@
-//! Operands of comparisons.
+//! Operands of comparisons, and their conversions, which are those of SQL.
 
 use crate::ValueSource;
 use crate::number::Number;
-use crate::value::{is_json_number, json_text};
+use crate::value::json_text;
+use isotherm_plan::batch::Cell;
+use isotherm_plan::value::Value;
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::sync::OnceLock;
@@ -15,68 +17,134 @@ pub(crate) enum Scalar<'a> {
     Text(Cow<'a, [u8]>),
     Bool(bool),
     Null,
-    /// The value of a row. It compares as a number with numbers, and as text otherwise.
-    Value(Option<Number>, Cow<'a, [u8]>),
+    /// A JSON object or array.
+    Nested,
+    /// A whole value, or a field of a hash. It compares as a number with numbers, and as text otherwise.
+    Plain(Option<Number>, &'a [u8]),
 }
 
-impl<'a> Scalar<'a> {
-    /// Converts JSON text; `None` for arrays and objects, which cannot be compared.
-    pub fn of_json(text: &'a str) -> Option<Self> {
-        Some(match text {
-            "true" => Self::Bool(true),
-            "false" => Self::Bool(false),
-            "null" => Self::Null,
-            text if is_json_number(text.as_bytes()) => {
-                Self::of_number(Number::decimal(text.as_bytes())?)
-            }
-            text if text.starts_with('"') => Self::Text(json_text(text.as_bytes())),
-            _ => return None,
-        })
-    }
+/// How two scalars are compared.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Manner {
+    /// With `=` or `!=`.
+    pub is_equality: bool,
+    /// The right side is a literal.
+    pub has_literal: bool,
+}
 
-    /// Converts the part of a value that `source` selects.
-    pub fn of_value(part: &'a [u8], source: &ValueSource) -> Self {
-        Self::Value(source.compared(part), source.text(part))
+/// Neither side can be converted to the type of the other.
+#[derive(Debug)]
+pub(crate) struct Incomparable;
+
+impl<'a> Scalar<'a> {
+    /// Converts a cell whose numbers `source` reads; `None` if it is missing.
+    pub fn of_cell(cell: Cell<'a>, source: &ValueSource) -> Option<Self> {
+        Some(match cell {
+            Cell::Missing => return None,
+            Cell::Plain(text) => Self::Plain(source.compared(text), text),
+            Cell::Json(b"true") => Self::Bool(true),
+            Cell::Json(b"false") => Self::Bool(false),
+            Cell::Json(b"null") => Self::Null,
+            Cell::Json(text @ [b'"', ..]) => Self::Text(json_text(text)),
+            Cell::Json(text) => source.compared(text).map_or(Self::Nested, Self::of_number),
+        })
     }
 
     pub fn of_number(number: Number) -> Self {
         Self::Number(number, OnceLock::new())
     }
 
-    fn number(&self) -> Option<&Number> {
+    /// Its type, for an error message.
+    pub fn described(&self) -> &'static str {
         match self {
-            Self::Number(number, _) | Self::Value(Some(number), _) => Some(number),
+            Self::Number(..) | Self::Plain(Some(_), _) => "a number",
+            Self::Text(_) | Self::Plain(None, _) => "text",
+            Self::Bool(_) => "true or false",
+            Self::Null => "null",
+            Self::Nested => "an object or array",
+        }
+    }
+
+    fn number(&self) -> Option<Cow<'_, Number>> {
+        match self {
+            Self::Number(number, _) | Self::Plain(Some(number), _) => Some(Cow::Borrowed(number)),
+            Self::Text(text) => Number::decimal(text).map(Cow::Owned),
             _ => None,
         }
     }
 
-    fn float(&self) -> Option<f64> {
+    fn float(&self, number: &Number) -> f64 {
         match self {
-            Self::Number(number, float) => Some(*float.get_or_init(|| number.to_f64())),
-            _ => self.number().map(Number::to_f64),
+            Self::Number(_, float) => *float.get_or_init(|| number.to_f64()),
+            _ => number.to_f64(),
+        }
+    }
+
+    fn truth(&self) -> Option<bool> {
+        match self {
+            Self::Bool(truth) => Some(*truth),
+            Self::Number(number, _) => Value::text(number.to_f64().to_string()).to_bool(),
+            _ => Value::text(self.text()?).to_bool(),
         }
     }
 
     pub fn text(&self) -> Option<&[u8]> {
         match self {
-            Self::Text(text) | Self::Value(_, text) => Some(text),
+            Self::Text(text) => Some(text),
+            Self::Plain(_, text) => Some(text),
             _ => None,
         }
     }
 
-    /// Returns the order; `None` if the types differ.
-    pub fn compare(&self, other: &Scalar<'_>) -> Option<Ordering> {
-        match (self, other) {
-            (Self::Bool(a), Scalar::Bool(b)) => Some(a.cmp(b)),
+    /// Returns the order. `None`: a field is null, so the comparison is false.
+    pub fn compare(
+        &self,
+        other: &Scalar<'_>,
+        manner: Manner,
+    ) -> Result<Option<Ordering>, Incomparable> {
+        let order = match (self, other) {
             (Self::Null, Scalar::Null) => Some(Ordering::Equal),
-            (Self::Text(_), _) | (_, Scalar::Text(_)) => Some(self.text()?.cmp(other.text()?)),
-            _ => match (self.number()?, other.number()?) {
-                // If one side is a double, both are compared as doubles.
-                (Number::Float(_), _) | (_, Number::Float(_)) => {
-                    self.float()?.partial_cmp(&other.float()?)
-                }
-                (a, b) => a.compare(b),
+            (_, Scalar::Null) if manner.has_literal => Some(Ordering::Greater),
+            (Self::Null, _) | (_, Scalar::Null) => return Ok(None),
+            (Self::Number(..), Scalar::Text(text)) if manner.has_literal && manner.is_equality => {
+                // Neither `007` nor `N/A` is the spelling of any number.
+                let is_number = matches!(Cell::Plain(text).value(), Value::Number(_));
+                if is_number { self.converted(other) } else { Some(Ordering::Less) }
+            }
+            _ => match self.text().zip(other.text()) {
+                Some((own, text)) if manner.has_literal => Some(own.cmp(text)),
+                Some((own, text)) => self.of_two_texts(other, own.cmp(text), manner),
+                None => self.converted(other),
             },
+        };
+        order.map(Some).ok_or(Incomparable)
+    }
+
+    /// Two fields with text are compared as numbers if both spell one. Equal JSON strings have the same bytes.
+    fn of_two_texts(
+        &self,
+        other: &Scalar<'_>,
+        by_bytes: Ordering,
+        manner: Manner,
+    ) -> Option<Ordering> {
+        if manner.is_equality && matches!((self, other), (Self::Text(_), Scalar::Text(_))) {
+            return Some(by_bytes);
+        }
+        let has_number = self.number().is_some() || other.number().is_some();
+        self.converted(other).or((manner.is_equality || !has_number).then_some(by_bytes))
+    }
+
+    /// The order as booleans if one side is such, and otherwise as numbers.
+    fn converted(&self, other: &Scalar<'_>) -> Option<Ordering> {
+        if matches!((self, other), (Self::Bool(_), _) | (_, Scalar::Bool(_))) {
+            return Some(self.truth()?.cmp(&other.truth()?));
+        }
+        match (&*self.number()?, &*other.number()?) {
+            // If one side is a double, both are compared as doubles.
+            (a @ Number::Float(_), b) | (a, b @ Number::Float(_)) => {
+                self.float(a).partial_cmp(&other.float(b))
+            }
+            (a, b) => a.compare(b),
         }
     }
 }

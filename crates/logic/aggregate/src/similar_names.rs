@@ -41,10 +41,15 @@ pub(crate) fn spell_field(name: &[u8]) -> String {
 
 /// The first names that were found in rows.
 #[derive(Default)]
-pub(crate) struct SimilarNames(BTreeSet<String>);
+pub struct SimilarNames {
+    names: BTreeSet<String>,
+    has_rows: bool,
+}
 
 impl SimilarNames {
+    /// Adds the names in a row.
     pub fn add_row(&mut self, value: &[u8], kind: ValueKind) {
+        self.has_rows = true;
         if kind == ValueKind::Hash {
             isotherm_values::hash::fields(value).for_each(|(name, _)| self.add(spell_field(name)));
         } else if let Ok(json @ (Value::Object(_) | Value::Array(_))) =
@@ -68,19 +73,23 @@ impl SimilarNames {
     }
 
     fn add(&mut self, name: String) {
-        if self.0.len() < NAMES_MAX && name.len() <= NAME_BYTES_MAX {
-            self.0.insert(name);
+        if self.names.len() < NAMES_MAX && name.len() <= NAME_BYTES_MAX {
+            self.names.insert(name);
         }
     }
 
-    /// What to write instead of `typed`.
-    pub fn advice(&self, typed: &str) -> String {
+    /// The end of a message, which says what to write instead of `typed`. Empty if no row was added.
+    pub(crate) fn advice(&self, typed: &str) -> String {
         if ["json:", "field:"].iter().any(|kind| typed.rfind(kind).is_some_and(|at| at > 0)) {
-            return "only one field can be named there".to_owned();
+            return "; only one field can be named there".to_owned();
         }
-        let names = Vec::from_iter(self.0.iter().map(String::as_str));
-        isotherm_plan::similar::advice(typed, &names, |name| {
+        if !self.has_rows {
+            return String::new();
+        }
+        let names = Vec::from_iter(self.names.iter().map(String::as_str));
+        let advice = isotherm_plan::similar::advice(typed, &names, |name| {
             name.split_once(':').map_or("", |(_, stem)| stem)
-        })
+        });
+        format!("; {}", advice.replace(char::is_control, " "))
     }
 }

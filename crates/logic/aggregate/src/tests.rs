@@ -49,7 +49,7 @@ const EXACT: &str = "count,sum,avg,min,max,stddev";
 #[test]
 fn decimals_are_summed_exactly() {
     assert_eq!(
-        figures(EXACT, "text", &["0.1", "0.2", "-1.3", "x"]),
+        figures(EXACT, "try:text", &["0.1", "0.2", "-1.3", "x"]),
         "count=4 sum=-1 avg=-0.333333333333333333 min=-1.3 max=0.2 stddev=0.838649708360608287 skipped=1"
     );
     assert_eq!(
@@ -60,7 +60,7 @@ fn decimals_are_summed_exactly() {
     assert_eq!(
         figures(
             EXACT,
-            "i64",
+            "try:i64",
             &["-9223372036854775808", "9223372036854775807", "9223372036854775808", "1.5"]
         ),
         "count=4 sum=-1 avg=-0.5 min=-9223372036854775808 max=9223372036854775807 \
@@ -71,7 +71,7 @@ fn decimals_are_summed_exactly() {
 #[test]
 fn doubles_are_rounded_once() {
     assert_eq!(
-        figures(EXACT, "f64", &["1e308", "1e308", "1", "-1e308", "-1e308", "NaN", "nope"]),
+        figures(EXACT, "try:f64", &["1e308", "1e308", "1", "-1e308", "-1e308", "NaN", "nope"]),
         "count=7 sum=1 avg=0.2 min=-1e308 max=1e308 stddev=1e308 skipped=2"
     );
     assert_eq!(figures("sum,avg", "f64", &["0.1"; 10]), "sum=1 avg=0.1");
@@ -113,9 +113,9 @@ fn binary_and_json_values_are_numbers() {
     ];
     assert_eq!(
         figures("sum", "json:a.n", &rows),
-        "sum=15.100000000000000000000000000001 skipped=2"
+        "sum=22.100000000000000000000000000001 skipped=1"
     );
-    assert_eq!(figures("sum", "json-f64:a.n", &rows), "sum=15.1 skipped=2");
+    assert_eq!(figures("sum", "json-f64:a.n", &rows), "sum=22.1 skipped=1");
 }
 
 /// Messages are cut by this size.
@@ -292,7 +292,7 @@ proptest! {
     ) {
         let query = query(
             "count,sum,avg,min,max,stddev,distinct,p1,p50,p99.9",
-            if is_float { "f64" } else { "text" },
+            if is_float { "try:f64" } else { "try:text" },
             "",
             if grouped { "split:/:2" } else { "" },
         );
@@ -394,7 +394,7 @@ fn condition_with_hundreds_of_paths_parses_a_document_once() {
         assert_eq!(partial.rows(), 0);
         begun.elapsed()
     };
-    let one = time("json:f299 = 1").max(time("json:f299 = 1"));
+    let one = time("json:f299 = 'no'").max(time("json:f299 = 'no'"));
     let all: Vec<_> = (0..300).map(|n| format!("json:f{n} = 'no'")).collect();
     let all = time(&all.join(" or "));
     let same: Vec<_> = (0..300).map(|n| format!("json:f1 = '{n}'")).collect();

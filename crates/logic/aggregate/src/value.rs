@@ -46,8 +46,8 @@ impl ValueSource {
         }
     }
 
-    /// The number that a part of a value represents. NaN is not a number here, because it has no place in any
-    /// order or sum.
+    /// The number that a part of a value represents. A JSON string is converted, as in SQL. NaN is not a number
+    /// here, because it has no place in any order or sum.
     #[inline]
     pub(crate) fn number(&self, part: &[u8]) -> Option<Number> {
         let integer = |bytes: [u8; 8], le: bool| {
@@ -64,8 +64,10 @@ impl ValueSource {
             Self::F64 => parse_double(part).and_then(float),
             Self::F64Le => part.try_into().ok().map(f64::from_le_bytes).and_then(float),
             Self::F64Be => part.try_into().ok().map(f64::from_be_bytes).and_then(float),
-            Self::Json(..) => is_json_number(part).then(|| Number::decimal(part))?,
-            Self::JsonF64(..) => is_json_number(part).then(|| parse_double(part))?.and_then(float),
+            Self::Json(..) => Number::decimal(&json_text(part)),
+            Self::JsonF64(..) => {
+                parse_double(&json_text(part)).filter(|value| value.is_finite()).and_then(float)
+            }
         }
     }
 
@@ -86,18 +88,27 @@ impl ValueSource {
         }
     }
 
+    /// What a value has to be, for an error message.
+    pub(crate) fn wanted(&self, number: Option<&Number>) -> &'static str {
+        match self {
+            _ if number.is_some() => "within the range of numbers",
+            Self::I64 => "a whole number of 64 bits",
+            _ if self.is_binary() => "a number of 8 bytes",
+            _ => "a number",
+        }
+    }
+
     /// Whether its numbers are 8 bytes, and not text.
     pub(crate) fn is_binary(&self) -> bool {
         matches!(self, Self::I64Le | Self::I64Be | Self::F64Le | Self::F64Be)
     }
 
     /// The number that a part of a value is compared as. This includes numbers that cannot be summed, so that
-    /// a condition can accept their rows, which are then counted as skipped.
+    /// a condition can leave out their rows.
     pub(crate) fn compared(&self, part: &[u8]) -> Option<Number> {
         let number = self.number(part);
         match self {
-            Self::I64 | Self::F64 => number.or_else(|| Number::decimal(part)),
-            Self::JsonF64(..) if is_json_number(part) => number.or_else(|| Number::decimal(part)),
+            Self::I64 | Self::F64 | Self::JsonF64(..) => number.or_else(|| Number::decimal(part)),
             _ => number,
         }
     }
@@ -119,16 +130,14 @@ fn parse_double(text: &[u8]) -> Option<f64> {
 }
 
 /// The content of a JSON string; any other text is returned unchanged.
+#[inline]
 pub(crate) fn json_text(part: &[u8]) -> Cow<'_, [u8]> {
+    let [b'"', content @ .., b'"'] = part else { return Cow::Borrowed(part) };
     match std::str::from_utf8(part).map(crate::json_path::unquoted) {
         Ok(Cow::Owned(text)) => Cow::Owned(text.into_bytes()),
         Ok(Cow::Borrowed(text)) => Cow::Borrowed(text.as_bytes()),
-        Err(_) => Cow::Borrowed(part),
+        Err(_) => Cow::Borrowed(content),
     }
-}
-
-pub(crate) fn is_json_number(part: &[u8]) -> bool {
-    part.first().is_some_and(|b| *b == b'-' || b.is_ascii_digit())
 }
 
 impl FromStr for ValueSource {

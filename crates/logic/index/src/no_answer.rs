@@ -23,6 +23,8 @@ pub enum NoAnswer {
     ExtremesRemoved,
     /// A leaf has numbers that do not fit into 128 bits.
     TooManyDigits,
+    /// A leaf has a row that the query fails for, and only a scan can name its key. For SQL, it may have a number in quotes.
+    UnusableRows,
     /// Too much was written after the timestamp.
     Changing,
     /// The answer was compared with the rows, and differed.
@@ -43,6 +45,7 @@ impl NoAnswer {
             Self::Split => "the range was just split",
             Self::ExtremesRemoved => "the smallest or largest values were just removed",
             Self::TooManyDigits => "some numbers have too many digits for an index",
+            Self::UnusableRows => "the index lacks a number or a group for some rows",
             Self::Changing => "too much of the index has just changed",
             Self::Wrong => "the index differed from the rows",
         }

@@ -294,6 +294,9 @@ impl SpanIndex {
                     return Ok(());
                 }
                 match aggregate.is_repairable() {
+                    _ if aggregate.has_unusable_rows(query, undone) => {
+                        (NoAnswer::UnusableRows, false)
+                    }
                     // A repair does not help if only the state at an earlier timestamp is unknown.
                     true => (
                         NoAnswer::ExtremesRemoved,

@@ -231,6 +231,11 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "crates/logic/plan/src/sink/limits.rs",
     ),
     (
+        "isotherm.v1.QueryFailure.message",
+        Bytes(TEXT_BYTES_MAX),
+        "crates/serve/gateway/src/grpc/live.rs",
+    ),
+    (
         "isotherm.v1.QuerySummary.warnings",
         Items(SQL_WARNINGS_MAX),
         "crates/logic/sql/src/execute/cursor.rs",

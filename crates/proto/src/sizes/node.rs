@@ -119,6 +119,11 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         "crates/range/query/src/limits.rs",
     ),
     (
+        "isotherm.internal.v1.AggregateResponse.found_fields",
+        Bytes(256),
+        "a bit for each field of a query: crates/logic/aggregate/src/found.rs",
+    ),
+    (
         "isotherm.internal.v1.AggregateResponse.refusals",
         Cut(PIECES_BYTES_MAX),
         "crates/range/query/src/limits.rs",

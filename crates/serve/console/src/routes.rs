@@ -316,8 +316,8 @@ async fn largest_groups(console: &Console, name: &str, position: Option<usize>) 
         };
         let options = AggregateOptions { span: index.span, query, ..AggregateOptions::default() };
         let done = console.client.aggregate(options).await.map_err(|mut error| {
-            // The query of an index is valid, so its result is too large.
-            if matches!(error.kind, ErrorKind::Invalid) {
+            // The query of an index is valid, so unless a row is at fault, its result is too large.
+            if error.kind == ErrorKind::Invalid && error.unusable_rows_at().is_none() {
                 error.message = format!("too many groups for this page: use `isotherm top {name}`");
             }
             error

@@ -1,4 +1,4 @@
-//! Aggregates on the real binary: every stored number is included or counted as skipped, similar values are
+//! Aggregates on the real binary: every stored number is included, or with `try:` counted as skipped, similar values are
 //! distinguished, and the load of scans is not attributed to a single key.
 
 use isotherm_client::aggregate::{Figure, Fold, Query, QueryText};
@@ -166,22 +166,20 @@ fn sums(script: &Script, of_doubles: f64) {
     script.check(total["p50"].as_f64().is_some_and(is_near), total.to_string());
 }
 
-/// Numbers beyond the range of doubles and other text count as skipped, with `--where` too.
+/// With `try:`, numbers beyond the range of doubles and other text count as skipped, with `--where` too.
 fn skipped_values(script: &Script) {
-    script.prints("odd/", &["--fn", "sum"], &["\"rows\":4", "\"skipped\":2", "\"sum\":13"]);
-    script.prints(
-        "odd/",
-        &["--fn", "sum", "--where", "value > 5"],
-        &["\"rows\":3", "\"skipped\":1", "\"sum\":13"],
-    );
-    let f64s = ["--fn", "sum,max", "--value", "f64"];
+    let sum = ["--fn", "sum", "--value", "try:text"];
+    script.prints("odd/", &sum, &["\"rows\":4", "\"skipped\":2", "\"sum\":13"]);
+    let filtered = [&sum[..], &["--where", "value > 5"]].concat();
+    script.prints("odd/", &filtered, &["\"rows\":3", "\"skipped\":1", "\"sum\":13"]);
+    let f64s = ["--fn", "sum,max", "--value", "try:f64"];
     script.prints("inf/", &f64s, &["\"max\":6", "\"sum\":\"-Infinity\"", "\"skipped\":1"]);
     let filtered = [&f64s[..], &["--where", "value > 5"]].concat();
     script.prints("inf/", &filtered, &["\"rows\":2", "\"skipped\":1", "\"sum\":6"]);
-    let table = script.run(&["aggregate", "-o", "table", "--prefix", "odd/", "--fn", "sum"]);
+    let table = script.run(&[&["aggregate", "-o", "table", "--prefix", "odd/"], &sum[..]].concat());
     let is_shown = table.out.lines().any(|line| line.split_whitespace().eq(["skipped", "2"]));
     script.check(is_shown, format!("{table:?}"));
-    let grouped = "aggregate -o table --prefix odd/ --fn sum --group-by prefix:4";
+    let grouped = "aggregate -o table --prefix odd/ --fn sum --value try:text --group-by prefix:4";
     let table = script.run(&grouped.split(' ').collect::<Vec<_>>());
     script.check(table.out.contains("SKIPPED"), format!("{table:?}"));
 }

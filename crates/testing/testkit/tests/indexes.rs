@@ -81,7 +81,8 @@ async fn definitions_that_do_not_fit_the_rows_are_explained_and_leave_no_memory(
     let (cluster, script) = start(105_000).await;
     // All of them overlap.
     assert_eq!(create(&script, "unparsed", "--prefix row/ --fn sum --value json:amount"), "ready");
-    let unparsed = run(&script, "aggregate --prefix row/ --fn sum --value json:amount --explain");
+    let unparsed =
+        run(&script, "aggregate --prefix row/ --fn sum --value try:json:amount --explain");
     assert_eq!((ways(&unparsed)[0].0, &unparsed["skipped"]), ("index", &105_000.into()));
     assert_eq!(
         create(&script, "groups", "--prefix row --fn sum --group-by prefix:10"),

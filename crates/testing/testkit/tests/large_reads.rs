@@ -94,7 +94,7 @@ async fn expensive_filter_on_large_documents_does_not_block_scans() {
     for n in 0..7 {
         client.put(format!("small{n}"), "1").await.unwrap();
     }
-    let paths: Vec<_> = (0..300).map(|n| format!("json:f{n} = 1")).collect();
+    let paths: Vec<_> = (0..300).map(|n| format!("json:f{n} = 'no'")).collect();
     let request = AggregateRequest {
         figures: vec!["count".to_owned()],
         filter: paths.join(" or "),

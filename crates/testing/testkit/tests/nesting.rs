@@ -57,7 +57,7 @@ async fn nested_json_is_imported_indexed_and_summed() {
     let sql = format!("SELECT sum(n) AS n, count({}) AS deep FROM t", path(128));
     assert_eq!(operator.script.run(&["sql", &sql, "-ocsv"]).out, "n,deep\n42,1\n");
     for (flag, argument, code) in [
-        ("--where", format!("json:{} != 1", path(128)), 0),
+        ("--where", format!("try:json:{} != 1", path(128)), 0),
         ("--where", format!("json:{} != 1", path(1000)), 2),
         ("--where", nested("not (", "json:n = 21", ")", 62), 0),
         ("--where", nested("not ", "json:n = 21", "", 1000), 0),

@@ -83,35 +83,6 @@ async fn dry_run_shows_rows_and_writes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_the_spreadsheet_export_changes_formulas() {
-    let (_cluster, script) = started().await;
-    assert_eq!(import(&script, "rows.tsv", b"@a\t=1+1\nb\t-5\nc\t=A1\n").code, 0);
-    let plain = script.run(&words("export --format csv"));
-    assert_eq!(plain.out, "key,value\n@a,=1+1\nb,-5\nc,=A1\n");
-    assert_eq!(plain.err.matches("--spreadsheet").count(), 1, "{plain:?}");
-    let safe = script.run(&words("export --format csv --spreadsheet"));
-    assert_eq!(safe.out, "key,value\n'@a,'=1+1\nb,-5\nc,'=A1\n");
-    assert_eq!(safe.err, "");
-    assert_eq!(script.run(&words("export --spreadsheet")).code, 2);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn advice_of_aggregate_lists_the_skipped_rows() {
-    let (_cluster, script) = started().await;
-    assert_eq!(import(&script, "rows.tsv", b"k1\t1\nk2\tn/a\nk3\t-2\nk4\t1,300\n").code, 0);
-    let mut args = words("aggregate --fn sum --group-by prefix:1");
-    let said = script.run(&args).err;
-    assert!(said.contains("2 of 4 rows were skipped: their values are not numbers"), "{said}");
-    let advice: Vec<_> = said.split_once("with: ").unwrap().1.split('\'').collect();
-    args.extend(words(advice[0]));
-    args.push(advice[1]);
-    let listed = script.run(&args).json();
-    let groups = listed["groups"].as_array().unwrap().iter();
-    let keys: Vec<_> = groups.map(|group| group["key"].as_str().unwrap()).collect();
-    assert_eq!(keys, ["k2", "k4"]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn imports_of_numbered_rows_add_up_unless_one_is_resumed() {
     let (_cluster, script) = started().await;
     let (line, file) = ("t.csv --record --prefix n/", b"region,amount\neu,5\neu,5\nus,3\n");
@@ -158,26 +129,6 @@ async fn selecting_flag_with_two_values_is_refused_or_gets_a_warning() {
     assert!(read.out == "b\t2\n" && read.err.contains("--prefix \"a\" is ignored"), "{read:?}");
     let same = run("backup create copy --prefix a --prefix=a -o json -o table");
     assert!(same.out.contains("with the prefix a") && !same.err.contains("ignored"), "{same:?}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn unknown_field_and_comparison_across_types_get_a_warning() {
-    let (_cluster, script) = started().await;
-    assert_eq!(import(&script, "t.csv --key order_id --record --prefix a/", ORDERS).code, 0);
-    let many: String = (0..15_000).map(|n| format!("{n}\t{{\"n\":1}}\n")).collect();
-    assert_eq!(import(&script, "t.tsv --prefix b/", many.as_bytes()).code, 0);
-    for (line, warning) in [
-        ("aggregate --to b --group-by json:Item", "no row has json:Item; did you mean json:item?"),
-        ("aggregate --to b --where json:amount='3'", "json:amount is a number"),
-        ("aggregate --where json:item='ink'", ""),
-        ("aggregate --where json:N=1", "none of the first"),
-        ("index create items --to b --group-by json:Item", "did you mean json:item?"),
-        ("top items", "did you mean json:item?"),
-    ] {
-        let done = script.run(&words(line));
-        let is_right = done.err.contains(warning) && done.err.is_empty() == warning.is_empty();
-        assert!(done.code == 0 && is_right, "{line}: {done:?}");
-    }
 }
 
 fn rows(script: &Script, sql: &str) -> String {

@@ -680,16 +680,18 @@ class AggregateRequest(_message.Message):
     def __init__(self, start_key: _Optional[bytes] = ..., end_key: _Optional[bytes] = ..., at: _Optional[int] = ..., figures: _Optional[_Iterable[str]] = ..., value: _Optional[str] = ..., filter: _Optional[str] = ..., group_by: _Optional[_Iterable[str]] = ..., groups_max: _Optional[int] = ..., no_index: bool = ...) -> None: ...
 
 class AggregateResponse(_message.Message):
-    __slots__ = ("header", "progress", "groups", "totals")
+    __slots__ = ("header", "progress", "groups", "totals", "failure")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     GROUPS_FIELD_NUMBER: _ClassVar[int]
     TOTALS_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
     header: AggregateHeader
     progress: AggregateProgress
     groups: AggregateGroups
     totals: AggregateTotals
-    def __init__(self, header: _Optional[_Union[AggregateHeader, _Mapping]] = ..., progress: _Optional[_Union[AggregateProgress, _Mapping]] = ..., groups: _Optional[_Union[AggregateGroups, _Mapping]] = ..., totals: _Optional[_Union[AggregateTotals, _Mapping]] = ...) -> None: ...
+    failure: QueryFailure
+    def __init__(self, header: _Optional[_Union[AggregateHeader, _Mapping]] = ..., progress: _Optional[_Union[AggregateProgress, _Mapping]] = ..., groups: _Optional[_Union[AggregateGroups, _Mapping]] = ..., totals: _Optional[_Union[AggregateTotals, _Mapping]] = ..., failure: _Optional[_Union[QueryFailure, _Mapping]] = ...) -> None: ...
 
 class AggregateHeader(_message.Message):
     __slots__ = ("at",)
@@ -848,6 +850,14 @@ class QueryResponse(_message.Message):
     rows: QueryRows
     summary: QuerySummary
     def __init__(self, header: _Optional[_Union[QueryHeader, _Mapping]] = ..., rows: _Optional[_Union[QueryRows, _Mapping]] = ..., summary: _Optional[_Union[QuerySummary, _Mapping]] = ...) -> None: ...
+
+class QueryFailure(_message.Message):
+    __slots__ = ("at", "message")
+    AT_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    at: int
+    message: str
+    def __init__(self, at: _Optional[int] = ..., message: _Optional[str] = ...) -> None: ...
 
 class QueryHeader(_message.Message):
     __slots__ = ("at", "columns")

@@ -1,8 +1,11 @@
 //! What an aggregate uses of a row.
 
+use super::marks::{Mark, Marks};
+use crate::fold::is_unusable;
+use crate::input::Place;
 use crate::number::Number;
-use crate::row::Row;
-use crate::{Function, GroupBy, Query};
+use crate::{Function, Functions, GroupBy, Query};
+use isotherm_plan::batch::{Cell, Extractor, Field, Places, begins_like_object};
 use isotherm_plan::expr::key_shape;
 use isotherm_types::ValueKind;
 
@@ -13,11 +16,36 @@ pub struct Item {
     pub(super) group: Option<Box<[u8]>>,
     /// `None`: the value is not a number, or the query needs none.
     pub(super) number: Option<Number>,
-    /// Its key has another shape than the query demands, so it is in no group.
-    pub(super) is_left_out: bool,
+    pub(super) marks: Marks,
+}
+
+/// Finds the value and the group of a single row in one pass. Scans read batches instead.
+#[derive(Debug, Clone)]
+pub(crate) struct ItemReader {
+    extractor: Extractor,
+    /// Slots of the extractor, for those that are fields.
+    value: Option<usize>,
+    group: Option<usize>,
+}
+
+impl ItemReader {
+    pub fn new(functions: &Functions, value: &Place, group: &Place) -> Self {
+        let mut extractor = Extractor::default();
+        let mut slot = |place: &Place| match place.field() {
+            Field::Path(steps, records) => Some(extractor.add(&steps, records)),
+            _ => None,
+        };
+        let value = if functions.any(Function::is_numeric) { slot(value) } else { None };
+        let group = slot(group);
+        Self { extractor, value, group }
+    }
 }
 
 impl Item {
+    pub(super) fn is_left_out(&self) -> bool {
+        self.marks.has(Mark::LeftOut)
+    }
+
     /// Memory in bytes.
     pub fn size_bytes(&self) -> usize {
         let number = match &self.number {
@@ -35,7 +63,7 @@ impl PartialEq for Item {
             (Some(Number::Float(a)), Some(Number::Float(b))) => a.to_bits() == b.to_bits(),
             (a, b) => a == b,
         };
-        is_same_number && self.group == other.group && self.is_left_out == other.is_left_out
+        is_same_number && self.group == other.group && self.marks == other.marks
     }
 }
 
@@ -52,14 +80,36 @@ impl Query {
 
     /// As [`Self::item`], for a row of any type.
     pub fn item_typed(&self, key: &[u8], value: &[u8], kind: ValueKind) -> Item {
+        let mut item = Item { group: None, number: None, marks: Marks::default() };
         if self.keys.as_ref().is_some_and(|shape| !key_shape::matches(key, shape)) {
-            return Item { group: None, number: None, is_left_out: true };
+            item.marks.set(Mark::LeftOut, true);
+            return item;
         }
-        let row = Row::new(&self.values, key, value, kind);
-        let group = self.group_of(&row).map(|name| name.into_owned().into_boxed_slice());
-        let needs_number = self.functions.any(Function::is_numeric);
-        let number = needs_number.then(|| row.part().and_then(|part| self.number(part))).flatten();
-        Item { group, number, is_left_out: false }
+        let (reader, mut places) = (&self.items, Places::default());
+        let is_broken = reader.value.or(reader.group).is_some()
+            && !reader.extractor.find(value, kind, &mut places)
+            && begins_like_object(value);
+        let field = |slot| reader.extractor.cell(slot, value, kind, &places);
+        if self.is_grouped() {
+            let cell = reader.group.map_or(Cell::Plain(key), field);
+            let has_flaw = self.group.place.flaw(cell, is_broken).is_some();
+            item.group = self.group_name(cell).filter(|_| !has_flaw).map(Box::from);
+            item.marks.set(Mark::NoGroup, cell == Cell::Missing);
+            item.marks.set(Mark::UnusableGroup, has_flaw);
+        }
+        if self.functions.any(Function::is_numeric) {
+            let whole = if kind == ValueKind::String { Cell::Plain(value) } else { Cell::Missing };
+            let cell = reader.value.map_or(whole, field);
+            let has_flaw = self.value.place.flaw(cell, is_broken).is_some();
+            item.number =
+                cell.bytes().filter(|_| !has_flaw).and_then(|part| self.source.number(part));
+            let is_quoted = item.number.is_some() && matches!(cell, Cell::Json([b'"', ..]));
+            item.marks.set(Mark::NoValue, cell == Cell::Missing);
+            item.marks
+                .set(Mark::UnusableValue, has_flaw || is_unusable(cell, item.number.as_ref()));
+            item.marks.set(Mark::QuotedNumber, is_quoted);
+        }
+        item
     }
 
     /// Whether an index that is defined by `index` has all that this query needs.
@@ -75,17 +125,15 @@ impl Query {
             Function::Distinct | Function::Digest(_) | Function::Quantile(_) => false,
         };
         let needs_numbers = self.functions.any(Function::is_numeric);
+        let has_same_numbers = self.value.place == index.value.place
+            && std::mem::discriminant(&self.source) == std::mem::discriminant(&index.source);
         self.filter.is_none()
             && index.filter.is_none()
             && self.keys == index.keys
-            && self.rules == index.rules
-            && match (&self.group_by, &index.group_by) {
-                (Some(GroupBy::Json(a, _)), Some(GroupBy::Json(b, _))) => a == b,
-                (a, b) => a == b,
-            }
-            && self.values.fields.name(self.group_field)
-                == index.values.fields.name(index.group_field)
-            && (!needs_numbers || self.values.has_same_source(&index.values))
+            && self.group.place == index.group.place
+            // A path has several spellings.
+            && (matches!(self.group_by, Some(GroupBy::Json(..))) || self.group_by == index.group_by)
+            && (!needs_numbers || has_same_numbers)
             && self.functions.iter().all(has)
     }
 }

@@ -16,7 +16,7 @@ impl Kept {
         let functions = &index.functions;
         Self {
             numbers: functions.any(Function::is_numeric),
-            float: index.values.source.is_float(),
+            float: index.source.is_float(),
             squares: functions.any(|f| f == Function::Stddev),
             extremes: functions.any(|f| matches!(f, Function::Min | Function::Max)),
         }
@@ -31,6 +31,8 @@ pub struct LiveResults {
     min: bool,
     max: bool,
     integers: bool,
+    bare_numbers: bool,
+    is_tried: bool,
 }
 
 impl LiveResults {
@@ -43,6 +45,8 @@ impl LiveResults {
             min: has(Function::Min),
             max: has(Function::Max),
             integers: query.needs_integers,
+            bare_numbers: query.needs_bare_numbers,
+            is_tried: query.value.is_tried,
         }
     }
 }

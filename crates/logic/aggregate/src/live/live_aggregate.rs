@@ -2,6 +2,7 @@
 
 use super::item::Item;
 use super::kept::Kept;
+use super::marks::{Mark, RowCounts};
 use super::tally::Tally;
 use super::undone::Undone;
 use crate::numbers::Needs;
@@ -13,8 +14,8 @@ use indexmap::IndexMap;
 #[derive(Debug, Clone)]
 pub struct LiveAggregate {
     kept: Kept,
-    /// Number of rows in all groups, and of those that are left out.
-    rows: u64,
+    /// The rows in all groups, and those that are left out.
+    rows: RowCounts,
     groups: Groups,
 }
 
@@ -37,15 +38,15 @@ impl LiveAggregate {
             false => Groups::One(Tally::new(kept)),
             true => Groups::Many { groups: IndexMap::new(), bytes: 0 },
         };
-        Self { kept, rows: 0, groups }
+        Self { kept, rows: RowCounts::default(), groups }
     }
 
     /// Adds a row.
     pub fn add(&mut self, item: &Item) {
-        self.rows += 1;
+        self.rows.change(item.marks, true);
         let number = item.number.as_ref();
         match &mut self.groups {
-            _ if item.is_left_out => {}
+            _ if item.is_left_out() => {}
             Groups::One(tally) => tally.add(number),
             Groups::Many { groups, bytes } => {
                 if let Some(tally) = groups.get_mut(&item.group) {
@@ -61,10 +62,10 @@ impl LiveAggregate {
 
     /// Removes a row that was added.
     pub fn remove(&mut self, item: &Item) {
-        self.rows -= 1;
+        self.rows.change(item.marks, false);
         let number = item.number.as_ref();
         match &mut self.groups {
-            _ if item.is_left_out => {}
+            _ if item.is_left_out() => {}
             Groups::One(tally) => tally.remove(number),
             Groups::Many { groups, bytes } => {
                 let Some(tally) = groups.get_mut(&item.group) else { return };
@@ -79,7 +80,26 @@ impl LiveAggregate {
 
     /// Number of rows.
     pub fn rows(&self) -> u64 {
-        self.rows
+        self.rows.all
+    }
+
+    /// Whether `query` fails for one of the rows, or cannot take their numbers from an index, as they were before the changes in
+    /// `undone`.
+    pub fn has_unusable_rows(&self, query: &Query, undone: Option<&Undone>) -> bool {
+        self.rows_before(undone).need_scan(query)
+    }
+
+    fn rows_before<'a>(&'a self, undone: Option<&'a Undone>) -> &'a RowCounts {
+        undone.and_then(|undone| undone.rows.as_ref()).unwrap_or(&self.rows)
+    }
+
+    fn note_fields(&self, partial: &mut Partial, query: &Query, undone: Option<&Undone>) {
+        let rows = self.rows_before(undone);
+        let inside = rows.all - rows.with(Mark::LeftOut);
+        partial.found.note_rows(query, |input, _| {
+            let is_group = input.place == query.group.place;
+            rows.with(if is_group { Mark::NoGroup } else { Mark::NoValue }) < inside
+        });
     }
 
     /// Whether reading the rows again would make an unknown result known. Not as long as there are numbers that do not
@@ -101,6 +121,9 @@ impl LiveAggregate {
 
     /// Takes back the change of a row from `old` to `new` in `undone`. The last change comes first.
     pub fn undo(&self, undone: &mut Undone, old: Option<&Item>, new: Option<&Item>) {
+        let rows = undone.rows.get_or_insert_with(|| self.rows.clone());
+        new.iter().for_each(|new| rows.change(new.marks, false));
+        old.iter().for_each(|old| rows.change(old.marks, true));
         // A copy of the group, which has no rows if there is none.
         let current = |group: &Option<Box<[u8]>>| match &self.groups {
             Groups::One(tally) => tally.clone(),
@@ -108,10 +131,10 @@ impl LiveAggregate {
                 groups.get(group).cloned().unwrap_or_else(|| Tally::new(self.kept))
             }
         };
-        if let Some(new) = new.filter(|item| !item.is_left_out) {
+        if let Some(new) = new.filter(|item| !item.is_left_out()) {
             undone.group(&new.group, current).remove(new.number.as_ref());
         }
-        if let Some(old) = old.filter(|item| !item.is_left_out) {
+        if let Some(old) = old.filter(|item| !item.is_left_out()) {
             undone.group(&old.group, current).add(old.number.as_ref());
         }
     }
@@ -125,6 +148,9 @@ impl LiveAggregate {
         query: &Query,
         undone: Option<&Undone>,
     ) -> Result<bool> {
+        if self.has_unusable_rows(query, undone) {
+            return Ok(false);
+        }
         let needs = Needs::of(query);
         let bounds =
             [Function::Min, Function::Max].map(|bound| query.functions.any(|f| f == bound));
@@ -167,6 +193,9 @@ impl LiveAggregate {
             }
         };
         let Some(found) = found else { return Ok(false) };
+        if !found.is_empty() {
+            self.note_fields(partial, query, undone);
+        }
         partial.merge_groups(found, query)?;
         Ok(true)
     }
@@ -178,10 +207,11 @@ impl LiveAggregate {
 
     /// Memory in bytes, without that of `Self`.
     pub fn heap_bytes(&self) -> usize {
-        match &self.groups {
+        let groups = match &self.groups {
             Groups::One(tally) => tally.size_bytes() - size_of::<Tally>(),
             Groups::Many { bytes, .. } => *bytes,
-        }
+        };
+        groups + self.rows.heap_bytes()
     }
 }
 

@@ -5,12 +5,14 @@ mod extremes;
 mod item;
 mod kept;
 mod live_aggregate;
+mod marks;
 mod tally;
 #[cfg(test)]
 mod tests;
 mod undone;
 
 pub use item::Item;
+pub(crate) use item::ItemReader;
 pub use kept::LiveResults;
 pub use live_aggregate::LiveAggregate;
 pub use undone::Undone;

@@ -28,6 +28,7 @@ proptest! {
         steps in prop::collection::vec((0u8..12, prop::option::weighted(0.7, value())), 0..120),
         source in prop::sample::select(&["text", "i64", "f64"][..]),
         group_by in prop::sample::select(&["", "prefix:1"][..]),
+        prefix in prop::sample::select(&["", "try:"][..]),
     ) {
         let index = query("count,sum,avg,min,max,stddev", source, group_by);
         let (mut live, mut rows) = (LiveAggregate::new(&index), BTreeMap::<String, String>::new());
@@ -46,10 +47,11 @@ proptest! {
         }
         prop_assert_eq!(live.rows(), rows.len() as u64);
         for functions in ["count", "sum", "count,avg", "min", "max,sum", "stddev"] {
-            let query = query(functions, source, group_by);
+            let query = query(functions, &format!("{prefix}{source}"), group_by);
             prop_assert!(query.is_answered_by(&index));
             let mut fold = Fold::new(&query);
-            rows.iter().try_for_each(|(key, value)| fold.add(key.as_bytes(), value.as_bytes())).unwrap();
+            let scanned = rows.iter().try_for_each(|(key, value)| fold.add(key.as_bytes(), value.as_bytes()));
+            prop_assert_eq!(live.has_unusable_rows(&query, None), scanned.is_err());
             let mut partial = Partial::new();
             if live.merge_into(&mut partial, &query, None).unwrap() {
                 let encoded = partial.encode(&query).unwrap();
@@ -57,7 +59,7 @@ proptest! {
                 prop_assert_eq!(partial.finish(&query), fold.finish().finish(&query), "{}", functions);
             } else {
                 let is_unusual = rows.values().any(|value| value.contains('e'));
-                prop_assert!(is_unusual || functions.contains('m'), "{} is unknown", functions);
+                prop_assert!(scanned.is_err() || is_unusual || functions.contains('m'), "{} is unknown", functions);
             }
         }
     }

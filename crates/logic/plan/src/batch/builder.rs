@@ -26,7 +26,8 @@ enum Source {
     Broken,
 }
 
-fn begins_like_object(value: &[u8]) -> bool {
+/// Whether a value was meant to be a JSON object, be it valid or not.
+pub fn begins_like_object(value: &[u8]) -> bool {
     value.strip_prefix("\u{feff}".as_bytes()).unwrap_or(value).trim_ascii_start().starts_with(b"{")
 }
 

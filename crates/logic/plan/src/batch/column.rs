@@ -9,6 +9,7 @@ use super::spellings::{FIRST_NULL, PLAIN, QUOTED, Spellings};
 use super::times::TimeColumn;
 use super::uuids::UuidColumn;
 use indexmap::IndexSet;
+use std::mem::discriminant;
 
 /// No cell of a packed column is longer.
 const PACKED_BYTES_MAX: u32 = 44;
@@ -116,8 +117,25 @@ impl Column {
     }
 
     /// Whether it is known without a search that no row has the field.
-    pub(crate) fn is_missing(&self) -> bool {
+    pub fn is_missing(&self) -> bool {
         matches!(self, Self::Dictionary { entries, .. } if entries.are_missing())
+    }
+
+    /// Whether any cell is of the same variant as `like`. The entries of a dictionary count even if no row has them.
+    pub fn has_variant(&self, like: Cell<'_>) -> bool {
+        match self {
+            Self::Dictionary { entries: cells, .. } | Self::Cells(cells) => {
+                cells.iter().any(|cell| discriminant(&cell) == discriminant(&like))
+            }
+            Self::Keys(_) => matches!(like, Cell::Plain(_)),
+            Self::Times(times) => times.has_variant(like),
+            packed => packed.spellings().is_some_and(|all| all.have_variant(like)),
+        }
+    }
+
+    /// Whether any cell is text without a character.
+    pub fn has_empty_text(&self) -> bool {
+        self.traits().has_empty_text
     }
 
     /// How many of its rows have the field, beside the `hidden` ones.

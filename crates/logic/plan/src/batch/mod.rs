@@ -28,7 +28,7 @@ mod uuids;
 
 pub(crate) use bounds::Extent;
 pub use bounds::{Bounds, Outline};
-pub use builder::BatchBuilder;
+pub use builder::{BatchBuilder, begins_like_object};
 pub use cell::{Cell, Cells};
 pub use column::Column;
 pub use decimals::DecimalColumn;

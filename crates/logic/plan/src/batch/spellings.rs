@@ -3,6 +3,7 @@
 use super::cell::{Cell, NULLS};
 use super::layout::{Input, all_hold};
 use crate::simd;
+use std::mem::discriminant;
 use std::ops::Range;
 
 /// Spellings from this one on stand for the [`NULLS`].
@@ -107,6 +108,24 @@ impl Spellings {
     /// Whether any has one of these bits.
     pub(super) fn have(&self, bits: u8) -> bool {
         self.bits & bits != 0
+    }
+
+    /// Whether any null is of the same variant as `like`.
+    pub(super) fn have_null_like(&self, like: Cell<'_>) -> bool {
+        let is_there = |(own, null): (u8, Cell<'_>)| {
+            discriminant(&null) == discriminant(&like) && self.each.contains(&own)
+        };
+        self.has_nulls && (FIRST_NULL..).zip(NULLS).any(is_there)
+    }
+
+    /// The same for all cells. Not for times, whose spellings are positions.
+    pub(super) fn have_variant(&self, like: Cell<'_>) -> bool {
+        self.have_null_like(like)
+            || match like {
+                Cell::Missing => false,
+                Cell::Json(_) => !self.all(|own| own & PLAIN != 0),
+                Cell::Plain(_) => self.have(PLAIN),
+            }
     }
 
     /// Whether a condition `holds` for all that are not null.

@@ -4,7 +4,7 @@ use super::cell::{Cell, Cells};
 use super::integers::{IntegerColumn, Meaning};
 use super::layout::{Input, put_count};
 use super::packed::Packed;
-use super::spellings::{self, FIRST_NULL};
+use super::spellings::{self, FIRST_NULL, PLAIN};
 use crate::value::{DAY, HOUR, MINUTE, SECOND, Time};
 use std::ops::Range;
 
@@ -119,6 +119,15 @@ impl TimeColumn {
             }
         }
         builder.finish()
+    }
+
+    pub(super) fn has_variant(&self, like: Cell<'_>) -> bool {
+        let is_like = |(layout, _): &(Layout, i64)| match like {
+            Cell::Missing => false,
+            Cell::Json(_) => layout.wrapping != PLAIN,
+            Cell::Plain(_) => layout.wrapping == PLAIN,
+        };
+        self.layouts.iter().any(is_like) || self.instants.spellings.have_null_like(like)
     }
 
     pub(crate) fn has_nanos(&self) -> bool {

@@ -3,7 +3,7 @@
 use super::function::Function;
 use super::limits::COUNT_MAX;
 use super::occurrences::{ENTRY_BYTES, Occurrences};
-use super::sketches::{Distinct, Quantiles, Reach};
+use super::sketches::{Distinct, Quantiles};
 use super::value_set::ValueSet;
 use super::winners::{Choice, Chosen, FirstRow, Rank};
 use crate::error::{PlanError, Result};
@@ -176,9 +176,7 @@ impl Accumulator {
                     Self::Values(Box::default())
                 }
                 Function::ApproxCountDistinct => Self::Distinct(Box::default()),
-                Function::ApproxQuantile(_) => {
-                    Self::Quantiles(Box::new(Quantiles::new(Reach::AllDoubles)))
-                }
+                Function::ApproxQuantile(_) => Self::Quantiles(Box::default()),
             };
         }
         if let Self::Values(_) | Self::Distinct(_) = self {
@@ -269,9 +267,7 @@ impl Accumulator {
                 values.bytes
                     == values.counts.keys().map(|value| value.len() + ENTRY_BYTES).sum::<usize>()
             }
-            (Self::Quantiles(sketch), Function::ApproxQuantile(_)) => {
-                sketch.is_valid(Reach::AllDoubles)
-            }
+            (Self::Quantiles(sketch), Function::ApproxQuantile(_)) => sketch.is_valid(),
             _ => false,
         }
     }

@@ -32,6 +32,6 @@ pub use occurrences::{Fraction, Measure, Statistic};
 pub(crate) use outputs::Outputs;
 pub use outputs::decode_row;
 pub(crate) use retraction::HiddenCounts;
-pub use sketches::{Distinct, Quantiles, Reach};
+pub use sketches::{Distinct, Quantiles};
 pub(crate) use twins::KeyTwins;
 pub use winners::Choice;

@@ -79,18 +79,6 @@ const ERROR: f64 = 0.01;
 const BUCKETS: u32 = 576 * 128;
 /// Numbers up to this size count as zero.
 const SMALLEST: f64 = 5e-324;
-/// The same limits of [`Reach::Narrow`]. Lower numbers fall into the lowest bucket.
-const FIRST_BUCKETS: u32 = 4096;
-const FIRST_SMALLEST: f64 = 1e-300;
-
-/// The numbers for which quantiles are accurate.
-#[derive(Debug, Clone, Copy)]
-pub enum Reach {
-    /// Those within a factor of 10³⁵ of the largest.
-    Narrow,
-    /// All.
-    AllDoubles,
-}
 
 /// Approximate distribution of numbers.
 #[derive(Clone, Serialize, Deserialize)]
@@ -100,22 +88,20 @@ pub struct Quantiles {
     above: u64,
 }
 
+impl Default for Quantiles {
+    fn default() -> Self {
+        Self { sketch: DDSketch::new(Self::config()), below: 0, above: 0 }
+    }
+}
+
 impl Quantiles {
-    /// A sketch without numbers.
-    pub fn new(reach: Reach) -> Self {
-        Self { sketch: DDSketch::new(Self::config(reach)), below: 0, above: 0 }
+    fn config() -> Config {
+        Config::new(ERROR, BUCKETS, SMALLEST)
     }
 
-    fn config(reach: Reach) -> Config {
-        match reach {
-            Reach::Narrow => Config::new(ERROR, FIRST_BUCKETS, FIRST_SMALLEST),
-            Reach::AllDoubles => Config::new(ERROR, BUCKETS, SMALLEST),
-        }
-    }
-
-    /// Whether a decoded sketch can be merged with others of this `reach`.
-    pub fn is_valid(&self, reach: Reach) -> bool {
-        self.below.max(self.above) <= COUNT_MAX && is_consistent(&self.sketch, Self::config(reach))
+    /// Whether a decoded sketch can be merged with others.
+    pub fn is_valid(&self) -> bool {
+        self.below.max(self.above) <= COUNT_MAX && is_consistent(&self.sketch, Self::config())
     }
 
     /// Adds a number; returns by how many bytes the sketch has grown.

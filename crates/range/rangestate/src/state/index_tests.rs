@@ -347,6 +347,8 @@ impl<'d> History<'d> {
         let Some(span) = range.span.intersect(definition.span()) else { return Ok(0) };
         let span = span.intersect(&part).unwrap_or(span);
         let [_, value, group_by] = definition.texts().map(str::to_owned);
+        // Otherwise a leaf with an unusual value would give no answer to compare.
+        let value = format!("try:{value}");
         let functions =
             self.rng.choice([FUNCTIONS, "count", "sum,avg", "min", "max"]).unwrap().to_owned();
         let query = Query::parse(&QueryText { functions, value, group_by, ..QueryText::default() })

@@ -85,8 +85,19 @@ async fn aggregate(
     options: AggregateOptions,
 ) -> Result<Total<pb::AggregateResponse>, GatewayError> {
     let spans = vec![options.span.clone()];
-    let mut groups =
-        gateway.client.aggregate_in_pool(options, &gateway.pools.queries, |_| ()).await?;
+    let computed = gateway.client.aggregate_in_pool(options, &gateway.pools.queries, |_| ()).await;
+    let mut groups = match computed {
+        Err(mut error) if let Some(at) = error.unusable_rows_at() => {
+            isotherm_types::limits::cut_text(&mut error.message);
+            let (outline, body) = (error.message.clone(), Arc::new(Body::new(&gateway)));
+            let failure = pb::QueryFailure { at: at.get(), message: error.message };
+            let last = pb::AggregateResponse {
+                part: Some(pb::aggregate_response::Part::Failure(failure)),
+            };
+            return Ok(Total { at, spans, first: Default::default(), body, last, outline });
+        }
+        computed => computed?,
+    };
     let (at, outline) = (groups.at, format!("{} {}", groups.rows, groups.skipped));
     let (first, mut body) = (pb::AggregateResponse::header(at), Body::new(&gateway));
     loop {

@@ -21,7 +21,7 @@ const NUMBER: &str = "i64";
 const FIELD: &str = "field:0";
 
 fn total(value: &str, span: KeyRange) -> AggregateOptions {
-    let (functions, value) = ("count,sum".to_owned(), value.to_owned());
+    let (functions, value) = ("count,sum".to_owned(), format!("try:{value}"));
     let query = QueryText { functions, value, ..QueryText::default() };
     AggregateOptions { span, query, at: None, no_index: false }
 }

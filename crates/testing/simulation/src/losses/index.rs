@@ -11,7 +11,7 @@ fn total() -> Index {
         name: "total".to_owned(),
         span: KeyRange::all(),
         functions: "count,sum".to_owned(),
-        value: "text".to_owned(),
+        value: "try:text".to_owned(),
         group_by: String::new(),
     }
 }

@@ -103,6 +103,7 @@ async fn aggregate(kv: &mut Kv, request: AggregateRequest) -> Result<Vec<Part>, 
 async fn aggregate_over_all_ranges(kv: &mut Kv) {
     let request = AggregateRequest {
         figures: ["count", "sum", "max"].map(str::to_owned).into(),
+        value: "try:text".to_owned(),
         group_by: vec!["prefix:1".to_owned()],
         filter: "key > '!'".to_owned(),
         ..AggregateRequest::default()
@@ -162,7 +163,8 @@ async fn follow_the_progress_of_a_slow_aggregate(cluster: &mut ProcessCluster, k
     lead(&client, cluster, fast, all[3]).await;
     cluster.process_mut(slow).pause().unwrap();
     // A count would read no rows.
-    let request = AggregateRequest { figures: vec!["sum".to_owned()], ..Default::default() };
+    let (figures, value) = (vec!["sum".to_owned()], "try:text".to_owned());
+    let request = AggregateRequest { figures, value, ..Default::default() };
     let mut messages = kv.aggregate(request).await.unwrap().into_inner();
     let mut next = async || messages.message().await.unwrap().and_then(|message| message.part);
     assert!(matches!(next().await, Some(Part::Header(_))));
