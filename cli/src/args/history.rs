@@ -36,15 +36,19 @@ pub struct Undo {
     /// Time to return to: a timestamp, an age such as -30s, or an RFC 3339 time
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub to: At,
-    /// Undo only the changes up to this time; keys that were written again later stay as they are [default: now]
+    /// Undo only the changes up to this time [default: now]
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub until: Option<At>,
-    /// Write nothing, and exit with 5, if a key was written again later: leaving it out can take back half of a transaction
+    /// Leave the keys that were written again later, and undo the others. That can take back half of a transaction. It also
+    /// completes an interrupted undo
     #[arg(long)]
-    pub no_partial: bool,
-    /// Keep the keys that would have expired without the changes, such as renewed sessions, instead of deleting them
+    pub partial: bool,
+    /// Keep the keys that would have expired without the changes, such as renewed sessions
     #[arg(long)]
     pub keep_renewed: bool,
+    /// Delete the keys that would have expired without the changes
+    #[arg(long, conflicts_with = "keep_renewed")]
+    pub delete_renewed: bool,
     /// Count the keys, show some of them, and write nothing
     #[arg(long)]
     pub dry_run: bool,

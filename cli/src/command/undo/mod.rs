@@ -12,7 +12,7 @@ use crate::args::{self, Global};
 use crate::failure::{CONDITION, Failure, INTERRUPTED, REFUSED};
 use crate::output;
 use isotherm_client::{ErrorKind, KeyRange, Timestamp};
-use isotherm_copier::undo::{Undo, UndoError, Undone};
+use isotherm_copier::undo::{Tally, Undo, UndoError, Undone};
 use report::Report;
 
 pub async fn run(global: &Global, args: args::Undo) -> Result<(), Failure> {
@@ -26,7 +26,8 @@ pub async fn run(global: &Global, args: args::Undo) -> Result<(), Failure> {
     let until = args.until.as_ref().map(|until| timestamp_of(until, now));
     let mut command = Command { global, args: &args, to, now, needs_history: true };
     let undo = Undo::prepare(&client, KeyRange::prefix(&prefix), to, until).await;
-    let undo = undo.map_err(|error| command.failure(error))?.keep_renewed(args.keep_renewed);
+    let undo = undo.map_err(|error| command.failure(error))?;
+    let undo = undo.keep_renewed(args.keep_renewed).allow_partial(args.partial);
     let mut result = command.run(&undo).await;
     if !command.needs_history {
         undo.release().await;
@@ -54,20 +55,20 @@ struct Command<'a> {
 impl Command<'_> {
     async fn run(&mut self, undo: &Undo) -> Result<(), Failure> {
         let (args, to, until) = (self.args, self.to, undo.until());
-        let progress = bar(None, "keys compared");
-        let tally = undo.survey(|keys| progress.inc(keys)).await;
-        progress.finish_and_clear();
-        let tally = tally.map_err(|error| self.failure(error))?;
-        let is_refused = args.no_partial && tally.conflicts() > 0;
-        let is_dry_run = args.dry_run || is_refused;
-        self.needs_history = tally.writes() > 0 || (is_dry_run && tally.conflicts() > 0);
-        for warning in notes::warnings(&tally, args) {
-            output::stderr_line(&format!("warning: {warning}"));
+        let mut tally = self.survey(undo).await?;
+        if !args.dry_run && tally.writes() > 0 && notes::refusal(&tally, args, until).is_none() {
+            confirm(&notes::question(&tally, &args.prefix), args.yes)?;
+            if !args.yes {
+                // Other clients may have written while the question was open.
+                tally = self.survey(undo).await?;
+            }
         }
+        let refusal = notes::refusal(&tally, args, until);
+        let is_dry_run = args.dry_run || refusal.is_some();
+        self.needs_history = tally.writes() > 0 || (is_dry_run && tally.conflicts() > 0);
         let done = if is_dry_run || tally.writes() == 0 {
             Undone { tally, ..Undone::default() }
         } else {
-            confirm(&notes::question(&tally, &args.prefix), args.yes)?;
             // Not earlier, so that Ctrl-C ends the question.
             let stop = stop_signal()?;
             let progress = bar(None, "keys done");
@@ -80,32 +81,42 @@ impl Command<'_> {
             Report { done: &done, to, until, is_dry_run, keeps_renewed: args.keep_renewed };
         // A closed pipe must not hide that keys are left.
         let printed = report.print(self.global);
+        if matches!(done.failure, Some(UndoError::Conflict)) {
+            let keys = done.tally.changed.count + done.tally.reverted.count;
+            return Err(Failure::new(CONDITION, notes::conflict(keys, until)));
+        }
         if let Some(error) = done.failure {
             let mut failure = self.failure(error);
             // An age would mean another time by then.
             failure.message += &format!(
                 "\nThe command can be repeated, with --to {to} --until {until}: it skips what is done."
             );
-            if args.no_partial && done.began.is_some() {
-                failure.message += " Leave out --no-partial then, which takes the writes of this run for later changes.";
+            if !args.partial && done.began.is_some() {
+                failure.message +=
+                    " Add --partial then, because the writes of this run count as later changes.";
             }
             return Err(failure);
         }
-        if is_refused {
-            let keys = output::count(done.tally.conflicts() as usize, "key");
-            let why = format!(
-                "this run has written nothing, because {keys} changed again after timestamp {until}\nGive a later --until to take those changes back too, or leave out --no-partial to undo only the other keys or to complete an interrupted undo."
-            );
+        if let Some(why) = refusal {
             return Err(Failure::new(CONDITION, why));
         }
-        if done.tally.changed.count > 0 && !args.dry_run {
-            let keys = output::count(done.tally.changed.count as usize, "key");
+        // With --partial, the keys that an interrupted undo has written are no failure.
+        let left = if args.partial { done.tally.changed.count } else { done.tally.conflicts() };
+        if left > 0 && !args.dry_run {
+            let keys = output::count(left as usize, "key");
             let why = format!(
                 "not undone: {keys} that changed again after timestamp {until}\nIf you repeat the command, give --until {until}, or it undoes those changes too."
             );
             return Err(Failure::new(CONDITION, why));
         }
         printed
+    }
+
+    async fn survey(&mut self, undo: &Undo) -> Result<Tally, Failure> {
+        let progress = bar(None, "keys compared");
+        let tally = undo.survey(|keys| progress.inc(keys)).await;
+        progress.finish_and_clear();
+        tally.map_err(|error| self.failure(error))
     }
 
     fn failure(&mut self, error: UndoError) -> Failure {
@@ -115,6 +126,7 @@ impl Command<'_> {
                 Failure::new(REFUSED, format!("{flag} is in the future: give a past time"))
             }
             UndoError::Reversed => Failure::usage("--until is before --to: give a later time"),
+            UndoError::Conflict => Failure::new(CONDITION, error),
             UndoError::Interrupted => Failure::new(INTERRUPTED, error),
             UndoError::Client(error) if error.kind == ErrorKind::SnapshotTooOld => {
                 self.needs_history = false;

@@ -10,31 +10,29 @@ fn count(keys: &CountedKeys) -> String {
     output::count(keys.count as usize, "key")
 }
 
-/// The surprising effects of the planned writes.
-pub fn warnings(tally: &Tally, args: &args::Undo) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if tally.changed.count > 0 && tally.writes() > 0 && !args.no_partial {
-        warnings.push(format!(
-            "this undo is partial: it leaves {} that changed again later, so it can take back half of a transaction. \
-             --no-partial refuses such an undo",
-            count(&tally.changed)
-        ));
+/// Why the undo may not write, with the flags that decide; `None` if it may.
+pub fn refusal(tally: &Tally, args: &args::Undo, until: Timestamp) -> Option<String> {
+    let mut reasons = Vec::new();
+    if tally.conflicts() > 0 && !args.partial {
+        reasons.push(conflict(tally.conflicts(), until));
     }
-    if tally.reverted.count > 0 && tally.writes() > 0 {
-        warnings.push(format!(
-            "later writes have returned {} to the old state. Unless an interrupted undo did that, undoing the others \
-             can take back half of a transaction",
-            count(&tally.reverted)
-        ));
-    }
-    if tally.renewed.count > 0 && !args.keep_renewed {
-        warnings.push(format!(
-            "this undo deletes {} that would have expired without the changes, such as a renewed session or lock. \
-             --keep-renewed keeps such keys",
+    if tally.renewed.count > 0 && !args.keep_renewed && !args.delete_renewed {
+        reasons.push(format!(
+            "this run has written nothing, because {} would have expired without the changes, such as a renewed session or lock\n\
+             Add --keep-renewed or --delete-renewed.",
             count(&tally.renewed)
         ));
     }
-    warnings
+    (!reasons.is_empty()).then(|| reasons.join("\n"))
+}
+
+/// The refusal of an undo that would leave this number of `keys`.
+pub fn conflict(keys: u64, until: Timestamp) -> String {
+    format!(
+        "this run has written nothing, because {} changed again after timestamp {until}, so it could take back half of a transaction\n\
+         Give a later --until to take those changes back too, or add --partial to undo only the other keys or to complete an interrupted undo.",
+        output::count(keys as usize, "key")
+    )
 }
 
 /// What the operator confirms.

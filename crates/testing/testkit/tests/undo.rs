@@ -9,10 +9,12 @@ use isotherm_client::values::ValueOp;
 use isotherm_client::{
     Action, Client, KeyRange, ScanOptions, Timestamp, TransactOutcome, ValueKind,
 };
+use isotherm_copier::undo::{Undo, UndoError};
 use isotherm_testkit::{ClusterOptions, Member, ProcessCluster, isotherm_binary};
 use isotherm_types::HistoryProtection;
 use serde_json::{Value, json};
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -161,7 +163,7 @@ async fn later_writes_stay_and_expired_rows_do_not_come_back() {
     ])
     .await;
 
-    let flags = format!("--to {to} --until {until}");
+    let flags = format!("--to {to} --until {until} --partial --delete-renewed");
     let dry = test.undo(&format!("{flags} --dry-run"), 0);
     assert_eq!(counts(&dry), [KEYS - 3, 1, 0, 2, 3]);
     let done = test.undo(&format!("{flags} --yes"), 5);
@@ -181,7 +183,7 @@ async fn later_writes_stay_and_expired_rows_do_not_come_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn partial_undo_is_announced_and_can_be_refused() {
+async fn undo_is_whole_unless_it_may_be_partial() {
     let test = Fixture::start().await;
     let to = test.write(vec![Action::put("u/a", "100"), Action::put("u/b", "0")]).await;
     let before = test.rows().await;
@@ -191,21 +193,25 @@ async fn partial_undo_is_announced_and_can_be_refused() {
 
     let flags = format!("--to {to} --until {until}");
     let dry = test.run(&format!("undo --prefix u/ {flags} --dry-run"));
-    assert!(dry.code == 0 && dry.err.contains("half of a transaction"), "{dry:?}");
-    let asked = test.run(&format!("undo --prefix u/ {flags}"));
+    assert!(dry.code == 5 && dry.err.contains("add --partial"), "{dry:?}");
+    let asked = test.run(&format!("undo --prefix u/ {flags} --partial"));
     assert!(asked.code == 2 && asked.err.contains("but leave 1 key"), "{asked:?}");
     for mode in ["--dry-run", "--yes"] {
-        let refused = test.undo(&format!("{flags} --no-partial {mode}"), 5);
+        let refused = test.undo(&format!("{flags} {mode}"), 5);
         assert_eq!(refused["changed_keys"], json!([{"key": "u/b"}]));
         assert_eq!(refused["dry_run"], true);
     }
+    // Without a survey, this stands for a write between the survey and the run.
+    let undo = Undo::prepare(&test.client, KeyRange::prefix(b"u/"), to, Some(until)).await.unwrap();
+    let undone = undo.run(&CancellationToken::new(), |_| {}).await;
+    assert!(matches!(undone.failure, Some(UndoError::Conflict)), "{undone:?}");
     assert_eq!(test.rows().await, after);
-    test.undo(&format!("--to {to} --no-partial --yes"), 0);
+    test.undo(&format!("--to {to} --yes"), 0);
     assert_eq!(test.rows().await, before);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn renewed_keys_are_announced_and_can_be_kept() {
+async fn renewed_keys_need_a_decision() {
     let test = Fixture::start().await;
     let session = |ttl| Action::put("u/session", "ada").ttl(ttl);
     let outcome = test.client.transact(vec![session(Duration::from_secs(1))]).await.unwrap();
@@ -219,10 +225,12 @@ async fn renewed_keys_are_announced_and_can_be_kept() {
     })
     .await;
 
-    let dry = test.run(&format!("undo --prefix u/ --to {to} --dry-run -o json"));
-    assert!(dry.err.contains("--keep-renewed"), "{dry:?}");
-    assert_eq!(dry.json()["renewed_keys"], json!([{"key": "u/session"}]));
-    assert_eq!(counts(&dry.json()), [0, 2, 0, 1, 0]);
+    let refused = test.run(&format!("undo --prefix u/ --to {to} --yes -o json"));
+    assert!(refused.code == 5 && refused.err.contains("--keep-renewed"), "{refused:?}");
+    assert_eq!(refused.json()["renewed_keys"], json!([{"key": "u/session"}]));
+    assert_eq!(test.rows().await.len(), 2);
+    let dry = test.undo(&format!("--to {to} --delete-renewed --dry-run"), 0);
+    assert_eq!(counts(&dry), [0, 2, 0, 1, 0]);
     assert_eq!(counts(&test.undo(&format!("--to {to} --keep-renewed --yes"), 0)), [0, 1, 0, 1, 0]);
     assert_eq!(test.rows().await, renewed);
 }
@@ -247,6 +255,7 @@ async fn killed_undo_keeps_its_history_until_it_is_completed() {
     undo.kill().unwrap();
     assert!(!undo.wait().unwrap().success());
 
+    let flags = format!("{flags} --partial");
     // A dry run alone would keep it for ten minutes.
     test.undo(&format!("{flags} --dry-run"), 0);
     let protected = test.protected().await;
@@ -300,10 +309,9 @@ async fn receiver_that_has_spent_the_whole_transfer_makes_an_undo_partial() {
     let after = test.rows().await;
 
     let flags = format!("--to {to} --until {until} --yes");
-    let refused = test.undo(&format!("{flags} --no-partial"), 5);
+    let refused = test.undo(&flags, 5);
     assert_eq!(refused["reverted_keys"], json!([{"key": "u/b"}]));
     assert_eq!(test.rows().await, after);
-    let accepted = test.run(&format!("undo --prefix u/ {flags}"));
-    assert!(accepted.code == 0 && accepted.err.contains("half of a transaction"), "{accepted:?}");
-    assert_eq!(counts(&test.undo(&format!("{flags} --no-partial"), 0)), [0, 0, 2, 0, 0]);
+    assert_eq!(counts(&test.undo(&format!("{flags} --partial"), 0)), [1, 0, 1, 0, 0]);
+    assert_eq!(counts(&test.undo(&flags, 0)), [0, 0, 2, 0, 0]);
 }

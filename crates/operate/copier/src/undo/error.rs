@@ -12,6 +12,9 @@ pub enum UndoError {
     /// Its changes would end before they begin.
     #[error("the changes to undo would end before they begin")]
     Reversed,
+    /// A key was written again before the first write of an undo that may not be partial.
+    #[error("a key has changed again, so nothing was written")]
+    Conflict,
     /// The caller has stopped it.
     #[error("interrupted: the remaining keys were not written")]
     Interrupted,

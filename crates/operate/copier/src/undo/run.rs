@@ -19,6 +19,7 @@ pub struct Undo {
     history: History,
     until: Timestamp,
     keeps_renewed: bool,
+    may_be_partial: bool,
 }
 
 impl Undo {
@@ -40,12 +41,25 @@ impl Undo {
         // No row is as old as timestamp 1, and unlike for 0, its refusal says where the history begins.
         let hold = client.hold(to.max(Timestamp(1))).await?;
         let history = History::new(client, &span, hold.at(), until);
-        Ok(Self { client: client.clone(), span, hold, history, until, keeps_renewed: false })
+        Ok(Self {
+            client: client.clone(),
+            span,
+            hold,
+            history,
+            until,
+            keeps_renewed: false,
+            may_be_partial: false,
+        })
     }
 
     /// Whether the keys of [`Tally::renewed`] stay as they are. By default they are deleted.
     pub fn keep_renewed(self, keeps_renewed: bool) -> Self {
         Self { keeps_renewed, ..self }
+    }
+
+    /// Whether [`Self::run`] goes on beside keys that were written again. By default it does so only after its first write.
+    pub fn allow_partial(self, may_be_partial: bool) -> Self {
+        Self { may_be_partial, ..self }
     }
 
     /// The timestamp of the last changes that it takes back.
@@ -109,7 +123,7 @@ impl Undo {
                 done.began = Some(self.client.timestamp().await?);
             }
             let keys = steps.len() as u64;
-            write(&self.client, steps, done).await?;
+            write(&self.client, steps, self.may_be_partial, done).await?;
             on_keys(keys);
         }
         Err(UndoError::Interrupted)

@@ -1,16 +1,21 @@
 //! Writes one batch, except for the keys that others write meanwhile.
 
 use super::batches::compare;
+use super::error::UndoError;
 use super::step::{Step, Verdict};
 use super::undone::Undone;
 use isotherm_client::{Client, ClientError, ErrorKind, TransactOptions, TransactOutcome};
 
 /// Writes the steps that need it, and counts all of them in `done`.
+///
+/// Unless the undo `may_be_partial`, a conflict before its first write ends it. A later one does not, because that would leave
+/// more transactions undone in part.
 pub(super) async fn write(
     client: &Client,
     steps: Vec<Step>,
+    may_be_partial: bool,
     done: &mut Undone,
-) -> Result<(), ClientError> {
+) -> Result<(), UndoError> {
     let mut groups = vec![steps];
     while let Some(group) = groups.pop() {
         let (mut writes, others): (Vec<Step>, Vec<Step>) =
@@ -20,6 +25,10 @@ pub(super) async fn write(
         }
         if writes.is_empty() {
             continue;
+        }
+        let conflicts = done.tally.changed.count + done.tally.reverted.count;
+        if conflicts > 0 && !may_be_partial && done.last_write.is_none() {
+            return Err(UndoError::Conflict);
         }
         let actions = writes.iter().flat_map(Step::actions).collect();
         let options = TransactOptions::default().without_results();
@@ -39,7 +48,7 @@ pub(super) async fn write(
             }
             _ => {
                 let why = "a transaction has an outcome that this program does not know";
-                return Err(ClientError::new(ErrorKind::Indeterminate, why));
+                return Err(ClientError::new(ErrorKind::Indeterminate, why).into());
             }
         }
     }
