@@ -26,7 +26,7 @@ pub const PROCESS_VARIABLES: [&str; 12] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 39] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 43] = [
     ("put", "ttl"),
     ("cas", "ttl"),
     ("incr", "ttl"),
@@ -55,10 +55,14 @@ const COMMAND_LINE_ONLY: [(&str, &str); 39] = [
     ("restore", "yes"),
     ("restore", "overwrite"),
     ("restore", "resume"),
+    ("restore", "no-tables"),
+    ("restore", "no-revocations"),
     ("undo", "prefix"),
     ("undo", "to"),
     ("undo", "until"),
     ("undo", "yes"),
+    ("undo", "partial"),
+    ("undo", "delete-renewed"),
     ("erase", "prefix"),
     ("erase", "before"),
     ("transfer", "overwrite"),

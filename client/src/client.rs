@@ -122,6 +122,12 @@ impl Client {
         self.connection.timeout()
     }
 
+    /// The cluster that has responded to this client; 0 before the first response. Not a stable API.
+    #[doc(hidden)]
+    pub fn cluster_id(&self) -> ClusterId {
+        ClusterId(self.connection.meta.cluster())
+    }
+
     /// Number of meta members that this client has learned of. Sends nothing, so that tests can wait for it.
     #[doc(hidden)]
     pub fn known_member_count(&self) -> usize {

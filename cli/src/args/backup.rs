@@ -138,9 +138,15 @@ pub struct Restore {
     /// Complete a restore that was interrupted: its rows may exist already
     #[arg(long)]
     pub resume: bool,
-    /// Also restore the settings of the cluster, its users, indexes and declared tables
+    /// Also restore the settings of the cluster, its users and indexes, and all declared tables in place of those with the same names
     #[arg(long)]
     pub settings: bool,
+    /// Do not declare the tables of the restored rows
+    #[arg(long)]
+    pub no_tables: bool,
+    /// Do not revoke the certificates that the backup has revoked. They can then read the restored rows
+    #[arg(long)]
+    pub no_revocations: bool,
     #[command(flatten)]
     pub speed: Speed,
     /// Do not ask for confirmation

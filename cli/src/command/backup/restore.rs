@@ -8,18 +8,23 @@ use crate::command::client;
 use crate::command::data::confirm;
 use crate::command::import::bar;
 use crate::command::signals::stop_signal;
-use crate::failure::{Failure, UNREACHABLE};
+use crate::command::table::{check_hides_nothing, wait_for_nodes};
+use crate::failure::{CONDITION, Failure, UNREACHABLE};
 use crate::output::{self, Format};
 use crate::text::Encoding;
 use indicatif::ProgressBar;
 use isotherm_backup::{Manifest, Place};
 use isotherm_client::Client;
 use isotherm_copier::restore::{
-    ChosenBackup, Event, ExistingRows, Notice, RestoreOptions, RestorePlan,
+    Additions, ChosenBackup, Event, ExistingRows, Notice, RestoreOptions, RestorePlan, Stage,
 };
+use isotherm_schema::Table;
 use isotherm_types::KeyRange;
 use serde_json::json;
 use std::time::Instant;
+
+/// A backup can have thousands of revoked certificates.
+const NAMES_SHOWN: usize = 10;
 
 pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     let (client, started) = (client(global)?, Instant::now());
@@ -34,6 +39,8 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     for warning in plan.warnings() {
         output::stderr_line(&warning.to_string());
     }
+    announce(plan.additions());
+    let declares = !plan.additions().tables.is_empty();
     let (chosen, mut manifest) = (backup.place(), backup.manifest().clone());
     let span = span(global.encoding(), &args)?;
     let is_part = span != KeyRange::all();
@@ -62,7 +69,11 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     let mut shown = ProgressBar::hidden();
     let restored = plan.run(&stop, |event| show(event, &mut shown)).await;
     let restored = restored.map_err(|error| {
+        let lacks_tables = declares && error.stage == Stage::Comparing;
         let mut failure = restore_failure::of_run(error, chosen, args.settings);
+        if lacks_tables {
+            failure = with_note(failure, "The tables were not declared.");
+        }
         if backup.is_instant() {
             let note = format!(
                 "To get the same instant again, name {} with --at {}.",
@@ -75,7 +86,23 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
             false => failure,
         }
     })?;
+    if declares {
+        wait_for_nodes(&client).await?;
+    }
     report(global, chosen, &manifest, restored.expired, false, started)
+}
+
+/// Says what the restore changes beside rows.
+fn announce(Additions { tables, revoked }: &Additions) {
+    let tables: Vec<_> = tables.iter().map(|(name, _)| name.clone()).collect();
+    for (what, names) in [("declares the tables", &tables), ("revokes the certificates", revoked)] {
+        let shown = names.iter().take(NAMES_SHOWN).map(|name| Encoding::Text.show(name.as_bytes()));
+        let more = names.len().checked_sub(NAMES_SHOWN).filter(|more| *more > 0);
+        let list: Vec<_> = shown.chain(more.map(|more| format!("and {more} more"))).collect();
+        if !list.is_empty() {
+            output::stderr_line(&format!("This restore {what} {}.", list.join(", ")));
+        }
+    }
 }
 
 /// The keys that `--from` and `--to` select.
@@ -108,9 +135,18 @@ async fn check(
             (false, false) => ExistingRows::Refuse,
         },
         settings: args.settings,
+        no_tables: args.no_tables,
+        no_revocations: args.no_revocations,
         speed: args.speed.into(),
     };
     let plan = RestorePlan::check(client, &backup, options).await?;
+    for (name, text) in plan.additions().tables.iter().filter(|_| !args.settings) {
+        let Ok(table) = text.parse::<Table>() else { continue };
+        check_hides_nothing(client, name, &table.key().prefix()).await.map_err(|failure| {
+            let note = format!("Nothing was restored. --no-tables leaves out the table {name} of the backup, and --settings declares it anyway.");
+            if failure.code == CONDITION { with_note(failure, &note) } else { failure }
+        })?;
+    }
     Ok((backup, plan))
 }
 

@@ -69,10 +69,43 @@ impl From<RestoreError> for Failure {
                 "with an empty --into, --overwrite would remove all rows of the cluster: name a prefix, leave out --into, \
                  or run `isotherm delete --all` first",
             ),
+            RestoreError::UnreadableSettings(error) => with_note(
+                Self::from(*error),
+                "To restore only the rows, add --no-tables and --no-revocations, and leave out --settings.",
+            ),
+            RestoreError::NeedsAdmin { has_tables, has_revocations } => {
+                let flags = [(has_tables, " --no-tables"), (has_revocations, " --no-revocations")];
+                let flags: String = flags
+                    .iter()
+                    .filter_map(|(is_needed, flag)| is_needed.then_some(*flag))
+                    .collect();
+                Self::new(
+                    CONDITION,
+                    format!("{error}: ask an administrator, or leave them out with{flags}"),
+                )
+            }
+            RestoreError::OtherTables(_) => with_note(
+                Self::new(CONDITION, error),
+                "--no-tables keeps those of the cluster. For those of the backup, run `isotherm table drop` first, or add --settings.",
+            ),
+            RestoreError::MovedTables(_) => with_note(
+                Self::new(CONDITION, error),
+                "Leave out --into, or add --no-tables and declare the new keys with `isotherm table create`.",
+            ),
+            RestoreError::TooManyTables => {
+                Self::new(CONDITION, format!("{error}: drop some, or add --no-tables"))
+            }
+            RestoreError::RevokesItself(_) => Self::new(
+                CONDITION,
+                format!("{error}: use a certificate with another name, or add --no-revocations"),
+            ),
+            RestoreError::NoLongerRevoked(_) => {
+                Self::new(CONDITION, format!("{error}: revoke it again, or add --no-revocations"))
+            }
             RestoreError::SettingsTooLarge { has_catalog, .. } => {
                 let upgrade = if has_catalog { "" } else { "run `isotherm upgrade finalize`, " };
                 let why = format!(
-                    "{error}: {upgrade}remove entries from the cluster, or restore without --settings"
+                    "{error}: {upgrade}remove entries from the cluster, or restore with --no-revocations and without --settings"
                 );
                 Self::new(CONDITION, why)
             }
@@ -150,14 +183,18 @@ pub fn of_run(error: RunError, chosen: &Place, with_settings: bool) -> Failure {
         }
         Stage::Comparing => {
             if with_settings {
-                failure.message.push_str("; no setting was restored");
+                failure.message.push_str("; no setting but the revocations was restored");
             }
             return failure;
         }
-        Stage::Settings => format!(
-            "All rows are restored, but not all settings: repeat it for {chosen} with --resume --settings before any client \
-             writes these keys."
-        ),
+        Stage::Settings => {
+            let (what, flag) =
+                if with_settings { ("settings", " --settings") } else { ("tables", "") };
+            format!(
+                "All rows are restored, but not all {what}: repeat it for {chosen} with --resume{flag} before any client \
+                 writes these keys."
+            )
+        }
     };
     with_note(failure, &note)
 }

@@ -93,7 +93,7 @@ async fn replace(client: &Client, name: &str, old: &str, new: &str) -> Result<()
 }
 
 /// So that the next statement finds the change, at whichever node it arrives.
-async fn wait_for_nodes(client: &Client) -> Result<(), Failure> {
+pub async fn wait_for_nodes(client: &Client) -> Result<(), Failure> {
     let late = match declared(client).await {
         Ok(tables) => client.admin().nodes_without_tables(tables.digest()).await.ok(),
         Err(_) => None,

@@ -5,7 +5,7 @@ mod check;
 mod index;
 mod suggest;
 
-pub use change::{check_hides_nothing, create};
+pub use change::{check_hides_nothing, create, wait_for_nodes};
 pub use index::index_of;
 
 use super::client;

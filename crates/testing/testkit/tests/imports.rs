@@ -102,7 +102,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     // Writes what the client reads into the files of a backup, in a node or in a command.
-    ("isotherm-copier", &["backup", "client", "net", "pacer", "task", "types"]),
+    ("isotherm-copier", &["backup", "client", "net", "pacer", "schema", "task", "types"]),
     // Asks the processes directly, and works without routes.
     ("isotherm-recovery", &["proto", "transport", "types"]),
     // Sends steps through a trait, which the node implements. Of `proto` it uses only errors.

@@ -88,6 +88,7 @@ pub(super) async fn operate<T: Target>(
 
 async fn undo(cluster: &Client, to: Timestamp) -> anyhow::Result<()> {
     let undo = Undo::prepare(cluster, KeyRange::prefix(PREFIX.as_bytes()), to, None).await?;
+    let undo = undo.allow_partial(true);
     let undone = undo.run(&CancellationToken::new(), |_| {}).await;
     undo.release().await;
     undone.failure.map_or(Ok(()), |failure| Err(failure.into()))
@@ -102,7 +103,12 @@ async fn restore(cluster: &Client, at: Timestamp) -> anyhow::Result<()> {
     if isotherm_task::is_simulated() {
         return write_rows(cluster, &backup).await;
     }
-    let options = RestoreOptions { existing: ExistingRows::Resume, ..RestoreOptions::default() };
+    // Another step changes the declaration.
+    let options = RestoreOptions {
+        existing: ExistingRows::Resume,
+        no_tables: true,
+        ..RestoreOptions::default()
+    };
     let plan = RestorePlan::check(cluster, &backup, options).await?;
     match plan.run(&CancellationToken::new(), |_| {}).await {
         // Beside writers, the table differs from the backup when all rows are written.

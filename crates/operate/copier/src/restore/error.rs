@@ -4,7 +4,7 @@ use crate::CopyError;
 use crate::bulk::DeleteError;
 use isotherm_backup::BackupError;
 use isotherm_client::ClientError;
-use isotherm_types::limits::KEY_BYTES_MAX;
+use isotherm_types::limits::{KEY_BYTES_MAX, TABLES_MAX};
 use isotherm_types::{ClusterVersion, Timestamp};
 use thiserror::Error;
 use tokio::task::JoinError;
@@ -62,6 +62,40 @@ pub enum RestoreError {
     /// The rows of the target are to be removed, and its new prefix is empty.
     #[error("a restore into an empty prefix would remove all rows of the cluster")]
     EmptyPrefix,
+    /// The settings of an instant cannot be read.
+    #[error(transparent)]
+    UnreadableSettings(Box<RestoreError>),
+    /// The backup is of another cluster, and this client may not add its tables or revocations.
+    #[error(
+        "nothing was restored, because only the role admin can add the declared tables and revoked certificates of the backup"
+    )]
+    NeedsAdmin {
+        /// Whether the restored rows have declared tables.
+        has_tables: bool,
+        /// Whether the backup has revoked certificates.
+        has_revocations: bool,
+    },
+    /// The cluster has other declarations for the tables with these names.
+    #[error("nothing was restored, because the cluster declares these tables differently than the backup: {}", .0.join(", "))]
+    OtherTables(Vec<String>),
+    /// The cluster lacks the tables with these names, and their rows get another prefix.
+    #[error("nothing was restored, because the declarations of these tables do not fit the new prefix: {}", .0.join(", "))]
+    MovedTables(Vec<String>),
+    /// The tables do not fit into the cluster.
+    #[error(
+        "nothing was restored, because the cluster would have more than {TABLES_MAX} declared tables"
+    )]
+    TooManyTables,
+    /// The backup has revoked this name, which is that of the certificate of this process.
+    #[error(
+        "nothing was restored, because the backup has revoked the name {0}, which your certificate has"
+    )]
+    RevokesItself(String),
+    /// The cluster that the backup was made of has since let this name back in, and perhaps others.
+    #[error(
+        "nothing was restored, because the backup has revoked the certificate {0}, which this cluster accepts again"
+    )]
+    NoLongerRevoked(String),
     /// The users, revocations or audited prefixes do not fit into the cluster.
     #[error("nothing was restored, because {why}")]
     SettingsTooLarge {
@@ -82,8 +116,8 @@ pub enum RestoreError {
         ClusterVersion::VALUE_OPS
     )]
     NeedsHashes,
-    /// The cluster has refused a part of the policy.
-    #[error("users or audited prefixes are missing")]
+    /// The cluster has refused a part of the policy, or a table.
+    #[error("users, audited prefixes or declared tables are missing")]
     PolicyRefused,
     /// All rows were written, but the target has another digest than the backup.
     #[error(

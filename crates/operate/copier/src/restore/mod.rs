@@ -7,6 +7,7 @@
 //! [`ChosenBackup::find`] reads the manifests and any segments, and [`RestorePlan::check`] checks all that can be checked without a change.
 //! Only [`RestorePlan::run`] writes, with the client and the options that were checked.
 
+mod additions;
 mod chosen;
 mod contents;
 mod error;
@@ -19,6 +20,7 @@ mod plan;
 mod run;
 mod settings;
 
+pub use additions::Additions;
 pub use chosen::ChosenBackup;
 pub use error::{RestoreError, RunError, Stage};
 pub use event::{Event, Warning};

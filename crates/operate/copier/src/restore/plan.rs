@@ -1,6 +1,7 @@
 //! Checks the backup, the cluster and the rights for a restore. This is all that a dry run does, and every restore
 //! begins with it.
 
+use super::additions::{self, Additions, Choice, TablesOfRows};
 use super::chosen::ChosenBackup;
 use super::error::RestoreError;
 use super::event::Warning;
@@ -79,7 +80,9 @@ pub struct RestorePlan {
     pub(super) options: RestoreOptions,
     pub(super) target: Target,
     pub(super) content: Content,
+    /// The settings to write.
     pub(super) settings: Settings,
+    pub(super) additions: Additions,
     /// The keys of the target at which the ranges of the backup begin.
     pub(super) bounds: Vec<Key>,
     /// Whether the target has rows now.
@@ -102,24 +105,26 @@ impl RestorePlan {
         let target = whole.part(manifest, &options.span).ok_or(RestoreError::OutsideBackup)?;
         let saved = match backup.settings().await {
             // They then only decide about a warning, which must not cost the rows.
-            Err(_) if !options.settings => manifest.settings.clone(),
-            saved => saved?,
+            Err(_) if !options.uses_settings() => manifest.settings.clone(),
+            saved => saved.map_err(|error| RestoreError::UnreadableSettings(Box::new(error)))?,
         };
+        let span = manifest.span().and_then(|all| all.intersect(&options.span));
+        let tables = TablesOfRows::new(&saved, &span.ok_or(RestoreError::OutsideBackup)?);
         // First, because it can take hours, in which the cluster and the rights can change.
-        let content = check_rows_on_thread(backup.clone(), target.clone()).await?;
+        let (content, tables) =
+            check_rows_on_thread(backup.clone(), target.clone(), tables).await?;
         // Fails if a node does not know the digest yet.
         digest(client, &[KeyRange::point(&target.new)], None, target.new.len()).await?;
         let has_rows = !is_empty(client, &target.span).await?;
         if has_rows {
             check_options(&options, &target)?;
         }
-        if options.settings {
-            settings::check(client, &saved).await?;
-        }
         let is_admin = match client.admin().status().await {
             Err(error) if error.kind == ErrorKind::Condition => false,
             status => status.map(|_| true)?,
         };
+        let choice = Choice { options: &options, manifest, tables, is_admin };
+        let (settings, additions) = additions::choose(client, saved.clone(), choice).await?;
         // Trial writes prove a right only for a whole prefix, not for the keys between two bounds.
         check_writes(client, if is_admin { &target } else { &whole }, is_admin).await?;
         if content.first_deadline.is_some() {
@@ -145,7 +150,8 @@ impl RestorePlan {
             options,
             target,
             content,
-            settings: saved,
+            settings,
+            additions,
             bounds,
             has_rows,
             is_admin,
@@ -156,6 +162,11 @@ impl RestorePlan {
     /// The rows that are restored.
     pub fn content(&self) -> Content {
         self.content
+    }
+
+    /// The tables and revocations that it adds to the cluster.
+    pub fn additions(&self) -> &Additions {
+        &self.additions
     }
 
     /// The prefix of the restored keys.
@@ -176,7 +187,8 @@ impl RestorePlan {
     /// What the restore will leave out, as far as that is known before it runs.
     pub fn warnings(&self) -> impl Iterator<Item = Warning> {
         let ranges = (!self.is_admin && !self.bounds.is_empty()).then_some(Warning::NotAdmin);
-        let older = self.backup.older_settings.filter(|_| self.options.settings).map(time_of);
+        let older =
+            self.backup.older_settings.filter(|_| self.options.uses_settings()).map(time_of);
         ranges
             .into_iter()
             .chain(older.map(Warning::OlderSettings))
@@ -288,16 +300,22 @@ fn absent_key(target: &Target) -> Key {
 async fn check_rows_on_thread(
     backup: ChosenBackup,
     target: Target,
-) -> Result<Content, RestoreError> {
+    mut tables: TablesOfRows,
+) -> Result<(Content, TablesOfRows), RestoreError> {
     let stop = CancellationToken::new();
     let _guard = stop.clone().drop_guard();
-    blocking(move || check_rows(&backup.chain, &target, &stop)).await?
+    blocking(move || {
+        let content = check_rows(&backup.chain, &target, &mut tables, &stop)?;
+        Ok((content, tables))
+    })
+    .await?
 }
 
 /// Reads all rows before the first one is written, so that a backup that cannot be restored changes nothing.
 fn check_rows(
     chain: &[(Place, Manifest)],
     target: &Target,
+    tables: &mut TablesOfRows,
     stop: &CancellationToken,
 ) -> Result<Content, RestoreError> {
     let mut content = Content::default();
@@ -314,6 +332,7 @@ fn check_rows(
         rows += 1;
         sum.add_typed(&key[target.new.len()..], &row.value, row.kind, row.expires_at, &mut buffer);
         if target.span.contains(&key) {
+            tables.note(&row.key);
             content.rows += 1;
             content.has_hashes |= row.kind == ValueKind::Hash;
             content.bytes += (row.key.len() + row.value.len()) as u64;

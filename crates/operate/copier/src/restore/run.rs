@@ -1,4 +1,4 @@
-//! Runs a checked plan: splits ranges, removes rows, writes rows, compares the digest, and writes settings.
+//! Runs a checked plan: revokes certificates, splits ranges, removes rows, writes rows, compares the digest, and writes settings.
 
 use super::chosen::ChosenBackup;
 use super::error::{RestoreError, RunError, Stage};
@@ -36,8 +36,13 @@ impl RestorePlan {
         stop: &CancellationToken,
         mut on_event: impl FnMut(Event),
     ) -> Result<Restored, RunError> {
+        // First, so that those certificates cannot read the rows while they arrive.
+        if !self.additions.revoked.is_empty() {
+            step(stop, settings::revoke(&self.client, &self.settings), Stage::Splitting).await?;
+        }
         let restored = restore_rows(&self, stop, &mut on_event).await?;
-        if self.options.settings {
+        // Last, so that no statement takes a part of a new table for all of it.
+        if self.options.settings || !self.additions.tables.is_empty() {
             let warn = |warning| on_event(Event::Warning(warning));
             let written = settings::write(&self.client, &self.settings, warn);
             step(stop, written, Stage::Settings).await?;

@@ -4,6 +4,7 @@ use super::error::RestoreError;
 use super::event::Warning;
 use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_net::{Policy, Token, User};
+use isotherm_schema::Table;
 use isotherm_types::settings::{REDIS_PREFIXES, REDIS_SCRIPTS, REPLICA_COUNT};
 use isotherm_types::{ClusterVersion, KeyRange, RedisSettings, ScriptAccess, limits};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,8 +21,19 @@ pub async fn check(client: &Client, saved: &Settings) -> Result<(), RestoreError
         .map_err(|why| RestoreError::SettingsTooLarge { why, has_catalog })
 }
 
-/// Sets the settings of the backup. Fails if the cluster refuses a part of the policy. Other refusals are only reported,
-/// as is another number of replicas.
+/// Adds the revoked certificates of the backup to those of the cluster.
+pub async fn revoke(client: &Client, saved: &Settings) -> Result<(), RestoreError> {
+    if let Some(revoked) = changes(&current(client).await?, saved).get(Policy::REVOKED) {
+        client.admin().set_setting(Policy::REVOKED, revoked).await.map_err(|mut error| {
+            error.message = format!("the setting {} was not restored: {error}", Policy::REVOKED);
+            error
+        })?;
+    }
+    Ok(())
+}
+
+/// Sets the other settings of the backup. Fails if the cluster refuses a part of the policy or a table. Other refusals are only
+/// reported, as is another number of replicas.
 pub async fn write(
     client: &Client,
     saved: &Settings,
@@ -51,20 +63,12 @@ pub async fn write(
         match client.admin().set_setting(&name, &value).await {
             Err(error) if matches!(error.kind, ErrorKind::Invalid | ErrorKind::Condition) => {
                 warn(Warning::SettingRefused(name.clone(), error));
-                if Policy::has_setting(&name) {
+                if Policy::has_setting(&name) || name.starts_with(Table::SETTING) {
                     failure = Some(RestoreError::PolicyRefused);
                 }
             }
             set => set?,
         }
-    }
-    // Last, because the certificate of this client can be among them.
-    let left = changes(&current(client).await?, saved);
-    if let Some(revoked) = left.get(Policy::REVOKED) {
-        client.admin().set_setting(Policy::REVOKED, revoked).await.map_err(|mut error| {
-            error.message = format!("the setting {} was not restored: {error}", Policy::REVOKED);
-            error
-        })?;
     }
     failure.map_or(Ok(()), Err)
 }
@@ -91,7 +95,7 @@ pub async fn other_redis_prefixes(
 }
 
 /// Without defaults that were not set, so that a saved value that equals one is written. The lists always exist.
-async fn current(client: &Client) -> Result<Settings, RestoreError> {
+pub async fn current(client: &Client) -> Result<Settings, RestoreError> {
     let settings = client.admin().explicit_settings().await?;
     let mut current = Settings::from(
         [Policy::REVOKED, Policy::AUDITED].map(|name| (name.to_owned(), String::new())),

@@ -220,7 +220,8 @@ async fn instant_is_restored_with_the_settings_of_its_time_also_after_a_prune() 
     flip(&f.path("b/segments").join(&files[0]));
     f.ends("backup verify b", 6, "1 problem");
     new.ends(&restore("--latest --settings"), 6, &files[0]);
-    new.ok(&restore("--latest"));
+    new.ends(&restore("--latest"), 6, "--no-tables and --no-revocations");
+    new.ok(&restore("--latest --no-tables --no-revocations"));
     f.ok("backup follow b --once");
     new.ok(&restore("--latest --settings"));
 }

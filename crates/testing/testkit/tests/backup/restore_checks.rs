@@ -2,7 +2,10 @@
 
 use super::fixture::Fixture;
 use crate::common::script::Script;
+use crate::common::sql_answer::answer;
+use isotherm_client::Sql;
 use isotherm_testkit::ClusterOptions;
+use tempfile::TempDir;
 
 #[track_caller]
 fn assert_refused(f: &Fixture, flags: &str, code: i32, text: &str) {
@@ -14,8 +17,8 @@ fn assert_refused(f: &Fixture, flags: &str, code: i32, text: &str) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn restore_by_a_client_restores_all_rows_or_removes_none() {
+/// A cluster with the certificates `root`, `shop` and `part`, and their directory.
+async fn secured() -> (Fixture, TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let cert = |line: &str| {
         let mut command = Script { meta: String::new() }.command(&["cert"]);
@@ -31,6 +34,12 @@ async fn restore_by_a_client_restores_all_rows_or_removes_none() {
     for name in ["shop", "part"] {
         f.link(name, dir.path().join(name).to_str().unwrap());
     }
+    (f, dir)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_by_a_client_restores_all_rows_or_removes_none() {
+    let (f, _certs) = secured().await;
     f.ok("put cart/1 a");
     f.ok("put cart/2 b");
     f.split("cart/2").await;
@@ -116,4 +125,77 @@ async fn many_users_and_revocations_are_restored_and_backed_up() {
     assert_eq!(setting("certificate.revoked").split(',').count(), 5_001);
     assert!((0..100).all(|n| setting(&format!("user.u{n}")).ends_with(&grants)));
     assert!(f.ok("backup show again -o table").out.lines().all(|line| line.len() < 1000));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_declares_the_tables_of_its_rows_or_is_refused() {
+    let f = Fixture::start().await;
+    let tables = || {
+        let listed = f.ok("table list").json();
+        let names = listed.as_array().unwrap().iter().map(|table| table["name"].as_str().unwrap());
+        Vec::from_iter(names).join(" ")
+    };
+    f.ok("table create events --key usage/{customer}/event/{id} --column _value:bigint");
+    f.ok("table create invoices --key usage/{customer}/invoice/{month}");
+    f.ok("table create plans --key plan/{name}");
+    f.ok("put usage/acme/event/1 150");
+    f.ok("backup create b");
+    for name in ["events", "invoices", "plans"] {
+        f.ok(&format!("table drop {name}"));
+    }
+    f.ok("delete --all --yes");
+
+    for flags in ["b --into old/", "b --into old/ --settings"] {
+        assert_refused(&f, flags, 5, "new prefix: events, invoices, plans");
+    }
+    f.ok("restore b --into old/ --no-tables");
+    f.ok("put plans/basic 1");
+    assert_refused(&f, "b --overwrite", 5, "would hide keys such as plans/basic");
+    f.ok("delete --all --yes");
+    assert_eq!(tables(), "");
+
+    f.ends("restore b --from usage/acme/ --to usage/acme0", 0, "declares the tables events.");
+    assert_eq!(tables(), "events");
+    assert_eq!(answer(&f.client, Sql::new("SELECT sum(_value) FROM events")).await, "150");
+    f.ok("restore b --overwrite --yes");
+    assert_eq!(tables(), "events invoices plans");
+
+    f.ok("table alter events --column _value:numeric");
+    assert_refused(&f, "b --overwrite", 5, "differently than the backup: events");
+    for flags in ["--into old/", "--overwrite --no-tables"] {
+        assert_eq!(f.ok(&format!("restore b {flags} --yes")).err, "");
+        assert!(f.ok("table show events").out.contains("numeric"), "{flags}");
+    }
+    f.ok("restore b --overwrite --settings --yes");
+    assert!(f.ok("table show events").out.contains("bigint"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_revokes_the_certificates_of_its_backup_or_is_refused() {
+    let (f, _certs) = secured().await;
+    let revoked = || f.ok("config show").json()["certificate.revoked"].clone();
+    f.ok("put cart/1 a");
+    f.ok("table create carts --key cart/{id}");
+    f.ok("config set certificate.revoked late");
+    f.ok("backup create b --prefix cart/");
+    let revoke_in_backup = |names: &str| {
+        f.edit_manifest("b", |manifest| manifest["settings"]["certificate.revoked"] = names.into());
+    };
+    revoke_in_backup("part");
+    assert_refused(&f, "b --overwrite", 5, "accepts again");
+    f.ok("restore b --overwrite --yes --certs shop");
+
+    // From here on, the backup is one of another cluster.
+    f.edit_manifest("b", |manifest| manifest["cluster"] = "7".into());
+    revoke_in_backup("part,root");
+    assert_refused(&f, "b --overwrite", 5, "which your certificate has");
+    assert_refused(&f, "b --overwrite --certs shop", 5, "with --no-tables --no-revocations");
+    f.ok("restore b --overwrite --yes --certs shop --no-tables --no-revocations");
+    f.ok("restore b --overwrite --yes --no-revocations");
+    revoke_in_backup("part");
+    f.ends("restore b --overwrite --dry-run", 0, "revokes the certificates part.");
+    assert_eq!(revoked(), "late");
+    f.ok("restore b --overwrite --yes");
+    assert_eq!(revoked(), "late,part");
+    assert_eq!(f.ok("restore b --overwrite --yes").err.matches("revokes").count(), 0);
 }

@@ -228,7 +228,7 @@ async fn restore_segments(released: u16) {
     assert_answers(&root, &cluster, &expected["latest"]).await;
     for instant in expected["instants"].as_array().unwrap() {
         let at = instant["at"].as_str().unwrap();
-        root.ok(&format!("restore followed --at {at} --overwrite --yes"));
+        root.ok(&format!("restore followed --at {at} --overwrite --no-tables --yes"));
         assert_answers(&root, &cluster, &instant["rows"]).await;
     }
 }
