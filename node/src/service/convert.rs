@@ -208,7 +208,10 @@ fn result_of_op(result: OpResult) -> pb::OpResult {
     };
     let kind = match result {
         // Unreachable: `Earlier` is never nested, and the others are not results of a client's operations.
-        OpResult::Earlier { .. } | OpResult::Txn(_) | OpResult::Settled(_) => {
+        OpResult::Earlier { .. }
+        | OpResult::Txn(_)
+        | OpResult::Settled(_)
+        | OpResult::Digest(_) => {
             return pb::OpResult::default();
         }
         OpResult::Put => op_result::Kind::Put(pb::Unit {}),

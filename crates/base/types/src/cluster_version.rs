@@ -78,13 +78,15 @@ impl ClusterVersion {
     pub const IMPLIED_RESULTS: Self = Self::DECLARED_TABLES;
     /// Nodes compress their oldest rows with Zstandard, which older software cannot read.
     pub const ZSTANDARD: Self = Self::DECLARED_TABLES;
+    /// Ranges remember a digest of each write with a request id, and refuse another write with that id.
+    pub const WRITE_DIGESTS: Self = Self(13);
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
-    pub const REHEARSAL: Self = Self(13);
+    pub const REHEARSAL: Self = Self(14);
     /// The oldest version that this software can run at.
     pub const OLDEST: Self = Self::FIRST;
     /// The newest version that a release can run at.
-    pub const CURRENT: Self = Self::DECLARED_TABLES;
+    pub const CURRENT: Self = Self::WRITE_DIGESTS;
 
     /// The newest version that this process can run at.
     pub fn newest() -> Self {

@@ -54,8 +54,7 @@ pub struct WriteId {
     pub seq: u64,
     /// The client has got a response to every lower `seq`: a request with a lower one is a late duplicate.
     pub lowest_outstanding_seq: u64,
-    /// A timestamp that the client had seen before its first attempt; for a write with [`REQUEST_SEQ`]
-    /// perhaps only before this attempt. If the range has already dropped results that new, it rejects the
+    /// A timestamp from before the first attempt. If the range has already dropped results that new, it rejects the
     /// attempt as expired instead of evaluating it again.
     pub issued_at: Timestamp,
 }

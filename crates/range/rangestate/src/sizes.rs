@@ -60,8 +60,8 @@ pub const fn larger(a: usize, b: usize) -> usize {
 /// An encoded [`Envelope`].
 pub const ENVELOPE: usize = VERSION + U16 + 3 * U64 + U32 + 1 + larger(WRITES, SPLIT);
 
-/// One remembered write without its operations: session, number, timestamp, index.
-const REMEMBERED_WRITE: usize = 4 * U64 + U32;
+/// One remembered write without its operations: session, number, timestamp, index, digest.
+const REMEMBERED_WRITE: usize = 4 * U64 + U32 + 1 + U32;
 /// The remembered results of one entry: at most one request whose many operations are remembered one by one.
 /// Entries with several requests have at most [`SHARED_ENTRY_OPS_MAX`] operations.
 pub const DEDUP_ROW: usize =
@@ -117,7 +117,7 @@ isotherm_codec::records! {
     EarliestDeadline = VERSION + U64, "a timestamp";
     StoredSurvey = VERSION + 3 * U64 + 1, "three numbers and a flag";
     DedupRow = DEDUP_ROW => usize::MAX,
-        "16,384 operations of a numbered batch, 36 bytes each (`state/bounds.rs`), and their identities; ranges at cluster version 2 remember whole results";
+        "16,384 operations of a numbered batch, 36 bytes each (`state/bounds.rs`), and their identities and digests; ranges at cluster version 2 remember whole results";
     TxnStep = TXN_STEP, "4 MiB in 10,000 sets and deletes, and 2 MiB of other keys (`ops/step.rs`)";
     StepReply = STEP_REPLY, "10,000 results with 4 MiB of values (`locks/awaited.rs`)";
     Intent = INTENT => usize::MAX, "the operations of a request on one key, and the key of their home";

@@ -34,7 +34,8 @@ fn envelope(body: Body) -> Envelope {
 
 fn outcome(ops: usize) -> WriteOutcome {
     let current = Some(bytes::Bytes::from(vec![7; 32]));
-    let results = vec![OpResult::Cas { applied: false, current }; ops];
+    let mut results = vec![OpResult::Cas { applied: false, current }; ops];
+    results.push(OpResult::Digest(u32::MAX));
     WriteOutcome { ts: Timestamp(MAX), index: u32::MAX, results }
 }
 

@@ -60,6 +60,8 @@ pub enum OpResult {
     Settled(Box<Settlement>),
     /// What an operation on a string or a hash returned.
     Value(Box<ValueResult>),
+    /// The digest of the operations whose remembered results precede it. No operation returns it.
+    Digest(u32),
     /// A numbered operation that took effect in an earlier attempt. Never stored: results are remembered as they
     /// were first returned. A stored one could be nested until its reader's stack overflows.
     #[serde(skip)]

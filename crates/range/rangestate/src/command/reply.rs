@@ -43,6 +43,8 @@ pub enum WriteReply {
     Blocked(Conflict),
     /// The range has no room for more intents or records. Nothing changed, and nothing is remembered.
     Busy,
+    /// Its request id belongs to another write. Nothing changed, and nothing is remembered.
+    Mismatch,
 }
 
 /// One write request exceeds a limit on the values that it replaces or returns.

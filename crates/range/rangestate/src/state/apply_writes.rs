@@ -1,5 +1,6 @@
 //! Entries with client writes: which writes are evaluated, and which are answered from memory.
 
+use super::digests::Digests;
 use super::entry::Entry;
 use super::entry_results::EntryResults;
 use super::{ApplyRules, ReplicaState, bounds, refused};
@@ -10,7 +11,8 @@ use crate::locks::Table;
 use crate::ops::Op;
 use crate::txn::Position;
 use isotherm_storage::{DataBatch, LocalKey, Overlay, StorageError};
-use isotherm_types::{ClusterVersion, SessionId, Timestamp, WriteId, numbered_seq};
+use isotherm_types::{ClusterVersion, REQUEST_SEQ, SessionId, Timestamp, WriteId, numbered_seq};
+use std::slice;
 
 impl ReplicaState {
     /// Applies an entry. Its reply is complete only if it `is_awaited`.
@@ -56,6 +58,7 @@ impl ReplicaState {
             kept_bytes: 0,
             complete_since: self.applied.memory.complete_since(),
             here,
+            digests: Digests::default(),
             rules,
             version,
             is_awaited,
@@ -80,7 +83,7 @@ impl ReplicaState {
                 }
                 continue;
             }
-            let known = self.deduplicate(&write, &entry).filter(|_| !rules.no_dedup);
+            let known = self.deduplicate(&write, &mut entry).filter(|_| !rules.no_dedup);
             if let Some(mut reply) = known {
                 if let WriteReply::Done(WriteOutcome { ts, index, results }) = &mut reply {
                     for ((index, op), result) in (*index..).zip(&write.ops).zip(results) {
@@ -101,6 +104,9 @@ impl ReplicaState {
                 continue;
             }
             let count = write.ops.len();
+            let has_digest =
+                write.id.seq == REQUEST_SEQ && version >= ClusterVersion::WRITE_DIGESTS;
+            let digest = has_digest.then(|| entry.digests.of(&write.ops));
             let results = match entry.write(write.id.session, write.ops, first)? {
                 Ok(results) => results,
                 Err(reply) => {
@@ -112,7 +118,8 @@ impl ReplicaState {
             let is_whole = !bounded || outcome.results.iter().all(bounds::is_remembered_whole);
             let cut = (!is_whole).then(|| bounds::remembered(outcome.clone()));
             weight = weight.saturating_add(if bounded { bounds::weight(count) } else { 1 });
-            entry.here.push(write.id.session, write.id.seq, cut.as_ref().unwrap_or(&outcome));
+            let results = &cut.as_ref().unwrap_or(&outcome).results;
+            entry.here.push_parts(write.id.session, write.id.seq, (ts, first, results), digest);
             if is_awaited {
                 replies.push(WriteReply::Done(outcome));
             }
@@ -135,18 +142,24 @@ impl ReplicaState {
 
     /// The reply to a write that must not be evaluated (again): a retry, or one that is too old. `entry` has
     /// its own results so far, because two attempts of one write can be in the same entry.
-    fn deduplicate(&self, write: &WriteRequest, entry: &Entry<'_>) -> Option<WriteReply> {
-        let (id, here, rules) = (&write.id, &entry.here, entry.rules);
+    fn deduplicate(&self, write: &WriteRequest, entry: &mut Entry<'_>) -> Option<WriteReply> {
+        let (id, rules) = (&write.id, entry.rules);
         if id.seq < id.lowest_outstanding_seq {
             return Some(WriteReply::Stale);
         }
         if self.is_expired(id, rules) {
             return Some(WriteReply::Expired);
         }
-        let known = here.get(id.session, id.seq);
-        let remembered = || self.remembered(id.session, id.seq, rules);
-        let done = known.or_else(remembered).map(WriteReply::Done);
-        done.or_else(|| entry.may_have_missed(id).then_some(WriteReply::Expired))
+        let known = entry.here.get(id.session, id.seq);
+        let Some(known) = known.or_else(|| self.remembered(id.session, id.seq, rules)) else {
+            return entry.may_have_missed(id).then_some(WriteReply::Expired);
+        };
+        Some(
+            entry
+                .digests
+                .verified(known, &write.ops)
+                .map_or(WriteReply::Mismatch, WriteReply::Done),
+        )
     }
 
     /// Whether results as old as this write are forgotten already.
@@ -166,7 +179,8 @@ impl ReplicaState {
     }
 
     /// Applies a request whose operations are remembered one by one. Operations that took effect in an
-    /// earlier attempt return that result; the others are evaluated, all or none of them.
+    /// earlier attempt return that result; the others are evaluated, all or none of them. None is if
+    /// the number of one belongs to another operation.
     fn apply_numbered(
         &self,
         write: WriteRequest,
@@ -179,19 +193,25 @@ impl ReplicaState {
         }
         let session = write.id.session;
         let seq = |op: &WriteOp| op.number.map_or(write.id.seq, numbered_seq);
-        let earlier = {
-            let known = |op: &WriteOp| {
-                let seq = seq(op);
-                let here = entry.here.get(session, seq);
-                let outcome = here.or_else(|| self.remembered(session, seq, rules));
-                let outcome = outcome.filter(|_| !rules.no_dedup)?;
-                let at = Position { ts: outcome.ts, index: outcome.index };
-                let mut result = outcome.results.into_iter().next()?;
-                entry.update_result(session, op, at, &mut result);
-                Some(OpResult::Earlier { ts: at.ts, result: Box::new(result) })
-            };
-            write.ops.iter().map(known).collect::<Vec<_>>()
+        let verified = |op: &WriteOp| {
+            let here = entry.here.get(session, seq(op));
+            match here.or_else(|| self.remembered(session, seq(op), rules)) {
+                Some(known) if !rules.no_dedup => {
+                    entry.digests.verified(known, slice::from_ref(op)).map(Some)
+                }
+                _ => Some(None),
+            }
         };
+        let Some(known) = write.ops.iter().map(verified).collect::<Option<Vec<_>>>() else {
+            return Ok(WriteReply::Mismatch);
+        };
+        let result_of = |(op, outcome): (&WriteOp, Option<WriteOutcome>)| {
+            let WriteOutcome { ts, index, results } = outcome?;
+            let mut result = results.into_iter().next()?;
+            entry.update_result(session, op, Position { ts, index }, &mut result);
+            Some(OpResult::Earlier { ts, result: Box::new(result) })
+        };
+        let earlier: Vec<_> = write.ops.iter().zip(known).map(result_of).collect();
         if entry.may_have_missed(&write.id) && earlier.contains(&None) {
             return Ok(WriteReply::Expired);
         }
@@ -202,13 +222,16 @@ impl ReplicaState {
         if let Err(why) = bounds::check(&new, entry.overlay, ts, entry.version)? {
             return Ok(WriteReply::TooLarge(why));
         }
+        let has_digests = entry.version >= ClusterVersion::WRITE_DIGESTS;
+        let digest = |op| has_digests.then(|| entry.digests.of(slice::from_ref(op)));
+        let digests: Vec<_> = new.iter().map(digest).collect();
         let done = match entry.write(session, new, first)? {
             Ok(done) => done,
             Err(reply) => return Ok(reply),
         };
-        for ((index, seq), result) in (first..).zip(seqs).zip(&done) {
-            let result = std::slice::from_ref(bounds::remembered_result(result));
-            entry.here.push_parts(session, seq, (ts, index, result));
+        for (((index, seq), result), digest) in (first..).zip(seqs).zip(&done).zip(digests) {
+            let result = slice::from_ref(bounds::remembered_result(result));
+            entry.here.push_parts(session, seq, (ts, index, result), digest);
         }
         let mut done = done.into_iter();
         let results = earlier.into_iter().filter_map(|earlier| earlier.or_else(|| done.next()));

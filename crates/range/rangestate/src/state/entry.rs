@@ -1,5 +1,6 @@
 //! What the requests of one entry work on.
 
+use super::digests::Digests;
 use super::entry_results::EntryResults;
 use super::{ApplyRules, LargeResults, Sessions, bounds};
 use crate::command::{OpResult, WriteOutcome};
@@ -30,6 +31,7 @@ pub(super) struct Entry<'a> {
     pub kept_bytes: usize,
     /// Results of this entry so far.
     pub here: EntryResults,
+    pub digests: Digests,
     pub rules: ApplyRules,
     /// The version whose rules the range follows.
     pub version: ClusterVersion,
@@ -55,7 +57,7 @@ impl Entry<'_> {
     /// Remembers a result under the timestamp of this entry: that of its commit may be below the floor already.
     pub fn remember(&mut self, session: SessionId, seq: u64, result: &OpResult) {
         let result = std::slice::from_ref(bounds::remembered_result(result));
-        self.here.push_parts(session, seq, (self.ts, 0, result));
+        self.here.push_parts(session, seq, (self.ts, 0, result), None);
     }
 
     /// The remembered result of an operation in an intent.

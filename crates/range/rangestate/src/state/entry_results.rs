@@ -43,7 +43,9 @@ pub(super) fn decode_at(encoded: &[u8], offset: u32) -> (SessionId, u64, WriteOu
 impl From<DedupRow> for EntryResults {
     fn from(row: DedupRow) -> Self {
         let mut results = Self::default();
-        row.iter().for_each(|(session, seq, outcome)| results.push(*session, *seq, outcome));
+        for (session, seq, outcome) in &row {
+            results.push_parts(*session, *seq, (outcome.ts, outcome.index, &outcome.results), None);
+        }
         results
     }
 }
@@ -60,20 +62,19 @@ impl EntryResults {
         self.placed.len()
     }
 
-    pub(super) fn push(&mut self, session: SessionId, seq: u64, outcome: &WriteOutcome) {
-        self.push_parts(session, seq, (outcome.ts, outcome.index, &outcome.results));
-    }
-
-    /// The same with the fields of a [`WriteOutcome`].
+    /// Adds the fields of a [`WriteOutcome`]. A `digest` becomes the last of its results.
     pub(super) fn push_parts(
         &mut self,
         session: SessionId,
         seq: u64,
-        outcome: (Timestamp, u32, &[OpResult]),
+        (ts, index, results): (Timestamp, u32, &[OpResult]),
+        digest: Option<OpResult>,
     ) {
         let offset = u32::try_from(self.encoded.len()).expect("an entry has fewer results");
-        self.placed.push(Placed { session, seq, ts: outcome.0, offset });
-        codec::append(&(session, seq, outcome), &mut self.encoded);
+        self.placed.push(Placed { session, seq, ts, offset });
+        let count = results.len() as u64 + u64::from(digest.is_some());
+        codec::append(&(session, seq, ts, index, count), &mut self.encoded);
+        results.iter().chain(&digest).for_each(|result| codec::append(result, &mut self.encoded));
     }
 
     /// Lets [`Self::get`] find the results so far. Those of the last request, which may be thousands, are never indexed.

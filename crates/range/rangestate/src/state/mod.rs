@@ -15,6 +15,7 @@
 //! | `step.rs`, `apply.rs` | decoded entries, and applying them in order |
 //! | `applied_entry.rs` | what an observer learns about each entry |
 //! | `apply_writes.rs`, `entry_results.rs`, `evaluate.rs` | client writes |
+//! | `digests.rs` | whether a write with a used request id is a retry |
 //! | `entry.rs` | what the requests of one entry work on |
 //! | `apply_txn.rs`, `decisions.rs`, `intents.rs` | steps of transactions, their records and their intents |
 //! | `queued_writes.rs` | client writes that meet intents |
@@ -36,6 +37,7 @@ mod changes;
 mod deadlines;
 mod deadlines_stored;
 mod decisions;
+mod digests;
 mod entry;
 mod entry_results;
 mod evaluate;

@@ -41,6 +41,8 @@ enum Action {
     Restart { range: u8 },
     /// Time passes, perhaps longer than results are remembered.
     Wait { seconds: u8 },
+    /// An earlier request again, with another first operation.
+    Reuse { which: u8 },
 }
 
 /// A request that was applied, with the range's clock before it.
@@ -178,7 +180,8 @@ impl<'d> Model<'d> {
         });
         let ops = ops.collect::<arbitrary::Result<_>>()?;
         // Requests with an identity of their own have a session each.
-        let (number, seq) = if is_numbered { (1000 + n, REQUEST_SEQ) } else { (1, n) };
+        let has_id = is_numbered || n.is_multiple_of(2);
+        let (number, seq) = if has_id { (1000 + n, REQUEST_SEQ) } else { (1, n) };
         let session = SessionId { issuer: 1, number };
         let id = WriteId { session, seq, lowest_outstanding_seq: 0, issued_at: self.now };
         Ok(WriteRequest { id, ops })
@@ -304,6 +307,20 @@ impl<'d> Model<'d> {
         }
     }
 
+    /// Sends another write under the request id of an earlier one. It must be refused, and change nothing.
+    fn reuse(&mut self, which: u8) {
+        let Some(at) = usize::from(which).checked_rem(self.sent.len()) else { return };
+        let mut request = self.sent[at].request.clone();
+        let key = request.ops[0].key().clone();
+        request.ops[0].write = Op::Put(Put { key, value: "another".into(), expiry: None });
+        let range = self.range_of(&request).filter(|_| request.id.seq == REQUEST_SEQ);
+        let Some(range) = range else { return };
+        let is_expired = request.id.issued_at < self.ranges[range].applied.memory.floor;
+        let body = Body::Writes(WriteEntry { writes: vec![request] });
+        let refusal = if is_expired { WriteReply::Expired } else { WriteReply::Mismatch };
+        assert_eq!(self.apply(range, None, body, true).0, RangeReply::Writes(vec![refusal]));
+    }
+
     fn split(&mut self, range: u8, key: u8, is_stale: bool) {
         let at = usize::from(range) % self.ranges.len();
         let (key, parent) = (self.key(key), self.ranges[at].descriptor.clone());
@@ -370,6 +387,7 @@ impl<'d> Model<'d> {
                     self.send(self.request(ops, numbered, u)?, awaited);
                 }
                 Action::Retry { which } => self.retry(which),
+                Action::Reuse { which } => self.reuse(which),
                 Action::Split { range, key, stale } => self.split(range, key, stale),
                 Action::Merge { range } => self.merge(range),
                 Action::Restart { range } => self.restart(range),

@@ -363,6 +363,10 @@ fn send_results(
             WriteReply::Busy => no_room(&request),
             WriteReply::Stale => failed(RangeError::Stale),
             WriteReply::Expired => failed(RangeError::Expired),
+            WriteReply::Mismatch => failed(RangeError::Invalid(
+                "the request id was used for another write: nothing was written; use a new id for each write"
+                    .to_owned(),
+            )),
             WriteReply::TooLarge(why) => failed(RangeError::TooLarge(why)),
         }));
     }

@@ -240,7 +240,7 @@ async fn expired_result_is_ignored_on_all_replicas() {
     assert_eq!(
         late.results,
         [OpResult::Incr { value: 2 }],
-        "after the retention time the retry counts as a new write, as documented"
+        "after the retention time, a retry with a new `issued_at` is a new write"
     );
     cluster.assert_replicas_agree("a").await;
     cluster.stop().await;
