@@ -39,7 +39,10 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
     ("incr", &["incr visits", "incr stock/apples -3", "incr requests/alice --ttl 1min"]),
     (
         "txn",
-        &["txn transfer.txt", "txn transfer.txt --request-id 6f1c0e52-9b3a-4d78-a1e4-27c85d90b3f6"],
+        &[
+            "txn transfer.txt",
+            "txn transfer.txt --request-id 6f1c0e52-9b3a-4d78-a1e4-27c85d90b3f6 --request-since 2026-01-31T12:00:00Z",
+        ],
     ),
     ("ttl", &["ttl logins/alice"]),
     ("expire", &["expire logins/alice 30min"]),

@@ -16,8 +16,9 @@ use std::time::Duration;
 /// One operation on one key, for [`crate::Client::transact`] and [`crate::Client::execute`]. Every [`Write`] converts
 /// into one.
 ///
-/// The checks and [`Action::add`] are *guards*: if one fails, its transaction writes nothing. A modifier that does not
-/// fit its action makes the call that sends it fail with [`ErrorKind::Invalid`].
+/// In a transaction, the checks, [`Action::add`], [`Action::incr`] and the conditional writes are *guards*: if one fails, the
+/// transaction writes nothing. A modifier that does not fit its action makes the call that sends it fail with
+/// [`ErrorKind::Invalid`].
 ///
 /// ```
 /// use isotherm_client::Action;
@@ -58,7 +59,7 @@ fn after(ttl: Duration) -> Expiry {
 }
 
 impl Action {
-    fn new(op: Op) -> Self {
+    pub(super) fn new(op: Op) -> Self {
         Self { op, misuse: None }
     }
 
@@ -72,7 +73,7 @@ impl Action {
         Write::delete(key).into()
     }
 
-    /// Adds `by` to the decimal integer under `key`. Unlike [`Action::add`], a failure does not cancel the transaction.
+    /// Adds `by` to the decimal integer under `key`. In a transaction, it is an [`Action::add`] without bounds.
     pub fn incr(key: impl Into<Key>, by: i64) -> Self {
         Write::incr(key, by).into()
     }

@@ -11,7 +11,7 @@ use crate::retry::Attempts;
 use crate::{ClientError, ErrorKind};
 use futures::future::{BoxFuture, join_all};
 use isotherm_types::request::Write;
-use isotherm_types::{RangeId, Timestamp};
+use isotherm_types::{RangeId, WriteId};
 use std::collections::HashMap;
 use std::time::Instant;
 
@@ -156,14 +156,11 @@ impl Client {
     ) -> Result<(), ClientError> {
         let attempts = self.connection.attempts();
         let deadline = attempts.deadline;
-        if let Some(since) = request.and_then(|request| request.since) {
-            self.check_since(since, &attempts).await?;
-        }
+        let request = self.check_request(request, &attempts).await?;
         let mut batch = Batch {
             writes,
             request,
             atomic,
-            issued_at: self.connection.newest_ts(),
             deadline,
             results,
             left: (0..writes.len()).collect(),
@@ -216,10 +213,8 @@ impl Client {
 /// A batch that is sent in rounds.
 struct Batch<'a> {
     writes: &'a [Action],
-    request: Option<RequestId>,
+    request: Option<WriteId>,
     atomic: Atomic<'a>,
-    /// The same in all rounds: a write that an earlier round may have applied must keep its identity.
-    issued_at: Timestamp,
     deadline: Instant,
     /// The outcome of each write, if it was sent.
     results: &'a mut [Option<Outcome>],
@@ -254,8 +249,7 @@ impl Batch<'_> {
             let (piece, later) = rest.split_at(len);
             rest = later;
             let group: Vec<Action> = piece.iter().map(|at| self.writes[*at].clone()).collect();
-            let issued_at = self.issued_at;
-            let batch = |request| Named::Batch { request, positions: piece, issued_at };
+            let batch = |request| Named::Batch { request, positions: piece };
             let named = self.request.map_or(by_client, batch);
             let unknown = piece.iter().any(|at| self.results[*at].is_some());
             let attempts = self.attempts(client);

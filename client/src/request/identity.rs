@@ -1,55 +1,79 @@
 //! Identities of writes: from the session of the client, or from the caller.
 
 use super::types::RequestId;
+use crate::client::Client;
+use crate::retry::Attempts;
 use crate::session::Ticket;
+use crate::{ClientError, ErrorKind};
 use isotherm_types::{REQUEST_SEQ, SessionId, Timestamp, WriteId};
 
 /// The source of the identity of a write.
 pub(super) enum Identity {
     /// A sequence number in the session of this client.
     Ticket(Ticket),
-    /// An id from the caller.
-    Request(RequestId),
+    /// An id from the caller, which has passed [`Client::check_request`].
+    Request(WriteId),
 }
 
 impl Identity {
-    /// The identity to send with an attempt.
+    /// The identity to send with an attempt. The id of a caller has its own `issued_at`.
     pub fn id(&self, issued_at: Timestamp) -> WriteId {
         match self {
             Self::Ticket(ticket) => ticket.id(issued_at),
-            Self::Request(request) => {
-                let (issuer, number) = request.id.split_at(8);
-                let number_of =
-                    |half: &[u8]| u64::from_be_bytes(half.try_into().unwrap_or_default());
-                let session = SessionId { issuer: number_of(issuer), number: number_of(number) };
-                let issued_at = request.since.unwrap_or(issued_at);
-                WriteId { session, seq: REQUEST_SEQ, lowest_outstanding_seq: 0, issued_at }
-            }
+            Self::Request(id) => *id,
         }
     }
 
     /// Whether a later attempt may use a newer `issued_at`, provided that no attempt was applied.
     pub fn can_renew_issued_at(&self) -> bool {
-        !matches!(self, Self::Request(RequestId { since: Some(_), .. }))
+        matches!(self, Self::Ticket(_))
     }
+}
+
+impl Client {
+    /// The identity of the writes of `request`. Refuses a `since` that is missing or was not issued yet, with which a late attempt
+    /// would not expire, and would be applied as a new write.
+    pub(super) async fn check_request(
+        &self,
+        request: Option<RequestId>,
+        attempts: &Attempts<'_>,
+    ) -> Result<Option<WriteId>, ClientError> {
+        let Some(request) = request else { return Ok(None) };
+        let id = write_id(request)?;
+        if id.issued_at > self.connection.newest_ts()
+            && id.issued_at > attempts.within(self.connection.fetch_timestamp()).await?
+        {
+            let message =
+                "request_since was not issued yet: use a timestamp from an earlier response";
+            return Err(ClientError::new(ErrorKind::TsTooNew, message));
+        }
+        Ok(Some(id))
+    }
+}
+
+fn write_id(RequestId { id, since }: RequestId) -> Result<WriteId, ClientError> {
+    let Some(issued_at) = since else {
+        let message = "a request id needs request_since, or a late retry would be applied again: give a timestamp \
+                       from before the first attempt, from a recent response or the call for a timestamp";
+        return Err(ClientError::new(ErrorKind::Invalid, message));
+    };
+    let id = u128::from_be_bytes(id);
+    let session = SessionId { issuer: (id >> 64) as u64, number: id as u64 };
+    Ok(WriteId { session, seq: REQUEST_SEQ, lowest_outstanding_seq: 0, issued_at })
 }
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]
     fn request_id_determines_the_identity_of_a_write() {
-        let request = RequestId { id: *b"0123456789abcdef", since: None };
-        let (one, other) = (Identity::Request(request), Identity::Request(request));
-        assert_eq!(one.id(Timestamp(5)), other.id(Timestamp(5)));
-        assert_eq!(one.id(Timestamp(9)).issued_at, Timestamp(9));
-        let dated = Identity::Request(RequestId { since: Some(Timestamp(3)), ..request });
-        assert_eq!(
-            dated.id(Timestamp(9)),
-            WriteId { issued_at: Timestamp(3), ..one.id(Timestamp(9)) }
-        );
-        let next = Identity::Request(RequestId { id: *b"0123456789abcdeg", ..request });
-        assert_ne!(next.id(Timestamp(5)).session, one.id(Timestamp(5)).session);
+        let request = RequestId { id: *b"0123456789abcdef", since: Some(Timestamp(3)) };
+        let id = Identity::Request(write_id(request).unwrap()).id(Timestamp(9));
+        let [issuer, number] = [*b"01234567", *b"89abcdef"].map(u64::from_be_bytes);
+        assert_eq!((id.session, id.issued_at), (SessionId { issuer, number }, Timestamp(3)));
+        let undated = write_id(RequestId { since: None, ..request }).unwrap_err();
+        assert_eq!(undated.kind, ErrorKind::Invalid);
     }
 }

@@ -8,6 +8,7 @@ mod coordinator;
 mod delete_span;
 mod expiry;
 mod front_end;
+mod guarded;
 mod identity;
 mod leader;
 mod partials;

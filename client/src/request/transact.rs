@@ -2,6 +2,7 @@
 //! those of a write.
 
 use super::action::Action;
+use super::guarded::Guarded;
 use super::read::unexpected_response;
 use super::results::results;
 use super::types::{ActionResult, RequestId};
@@ -132,8 +133,8 @@ impl Client {
     /// transactions are strictly serializable. Name the most contended key first: its range decides, and does not hold it
     /// while the others prepare.
     ///
-    /// The limits are 2,000 actions, 1,000 keys and 2 MiB. After every error except [`ErrorKind::Indeterminate`] this call
-    /// has written nothing.
+    /// The limits are 2,000 actions, 1,000 keys and 2 MiB, and a conditional write counts as a check and a write. After every
+    /// error except [`ErrorKind::Indeterminate`] this call has written nothing.
     ///
     /// ```no_run
     /// # use isotherm_client::{Action, Client, ClientError, TransactOutcome};
@@ -166,32 +167,46 @@ impl Client {
         actions: Vec<Action>,
         options: TransactOptions,
     ) -> Result<TransactOutcome, ClientError> {
-        check(&actions)?;
+        let guarded = checked(actions)?;
+        let actions = &guarded.actions;
         let TransactOptions { request, skip_results } = options;
         let attempts = self.attempts();
-        if let Some(since) = request.and_then(|request| request.since) {
-            self.check_since(since, &attempts).await?;
-        }
+        let request = self.check_request(request, &attempts).await?;
         let named = Named::Transaction { request, skip_results };
-        let read = |_, response| outcome(&actions, skip_results, response);
-        match self.send_group(&actions, named, false, attempts).await?.read(actions.len(), read)? {
-            Sent::Done(outcome) => Ok(outcome),
+        let read = |_, response| outcome(actions, skip_results, response);
+        match self.send_group(actions, named, false, attempts).await?.read(actions.len(), read)? {
+            Sent::Done(TransactOutcome::Committed { ts, mut results }) => {
+                guarded.merge_results(&mut results, ts, skip_results);
+                Ok(TransactOutcome::Committed { ts, results })
+            }
+            Sent::Done(TransactOutcome::GuardFailed(guard)) => {
+                let position = guarded.position_of_caller(guard.position);
+                Ok(TransactOutcome::GuardFailed(FailedGuard { position, ..guard }))
+            }
             Sent::Part { .. } | Sent::Regroup { .. } => Err(unexpected_response()),
         }
     }
 }
 
-fn check(actions: &[Action]) -> Result<(), ClientError> {
+fn checked(actions: Vec<Action>) -> Result<Guarded, ClientError> {
     if actions.is_empty() {
         let message = "the transaction is empty: give at least one operation";
         return Err(ClientError::new(ErrorKind::Invalid, message));
     }
     actions.iter().try_for_each(Action::validate)?;
+    let guarded = Guarded::new(actions);
+    let actions = &guarded.actions;
     let bytes = actions.iter().map(Action::size_bytes).sum();
+    let note = if guarded.is_longer() {
+        "; a conditional write counts as a check and a write"
+    } else {
+        ""
+    };
     // These limits are not in `SizeLimit`, which programs may match without a wildcard arm.
     TransactionSize::new(actions.iter().map(Action::key), bytes)
         .check(actions.iter().all(|action| action.op.is_allowed_in_bulk()))
-        .map_err(|why| ClientError::new(ErrorKind::TooLarge, why))
+        .map_err(|why| ClientError::new(ErrorKind::TooLarge, why + note))?;
+    Ok(guarded)
 }
 
 fn outcome(

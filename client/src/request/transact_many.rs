@@ -91,11 +91,10 @@ impl Client {
                 actions().count(),
                 actions().map(Action::size_bytes).sum(),
             )?;
-            let since = transactions.iter().filter_map(|(_, options)| options.request?.since).max();
-            if let Some(since) = since {
-                // So that not each of them asks for a timestamp. Those that are concerned report a failure.
-                let _ = self.check_since(since, &self.attempts()).await;
-            }
+            let requests = transactions.iter().filter_map(|(_, options)| options.request);
+            let newest = requests.max_by_key(|request| request.since);
+            // So that not each of them asks for a timestamp. Those that are concerned report a failure.
+            let _ = self.check_request(newest, &self.attempts()).await;
             let each = Concurrent::from_iter(
                 transactions
                     .into_iter()

@@ -40,9 +40,9 @@ impl Entry {
 pub struct RequestId {
     /// Random number, generated for each write.
     pub id: [u8; 16],
-    /// A timestamp from before the first attempt. With it, an attempt after the cluster has dropped the
-    /// result of the write fails with [`crate::ErrorKind::Expired`]; without it, such an attempt is a new
-    /// write.
+    /// A timestamp from before the first attempt, such as one of [`crate::Client::timestamp`]. An attempt after the cluster has
+    /// dropped the result of the write then fails with [`crate::ErrorKind::Expired`], instead of being applied again. `None` is
+    /// refused with [`crate::ErrorKind::Invalid`].
     pub since: Option<Timestamp>,
 }
 

@@ -30,7 +30,7 @@ use isotherm_proto::internal::{
 };
 use isotherm_proto::{Retry, UNSUPPORTED};
 use isotherm_types::request::Write;
-use isotherm_types::{Key, TRANSACTION_SEQ, Timestamp};
+use isotherm_types::{Key, TRANSACTION_SEQ, Timestamp, WriteId};
 use std::sync::Arc;
 
 /// The outcome of a group of writes.
@@ -76,21 +76,19 @@ pub(super) enum Named<'a> {
     /// The same, for writes that yield to other clients.
     Bulk(&'a BulkPace),
     /// One write with an id from the caller.
-    Write(RequestId),
+    Write(WriteId),
     /// Writes of a batch with an id from the caller. Each write is deduplicated by its position.
     Batch {
-        request: RequestId,
+        request: WriteId,
         /// Positions of the writes in the batch.
         positions: &'a [usize],
-        /// A timestamp from before the first attempt of the batch.
-        issued_at: Timestamp,
     },
     /// A transaction, with an id from the caller or else the next sequence number. Only its first key must be in the range.
-    Transaction { request: Option<RequestId>, skip_results: bool },
+    Transaction { request: Option<WriteId>, skip_results: bool },
 }
 
 impl Named<'_> {
-    fn request(self) -> Option<RequestId> {
+    fn request(self) -> Option<WriteId> {
         match self {
             Self::ByClient | Self::Together | Self::Bulk(_) => None,
             Self::Write(request) | Self::Batch { request, .. } => Some(request),
@@ -183,31 +181,12 @@ impl Client {
         let writes = std::slice::from_ref(&write);
         check_writes(writes)?;
         let attempts = self.attempts();
-        if let Some(since) = request.and_then(|request| request.since) {
-            self.check_since(since, &attempts).await?;
-        }
+        let request = self.check_request(request, &attempts).await?;
         let named = request.map_or(Named::ByClient, Named::Write);
         match self.send_group(writes, named, false, attempts).await?.read(1, write_results)? {
             Sent::Done(mut results) => results.pop().ok_or_else(unexpected_response),
             Sent::Part { .. } | Sent::Regroup { .. } => Err(unexpected_response()),
         }
-    }
-
-    /// Refuses a `since` that was not issued yet. With a future timestamp a late attempt would not expire,
-    /// and would be applied as a new write.
-    pub(super) async fn check_since(
-        &self,
-        since: Timestamp,
-        attempts: &Attempts<'_>,
-    ) -> Result<(), ClientError> {
-        if since <= self.connection.newest_ts() {
-            return Ok(());
-        }
-        if since <= attempts.within(self.connection.fetch_timestamp()).await? {
-            return Ok(());
-        }
-        let message = "request_since was not issued yet: use a timestamp from an earlier response";
-        Err(ClientError::new(ErrorKind::TsTooNew, message))
     }
 
     /// Assigns a sequence number in the session of this client, and opens the session if necessary.
@@ -242,21 +221,13 @@ impl Client {
             Some(request) => Identity::Request(request),
             None => Identity::Ticket(self.begin(&mut attempts).await?),
         };
-        let issued_at = match named {
-            Named::Batch { issued_at, .. } => issued_at,
-            Named::ByClient
-            | Named::Together
-            | Named::Bulk(_)
-            | Named::Write(_)
-            | Named::Transaction { .. } => connection.newest_ts(),
-        };
         let mut sending = RangeWrites {
             connection,
             writes,
             parts: Vec::new(),
             named,
             identity,
-            issued_at,
+            issued_at: connection.newest_ts(),
             is_expired: false,
             unknown,
         };
@@ -300,8 +271,8 @@ struct RangeWrites<'a> {
     named: Named<'a>,
     /// The same for all attempts.
     identity: Identity,
-    /// The timestamp at which the writes are issued, a part of their identity. Changes only while no attempt
-    /// can have been applied.
+    /// The timestamp at which writes without an id from the caller are issued, a part of their identity. Changes only while no
+    /// attempt can have been applied.
     issued_at: Timestamp,
     /// Whether the range no longer has the results of writes as old as `issued_at`.
     is_expired: bool,

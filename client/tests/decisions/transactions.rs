@@ -72,7 +72,7 @@ async fn transaction_follows_its_first_key_through_a_split_with_the_same_identit
 #[tokio::test]
 async fn options_of_a_transaction_reach_the_node() {
     let cluster = start(|_, received| committed(received)).await;
-    let request = RequestId { id: [1; 16], since: None };
+    let request = RequestId { id: [1; 16], since: Some(Timestamp(1)) };
     let options = TransactOptions::default().with_request(request).without_results();
     let outcome = cluster.client.transact_with(transfer(), options).await.unwrap();
     let results = vec![ActionResult::Forgotten; 2];

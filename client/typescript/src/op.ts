@@ -1,4 +1,5 @@
-// The operations of `transact` and `batch`. `add` and the checks are guards: if one fails, nothing is written.
+// The operations of `transact` and `batch`. In a transaction, `add`, `increment`, `compareAndSet` and the checks are guards:
+// if one fails, nothing is written.
 
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import type { NotAppliedError } from './errors.js';
@@ -62,7 +63,7 @@ export function compareAndSet(
   });
 }
 
-/** Adds to a 64-bit counter. The result is the sum, or an error, which cancels no other operation. */
+/** Adds to a 64-bit counter. The result is the sum. Only a node of release 5 returns an error in its place. */
 export function increment(key: Key, amount: Integer = 1, options: Expiry = {}): Write<bigint | NotAppliedError> {
   checkOptions('op.increment', options);
   const ttlMs = values.optionalTtlMs(options.ttlMs);

@@ -39,7 +39,7 @@ impl Work for Deletes {
     fn operate<'a>(&'a self, tries: &'a mut Tries) -> BoxFuture<'a, Result<(), CallError>> {
         let key =
             || Bytes::from(format!("{}-overload-{}", fastrand::char('!'..='~'), fastrand::u64(..)));
-        let (keys, id) = ([key(), key()], fastrand::u128(..).to_le_bytes());
+        let (keys, id) = ([key(), key()], self.0.request_id());
         let delete =
             move |turn| self.0.at(turn).transact(keys.clone().map(Operation::Delete).into(), id);
         Box::pin(async move { tries.run(delete).await.map(drop) })

@@ -20,7 +20,7 @@ pub struct Puts(pub Links);
 
 impl Work for Puts {
     fn operate<'a>(&'a self, tries: &'a mut Tries) -> BoxFuture<'a, Result<(), CallError>> {
-        let (key, id) = (random_key(), rand::random::<u128>().to_le_bytes());
+        let (key, id) = (random_key(), self.0.request_id());
         Box::pin(tries.run(move |turn| self.0.at(turn).put(key.clone(), VALUE.into(), id)))
     }
 }
@@ -34,7 +34,7 @@ impl Gets {
                 .map(|number| Operation::Put(key(number), VALUE.into()));
             links
                 .at(first.into())
-                .transact(puts.collect(), rand::random())
+                .transact(puts.collect(), links.request_id())
                 .await
                 .map_err(|failed| failed.error)?;
         }
@@ -58,7 +58,7 @@ pub struct Transfers(pub Links);
 impl Work for Transfers {
     fn operate<'a>(&'a self, tries: &'a mut Tries) -> BoxFuture<'a, Result<(), CallError>> {
         Box::pin(async move {
-            let (from, to, id) = (random_key(), random_key(), rand::random::<u128>().to_le_bytes());
+            let (from, to, id) = (random_key(), random_key(), self.0.request_id());
             let add = |key: &Bytes, amount| {
                 Operation::Add(key.clone(), amount, Some(i32::MIN.into()), None)
             };

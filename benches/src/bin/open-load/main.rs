@@ -60,7 +60,7 @@ struct Args {
 impl Args {
     async fn links(&self) -> anyhow::Result<Links> {
         if self.rust_client {
-            return Ok(Links::rust(&self.servers, self.clients.into(), PATIENCE.deadline)?);
+            return Ok(Links::rust(&self.servers, self.clients.into(), PATIENCE.deadline).await?);
         }
         let client = Client::connect(ClientOptions {
             meta: self.servers.clone(),

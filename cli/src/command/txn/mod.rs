@@ -26,7 +26,7 @@ pub async fn run(global: &Global, args: Txn) -> Result<(), Failure> {
     let operations = read(&args.file, encoding)?;
     let mut options = TransactOptions::default();
     if let Some(id) = args.request_id {
-        options = options.with_request(RequestId { id, since: args.request_since.map(Timestamp) });
+        options = options.with_request(RequestId { id, since: args.request_since });
     }
     let actions: Vec<_> = operations.iter().map(|operation| operation.action.clone()).collect();
     let (client, deadline) = (client(global)?, tokio::time::Instant::now() + global.timeout());

@@ -1,6 +1,6 @@
 """The operations of `transact`. The first four can also be in a `batch`.
 
-`add` and the checks are guards: if one fails, its transaction writes nothing.
+In a transaction, `add`, `increment`, `compare_and_set` and the checks are guards: if one fails, nothing is written.
 """
 
 from dataclasses import dataclass
@@ -40,7 +40,7 @@ def compare_and_set(key: Key, expected: Value | None, value: Value | None, *, tt
 
 
 def increment(key: Key, amount: int = 1, *, ttl: Duration | None = None) -> Operation:
-    """Adds to a 64-bit counter. The result is the sum, or a NotAppliedError, which cancels no other operation."""
+    """Adds to a 64-bit counter. The result is the sum."""
     write = pb.IncrementWrite(
         key=values.key_bytes(key), amount=values.integer(amount, "amount"), ttl_ms=values.optional_ttl_ms(ttl)
     )

@@ -10,6 +10,7 @@
 //! | `tries` | the deadline and the repeats of one operation |
 //! | `intervals` | what became of the operations of each interval |
 //! | `link` | calls by plain gRPC or through the Rust client |
+//! | `request_ids` | the ids of writes |
 //! | `error` | why a call failed |
 //! | `recipe` | the keys, rows and calls of one usage event |
 //! | `metering` | usage events as a load, and the account of their outcomes |
@@ -20,6 +21,7 @@ mod intervals;
 mod link;
 mod metering;
 mod recipe;
+mod request_ids;
 mod step;
 mod tries;
 
@@ -29,6 +31,7 @@ pub use intervals::Interval;
 pub use link::{Link, Links, Operation};
 pub use metering::Metering;
 pub use recipe::Recipe;
+pub use request_ids::RequestIds;
 pub use step::Step;
 pub use tries::{Patience, Tries};
 

@@ -1,9 +1,9 @@
 //! Calls by plain gRPC or through the Rust client.
 
-use crate::CallError;
+use crate::{CallError, RequestIds};
 use isotherm_client::{
     Action, BoxFuture, Bytes, Client, ClientError, ClientOptions, ErrorKind, NodeState, RequestId,
-    TransactOptions, Write,
+    Timestamp, TransactOptions, Write,
 };
 use isotherm_proto::v1::check_operation::Expected;
 use isotherm_proto::v1::failed_guard::Seen;
@@ -100,18 +100,24 @@ fn request<T>(message: T, deadline: Option<Duration>) -> Request<T> {
 }
 
 /// `skip_results` would be faster, but the recipes do not set it.
-fn transaction(operations: Vec<Operation>, id: [u8; 16]) -> TransactRequest {
+fn transaction(operations: Vec<Operation>, id: RequestId) -> TransactRequest {
     let operations = operations.into_iter().map(Operation::into_message).collect();
-    TransactRequest { operations, request_id: id.to_vec().into(), ..TransactRequest::default() }
+    let (request_id, request_since) = fields(id);
+    TransactRequest { operations, request_id, request_since, ..TransactRequest::default() }
+}
+
+/// The `request_id` and `request_since` of a message.
+fn fields(id: RequestId) -> (Bytes, Option<u64>) {
+    (id.id.to_vec().into(), id.since.map(Timestamp::get))
 }
 
 /// Sends independent transactions in one call. Fails if any of them has no outcome.
 pub(crate) async fn transact_many(
     mut node: KvClient<Channel>,
     all: impl Iterator<Item = Vec<Operation>>,
+    ids: &RequestIds,
 ) -> Result<Vec<Ending>, CallError> {
-    let transactions =
-        Vec::from_iter(all.map(|operations| transaction(operations, rand::random())));
+    let transactions = Vec::from_iter(all.map(|operations| transaction(operations, ids.draw())));
     if transactions.is_empty() {
         return Ok(Vec::new());
     }
@@ -139,23 +145,17 @@ impl Link {
         &self,
         key: Bytes,
         value: Bytes,
-        id: [u8; 16],
+        id: RequestId,
     ) -> BoxFuture<'_, Result<(), CallError>> {
         match self {
             Self::Grpc(node, deadline) => Box::pin(async move {
-                let message = PutRequest {
-                    key,
-                    value,
-                    request_id: id.to_vec().into(),
-                    ..PutRequest::default()
-                };
+                let (request_id, request_since) = fields(id);
+                let message = PutRequest { key, value, request_id, request_since, ttl_ms: None };
                 node.clone().put(request(message, *deadline)).await?;
                 Ok(())
             }),
             Self::Rust(client) => Box::pin(async move {
-                client
-                    .write_as(Write::put(key, value), Some(RequestId { id, since: None }))
-                    .await?;
+                client.write_as(Write::put(key, value), Some(id)).await?;
                 Ok(())
             }),
         }
@@ -168,11 +168,10 @@ impl Link {
     ) -> BoxFuture<'_, Result<(), CallError>> {
         match self {
             Self::Grpc(node, deadline) => Box::pin(async move {
-                let request_id = rand::random::<[u8; 16]>().to_vec().into();
+                // It needs no request id, because a repetition finds the key and changes nothing.
                 let message = CompareAndSetRequest {
                     key,
                     value: Some(value),
-                    request_id,
                     ..CompareAndSetRequest::default()
                 };
                 node.clone().compare_and_set(request(message, *deadline)).await?;
@@ -189,7 +188,7 @@ impl Link {
     pub fn transact(
         &self,
         operations: Vec<Operation>,
-        id: [u8; 16],
+        id: RequestId,
     ) -> BoxFuture<'_, Result<bool, CallError>> {
         match self {
             Self::Grpc(node, deadline) => Box::pin(async move {
@@ -198,8 +197,7 @@ impl Link {
             }),
             Self::Rust(client) => Box::pin(async move {
                 let actions = operations.into_iter().map(Operation::into_action).collect();
-                let options =
-                    TransactOptions::default().with_request(RequestId { id, since: None });
+                let options = TransactOptions::default().with_request(id);
                 let outcome = client.transact_with(actions, options).await?;
                 Ok(matches!(outcome, isotherm_client::TransactOutcome::Committed { .. }))
             }),
@@ -208,7 +206,10 @@ impl Link {
 }
 
 /// At least one link. Each connects at its first use, and again after a failure.
-pub struct Links(Vec<Link>);
+pub struct Links {
+    links: Vec<Link>,
+    ids: RequestIds,
+}
 
 impl Links {
     /// So many connections, spread over the nodes that are up.
@@ -227,19 +228,29 @@ impl Links {
         if links.is_empty() {
             return Err(unreachable("no node is up; see `isotherm status`".to_owned()));
         }
-        Ok(Self(links))
+        Ok(Self { links, ids: RequestIds::start(client).await? })
     }
 
     /// So many Rust clients, which share nothing.
-    pub fn rust(meta: &[String], count: usize, deadline: Duration) -> Result<Self, ClientError> {
+    pub async fn rust(
+        meta: &[String],
+        count: usize,
+        deadline: Duration,
+    ) -> Result<Self, ClientError> {
         let options =
             ClientOptions { meta: meta.to_vec(), timeout: deadline, ..ClientOptions::default() };
         let links = (0..count.max(1)).map(|_| Client::connect(options.clone()).map(Link::Rust));
-        links.collect::<Result<_, _>>().map(Self)
+        let links = links.collect::<Result<_, _>>()?;
+        Ok(Self { links, ids: RequestIds::start(&Client::connect(options)?).await? })
     }
 
     /// Consecutive turns go round the links.
     pub fn at(&self, turn: u64) -> &Link {
-        &self.0[turn as usize % self.0.len()]
+        &self.links[turn as usize % self.links.len()]
+    }
+
+    /// The id of a new write.
+    pub fn request_id(&self) -> RequestId {
+        self.ids.draw()
     }
 }

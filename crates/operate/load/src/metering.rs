@@ -84,7 +84,8 @@ impl Work for Metering {
     fn operate<'a>(&'a self, tries: &'a mut Tries) -> BoxFuture<'a, Result<(), CallError>> {
         Box::pin(async move {
             let mut sender = self.next_sender();
-            let (was_unknown, event, id) = (sender.is_waiting(), sender.begin(), rand::random());
+            let (was_unknown, event, id) =
+                (sender.is_waiting(), sender.begin(), self.links.request_id());
             let answer = tries.run(|turn| self.recipe.record(self.links.at(turn), event, id)).await;
             let mut account = self.account.lock();
             match &answer {

@@ -1,8 +1,8 @@
 //! The keys, rows and calls of one usage event: the core of the recipe in `docs/book/programming/recipes.md`.
 
 use crate::link::{Ending, transact_many};
-use crate::{CallError, Link, Operation};
-use isotherm_client::{BoxFuture, Bytes};
+use crate::{CallError, Link, Operation, RequestIds};
+use isotherm_client::{BoxFuture, Bytes, RequestId};
 use isotherm_metering::{Event, MONTH, Outcome};
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_transport::Channel;
@@ -72,6 +72,7 @@ impl Recipe {
         &'a self,
         node: KvClient<Channel>,
         events: &'a [&Event],
+        ids: &'a RequestIds,
     ) -> BoxFuture<'a, Result<Vec<Outcome>, CallError>> {
         Box::pin(async move {
             let (mut outcomes, mut open) =
@@ -83,6 +84,7 @@ impl Recipe {
                 let endings = transact_many(
                     node.clone(),
                     open.iter().map(|at| operations(self, events[*at])),
+                    ids,
                 )
                 .await?;
                 for (at, ending) in std::mem::take(&mut open).into_iter().zip(endings) {
@@ -109,7 +111,7 @@ impl Recipe {
         &'a self,
         link: &'a Link,
         event: &'a Event,
-        id: [u8; 16],
+        id: RequestId,
     ) -> BoxFuture<'a, Result<Outcome, CallError>> {
         Box::pin(async move {
             let key = self.event_key(event);

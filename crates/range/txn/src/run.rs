@@ -26,8 +26,9 @@ const DEFERRED_BYTES_MAX: usize = 8 << 10;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(64));
 
 pub fn reused_id() -> WireError {
-    let why = "the request id was used for a transaction with other operations: nothing was written; \
-               use a new id for each transaction";
+    let why = "the request id was used for a transaction with other operations, so this attempt wrote nothing. \
+               Use a new id for each transaction. If this is an unchanged retry during an upgrade, the first attempt \
+               may have been applied: read the keys before you send it with a new id";
     WireError::new(Code::Invalid, why)
 }
 

@@ -64,10 +64,11 @@ async fn small_batch_with_a_huge_response_is_refused_at_no_cost() {
             ttl_ms: None,
         };
         let write = BatchWrite { kind: Some(batch_write::Kind::CompareAndSet(failing)) };
-        for request_id in [vec![], vec![count as u8; 16]] {
+        let now = client.timestamp().await.unwrap().get();
+        for (request_id, request_since) in [(vec![], None), (vec![count as u8; 16], Some(now))] {
             let writes = vec![write.clone(); count];
             let request_id = request_id.into();
-            let request = BatchRequest { writes, request_id, request_since: None };
+            let request = BatchRequest { writes, request_id, request_since };
             let refused = kv.batch(request).await.unwrap_err();
             assert_eq!(refused.code(), Code::InvalidArgument, "{count}: {refused}");
             assert!(refused.message().contains("send fewer"), "{refused}");

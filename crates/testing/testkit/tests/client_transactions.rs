@@ -41,7 +41,8 @@ async fn transactions_over_two_ranges_are_applied_once_or_not_at_all() {
 
     // Empties `z`, so a second evaluation fails.
     let transfer = || vec![Action::add("b", 4), Action::add("z", -4).min(0)];
-    let once = TransactOptions::default().with_request(RequestId { id: [7; 16], since: None });
+    let since = Some(client.timestamp().await.unwrap());
+    let once = TransactOptions::default().with_request(RequestId { id: [7; 16], since });
     let first = client.transact_with(transfer(), once).await.unwrap();
     assert!(matches!(first, TransactOutcome::Committed { .. }), "{first:?}");
     assert_eq!(client.transact_with(transfer(), once).await.unwrap(), first);
@@ -67,12 +68,10 @@ async fn interactive_transaction_reads_its_own_writes_as_the_range_applies_them(
             })
         };
         let actions = [
-            Action::incr("z", 1).expires_at(past),
             Action::from(Write::RemoveVersion { key: key.clone(), ts }),
-            Action::incr("z", i64::MAX),
-            cas("1"),
+            Action::incr("z", 1).expires_at(past),
+            Action::incr("z", 2),
             cas("2"),
-            Action::incr("z", 1),
             Action::from(Write::CasRemove { key, expected: Some("text".into()) }),
             Action::add("z", 5),
             Action::expire_at("z", past),

@@ -60,12 +60,13 @@ async fn typed_requests_are_authorized_and_executed_without_protobuf() {
         pages.map_ok(|page| page.0).try_collect::<String>().await
     };
 
-    let id = Some(RequestId { id: [7; 16], since: None });
+    let since = crate::common::client(&cluster).timestamp().await.unwrap();
+    let id = Some(RequestId { id: [7; 16], since: Some(since) });
     for _ in 0..2 {
         write(Write::incr("cart/1", 5), id).await.unwrap();
     }
     let reused = write(Write::put("cart/1", "x"), id).await.unwrap_err();
-    assert!(reused.to_string().contains("another kind"), "{reused}");
+    assert!(reused.to_string().contains("another write"), "{reused}");
     batch(["cart/2", "cart/3"]).await.unwrap();
 
     for denied in [

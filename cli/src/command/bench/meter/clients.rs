@@ -13,7 +13,7 @@ use crate::failure::{Failure, UNKNOWN};
 use crate::output::Format;
 use futures::future::try_join_all;
 use isotherm_client::ClientError;
-use isotherm_load::Link;
+use isotherm_load::{Link, RequestIds};
 use isotherm_metering::{Ledger, Sender};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -30,6 +30,7 @@ pub struct Clients {
     pub args: Meter,
     pub tables: Tables,
     unary: Unary,
+    ids: RequestIds,
     ledger: Mutex<Ledger>,
     recorders: Recorders,
     answered: AtomicU64,
@@ -48,12 +49,13 @@ impl Clients {
         args: Meter,
         tables: Tables,
         unary: Unary,
+        ids: RequestIds,
         ledger: Ledger,
         stop: CancellationToken,
     ) -> Arc<Self> {
         let (ledger, recorders, answered) =
             (Mutex::new(ledger), Recorders::new(), AtomicU64::new(0));
-        Arc::new(Self { args, tables, unary, ledger, recorders, answered, stop })
+        Arc::new(Self { args, tables, unary, ids, ledger, recorders, answered, stop })
     }
 
     pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
@@ -133,9 +135,9 @@ impl Clients {
         let events = Vec::from_iter(senders.iter_mut().map(Sender::begin));
         let calls = async {
             match self.args.batch {
-                Some(_) => recipe.record_batch(to, &events).await,
+                Some(_) => recipe.record_batch(to, &events, &self.ids).await,
                 None => Ok(vec![
-                    recipe.record(&Link::Grpc(to.into(), None), events[0], rand::random()).await?,
+                    recipe.record(&Link::Grpc(to.into(), None), events[0], self.ids.draw()).await?,
                 ]),
             }
         };

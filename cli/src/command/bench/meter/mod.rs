@@ -21,6 +21,7 @@ use crate::command::signals::stop_signal;
 use crate::failure::{Failure, INTERRUPTED};
 use crate::output;
 use clients::Clients;
+use isotherm_load::RequestIds;
 use isotherm_metering::Ledger;
 use tables::Tables;
 
@@ -32,13 +33,14 @@ pub async fn run(global: &Global, args: Meter) -> Result<(), Failure> {
     let tables = Tables::new(client.clone(), &args);
     let prepare = async {
         let unary = Unary::connect(&client).await?;
-        Ok::<_, Failure>((unary, tables.open(&args).await?, environment(&client).await))
+        let ids = RequestIds::start(&client).await?;
+        Ok::<_, Failure>((unary, ids, tables.open(&args).await?, environment(&client).await))
     };
     let Some(prepared) = stop.run_until_cancelled(prepare).await else {
         return Err(Failure::new(INTERRUPTED, "interrupted before the measurement"));
     };
-    let (unary, opening, environment) = prepared?;
-    let clients = Clients::new(args, tables, unary, Ledger::new(opening), stop.clone());
+    let (unary, ids, opening, environment) = prepared?;
+    let clients = Clients::new(args, tables, unary, ids, Ledger::new(opening), stop.clone());
     let args = &clients.args;
     output::stderr_line(report::SENDING);
     let (measured, totals, sources) = clients.measure(global.format()).await;

@@ -17,7 +17,7 @@ pub async fn run(global: &Global, args: Meter) -> Result<(), Failure> {
     let tables = Tables::new(client.clone(), &args);
     let prepare = async {
         let links = match args.rust_client {
-            true => Links::rust(&global.meta, args.clients, args.deadline)?,
+            true => Links::rust(&global.meta, args.clients, args.deadline).await?,
             false => Links::grpc(&client, args.clients, args.deadline).await?,
         };
         Ok::<_, Failure>((links, tables.open(&args).await?, environment(&client).await))

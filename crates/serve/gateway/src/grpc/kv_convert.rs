@@ -13,7 +13,7 @@ use isotherm_types::{Key, KeyRange, Timestamp, ValueKind, limits};
 use std::time::Duration;
 use tonic::Status;
 
-/// Validates `request_id` and `request_since` of a write. Both are optional.
+/// Validates `request_id` and `request_since` of a write. The client refuses an id without the timestamp.
 pub(super) fn request_id(id: &[u8], since: Option<u64>) -> Result<Option<RequestId>, Status> {
     let since = since.map(Timestamp);
     match (id.len(), since) {

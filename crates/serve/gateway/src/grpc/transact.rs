@@ -4,7 +4,6 @@ use super::call::Malformed;
 use super::kv_convert::{request_id, write_outcome};
 use super::refusal::{invalid, refused};
 use crate::request::{Access, Transact, UsesData, with_ttl};
-use bytes::Bytes;
 use isotherm_client::{Action, ActionResult, GuardReason, Seen, TransactOutcome, Write};
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::check_operation::Expected;
@@ -139,17 +138,8 @@ impl Room {
     /// Leaves out what it cannot take.
     pub fn bound(&mut self, results: &mut [pb::TransactResult]) {
         for kind in results.iter_mut().filter_map(|result| result.kind.as_mut()) {
-            match kind {
-                Kind::Get(got) if !self.takes(got.value.len()) => *kind = Kind::Forgotten(true),
-                Kind::CompareAndSet(cas)
-                    if !self.takes(cas.current.as_ref().map_or(0, Bytes::len)) =>
-                {
-                    (cas.current, cas.current_forgotten) = (None, true);
-                }
-                Kind::Failure(failure) if !self.takes(failure.message.len()) => {
-                    failure.message.clear()
-                }
-                _ => {}
+            if matches!(kind, Kind::Get(got) if !self.takes(got.value.len())) {
+                *kind = Kind::Forgotten(true);
             }
         }
     }

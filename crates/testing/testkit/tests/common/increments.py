@@ -79,11 +79,7 @@ def is_unknown(error):
 
 
 def increment(key):
-    """Half of the requests have request_since: a late attempt is refused. Without it, it is a new write."""
-    request = pb.IncrementRequest(key=key, amount=1, request_id=os.urandom(16))
-    if request.request_id[0] % 2:
-        request.request_since = since()
-    return request
+    return pb.IncrementRequest(key=key, amount=1, request_id=os.urandom(16), request_since=since())
 
 
 def plain(nodes, turn):

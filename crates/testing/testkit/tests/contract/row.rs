@@ -1,15 +1,18 @@
 //! One row of the contract: a command line and its expected result.
 
 use crate::common::script::{CommandOutput, Script};
+use isotherm_types::Timestamp;
 use serde_json::Value;
 use std::fmt;
 use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// A command line with its expected exit code and output. In `out` and `err`, `…` matches any text and `#`
 /// matches digits; an empty pattern matches only an empty output.
 #[derive(Clone, Copy)]
 pub struct Row {
-    /// Arguments of `isotherm`; single quotes enclose a word, and `$DIR` is a directory of the test.
+    /// Arguments of `isotherm`; single quotes enclose a word, `$DIR` is a directory of the test, and `$RECENT` is a time
+    /// a few seconds ago.
     pub line: &'static str,
     /// Standard input.
     pub stdin: &'static str,
@@ -34,7 +37,10 @@ impl Row {
 
     /// The arguments of the command line.
     pub fn words(&self, dir: &Path) -> Vec<String> {
+        let recent =
+            SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64 - 3000;
         let line = self.line.replace("$DIR", dir.to_str().unwrap());
+        let line = line.replace("$RECENT", &Timestamp::from_physical_ms(recent).to_string());
         let mut words = Vec::new();
         // Every second part was in quotes.
         for (n, part) in line.split('\'').enumerate() {

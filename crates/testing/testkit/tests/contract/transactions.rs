@@ -2,8 +2,13 @@
 
 use super::row::{Row, row};
 
-const ONCE: &str = "txn $DIR/transfer --request-id 6f1c0e52-9b3a-4d78-a1e4-27c85d90b3f6";
-const REUSED: &str = "txn --request-id 6f1c0e52-9b3a-4d78-a1e4-27c85d90b3f6";
+const ONCE: &str =
+    "txn $DIR/transfer --request-id 6f1c0e52-9b3a-4d78-a1e4-27c85d90b3f6 --request-since $RECENT";
+const REUSED: &str =
+    "txn --request-id 6f1c0e52-9b3a-4d78-a1e4-27c85d90b3f6 --request-since $RECENT";
+const UNDATED: &str = "txn $DIR/transfer --request-id 0b7e41c9-5d26-4f83-9a10-c3d8e6f27b54";
+const LATE: &str =
+    "txn --request-id 0b7e41c9-5d26-4f83-9a10-c3d8e6f27b54 --request-since 2026-01-31T12:00:00Z";
 
 /// `a` and `z` are in different ranges.
 pub const TRANSACTIONS: &[Row] = &[
@@ -41,6 +46,9 @@ pub const TRANSACTIONS: &[Row] = &[
     row("txn", 2, "", "isotherm: the input has no operations…"),
     row("txn $DIR/none", 2, "", "isotherm: cannot read $DIR/none: …"),
     row("txn --request-id 7", 2, "", "error: …--request-id…UUID…"),
+    row(UNDATED, 2, "", "error: …--request-since…"),
+    row(LATE, 8, "", "isotherm: …an earlier one may have been applied…").reads("add a 1\n"),
+    row("txn --request-since -5s", 2, "", "error: …the same one in every attempt…"),
     row("scan", 0, "a\t10\nz\t61\n", ""),
 ];
 

@@ -90,8 +90,9 @@ async fn every_write_sets_a_valid_ttl_and_refuses_a_bad_one() {
     let left = kv.ttl(ttl()).await.unwrap().into_inner();
     assert_eq!(left.expires_at, Some(deadline(renewed.ts, TTL_MS_MAX)));
     assert!((TTL_MS_MAX - HOUR_MS..=TTL_MS_MAX).contains(&left.ttl_ms()), "{left:?}");
+    let request_since = Some(renewed.ts);
     let persist =
-        pb::PersistRequest { key: "a".into(), request_id: vec![1; 16].into(), request_since: None };
+        pb::PersistRequest { key: "a".into(), request_id: vec![1; 16].into(), request_since };
     for _ in 0..2 {
         assert!(kv.persist(persist.clone()).await.unwrap().into_inner().had_deadline);
     }

@@ -1,6 +1,7 @@
 //! Writes that a program repeats with the same request id.
 
 use super::{batch, error_info, start};
+use bytes::Bytes;
 use isotherm_client::{Client, ClientOptions};
 use isotherm_proto::v1::{
     Applied, BatchRequest, BatchWrite, GetRequest, IncrementRequest, IncrementWrite, PutRequest,
@@ -12,36 +13,31 @@ use tonic::Code;
 async fn write_with_a_request_id_is_applied_once_through_any_node() {
     let (_cluster, mut nodes) = start().await;
     let now = nodes[0].timestamp(TimestampRequest {}).await.unwrap().into_inner().ts;
-    for (key, since) in [("plain", None), ("dated", Some(now))] {
-        let once = |amount| IncrementRequest {
-            key: key.into(),
-            amount,
-            request_id: vec![7; 16].into(),
-            request_since: since,
-            ttl_ms: None,
-        };
-        let once = |amount| IncrementRequest {
-            request_id: [key.as_bytes(), &[7; 11]].concat().into(),
-            ..once(amount)
-        };
-        let first = nodes[0].increment(once(5)).await.unwrap().into_inner();
-        for node in &mut nodes {
-            let again = node.increment(once(5)).await.unwrap().into_inner();
-            assert_eq!(again, first, "{key}");
-        }
-        // An increment by another amount with the same id gets the first response; a put is refused.
-        assert_eq!(nodes[1].increment(once(6)).await.unwrap().into_inner(), first);
-        let put = PutRequest {
-            key: key.into(),
-            value: "v".into(),
-            request_id: once(0).request_id,
-            request_since: since,
-            ttl_ms: None,
-        };
-        let refused = nodes[2].put(put).await.unwrap_err();
-        assert_eq!(error_info(&refused).0, "INVALID", "{refused}");
-        let got = nodes[2].get(GetRequest { key: key.into(), ..Default::default() }).await.unwrap();
-        assert_eq!(got.into_inner().value, "5");
+    let (request_id, request_since) = (Bytes::from_static(&[7; 16]), Some(now));
+    let once = |key: &'static str, amount| IncrementRequest {
+        key: key.into(),
+        amount,
+        request_id: request_id.clone(),
+        request_since,
+        ttl_ms: None,
+    };
+    let first = nodes[0].increment(once("plain", 5)).await.unwrap().into_inner();
+    let put = PutRequest {
+        key: "plain".into(),
+        value: "v".into(),
+        request_id: request_id.clone(),
+        request_since,
+        ttl_ms: None,
+    };
+    for refused in [
+        nodes[0].increment(once("plain", 6)).await.unwrap_err(),
+        nodes[1].increment(once("plain too", 5)).await.unwrap_err(),
+        nodes[2].put(put).await.unwrap_err(),
+    ] {
+        assert_eq!(error_info(&refused), ("INVALID".to_owned(), "no".to_owned()), "{refused}");
+    }
+    for node in &mut nodes {
+        assert_eq!(node.increment(once("plain", 5)).await.unwrap().into_inner(), first);
     }
     // The range no longer remembers results of that time, so this may be a late repetition.
     let late = |id: &[u8], since| IncrementRequest {
@@ -56,8 +52,8 @@ async fn write_with_a_request_id_is_applied_once_through_any_node() {
     assert_eq!(error_info(&expired), ("REQUEST_EXPIRED".to_owned(), "unknown".to_owned()));
     let future = nodes[0].increment(late(&[2; 16], Some(u64::MAX / 2))).await.unwrap_err();
     assert_eq!(error_info(&future).0, "TIMESTAMP_TOO_NEW");
-    for (id, since) in [(&[3; 15][..], None), (&[3; 17][..], None), (&[][..], Some(now))] {
-        let refused = nodes[0].increment(late(id, since)).await.unwrap_err();
+    for (bytes, since) in [(15, Some(now)), (17, Some(now)), (0, Some(now)), (16, None)] {
+        let refused = nodes[0].increment(late(&vec![3; bytes], since)).await.unwrap_err();
         assert_eq!(error_info(&refused).0, "INVALID", "{refused}");
     }
     let got = nodes[0].get(GetRequest { key: "plain".into(), ..Default::default() }).await.unwrap();
@@ -110,27 +106,32 @@ async fn batch_with_a_request_id_is_applied_once_while_ranges_are_split() {
     };
     let put =
         || batch_write::Kind::Put(PutWrite { key: key(0).into(), value: "v".into(), ttl_ms: None });
-    // Another batch with the same id: a write of another kind is refused, a new write is applied.
+    // Another batch with the same id: the range of the changed write refuses all its writes.
     let id = [&[9; 15][..], &[0]].concat();
     let mut other = increments(KEYS);
     (other.request_id, other.request_since) = (id.into(), Some(now));
-    other.writes[0] = BatchWrite { kind: Some(put()) };
-    let beyond = IncrementWrite { key: "beyond".into(), amount: 1, ttl_ms: None };
-    other.writes.push(BatchWrite { kind: Some(batch_write::Kind::Increment(beyond)) });
+    let by_two = |key: &'static str| {
+        let write = IncrementWrite { key: key.into(), amount: 2, ttl_ms: None };
+        BatchWrite { kind: Some(batch_write::Kind::Increment(write)) }
+    };
+    other.writes[0] = by_two("k000");
+    other.writes.push(by_two("k000 beyond"));
     let response = nodes[0].batch(other).await.unwrap().into_inner();
     let Some(write_outcome::Kind::Failure(refused)) = &response.outcomes[0].kind else {
         panic!("{response:?}")
     };
     assert_eq!((refused.reason(), refused.applied()), (Reason::Invalid, Applied::No));
     let got =
-        nodes[1].get(GetRequest { key: "beyond".into(), ..Default::default() }).await.unwrap();
-    assert_eq!(got.into_inner().value, "1");
+        nodes[1].get(GetRequest { key: "k000 beyond".into(), ..Default::default() }).await.unwrap();
+    assert!(!got.into_inner().found);
     let expired = nodes[0].batch(with_id(put(), &[1; 16], Some(1))).await.unwrap_err();
     assert_eq!(error_info(&expired).0, "REQUEST_EXPIRED", "{expired}");
     let future = nodes[0].batch(with_id(put(), &[2; 16], Some(u64::MAX / 2))).await.unwrap_err();
     assert_eq!(error_info(&future).0, "TIMESTAMP_TOO_NEW", "{future}");
-    let short = nodes[0].batch(with_id(put(), &[3; 5], None)).await.unwrap_err();
-    assert_eq!(error_info(&short).0, "INVALID", "{short}");
+    for malformed in [with_id(put(), &[3; 5], Some(now)), with_id(put(), &[3; 16], None)] {
+        let refused = nodes[0].batch(malformed).await.unwrap_err();
+        assert_eq!(error_info(&refused).0, "INVALID", "{refused}");
+    }
     let got = nodes[0].get(GetRequest { key: key(0).into(), ..Default::default() }).await.unwrap();
     assert_eq!(got.into_inner().value, "4", "a refused write was applied");
 }

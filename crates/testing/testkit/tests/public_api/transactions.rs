@@ -27,6 +27,19 @@ fn check(key: &'static str, expected: Expected) -> Kind {
     Kind::Check(pb::CheckOperation { key: key.into(), expected: Some(expected) })
 }
 
+fn increment(key: &'static str, amount: i64) -> Kind {
+    Kind::Increment(pb::IncrementWrite { key: key.into(), amount, ttl_ms: None })
+}
+
+fn cas(key: &'static str, expected: Option<&'static str>, value: Option<&'static str>) -> Kind {
+    let (expected, value) = (expected.map(Bytes::from), value.map(Bytes::from));
+    Kind::CompareAndSet(pb::CompareAndSetWrite { key: key.into(), expected, value, ttl_ms: None })
+}
+
+fn remove_version(key: &'static str, ts: u64) -> Kind {
+    Kind::Remove(pb::DeleteWrite { key: key.into(), written_at: Some(ts) })
+}
+
 async fn both(kv: &mut KvClient<Channel>, at: Option<u64>) -> Vec<Bytes> {
     let read = kv.get_many(pb::GetManyRequest { keys: vec!["!".into(), "~".into()], at }).await;
     read.unwrap().into_inner().values.into_iter().map(|row| row.value).collect()
@@ -85,6 +98,65 @@ async fn transaction_across_ranges_is_applied_at_one_timestamp_and_once() {
     assert_eq!(both(&mut nodes[0], None).await, ["10", "50"]);
 }
 
+/// The first key is in the range of `!`, or in that of `~`, which fails.
+#[tokio::test(flavor = "multi_thread")]
+async fn failed_increment_or_condition_cancels_its_whole_transaction() {
+    use pb::GuardReason::{Absent, Changed, Exists, NotANumber, Overflow};
+    let (_cluster, mut nodes) = start().await;
+    let kv = &mut nodes[0];
+    let open = request(vec![put("~", "12.50"), put("~max", i64::MAX.to_string())]);
+    let opened = kv.transact(open).await.unwrap().into_inner().ts;
+    for (failing, reason) in [
+        (increment("~", -5), NotANumber),
+        (increment("~max", 1), Overflow),
+        (cas("~", Some("20"), Some("15")), Changed),
+        (cas("~", None, Some("15")), Exists),
+        (cas("~none", Some("20"), None), Absent),
+        (remove_version("~", opened - 1), Changed),
+    ] {
+        for first in ["!", "~shop"] {
+            let one =
+                request(vec![cas(first, None, Some("0")), increment(first, 5), failing.clone()]);
+            let many = pb::TransactManyRequest { transactions: vec![one.clone()] };
+            let mut outcomes = kv.transact_many(many.clone()).await.unwrap().into_inner().outcomes;
+            let mut each = kv.transact_each(many).await.unwrap().into_inner();
+            outcomes.extend(each.message().await.unwrap().unwrap().outcomes);
+            let mut responses = vec![kv.transact(one).await.unwrap().into_inner()];
+            for outcome in outcomes {
+                let Some(pb::transact_outcome::Kind::Response(response)) = outcome.kind else {
+                    panic!("{outcome:?}")
+                };
+                responses.push(response);
+            }
+            let guards = responses
+                .into_iter()
+                .map(|one| one.failed_guard.map(|guard| (guard.position, guard.reason())));
+            assert_eq!(Vec::from_iter(guards), [Some((2, reason)); 3], "{first}: {failing:?}");
+            let got = kv.get(pb::GetRequest { key: first.into(), ..Default::default() }).await;
+            assert!(!got.unwrap().into_inner().found, "{first}: {failing:?}");
+        }
+    }
+
+    let holding = vec![
+        cas("!", None, Some("1")),
+        remove_version("~max", opened),
+        increment("!", 2),
+        cas("~", Some("12.50"), None),
+    ];
+    let done = kv.transact(request(holding)).await.unwrap().into_inner();
+    let ts = done.ts;
+    let applied =
+        Done::CompareAndSet(pb::CompareAndSetResponse { ts, applied: true, ..Default::default() });
+    let expected = [
+        applied.clone(),
+        Done::Remove(pb::DeleteResponse { ts, existed: true }),
+        Done::Increment(pb::IncrementResponse { ts, value: 3 }),
+        applied,
+    ];
+    assert_eq!(Vec::from_iter(done.results.into_iter().filter_map(|one| one.kind)), expected);
+    assert_eq!(both(kv, None).await, ["3", ""]);
+}
+
 /// What a guard saw depends on whether an earlier add is resolved yet.
 fn without_seen(mut response: pb::TransactResponse) -> pb::TransactResponse {
     response.failed_guard.iter_mut().for_each(|guard| guard.seen = None);
@@ -110,6 +182,12 @@ async fn transaction_that_is_malformed_or_beyond_a_limit_writes_nothing() {
         ("empty check", with(vec![check("k", Expected::Absent(false))]), "INVALID"),
         ("unknown kind", unknown, "INVALID"),
         ("no operation", request(Vec::new()), "INVALID"),
+        (
+            "no request_since",
+            pb::TransactRequest { request_id: vec![1; 16].into(), ..with(Vec::new()) },
+            "INVALID",
+        ),
+        ("conditional writes", with(vec![cas("k", None, None); 1000]), "TOO_LARGE"),
     ] {
         let refused = kv.transact(wrong).await.expect_err(what);
         assert_eq!(error_info(&refused), (reason.to_owned(), "no".to_owned()), "{what}: {refused}");
