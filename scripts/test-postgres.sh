@@ -20,7 +20,7 @@ sample)
         exit
     }
     environment=$(scripts/deps.sh --dir postgres-sample)/sample
-    tests=("$CLIENTS"/test_{psql,psycopg3,asyncpg,fdw,reporting_tools,random,declared}.py)
+    tests=("$CLIENTS"/test_{psql,psycopg3,asyncpg,fdw,reporting_tools,random}.py)
     ;;
 all)
     scripts/deps.sh postgres postgres-clients jdbc node rails

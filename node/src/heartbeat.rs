@@ -291,7 +291,7 @@ impl Heartbeat {
     fn apply_settings(&self, settings: &HashMap<String, String>, catalog: &CatalogCopy) {
         self.store.set_read_quorum(READ_CONFIRM.get(settings) == ReadConfirm::Quorum);
         self.running.learn(settings);
-        self.postgres.learn(settings);
+        self.postgres.note_heartbeat();
         self.store.note_history_beginning(Timestamp(HISTORY_BEGINS.get(settings)));
         if let Some(cores) = SPLIT_HOT_CORES.get(settings).or(SPLIT_HOT_CORES.default_value()) {
             self.store.set_hot_cores(cores);

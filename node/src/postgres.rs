@@ -9,9 +9,7 @@ use isotherm_proto::internal::postgres_service_server::{PostgresService, Postgre
 use isotherm_proto::internal::{SessionSignal, SessionSignaled, session_signal};
 use isotherm_storage::Identity;
 use isotherm_transport::{MetaLink, Peers};
-use isotherm_types::settings::SQL_TABLES;
-use isotherm_types::{ClusterId, Key, NodeId};
-use std::collections::HashMap;
+use isotherm_types::{ClusterId, NodeId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -24,8 +22,8 @@ pub struct PostgresHost {
     peers: Peers,
     stream_idle: Duration,
     channels: Channels,
-    /// `None` until the first heartbeat.
-    tables: watch::Sender<Option<Vec<Key>>>,
+    /// Set by the first heartbeat, which brings the declared tables.
+    has_started: watch::Sender<bool>,
 }
 
 impl PostgresHost {
@@ -35,15 +33,13 @@ impl PostgresHost {
         peers: Peers,
         stream_idle: Duration,
     ) -> Arc<Self> {
-        let (channels, tables) = (Channels::new(identity.cluster), watch::Sender::new(None));
-        Arc::new(Self { identity, meta, peers, stream_idle, channels, tables })
+        let (channels, has_started) = (Channels::new(identity.cluster), watch::Sender::new(false));
+        Arc::new(Self { identity, meta, peers, stream_idle, channels, has_started })
     }
 
-    /// Applies the response to a heartbeat.
-    pub fn learn(&self, settings: &HashMap<String, String>) {
-        // A meta member of an older release leaves the setting out.
-        let given = SQL_TABLES.given(settings);
-        self.tables.send_modify(|known| *known = Some(given.or(known.take()).unwrap_or_default()));
+    /// Lets clients in.
+    pub fn note_heartbeat(&self) {
+        self.has_started.send_replace(true);
     }
 }
 
@@ -52,18 +48,14 @@ impl Host for PostgresHost {
         self.identity.node
     }
 
-    fn declared_tables(&self) -> Vec<Key> {
-        self.tables.borrow().clone().unwrap_or_default()
-    }
-
     fn stream_idle(&self) -> Duration {
         self.stream_idle
     }
 
     fn started(&self) -> BoxFuture<'_, Result<(), &'static str>> {
         Box::pin(async {
-            let mut tables = self.tables.subscribe();
-            let learned = tokio::time::timeout(REFUSE_AFTER, tables.wait_for(Option::is_some));
+            let mut has_started = self.has_started.subscribe();
+            let learned = tokio::time::timeout(REFUSE_AFTER, has_started.wait_for(|own| *own));
             learned.await.map(drop).map_err(|_| why_starting(&self.meta))
         })
     }

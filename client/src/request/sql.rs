@@ -186,6 +186,12 @@ impl QueryStream {
         self.header.as_ref().map_or(&[], |header| &header.columns)
     }
 
+    /// The type of each column in SQL's spelling, if declarations, casts and functions fix it, and otherwise the empty text.
+    /// The list can also be empty.
+    pub fn column_types(&self) -> &[String] {
+        self.header.as_ref().map_or(&[], |header| &header.types)
+    }
+
     /// Warnings and statistics, once [`Self::next_rows`] has returned `None`.
     pub fn summary(&self) -> Option<&QuerySummary> {
         self.summary.as_ref()
@@ -246,7 +252,9 @@ impl QueryStream {
                 .map_err(error_of)?;
             match (message.ok_or_else(|| silent(*node))?.part, &self.header) {
                 (None, _) => {}
-                (Some(Part::Header(header)), Some(first)) if header == *first => {}
+                // During an upgrade, only some nodes send types.
+                (Some(Part::Header(header)), Some(first))
+                    if (header.at, &header.columns) == (first.at, &first.columns) => {}
                 (Some(Part::Header(header)), None) => {
                     (self.request.at, self.header) = (Some(header.at), Some(header));
                     return Ok(Vec::new());

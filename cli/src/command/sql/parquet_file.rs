@@ -6,8 +6,17 @@ use crate::output;
 use isotherm_client::{QuerySummary, SqlValue};
 use isotherm_tables::{Cell, ParquetWriter};
 
-#[derive(Default)]
-pub struct ParquetFile(Option<ParquetWriter>);
+pub struct ParquetFile {
+    /// What the statement fixes of the types of its columns.
+    types: Vec<String>,
+    writer: Option<ParquetWriter>,
+}
+
+impl ParquetFile {
+    pub fn new(types: &[String]) -> Self {
+        Self { types: types.to_vec(), writer: None }
+    }
+}
 
 fn cell(value: &SqlValue) -> Cell<'_> {
     match value {
@@ -20,12 +29,12 @@ fn cell(value: &SqlValue) -> Cell<'_> {
 
 impl Layout for ParquetFile {
     fn begin(&mut self, columns: &[String], _: &[Row]) -> Result<(), Failure> {
-        self.0 = Some(ParquetWriter::new(columns)?);
+        self.writer = Some(ParquetWriter::new(columns)?.with_types(&self.types));
         Ok(())
     }
 
     fn rows(&mut self, rows: &[Row]) -> Result<(), Failure> {
-        let writer = self.0.as_mut().expect("the result has begun");
+        let writer = self.writer.as_mut().expect("the result has begun");
         for row in rows {
             writer.row(row.iter().map(cell))?;
         }
@@ -33,7 +42,7 @@ impl Layout for ParquetFile {
     }
 
     fn end(&mut self, _: &QuerySummary) -> Result<(), Failure> {
-        let writer = self.0.take().expect("the result has begun");
+        let writer = self.writer.take().expect("the result has begun");
         for warning in writer.finish(&mut std::io::stdout())? {
             output::stderr_line(&format!("warning: {warning}"));
         }

@@ -49,7 +49,7 @@ impl<'a> Runner<'a> {
         let mut stream = self.explained(self.client.query_stream(self.request(text)).await).await?;
         let held = self.explained(first_rows(&mut stream).await).await?;
         stream.summary().map_or(Ok(()), check_columns)?;
-        let mut layout = self.layout(stream.at());
+        let mut layout = self.layout(stream.at(), stream.column_types());
         layout.begin(stream.columns(), &held)?;
         let mut next = Some(held);
         while let Some(rows) = next {
@@ -89,7 +89,7 @@ impl<'a> Runner<'a> {
             if !matches!(self.global.output, Some(Output::Json | Output::Csv)) {
                 live::begin_table(result.at, is_first)?;
             }
-            let mut layout = self.layout(result.at);
+            let mut layout = self.layout(result.at, &[]);
             layout.begin(&result.columns, &result.rows)?;
             layout.rows(&result.rows)?;
             layout.end(&result.summary)?;
@@ -97,12 +97,12 @@ impl<'a> Runner<'a> {
         }
     }
 
-    fn layout(&self, at: Timestamp) -> Box<dyn Layout> {
+    fn layout(&self, at: Timestamp, types: &[String]) -> Box<dyn Layout> {
         let encoding = self.global.encoding();
         match self.global.output {
             Some(Output::Json) => Box::new(JsonLine::new(encoding, at)),
             Some(Output::Csv) => Box::new(CsvRows::new(encoding, self.formulas)),
-            Some(Output::Parquet) => Box::<ParquetFile>::default(),
+            Some(Output::Parquet) => Box::new(ParquetFile::new(types)),
             _ => Box::new(Table::new(encoding)),
         }
     }

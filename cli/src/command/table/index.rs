@@ -4,7 +4,7 @@ use super::find;
 use crate::failure::Failure;
 use isotherm_client::aggregate::value_for_keys;
 use isotherm_client::{Client, Index};
-use isotherm_schema::{Column, Table};
+use isotherm_schema::{Column, Table, nested_path};
 use isotherm_types::KeyRange;
 
 /// How an index names the column of this name, which it uses as a `value` or else as a grouping. `None` if there is no such column.
@@ -18,6 +18,9 @@ fn source(table: &Table, name: &str, is_value: bool) -> Option<Result<String, Fa
         (None, true, true) => Ok("text".to_owned()),
         (None, true, false) => Err(Failure::usage(format!(
             "an index cannot group by {name}: use a field or a part of the key"
+        ))),
+        (None, false, _) if nested_path(name.as_bytes()).is_some() => Err(Failure::usage(format!(
+            "the column {name} reads a field of that name or a nested one, and an index only one of them: write json:{name} for the nested field, or json:[\"{name}\"]"
         ))),
         (None, false, _) => Ok(format!("json:[\"{name}\"]")),
     })

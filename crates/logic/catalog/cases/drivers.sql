@@ -1,5 +1,4 @@
 -- Statements of the forms that drivers and tools send.
--- asks tables
 SELECT s.nspname AS "Schema", r.relname, CASE r.relkind WHEN 'r' THEN 'table' END, pg_catalog.pg_get_userbyid(r.relowner), m.amname, obj_description(r.oid, 'pg_class')
 FROM pg_catalog.pg_class r LEFT JOIN pg_namespace s ON s.oid = r.relnamespace LEFT JOIN pg_am m ON m.oid = r.relam
 WHERE r.relkind IN ('r', '') AND s.nspname !~ '^pg_' AND pg_table_is_visible(r.oid) ORDER BY 1, 2
@@ -16,20 +15,17 @@ oid text, relpages integer, reltuples real, relhasindex boolean, reloftype text,
 |"Order:Lines"|0|-1|f|-||
 |events|0|-1|f|-||
 
--- asks tables; events
 -- bind public.events
 SELECT attname, format_type(atttypid, atttypmod), attnotnull, attstorage, attlen, attalign, attcollation, nullif(attidentity, ''),
   (SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = attrelid) AS default, (SELECT json_build_object('a', seqmin) FROM pg_sequence)
 FROM pg_attribute WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum
 ----
 $1 text, attname name, format_type text, attnotnull boolean, attstorage "char", attlen smallint, attalign "char", attcollation oid, nullif "char", default text, json_build_object json
-|_key|text|t|x|-1|i|100|NULL|NULL|NULL|
 |ts|timestamp with time zone|f|p|8|d|0|NULL|NULL|NULL|
 |price|numeric|f|m|-1|i|0|NULL|NULL|NULL|
 |paid|boolean|f|p|1|c|0|NULL|NULL|NULL|
-|note|text|f|x|-1|i|100|NULL|NULL|NULL|
+|note|text|f|x|-1|i|950|NULL|NULL|NULL|
 
--- asks tables; customers, events
 -- bind events
 -- bind customers
 -- bind r
@@ -38,13 +34,10 @@ LEFT JOIN pg_attribute ON pg_catalog.pg_class.oid = attrelid AND attnum > 2 LEFT
 JOIN pg_namespace s ON s.oid = relnamespace WHERE relname IN ($1, $2) AND relkind = ANY (ARRAY[$3::varchar]) ORDER BY 1, attnum
 ----
 $1 name, $2 name, $3 character varying, relname name, attname name, description text
-|customers|name|NULL|
 |customers|since|NULL|
-|events|price|NULL|
 |events|paid|NULL|
 |events|note|NULL|
 
--- asks tables; customers
 SELECT * FROM (SELECT attname, typname, row_number() OVER (PARTITION BY attrelid ORDER BY attnum DESC) FROM pg_type t, pg_attribute, pg_class r
 WHERE t.oid = atttypid AND r.oid = attrelid AND attnum > 0 AND relname LIKE 'cust%') x WHERE attname NOT LIKE '\_%' ORDER BY 3
 ----
@@ -53,40 +46,34 @@ attname name, typname name, row_number bigint
 |name|text|2|
 |id|text|3|
 
--- asks tables; events
 SELECT attname FROM pg_attribute JOIN (SELECT 'events'::regclass::int AS t, 1 AS n UNION ALL SELECT 1259, 2) v ON (attrelid, attnum) = (t, n)
 ----
 attname name
-|_key|
 |relname|
+|ts|
 
--- asks tables; events
 SELECT quote_ident(column_name) AS "column", data_type FROM information_schema.columns
 WHERE CASE WHEN array_length(parse_ident('Events'), 1) > 1 THEN false ELSE table_name = (parse_ident('Events'))[1] AND table_schema IN (
   SELECT CASE trim(path[n]) WHEN '"$user"' THEN user ELSE trim(path[n]) END
   FROM string_to_array(current_setting('search_path'), ',') path, generate_series(array_lower(path, 1), array_upper(path, 1)) n) END
 ----
 column text, data_type character varying
-|_key|text|
 |note|text|
 |paid|boolean|
 |price|numeric|
 |ts|timestamp with time zone|
 
--- asks nothing
 SELECT current_setting('server_version_num')::int / 10000, current_schema(), current_user, current_database(), (current_schemas(true))[1],
   pg_advisory_unlock_all(), current_setting('a.b', true), (SELECT count(*) FROM pg_settings WHERE name LIKE 'rds%'), left(version(), 14)
 ----
 ?column? integer, current_schema name, current_user name, current_database name, current_schemas name, pg_advisory_unlock_all text, current_setting text, count bigint, left text
 |15|public|alice|isotherm|pg_catalog||NULL|0|PostgreSQL 15.|
 
--- asks nothing
 SELECT attname, (information_schema._pg_expandarray(indkey)).n, indoption[0] & 1, generate_subscripts(indkey, 1), md5(attname)
 FROM pg_attribute JOIN pg_index ON indrelid = attrelid AND attnum = ANY (indkey) WHERE attrelid = 'events'::regclass
 ----
 attname name, n integer, ?column? integer, generate_subscripts integer, md5 text
 
--- asks nothing
 -- bind {1231,1003}
 WITH RECURSIVE parts(id, name, item, depth) AS (
   SELECT oid, typname, typelem, 0 FROM pg_type WHERE oid = ANY ($1::oid[])
@@ -145,25 +132,21 @@ relname name, text text
 |NULL|public|
 |events|NULL|
 
--- asks tables; Order:Lines, customers, events
-SELECT table_name, column_name, ordinal_position, is_nullable, data_type, udt_name, character_octet_length, numeric_precision, numeric_precision_radix, numeric_scale, datetime_precision
+SELECT table_name, column_name, ordinal_position, is_nullable, data_type, udt_name, character_octet_length, numeric_precision, numeric_precision_radix, numeric_scale, datetime_precision, collation_name
 FROM information_schema.columns WHERE table_schema = 'public' ORDER BY 1, 3
 ----
-table_name name, column_name name, ordinal_position integer, is_nullable character varying, data_type character varying, udt_name name, character_octet_length integer, numeric_precision integer, numeric_precision_radix integer, numeric_scale integer, datetime_precision integer
-|Order:Lines|_key|1|NO|text|text|1073741824|NULL|NULL|NULL|NULL|
-|Order:Lines|Count|2|YES|bigint|int8|NULL|64|2|0|NULL|
-|Order:Lines|user|3|YES|uuid|uuid|NULL|NULL|NULL|NULL|NULL|
-|Order:Lines|ratio|4|YES|double precision|float8|NULL|53|2|NULL|NULL|
-|Order:Lines|at|5|YES|timestamp without time zone|timestamp|NULL|NULL|NULL|NULL|6|
-|customers|_key|1|NO|text|text|1073741824|NULL|NULL|NULL|NULL|
-|customers|id|2|YES|text|text|1073741824|NULL|NULL|NULL|NULL|
-|customers|name|3|YES|text|text|1073741824|NULL|NULL|NULL|NULL|
-|customers|since|4|YES|date|date|NULL|NULL|NULL|NULL|0|
-|events|_key|1|NO|text|text|1073741824|NULL|NULL|NULL|NULL|
-|events|ts|2|YES|timestamp with time zone|timestamptz|NULL|NULL|NULL|NULL|6|
-|events|price|3|YES|numeric|numeric|NULL|NULL|10|NULL|NULL|
-|events|paid|4|YES|boolean|bool|NULL|NULL|NULL|NULL|NULL|
-|events|note|5|YES|text|text|1073741824|NULL|NULL|NULL|NULL|
+table_name name, column_name name, ordinal_position integer, is_nullable character varying, data_type character varying, udt_name name, character_octet_length integer, numeric_precision integer, numeric_precision_radix integer, numeric_scale integer, datetime_precision integer, collation_name name
+|Order:Lines|Count|1|YES|bigint|int8|NULL|64|2|0|NULL|NULL|
+|Order:Lines|user|2|YES|uuid|uuid|NULL|NULL|NULL|NULL|NULL|NULL|
+|Order:Lines|ratio|3|YES|double precision|float8|NULL|53|2|NULL|NULL|NULL|
+|Order:Lines|at|4|YES|timestamp without time zone|timestamp|NULL|NULL|NULL|NULL|6|NULL|
+|customers|id|1|YES|text|text|1073741824|NULL|NULL|NULL|NULL|C|
+|customers|name|2|YES|text|text|1073741824|NULL|NULL|NULL|NULL|C|
+|customers|since|3|YES|date|date|NULL|NULL|NULL|NULL|0|NULL|
+|events|ts|1|YES|timestamp with time zone|timestamptz|NULL|NULL|NULL|NULL|6|NULL|
+|events|price|2|YES|numeric|numeric|NULL|NULL|10|NULL|NULL|NULL|
+|events|paid|3|YES|boolean|bool|NULL|NULL|NULL|NULL|NULL|NULL|
+|events|note|4|YES|text|text|1073741824|NULL|NULL|NULL|NULL|C|
 
 SELECT t.*, table_type FROM pg_tables t JOIN information_schema.tables ON table_name = tablename WHERE schemaname = 'public'
 ----

@@ -1,11 +1,11 @@
 SELECT data_type, count(*), count(DISTINCT table_name), min(column_name), sum(ordinal_position), bool_and(is_nullable = 'YES') FROM information_schema.columns WHERE table_schema = 'public' GROUP BY 1 ORDER BY count(*) DESC, 1 LIMIT 3 OFFSET 0
 ----
 data_type character varying, count bigint, count bigint, min text, sum bigint, bool_and boolean
-|text|6|3|_key|13|f|
-|bigint|1|1|Count|2|t|
-|boolean|1|1|paid|4|t|
+|text|3|2|id|7|t|
+|bigint|1|1|Count|1|t|
+|boolean|1|1|paid|3|t|
 
-SELECT upper(table_name) u, array_agg(column_name::text ORDER BY ordinal_position DESC) FILTER (WHERE data_type <> 'text') FROM information_schema.columns WHERE table_schema = 'public' GROUP BY u HAVING count(*) > 4 ORDER BY u
+SELECT upper(table_name) u, array_agg(column_name::text ORDER BY ordinal_position DESC) FILTER (WHERE data_type <> 'text') FROM information_schema.columns WHERE table_schema = 'public' GROUP BY u HAVING count(*) > 3 ORDER BY u
 ----
 u text, array_agg text[]
 |EVENTS|{paid,price,ts}|
@@ -19,9 +19,9 @@ count bigint, max oid, array_agg name[]
 SELECT relname, count(*), (SELECT nspname FROM pg_namespace WHERE oid = relnamespace) FROM pg_class r JOIN pg_attribute ON attrelid = r.oid AND attnum > 0 WHERE relnamespace = 2200 GROUP BY r.oid
 ----
 relname name, count bigint, nspname name
-|Order:Lines|5|public|
-|customers|4|public|
-|events|5|public|
+|Order:Lines|4|public|
+|customers|3|public|
+|events|4|public|
 
 SELECT table_name FROM information_schema.tables t WHERE table_schema = 'public' AND NOT EXISTS (SELECT FROM information_schema.columns WHERE table_schema = 'public' AND table_name = t.table_name AND udt_name = 'date')
 ----

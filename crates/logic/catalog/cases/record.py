@@ -41,8 +41,8 @@ def main() -> None:
     server = pq.PGconn.connect(sys.argv[1].encode())
     setup = "BEGIN; SET TIME ZONE UTC;"
     for table, *columns in map(str.split, Path(__file__).with_name("tables.txt").read_text().splitlines()):
-        declared = "".join(', "' + column.replace(":", '" ') for column in columns)
-        setup += f'CREATE TABLE "{table}" (_key text NOT NULL{declared});'
+        declared = ", ".join('"' + column.replace(":text", ':text COLLATE "C"').replace(":", '" ') for column in columns)
+        setup += f'CREATE TABLE "{table}" ({declared});'
     if error := server.exec_(f"{setup} SAVEPOINT loaded".encode()).error_message:
         sys.exit(error.decode())
     for path in map(Path, sys.argv[2:]):

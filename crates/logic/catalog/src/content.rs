@@ -5,7 +5,7 @@ use crate::error::Result;
 use crate::kind::Kind;
 use crate::objects::{Objects, ROLE};
 use crate::schema::names::KEYWORDS;
-use crate::schema::relations::{PUBLIC, SCHEMAS, schema_oid};
+use crate::schema::relations::{CATALOG, PUBLIC, SCHEMAS, schema_oid};
 use crate::schema::types::{self, PROCS};
 use isotherm_pgtypes::{Datum, Scalar, Type};
 use isotherm_plan::value::Value;
@@ -25,7 +25,7 @@ pub(crate) struct Content {
     /// Those with one value, as in `a,b=0 c=f`.
     pub fixed: &'static str,
     /// For a relation about columns. Each of its `rows` begins with the OID of a table, and is joined with one of these for
-    /// each column. So a condition on the table is decided before anyone has to sample it.
+    /// each column. So a condition on the table is decided before the rows of its columns are made.
     pub per_column: Option<(&'static str, ColumnRow)>,
 }
 
@@ -55,24 +55,23 @@ pub(crate) const CONTENTS: &[Content] = &[
     Content {
         relation: "pg_attribute",
         given: "attrelid",
-        rows: |all| Ok(all.tables()?.iter().map(|table| row![table.oid]).collect()),
+        rows: |all| Ok(all.tables().iter().map(|table| row![table.oid]).collect()),
         fixed: "attstattarget,attcacheoff=-1 attndims,attinhcount=0 attislocal=t \
-            attcompression,attidentity,attgenerated= atthasdef,atthasmissing,attisdropped=f",
+            attcompression,attidentity,attgenerated= attnotnull,atthasdef,atthasmissing,attisdropped=f",
         per_column: Some((
-            "attnum attname attnotnull atttypid attlen atttypmod \
+            "attnum attname atttypid attlen atttypmod \
             attbyval attalign attstorage attcollation",
             |position, name, of| {
                 row![
                     position,
                     name,
-                    name == "_key",
                     of.oid(),
                     of.size(),
                     of.modifier(),
                     types::is_by_value(of),
                     types::alignment(of),
                     types::storage(of),
-                    types::collation(of)
+                    types::column_collation(of)
                 ]
             },
         )),
@@ -81,7 +80,7 @@ pub(crate) const CONTENTS: &[Content] = &[
         relation: "pg_class",
         given: "oid relname relnamespace relkind relam",
         rows: |all| {
-            let rows = all.tables()?.into_iter().map(|table| {
+            let rows = all.tables().into_iter().map(|table| {
                 let (kind, method) = if table.is_view() { ("v", 0_u32) } else { ("r", 2) };
                 row![table.oid, table.name, schema_oid(table.schema), kind, method]
             });
@@ -169,7 +168,7 @@ pub(crate) const CONTENTS: &[Content] = &[
         relation: "pg_stat_user_tables",
         given: "relid relname",
         rows: |all| {
-            let tables = all.tables()?.into_iter().filter(|table| table.schema == PUBLIC);
+            let tables = all.tables().into_iter().filter(|table| table.schema == PUBLIC);
             Ok(tables.map(|table| row![table.oid, table.name]).collect())
         },
         fixed: "schemaname=public",
@@ -222,15 +221,15 @@ pub(crate) const CONTENTS: &[Content] = &[
         relation: "columns",
         given: "- table_catalog udt_catalog table_schema table_name",
         rows: |all| {
-            let (tables, database) = (all.tables()?.into_iter(), &database(all));
+            let (tables, database) = (all.tables().into_iter(), &database(all));
             Ok(tables.map(|one| row![one.oid, database, database, one.schema, one.name]).collect())
         },
-        fixed: "udt_schema=pg_catalog is_generated=NEVER \
+        fixed: "udt_schema=pg_catalog is_generated=NEVER is_nullable=YES \
             is_self_referencing,is_identity,identity_cycle,is_updatable=NO",
         per_column: Some((
-            "ordinal_position dtd_identifier column_name is_nullable data_type udt_name \
+            "ordinal_position dtd_identifier column_name data_type udt_name \
             character_octet_length numeric_precision numeric_precision_radix numeric_scale \
-            datetime_precision",
+            datetime_precision collation_schema collation_name",
             standard_column,
         )),
     },
@@ -247,7 +246,7 @@ pub(crate) const CONTENTS: &[Content] = &[
         given: "table_catalog table_schema table_name table_type",
         rows: |all| {
             let database = &database(all);
-            let rows = all.tables()?.into_iter().map(|table| {
+            let rows = all.tables().into_iter().map(|table| {
                 let kind = if table.is_view() { "VIEW" } else { "BASE TABLE" };
                 row![database, table.schema, table.name, kind]
             });
@@ -264,7 +263,7 @@ fn database(all: &Objects<'_>) -> Value {
 }
 
 fn owned(all: &Objects<'_>, are_views: bool) -> Result<Rows> {
-    let tables = all.tables()?.into_iter().filter(|table| table.is_view() == are_views);
+    let tables = all.tables().into_iter().filter(|table| table.is_view() == are_views);
     Ok(tables.map(|table| row![table.schema, table.name, &all.facts.user]).collect())
 }
 
@@ -310,18 +309,19 @@ fn standard_column(position: usize, name: &str, of: Type) -> Vec<Datum> {
     };
     let octets = matches!(scalar, Some(S::Text | S::Varchar | S::Bpchar)).then_some(1_i32 << 30);
     let kind = scalar.map_or("ARRAY".to_owned(), |scalar| Kind::One(scalar).to_string());
-    let is_nullable = if name == "_key" { "NO" } else { "YES" };
+    let has_collation = types::column_collation(of) != 0;
     row![
         position,
         position.to_string(),
         name,
-        is_nullable,
         kind,
         types::name(of),
         octets,
         precision,
         radix,
         scale,
-        places
+        places,
+        has_collation.then_some(CATALOG),
+        has_collation.then_some("C")
     ]
 }

@@ -2,7 +2,7 @@
 
 use isotherm_pgtypes::{Column, Datum, Zone};
 use isotherm_types::Timestamp;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 /// What the catalog is built from. It holds only what the user may see.
 #[derive(Debug, Clone, Default)]
@@ -21,10 +21,8 @@ pub struct Facts {
     pub settings: Vec<(String, String)>,
     /// The connections of the same user at this node, including this one.
     pub backends: Vec<Backend>,
-    /// `None` until [`Outcome::NeedsTables`] asks for them.
-    pub tables: Option<Vec<String>>,
-    /// Of the tables that [`Outcome::NeedsColumns`] has asked for.
-    pub columns: HashMap<String, Vec<Column>>,
+    /// The columns of each table.
+    pub tables: BTreeMap<String, Vec<Column>>,
 }
 
 /// A row of `pg_stat_activity`.
@@ -38,15 +36,13 @@ pub struct Backend {
     pub database: String,
 }
 
-/// The rows of a statement, or what the caller adds to the facts before it runs the statement again.
+/// What a statement gives.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
-    /// The caller applies the effects in their order.
-    Rows(Vec<Vec<Datum>>, Vec<Effect>),
-    /// [`Facts::tables`].
-    NeedsTables,
-    /// An entry in [`Facts::columns`] for each of these tables, even if it has no rows any more.
-    NeedsColumns(Vec<String>),
+pub struct Outcome {
+    /// Its result.
+    pub rows: Vec<Vec<Datum>>,
+    /// The caller applies them in their order.
+    pub effects: Vec<Effect>,
 }
 
 /// What a function does beside returning a value.

@@ -1,14 +1,13 @@
-//! The names and OIDs of objects, and which facts about them were missed.
+//! The names and OIDs of objects.
 
 use crate::error::{Result, fail, unsupported};
-use crate::facts::{Facts, Outcome};
+use crate::facts::Facts;
 use crate::kind::{Kind, Reg};
 use crate::schema::names::{quote, split};
 use crate::schema::relations::{CATALOG, PUBLIC, RELATIONS, Relation, SCHEMAS, schema_oid};
 use crate::schema::types::{PROCS, PSEUDO_TYPES};
 use isotherm_pgtypes::Type;
-use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 pub(crate) const ROLE: u32 = 10;
 /// The OIDs of tables lie above PostgreSQL's own, and fit the signed integers in which some drivers keep them.
@@ -39,8 +38,6 @@ pub(crate) struct Objects<'f> {
     tables: BTreeMap<u32, Table<'f>>,
     /// Of the users' tables.
     oids: BTreeMap<&'f str, u32>,
-    lacks_tables: Cell<bool>,
-    lacks_columns: RefCell<BTreeSet<&'f str>>,
 }
 
 /// Whether `search_path` names the schema. Without the setting, it has only `public`.
@@ -62,7 +59,7 @@ impl<'f> Objects<'f> {
             tables.insert(oid, Table { oid, schema, name, system: Some(relation) });
         }
         let mut oids: BTreeMap<_, _> =
-            facts.tables.iter().flatten().map(|name| (&name[..], hash(name))).collect();
+            facts.tables.keys().map(|name| (&name[..], hash(name))).collect();
         // Of two names with one hash, the greater takes the next free number.
         for (name, oid) in &mut oids {
             *oid = OIDS.start + *oid % (OIDS.end - OIDS.start);
@@ -71,56 +68,25 @@ impl<'f> Objects<'f> {
             }
             tables.insert(*oid, Table { oid: *oid, schema: PUBLIC, name, system: None });
         }
-        Self {
-            facts,
-            tables,
-            oids,
-            lacks_tables: Cell::default(),
-            lacks_columns: RefCell::default(),
-        }
-    }
-
-    /// If this is something, the result or the error of the statement means nothing.
-    pub fn needs(&self) -> Option<Outcome> {
-        if self.lacks_tables.get() {
-            return Some(Outcome::NeedsTables);
-        }
-        let names: Vec<_> = self.lacks_columns.take().into_iter().map(str::to_owned).collect();
-        (!names.is_empty()).then_some(Outcome::NeedsColumns(names))
-    }
-
-    fn require_tables(&self) -> Result<()> {
-        if self.facts.tables.is_none() {
-            self.lacks_tables.set(true);
-            fail!(INTERNAL_ERROR, "the tables are not listed yet");
-        }
-        Ok(())
+        Self { facts, tables, oids }
     }
 
     /// Those of users come first, by name.
-    pub fn tables(&self) -> Result<Vec<Table<'f>>> {
-        self.require_tables()?;
+    pub fn tables(&self) -> Vec<Table<'f>> {
         let oids = self.oids.values().chain(RELATIONS.iter().map(|relation| &relation.oid));
-        Ok(oids.map(|oid| self.tables[oid]).collect())
+        oids.map(|oid| self.tables[oid]).collect()
     }
 
-    pub fn table(&self, oid: u32) -> Result<Option<Table<'f>>> {
-        if OIDS.contains(&oid) {
-            self.require_tables()?;
-        }
-        Ok(self.tables.get(&oid).copied())
+    pub fn table(&self, oid: u32) -> Option<Table<'f>> {
+        self.tables.get(&oid).copied()
     }
 
-    /// Empty if they are not known yet. The statement goes on, so that one round finds all the tables that it needs.
     pub fn columns(&self, oid: u32) -> Vec<(&'f str, Type)> {
         let Some(table) = self.tables.get(&oid) else { return Vec::new() };
         if let Some(relation) = table.system {
             return relation.columns.iter().map(|(name, kind)| (*name, kind.announced())).collect();
         }
-        let columns = self.facts.columns.get(table.name);
-        if columns.is_none() {
-            self.lacks_columns.borrow_mut().insert(table.name);
-        }
+        let columns = self.facts.tables.get(table.name);
         columns.into_iter().flatten().map(|column| (&column.name[..], column.kind)).collect()
     }
 
@@ -150,10 +116,7 @@ impl<'f> Objects<'f> {
         };
         Ok(match (reg, schema, Relation::find(schema, name)) {
             (Reg::Class, _, Some(relation)) => Some(relation.oid),
-            (Reg::Class, None | Some(PUBLIC), _) => {
-                self.require_tables()?;
-                self.oids.get(name).copied()
-            }
+            (Reg::Class, None | Some(PUBLIC), _) => self.oids.get(name).copied(),
             (Reg::Proc, None | Some(CATALOG), _) => {
                 PROCS.iter().find(|one| one.1 == name).map(|one| one.0)
             }
@@ -180,7 +143,7 @@ impl<'f> Objects<'f> {
     /// The reverse of `find`.
     pub fn name(&self, reg: Reg, oid: u32) -> Result<Option<String>> {
         Ok(match reg {
-            Reg::Class => self.table(oid)?.map(|table| match table.is_visible(self.facts) {
+            Reg::Class => self.table(oid).map(|table| match table.is_visible(self.facts) {
                 true => quote(table.name),
                 false => format!("{}.{}", table.schema, quote(table.name)),
             }),

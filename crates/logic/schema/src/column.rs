@@ -60,11 +60,19 @@ impl ColumnType {
     pub fn fits(self, cell: Cell<'_>) -> bool {
         match (self, cell.value()) {
             (_, Value::Null) => true,
+            (Self::Json, _) => cell.json() != Value::Invalid,
             // A comparison takes fewer spellings than the conversion does.
             (Self::Timestamptz, value) => value.to_time().is_some(),
             (_, value) => self.conversion().is_none_or(|op| op.apply(&[value]) != Value::Invalid),
         }
     }
+}
+
+/// The path that a column called `tags.region` reads in a row which has no field of exactly that name.
+pub fn nested_path(name: &[u8]) -> Option<Vec<Step>> {
+    let names = || name.split(|byte| *byte == b'.');
+    (name.contains(&b'.') && names().all(|own| !own.is_empty()))
+        .then(|| names().map(|own| Step::Exact(own.to_vec())).collect())
 }
 
 /// A field of the rows, a part of their keys, or their whole value.

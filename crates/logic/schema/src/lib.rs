@@ -10,7 +10,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use column::{Column, ColumnType};
+pub use column::{Column, ColumnType, nested_path};
 pub use pattern::{KeyPattern, with_doubled_braces};
 pub use suggestion::{Suggestion, suggest, suggest_fields};
 pub use table::{Misfit, Table, Tables};

@@ -1,8 +1,8 @@
 //! A declaration, and all those of a cluster.
 
-use crate::column::{Column, ColumnType};
+use crate::column::{Column, ColumnType, nested_path};
 use crate::pattern::KeyPattern;
-use isotherm_plan::batch::{Cell, members};
+use isotherm_plan::batch::{Cell, Extractor, Places, Records, members};
 use isotherm_plan::expr::{Op, key_shape};
 use isotherm_plan::value::Value;
 use isotherm_types::ValueKind;
@@ -135,7 +135,10 @@ impl Table {
                 // SQL reads a hash as a JSON object.
                 (_, Column::VALUE) if kind == ValueKind::Hash => Cell::Json(b"{}"),
                 (_, Column::VALUE) => Cell::Plain(value),
-                (_, name) => cells.get(name.as_bytes()).copied().unwrap_or(Cell::Missing),
+                (_, name) => match cells.get(name.as_bytes()) {
+                    Some(cell) if !cell.spelling().is_null() => *cell,
+                    _ => nested_cell(name, value, kind),
+                },
             };
             if !column.kind.fits(cell) {
                 misfits.push(Misfit::Value(column, cell.bytes().unwrap_or_default().to_vec()));
@@ -143,6 +146,15 @@ impl Table {
         }
         misfits
     }
+}
+
+/// What a row has at the [path](nested_path) that the `name` of a column spells.
+fn nested_cell<'v>(name: &str, value: &'v [u8], kind: ValueKind) -> Cell<'v> {
+    let Some(path) = nested_path(name.as_bytes()) else { return Cell::Missing };
+    let (mut extractor, mut places) = (Extractor::default(), Places::default());
+    let slot = extractor.add(&path, Records::All);
+    extractor.find(value, kind, &mut places);
+    extractor.cell(slot, value, kind, &places)
 }
 
 impl FromStr for Table {

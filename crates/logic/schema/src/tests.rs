@@ -58,7 +58,9 @@ fn any_text_is_refused_or_comes_back() {
 
 #[test]
 fn rows_that_do_not_fit_are_named_with_their_values() {
-    let table = table("u/{n}", &["n:bigint", "at:timestamptz", "ok:boolean"]).expect("valid");
+    let table =
+        table("u/{n}", &["n:bigint", "at:timestamptz", "ok:boolean", "j:json", "a.n:bigint"])
+            .expect("valid");
     let shown = |key: &str, value: &str| {
         let show = |misfit: Misfit<'_>| match misfit {
             Misfit::Value(Column { name, .. }, text) => format!("{name}={}", text.escape_ascii()),
@@ -71,6 +73,8 @@ fn rows_that_do_not_fit_are_named_with_their_values() {
     assert_eq!(shown("u/1", r#"{"at":"","ok":null}"#), "");
     assert_eq!(shown("u/1.5", r#"{"at":1772323200,"ok":5}"#), "n=1.5 at=1772323200 ok=5");
     assert_eq!(shown("u/1", r#"{"ok":NaN}"#), "no record");
+    assert_eq!(shown("u/1", r#"{"j":[],"a":{"n":1}}"#), "");
+    assert_eq!(shown("u/1", r#"{"j":"[]","a":{"n":0.5}}"#), r#"j=\"[]\" a.n=0.5"#);
 }
 
 #[test]

@@ -1,18 +1,40 @@
 //! Declared tables: their names, the types of their columns, and the keys that conditions on their parts leave.
 
 use crate::condition::Condition;
-use crate::graph::{Graph, Node, NodeId};
+use crate::error::{SqlError, excerpt};
+use crate::graph::{Graph, Node, NodeId, SourceId};
 use crate::kinds::{self, scalar_of};
-use isotherm_pgtypes::{Column, Scalar};
+use isotherm_pgtypes::{Column, Scalar, SqlState};
+use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::Value;
-use isotherm_schema::{ColumnType, Table};
+use isotherm_schema::{ColumnType, Table, nested_path};
 use isotherm_types::{Key, KeyRange};
 
 /// The columns of a declared table in PostgreSQL's catalog.
 pub fn declared_columns(table: &Table) -> Vec<Column> {
     let all = table.columns().map(|(own, _)| (own.name.clone(), scalar_of(own.kind).into()));
     all.map(|(name, kind)| Column { name, kind }).collect()
+}
+
+/// Why PostgreSQL's dialect has no table of this `name`, and the command that leads to one for the keys with `prefix`.
+pub(crate) fn missing_declaration(name: &str, prefix: &[u8]) -> SqlError {
+    /// With its quotes, a longer prefix might not fit into the message.
+    const PREFIX_BYTES_MAX: usize = 100;
+    let is_pasteable = |text: &&str| {
+        (1..=PREFIX_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control)
+    };
+    let word = str::from_utf8(prefix).ok().filter(is_pasteable).and_then(|text| {
+        // The command would take a leading hyphen for a flag.
+        let end_of_flags = if text.starts_with('-') { "-- " } else { "" };
+        Some(format!("{end_of_flags}{}", shlex::try_quote(text).ok()?))
+    });
+    let why = format!(
+        "relation \"{}\" does not exist: the PostgreSQL port serves only declared tables, which SHOW TABLES lists; to declare the keys of a prefix, begin with: isotherm table suggest {}",
+        excerpt(name),
+        word.as_deref().unwrap_or("PREFIX")
+    );
+    SqlState::UNDEFINED_TABLE.error(why).into()
 }
 
 /// The rows of `DESCRIBE`, which reads none of the table's.
@@ -76,6 +98,16 @@ impl Graph {
     pub fn declared_type(&self, node: &Node) -> Option<ColumnType> {
         let Node::Field(table, field) = node else { return None };
         self.declared.get(table)?.get(field).copied()
+    }
+
+    /// The other reading of a `field` that begins with a declared name such as `tags.region`.
+    pub fn nested_field(&self, table: SourceId, field: &Field) -> Option<Field> {
+        let Field::Path(steps, records) = field else { return None };
+        let (first, rest) = steps.split_first()?;
+        let path = nested_path(first.name()?)?;
+        let is_declared =
+            self.declared.get(&table)?.contains_key(&Field::Path(vec![first.clone()], *records));
+        is_declared.then(|| Field::Path([&path[..], rest].concat(), *records))
     }
 
     /// The type in which a field is read; `None` if each value keeps its own.

@@ -177,6 +177,27 @@ impl<'g> Emitter<'g> {
         Some(column)
     }
 
+    /// A stored field whose declared name has points. Where a row has no field of exactly that name, it is read as a path.
+    fn flat_or_nested(&mut self, id: NodeId, wants_spelling: bool) -> Option<Expr> {
+        let (graph, is_stored) =
+            (self.graph, self.keys.is_none() && !self.places.contains_key(&id));
+        let (Node::Field(table, flat), true) = (graph.node(id), is_stored) else { return None };
+        let [flat, nested] = [flat.clone(), graph.nested_field(*table, flat)?].map(|field| {
+            let column = self.field(field, None);
+            self.converted.extend(graph.conversion_of(id).map(|_| (*table, column)));
+            let cells = self.cells(column, id);
+            let value = match graph.conversion_of(id) {
+                _ if wants_spelling => Expr::Spelling(column),
+                Some(op) => Expr::Call(op, vec![cells]),
+                None if graph.stored_type(id).is_some() => Expr::Spelling(column),
+                None => Expr::Column(column),
+            };
+            (cells, self.program.push(value))
+        });
+        let lacks_flat = self.program.push(Expr::Call(Op::IsNull, vec![flat.0]));
+        Some(Expr::Call(Op::Case, vec![lacks_flat, nested.1, flat.1]))
+    }
+
     fn cells(&mut self, column: usize, field: NodeId) -> ExprId {
         let id =
             *self.cells.entry(column).or_insert_with(|| self.program.push(Expr::Column(column)));
@@ -200,17 +221,21 @@ impl<'g> Emitter<'g> {
             let is_declared = self.graph.declared_type(self.graph.node(*id)).is_some();
             let is_strict = match scalar {
                 // An equality would take a value of another type for unequal.
-                Some(Scalar::TimestampTz) if is_declared => {
-                    !op.comparison().is_some_and(Comparison::is_equality)
-                }
-                Some(Scalar::Int8 | Scalar::Json) if is_declared => op == Op::IsNull,
+                Some(Scalar::TimestampTz) => !op.comparison().is_some_and(Comparison::is_equality),
+                Some(Scalar::Int8 | Scalar::Json) => op == Op::IsNull,
                 Some(Scalar::Text) if is_declared => false,
                 // The others take a time of day for a date, or any number for a flag.
                 Some(Scalar::Date | Scalar::Bool) => op == Op::IsNull,
-                // A comparison takes true for 1, and the id 007 for 7.
+                // A comparison takes true for 1.
                 Some(Scalar::Numeric) => op.comparison().is_none(),
                 _ => true,
             };
+            if let Some(either) = self.flat_or_nested(*id, op == Op::IsNull) {
+                let either = self.program.push(either);
+                self.labels.extend(self.graph.labels.get(id).map(|label| (either, label.clone())));
+                all.push(either);
+                continue;
+            }
             all.push(match self.typed_field(*id).filter(|_| converts && is_strict) {
                 Some(column) => {
                     op = match (op, scalar) {
@@ -240,12 +265,12 @@ impl<'g> Emitter<'g> {
         Ok(match (graph.node(id), self.keys) {
             (Node::Constant(value), _) => Expr::Constant(value.clone()),
             (Node::Parameter(_), _) => Expr::Constant(Value::Null),
+            (Node::Field(..), _) if let Some(either) = self.flat_or_nested(id, false) => either,
+            (Node::Spelling(field), _) if let Some(either) = self.flat_or_nested(*field, true) => {
+                either
+            }
             (Node::Field(..), _) if let Some(column) = self.typed_field(id) => {
                 match graph.conversion_of(id) {
-                    // Shown or grouped as a number, an id would lose its zeros.
-                    Some(Op::ToNumber) if graph.declared_type(graph.node(id)).is_none() => {
-                        Expr::Call(Op::OnlyNumber, vec![self.cells(column, id)])
-                    }
                     Some(op) => Expr::Call(op, vec![self.cells(column, id)]),
                     None => Expr::Spelling(column),
                 }

@@ -1,5 +1,6 @@
 //! Statements of users, and plans and partials of other processes.
 
+use crate::tests::described::postgres_with;
 use crate::tests::table::{DIVIDED, Table, WHOLE, fold};
 use crate::{Allowance, Context, Cursor, Samples, Statement};
 use isotherm_fuzz::fuzz;
@@ -104,8 +105,10 @@ fn staged_samples_are_answered_and_have_every_kind_of_join() {
 #[test]
 fn any_statement_is_refused_or_has_one_result() {
     let table = Table::orders();
+    let declared =
+        postgres_with("region:text day:timestamptz price:text qty:numeric zip:text to:json");
     for sql in TYPED {
-        table.bind(sql, Context::default(), parameter).expect(sql);
+        table.bind(sql, declared.clone(), parameter).expect(sql);
     }
     fuzz("statement", cases().map(|(sql, _)| sql).chain(TYPED), |input| {
         // A short statement can rightly ask for a long series or a large join.
@@ -114,7 +117,7 @@ fn any_statement_is_refused_or_has_one_result() {
         let allowance = Allowance { admits: &admits, ..Allowance::default() };
         let small = table.answer_within(&sql, Context::default(), WHOLE, allowance);
         steps.set(0);
-        let typed = table.bind(&sql, Context::default(), parameter).and_then(|(_, context)| {
+        let typed = table.bind(&sql, declared.clone(), parameter).and_then(|(_, context)| {
             table.answer_within(&sql, context.clone(), WHOLE, allowance)?;
             assert_eq!(
                 table.run(&sql, context.clone(), WHOLE)?,

@@ -3,7 +3,6 @@
 use crate::clock::Clock;
 use crate::kinds::scalar_of;
 pub(crate) use crate::node::{Node, NodeId, Origin, SourceId, Sources, StageId};
-use crate::sample::Sample;
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::batch::{Field, Step};
@@ -11,7 +10,6 @@ use isotherm_plan::expr::{Comparison, Extreme, Op, TextOrder, Texts, TimeOp};
 use isotherm_plan::value::{Conversion, Interval, Value};
 use isotherm_schema::ColumnType;
 use std::collections::{HashMap, HashSet};
-use std::sync::Arc;
 
 /// Most [cost](Op::cost) of computing constants. The rest is left to the evaluator, which has a limit and can be cancelled.
 const FOLDING_MAX: usize = 256 << 10;
@@ -36,8 +34,6 @@ struct Traits {
 /// What only a graph with types has.
 #[derive(Default)]
 pub(crate) struct Typing {
-    /// They give the fields their types.
-    pub samples: HashMap<SourceId, Arc<Sample>>,
     /// What the first use of each parameter without a type asks for.
     pub inferred: HashMap<usize, Type>,
 }

@@ -84,7 +84,7 @@ pub(crate) fn conversion(scalar: Scalar) -> Option<Op> {
     })
 }
 
-/// The type in which two values can meet. Text yields to any other, because a field is text if its sample does not tell more.
+/// The type in which two values can meet. Text yields to any other, because a field that is not declared is text.
 pub(crate) fn common(a: Type, b: Type) -> Option<Type> {
     let wider = |all: &[Scalar]| {
         let [a, b] = [a, b].map(|kind| all.iter().position(|own| *own == kind.scalar));

@@ -65,6 +65,9 @@ fn advice(need: Need, example: &[u8]) -> &'static str {
         Need::Integer => {
             "is no bigint: correct it, or leave such values out with TRY_CAST(… AS bigint)"
         }
+        Need::Json if matches!(example.trim_ascii_start(), [b'{' | b'[', ..]) => {
+            "is a string or broken, and no JSON object or array: store the object itself, or write …::text"
+        }
         Need::Json => "is no JSON object or array: correct it, or write …::text",
         Need::Array => "is no JSON array: correct it, or leave its row out",
         Need::Format => {
@@ -79,9 +82,6 @@ fn advice(need: Need, example: &[u8]) -> &'static str {
 fn typed_advice(need: Need, example: &[u8]) -> &'static str {
     let value = Value::text(example);
     match need {
-        Need::Number if value.to_number().is_some() => {
-            "looks like an id: write …::text to keep its spelling, or …::text::numeric for its number"
-        }
         Need::Number => {
             "is no number: write …::text to see such values, or TRY_CAST(… AS numeric) to leave them out"
         }

@@ -1,11 +1,8 @@
-//! The fields of the first rows of a span, for `*`, `DESCRIBE`, ambiguous names and warnings. Only in PostgreSQL's
-//! dialect do they decide how values are read.
+//! The fields of the first rows of a prefix, for `*`, `DESCRIBE`, ambiguous names and warnings. They never decide how a value is read.
 
 use crate::error::excerpt;
-use crate::kinds;
-use crate::likeness::{Doubt, Likeness};
 use indexmap::IndexMap;
-use isotherm_pgtypes::{Column, Places, Scalar, Type};
+use isotherm_pgtypes::Scalar;
 use isotherm_plan::batch::{Cell, Field, Records, Step, members};
 use isotherm_plan::remarks::Need;
 use isotherm_plan::similar;
@@ -13,7 +10,6 @@ use isotherm_plan::value::Value;
 use isotherm_types::limits::SQL_NAME_BYTES_MAX;
 use isotherm_types::{KeyRange, ValueKind};
 use std::collections::{BTreeSet, HashMap};
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 const BYTES_MAX: usize = 8 << 20;
@@ -30,14 +26,10 @@ pub type Samples = HashMap<KeyRange, Arc<Sample>>;
 pub struct Sample {
     rows: u64,
     bytes: usize,
-    /// The rows before [`Self::make_room`].
-    earlier_rows: u64,
     keys: Seen,
     /// By their path, which is empty for values that are no records.
     fields: IndexMap<Vec<Vec<u8>>, Seen>,
     has_left_out: bool,
-    /// The hash and the sample of the rows of [`Self::begin_renewal`].
-    beginning: Option<Arc<(u64, Sample)>>,
 }
 
 #[derive(Clone, Default)]
@@ -48,15 +40,6 @@ pub(crate) struct Seen {
     pub places: BTreeSet<usize>,
     /// Whether one of those [may be an id](Cell::may_be_id).
     pub has_ids: bool,
-    /// The type of all values so far.
-    kind: Option<Type>,
-    /// The most places of a value that ends with a zero.
-    padding: usize,
-    /// Whether a number has places such as `.05` or `.00`, which no version has.
-    has_cents: bool,
-    /// Whether any value is more than digits in a JSON string, which is how an import stores ids.
-    has_amounts: bool,
-    pub likeness: Likeness,
     types: BTreeSet<&'static str>,
     values: u64,
     pub example: Option<String>,
@@ -67,55 +50,13 @@ pub(crate) fn places(number: &[u8]) -> Option<usize> {
     number.iter().rev().position(|byte| *byte == b'.')
 }
 
-/// Hashes have only text, and JSON has no times, so what a text spells counts. An id such as `007` spells no number.
-fn column_type(cell: Cell<'_>, value: &Value, ordinal: &Value, text: &[u8]) -> Type {
-    Type::from(match (cell, ordinal) {
-        (Cell::Json([b'{' | b'[', ..]), _) => Scalar::Json,
-        (_, Value::Number(_)) if !text.iter().any(u8::is_ascii_alphabetic) => {
-            return kinds::fixed(places(text).unwrap_or(0).try_into().ok());
-        }
-        (_, Value::Number(_)) => Scalar::Numeric,
-        (_, Value::Time(_)) if value.to_time().is_some_and(|time| time.is_date()) => Scalar::Date,
-        (_, Value::Time(_)) => Scalar::TimestampTz,
-        _ if text.eq_ignore_ascii_case(b"true") || text.eq_ignore_ascii_case(b"false") => {
-            Scalar::Bool
-        }
-        _ => Scalar::Text,
-    })
-}
-
-/// The type of a column with values of both.
-fn covering(a: Type, b: Type) -> Type {
-    let text = Scalar::Text.into();
-    kinds::common(a, b).filter(|_| a != text && b != text).unwrap_or(text)
-}
-
 impl Seen {
-    fn kind(&self) -> Option<Type> {
-        // As a number, the version 1.10 would be 1.1.
-        let has_versions = self.has_ids && !self.has_cents && self.places.iter().eq(&[1, 2]);
-        let has_only_ids = self.kind.is_some() && !self.has_amounts;
-        Some(match self.kind? {
-            _ if has_versions || has_only_ids => Scalar::Text.into(),
-            own if own.scalar == Scalar::Numeric
-                && self.padding <= own.scale.unwrap_or(0).into() =>
-            {
-                Type { places: own.places.max(Places::Padded), ..own }
-            }
-            own => own,
-        })
+    pub fn has_only_dates(&self) -> bool {
+        self.types.iter().eq(&["date"])
     }
 
-    fn read(&mut self, cell: Cell<'_>, value: &Value, text: &[u8]) {
+    fn read(&mut self, cell: Cell<'_>, value: &Value) {
         let ordinal = value.ordinal();
-        let kind = column_type(cell, value, &ordinal, text);
-        self.kind = self.kind.into_iter().chain([kind]).reduce(covering);
-        let is_id = matches!(cell, Cell::Json([b'"', text @ .., b'"']) if text.iter().all(u8::is_ascii_digit));
-        self.has_amounts |= !is_id;
-        self.likeness.add(text, &ordinal);
-        if text.ends_with(b"0") {
-            self.padding = self.padding.max(places(text).unwrap_or(0));
-        }
         self.readings.insert(match ordinal {
             Value::Number(_) => Some(Need::Number),
             Value::Time(_) => Some(Need::Time),
@@ -124,7 +65,6 @@ impl Seen {
         if let (Cell::Plain(text), Value::Number(_)) = (cell, ordinal) {
             self.places.extend(places(text));
             self.has_ids |= cell.may_be_id();
-            self.has_cents |= matches!(text, [.., b'.', b'0', _]);
         }
     }
 
@@ -175,40 +115,12 @@ impl Sample {
 
     /// Whether further rows would be ignored.
     pub fn is_full(&self) -> bool {
-        self.rows - self.earlier_rows >= Self::ROWS_MAX || self.bytes >= BYTES_MAX
-    }
-
-    /// Lets it take as many rows again, such as the last ones of a table.
-    pub fn make_room(&mut self) {
-        self.has_left_out |= self.is_full();
-        (self.earlier_rows, self.bytes) = (self.rows, 0);
+        self.rows >= Self::ROWS_MAX || self.bytes >= BYTES_MAX
     }
 
     /// Approximate memory in bytes.
     pub fn size_bytes(&self) -> usize {
         self.fields.len() * FIELD_BYTES + self.paths().flatten().map(Vec::len).sum::<usize>()
-    }
-
-    /// The same with what it keeps for its renewal.
-    pub fn kept_bytes(&self) -> usize {
-        self.size_bytes() + self.beginning.as_ref().map_or(0, |own| own.1.size_bytes())
-    }
-
-    /// A sample of `rows`, which is to replace this one. The first rows of a large table rarely change, and hashing them
-    /// takes far less time than parsing them again.
-    pub fn begin_renewal<'a>(
-        &self,
-        rows: impl Iterator<Item = (&'a [u8], &'a [u8], ValueKind)> + Clone,
-    ) -> Self {
-        let mut hasher = DefaultHasher::new();
-        rows.clone().for_each(|row| row.hash(&mut hasher));
-        let hash = hasher.finish();
-        let beginning = self.beginning.clone().filter(|own| own.0 == hash).unwrap_or_else(|| {
-            let mut sample = Self::default();
-            rows.for_each(|(key, value, kind)| sample.add(key, value, kind));
-            Arc::new((hash, sample))
-        });
-        Self { beginning: Some(beginning.clone()), ..beginning.1.clone() }
     }
 
     /// Adds the next row. Its key lacks the namespace.
@@ -240,7 +152,7 @@ impl Sample {
         if let Some(kind) = type_of(cell, &value) {
             let text = cell.spelling().to_text().unwrap_or_default();
             seen.add(kind, &text);
-            seen.read(cell, &value, &text);
+            seen.read(cell, &value);
         }
         if let Cell::Json(json) = cell
             && path.len() < DEPTH_MAX
@@ -275,41 +187,6 @@ impl Sample {
         self.fields
             .get(&path)
             .or_else(|| self.fields.iter().find(|(own, _)| is_similar(own)).map(|(_, seen)| seen))
-    }
-
-    /// The type of a field in PostgreSQL's dialect. It is never an integer, because the next row can have 0.5.
-    pub(crate) fn type_of(&self, field: &Field) -> Type {
-        let steps = match field {
-            Field::Path(steps, _) => &steps[..],
-            Field::Value if self.fields.len() == 1 => &[],
-            _ => return Scalar::Text.into(),
-        };
-        let fits = |(step, name): (&Step, &Vec<u8>)| match step {
-            Step::AnyCase(own) => own.eq_ignore_ascii_case(name),
-            other => other.name() == Some(name),
-        };
-        let found = self
-            .fields
-            .iter()
-            .filter(|(path, _)| path.len() == steps.len() && steps.iter().zip(*path).all(fits));
-        found.filter_map(|(_, seen)| seen.kind()).reduce(covering).unwrap_or(Scalar::Text.into())
-    }
-
-    /// Why a field that is text in PostgreSQL's dialect may be meant as something else.
-    pub(crate) fn doubt(&self, field: &Field) -> Option<Doubt> {
-        match self.seen(field).filter(|seen| seen.kind.is_some()) {
-            _ if *field == Field::Key || self.type_of(field).scalar != Scalar::Text => None,
-            Some(seen) => seen.likeness.doubt(),
-            None => {
-                (self.is_partial() && matches!(field, Field::Path(..))).then_some(Doubt::Unsampled)
-            }
-        }
-    }
-
-    /// The columns of `SELECT *` in PostgreSQL's dialect.
-    pub fn typed_columns(&self) -> Vec<Column> {
-        let column = |(name, field)| kinds::column(name, self.type_of(&field));
-        self.columns().into_iter().map(column).collect()
     }
 
     /// What `*` stands for.

@@ -6,7 +6,7 @@ use crate::graph::{Graph, NodeId, SourceId, StageId};
 use crate::span::Keys;
 use crate::warning::Warning;
 use indexmap::{IndexMap, IndexSet};
-use isotherm_pgtypes::Description;
+use isotherm_pgtypes::{Description, Type};
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::Op;
 use isotherm_plan::value::tuple::Direction;
@@ -20,6 +20,8 @@ pub(crate) struct Stages {
     pub list: Vec<Stage>,
     pub columns: Vec<String>,
     pub description: Description,
+    /// See [`Cursor::column_types`](crate::Cursor::column_types).
+    pub types: Vec<Option<Type>>,
     pub namespace: Key,
     /// What `SETTINGS empty_text` says.
     pub empty_is_value: Option<bool>,
@@ -41,8 +43,7 @@ pub(crate) enum Source {
 pub(crate) struct Scan {
     /// They lie within `authorized`.
     pub keys: Keys,
-    /// Also the keys of its sample. In PostgreSQL's dialect they are the whole table, so that no parameter changes a type.
-    /// A declared table has no sample.
+    /// Also the keys of its sample. A declared table has no sample.
     pub authorized: Option<KeyRange>,
     /// What `*` stands for, if that is a part of a result.
     pub starred: Vec<Field>,

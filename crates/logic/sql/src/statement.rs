@@ -3,7 +3,7 @@
 use crate::bind::{Binder, spans};
 use crate::declared;
 use crate::depth::on_own_stack;
-use crate::error::{Result, refuse, refuse_as};
+use crate::error::{Result, SqlError, refuse, refuse_as};
 use crate::execute::Cursor;
 use crate::lower::{Context, Lowering, Postgres};
 use crate::parse::{Mode, Parsed, parse};
@@ -76,7 +76,8 @@ impl Statement {
         let search = match &parsed {
             Parsed::ShowTables(parent) => {
                 let search = TableSearch::new(&context.namespace, &prefix_of(parent));
-                Some(search.with_declared(&context.tables, &context.namespace).into())
+                let search = search.with_declared(&context.tables, &context.namespace);
+                Some(if is_postgres { search.only_declared() } else { search }.into())
             }
             _ => None,
         };
@@ -112,32 +113,25 @@ impl Statement {
         })
     }
 
-    /// The spans whose samples it can ask for. In PostgreSQL's dialect they are those of whole tables.
-    pub(crate) fn sampled(&self) -> Vec<KeyRange> {
-        if self.context.postgres.is_none() {
-            return self.spans();
+    /// All keys of the first table that PostgreSQL's dialect refuses because it is not declared, and that refusal.
+    pub fn undeclared(&self) -> Option<(KeyRange, SqlError)> {
+        if self.context.postgres.is_none() || self.search.is_some() {
+            return None;
         }
-        let tables =
-            self.tables.iter().filter(|keys| self.search.is_none() && keys.declared.is_none());
-        Vec::from_iter(IndexSet::<KeyRange>::from_iter(
-            tables.filter_map(|keys| keys.whole.clone()),
-        ))
+        let keys = self.tables.iter().find(|keys| keys.declared.is_none())?;
+        let (prefix, whole) = (keys.table.as_deref()?, keys.whole.clone()?);
+        let name = prefix.strip_suffix('/').unwrap_or(prefix);
+        let refusal = declared::missing_declaration(name, whole.start());
+        Some((whole, refusal))
     }
 
-    /// The spans whose samples every plan needs, so that a caller can read them first.
-    pub fn schemas(&self) -> Vec<KeyRange> {
-        if self.context.postgres.is_some() { self.sampled() } else { Vec::new() }
-    }
-
-    /// Plans the statement. In the native dialect, most need no sample.
+    /// Plans the statement. Most need no sample, and none does in PostgreSQL's dialect.
     pub fn plan(&self, samples: &Samples) -> Result<Planning> {
         let Some(postgres) = &self.context.postgres else {
             return self.plan_with(samples, &mut []);
         };
-        let missed =
-            Vec::from_iter(self.sampled().into_iter().filter(|own| !samples.contains_key(own)));
-        if !missed.is_empty() {
-            return Ok(Planning::NeedsSamples(missed));
+        if let Some((_, refusal)) = self.undeclared() {
+            return Err(refusal);
         }
         let mut types = postgres.types.clone();
         if types.contains(&None) {

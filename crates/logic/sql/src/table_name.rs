@@ -26,17 +26,6 @@ pub(crate) fn name_of(prefix: &[u8]) -> String {
     }
 }
 
-/// The name of a table in PostgreSQL's catalog. In double quotes it means exactly this prefix. `None` if no such name does.
-pub fn relation_name(prefix: &[u8]) -> Option<String> {
-    let text = str::from_utf8(prefix).ok().filter(|text| !text.contains(char::is_control))?;
-    let name = match text.strip_suffix('/') {
-        // The slash tells a user's table from one of the catalog.
-        Some(word) if word.ends_with(char::is_alphanumeric) && !word.starts_with("pg_") => word,
-        _ => text,
-    };
-    (!name.is_empty() && prefix_of(&Ident::with_quote('"', name)) == prefix).then(|| name.into())
-}
-
 fn is_plain(word: &str) -> bool {
     word.starts_with(|c: char| c.is_ascii_alphabetic())
         && word.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')

@@ -40,6 +40,8 @@ pub struct TableSearch {
     /// The first byte after the parent in the key of the last leap, and the number of leaps from such keys.
     leaps: Option<(u8, usize)>,
     is_cut: bool,
+    /// It reads no keys, and lists only declared tables.
+    skips_prefixes: bool,
 }
 
 impl TableSearch {
@@ -68,6 +70,11 @@ impl TableSearch {
         self
     }
 
+    /// The same search without the prefixes that are not declared.
+    pub(crate) fn only_declared(self) -> Self {
+        Self { skips_prefixes: true, ..self }
+    }
+
     /// Before the first read, leaves only the keys with these prefixes. A prefix within a table is listed in its place.
     pub fn restrict<'a>(&mut self, prefixes: impl Iterator<Item = &'a [u8]>) {
         let mut spans = Vec::new();
@@ -87,7 +94,8 @@ impl TableSearch {
 
     /// The span whose first keys it needs next, and how many are worth reading.
     pub fn next_read(&self) -> Option<(KeyRange, usize)> {
-        Some((self.left.last()?.0.clone(), (8 * self.run).clamp(4, RUN_MAX)))
+        let (span, _) = self.left.last().filter(|_| !self.skips_prefixes)?;
+        Some((span.clone(), (8 * self.run).clamp(4, RUN_MAX)))
     }
 
     /// Takes some first keys of that span, in order. Without any, the span is empty.
@@ -187,7 +195,7 @@ impl TableSearch {
         } else {
             return None;
         };
-        let advice = r#"a table can be queried without being listed, one that is declared or in the setting sql.tables is always listed, and SHOW TABLES FROM "prefix/" searches fewer keys"#;
+        let advice = r#"a table can be queried without being listed, one that is declared is always listed, and SHOW TABLES FROM "prefix/" searches fewer keys"#;
         Some(Warning::new("omitted_tables", 0, format!("{why}; {advice}")))
     }
 }

@@ -75,15 +75,12 @@ impl Graph {
 
     /// The type that follows from the parts of a node.
     pub fn derived_type(&self, node: &Node) -> Option<Type> {
-        let typing = self.typing.as_ref()?;
+        self.typing.as_ref()?;
         let all = node.arguments();
         let [first, last] = [all.first(), all.last()].map(|id| self.type_of(*id?));
         Some(match node {
             Node::Constant(value) => kinds::of_value(value)?,
             _ if let Some(kind) = self.declared_type(node) => scalar_of(kind).into(),
-            Node::Field(table, field) if let Some(sample) = typing.samples.get(table) => {
-                sample.type_of(field)
-            }
             Node::Field(..) | Node::Key(_) | Node::Spelling(_) => Scalar::Text.into(),
             Node::Call(Op::Coalesce | Op::Extreme(_), _) | Node::Branch(..) => {
                 self.column_type(all)

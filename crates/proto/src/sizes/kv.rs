@@ -224,6 +224,11 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Texts(SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX),
         "crates/logic/sql/src/planner.rs",
     ),
+    (
+        "isotherm.v1.QueryHeader.types",
+        Texts(SQL_COLUMNS_MAX, WORD),
+        "crates/logic/sql/src/result_types.rs",
+    ),
     ("isotherm.v1.QueryRows.rows", Cut(SQL_PAGE_BYTES), "crates/logic/sql/src/execute/cursor.rs"),
     (
         "isotherm.v1.QueryRow.values",

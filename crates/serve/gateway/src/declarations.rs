@@ -40,17 +40,28 @@ impl Declarations {
     }
 }
 
-/// Refuses a statement on a declared table of which `sender` may read no key, because it would show the columns.
+pub(crate) fn may_read_any(sender: &Principal, keys: &KeyRange) -> bool {
+    sender
+        .grants()
+        .is_none_or(|all| all.iter().any(|own| KeyRange::prefix(&own.prefix).overlaps(keys)))
+}
+
+/// Refuses a statement on a declared table of which `sender` may read no key, because it would show the columns. In PostgreSQL's
+/// dialect it also refuses a table that is not declared.
 pub(crate) fn check_visible(statement: &Statement, sender: &Principal) -> Result<(), GatewayError> {
-    let Some(grants) = sender.grants() else { return Ok(()) };
     for (table, of_name) in statement.declared_spans() {
-        if !grants.iter().any(|grant| KeyRange::prefix(&grant.prefix).overlaps(&table)) {
+        if !may_read_any(sender, &table) {
             // The usual error does not tell that the table exists.
             Authorized::new(Searched(vec![of_name]), sender)?;
             return Err(GatewayError::Denied(
-                "the name is that of a declared table which you may not read: for the keys with that prefix, write it as in \"orders/\"".to_owned(),
+                "the name is that of a declared table which you may not read: outside of the PostgreSQL port, the keys with that prefix are written as in \"orders/\"".to_owned(),
             ));
         }
     }
-    Ok(())
+    let Some((keys, refusal)) = statement.undeclared() else { return Ok(()) };
+    if !may_read_any(sender, &keys) {
+        // The same error as for a table that exists.
+        Authorized::new(Searched(vec![keys]), sender)?;
+    }
+    Err(GatewayError::Statement(refusal.into()))
 }

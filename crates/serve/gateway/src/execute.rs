@@ -9,7 +9,6 @@ use crate::declarations::Declarations;
 use crate::error::GatewayError;
 use crate::memory::RequestMemory;
 use crate::pools::{Pools, exhausted};
-use crate::recent::Recent;
 use crate::request::{
     Batch, CreateIndex, DropIndex, Get, GetMany, GetTtl, Hold, ListIndexes, Now, Release, Reserve,
     SetTtl, Transact, WriteOne, with_ttl,
@@ -27,7 +26,6 @@ use isotherm_client::{
 };
 use isotherm_memory::{BytesHeld, Charge, MemoryPlan, Pool};
 use isotherm_pacer::{Account, Class, Pacer};
-use isotherm_sql::{Sample, TableSearch};
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
 use isotherm_types::limits::{self, GET_MANY_BYTES_MAX};
@@ -73,8 +71,6 @@ pub struct TtlSet {
 pub struct Gateway {
     pub(crate) client: Client,
     pub(crate) pools: Arc<Pools>,
-    pub(crate) schemas: Arc<Recent<Sample>>,
-    pub(crate) table_lists: Arc<Recent<TableSearch>>,
     pub(crate) declarations: Declarations,
     pub(crate) spill: Option<Arc<SpillSpace>>,
     idle: Duration,
@@ -90,14 +86,9 @@ impl Gateway {
     pub fn new(client: Client, idle: Duration, memory: MemoryPlan, pacer: Pacer) -> Self {
         let (pools, watches) =
             (Arc::new(Pools::new(memory)), Arc::new(Semaphore::new(STREAMS_MAX)));
-        let reads = pools.reads.large();
-        let schemas = Recent::new(reads.share(reads.bytes_max() / 8)).into();
-        let table_lists = Recent::new(reads.share(reads.bytes_max() / 32)).into();
         Self {
             client,
             pools,
-            schemas,
-            table_lists,
             declarations: Declarations::default(),
             spill: None,
             idle,

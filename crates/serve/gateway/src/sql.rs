@@ -9,7 +9,7 @@ use crate::pools::SMALL_BYTES;
 use crate::request::{Access, Now, UsesData};
 use crate::responses::ResponseSender;
 use crate::running::Running;
-use crate::schemas::{SchemaReader, add_rows};
+use crate::samples::read_sample;
 use crate::spill::SpillSpace;
 use crate::sql_step::{Execution, Step};
 use crate::statement_text::{
@@ -18,16 +18,14 @@ use crate::statement_text::{
 use crate::tables::find_tables;
 use futures::FutureExt;
 use isotherm_client::{
-    Client, ClientError, ErrorKind, PlanReader, PlanResult, QueryTag, ScanOptions, StatementMemory,
+    Client, ClientError, ErrorKind, PlanReader, PlanResult, QueryTag, StatementMemory,
 };
 use isotherm_memory::{BytesHeld, Charge};
 use isotherm_pacer::{Account, Class};
-use isotherm_pgtypes::SqlState;
+use isotherm_pgtypes::{SqlState, Type};
 use isotherm_plan::value::Value;
 use isotherm_schema::Tables;
-use isotherm_sql::{
-    Context, Cursor, Mode, Planning, Postgres, Sample, Samples, Statement, Warning,
-};
+use isotherm_sql::{Context, Cursor, Mode, Planning, Postgres, Samples, Statement, Warning};
 use isotherm_transport::Principal;
 use isotherm_types::limits::QUERY_TAG_BYTES_MAX;
 use std::future::pending;
@@ -58,8 +56,6 @@ pub struct SqlRequest {
     pub namespace: Key,
     /// With it, the statement is in PostgreSQL's dialect.
     pub postgres: Option<Postgres>,
-    /// In that dialect, the prefixes that are tables even if no key has them.
-    pub declared: Vec<Key>,
     /// The digest of the declared tables, if the statement must run with certain ones.
     pub tables: Option<u64>,
 }
@@ -98,9 +94,6 @@ pub struct SqlRun {
     /// `None` once it was tried.
     spill: Option<Arc<SpillSpace>>,
     samples: Samples,
-    /// While it is planned in PostgreSQL's dialect.
-    schemas: Option<Box<SchemaReader>>,
-    declared: Vec<Key>,
     work: WorkDone,
     memory: TextMemory,
     samples_memory: Vec<BytesHeld>,
@@ -179,27 +172,9 @@ impl Gateway {
         sender: &Principal,
         running: Arc<Running>,
     ) -> Result<SqlRun, GatewayError> {
-        let SqlRequest {
-            sql,
-            parameters,
-            at,
-            no_index,
-            timeout,
-            namespace,
-            postgres,
-            declared,
-            tables,
-        } = request;
+        let SqlRequest { sql, parameters, at, no_index, timeout, namespace, postgres, tables } =
+            request;
         Authorized::precheck(&Now, sender)?;
-        let schemas: Option<Box<SchemaReader>> = postgres.is_some().then(|| {
-            SchemaReader {
-                gateway: self.clone(),
-                sender: sender.clone(),
-                namespace: namespace.clone(),
-                at,
-            }
-            .into()
-        });
         let reader = PlanReader::new(self.client.clone(), at, no_index, timeout).await?;
         let tables = self.declarations.get(tables).await?;
         let context = Context { parameters, at: reader.at(), namespace, postgres, tables };
@@ -215,11 +190,8 @@ impl Gateway {
             }
             None => statement = Authorized::new(statement, sender)?.into_inner(),
         }
-        let (spans, tables) = (statement.spans(), statement.schemas());
+        let spans = statement.spans();
         let probe = async {
-            if let Some(schemas) = &schemas {
-                Box::pin(schemas.prefetch(&tables)).await?;
-            }
             for span in &spans {
                 reader.probe(span.clone()).await?;
             }
@@ -239,15 +211,11 @@ impl Gateway {
             execution: None,
             spill: self.spill.clone(),
             samples: Samples::default(),
-            schemas,
-            declared,
             work: WorkDone::default(),
             memory,
             samples_memory: Vec::new(),
         };
         let cursor = run.plan(statement).await?;
-        // Later samples only serve warnings, and can be of a part of a table.
-        run.schemas = None;
         if run.mode == Mode::Rows {
             run.columns = cursor.columns().to_vec();
         }
@@ -260,7 +228,6 @@ impl Gateway {
 
 impl SqlRun {
     async fn plan(&mut self, statement: Statement) -> Result<Cursor, GatewayError> {
-        self.sample(statement.schemas()).await?;
         let mut unplanned = Some(statement);
         loop {
             let (statement, samples) = (unplanned.ok_or_else(interrupted)?, self.samples.clone());
@@ -374,6 +341,12 @@ impl SqlRun {
     /// The names of the columns.
     pub fn columns(&self) -> &[String] {
         &self.columns
+    }
+
+    /// The types of the columns, as far as the statement fixes them. The list is empty if it fixes none.
+    pub(crate) fn column_types(&self) -> &[Option<Type>] {
+        let cursor = self.cursor().ok().filter(|_| self.mode == Mode::Rows);
+        cursor.map_or(&[], Cursor::column_types)
     }
 
     /// As many further rows as fit into a message, at least one; `None` at the end. `convert` runs on another thread.
@@ -497,19 +470,9 @@ impl SqlRun {
             if self.samples.contains_key(&span) {
                 continue;
             }
-            let sample = if let Some(schemas) = &self.schemas {
-                self.reader
-                    .protect_during(Box::pin(schemas.existing(&span, &self.declared)))
-                    .await??
-            } else {
-                let (limit, at) = (Some(Sample::ROWS_MAX), Some(self.at()));
-                let options =
-                    ScanOptions { span: span.clone(), limit, at, ..ScanOptions::default() };
-                let skipped = self.text.context.namespace.len();
-                let reading =
-                    Box::pin(add_rows(&self.gateway, Sample::default(), options, skipped, None));
-                self.reader.protect_during(reading).await??.into()
-            };
+            let namespace_bytes = self.text.context.namespace.len();
+            let reading = read_sample(&self.gateway, span.clone(), self.at(), namespace_bytes);
+            let sample = Arc::new(self.reader.protect_during(Box::pin(reading)).await??);
             let before = self.samples_memory.iter().map(BytesHeld::bytes).sum();
             self.samples_memory.push(self.gateway.try_reserve(sample.size_bytes(), before)?);
             self.samples.insert(span, sample);

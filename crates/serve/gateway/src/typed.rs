@@ -6,7 +6,6 @@ use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::request::Now;
 use crate::responses::{ResponseSender, ResponseStream, StreamLimits, response_channel};
-use crate::schemas::SchemaReader;
 use crate::sql::{EXPLAIN_COLUMNS, SqlRequest, SqlRun};
 use crate::statement_text::{Text, off_thread};
 use isotherm_pgtypes::{Column, Description, PgError, Scalar};
@@ -56,45 +55,22 @@ impl Gateway {
         request: SqlRequest,
         sender: &Principal,
     ) -> Result<Description, GatewayError> {
-        let SqlRequest { sql, at, namespace, postgres, declared, .. } = request;
+        let SqlRequest { sql, namespace, postgres, .. } = request;
         Authorized::precheck(&Now, sender)?;
-        let reader = SchemaReader {
-            gateway: self.clone(),
-            sender: sender.clone(),
-            namespace: namespace.clone(),
-            at,
-        };
         let tables = self.declarations.get(None).await?;
         let memory = self.tree_memory(&sql, 0).await?;
         let context = Context { namespace, postgres, tables, ..Context::default() };
-        let text = Arc::new(Text { sql, context });
-        let parsed = text.clone().parse(memory).await?;
-        check_visible(&parsed.0, sender)?;
-        let mut tables = parsed.0.schemas();
-        let (mut statement, _memory) =
-            self.admit_statement(&text, parsed, Box::pin(reader.prefetch(&tables))).await?;
-        if let Some(search) = statement.table_search() {
-            search.restrict(std::iter::empty());
-        }
-        let (mut schemas, mut schemas_memory) = (Samples::default(), self.read_memory());
-        loop {
-            for table in tables {
-                let schema = reader.existing(&table, &declared).await?;
-                schemas_memory.grow_to(schemas_memory.bytes() + schema.size_bytes())?;
-                schemas.insert(table, schema);
-            }
-            let samples = schemas.clone();
-            let plan = move || {
-                Ok(match statement.plan(&samples)? {
-                    Planning::Ready(cursor) => Ok(description(statement.mode(), &cursor)),
-                    Planning::NeedsSamples(tables) => Err((statement, tables)),
-                })
-            };
-            match off_thread(plan).await? {
-                Ok(description) => return Ok(description),
-                Err(unplanned) => (statement, tables) = unplanned,
-            }
-        }
+        let (statement, memory) = Arc::new(Text { sql, context }).parse(memory).await?;
+        check_visible(&statement, sender)?;
+        let plan = move || {
+            let _memory = memory;
+            Ok(match statement.plan(&Samples::default())? {
+                Planning::Ready(cursor) => Some(description(statement.mode(), &cursor)),
+                Planning::NeedsSamples(_) => None,
+            })
+        };
+        let why = "only a statement on declared tables can be described";
+        off_thread(plan).await?.ok_or_else(|| GatewayError::invalid(why))
     }
 
     /// Starts a statement as [`Self::query`] does.

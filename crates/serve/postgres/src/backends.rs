@@ -139,7 +139,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use futures::future::BoxFuture;
-    use isotherm_types::{Key, NodeId};
+    use isotherm_types::NodeId;
 
     /// A node, and the only other one that it reaches.
     struct Node(u64, Option<Arc<Backends>>);
@@ -147,10 +147,6 @@ mod tests {
     impl Host for Node {
         fn id(&self) -> NodeId {
             NodeId(self.0)
-        }
-
-        fn declared_tables(&self) -> Vec<Key> {
-            Vec::new()
         }
 
         fn stream_idle(&self) -> Duration {

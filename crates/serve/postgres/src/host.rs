@@ -1,7 +1,7 @@
 //! What the node provides to the PostgreSQL port.
 
 use futures::future::BoxFuture;
-use isotherm_types::{Key, NodeId};
+use isotherm_types::NodeId;
 use std::time::Duration;
 
 /// The lower bits of a process id number the sessions of a node, and the 15 above them are the last ones of its id.
@@ -12,9 +12,6 @@ const NODE_MASK: u64 = (1 << 15) - 1;
 pub trait Host: Send + Sync + 'static {
     /// This node.
     fn id(&self) -> NodeId;
-
-    /// The prefixes in the setting `sql.tables`.
-    fn declared_tables(&self) -> Vec<Key>;
 
     /// The time for which a client may leave a result unread.
     fn stream_idle(&self) -> Duration;

@@ -33,6 +33,28 @@ async fn fill(client: &Client) {
     }
 }
 
+/// Such files are read together, and a reader takes the types of the first for all.
+fn parquet_files_have_the_same_types_whatever_their_rows(operator: &Operated) {
+    operator.ok("table create hourly --key h/{hour}/{id} --column usd:numeric --column units:bigint --column note:text");
+    operator.ok(r#"put h/10/a {"usd":2,"units":1,"note":"2027-01-01"}"#);
+    operator.ok(r#"put h/11/a {"usd":1234.000125,"note":"hi"}"#);
+    let schema = |hour| {
+        let sql = format!(
+            "SELECT usd, usd::DECIMAL(18, 6) AS rounded, units, note, id AS last FROM hourly WHERE hour = '{hour}'"
+        );
+        let output = operator.script.command(&["sql", "-o", "parquet", &sql]).output().unwrap();
+        assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+        // The footer begins with the schema. Its length and four letters end the file.
+        let (start, end) = output.stdout.split_last_chunk::<8>().unwrap();
+        let length = u32::from_le_bytes(*end.first_chunk().unwrap()) as usize;
+        let footer = &start[start.len() - length..];
+        footer[..footer.windows(4).position(|name| name == b"last").unwrap()].to_vec()
+    };
+    let [first, second, empty] = [10, 11, 12].map(schema);
+    assert_eq!((&first, &second), (&empty, &empty));
+    operator.ok("table drop hourly");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn table_is_suggested_declared_checked_changed_and_restored() {
     let operator = Operated::start_empty(ClusterOptions {
@@ -59,11 +81,13 @@ async fn table_is_suggested_declared_checked_changed_and_restored() {
         let node = isotherm_testkit::Member::Node(node);
         let wire = &mut crate::postgres::fixture::connect(&operator.cluster, node).await;
         assert_eq!(wire.rows(TOTALS).await, "acme 12000, bolt 12000");
-        assert_eq!(wire.rows(TABLES).await, "events, usage");
+        assert_eq!(wire.rows(TABLES).await, "events");
         let types = "SELECT data_type FROM information_schema.columns WHERE table_name = 'events' ORDER BY ordinal_position";
         assert_eq!(wire.rows(types).await, "text, text, text, timestamp with time zone, bigint");
     }
     assert_eq!(answer(&client, Sql::new("SHOW TABLES")).await, r#"events usage/; "usage/" usage/"#);
+
+    parquet_files_have_the_same_types_whatever_their_rows(&operator);
 
     let mut live = client.watch_query("SELECT count(*), sum(units) FROM events");
     assert_eq!(shown(&live.next().await.unwrap()), "12000 24000");
@@ -190,14 +214,7 @@ async fn tenant_reads_its_part_of_a_table_and_others_do_not_learn_of_it() {
     );
     assert!(shown.contains("rows") && !shown.contains("error"), "{shown}");
     assert_ne!(root.acting_as("acme").run("table drop events").code, 0);
-    root.ok("config set sql.tables usage/");
-    let of_prefix = r#"SELECT coalesce(sum(units), 0) FROM "usage/acme""#;
-    let deadline = std::time::Instant::now() + Duration::from_secs(30);
-    while acme.rows(TABLES).await != "events, usage/acme" {
-        assert!(std::time::Instant::now() < deadline, "the granted part is no table");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    assert_eq!(acme.rows(of_prefix).await, "0");
+    acme.refuses(r#"SELECT coalesce(sum(units), 0) FROM "usage/acme""#, "42P01").await;
     for name in ["other", "namesake"] {
         let wire = &mut log_in(name).await;
         assert_eq!(wire.rows(TABLES).await, "");

@@ -85,9 +85,10 @@ async fn small_node_joins_two_large_tables_through_files_and_leaves_none() {
         answer(&client, "SELECT count(*) FROM generate_series(1, 1000000)").await,
         "1000000"
     );
+    operator.eventually_ok("table create event_keys --key events/{id}");
     let wire = &mut crate::postgres::fixture::connect(&operator.cluster, Member::Node(0)).await;
     let too_many = crate::postgres::wire::query(
-        "SELECT count(DISTINCT lpad(_key, 256, '0') || lpad(_key, 250, '1')) FROM events",
+        "SELECT count(DISTINCT lpad(_key, 256, '0') || lpad(_key, 250, '1')) FROM event_keys",
     );
     wire.check(&[too_many], "columns(count:20), error 54000, ready I").await;
 

@@ -860,12 +860,14 @@ class QueryFailure(_message.Message):
     def __init__(self, at: _Optional[int] = ..., message: _Optional[str] = ...) -> None: ...
 
 class QueryHeader(_message.Message):
-    __slots__ = ("at", "columns")
+    __slots__ = ("at", "columns", "types")
     AT_FIELD_NUMBER: _ClassVar[int]
     COLUMNS_FIELD_NUMBER: _ClassVar[int]
+    TYPES_FIELD_NUMBER: _ClassVar[int]
     at: int
     columns: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, at: _Optional[int] = ..., columns: _Optional[_Iterable[str]] = ...) -> None: ...
+    types: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, at: _Optional[int] = ..., columns: _Optional[_Iterable[str]] = ..., types: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class QueryRows(_message.Message):
     __slots__ = ("rows",)

@@ -14,8 +14,8 @@ use crate::redis_settings::{DATABASES, RedisSettings, ScriptAccess};
 use bytes::Bytes;
 use std::time::{Duration, SystemTime};
 use value::{
-    boolean, duration, duration_or_off, hibernation, latency, millis, number, prefixes, replicas,
-    rfc3339, size, text, time,
+    boolean, duration, duration_or_off, hibernation, latency, millis, number, replicas, rfc3339,
+    size, text, time,
 };
 
 /// Defines a [`Setting`] for each entry, and lists it in [`DEFINITIONS`].
@@ -229,13 +229,6 @@ settings! {
         help: "Replicas of each range, at most one per node: 1, 3 or 5. The scheduler adds or removes \
                replicas, and `isotherm status` shows the progress. Until it is set, the number is that \
                of `--replicas` when the cluster was created.",
-    }
-    SQL_TABLES: Vec<Bytes> {
-        name: "sql.tables",
-        default: "",
-        parse: prefixes,
-        help: "Prefixes that PostgreSQL clients see as tables, even without keys, besides those that the node finds: \
-               whole prefixes separated by commas, such as `orders/,shop/eu/`, with %2C for a comma.",
     }
 }
 

@@ -1,7 +1,5 @@
 //! Values of settings as operators write them. The errors say what is wrong with a value.
 
-use bytes::Bytes;
-use percent_encoding::percent_decode_str;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::{Duration, SystemTime};
@@ -37,21 +35,6 @@ impl FromStr for ReadConfirm {
 
 pub fn text(value: &str) -> Result<String, String> {
     Ok(value.to_owned())
-}
-
-/// Percent-encoded prefixes of keys, separated by commas. Each ends with a separator.
-pub fn prefixes(value: &str) -> Result<Vec<Bytes>, String> {
-    let prefix = |item: &str| {
-        let prefix: Bytes = percent_decode_str(item).collect();
-        // `orders` would also have the rows of `orders_old/`.
-        if prefix.last().is_some_and(u8::is_ascii_alphanumeric) {
-            return Err(format!(
-                "{item:?} does not end with a separator: write {item}/ or {item}:"
-            ));
-        }
-        Ok(prefix)
-    };
-    value.split(',').map(str::trim).filter(|item| !item.is_empty()).map(prefix).collect()
 }
 
 pub fn replicas(value: &str) -> Result<usize, String> {
@@ -134,12 +117,6 @@ pub fn size(value: &str) -> Result<u64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn prefixes_end_with_a_separator() {
-        assert_eq!(prefixes(" a/b/, %2C:,"), Ok(vec!["a/b/".into(), ",:".into()]));
-        assert!(prefixes("a/,orders").is_err_and(|why| why.contains("write orders/")));
-    }
 
     #[test]
     fn size_needs_a_unit_with_one_meaning() {

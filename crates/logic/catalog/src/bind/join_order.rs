@@ -12,11 +12,11 @@ pub(super) struct Unordered {
 /// Why a step comes next, the best reason first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
-    /// Then nothing else runs, and no facts are needed.
+    /// Then nothing else runs.
     Empty,
     Keyed,
     Connected,
-    /// Columns cost a sample. So they come after all that can exclude their table, but before a cross product.
+    /// Columns multiply the rows. So they come after all that can exclude their table, but before a cross product.
     Columns,
     OwnsColumns,
     Filtered,

@@ -31,13 +31,11 @@ pub(crate) fn execute(
     };
     let kinds: Vec<_> =
         tree.queries[tree.root].columns.iter().map(|column| column.1.announced().into()).collect();
-    let rows = machine.converted(tree.root, &kinds);
-    match machine.objects.needs() {
-        Some(needs) => Ok(needs),
-        None => {
-            Ok(Outcome::Rows(rows?.into_iter().map(|row| row.to_vec()).collect(), machine.effects))
-        }
-    }
+    let rows = machine.converted(tree.root, &kinds)?;
+    Ok(Outcome {
+        rows: rows.into_iter().map(|row| row.to_vec()).collect(),
+        effects: machine.effects,
+    })
 }
 
 impl Machine<'_> {

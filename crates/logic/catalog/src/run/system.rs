@@ -72,7 +72,7 @@ impl Machine<'_> {
             }
             "pg_my_temp_schema" => 0.cell(),
             "pg_table_is_visible" => {
-                objects.table(args[0].oid())?.map(|table| table.is_visible(facts)).cell()
+                objects.table(args[0].oid()).map(|table| table.is_visible(facts)).cell()
             }
             "pg_type_is_visible" => objects.name(Reg::Type, args[0].oid())?.map(|_| true).cell(),
             "pg_function_is_visible" => {

@@ -61,9 +61,16 @@ pub(crate) fn storage(of: Type) -> &'static str {
     }
 }
 
+const COLLATION_C: u32 = 950;
+
+/// The port orders text by its bytes. With the default collation, postgres_fdw would merge such rows as if they had its own order.
+pub(crate) fn column_collation(of: Type) -> u32 {
+    if collation(of) == 0 { 0 } else { COLLATION_C }
+}
+
 pub(crate) fn collation(of: Type) -> u32 {
     match of.scalar {
-        S::Name => 950,
+        S::Name => COLLATION_C,
         S::Text | S::Bpchar | S::Varchar => 100,
         _ => 0,
     }

@@ -5,17 +5,15 @@ use crate::error::Result;
 use crate::kind::Kind;
 use crate::{Backend, Effect, Facts, Outcome, describe, run};
 use isotherm_pgtypes::{Column, Description, Format, decode, encode};
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
-pub(crate) type Tables = HashMap<String, Vec<Column>>;
+pub(crate) type Tables = BTreeMap<String, Vec<Column>>;
 
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub description: Description,
     pub rows: Vec<String>,
     pub effects: Vec<Effect>,
-    /// What each round has asked for.
-    pub asked: Vec<String>,
 }
 
 /// A line has a name and its columns, as `name:type`.
@@ -23,7 +21,7 @@ pub(crate) fn tables(lines: &str) -> Tables {
     let tables = lines.lines().map(|line| {
         let mut words = line.split_whitespace();
         let name = words.next().unwrap().to_owned();
-        let columns = ["_key:text"].into_iter().chain(words).map(|word| {
+        let columns = words.map(|word| {
             let (name, kind) = word.split_once(':').unwrap();
             Column { name: name.to_owned(), kind: Kind::named(kind).unwrap().announced() }
         });
@@ -49,7 +47,7 @@ pub(crate) fn ask_about(
     let (user, database) = ("alice".to_owned(), "isotherm".to_owned());
     let settings =
         [("search_path", "\"$user\", public"), ("server_version_num", "150000"), ("jit", "off")];
-    let mut facts = Facts {
+    let facts = Facts {
         backends: [7, 8, 9]
             .map(|pid| Backend { pid, user: user.clone(), database: database.clone() })
             .into(),
@@ -57,6 +55,7 @@ pub(crate) fn ask_about(
         user,
         database,
         pid: 7,
+        tables: tables.clone(),
         ..Facts::default()
     };
     let description = describe(sql, &[])?;
@@ -64,22 +63,9 @@ pub(crate) fn ask_about(
     let values = texts
         .zip(&description.parameters)
         .map(|(text, kind)| decode(*kind, Format::Text, text.as_bytes(), &facts.zone));
-    let (values, mut asked) = (values.collect::<Result<Vec<_>>>()?, Vec::new());
-    let (cells, effects) = loop {
-        match run(sql, &description.parameters, &values, &facts, admits)? {
-            Outcome::Rows(rows, effects) => break (rows, effects),
-            Outcome::NeedsTables => {
-                asked.push("tables".to_owned());
-                assert!(facts.tables.replace(tables.keys().cloned().collect()).is_none());
-            }
-            Outcome::NeedsColumns(names) => {
-                asked.push(names.join(", "));
-                for name in names {
-                    assert!(facts.columns.insert(name.clone(), tables[&name].clone()).is_none());
-                }
-            }
-        }
-    };
+    let values = values.collect::<Result<Vec<_>>>()?;
+    let Outcome { rows: cells, effects } =
+        run(sql, &description.parameters, &values, &facts, admits)?;
     let mut rows = Vec::new();
     for row in cells {
         assert_eq!(row.len(), description.columns.len());
@@ -95,5 +81,5 @@ pub(crate) fn ask_about(
         }
         rows.push(String::from_utf8(line).unwrap().replace('\n', "\\n"));
     }
-    Ok(Answer { description, rows, effects, asked })
+    Ok(Answer { description, rows, effects })
 }

@@ -1,13 +1,13 @@
 //! The cases in `cases/*.sql`, whose answers `cases/record.py` has taken from PostgreSQL.
 //!
 //! An empty line ends a case. It has a statement, a line `----`, the types of parameters and columns, and the rows, which are
-//! sorted unless the statement has `ORDER BY`. `-- bind` gives a parameter, and `-- asks` the facts that each round needs.
+//! sorted unless the statement has `ORDER BY`. `-- bind` gives a parameter.
 
 use super::caller::{Answer, ask};
 use crate::concerns;
 use std::fs;
 
-fn show(sql: &str, Answer { description, mut rows, asked, .. }: Answer) -> String {
+fn show(sql: &str, Answer { description, mut rows, .. }: Answer) -> String {
     let parameters =
         description.parameters.iter().zip(1..).map(|(kind, at)| format!("${at} {kind}"));
     let columns =
@@ -16,13 +16,6 @@ fn show(sql: &str, Answer { description, mut rows, asked, .. }: Answer) -> Strin
         rows.sort();
     }
     rows.insert(0, parameters.chain(columns).collect::<Vec<_>>().join(", "));
-    let asked = if asked.is_empty() { "nothing".to_owned() } else { asked.join("; ") };
-    if sql
-        .lines()
-        .any(|line| line.strip_prefix("-- asks ").is_some_and(|expected| expected != asked))
-    {
-        rows.push(format!("asks {asked}"));
-    }
     rows.join("\n")
 }
 

@@ -81,6 +81,23 @@ impl<'a> Cell<'a> {
         }
     }
 
+    /// The value in a column of type `json`. A string is invalid even if it spells an object, because no path leads into it.
+    pub fn json(self) -> Value {
+        let is_nested = |text: &[u8]| matches!(text, [b'{' | b'[', ..]);
+        match self {
+            _ if NULLS.contains(&self) => Value::Null,
+            Self::Json(text) if is_nested(text) => Value::text(text),
+            Self::Plain(whole)
+                if let text = whole.trim_ascii()
+                    && is_nested(text)
+                    && json::value(text, 0) == Some(text.len()) =>
+            {
+                Value::text(whole)
+            }
+            _ => Value::Invalid,
+        }
+    }
+
     /// The value as text, in which a number keeps its zeros.
     pub fn spelling(self) -> Value {
         let text = match self {

@@ -327,9 +327,9 @@ impl<'a> Evaluation<'a> {
             let column = self.column(argument)?.integers()?;
             let own = column.meaning();
             let meaning = match (op, own.time()) {
-                (Op::Ordinal, _) | (Op::CastTimestamp, Some(_)) | (Op::OnlyNumber, None) => {
-                    own.ordinal()
-                }
+                (Op::Ordinal, _)
+                | (Op::CastTimestamp, Some(_))
+                | (Op::ToNumber | Op::OnlyNumber, None) => own.ordinal(),
                 (Op::OnlyInteger, None) if own == Meaning::Scaled(0) => own,
                 (Op::OnlyDate, Some((step, is_date @ true))) => Meaning::Time { step, is_date },
                 _ => return None,
@@ -431,7 +431,7 @@ impl<'a> Evaluation<'a> {
     fn compare_in_place(&self, op: Op, arguments: &[ExprId]) -> Option<Vector> {
         let comparison = op.comparison().filter(|_| self.selection.is_none())?;
         let Expr::Constant(constant) = &self.program.0[arguments[1]] else { return None };
-        if let (Expr::Call(Op::OnlyNumber | Op::OnlyInteger, _), Value::Number(_))
+        if let (Expr::Call(Op::ToNumber | Op::OnlyNumber | Op::OnlyInteger, _), Value::Number(_))
         | (Expr::Call(Op::OnlyDate, _), Value::Time(_)) =
             (&self.program.0[arguments[0]], constant)
         {
@@ -502,6 +502,14 @@ impl<'a> Evaluation<'a> {
                 self.bytes += parts.iter().map(Value::heap_bytes).sum::<usize>();
             }
             return Ok(Rc::new(result));
+        }
+        if let (Op::OnlyJson, Input::Batch(batch)) = (op, self.input)
+            && let Expr::Column(column) = self.program.0[arguments[0]]
+        {
+            // Only its cell tells an object from a string that spells one. An error quotes the value.
+            self.vector(arguments[0])?;
+            let rows = self.selection();
+            return Ok(Rc::new(Vector::of_cells(&batch.columns[column], rows, |cell| cell.json())));
         }
         if let Some(result) = self.calculate_spelled(op, arguments)? {
             return Ok(Rc::new(result));

@@ -6,6 +6,7 @@ use crate::error::{Result, excerpt, refuse, refuse_as};
 use crate::graph::{Node, NodeId, SourceId, Sources, StageId};
 use crate::kinds;
 use crate::lower::Lowering;
+use crate::result_types::result_types;
 use crate::span::Keys;
 use crate::stages::{Block, Source, Stage, Stages, Work};
 use crate::syntax::{Select, Subquery, Usage};
@@ -52,9 +53,10 @@ impl<'a> Binder<'a> {
         let mut bound = self.select(select)?;
         bound.block.outputs.iter_mut().for_each(|id| *id = self.lowering.graph.shown(*id));
         self.stage_of("the result", &bound);
-        if self.lowering.is_postgres() {
-            self.lowering.check_orders(&self.stages)?;
-        }
+        let types = match self.lowering.is_postgres() {
+            true => Vec::new(),
+            false => result_types(&self.lowering.graph, &self.lowering.sources, &self.stages),
+        };
         let Lowering { graph, sources, context, empty_is_value, warnings, reads_declared, .. } =
             &mut self.lowering;
         let column =
@@ -62,6 +64,7 @@ impl<'a> Binder<'a> {
         let columns = bound.names.iter().zip(&bound.block.outputs).map(column).collect();
         let mut stages = Stages {
             description: Description { columns, parameters: Vec::new() },
+            types,
             graph: take(graph),
             sources: take(sources),
             list: take(&mut self.stages),

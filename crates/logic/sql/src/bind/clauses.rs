@@ -253,7 +253,8 @@ impl Bound {
         let all = self.names.iter().zip(&self.block.outputs);
         let mut named = all.filter(|(own, _)| **own == name.value).map(|(_, id)| *id);
         let is_grouped = clause == "GROUP BY";
-        let Some(id) = named.next().filter(|_| !(is_grouped && lowering.is_described(name))) else {
+        let Some(id) = named.next().filter(|_| !(is_grouped && lowering.has_exact_column(name)))
+        else {
             return Ok(None);
         };
         if named.any(|other| other != id) {
@@ -264,9 +265,6 @@ impl Bound {
                     excerpt(name)
                 ),
             );
-        }
-        if is_grouped && lowering.is_unsampled(name) && !lowering.is_field_among(name, &[id]) {
-            lowering.hide_field(name);
         }
         Ok(Some(id))
     }

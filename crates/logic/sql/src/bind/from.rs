@@ -71,18 +71,8 @@ impl<'a> Binder<'a> {
             }
             Table::Stored(table) => {
                 let keys = self.tables[*table].clone();
-                let sampled = if self.lowering.is_postgres() { &keys.whole } else { &keys.span };
-                let scan = Scan { authorized: sampled.clone(), keys, ..Scan::default() };
+                let scan = Scan { authorized: keys.span.clone(), keys, ..Scan::default() };
                 let source = self.source(Source::Table(scan.into()))?;
-                if self.lowering.is_postgres() {
-                    let sample = self.lowering.sample(source);
-                    self.lowering
-                        .graph
-                        .typing
-                        .get_or_insert_default()
-                        .samples
-                        .insert(source, sample);
-                }
                 (relation.table, relation.stars) = (Some(source), vec![source]);
                 relation.name_can_be_field = !item.has_alias;
                 relation.is_sampled = true;

@@ -109,6 +109,11 @@ impl Cursor {
         &self.space.stages.description
     }
 
+    /// The types of the columns of a query in the native dialect, as far as declarations, casts and functions fix them.
+    pub fn column_types(&self) -> &[Option<Type>] {
+        &self.space.stages.types
+    }
+
     pub(crate) fn describe_parameters(&mut self, types: Vec<Type>) {
         self.space.stages.description.parameters = types;
     }

@@ -90,7 +90,7 @@ impl Lowering {
                 kind.places = Places::Fixed;
                 self.cast_decimal(id, *precision as u64, scale)?
             }
-            (Scalar::Text | Scalar::Varchar, []) if is_text(from) => self.meant_as_text(id),
+            (Scalar::Text | Scalar::Varchar, []) if is_text(from) => id,
             (Scalar::Text | Scalar::Varchar, []) => self.cast(id, &DataType::Text)?,
             (Scalar::Varchar, [length @ 1..=i64::MAX]) => {
                 let [first, length] = [1, *length as u64].map(|own| self.graph.literal(own));

@@ -99,9 +99,6 @@ impl Lowering {
         let Some(table) = relation.table.filter(|_| can_be_field) else { return &steps[1..] };
         let (nested, plain) = (&steps[..2], &steps[1..2]);
         let is_nested = self.is_sampled(table, nested) && !self.is_sampled(table, plain);
-        if self.is_postgres() && !is_nested {
-            return &steps[1..];
-        }
         self.scan(table)
             .hidden
             .entry(field(if is_nested { plain } else { nested }))

@@ -46,12 +46,7 @@ impl Lowering {
                 self.sample(other).seen(&field).and_then(|seen| seen.example.clone())
             && !example.starts_with(&excerpt(&prefix))
         {
-            // The port refuses, so there no sampled value may be a key.
-            let has_keys =
-                self.sample(other).seen(&field).is_some_and(|own| own.likeness.has_prefix);
-            if !self.is_postgres() || (prefix.ends_with(['/', ':']) && !has_keys) {
-                self.warn(Warning::key_without_prefix(&example, &prefix));
-            }
+            self.warn(Warning::key_without_prefix(&example, &prefix));
         }
     }
 

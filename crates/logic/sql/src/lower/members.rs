@@ -1,14 +1,16 @@
-//! The operators `->>` and `#>>`, which give a nested field as text.
+//! The operators `->>` and `#>>`, which give a nested field as text, and paths into declared columns.
 
 use super::scope::field;
 use super::state::Lowering;
-use crate::error::{Result, excerpt, unsupported};
+use crate::error::{Result, excerpt, refuse_as, unsupported};
 use crate::graph::{Node, NodeId};
-use isotherm_pgtypes::Scalar;
+use isotherm_pgtypes::{Scalar, SqlState};
 use isotherm_plan::batch::{Field, Step};
-use isotherm_plan::expr::Op;
+use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::Value;
+use isotherm_schema::ColumnType;
 use sqlparser::ast::{BinaryOperator as B, DataType, Expr};
+use std::fmt::Display;
 
 impl Lowering {
     /// Steps by `->` and `#>` can precede the `operator`.
@@ -32,15 +34,11 @@ impl Lowering {
             };
         }
         let root = self.expr(json)?;
-        let is_declared = self.graph.declared_type(self.graph.node(root)).is_some();
-        let (table, mut path) = match (self.graph.node(root).clone(), self.graph.stored_type(root))
-        {
+        let declared = self.graph.declared_type(self.graph.node(root));
+        let (table, mut path) = match (self.graph.node(root).clone(), declared) {
             (Node::Field(table, Field::Value), _) => (table, Vec::new()),
             // A path does not lead into a text that spells JSON.
-            (Node::Field(table, Field::Path(path, _)), kind)
-                if kind.is_none_or(|own| own == Scalar::Json)
-                    || (!is_declared && self.sample(table).rows() == 0) =>
-            {
+            (Node::Field(table, Field::Path(path, _)), None | Some(ColumnType::Json)) => {
                 (table, path)
             }
             _ => {
@@ -57,12 +55,40 @@ impl Lowering {
         }
         self.scan(table).described.insert(field(&path));
         let id = self.graph.add(Node::Field(table, field(&path)));
-        if !self.is_postgres() {
-            let text = self.spelled(id)?;
-            return Ok(self.graph.call(Op::CastText, &[text]));
+        let text = match self.is_postgres() {
+            true => self.graph.with_type(id, Scalar::Text),
+            false => self.spelled(id).map(|text| self.graph.call(Op::CastText, &[text]))?,
+        };
+        Ok(if declared == Some(ColumnType::Json) { self.checked_member(root, text) } else { text })
+    }
+
+    /// The `member` that a path such as `tags.region` finds within a `column`.
+    pub(super) fn path_into(
+        &mut self,
+        column: NodeId,
+        member: Node,
+        written: &dyn Display,
+    ) -> Result<NodeId> {
+        let member = self.graph.add(member);
+        match self.graph.declared_type(self.graph.node(column)) {
+            Some(ColumnType::Json) => Ok(self.checked_member(column, member)),
+            Some(kind) => refuse_as(
+                SqlState::DATATYPE_MISMATCH,
+                format!(
+                    "{} is a path into a column of type {}: declare that column as json",
+                    excerpt(written),
+                    kind.name()
+                ),
+            ),
+            None => Ok(member),
         }
-        let text = self.graph.with_type(id, Scalar::Text);
-        Ok(self.meant_as_text(text))
+    }
+
+    /// A `member` of a `column` of type json. It is invalid where the column does not fit, because it would pass for missing there.
+    fn checked_member(&mut self, column: NodeId, member: NodeId) -> NodeId {
+        let fits = self.graph.call(Op::Compare(Comparison::Equal), &[column, column]);
+        let cases = [fits, member, self.graph.literal(Value::Null)];
+        self.graph.call(Op::Case, &cases)
     }
 
     fn member_step(&mut self, key: &Expr) -> Result<Step> {

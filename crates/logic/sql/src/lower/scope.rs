@@ -154,10 +154,16 @@ impl Lowering {
             _ => {
                 let names =
                     Vec::from_iter(own.iter().flat_map(|one| self.star(one)).map(|own| own.0));
+                let later = match own.iter().any(|one| one.is_sampled) {
+                    true => {
+                        " (if only rows after the sample have it, write the name of its table before it)"
+                    }
+                    false => "",
+                };
                 refuse_as(
                     SqlState::UNDEFINED_COLUMN,
                     format!(
-                        "no table that can be used here has the column {written} (if only rows after the sample have it, write the name of its table before it); {}",
+                        "no table that can be used here has the column {written}{later}; {}",
                         advice(&written, &names)
                     ),
                 )
@@ -171,9 +177,6 @@ impl Lowering {
             return relation.columns.clone();
         };
         let columns = self.sample(table).columns();
-        if self.is_postgres() {
-            self.scan(table).described.extend(columns.iter().map(|own| own.1.clone()));
-        }
         let node = |own| if own == Field::Key { Node::Key(table) } else { Node::Field(table, own) };
         columns.into_iter().map(|(name, own)| (name, self.graph.add(node(own)))).collect()
     }
@@ -201,15 +204,14 @@ impl Lowering {
         let table = relation.table.filter(|_| !relation.is_declared || is_built_in(&steps[0]));
         if !is_built_in(&steps[0]) && table.is_some() && self.are_own_fields(relation, &steps[0]) {
             named.clear();
-        } else if relation.is_sampled && relation.table.is_none() && !self.is_postgres() {
+        } else if relation.is_sampled && relation.table.is_none() {
             let all = relation.columns.iter().filter(|(name, _)| is_named(&steps[0], name));
             named = all.map(|(_, id)| *id).collect();
         }
-        let steps = match table.filter(|_| named.is_empty() && self.is_postgres()) {
-            Some(table) => &self.described(relation, table, steps, written)?[..],
-            None => steps,
-        };
         let rest = &steps[1..];
+        if let Some(table) = table.filter(|_| self.is_postgres() && is_built_in(&steps[0])) {
+            self.scan(table).described.insert(field(rest));
+        }
         let node = match (named.first(), table) {
             (Some(id), _) if named.iter().any(|other| other != id) => {
                 return refuse_as(
@@ -225,7 +227,8 @@ impl Lowering {
             (Some(id), _) => match self.graph.node(*id) {
                 Node::Field(table, Field::Value) => Node::Field(*table, field(rest)),
                 Node::Field(table, Field::Path(own, _)) => {
-                    Node::Field(*table, field(&[own, rest].concat()))
+                    let member = Node::Field(*table, field(&[own, rest].concat()));
+                    return self.path_into(*id, member, written);
                 }
                 _ => {
                     return refuse(format!(
@@ -244,10 +247,17 @@ impl Lowering {
             (None, None) => {
                 let name = excerpt(String::from_utf8_lossy(steps[0].name().unwrap_or_default()));
                 let names = Vec::from_iter(relation.columns.iter().map(|own| own.0.clone()));
-                return refuse_as(
-                    SqlState::UNDEFINED_COLUMN,
-                    format!("{} has no column {name}; {}", relation.shown(), advice(&name, &names)),
-                );
+                let advice = match self.names.unusable.contains(&excerpt(written)) {
+                    true => "an alias only works as a whole entry of ORDER BY or GROUP BY: repeat its expression".to_owned(),
+                    false => advice(&name, &names),
+                };
+                // PostgreSQL takes the first of several names for a table.
+                let state = match rest {
+                    [] => SqlState::UNDEFINED_COLUMN,
+                    _ => SqlState::UNDEFINED_TABLE,
+                };
+                let why = format!("{} has no column {name}; {advice}", relation.shown());
+                return refuse_as(state, why);
             }
         };
         Ok(self.graph.add(node))

@@ -5,8 +5,8 @@ use super::types::time_unit;
 use crate::clock::Clock;
 use crate::error::{Result, excerpt, refuse, unsupported};
 use crate::graph::{Node, NodeId, Origin};
+use crate::sample::Seen;
 use crate::warning::Warning;
-use isotherm_pgtypes::Scalar;
 use isotherm_plan::expr::{Comparison, Op, TimeOp};
 use isotherm_plan::value::{Conversion, HOUR, Interval, SECOND, TimeUnit, Value, Zones};
 use sqlparser::ast::{BinaryOperator as B, Expr};
@@ -189,7 +189,7 @@ impl Lowering {
             return false;
         };
         let Node::Field(table, field) = self.graph.node(all[0]).clone() else { return false };
-        self.sample(table).type_of(&field).scalar == Scalar::Date
+        self.sample(table).seen(&field).is_some_and(Seen::has_only_dates)
     }
 
     /// Warns if a local time meets an instant.

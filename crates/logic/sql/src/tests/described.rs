@@ -2,8 +2,21 @@
 
 use super::table::Table;
 use crate::error::Result;
-use crate::{Context, Statement};
+use crate::{Context, Postgres, Statement};
 use isotherm_pgtypes::{Datum, Description, Type};
+use isotherm_schema::Tables;
+
+/// A session in PostgreSQL's dialect, in which the keys `t/…` are the table `t` with these `columns`.
+pub(crate) fn postgres_with(columns: &str) -> Context {
+    let columns = columns.split(' ').map(|own| own.parse().expect(own)).collect();
+    let table = isotherm_schema::Table::new("t/{part}".parse().expect("a pattern"), columns);
+    let setting = ("table.t".to_owned(), table.expect("a table").to_string());
+    Context {
+        postgres: Some(Postgres { values: Some(Vec::new()), ..Postgres::default() }),
+        tables: Tables::of_settings([(&setting.0, &setting.1)]).into(),
+        ..Context::default()
+    }
+}
 
 impl Table {
     /// The description without values, and the context with those that `value` gives for each position and type.

@@ -1,10 +1,10 @@
-//! A value that does not fit the type of its field is an error, or counts as what PostgreSQL loads of its text.
+//! A value that does not fit the type of its column is an error, or counts as what PostgreSQL loads of its text.
 
-use super::table::{DIVIDED, Division, Table, UNSAMPLED, WHOLE, shown};
-use super::typed_plans::postgres;
+use super::described::postgres_with;
+use super::table::{DIVIDED, Division, Table, WHOLE, shown};
 use crate::Warning;
+use isotherm_pgtypes::PgError;
 use isotherm_types::ValueKind;
-use isotherm_types::limits::SQL_WARNINGS_MAX;
 
 /// For each type: values that fit, and those of [`LATER`] that PostgreSQL loads, with what it makes of them.
 type Kind = ([&'static str; 2], &'static [(&'static str, &'static str)]);
@@ -21,13 +21,15 @@ const KINDS: [Kind; 5] = [
     ),
     (["a", "7"], &[]),
 ];
+/// The types of the [`KINDS`].
+const TYPES: [&str; 5] = ["numeric", "boolean", "date", "timestamptz", "text"];
 const MIDNIGHT: &str = "2026-03-01T00:00:00Z";
 const MORNING: &str = "2026-03-01T10:00:00Z";
 const EVENING: &str = "2026-03-01T19:00:00-05:00";
 const LATER: [&str; 12] =
     ["007", "+7", "7e0", "5", "1", "true", "yes", "N/A", "[1]", MORNING, EVENING, "2026/3/1"];
 
-/// These tell values apart or show them, so an id must not pass as a number. `?` is a value that fits.
+/// These tell values apart or show them. `?` is a value that fits.
 const IDENTITIES: [&str; 17] = [
     "SELECT probe FROM t",
     "SELECT * FROM t",
@@ -81,12 +83,18 @@ fn record(text: &str, form: Form) -> (Vec<u8>, ValueKind) {
 fn table(fitting: [&str; 2], later: &str, form: Form, after: usize) -> Table {
     let mut table = Table::of(fitting.repeat(2).iter().map(|own| record(own, Form::Json).0));
     let (value, kind) = record(later, form);
-    table.put(&format!("t/{after}{UNSAMPLED}"), value, kind);
+    table.put(&format!("t/{after}-later"), value, kind);
     table
 }
 
-fn answer(table: &Table, sql: &str, division: Division) -> Result<Vec<String>, String> {
-    let answer = table.answer(sql, postgres(), division).map_err(|error| error.0)?;
+fn answer(
+    kind: usize,
+    table: &Table,
+    sql: &str,
+    division: Division,
+) -> Result<Vec<String>, String> {
+    let context = postgres_with(&format!("probe:{}", TYPES[kind]));
+    let answer = table.answer(sql, context, division).map_err(|error| error.0)?;
     match answer.warnings.iter().find_map(Warning::error) {
         Some(error) => Err(error.to_string()),
         None => Ok(answer.rows.iter().flatten().map(shown).collect()),
@@ -112,16 +120,13 @@ fn later_value_is_an_error_or_counts_as_postgresql_loads_it() {
                 .find(|own| own.0 == later)
                 .map(|own| own.1)
                 .or(loads.is_empty().then_some(later));
-            let is_id = loaded == Some("7") && IDENTITIES.contains(&usage);
-            let found = answer(&table(fitting, later, form, after), &sql, division);
+            let found = answer(at, &table(fitting, later, form, after), &sql, division);
             let is_right = match &found {
                 Err(error) => {
                     loaded != Some(later) && error.contains("probe") && error.contains("::text")
                 }
                 Ok(_) => loaded.is_some_and(|own| {
-                    !is_id
-                        && found
-                            == answer(&table(fitting, own, Form::JsonString, after), &sql, WHOLE)
+                    found == answer(at, &table(fitting, own, Form::JsonString, after), &sql, WHOLE)
                 }),
             };
             wrong.extend(
@@ -147,7 +152,7 @@ fn casts_that_an_error_names_work_also_in_a_join() {
     ] {
         for tables in ["t", "t, t other", "t other, t"] {
             let sql = format!("SELECT {cast} FROM {tables} WHERE t._key > 't/4' LIMIT 1");
-            let found = answer(&table(KINDS[kind].0, later, Form::Json, 4), &sql, WHOLE);
+            let found = answer(kind, &table(KINDS[kind].0, later, Form::Json, 4), &sql, WHOLE);
             assert_eq!(found, Ok(vec![expected.to_owned()]), "{sql}");
         }
     }
@@ -157,11 +162,8 @@ fn casts_that_an_error_names_work_also_in_a_join() {
 fn notices_do_not_crowd_out_an_error() {
     let letters =
         Vec::from_iter((0..40).map(|at| format!("min(upper(word || '{at}'))"))).join(", ");
-    let sql = format!("SELECT {letters}, 1 / sum(n) FROM t");
-    let found = Table::of([r#"{"word":"ß","n":0}"#]).answer(&sql, postgres(), WHOLE).expect(&sql);
-    assert_eq!(found.warnings.len(), SQL_WARNINGS_MAX);
-    assert_eq!(
-        found.warnings.last().and_then(Warning::error).map(|own| own.state.0),
-        Some("22012")
-    );
+    let (table, context) =
+        (Table::of([r#"{"word":"ß","n":0}"#]), postgres_with("word:text n:numeric"));
+    let error = table.answer(&format!("SELECT {letters}, 1 / sum(n) FROM t"), context, WHOLE).err();
+    assert_eq!(error.map(|own| PgError::from(own).state.0), Some("22012"));
 }

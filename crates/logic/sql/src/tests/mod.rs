@@ -2,7 +2,7 @@
 
 mod cases;
 mod cursors;
-mod described;
+pub(crate) mod described;
 mod files;
 mod join_keys;
 mod misfits;

@@ -71,10 +71,8 @@ proptest! {
         (key, _) in select(&KEYS[..]),
         value in select(&VALUES[..]),
         statement in select(&ON_PREFIX[..]),
-        session in select(&[None, Some(None), Some(Some("America/New_York"))][..]),
     ) {
-        let postgres = session.map(|zone| Postgres { values: Some(Vec::new()), zone: zone.map(Into::into), ..Postgres::default() });
-        let (mut table, context) = (events(rows), Context { postgres, ..Context::default() });
+        let (mut table, context) = (events(rows), Context::default());
         let sql = format!("{statement} _key <> '{key}'");
         let before = table.answer(&sql, context.clone(), WHOLE).expect(&sql).rows;
         table.put(key, value.into(), ValueKind::String);

@@ -1,5 +1,6 @@
 //! The search for tables, and their names.
 
+use super::described::postgres_with;
 use super::table::{Table, shown};
 use crate::table_name::name_of;
 use crate::{Context, Samples, Statement};
@@ -60,6 +61,14 @@ fn tables_are_listed_within_the_parent_the_namespace_and_the_grants() {
         assert_eq!(names, expected, "{from} {namespace} {grants:?}");
         assert!(reads < 8, "{reads}");
     }
+}
+
+#[test]
+fn postgres_dialect_lists_declared_tables_without_reading_a_key() {
+    let mut statement = Statement::parse("SHOW TABLES", postgres_with("n:text")).expect("valid");
+    assert_eq!(statement.table_search().expect("a search").next_read(), None);
+    let rows = Table::orders().plan(&statement).and_then(|mut cursor| cursor.take_rows());
+    assert_eq!(Vec::from_iter(rows.expect("rows").iter().flatten().map(shown)), ["t", "t/"]);
 }
 
 #[test]

@@ -10,9 +10,6 @@ use isotherm_types::{KeyRange, ValueKind};
 
 type Row = (String, Vec<u8>, ValueKind);
 
-/// No sample has a row whose key ends like this, as if it was written later.
-pub(crate) const UNSAMPLED: &str = "-unsampled";
-
 /// Rows in the order of their keys. Each prefix is a table for SQL.
 #[derive(Default)]
 pub(crate) struct Table(pub Vec<Row>);
@@ -112,11 +109,9 @@ impl Table {
 
     fn add_samples(&self, spans: Vec<KeyRange>, statement: &Statement, samples: &mut Samples) {
         for span in spans {
-            assert!(statement.sampled().contains(&span), "a sample is not authorized");
+            assert!(statement.spans().contains(&span), "a sample is not authorized");
             let mut sample = Sample::default();
-            for (key, value, kind) in
-                self.rows(Some(&span)).into_iter().filter(|row| !row.0.ends_with(UNSAMPLED))
-            {
+            for (key, value, kind) in self.rows(Some(&span)) {
                 sample.add(key.as_bytes(), value, *kind);
             }
             samples.insert(span, sample.into());

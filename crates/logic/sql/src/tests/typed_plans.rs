@@ -1,7 +1,8 @@
-//! Types cost a usual total nothing, and a row that the sample has not seen cannot change an answer silently.
+//! Types cost a usual total nothing, and a value that does not fit cannot change an answer silently.
 
+use super::described::postgres_with;
 use super::table::{Table, WHOLE, shown};
-use crate::{Allowance, Context, Postgres, Sample, Statement, Warning};
+use crate::{Allowance, Context, Statement};
 use isotherm_pgtypes::{Datum, PgError};
 use isotherm_plan::batch::Cell;
 use isotherm_plan::expr::{Evaluation, Expr, ExprId, Input, Op, Vector};
@@ -11,9 +12,8 @@ use isotherm_types::ValueKind;
 
 const ROW: &str = r#"{"customer":"a","qty":2,"price":"1.50","paid":true,"day":"2026-03-01","ts":"2026-03-01T10:00:00Z"}"#;
 
-pub(super) fn postgres() -> Context {
-    let postgres = Postgres { values: Some(Vec::new()), ..Postgres::default() };
-    Context { postgres: Some(postgres), ..Context::default() }
+fn postgres() -> Context {
+    postgres_with("customer:text qty:numeric price:numeric paid:boolean day:date ts:timestamptz")
 }
 
 fn plan(sql: &str, context: Context) -> Plan {
@@ -31,7 +31,7 @@ fn tree(plan: &Plan, id: ExprId) -> String {
             .ordinal()
             .to_time()
             .map_or(shown(value), |own| format!("{own} {}", matches!(value, Value::Time(_)))),
-        Expr::Call(Op::OnlyNumber | Op::OnlyDate, all) => tree(plan, all[0]),
+        Expr::Call(Op::OnlyDate, all) => tree(plan, all[0]),
         Expr::Call(op, all) => {
             let name = op.comparison().map_or(format!("{op:?}"), |own| format!("{own:?}"));
             format!("{name}({})", Vec::from_iter(all.iter().map(|id| tree(plan, *id))).join(", "))
@@ -50,21 +50,22 @@ fn usual_totals_have_the_plans_of_the_native_dialect() {
         "SELECT split_part(_key, '/', 2), sum(qty) FROM t WHERE _key LIKE 't/0%' GROUP BY 1",
         "SELECT v.name, sum(qty * rate) FROM t JOIN (VALUES ('a', 1.5)) v(name, rate) ON customer = name GROUP BY 1",
     ] {
-        let [native, typed] = [Context::default(), postgres()].map(|context| {
-            let plan = plan(sql, context);
-            let Sink::Groups { keys, aggregates } = &plan.sink else { panic!("{sql}") };
-            let all = &plan.program.0;
-            let joined = (0..all.len()).filter(|id| {
-                all[*id].arguments().iter().any(|own| matches!(all[*own], Expr::Joined { .. }))
+        let [native, typed] =
+            [Context { postgres: None, ..postgres() }, postgres()].map(|context| {
+                let plan = plan(sql, context);
+                let Sink::Groups { keys, aggregates } = &plan.sink else { panic!("{sql}") };
+                let all = &plan.program.0;
+                let joined = (0..all.len()).filter(|id| {
+                    all[*id].arguments().iter().any(|own| matches!(all[*own], Expr::Joined { .. }))
+                });
+                let roots = aggregates
+                    .iter()
+                    .map(|one| one.argument)
+                    .chain(keys.clone())
+                    .chain(plan.condition)
+                    .chain(joined);
+                (Vec::from_iter(roots.map(|id| tree(&plan, id))), plan.fields.len())
             });
-            let roots = aggregates
-                .iter()
-                .map(|one| one.argument)
-                .chain(keys.clone())
-                .chain(plan.condition)
-                .chain(joined);
-            (Vec::from_iter(roots.map(|id| tree(&plan, id))), plan.fields.len())
-        });
         assert_eq!(native, typed, "{sql}");
     }
 }
@@ -100,10 +101,10 @@ fn group_of_an_index_gets_the_key_that_its_rows_would() {
 }
 
 #[test]
-fn value_after_the_sample_that_does_not_fit_is_an_error() {
-    let mut table = Table::of(vec![ROW; Sample::ROWS_MAX as usize]);
+fn value_that_does_not_fit_is_an_error() {
+    let mut table = Table::of([ROW]);
     table.put("t/x", br#"{"qty":"N/A","paid":5,"day":"soon","ts":7}"#.into(), ValueKind::String);
-    let answer = |sql: &str| table.answer(sql, postgres(), WHOLE).expect(sql);
+    let answer = |sql: &str| table.answer(sql, postgres(), WHOLE);
     for part in [
         "qty",
         "max(qty)",
@@ -118,36 +119,20 @@ fn value_after_the_sample_that_does_not_fit_is_an_error() {
         "ts > now()",
         "rank() OVER (ORDER BY ts)",
     ] {
-        let warnings = answer(&format!("SELECT {part} FROM t WHERE _key = 't/x'")).warnings;
-        assert!(warnings.iter().find_map(Warning::error).is_some(), "{part}");
+        let error = answer(&format!("SELECT {part} FROM t WHERE _key = 't/x'")).err().expect(part);
+        assert!(error.0.contains("cannot be computed"), "{part}: {error}");
     }
     for tables in ["t", "t, t other"] {
         let found = answer(&format!(
             "SELECT t.qty::text, t.paid::text, t.day::text, TRY_CAST(t.qty AS numeric), TRY_CAST(t.day AS date) FROM {tables} WHERE t._key = 't/x' LIMIT 1"
-        ));
+        ))
+        .expect(tables);
         assert_eq!(
             Vec::from_iter(found.rows[0].iter().map(shown)),
             ["N/A", "5", "soon", "NULL", "NULL"]
         );
         assert_eq!(found.warnings, []);
     }
-}
-
-#[test]
-fn last_rows_of_a_sample_count_for_its_types() {
-    let [mut sample, mut first] = [(); 2].map(|()| Sample::default());
-    first.add(b"t/0", ROW.as_bytes(), ValueKind::String);
-    while !sample.is_full() {
-        sample.add(b"t/0", ROW.as_bytes(), ValueKind::String);
-    }
-    let (star, _) = Table::of([ROW])
-        .bind("SELECT * FROM t", postgres(), |_, _| Ok(Datum::NULL))
-        .expect("described");
-    assert_eq!(sample.typed_columns(), star.columns);
-    assert_eq!(sample.typed_columns(), first.typed_columns());
-    sample.make_room();
-    sample.add(b"t/x", br#"{"qty":"N/A"}"#, ValueKind::String);
-    assert!(sample.typed_columns() != first.typed_columns() && sample.is_partial());
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! What the zone and the transaction of a session do to a plan.
 
+use super::described::postgres_with;
 use super::table::{Table, WHOLE};
 use crate::{Allowance, Context, Postgres, Statement};
 use isotherm_plan::expr::Expr;
@@ -11,7 +12,8 @@ fn session(zone: Option<&str>) -> Postgres {
 
 fn program(sql: &str, postgres: Option<Postgres>) -> Vec<Expr> {
     let table = Table::of([r#"{"ts":"2026-01-01T10:00:00Z","d":"2026-01-01"}"#]);
-    let statement = Statement::parse(sql, Context { postgres, ..Context::default() }).expect(sql);
+    let context = Context { postgres, ..postgres_with("ts:timestamptz d:date") };
+    let statement = Statement::parse(sql, context).expect(sql);
     let mut cursor = table.plan(&statement).expect(sql);
     cursor.begin(Allowance::default()).expect(sql);
     cursor.next_read().expect(sql).0.program.0.clone()

@@ -5,10 +5,20 @@ use crate::{Changes, Draft, Limits, Next, RangeTotals, Template, Total, Unkept, 
 use isotherm_memory::ByteBudget;
 use isotherm_plan::batch::{Batch, BatchBuilder, Bounds, Outline};
 use isotherm_plan::{Fold, Partial, Plan};
+use isotherm_schema::Tables;
 use isotherm_sql::{Allowance, Context, Planning, Postgres, Sample, Samples, Statement};
 use isotherm_types::{KeyRange, Timestamp, ValueKind};
 use std::sync::Arc;
 use std::time::Instant;
+
+/// The tables of PostgreSQL's dialect.
+const DECLARATIONS: [(&str, &str); 2] = [
+    (
+        "table.t",
+        r#"{"key":"t/{id}","columns":["customer:text","feature:text","units:numeric","rare:numeric","sent:timestamptz","epoch:bigint"]}"#,
+    ),
+    ("table.prices", r#"{"key":"prices/{id}","columns":["customer:text","price:numeric"]}"#),
+];
 
 pub struct Leader {
     pub history: History,
@@ -44,9 +54,14 @@ impl Leader {
 
     /// Runs a statement, and compares every answer of a total with a scan.
     pub fn ask(&mut self, sql: &str, at: Timestamp, is_postgres: bool) {
-        let postgres =
-            is_postgres.then(|| Postgres { values: Some(Vec::new()), ..Postgres::default() });
-        let statement = Statement::parse(sql, Context { at, postgres, ..Context::default() });
+        let mut context = Context { at, ..Context::default() };
+        if is_postgres {
+            let settings = DECLARATIONS.map(|(name, text)| (name.to_owned(), text.to_owned()));
+            context.tables =
+                Tables::of_settings(settings.iter().map(|own| (&own.0, &own.1))).into();
+            context.postgres = Some(Postgres { values: Some(Vec::new()), ..Postgres::default() });
+        }
+        let statement = Statement::parse(sql, context);
         let (statement, mut samples) = (statement.expect("a valid statement"), Samples::default());
         let mut cursor = loop {
             match statement.plan(&samples) {
@@ -56,8 +71,6 @@ impl Leader {
                         spans.into_iter().map(|span| (span.clone(), self.sample(&span, at))),
                     );
                 }
-                // Odd rows can give a column of PostgreSQL a type that the statement does not allow.
-                Err(_) if is_postgres => return,
                 Err(error) => panic!("{sql}: {error}"),
             }
         };

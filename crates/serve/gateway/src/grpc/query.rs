@@ -4,6 +4,7 @@ use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::responses::{ResponseSender, ResponseStream, response_channel};
 use crate::sql::{SqlRequest, SqlRun, SqlSummary};
+use isotherm_pgtypes::Type;
 use isotherm_plan::value::{Exact, Time, Value};
 use isotherm_proto::internal::QueryTag;
 use isotherm_proto::v1 as pb;
@@ -89,7 +90,9 @@ pub(super) fn sql_request(request: pb::QueryRequest) -> Result<SqlRequest, Gatew
 }
 
 pub(super) fn header(run: &SqlRun) -> Part {
-    Part::Header(pb::QueryHeader { at: run.at().get(), columns: run.columns().to_vec() })
+    let name = |kind: &Option<Type>| kind.map(|own| own.to_string()).unwrap_or_default();
+    let types = run.column_types().iter().map(name).collect();
+    Part::Header(pb::QueryHeader { at: run.at().get(), columns: run.columns().to_vec(), types })
 }
 
 pub(super) fn summary(SqlSummary { warnings, rows_read, ranges }: SqlSummary) -> Part {

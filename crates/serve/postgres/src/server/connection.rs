@@ -49,8 +49,7 @@ async fn run(socket: &mut Socket, shared: &Shared) -> Result<(), End> {
     let key = BackendKeyData::new(registration.pid(), SecretKey::I32(registration.secret));
     let terminate = registration.terminate.clone();
     let mut session =
-        Session::new(shared.gateway.clone(), shared.host.clone(), login, registration)
-            .map_err(End::Fatal)?;
+        Session::new(shared.gateway.clone(), login, registration).map_err(End::Fatal)?;
     socket.send(&key);
     session.ready(socket);
     tokio::select! {

@@ -1,15 +1,15 @@
-//! Runs statements about the catalog, and reads the tables and columns that they ask for with the rights of the user.
+//! Runs statements about the catalog, which lists the declared tables that the user may read.
 
 use super::rows::Rows;
 use super::state::Session;
 use isotherm_catalog::{Effect, Facts, Outcome};
-use isotherm_gateway::{Gateway, Relations};
+use isotherm_gateway::Gateway;
 use isotherm_memory::Pool;
 use isotherm_pgtypes::{Column, Datum, Description, PgError, SqlState, Type};
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
 use std::cell::RefCell;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
@@ -34,7 +34,7 @@ pub(super) async fn describe(
 }
 
 impl Session {
-    fn facts(&self) -> Facts {
+    fn facts(&self, tables: BTreeMap<String, Vec<Column>>) -> Facts {
         let clock = || {
             Timestamp::from_physical_ms(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64)
         };
@@ -46,8 +46,7 @@ impl Session {
             zone: self.state.zone().clone(),
             settings: self.state.all(),
             backends: self.backend.siblings(),
-            tables: None,
-            columns: HashMap::new(),
+            tables,
         }
     }
 
@@ -57,52 +56,28 @@ impl Session {
         description: Description,
         values: Vec<Datum>,
     ) -> Result<Rows, PgError> {
-        let (mut facts, mut relations) = (self.facts(), Relations::default());
-        let (gateway, namespace, sender) =
-            (&self.gateway, &self.login.namespace, &self.login.sender);
+        let (gateway, sender) = (&self.gateway, &self.login.sender);
+        let facts = self.facts(gateway.declared_tables(&self.login.namespace, sender).await?);
+        let bytes = facts.tables.values().flatten().map(|own| size_of::<Column>() + own.name.len());
         let mut facts_memory = gateway.read_memory();
+        facts_memory.grow_to(bytes.sum())?;
         // The rest of the pool stays for the reads of other clients.
         let bytes_max = gateway.memory_plan().bytes(Pool::Reads) / 2;
         // The interpreter stops when a cancel has dropped this future.
         let waiting = Arc::new(());
-        let (rows, effects) = loop {
-            let (types, values, caller) =
-                (description.parameters.clone(), values.clone(), Arc::downgrade(&waiting));
-            let memory = RefCell::new(gateway.read_memory());
-            let run = move |sql: &str| {
-                let admits = |bytes| {
-                    bytes <= bytes_max && memory.borrow_mut().grow_to(bytes).is_ok() && {
-                        isotherm_pacer::checkpoint();
-                        caller.strong_count() > 0
-                    }
-                };
-                Ok((isotherm_catalog::run(sql, &types, &values, &facts, &admits)?, facts))
+        let (types, caller) = (description.parameters, Arc::downgrade(&waiting));
+        let memory = RefCell::new(gateway.read_memory());
+        let run = move |sql: &str| {
+            let admits = |bytes| {
+                bytes <= bytes_max && memory.borrow_mut().grow_to(bytes).is_ok() && {
+                    isotherm_pacer::checkpoint();
+                    caller.strong_count() > 0
+                }
             };
-            let outcome;
-            (outcome, facts) = off_thread(gateway, sender, sql, run).await?;
-            match outcome {
-                Outcome::Rows(rows, effects) => break (rows, effects),
-                Outcome::NeedsTables => {
-                    relations =
-                        gateway.relations(namespace, &self.host.declared_tables(), sender).await?;
-                    let names = relations.prefixes.keys().chain(relations.declared.keys());
-                    facts.tables = Some(BTreeSet::from_iter(names).into_iter().cloned().collect());
-                }
-                Outcome::NeedsColumns(tables) => {
-                    for table in tables {
-                        let columns = match relations.prefixes.get(&table) {
-                            Some(prefix) => gateway.columns(namespace, prefix, sender).await?,
-                            None => relations.declared.get(&table).cloned().unwrap_or_default(),
-                        };
-                        let bytes = columns.iter().map(|own| size_of::<Column>() + own.name.len());
-                        facts_memory.grow_to(facts_memory.bytes() + bytes.sum::<usize>())?;
-                        facts.columns.insert(table, columns);
-                    }
-                }
-            }
+            isotherm_catalog::run(sql, &types, &values, &facts, &admits)
         };
-        let mut rows = Rows::of_list(gateway, description.columns, rows)?;
-        rows.notices.extend(relations.warning.map(|warning| warning.message));
+        let Outcome { rows, effects } = off_thread(gateway, sender, sql, run).await?;
+        let rows = Rows::of_list(gateway, description.columns, rows)?;
         for effect in effects {
             self.take_effect(effect).await?;
         }

@@ -6,7 +6,7 @@
 //! | `rows` | a result that is being sent, or waits for its client |
 //! | `portals` | prepared statements and portals, within their limits |
 //! | `state` | all that a session has |
-//! | `catalog` | gives the catalog what it asks for |
+//! | `catalog` | runs statements about the catalog |
 //! | `queries` | describes and starts statements that have rows |
 //! | `execute` | executes a portal |
 //! | `messages` | the simple and the extended protocol |

@@ -37,7 +37,6 @@ impl Session {
                 types,
                 values,
             }),
-            declared: self.host.declared_tables(),
             ..SqlRequest::default()
         }
     }

@@ -4,19 +4,16 @@ use super::halt::Interrupts;
 use super::portals::Portals;
 use super::rows::Rows;
 use crate::backends::Registration;
-use crate::host::Host;
 use crate::login::Login;
 use crate::transaction::State;
 use isotherm_gateway::Gateway;
 use isotherm_pgtypes::PgError;
 use pgwire::messages::response::TransactionStatus;
-use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 /// A client that has logged in.
 pub(crate) struct Session {
     pub(super) gateway: Gateway,
-    pub(super) host: Arc<dyn Host>,
     pub(super) login: Login,
     pub(super) backend: Registration,
     pub(super) state: State,
@@ -32,17 +29,11 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub fn new(
-        gateway: Gateway,
-        host: Arc<dyn Host>,
-        login: Login,
-        backend: Registration,
-    ) -> Result<Self, PgError> {
+    pub fn new(gateway: Gateway, login: Login, backend: Registration) -> Result<Self, PgError> {
         let (state, portals) =
             (State::new(&login.user, &login.parameters)?, Portals::new(gateway.prepared_memory()));
         Ok(Self {
             gateway,
-            host,
             login,
             backend,
             state,

@@ -53,7 +53,7 @@ public class Jdbc {
         connection.setAutoCommit(false);
         var statement = connection.createStatement();
         statement.setFetchSize(300);
-        var rows = statement.executeQuery("SELECT * FROM events ORDER BY _key");
+        var rows = statement.executeQuery("SELECT * FROM events ORDER BY id");
         line(connection.getTransactionIsolation(), connection.isValid(60));
         print(rows);
         statement.setMaxRows(3);

@@ -24,6 +24,8 @@ def cluster() -> Iterator[Cluster]:
         for key in ("events/5", "events/b"):
             cluster.run("range", "split", key)
         fill_isotherm(cluster, TABLES)
+        # A key of another shape is no row of the table.
+        cluster.run("put", "events/5/count", "9")
         yield cluster
 
 

@@ -16,7 +16,7 @@ async function query(text, values, name) {
 }
 
 const parts = {
-  rows: () => query('SELECT *, ts::timestamp AS wall FROM events ORDER BY _key'),
+  rows: () => query('SELECT *, ts::timestamp AS wall FROM events ORDER BY id'),
   parameters: () =>
     query(
       `SELECT id, ts FROM events WHERE ts >= $1 AND day <= $2 AND units > $3 AND paid = $4 AND note = ANY($5)
@@ -29,7 +29,7 @@ const parts = {
   },
   async cursor() {
     const client = await pool.connect();
-    const cursor = client.query(new Cursor('SELECT id FROM events WHERE meter = $1 ORDER BY _key', ['tokens']));
+    const cursor = client.query(new Cursor('SELECT id FROM events WHERE meter = $1 ORDER BY id', ['tokens']));
     const pages = [await cursor.read(100), await cursor.read(100)];
     await cursor.close();
     client.release();

@@ -10,7 +10,7 @@ from random_forms import CHOICES, FOR_EVERY_KIND, JOINED, LEAVES, OPERATIONS, PA
 ROUNDED = "rounded"
 SHAPES = [
     "SELECT {any}, {any} AS Second @ ORDER BY e.id",
-    "SELECT {any} @ ORDER BY e._key DESC",
+    "SELECT {any} @ ORDER BY e.id DESC",
     "SELECT {rounded} AS rounded @ ORDER BY e.id",
     "SELECT {failing} AS rounded @ ORDER BY e.id",
     "SELECT e.id, {any} @ ORDER BY 2 {direction}, 1 LIMIT 20 OFFSET {small}",
@@ -33,7 +33,7 @@ JOINS = [
     "LEFT JOIN public.customers c ON e.customer = c.id AND c.plan <> 'free'",
 ]
 # Each keeps about a tenth of the rows, and the last two have changes of summer time.
-PARTS = ["e._key BETWEEN 'events/4' AND 'events/6'", "day IN ('2026-03-07', '2026-03-08', '2026-03-28', '2026-03-29')", "ts >= '2026-04-10'"]
+PARTS = ["e.id BETWEEN '4' AND '6'", "day IN ('2026-03-07', '2026-03-08', '2026-03-28', '2026-03-29')", "ts >= '2026-04-10'"]
 
 
 class Statement:

@@ -28,7 +28,7 @@ NOTES = [
 
 @dataclass(frozen=True)
 class Table:
-    """`columns` are those of PostgreSQL, after `_key`. The key of a row is the name of its table, a slash and its `id`."""
+    """`columns` are in PostgreSQL's spelling, and begin with `id`. The key of a row is the name of its table, a slash and its `id`."""
 
     name: str
     columns: str
@@ -55,7 +55,6 @@ def customers() -> list[Row]:
 
 
 def events() -> list[Row]:
-    """More rows than a sample has."""
     rng = random.Random(1)
     times = [FIRST + timedelta(minutes=30 * n, seconds=rng.randrange(1800)) for n in range(48 * DAYS)]
     times = [ts + timedelta(microseconds=rng.choice([0, 0, 250_000, 123_456])) for ts in times]
@@ -85,7 +84,7 @@ def events() -> list[Row]:
 
 EVENTS = Table(
     "events",
-    "id text, customer text, meter text, ts timestamptz, day date, units numeric, price numeric, discount numeric,"
+    "id text, customer text, meter text, ts timestamptz, day date, units bigint, price numeric, discount numeric,"
     " paid boolean, note text, tags json",
     events(),
 )

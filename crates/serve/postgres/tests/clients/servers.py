@@ -82,6 +82,10 @@ def temporary_postgres() -> Iterator[Server]:
         try:
             with psycopg.connect(Server(port).url, dbname="postgres", autocommit=True) as connection:
                 connection.execute(f"CREATE DATABASE {DATABASE}")
+            with psycopg.connect(Server(port).url, autocommit=True) as connection:
+                # The port's collation "C" orders by bytes too, but knows the case of all letters.
+                connection.execute('ALTER COLLATION pg_catalog."C" RENAME TO ascii')
+                connection.execute("CREATE COLLATION pg_catalog.\"C\" (LC_COLLATE = 'C', LC_CTYPE = 'C.UTF-8')")
             yield Server(port)
         finally:
             run("pg_ctl", "--mode=immediate", "stop")
@@ -96,9 +100,10 @@ def fill_postgres(server: Server, tables: Sequence[Table]) -> None:
     with psycopg.connect(server.url) as connection:
         connection.read_only = False
         for table in tables:
-            connection.execute(f"CREATE TABLE {table.name} (_key text NOT NULL, {table.columns})")
-            rows = f"SELECT '{table.name}/' || id, * FROM json_to_recordset(%s) AS r({table.columns}) ORDER BY 1"
-            connection.execute(f"INSERT INTO {table.name} {rows}", [f"[{','.join(lines(table))}]"])
+            columns = table.columns.replace(" text", ' text COLLATE "C"')
+            # Unlike INSERT, this stores the rows in their order, which COPY shows.
+            rows = f"SELECT * FROM json_to_recordset(%s) AS r({columns}) ORDER BY id"
+            connection.execute(f"CREATE TABLE {table.name} AS {rows}", [f"[{','.join(lines(table))}]"])
         connection.execute(f"ALTER DATABASE {DATABASE} SET default_transaction_read_only = on")
 
 
@@ -107,6 +112,8 @@ def fill_isotherm(cluster: Cluster, tables: Sequence[Table]) -> None:
         file = cluster.dir / f"{table.name}.jsonl"
         file.write_text("\n".join(lines(table)), encoding="utf-8")
         cluster.run("import", file, "--record", "--key", "id", "--prefix", f"{table.name}/")
+        columns = (":".join(column.replace('"', "").rsplit(" ", 1)) for column in table.columns.split(", "))
+        cluster.declare(table.name, f"{table.name}/{{id}}", *columns)
 
 
 def port_of(cluster: Cluster) -> int:

@@ -9,7 +9,7 @@ from compare import Alike
 from servers import Server
 
 QUERIES = [
-    "SELECT * FROM events ORDER BY _key",
+    "SELECT * FROM events ORDER BY id",
     "SELECT day, count(*), sum(price)::float8 AS a, sum(price)::numeric(12, 2) AS b FROM events GROUP BY 1 ORDER BY 1",
     "SELECT * FROM customers WHERE false",
 ]

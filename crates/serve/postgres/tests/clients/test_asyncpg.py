@@ -14,7 +14,7 @@ from rows import EVENTS
 from servers import Server
 
 STATEMENTS = [
-    ("SELECT * FROM events ORDER BY _key", []),
+    ("SELECT * FROM events ORDER BY id", []),
     ("SELECT id FROM events WHERE units > $1 AND paid = $2 ORDER BY id LIMIT $3 OFFSET $4", [900, True, 5, 2]),
     ("SELECT sum(price * $1) FROM events WHERE note LIKE $2", [Decimal("1.19"), "%etry"]),
     (
@@ -66,7 +66,7 @@ def test_pool_resets_its_connections(alike: Alike) -> None:
 
 def test_two_cursors(alike: Alike) -> None:
     async def ask(pool: asyncpg.Pool) -> object:
-        sql = "SELECT id, price FROM events WHERE meter = $1 ORDER BY _key"
+        sql = "SELECT id, price FROM events WHERE meter = $1 ORDER BY id"
         async with pool.acquire() as connection, connection.transaction(isolation="repeatable_read", readonly=True):
             cursor = await connection.cursor(sql, "tokens")
             rows = await cursor.fetch(3)

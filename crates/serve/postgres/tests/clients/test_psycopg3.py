@@ -21,7 +21,7 @@ CONDITIONS = [
     ("note = %s", "naïve 🌡"),
     ("note = %s", ""),
     ("note IS NOT DISTINCT FROM %s", None),
-    ("_key = %s", f"events/{ID}"),
+    ("id = %s", ID),
     ("id::uuid = %s", UUID(ID)),
     ("day = %s", date(2026, 3, 29)),
     ("ts < %s", date(2026, 3, 30)),
@@ -47,7 +47,7 @@ ERRORS = [
     "SHOW missing",
     "FETCH 1 FROM missing",
     "ROLLBACK TO missing",
-    "INSERT INTO events (_key) VALUES ('a')",
+    "INSERT INTO events (id) VALUES ('a')",
     "UPDATE events SET units = 0",
     "DELETE FROM events",
     "CREATE TABLE more (a int)",
@@ -56,7 +56,7 @@ ERRORS = [
 
 @pytest.mark.parametrize("binary", [False, True])
 def test_all_rows(alike: Alike, binary: bool) -> None:
-    alike(lambda server: answer(server, "SELECT * FROM events ORDER BY _key", zone="Europe/Berlin", binary=binary))
+    alike(lambda server: answer(server, "SELECT * FROM events ORDER BY id", zone="Europe/Berlin", binary=binary))
 
 
 @pytest.mark.parametrize("placeholder", ["%t", "%b"])
@@ -84,7 +84,7 @@ def test_prepared_statement_and_rollback(alike: Alike) -> None:
 def test_named_cursor(alike: Alike, binary: bool) -> None:
     def ask(server: Server) -> object:
         with psycopg.connect(server.url) as connection, connection.cursor("My rows", binary=binary) as cursor:
-            cursor.execute("SELECT id, ts, price FROM events WHERE units > %s ORDER BY _key", [500])
+            cursor.execute("SELECT id, ts, price FROM events WHERE units > %s ORDER BY id", [500])
             first = cursor.fetchmany(7)
             cursor.scroll(100)
             between = fetched(connection.execute("SELECT count(*) FROM customers"))
@@ -97,7 +97,7 @@ def test_named_cursor(alike: Alike, binary: bool) -> None:
 def test_copy(alike: Alike, form: str) -> None:
     def ask(server: Server) -> object:
         with psycopg.connect(server.url) as connection, connection.cursor() as cursor:
-            with cursor.copy(f"COPY (SELECT * FROM events ORDER BY _key) TO STDOUT (FORMAT {form})") as copy:
+            with cursor.copy(f"COPY (SELECT * FROM events ORDER BY id) TO STDOUT (FORMAT {form})") as copy:
                 messages = [bytes(message) for message in copy]
             return messages, cursor.rowcount
 

@@ -1,4 +1,4 @@
-"""Random statements mean what they mean in PostgreSQL, and none is refused.
+"""Random statements mean what they mean in PostgreSQL, and only a refusal that the manual lists is allowed.
 
 `ISOTHERM_STATEMENTS` is their number, and `ISOTHERM_FIRST_SEED` the seed of the first.
 """
@@ -23,6 +23,8 @@ REFUSALS = ("0A", "22", "42")
 # PostgreSQL gives a quotient at least 16 digits. Its doubles lose some more in sums.
 TOLERANCE = 1e-13
 EXAMPLES = 3
+# A column of type numeric does not tell how many places its numbers have.
+LISTED_REFUSAL = "a number whose decimal places vary"
 
 Outcome: TypeAlias = dict[str, Any] | psycopg.Error
 Groups = defaultdict[str, list[str]]
@@ -99,10 +101,6 @@ def show(groups: Groups) -> int:
 
 
 def test_random_statements_are_answered_alike(postgres: Server, isotherm: Server) -> None:
-    compare_random_statements(postgres, isotherm)
-
-
-def compare_random_statements(postgres: Server, isotherm: Server, *allowed_refusals: str) -> None:
     statements = [Statement(seed) for seed in range(FIRST, FIRST + COUNT)]
     found: dict[Statement, tuple[str, str]] = {}
     refused: Groups = defaultdict(list)
@@ -115,7 +113,7 @@ def compare_random_statements(postgres: Server, isotherm: Server, *allowed_refus
             elif isinstance(theirs, psycopg.Error):
                 if not isinstance(theirs, psycopg.DataError):
                     invalid[f"refused by PostgreSQL: {theirs.diag.message_primary}"].append(str(statement))
-            elif isinstance(ours, psycopg.Error) and not str(ours).startswith(allowed_refusals):
+            elif isinstance(ours, psycopg.Error) and not str(ours).startswith(LISTED_REFUSAL):
                 reason = re.sub(r"""\d+|".*?"|'.*?'|\(.*\)""", "_", str(ours))[:80]
                 refused[f"refused with {ours.sqlstate}: {reason}"].append(f"{statement}\n      {ours}")
     invalid_count, refused_count, different_count = map(show, [invalid, refused, by_suspect(statements, found)])

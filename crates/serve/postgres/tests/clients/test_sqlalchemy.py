@@ -81,6 +81,6 @@ def test_read_sql_table(alike: Alike, driver: str, table: str) -> None:
 def test_streamed_chunks(alike: Alike, driver: str) -> None:
     def ask(connection: sa.Connection) -> object:
         streaming = connection.execution_options(stream_results=True)
-        return list(map(content, pd.read_sql("SELECT id, ts FROM events ORDER BY _key", streaming, chunksize=700)))
+        return list(map(content, pd.read_sql("SELECT id, ts FROM events ORDER BY id", streaming, chunksize=700)))
 
     alike(connected(driver, ask))

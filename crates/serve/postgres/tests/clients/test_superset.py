@@ -114,9 +114,9 @@ def usage(postgres: Server, cluster: Cluster) -> None:
     page = (ROOT / "docs/book/programming/dashboards.md").read_text()
     subprocess.run([sys.executable, "-c", re.findall(r"(?s)```python\n(.*?)```", page)[0]], cwd=cluster.dir, check=True)
     file = cluster.dir / "usage.csv"
-    cluster.run("import", file, "--key", "id", "--record", "--prefix", "usage/")
+    cluster.run("import", file, "--key", "id", "--table", "usage")
     rows: list[Any] = list(csv.DictReader(file.read_text().splitlines()))
-    fill_postgres(postgres, [Table("usage", "id text, ts timestamptz, customer text, units numeric", rows)])
+    fill_postgres(postgres, [Table("usage", "id text, ts timestamptz, customer text, units bigint", rows)])
 
 
 @pytest.fixture(scope="module")

@@ -19,7 +19,21 @@ fn start(dir: &Path, options: ClusterOptions) -> (Operator, ProcessCluster, Valu
     let now = humantime::format_rfc3339_seconds(SystemTime::now());
     root.until_ok(&format!("config set expiry.confirmed_time {now}"));
     root.wait_ready(&cluster);
-    (root, cluster, serde_json::from_str(&expected).unwrap())
+    let mut expected = serde_json::from_str(&expected).unwrap();
+    forget_removed_setting(&mut expected);
+    (root, cluster, expected)
+}
+
+/// Archives have a value for `sql.tables`, which no process reads or lists.
+fn forget_removed_setting(answers: &mut Value) {
+    match answers {
+        Value::Object(fields) => {
+            fields.remove("sql.tables");
+            fields.values_mut().for_each(forget_removed_setting);
+        }
+        Value::Array(all) => all.iter_mut().for_each(forget_removed_setting),
+        _ => {}
+    }
 }
 
 /// Whether `found` is `expected`, but for further fields of objects.

@@ -1,6 +1,6 @@
 //! Damaged conversations with a real node. The fuzz targets see only one parser each.
 
-use super::fixture::{FIRST, TABLES, connect, one_node, wait_for_gauge};
+use super::fixture::{DECLARATIONS, FIRST, TABLES, connect, one_node, wait_for_gauge};
 use super::protocol::ABOVE;
 use super::wire::{
     Wire, bind, cancel_request, close, describe, execute, flush, framed, parse, password, query,
@@ -97,6 +97,7 @@ fn assert_no_panic(cluster: &ProcessCluster) {
 async fn node_answers_after_thousands_of_damaged_conversations() {
     let operator = Operated::start_empty(one_node()).await;
     let cluster = &operator.cluster;
+    operator.eventually_ok(DECLARATIONS[0]);
     for n in 1..=3 {
         operator.ok(&format!(r#"put small/{n} {{"n":{n}}}"#));
     }

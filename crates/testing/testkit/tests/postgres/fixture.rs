@@ -6,7 +6,6 @@ use crate::common::{eventually, metric};
 use isotherm_client::{Client, Write};
 use isotherm_net::Credentials;
 use isotherm_testkit::{ClusterOptions, Member, ProcessCluster};
-use std::time::Duration;
 
 pub const FIRST: Member = Member::Node(0);
 /// With 1 KB each, several times what the buffers of a stream and a socket take.
@@ -19,7 +18,13 @@ pub fn one_node() -> ClusterOptions {
     ClusterOptions { postgres: true, ..with_redis(1) }
 }
 
-/// Writes the tables `small` and `wide`.
+/// The commands that declare the tables of [`fill`].
+pub const DECLARATIONS: [&str; 2] = [
+    "table create small --key small/{id} --column n:numeric",
+    "table create wide --key wide/{id} --column _value:text",
+];
+
+/// Writes the rows of the tables `small` and `wide`.
 pub async fn fill(client: &Client) {
     let small = (1..=5).map(|n| Write::put(format!("small/{n}"), format!(r#"{{"n":{n}}}"#)));
     client.write_all(small.collect()).await.unwrap();
@@ -81,15 +86,4 @@ pub async fn wait_for_gauge(cluster: &ProcessCluster, name: &str, is_positive: b
         if (sum > 0.0) == is_positive { Ok(()) } else { Err(format!("{name} is {sum}")) }
     })
     .await;
-}
-
-/// Repeats `sql` until its rows are `expected`, because nodes learn of settings and new tables a little later.
-pub async fn wait_for_rows(wire: &mut Wire, sql: &str, expected: &str) {
-    let began = std::time::Instant::now();
-    while let rows = wire.rows(sql).await
-        && rows != expected
-    {
-        assert!(began.elapsed() < PATIENCE, "{sql}: {rows}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
 }

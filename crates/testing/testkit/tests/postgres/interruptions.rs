@@ -70,7 +70,7 @@ pub async fn killed_node_never_shortens_a_result(operator: &mut Operated) {
     assert!(!end_wide(lost).await);
     end_wide(other).await;
 
-    // Now every range loses its quorum. The node has the sample of the table, so the total itself fails.
+    // Now every range loses its quorum.
     let panel = &mut connect(&operator.cluster, SECOND).await;
     assert_eq!(panel.rows("SELECT sum(n) FROM small").await, "15");
     begin_wide(other).await;

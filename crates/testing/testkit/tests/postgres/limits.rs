@@ -51,7 +51,7 @@ async fn connections_are_limited_by_the_memory_of_the_node() {
 }
 
 pub async fn slow_cursor_outlasts_the_idle_limit(wire: &mut Wire) {
-    wire.rows("BEGIN; DECLARE slow CURSOR FOR SELECT * FROM wide").await;
+    wire.rows("BEGIN; DECLARE slow CURSOR FOR SELECT _key, _value FROM wide").await;
     wire.rows("SAVEPOINT s; DECLARE young CURSOR FOR SELECT 1; ROLLBACK TO s").await;
     for _ in 0..25 {
         wire.rows("FETCH slow").await;

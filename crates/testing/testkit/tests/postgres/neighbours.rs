@@ -18,8 +18,11 @@ async fn start(nodes: usize, mib: usize) -> Operated {
     Operated::start_empty(ClusterOptions { env, nodes, ..one_node() }).await
 }
 
-/// Writes rows with a number `n` and a text `t`.
+/// Declares a table, and writes rows with a number `n` and a text `t`.
 async fn load(operator: &Operated, table: &str, rows: usize, text: impl Fn(usize) -> String) {
+    operator.eventually_ok(&format!(
+        "table create {table} --key {table}/{{id}} --column n:numeric --column t:text"
+    ));
     let client = client(&operator.cluster);
     let row =
         |n| Write::put(format!("{table}/{n:06}"), format!(r#"{{"n":{n},"t":"{}"}}"#, text(n)));
@@ -109,7 +112,7 @@ async fn long_computed_texts_stay_within_the_memory_of_the_node() {
 async fn statements_that_wait_for_a_dead_range_fail_no_others() {
     let mut operator = start(2, 512).await;
     operator.ok("config set scheduler.enabled false");
-    for table in ["alive", "sampled", "unsampled"] {
+    for table in ["alive", "remote"] {
         load(&operator, table, 5, |_| "x".to_owned()).await;
     }
     operator.eventually_ok("range split middle");
@@ -121,18 +124,15 @@ async fn statements_that_wait_for_a_dead_range_fail_no_others() {
     let sum = |table| format!("SELECT sum(n) FROM {table} WHERE t <> '{}'", "y".repeat(4400));
     let mut others = join_all((0..40).map(|_| connect(&operator.cluster, nodes[0]))).await;
     let own = &mut connect(&operator.cluster, nodes[0]).await;
-    assert_eq!(own.rows(&sum("sampled")).await, "10");
+    assert_eq!(own.rows(&sum("remote")).await, "10");
     operator.kill(&nodes[1..]);
     for (at, other) in others.iter_mut().enumerate() {
-        match at {
-            ..30 => other.send(&[query(&sum("sampled"))]).await,
-            30..35 => other.send(&[query(&sum("unsampled"))]).await,
-            _ => other.send(&[parse("", &sum("unsampled")), sync()]).await,
-        }
+        other.send(&[query(&sum("remote"))]).await;
         assert_eq!(own.try_rows(&sum("alive")).await.as_deref(), Ok("10"), "beside {at} others");
     }
-    own.check(&[parse("", &sum("alive")), sync()], "parsed, ready I").await;
-    assert_eq!(others[39].next().now_or_never(), None, "it must still wait");
+    // The types of a statement need no range.
+    own.check(&[parse("", &sum("remote")), sync()], "parsed, ready I").await;
+    assert_eq!(others[39].rest().now_or_never(), None, "it must still wait");
 }
 
 /// Fetches one row after the other from the cursor `c`, until `work` is done. Returns how many.

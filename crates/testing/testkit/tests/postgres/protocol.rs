@@ -93,6 +93,7 @@ pub async fn error_skips_only_to_the_next_sync(wire: &mut Wire) {
 /// Such a statement starts at its Parse if its Execute has arrived too.
 pub async fn unnamed_statement_reads_the_rows_of_its_execute(operator: &Operated) {
     let wire = &mut connect(&operator.cluster, FIRST).await;
+    operator.ok("table create changing --key changing/{id} --column n:numeric");
     let total = || parse("", "SELECT sum(n) FROM changing");
     let put = |n: u32| operator.ok(&format!(r#"put changing/1 {{"n":{n}}}"#));
     let again = [bind("", "", &[]), execute("", 0), sync()];

@@ -1,7 +1,7 @@
 //! Logins, grants, revocation and the audit log. The checks share a cluster with certificates.
 
 use super::damage::send_damaged_logins;
-use super::fixture::{FIRST, TABLES, begin_wide, end_wide, fill, one_node, wait_for_rows};
+use super::fixture::{DECLARATIONS, FIRST, TABLES, begin_wide, end_wide, fill, one_node};
 use super::interruptions::cancel;
 use super::wire::{Wire, describe, parse, query, sync};
 use crate::common::eventually;
@@ -26,9 +26,14 @@ impl Office {
         let dir = tempfile::tempdir().unwrap();
         let (root, cluster) =
             Operator::start(isotherm_binary().unwrap(), dir.path().to_owned(), one_node());
+        for line in DECLARATIONS {
+            root.until_ok(line);
+        }
         for line in [
             "config set audit.prefixes orders/",
-            "config set sql.tables secret_plans/",
+            "table create orders --key orders/{customer}/{id} --column price:numeric",
+            "table create secrets --key secrets/{id} --column pay_secret:numeric",
+            "table create secret_plans --key plans/{id}",
             r#"put orders/al/1 {"price":1,"price_secret":1}"#,
             r#"put orders/bob/1 {"price":5}"#,
             r#"put orders/cy/1 {"price":1,"secret_note":"secret"}"#,
@@ -109,8 +114,8 @@ async fn login_needs_tls_and_a_proof_of_the_named_user(office: &Office) {
 async fn names_of_others_stay_hidden(office: &Office) {
     const OWN: &str = "FROM orders WHERE _key LIKE 'orders/bob/%'";
     let root = &mut office.log_in("root").await.unwrap();
-    wait_for_rows(root, TABLES, "orders, secret_plans, secrets, small, wide").await;
-    for (user, table) in [("ann", "wide"), ("bob", "orders/bob")] {
+    assert_eq!(root.rows(TABLES).await, "orders, secret_plans, secrets, small, wide");
+    for (user, table) in [("ann", "wide"), ("bob", "orders")] {
         let wire = &mut office.log_in(user).await.unwrap();
         assert_eq!(wire.rows(TABLES).await, table);
         for sql in [
@@ -119,7 +124,6 @@ async fn names_of_others_stay_hidden(office: &Office) {
             "SELECT table_name, column_name FROM information_schema.columns",
             "SHOW TABLES",
         ] {
-            // This also fills the caches of the node.
             assert!(root.rows(sql).await.contains("secret"), "{sql}");
             let seen = wire.rows(sql).await;
             assert!(!seen.contains("secret"), "{user}: {sql}: {seen}");
@@ -131,7 +135,6 @@ async fn names_of_others_stay_hidden(office: &Office) {
             "EXPLAIN SELECT * FROM orders",
             &format!("SELECT price_secre {OWN}"),
         ] {
-            root.rows("SELECT * FROM orders").await;
             for messages in [&[query(sql)][..], &[parse("", sql), describe(b'S', ""), sync()]] {
                 wire.send(messages).await;
                 let seen = wire.rest().await.join(", ") + &std::mem::take(&mut wire.error);
@@ -148,7 +151,8 @@ async fn names_of_others_stay_hidden(office: &Office) {
         }
     }
     let bob = &mut office.log_in("bob").await.unwrap();
-    assert_eq!(bob.rows(&format!("SELECT * {OWN}")).await, "orders/bob/1 5");
+    assert_eq!(bob.rows(&format!("SELECT * {OWN}")).await, "bob 1 5");
+    bob.refuses(r#"SELECT * FROM "orders/bob""#, "42P01").await;
     assert_eq!(bob.rows("SELECT price FROM orders WHERE _key = 'orders/bob/7'").await, "");
     office.audited("data", &["\"bob\"", "orders/bob/7"]).await;
     office.audited("refusal", &["\"ann\"", "orders/"]).await;

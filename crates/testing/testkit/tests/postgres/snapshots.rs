@@ -67,6 +67,7 @@ async fn idle_transaction_loses_its_snapshot() {
     const READ: &str = "SELECT _value FROM idle";
     let operator = Operated::start_empty(one_node()).await;
     operator.ok("config set history.retention 1s");
+    operator.eventually_ok("table create idle --key idle/{id} --column _value:text");
     let cluster = &operator.cluster;
     let (client, wire) = (client(cluster), &mut connect(cluster, FIRST).await);
     client.put("idle/1", "old").await.unwrap();

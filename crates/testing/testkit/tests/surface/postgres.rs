@@ -10,6 +10,27 @@ use isotherm_net::Credentials;
 use pgwire::messages::extendedquery::Bind;
 use tokio::time::timeout;
 
+/// The names, patterns and columns with which the port sees the rows of `rows.txt`.
+const TABLES: [(&str, &str, &str); 9] = [
+    (
+        "orders",
+        "orders/{number}",
+        "id:numeric, region:text, day:date, price:numeric, qty:numeric, paid:boolean, note:text",
+    ),
+    (
+        "events",
+        "events/{customer}/{id}",
+        "seen:timestamptz, units:numeric, cost:numeric, unix:numeric",
+    ),
+    ("carts", "carts/{id}", "customer:json, items:json, Unit Price:numeric"),
+    ("counters", "counters/{name}", "_value:numeric"),
+    ("words", "words/{id}", "_value:text"),
+    ("mixed", "mixed/{id}", "x:text"),
+    ("regions", "regions/{position}", "region:text, zone:text, tax:numeric"),
+    ("broken", "broken/{id}", "x:numeric"),
+    ("users", "redis/0/user:{id}", "name:text, points:numeric"),
+];
+
 /// The messages of the server.
 #[derive(Default)]
 struct Answer {
@@ -119,6 +140,14 @@ async fn run(wire: &mut Wire, line: &str) -> Lines {
 async fn postgres_port_keeps_its_answers() {
     let operator = start_with_tables(one_node()).await;
     let cluster = &operator.cluster;
+    operator.eventually_ok("upgrade finalize");
+    for (name, key, columns) in TABLES {
+        let columns = columns.split(", ").flat_map(|own| ["--column", own]);
+        let args =
+            Vec::from_iter(["table", "create", name, "--key", key].into_iter().chain(columns));
+        let output = operator.script.run(&args);
+        assert_eq!(output.code, 0, "{output:?}");
+    }
     let mut first = Wire::open(cluster.postgres_address(FIRST), &Credentials::process()).await;
     let mut login = Answer::default();
     login.ask(&mut first, &[wire::startup("root", "isotherm")]).await;

@@ -77,7 +77,7 @@ impl Lowering {
         graph.call(Op::Concat, &parts)
     }
 
-    /// Whether it passes on the text of a field, which is in UTC without an offset, as in a field that the sample takes for times.
+    /// Whether it passes on the text of a field, which is in UTC without an offset, as in a column of type `timestamptz`.
     fn is_stored_text(&self, text: NodeId) -> Result<bool> {
         let has_tables = self.sources.iter().any(|own| matches!(own, Source::Table(_)));
         let mut open = BTreeSet::from([text]);

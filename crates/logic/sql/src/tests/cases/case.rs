@@ -1,10 +1,10 @@
 //! Compares the answer to one statement with what a file expects.
 
 use crate::tests::table::{Answer, DIVIDED, Division, SPILLED, Table, WHOLE, shown};
-use crate::{Context, Statement, Warning};
-use isotherm_pgtypes::{Datum, Description, Format, PgError, Zone, decode, encode};
+use crate::{Context, Mode, Statement, Warning};
+use isotherm_pgtypes::{Datum, Description, Format, PgError, Scalar, Type, Zone, decode, encode};
 
-use isotherm_plan::value::{Exact, Value};
+use isotherm_plan::value::{Exact, Rounding, Value};
 use std::iter::{once, zip};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -46,6 +46,7 @@ impl Case<'_> {
             }
             self.check_names(table)?;
             self.check_description(table)?;
+            self.check_fixed_types(table)?;
             self.check_span(table)
         }))
         .unwrap_or_else(|_| Err("it panicked".to_owned()))
@@ -88,18 +89,35 @@ impl Case<'_> {
     }
 
     fn check_description(&self, table: &Table) -> Result<(), String> {
-        let Some(expected) = self.description else { return Ok(()) };
+        let Some(expected) = self.description.filter(|_| self.context.postgres.is_some()) else {
+            return Ok(());
+        };
         let Description { parameters, columns } = self.bind(table).map_err(|error| error.0)?.0;
         let lists = [parameters, columns.iter().map(|own| own.kind).collect()];
         let lists = lists
             .iter()
             .filter(|all| !all.is_empty())
             .map(|all| Vec::from_iter(all.iter().map(ToString::to_string)).join(", "));
-        let found = Vec::from_iter(lists)
-            .join(" -> ")
-            .replace(" with time zone", "tz")
-            .replace(" without time zone", "");
-        if found == expected { Ok(()) } else { Err(format!("the types are {found}")) }
+        compare_types(&Vec::from_iter(lists).join(" -> "), expected)
+    }
+
+    /// In the native dialect, every value has the type that the statement fixes for its column.
+    fn check_fixed_types(&self, table: &Table) -> Result<(), String> {
+        let (Ok(answer), None) = (self.answer(table, WHOLE), &self.context.postgres) else {
+            return Ok(());
+        };
+        let statement =
+            Statement::parse(&self.sql, self.context.clone()).map_err(|error| error.0)?;
+        let cursor = table.plan(&statement).map_err(|error| error.0)?;
+        let types = if statement.mode() == Mode::Rows { cursor.column_types() } else { &[] };
+        for (value, kind) in answer.rows.iter().flat_map(|row| zip(row, types)) {
+            if let Some(kind) = kind.filter(|kind| !fits(value, *kind)) {
+                return Err(format!("{value:?} does not fit the fixed type {kind}"));
+            }
+        }
+        let name = |kind: &Option<Type>| kind.map_or("?".to_owned(), |own| own.to_string());
+        let found = Vec::from_iter(types.iter().map(name)).join(", ");
+        self.description.map_or(Ok(()), |expected| compare_types(&found, expected))
     }
 
     /// As on the port, most warnings are errors in PostgreSQL's dialect. Each error there begins with its code.
@@ -150,6 +168,27 @@ impl Case<'_> {
         });
         let found = found.reduce(|all, next| format!("{all}, {next}")).unwrap_or("none".to_owned());
         if found == expected { Ok(()) } else { Err(format!("the span is {found}")) }
+    }
+}
+
+fn compare_types(found: &str, expected: &str) -> Result<(), String> {
+    let found = found.replace(" with time zone", "tz").replace(" without time zone", "");
+    if found == expected { Ok(()) } else { Err(format!("the types are {found}")) }
+}
+
+fn fits(value: &Value, kind: Type) -> bool {
+    match (value, kind.scalar) {
+        (Value::Number(number), Scalar::Numeric) => kind
+            .scale
+            .is_none_or(|scale| number.rounded(scale.into(), Rounding::Nearest) == *number),
+        (Value::Time(time), Scalar::Date) => time.is_date(),
+        // A local time is sent as text.
+        (Value::Text(_), Scalar::Date) => value.to_time().is_some_and(|time| time.is_date()),
+        (_, Scalar::Text | Scalar::Json | Scalar::Timestamp) => has_type(value, 'T'),
+        (_, Scalar::Int8) => has_type(value, 'I'),
+        (_, Scalar::Bool) => has_type(value, 'B'),
+        (_, Scalar::TimestampTz) => has_type(value, 'D'),
+        _ => value.is_null(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Chooses the type that holds all values of a column exactly.
+//! Chooses the type of a column: the one that SQL has fixed, or else one that holds all its values exactly.
 
 use crate::message::quoted;
 use crate::typed::value::SECOND_NS;
@@ -6,6 +6,8 @@ use chrono::{NaiveDate, NaiveTime, Timelike};
 
 /// The most digits of a decimal that common readers keep exact.
 pub const DIGITS_MAX: i32 = 38;
+/// The places of a `numeric` that names none. A quotient has as many.
+const NUMERIC_SCALE: i32 = 18;
 
 /// A value to be written.
 #[derive(Debug, Clone, Copy)]
@@ -38,6 +40,7 @@ pub enum ColumnType {
     Bool,
     Integer,
     Decimal {
+        precision: i32,
         scale: i32,
     },
     Double,
@@ -49,6 +52,43 @@ pub enum ColumnType {
     #[default]
     Text,
     Binary,
+}
+
+impl ColumnType {
+    /// The type for one that SQL spells like this.
+    pub fn of_sql(name: &str) -> Option<Self> {
+        Some(match name {
+            "boolean" => Self::Bool,
+            "bigint" => Self::Integer,
+            "numeric" => Self::Decimal { precision: DIGITS_MAX, scale: NUMERIC_SCALE },
+            "text" | "json" => Self::Text,
+            "date" => Self::Date,
+            "timestamp with time zone" => Self::Time { is_utc: true, has_nanos: false },
+            "timestamp without time zone" => Self::Time { is_utc: false, has_nanos: false },
+            _ => {
+                let digits = name.strip_prefix("numeric(")?.strip_suffix(')')?;
+                let (precision, scale) = digits.split_once(',')?;
+                let (precision, scale): (i32, i32) = (precision.parse().ok()?, scale.parse().ok()?);
+                Self::Decimal { precision: precision.min(DIGITS_MAX), scale: scale.min(DIGITS_MAX) }
+            }
+        })
+    }
+
+    /// Whether it holds the value exactly.
+    pub fn holds(self, cell: Cell<'_>) -> bool {
+        let in_units = |text, scale| unscaled(parse_number(text)?, scale);
+        match (self, cell) {
+            (_, Cell::Null) | (Self::Text | Self::Binary, _) | (Self::Bool, Cell::Bool(_)) => true,
+            (Self::Integer, Cell::Number(text)) => {
+                in_units(text, 0).is_some_and(|whole| i64::try_from(whole).is_ok())
+            }
+            (Self::Decimal { precision, scale }, Cell::Number(text)) => in_units(text, scale)
+                .is_some_and(|units| units.unsigned_abs() < 10_u128.pow(precision.unsigned_abs())),
+            (Self::Date | Self::Time { .. }, Cell::Text(text)) => parse_time(text)
+                .is_some_and(|(ns, own)| (own == self || own == Self::Date) && ns % 1000 == 0),
+            _ => false,
+        }
+    }
 }
 
 /// A number as digits without zeros at the end, and a power of ten.
@@ -93,6 +133,8 @@ pub fn parse_time(text: &str) -> Option<(i128, ColumnType)> {
 #[derive(Default)]
 pub struct Seen {
     pub if_empty: ColumnType,
+    /// The type, if the values have no say in it.
+    pub fixed: Option<ColumnType>,
     /// The kind of the first value, and that value in quotes. All numbers count as integers here.
     first: Option<(ColumnType, String)>,
     /// A value of another kind.
@@ -146,6 +188,9 @@ impl Seen {
     /// The type, and a warning if it is not that of the values.
     pub fn choose(&self) -> (ColumnType, Option<String>) {
         let text = if self.is_binary { ColumnType::Binary } else { ColumnType::Text };
+        if let Some(fixed) = self.fixed {
+            return (if fixed == ColumnType::Text { text } else { fixed }, None);
+        }
         let Some((kind, first)) = &self.first else { return (self.if_empty, None) };
         if let Some(other) = &self.other {
             let why = format!(
@@ -157,7 +202,7 @@ impl Seen {
             (ColumnType::Text, _) => text,
             (ColumnType::Integer, _) if !self.exceeds_64_bits => ColumnType::Integer,
             (ColumnType::Integer, _) if self.whole_digits + self.scale <= DIGITS_MAX => {
-                ColumnType::Decimal { scale: self.scale }
+                ColumnType::Decimal { precision: DIGITS_MAX, scale: self.scale }
             }
             (ColumnType::Integer, None) => {
                 let why = "is written as doubles, because a decimal has only 38 digits: round() shortens fractions";

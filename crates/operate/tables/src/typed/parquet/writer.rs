@@ -1,6 +1,6 @@
-//! Writes rows that have no schema as Parquet.
+//! Writes rows as Parquet, also if they have no schema.
 
-use super::column_type::{Cell, ColumnType, DIGITS_MAX, Seen, parse_number, parse_time, unscaled};
+use super::column_type::{Cell, ColumnType, Seen, parse_number, parse_time, unscaled};
 use crate::message::quoted;
 use crate::typed::damage::of_temporary;
 use crate::typed::value::DAY_NS;
@@ -48,10 +48,22 @@ impl ParquetWriter {
         })
     }
 
-    /// Adds a row with one cell for each column.
+    /// Fixes the types of the columns for which `sql_types` has a name such as `bigint` or `numeric(18,6)`.
+    pub fn with_types(mut self, sql_types: &[String]) -> Self {
+        for (column, name) in self.columns.iter_mut().zip(sql_types) {
+            column.fixed = ColumnType::of_sql(name);
+        }
+        self
+    }
+
+    /// Adds a row with one cell for each column. Fails if a fixed type does not hold its cell exactly.
     pub fn row<'a>(&mut self, cells: impl IntoIterator<Item = Cell<'a>>) -> io::Result<()> {
         let mut bytes = 0;
-        for ((cell, seen), texts) in cells.into_iter().zip(&mut self.columns).zip(&mut self.group) {
+        let columns = self.names.iter().zip(&mut self.columns).zip(&mut self.group);
+        for (cell, ((name, seen), texts)) in cells.into_iter().zip(columns) {
+            if let Some(kind) = seen.fixed.filter(|kind| !kind.holds(cell)) {
+                return Err(misfit(name, kind, cell));
+            }
             seen.add(cell);
             texts.extend(cell.bytes().map_or(NULL, |text| text.len() as u32).to_le_bytes());
             texts.extend_from_slice(cell.bytes().unwrap_or_default());
@@ -148,16 +160,31 @@ impl ParquetWriter {
     }
 }
 
+fn misfit(name: &str, kind: ColumnType, cell: Cell<'_>) -> io::Error {
+    let remedy = match kind {
+        ColumnType::Integer => "INT64: cast the column, as in …::DECIMAL(38, 0)".to_owned(),
+        ColumnType::Decimal { precision, scale } => format!(
+            "DECIMAL({precision}, {scale}): choose the places of the column, as in …::DECIMAL(38, 6), or cast it to TEXT"
+        ),
+        _ => "its type: cast the column to TEXT".to_owned(),
+    };
+    let (value, name) = (quoted(cell.bytes().unwrap_or_default()), quoted(name));
+    io::Error::new(
+        io::ErrorKind::InvalidData,
+        format!("the value {value} in the column {name} does not fit {remedy}"),
+    )
+}
+
 fn field(name: &str, kind: ColumnType) -> Result<Type> {
     let of =
         |physical, logical| Type::primitive_type_builder(name, physical).with_logical_type(logical);
     let field = match kind {
         ColumnType::Bool => of(Physical::BOOLEAN, None),
         ColumnType::Integer => of(Physical::INT64, None),
-        ColumnType::Decimal { scale } => {
-            of(Physical::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::decimal(scale, DIGITS_MAX)))
+        ColumnType::Decimal { precision, scale } => {
+            of(Physical::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::decimal(scale, precision)))
                 .with_length(16)
-                .with_precision(DIGITS_MAX)
+                .with_precision(precision)
                 .with_scale(scale)
         }
         ColumnType::Double => of(Physical::DOUBLE, None),
@@ -184,7 +211,7 @@ fn write_column(
         ColumnType::Integer => {
             write::<Int64Type>(out, texts, &|text| number(text, 0)?.try_into().ok())
         }
-        ColumnType::Decimal { scale } => write::<FixedLenByteArrayType>(out, texts, &|text| {
+        ColumnType::Decimal { scale, .. } => write::<FixedLenByteArrayType>(out, texts, &|text| {
             Some(number(text, scale)?.to_be_bytes().to_vec().into())
         }),
         ColumnType::Double => {
@@ -243,6 +270,32 @@ mod tests {
         let rows = SerializedFileReader::new(file)?.into_iter();
         let rows = rows.map(|row| Ok(row?.to_string())).collect::<Result<Vec<_>>>()?;
         assert_eq!(rows, [r#"{a: 1.0, a_2: "2"}"#, r#"{a: 1.5, a_2: "x"}"#]);
+        Ok(())
+    }
+
+    #[test]
+    fn fixed_type_holds_a_value_exactly_or_refuses_it() -> Result<()> {
+        for (kind, cell, expected) in [
+            ("numeric(5,2)", Cell::Number("-999.5"), Ok("-999.50")),
+            ("numeric", Cell::Number("2"), Ok("2.000000000000000000")),
+            ("text", Cell::Text("2026-03-01"), Ok(r#""2026-03-01""#)),
+            ("numeric(5,2)", Cell::Number("1000"), Err("DECIMAL(5, 2)")),
+            ("numeric", Cell::Number("1e-19"), Err("DECIMAL(38, 18)")),
+            ("bigint", Cell::Number("9223372036854775808"), Err("INT64")),
+            ("date", Cell::Text("2026-03-01T10:00:00Z"), Err("TEXT")),
+        ] {
+            let mut writer = ParquetWriter::new(&["a".to_owned()])?.with_types(&[kind.to_owned()]);
+            match (writer.row([cell]), expected) {
+                (Ok(()), Ok(value)) => {
+                    let mut file = tempfile::tempfile()?;
+                    assert!(writer.finish(&mut file)?.is_empty());
+                    let row = SerializedFileReader::new(file)?.into_iter().next().expect(kind)?;
+                    assert_eq!(row.to_string(), format!("{{a: {value}}}"));
+                }
+                (Err(error), Err(part)) => assert!(error.to_string().contains(part), "{error}"),
+                (found, _) => panic!("{cell:?} as {kind}: {found:?}"),
+            }
+        }
         Ok(())
     }
 }

@@ -10,6 +10,7 @@ SELECT * FROM orders ORDER BY id
 SELECT * FROM events ORDER BY _key
 SELECT * FROM counters ORDER BY _key
 SELECT * FROM words
+SELECT * FROM users ORDER BY _key
 SELECT * FROM "redis/0/user:" ORDER BY _key
 SELECT customer, items, "Unit Price" FROM carts ORDER BY 3
 SELECT ID, Orders.Region FROM public.ORDERS ORDER BY 1 LIMIT 1
