@@ -104,9 +104,9 @@ step "$BIN" index create groups "${totals[@]}" "${groups[@]}"
 bench 5 put --prefix row/ --numbers --clients 64
 bench 8 aggregate "${totals[@]}" --no-load --clients 2
 bench 3 aggregate "${totals[@]}" "${groups[@]}" --no-load --clients 1
-# The random keys above fill the list of tables before the search comes to this one.
-step "$BIN" config set sql.tables events/
 step scripts/record-sql.sh "$BIN"
+step "$BIN" table create events --key 'events/{id}' --column={ts:timestamptz,customer:text,user_id:text,units:bigint,amount:numeric,cost:numeric,paid:boolean}
+step "$BIN" table create orders --key 'orders/{id}' --column={region:text,state:text,shop:bigint,qty:bigint,price:numeric,serial:bigint,day:date,note:text}
 PYTHONPATH=benches step python3 scripts/record-postgres.py "$(scaled 5)" 127.0.0.1:$((PORT + 30))
 step "$BIN" backup create "$SCRATCH/backup" --prefix row/
 step "$BIN" restore "$SCRATCH/backup" --into restored/

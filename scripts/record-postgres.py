@@ -23,7 +23,6 @@ STREAMS = ("select * from events limit 5000", "select * from orders limit 5000")
 
 def load(port: Port) -> None:
     for statement in (CATALOG, *TOTALS, *[SMALL] * 50, *STREAMS):
-        # The random keys of other steps look like thousands of tables, so the catalog adds a notice.
         replies = dict(messages(port.ask(statement).unparsed, 1))
         require(b"D" in replies and b"E" not in replies, f"no rows for {statement}: {replies.get(b'E')!r}")
     for query in STREAMS:

@@ -77,6 +77,10 @@ class Cluster:
         command.communicate(timeout=COMMAND_MAX_S)
         return command.returncode == 0
 
+    def declare(self, name: str, key: str, *columns: str) -> None:
+        """The PostgreSQL port serves only declared tables."""
+        self.run("table", "create", name, f"--key={key}", *(f"--column={column}" for column in columns))
+
     def schedule(self, enabled: bool) -> None:
         self.run("config", "set", "scheduler.enabled", str(enabled).lower())
 

@@ -22,8 +22,6 @@ from harness.sql.queries import Query
 from harness.sql.sockets import Connection, Grpc, Port
 
 TURN_S, PAUSE_S, FETCH_ROWS = 0.4, 1, 10_000
-# After this time a node reads the sample of a table again.
-STALE_S = 5.1
 ALLOCATED = "process_allocated_memory_bytes"
 SMALL = "100 events"
 BERLIN, DAYS = "Europe/Berlin", "days in Berlin"
@@ -50,6 +48,7 @@ def fill(run: Run, cluster: Cluster, count: int) -> None:
     os.sync()
     cluster.run("import", path, "--timeout", "300s")
     path.unlink()
+    cluster.declare("events", f"{events.PREFIX}{{id}}", "ts:timestamptz", "customer:text", "units:bigint", "amount:numeric")
     cluster.place([[node["id"] for node in cluster.nodes()]] * len(cluster.run("range", "list")))
 
 
@@ -57,13 +56,6 @@ def total(connect: Callable[[], Connection], query: Query, seconds: float = TURN
     with closing(connect()) as connection:
         connection.ask(query.text)
         return connection.measure(query, seconds)
-
-
-def after_a_pause(connect: Callable[[], Connection], query: Query) -> Figures:
-    with closing(connect()) as connection:
-        connection.ask(query.text)
-        time.sleep(STALE_S)
-        return connection.measure(query, 0)
 
 
 def totals(run: Run, node: Json) -> Iterator[Variant]:
@@ -85,10 +77,6 @@ def totals(run: Run, node: Json) -> Iterator[Variant]:
             start, key, _ = text.split("'")
             bound = partial(port, is_extended=True, parameter=key)
             yield Variant(f"{name}: with a parameter", partial(total, bound, replace(own, text=f"{start}$1")), base)
-        if name == events.BY_CUSTOMER:
-            base = f"{name}, after a pause: gRPC"
-            yield Variant(f"{name}, after a pause: simple query", partial(after_a_pause, port, own), base)
-            yield Variant(base, partial(after_a_pause, grpc, query))
 
 
 def by_cursor(port: Port, query: str) -> int:

@@ -31,6 +31,10 @@ def generate(run: Run, count: int) -> Path:
     return path
 
 
+def declare(cluster: Cluster) -> None:
+    cluster.declare("reported", "reported/{id}", "customer:text", "units:numeric")
+
+
 def import_rows(cluster: Cluster, path: Path) -> tuple[float, int]:
     return cluster.run("import", path, "--timeout", "60s")["rows_per_s"], 0
 
@@ -60,6 +64,7 @@ def prepare(run: Run, cluster: Cluster, part: str, seconds: int) -> Neighbour:
     if part == "import":
         return partial(import_rows, cluster, path)
     import_rows(cluster, path)
+    declare(cluster)
     statement, connections = (JOIN, 48) if part == "joins" else (REPORT, 4)
     # The first statements cache the columns.
     ask(cluster, statement, 1, 1)

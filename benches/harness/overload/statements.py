@@ -80,6 +80,8 @@ def prepare(run: Run, cluster: Cluster) -> Json:
     rows = ((f"{table}/{n:06}", {"n": n, "t": text}) for table, texts in TABLES.items() for n, text in enumerate(texts))
     path.write_text("".join(f"{key}\t{json.dumps(row, ensure_ascii=False)}\n" for key, row in rows), encoding="utf-8")
     neighbours.import_rows(cluster, path)
+    for table in TABLES:
+        cluster.declare(table, f"{table}/{{id}}", "n:numeric", "t:text")
     if cluster.run("range", "list")[0]["leader"] != node["id"]:
         cluster.lead("notes/", node)
     return node
@@ -92,6 +94,7 @@ def fill_caches(run: Run, cluster: Cluster, node: Json) -> None:
         for n in range(OLD_ROWS):
             file.write(f"old/{n:06}\t{json.dumps({'n': n, 't': os.urandom(500).hex()})}\n")
     neighbours.import_rows(cluster, path)
+    cluster.declare("old", "old/{id}", "t:text")
     with closing(Port(node["postgres"])) as port:
         for _ in range(3):
             port.count("SELECT max(t) FROM old")
@@ -163,6 +166,7 @@ def memory(run: Run, binary: Path) -> Figures:
     with run.new_cluster(binary, "--redis", "--postgres", ranges=1, env=env) as cluster:
         quota.restart_in(cluster, groups)
         neighbours.import_rows(cluster, neighbours.generate(run, REPORTED_ROWS))
+        neighbours.declare(cluster)
         first = prepare(run, cluster)
         fill_caches(run, cluster, first)
         try:

@@ -16,6 +16,9 @@ from harness.cluster import Cluster
 from harness.sql.dashboard import COUNTERS, EVENTS
 from harness.sql.session import Session
 
+# The declared tables.
+EVENTS_TABLE, COUNTERS_TABLE = "meter_events", "meter_counters"
+COLUMNS = ("customer:text", "feature:text", "units:bigint", "time:timestamptz", "counted:boolean")
 HOUR_MS = 3_600_000
 WEEK_MS, MONTH_MS = 7 * 24 * HOUR_MS, 30 * 24 * HOUR_MS
 # These are as in crates/logic/metering/src/events.rs.
@@ -47,7 +50,7 @@ def iso(ms: int) -> str:
 
 
 def name(customer: int) -> str:
-    """The letter keeps the port from taking the field for a number."""
+    """The letter tells it from the number of a customer in a key."""
     return f"c{customer:06}"
 
 
@@ -120,7 +123,7 @@ class History:
         return found
 
     def add_to(self, cluster: Cluster, ttl: str | None = None) -> int:
-        """Imports the events after a first `bench meter`, and returns the units of that one.
+        """Imports the events after a first `bench meter`, declares their tables, and returns the units of that one.
 
         That command checks all events of a customer against one counter, so this gets the units of all months.
         """
@@ -132,6 +135,8 @@ class History:
         counters.write_text("".join(f"{key}\t{units}\n" for key, units in (live + earlier).items()))
         cluster.run("import", self.path, *(["--ttl", ttl] if ttl else []), "--timeout", "300s")
         cluster.run("import", counters, "--timeout", "300s")
+        cluster.declare(EVENTS_TABLE, f"{EVENTS}{{owner}}/{{month}}/{'event/' if self.is_together else ''}{{id}}", *COLUMNS)
+        cluster.declare(COUNTERS_TABLE, f"{table}{{owner}}{suffix.replace(LIVE_MONTH, '{month}')}", "_value:bigint")
         return live.total()
 
     def copy_to(self, duck: Session) -> None:
@@ -139,5 +144,5 @@ class History:
         types = '{"customer": "text", "feature": "text", "units": "integer", "time": "timestamp", "counted": "boolean"}'
         lines = f"read_csv('{self.path}', delim = '\\t', quote = '', header = false, columns = {{'key': 'text', 'value': 'text'}})"
         columns = f"split_part(key, '/', 3)::integer as owner, unnest(json_transform(value, '{types}'))"
-        duck.ask(f'create table "{EVENTS}" as select {columns} from {lines}')
+        duck.ask(f"create table {EVENTS_TABLE} as select {columns} from {lines}")
         duck.ask("checkpoint")

@@ -7,14 +7,15 @@ from collections.abc import Sequence
 
 from harness.intervals import Samples
 from harness.process import FAILURES, require
-from harness.sql.dashboard import COUNTERS, EVENTS, PAUSE_S, RETRIES_MAX_S
+from harness.sql.dashboard import PAUSE_S, RETRIES_MAX_S
+from harness.sql.history import COUNTERS_TABLE, EVENTS_TABLE
 from harness.sql.queries import Table
 from harness.sql.session import Answer, Client
 from harness.sql.sockets import Port
 from harness.sql.usage import Usage
 
 TYPICAL, SLOWEST, FAILED = "median refresh, ms", "slowest refresh, ms", "failed queries"
-BALANCE = f'select (select sum(units) from "{EVENTS}" where counted), (select sum(_value::numeric) from "{COUNTERS}")'
+BALANCE = f"select (select sum(units) from {EVENTS_TABLE} where counted), (select sum(_value) from {COUNTERS_TABLE})"
 
 
 class Pool(Client):

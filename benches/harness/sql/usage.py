@@ -9,13 +9,12 @@ from typing import TypeVar
 
 from harness.process import require
 from harness.sql import history, sockets
-from harness.sql.dashboard import EVENTS, TOTAL
-from harness.sql.history import HOUR_MS, MONTH_MS, WEEK_MS, History, iso
+from harness.sql.history import EVENTS_TABLE, HOUR_MS, MONTH_MS, WEEK_MS, History, iso
 from harness.sql.queries import Cell, Table
 from harness.sql.session import Answer, Client
 
 PANELS = BY_FEATURE, BY_HOUR, TOP_TEN, ONE_CUSTOMER = "features", "hours of a week", "top ten", "one customer"
-COUNTED = f'from "{EVENTS}" where counted'
+COUNTED = f"from {EVENTS_TABLE} where counted"
 # The events of `bench meter` have their customer only in the key.
 OWNER = "split_part(_key, '/', 3)"
 Label = str | int
@@ -79,7 +78,7 @@ class Usage:
         counted = self.counted_anew() if is_first else COUNTED
         require(now >= self.earlier.end_ms, "the times of `bench meter` have begun their month again: repeat the run")
         statements = {
-            BY_FEATURE: TOTAL.replace(COUNTED, counted),
+            BY_FEATURE: f"select feature, sum(units) {counted} group by feature",
             BY_HOUR: f"""select date_trunc('hour', "time"), sum(units) {counted}"""
             f""" and "time" >= '{iso(now - WEEK_MS)}' group by 1 order by 1""",
             TOP_TEN: f"select {self.owner}, sum(units) {counted} group by 1 order by 2 desc, 1 limit 10",
