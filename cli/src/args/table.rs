@@ -17,10 +17,13 @@ pub enum TableCommand {
         #[arg(long, value_name = "NAME:TYPE")]
         column: Vec<Column>,
     },
-    /// Print the commands that declare tables for a sample of the rows with a prefix
+    /// Read all rows with a prefix, and print the commands that declare the tables which they prove
     Suggest {
         /// Prefix of the keys, such as usage/
         prefix: String,
+        /// The type of a field whose values leave a choice. Can be repeated
+        #[arg(long, value_name = "NAME:TYPE")]
+        column: Vec<Column>,
     },
     /// Read all rows of a table, and list those that do not fit its columns
     Check {

@@ -26,7 +26,9 @@ pub async fn run(global: &Global, command: TableCommand) -> Result<(), Failure> 
             change::alter(client, &name, key, column, &drop_column).await
         }
         TableCommand::Drop { name } => change::drop(client, &name).await,
-        TableCommand::Suggest { prefix } => suggest::run(global, client, &prefix).await,
+        TableCommand::Suggest { prefix, column } => {
+            suggest::run(global, client, &prefix, column).await
+        }
         TableCommand::Check { name, limit } => {
             check::run(global, client, &find(client, &name).await?.0, limit).await
         }

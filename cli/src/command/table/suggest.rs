@@ -1,34 +1,18 @@
-//! `table suggest`: proposes declarations from a sample.
+//! `table suggest`: proposes the declarations that all rows with a prefix prove.
 
 use super::describe;
 use crate::args::Global;
-use crate::failure::{Failure, NOT_FOUND};
+use crate::command::limit_step;
+use crate::failure::{Failure, NOT_FOUND, UNEXPECTED};
 use crate::output::{self, Format};
 use crate::text::shell_word;
-use isotherm_client::{Client, Entry, ScanOptions};
-use isotherm_schema::{Suggestion, suggest};
-use isotherm_types::{Key, KeyRange};
-use std::collections::BTreeMap;
+use isotherm_client::{Client, ScanOptions};
+use isotherm_schema::{Column, ColumnType, Suggester, Suggestion};
+use isotherm_types::KeyRange;
+use std::time::Instant;
 
-/// Most rows and bytes from each end of the table.
-const ROWS_MAX: u64 = 5000;
-const BYTES_MAX: usize = 32 << 20;
-
-async fn sample(client: &Client, prefix: &str) -> Result<BTreeMap<Key, Entry>, Failure> {
-    let mut rows = BTreeMap::new();
-    for reverse in [false, true] {
-        let (span, limit) = (KeyRange::prefix(prefix.as_bytes()), Some(ROWS_MAX));
-        let (mut scan, mut bytes) =
-            (client.scan(ScanOptions { span, limit, reverse, ..ScanOptions::default() }), 0);
-        while bytes < BYTES_MAX
-            && let Some(page) = scan.next_entries().await?
-        {
-            bytes +=
-                page.entries.iter().map(|(key, row)| key.len() + row.value.len()).sum::<usize>();
-            rows.extend(page.entries);
-        }
-    }
-    Ok(rows)
+fn column_flag(name: &str, kind: Option<ColumnType>) -> String {
+    format!("--column={}", shell_word(&format!("{name}:{}", kind.map_or("TYPE", ColumnType::name))))
 }
 
 fn command(Suggestion { name, table, .. }: &Suggestion) -> String {
@@ -43,15 +27,28 @@ fn command(Suggestion { name, table, .. }: &Suggestion) -> String {
     format!("isotherm table create {name}{}{columns}", flag("key", table.key().to_string()))
 }
 
-pub async fn run(global: &Global, client: &Client, typed: &str) -> Result<(), Failure> {
+pub async fn run(
+    global: &Global,
+    client: &Client,
+    typed: &str,
+    named: Vec<Column>,
+) -> Result<(), Failure> {
     if typed.is_empty() {
         return Err(Failure::usage("name a prefix: `isotherm sql 'SHOW TABLES'` lists them"));
     }
     // As in SQL, a name stands for the prefix with a slash.
     let prefix =
         format!("{typed}{}", if typed.ends_with(char::is_alphanumeric) { "/" } else { "" });
-    let rows = sample(client, &prefix).await?;
-    let all = suggest(&prefix, rows.iter().map(|(key, row)| (&key[..], &row.value[..], row.kind)));
+    let (span, started) = (KeyRange::prefix(prefix.as_bytes()), Instant::now());
+    let mut scan = client.scan(ScanOptions { span, ..ScanOptions::default() });
+    let (mut suggester, mut rows) = (Suggester::new(&prefix, named), 0);
+    loop {
+        limit_step(global, client, started);
+        let Some(page) = scan.next_entries().await? else { break };
+        rows += page.entries.len();
+        page.entries.iter().for_each(|(key, row)| suggester.add(key, &row.value, row.kind));
+    }
+    let all = suggester.finish(column_flag).map_err(|why| Failure::new(UNEXPECTED, why))?;
     if all.is_empty() {
         let why = format!(
             "no key that begins with {prefix:?} fits a pattern: `isotherm sql 'SHOW TABLES'` lists the prefixes"
@@ -72,8 +69,8 @@ pub async fn run(global: &Global, client: &Client, typed: &str) -> Result<(), Fa
         return output::json(&all.iter().map(described).collect());
     }
     output::stderr_line(&format!(
-        "This comes from {} at the two ends of the prefix. Rename the parts of the key, correct the types, and then run `isotherm table check`.",
-        output::count(rows.len(), "row")
+        "This comes from all keys with the prefix, {}. Rename the parts of the key as you like.",
+        output::count(rows, "row")
     ));
     all.iter().try_for_each(|own| output::line(&command(own)))
 }

@@ -4,6 +4,7 @@
 //! The meta service stores each [`Table`] as a setting, and SQL finds it among the [`Tables`]. Errors are sentences for the user.
 
 mod column;
+mod fields;
 mod pattern;
 mod suggestion;
 mod table;
@@ -11,6 +12,7 @@ mod table;
 mod tests;
 
 pub use column::{Column, ColumnType, nested_path};
+pub use fields::Fields;
 pub use pattern::{KeyPattern, with_doubled_braces};
-pub use suggestion::{Suggestion, suggest, suggest_fields};
-pub use table::{Misfit, Table, Tables};
+pub use suggestion::{Suggester, Suggestion};
+pub use table::{Misfit, Part, Table, Tables};

@@ -1,19 +1,22 @@
-//! Proposes declarations for a sample of rows. A person reads them before they count.
+//! Proposes declarations for all rows with a prefix.
 
 use crate::column::{Column, ColumnType};
+use crate::fields::Fields;
 use crate::pattern::with_doubled_braces;
 use crate::table::{NAME_BYTES_MAX, Table};
 use indexmap::IndexMap;
 use isotherm_plan::batch::{Cell, members};
-use isotherm_plan::value::{Time, Value};
+use isotherm_plan::value::Time;
 use isotherm_types::ValueKind;
 use std::cmp::Reverse;
 
 const SUGGESTIONS_MAX: usize = 5;
-/// More would rarely fit into a declaration.
-const FIELDS_MAX: usize = 200;
+/// Keys of further forms get no table.
+const GROUPS_MAX: usize = 64;
+/// Number of fields that are compared with a segment.
+const TWINS_MAX: usize = 8;
 
-/// A table for the sampled rows of one form.
+/// A table for the rows of one form.
 #[derive(Debug)]
 pub struct Suggestion {
     /// A name for it.
@@ -21,79 +24,117 @@ pub struct Suggestion {
     /// Its declaration.
     pub table: Table,
     /// The number of those rows.
-    pub rows: usize,
+    pub rows: u64,
     /// Whether some of their fields have no column.
     pub lacks_fields: bool,
 }
 
-struct Row<'a> {
-    /// Of the key after the prefix.
-    segments: Vec<&'a [u8]>,
-    cells: IndexMap<Vec<u8>, Cell<'a>>,
+/// What holds for all keys between two slashes.
+struct Segment {
+    /// The text that all have there.
+    constant: Option<Vec<u8>>,
+    are_days: bool,
+    are_months: bool,
+    /// The fields that repeat it, each with the number of rows in which it does.
+    twins: Vec<(Vec<u8>, u64)>,
 }
 
-/// The narrowest type of a cell that is not null.
-fn narrowest(cell: Cell<'_>) -> Option<ColumnType> {
-    let value = cell.value();
-    let is_id =
-        matches!(cell, Cell::Json([b'"', text @ .., b'"']) if text.iter().all(u8::is_ascii_digit));
-    let text = cell.spelling().to_text()?;
-    Some(match value.ordinal() {
-        _ if matches!(cell, Cell::Json([b'{' | b'[', ..])) => ColumnType::Json,
-        Value::Number(_) if is_id => ColumnType::Text,
-        Value::Number(_) if !text.contains(&b'.') && ColumnType::Bigint.fits(cell) => {
-            ColumnType::Bigint
+impl Segment {
+    fn add(&mut self, text: &[u8]) {
+        let is_date =
+            |suffix: &[u8]| Time::parse(&[text, suffix].concat()).is_some_and(Time::is_date);
+        self.constant.take_if(|own| own != text);
+        self.are_days = self.are_days && is_date(b"");
+        self.are_months = self.are_months && is_date(b"-01");
+    }
+
+    /// Compares it with a field of the row that has `earlier` ones before it.
+    fn compare(&mut self, text: &[u8], name: &[u8], cell: Cell<'_>, earlier: u64) {
+        let repeats = || cell.spelling().to_text().is_some_and(|own| own == text);
+        match self.twins.iter().position(|own| own.0 == name) {
+            Some(at) if self.twins[at].1 == earlier && repeats() => self.twins[at].1 += 1,
+            None if earlier == 0 && self.twins.len() < TWINS_MAX && repeats() => {
+                self.twins.push((name.to_vec(), 1))
+            }
+            _ => {}
         }
-        Value::Number(_) => ColumnType::Numeric,
-        Value::Time(_) if ColumnType::Date.fits(cell) => ColumnType::Date,
-        Value::Time(_) => ColumnType::Timestamptz,
-        _ if matches!(&text.to_ascii_lowercase()[..], b"true" | b"false") => ColumnType::Boolean,
-        _ => ColumnType::Text,
-    })
+    }
 }
 
-/// The type of most cells, so that a few placeholders do not make a column text.
-fn prevailing<'a>(cells: impl Iterator<Item = Cell<'a>>) -> ColumnType {
-    use ColumnType::{Bigint, Boolean, Date, Json, Numeric, Text, Timestamptz};
-    let all = Vec::from_iter(cells.filter_map(narrowest));
-    let count = |family: &[ColumnType]| all.iter().filter(|own| family.contains(own)).count();
-    let families: [&[ColumnType]; 4] =
-        [&[Numeric, Bigint], &[Timestamptz, Date], &[Boolean], &[Json]];
-    let family = families.into_iter().find(|family| 2 * count(family) > all.len());
-    family.into_iter().flatten().copied().find(|own| all.contains(own)).unwrap_or(Text)
+/// The rows whose keys have one number of segments, and which all are records or all are none.
+struct Group {
+    segments: Vec<Segment>,
+    fields: Fields,
+    rows: u64,
 }
 
-/// The word that all rows have in a segment. The first can be the only customer of the sample, and the last the id of a record.
-fn literal(rows: &[Row<'_>], at: usize, are_records: bool) -> Option<String> {
-    let first = &rows[0].segments;
-    let is_literal = at > 0
-        && !(are_records && at + 1 == first.len())
-        && first[at].iter().all(|byte| byte.is_ascii_alphabetic() || b"_-".contains(byte))
-        && rows.iter().all(|row| row.segments[at] == first[at]);
-    is_literal.then(|| String::from_utf8_lossy(first[at]).into_owned())
-}
+impl Group {
+    /// The word that all rows have in a segment. The first can be the only customer so far, and the last the id of a record.
+    fn literal(&self, at: usize, are_records: bool) -> Option<String> {
+        let word = self.segments[at].constant.as_ref()?;
+        let is_literal = at > 0
+            && !(are_records && at + 1 == self.segments.len())
+            && word.iter().all(|byte| byte.is_ascii_alphabetic() || b"_-".contains(byte));
+        is_literal.then(|| String::from_utf8_lossy(word).into_owned())
+    }
 
-/// The field that repeats a segment in all rows.
-fn twin<'f>(rows: &[Row<'_>], at: usize, fields: &'f [Column]) -> Option<&'f Column> {
-    fields.iter().filter(|own| !own.name.contains(['{', '}', '/'])).find(|field| {
-        rows.iter().all(|row| {
-            let text =
-                row.cells.get(field.name.as_bytes()).and_then(|own| own.spelling().to_text());
-            field.name != Column::VALUE && text.is_some_and(|text| text == row.segments[at])
-        })
-    })
-}
+    /// The field that repeats a segment in all rows.
+    fn twin(&self, at: usize) -> Option<&str> {
+        let in_all = self.segments[at].twins.iter().filter(|own| own.1 == self.rows);
+        let mut names = in_all.filter_map(|own| str::from_utf8(&own.0).ok());
+        names.find(|name| *name != Column::VALUE && !name.contains(['{', '}', '/']))
+    }
 
-fn part_name(rows: &[Row<'_>], at: usize) -> String {
-    let are_dates = |suffix: &[u8]| {
-        let parsed = |row: &Row<'_>| Time::parse(&[row.segments[at], suffix].concat());
-        rows.iter().all(|row| parsed(row).is_some_and(Time::is_date))
-    };
-    match at + 1 {
-        _ if are_dates(b"") => "day".to_owned(),
-        _ if are_dates(b"-01") => "month".to_owned(),
-        number if number == rows[0].segments.len() => "id".to_owned(),
-        number => format!("part{number}"),
+    fn part_name(&self, at: usize) -> String {
+        match at + 1 {
+            _ if self.segments[at].are_days => "day".to_owned(),
+            _ if self.segments[at].are_months => "month".to_owned(),
+            number if number == self.segments.len() => "id".to_owned(),
+            number => format!("part{number}"),
+        }
+    }
+
+    /// A key that only a pattern fits which fits all its keys.
+    fn typical_key(&self, prefix: &str) -> Vec<u8> {
+        let segments = self.segments.iter().map(|own| own.constant.as_deref().unwrap_or(b"0"));
+        [prefix.as_bytes(), &Vec::from_iter(segments).join(&b'/')].concat()
+    }
+
+    fn suggestion(
+        &self,
+        prefix: &str,
+        are_records: bool,
+        columns: Vec<Column>,
+    ) -> Option<Suggestion> {
+        let (mut words, mut segments, mut parts) =
+            (vec![prefix.to_owned()], Vec::new(), Vec::new());
+        for at in 0..self.segments.len() {
+            if let Some(word) = self.literal(at, are_records) {
+                segments.push(word.clone());
+                words.push(word);
+                continue;
+            }
+            let twin = self.twin(at).map(str::to_owned);
+            let twin = twin.filter(|name| {
+                !parts.contains(name) && columns.iter().any(|own| own.name == *name)
+            });
+            let is_taken = |name: &str| {
+                let mut all = columns.iter().map(|own| &own.name).chain(&parts);
+                all.any(|own| own.eq_ignore_ascii_case(name))
+            };
+            let name = twin.unwrap_or_else(|| {
+                let mut name = self.part_name(at);
+                while is_taken(&name) {
+                    name.insert_str(0, "key_");
+                }
+                name
+            });
+            segments.push(format!("{{{name}}}"));
+            parts.push(name);
+        }
+        let key = format!("{}{}", with_doubled_braces(prefix), segments.join("/"));
+        let (table, lacks_fields) = Table::with_first_columns(&key.parse().ok()?, columns).ok()?;
+        Some(Suggestion { name: table_name(&words), table, rows: self.rows, lacks_fields })
     }
 }
 
@@ -106,106 +147,78 @@ fn table_name(words: &[String]) -> String {
     if Table::check_name(&name).is_ok() { name } else { "records".to_owned() }
 }
 
-fn fields(rows: &[Row<'_>]) -> (Vec<Column>, bool) {
-    let (mut all, mut lacks_fields) = (IndexMap::<String, Column>::new(), false);
-    for name in rows.iter().flat_map(|row| row.cells.keys()) {
-        let text = str::from_utf8(name).ok().filter(|own| Column::check_name(own).is_ok());
-        match text.map(|text| (text, all.get(&text.to_lowercase()))) {
-            Some((text, None)) if all.len() < FIELDS_MAX => {
-                let kind = prevailing(rows.iter().filter_map(|row| row.cells.get(name).copied()));
-                all.insert(text.to_lowercase(), Column { name: text.to_owned(), kind });
+/// Takes the rows with a prefix one by one, in bounded memory.
+pub struct Suggester {
+    prefix: String,
+    named: Vec<Column>,
+    groups: IndexMap<(usize, bool), Group>,
+}
+
+impl Suggester {
+    /// The fields of the `named` columns get their types.
+    pub fn new(prefix: &str, named: Vec<Column>) -> Self {
+        Self { prefix: prefix.to_owned(), named, groups: IndexMap::new() }
+    }
+
+    /// Adds a row whose key begins with the prefix.
+    pub fn add(&mut self, key: &[u8], value: &[u8], kind: ValueKind) {
+        let rest = key.strip_prefix(self.prefix.as_bytes()).unwrap_or_default();
+        let texts = Vec::from_iter(rest.split(|byte| *byte == b'/'));
+        let form = (texts.len(), members(value, kind, |_, _| {}));
+        let has_room = self.groups.len() < GROUPS_MAX || self.groups.contains_key(&form);
+        if !has_room || texts.iter().any(|own| own.is_empty()) {
+            return;
+        }
+        let Group { segments, fields, rows } = self.groups.entry(form).or_insert_with(|| {
+            let segment = |text: &&[u8]| Segment {
+                constant: Some(text.to_vec()),
+                are_days: true,
+                are_months: true,
+                twins: Vec::new(),
+            };
+            Group {
+                segments: texts.iter().map(segment).collect(),
+                fields: Fields::new(self.named.clone()),
+                rows: 0,
             }
-            Some((text, Some(known))) if known.name == text => {}
-            _ => lacks_fields = true,
-        }
+        });
+        segments.iter_mut().zip(&texts).for_each(|(segment, text)| segment.add(text));
+        let place = || format!("the row {:?}", String::from_utf8_lossy(key));
+        fields.add(value, kind, place, |name, cell| {
+            segments
+                .iter_mut()
+                .zip(&texts)
+                .for_each(|(own, text)| own.compare(text, name, cell, *rows));
+        });
+        *rows += 1;
     }
-    (all.into_values().collect(), lacks_fields)
-}
 
-/// The columns for the fields of some records, and whether any field has none.
-pub fn suggest_fields<'a>(
-    records: impl IntoIterator<Item = (&'a [u8], ValueKind)>,
-) -> (Vec<Column>, bool) {
-    let row = |(value, kind): (&'a [u8], ValueKind)| Row {
-        segments: Vec::new(),
-        cells: cells(value, kind).0,
-    };
-    fields(&Vec::from_iter(records.into_iter().map(row)))
-}
-
-/// Also returns whether the value is a record.
-fn cells(value: &[u8], kind: ValueKind) -> (IndexMap<Vec<u8>, Cell<'_>>, bool) {
-    let mut cells = IndexMap::new();
-    let is_record = members(value, kind, |name, cell| {
-        cells.entry(name.to_vec()).or_insert(cell);
-    });
-    cells.extend((!is_record).then(|| (Column::VALUE.into(), Cell::Plain(value))));
-    (cells, is_record)
-}
-
-fn of_group(prefix: &str, rows: &[Row<'_>], are_records: bool) -> Option<Suggestion> {
-    let (mut columns, mut lacks_fields) = fields(rows);
-    let (mut words, mut segments, mut parts) = (vec![prefix.to_owned()], Vec::new(), Vec::new());
-    for at in 0..rows[0].segments.len() {
-        if let Some(word) = literal(rows, at, are_records) {
-            segments.push(word.clone());
-            words.push(word);
-            continue;
+    /// A table for each of the most frequent forms of rows. Fails as [`Fields::columns`] does.
+    pub fn finish(
+        mut self,
+        flag: impl Fn(&str, Option<ColumnType>) -> String,
+    ) -> Result<Vec<Suggestion>, String> {
+        let is_seen =
+            |name: &str| self.groups.values().any(|own| own.fields.names().any(|own| own == name));
+        if let Some(unknown) = self.named.iter().find(|own| !is_seen(&own.name)) {
+            return Err(format!("no row has the field {:?}", unknown.name));
         }
-        let twin = twin(rows, at, &columns).filter(|own| !parts.contains(&own.name));
-        let mut name = twin.map_or_else(|| part_name(rows, at), |own| own.name.clone());
-        let is_taken = |name: &str| {
-            let mut all = columns.iter().map(|own| &own.name).chain(&parts);
-            all.any(|own| own.eq_ignore_ascii_case(name))
-        };
-        while twin.is_none() && is_taken(&name) {
-            name.insert_str(0, "key_");
-        }
-        segments.push(format!("{{{name}}}"));
-        parts.push(name);
-    }
-    let key = format!("{}{}", with_doubled_braces(prefix), segments.join("/"));
-    loop {
-        match Table::new(key.parse().ok()?, columns.clone()) {
-            Ok(table) => {
-                let (name, rows) = (table_name(&words), rows.len());
-                return Some(Suggestion { name, table, rows, lacks_fields });
+        self.groups.sort_by_cached_key(|_, group| Reverse(group.rows));
+        let mut all = Vec::<Suggestion>::new();
+        for ((count, are_records), group) in self.groups.iter().take(SUGGESTIONS_MAX) {
+            // A broken record has the keys of the others.
+            if all.iter().any(|own| own.table.has_key(&group.typical_key(&self.prefix))) {
+                continue;
             }
-            Err(_) => lacks_fields = columns.pop().map(|_| true)?,
-        }
-    }
-}
-
-/// A table for each of the most frequent forms among the keys, values and kinds of `rows`, whose keys begin with `prefix`.
-pub fn suggest<'a>(
-    prefix: &str,
-    rows: impl IntoIterator<Item = (&'a [u8], &'a [u8], ValueKind)>,
-) -> Vec<Suggestion> {
-    let mut groups = IndexMap::<_, Vec<_>>::new();
-    for (key, value, kind) in rows {
-        let rest = key.strip_prefix(prefix.as_bytes()).unwrap_or_default();
-        let segments = Vec::from_iter(rest.split(|byte| *byte == b'/'));
-        let (cells, is_record) = cells(value, kind);
-        if segments.iter().all(|own| !own.is_empty()) {
-            groups.entry((segments.len(), is_record)).or_default().push(Row { segments, cells });
-        }
-    }
-    groups.sort_by_cached_key(|_, rows| Reverse(rows.len()));
-    let mut all = Vec::<Suggestion>::new();
-    for ((_, are_records), rows) in groups.iter().take(SUGGESTIONS_MAX) {
-        // A broken record has the keys of the others.
-        let is_covered = |row: &Row<'_>| {
-            let key = [prefix.as_bytes(), &row.segments.join(&b'/')].concat();
-            all.iter().any(|own| own.table.has_key(&key))
-        };
-        if !rows.iter().all(is_covered)
-            && let Some(mut new) = of_group(prefix, rows, *are_records)
-        {
-            if all.iter().any(|own| own.name == new.name) {
-                new.name = format!("{}_{}", new.name, all.len() + 1);
+            let (columns, lacks_fields) = group.fields.columns(group.twin(count - 1), &flag)?;
+            if let Some(mut new) = group.suggestion(&self.prefix, *are_records, columns) {
+                if all.iter().any(|own| own.name == new.name) {
+                    new.name = format!("{}_{}", new.name, all.len() + 1);
+                }
+                new.lacks_fields |= lacks_fields;
+                all.push(new);
             }
-            all.push(new);
         }
+        Ok(all)
     }
-    all
 }

@@ -2,6 +2,7 @@
 
 use crate::column::{Column, ColumnType, nested_path};
 use crate::pattern::KeyPattern;
+use bytes::Bytes;
 use isotherm_plan::batch::{Cell, Extractor, Places, Records, members};
 use isotherm_plan::expr::{Op, key_shape};
 use isotherm_plan::value::Value;
@@ -43,6 +44,27 @@ pub enum Misfit<'t> {
     NoRecord,
 }
 
+/// A part of one key.
+#[derive(Debug)]
+pub struct Part<'t> {
+    /// Its column.
+    pub column: &'t Column,
+    text: Bytes,
+}
+
+impl Part<'_> {
+    /// Whether it has the type of its column.
+    pub fn fits(&self) -> bool {
+        self.column.kind.fits(Cell::Plain(&self.text))
+    }
+
+    /// Whether this field has its name and another value, which the table would hide.
+    pub fn contradicts(&self, name: &[u8], cell: Cell<'_>) -> bool {
+        self.column.name.as_bytes() == name
+            && cell.spelling().to_text().is_some_and(|text| text != self.text)
+    }
+}
+
 impl Table {
     /// How the names of the settings that declare tables begin.
     pub const SETTING: &str = "table.";
@@ -70,6 +92,20 @@ impl Table {
             ));
         }
         Ok(table)
+    }
+
+    /// A table with as many of the first `columns` as a declaration can have. Also returns whether any is left out.
+    pub fn with_first_columns(
+        key: &KeyPattern,
+        mut columns: Vec<Column>,
+    ) -> Result<(Self, bool), String> {
+        let count = columns.len();
+        loop {
+            match Self::new(key.clone(), columns.clone()) {
+                Ok(table) => return Ok((table, columns.len() < count)),
+                Err(why) => columns.pop().ok_or(why)?,
+            };
+        }
     }
 
     /// Refuses a name that no table can have.
@@ -118,6 +154,13 @@ impl Table {
     /// Whether the row with this key belongs to it.
     pub fn has_key(&self, key: &[u8]) -> bool {
         key_shape::matches(key, &self.shape)
+    }
+
+    /// The parts of a key, if its row belongs to the table.
+    pub fn parts_of(&self, key: &[u8]) -> Option<Vec<Part<'_>>> {
+        let key = [self.has_key(key).then(|| Value::text(key))?];
+        let parts = self.columns().map_while(|(column, part)| Some((column, part?)));
+        parts.map(|(column, op)| Some(Part { column, text: op.apply(&key).to_text()? })).collect()
     }
 
     /// What is wrong with one of its rows.

@@ -1,4 +1,4 @@
-use crate::{Column, KeyPattern, Misfit, Table, suggest};
+use crate::{Column, KeyPattern, Misfit, Suggester, Table};
 use bytes::Bytes;
 use isotherm_plan::expr::Op;
 use isotherm_plan::value::Value;
@@ -77,6 +77,17 @@ fn rows_that_do_not_fit_are_named_with_their_values() {
     assert_eq!(shown("u/1", r#"{"j":"[]","a":{"n":0.5}}"#), r#"j=\"[]\" a.n=0.5"#);
 }
 
+fn suggested(rows: &[(&str, &str)], named: &[&str]) -> Result<Vec<String>, String> {
+    let named = named.iter().map(|own| own.parse()).collect::<Result<_, _>>()?;
+    let mut suggester = Suggester::new("usage/", named);
+    for (key, value) in rows {
+        suggester.add(key.as_bytes(), value.as_bytes(), ValueKind::String);
+    }
+    let all = suggester
+        .finish(|name, kind| format!("{name}:{}", kind.map_or("TYPE", |own| own.name())))?;
+    Ok(all.iter().map(|own| format!("{} {}", own.name, own.table)).collect())
+}
+
 #[test]
 fn counters_beside_events_get_a_table_of_their_own() {
     let rows = [
@@ -84,22 +95,57 @@ fn counters_beside_events_get_a_table_of_their_own() {
             "usage/acme/2026-03/event/1",
             r#"{"who":"acme","units":2,"price":1,"zip":"02134","id":7}"#,
         ),
-        ("usage/acme/2026-03/event/2", r#"{"who":"acme","units":"N/A","at":"2026-03-01"}"#),
+        ("usage/acme/2026-03/event/2", r#"{"who":"acme","units":null,"at":"2026-03-01"}"#),
         ("usage/acme/2026-03/event/3", r#"{"units":NaN}"#),
         ("usage/acme/2026-03/used", "9"),
         ("usage/bolt/2026-03/used", "100"),
         (
             "usage/bolt/2026-04/event/1",
-            r#"{"who":"bolt","units":3,"price":"0.5","at":"2026-04-01T10:00Z"}"#,
+            r#"{"who":"bolt","units":3,"price":0.5,"at":"2026-04-01T10:00Z"}"#,
         ),
     ];
-    let rows = rows.map(|(key, value)| (key.as_bytes(), value.as_bytes(), ValueKind::String));
-    let all = suggest("usage/", rows).into_iter().map(|own| format!("{} {}", own.name, own.table));
     let expected = [
         r#"usage_event {"key":"usage/{who}/{month}/event/{key_id}","columns":["units:bigint","price:numeric","zip:text","id:bigint","at:timestamptz"]}"#,
         r#"usage_used {"key":"usage/{part1}/{month}/used","columns":["_value:bigint"]}"#,
     ];
-    assert_eq!(Vec::from_iter(all), expected);
+    assert_eq!(suggested(&rows, &[]).expect("proven"), expected);
+}
+
+#[test]
+fn type_is_proven_by_all_values_or_left_to_the_user() {
+    for (values, named, expected) in [
+        ("1|2.5|null", None, Ok("a:numeric")),
+        (r#""2.20"|"2.2"|"2.1.4""#, None, Ok("a:text")),
+        (r#""10"|"010""#, None, Ok("a:text")),
+        (r#""Emma"|"Dune"|"1984""#, None, Ok("a:text")),
+        (r#"true|"false""#, None, Ok("a:boolean")),
+        (
+            r#""9"|"120""#,
+            None,
+            Err(r#""9" in the row "usage/0": choose its type with a:numeric or a:text"#),
+        ),
+        (r#"1.1|"1.10""#, None, Err("a:numeric or a:text")),
+        (r#""9"|"120"|"N/A""#, None, Err("with a:text")),
+        (r#""13.03.2026""#, None, Err("with a:text")),
+        (r#"1|2|"N/A""#, None, Err(r#"1 in the row "usage/0" and "N/A" in the row "usage/2""#)),
+        (r#"null|"""#, None, Err("no value in any row: choose its type with a:TYPE")),
+        (r#""9"|"120""#, Some("a:bigint"), Ok("a:bigint")),
+        ("1|1.5", Some("a:bigint"), Err(r#"1.5 in the row "usage/1" does not fit"#)),
+        (r#""{}""#, Some("a:json"), Err("does not fit")),
+        ("1", Some("b:text"), Err(r#"no row has the field "b""#)),
+    ] {
+        let row = |(n, value)| (format!("usage/{n}"), format!(r#"{{"a":{value}}}"#));
+        let rows = Vec::from_iter(values.split('|').enumerate().map(row));
+        let rows = Vec::from_iter(rows.iter().map(|(key, value)| (&key[..], &value[..])));
+        match (suggested(&rows, named.as_slice()), expected) {
+            (Ok(all), Ok(column)) => assert!(all[0].contains(column), "{values}: {all:?}"),
+            (Err(why), Err(part)) => assert!(why.contains(part), "{values}: {why}"),
+            (found, _) => panic!("{values}: {found:?}"),
+        }
+    }
+    let rows = [("usage/1", r#"{"id":"1","units":1}"#), ("usage/2", r#"{"id":"2","Units":2}"#)];
+    assert!(suggested(&rows[..1], &[]).is_ok(), "an id can be a number in quotes");
+    assert!(suggested(&rows, &[]).is_err_and(|why| why.contains("one spelling")));
 }
 
 proptest! {
