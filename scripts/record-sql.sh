@@ -19,7 +19,7 @@ records() {
             printf "%d,r%d,s%d,%d,%d,%d.%02d,%d%09d,2026-%02d-%02d,note %d\n", id, pick(5), pick(3), pick(5000), pick(50),
                 pick(90000), pick(100), 1 + pick(900), pick(1e9), 1 + pick(12), 1 + pick(28), pick(1e6)
         }
-    }' | "$BIN" import - --record --key id --prefix orders/ >/dev/null
+    }' | "$BIN" import - --record --key id --prefix orders/ --overwrite >/dev/null
 }
 
 QUERIES="

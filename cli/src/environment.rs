@@ -26,12 +26,13 @@ pub const PROCESS_VARIABLES: [&str; 12] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 43] = [
+const COMMAND_LINE_ONLY: [(&str, &str); 45] = [
     ("put", "ttl"),
     ("cas", "ttl"),
     ("incr", "ttl"),
     ("import", "ttl"),
     ("import", "resume"),
+    ("import", "overwrite"),
     // With one id for all transactions, only the first would be applied.
     ("txn", "request-id"),
     ("txn", "request-since"),
@@ -41,6 +42,7 @@ const COMMAND_LINE_ONLY: [(&str, &str); 43] = [
     ("alter", "key"),
     ("alter", "column"),
     ("alter", "drop-column"),
+    ("suggest", "column"),
     ("decommission", "allow-zone-risk"),
     ("can-stop", "no-reserve"),
     ("apply", "yes"),

@@ -70,12 +70,18 @@ pub struct Import {
     /// Store the whole row as the value, as a JSON object. Rows without a key are numbered
     #[arg(long, conflicts_with = "value")]
     pub record: bool,
-    /// Store records with null for missing cells, and declare them as this table. The default prefix is then NAME/
+    /// Store records in this table, with its types and keys. A new table is declared, by default with the prefix NAME/
     #[arg(long, value_name = "NAME", conflicts_with = "value")]
     pub table: Option<String>,
     /// Repeat the import of numbered rows that printed this id: write over its rows instead of adding them again
     #[arg(long, value_name = "ID")]
     pub resume: Option<NonZeroU64>,
+    /// Replace a different row with the same key, in the cluster or earlier in the files. Plain keys and values always do
+    #[arg(long)]
+    pub overwrite: bool,
+    /// Import the other records if some lines cannot be stored. The exit code is 1 all the same
+    #[arg(long)]
+    pub skip_bad_lines: bool,
     /// Show the first rows as they would be stored, check the others, and write nothing
     #[arg(long)]
     pub dry_run: bool,
@@ -156,13 +162,13 @@ struct FileForm {
     /// Mark between thousands: ',', '.', space, apostrophe or none
     #[arg(long, help_heading = FORM, value_name = "MARK", value_parser = thousands)]
     thousands: Option<Thousands>,
-    /// What to do with a last row that has a name such as Total
+    /// What to do with totals, such as a last row named Total, and with notes below the rows
     #[arg(long, help_heading = FORM)]
     total_row: Option<TotalRow>,
     /// Names in records: as in the header, or in lower case with _ for spaces
     #[arg(long, help_heading = FORM)]
     field_names: Option<FieldNames>,
-    /// Store a column of records as text or number, such as zip=text. Can be repeated
+    /// Type of a column of records, such as zip=text: text, number, boolean, date, timestamp or json. Can be repeated
     #[arg(long, help_heading = FORM, value_name = "COLUMN=TYPE")]
     r#type: Vec<tables::NamedType>,
     /// Format of dates in records, such as '%d/%m/%Y', or 'paid=%d/%m/%Y' for one column. Can be repeated
@@ -171,10 +177,10 @@ struct FileForm {
     /// Store cells with exactly this text as null in records, such as '' or NULL. Can be repeated
     #[arg(long, help_heading = FORM, value_name = "TEXT", allow_negative_numbers = true)]
     null: Vec<String>,
-    /// Keep other empty cells and placeholders as text, without a warning
+    /// Keep other empty cells and placeholders as text, instead of null
     #[arg(long, help_heading = FORM)]
     no_null: bool,
-    /// Add empty cells to rows that are shorter than the header
+    /// Add empty cells to rows that are shorter than the header, or below a merged cell
     #[arg(long, help_heading = FORM)]
     fill_rows: bool,
     /// JSON field whose array has the rows, such as data.items
@@ -270,6 +276,8 @@ impl Import {
             ("--table", self.table.is_some()),
             ("a further file", !self.more_files.is_empty()),
             ("--resume", self.resume.is_some()),
+            ("--overwrite", self.overwrite),
+            ("--skip-bad-lines", self.skip_bad_lines),
             ("--ttl", self.ttl.is_some()),
             ("--presplit", self.presplit.is_some()),
             ("--sheet", form.sheet.is_some()),
@@ -318,6 +326,7 @@ impl Import {
             format: self.format.map(Into::into),
             format_by_name: tables::Format::by_name(file),
             path: (file.as_os_str() != "-" && file.is_file()).then(|| file.to_owned()),
+            copy: None,
             partition: None,
             sheet: form.sheet.clone(),
             key: self.key.clone(),
@@ -352,9 +361,9 @@ impl Import {
             types: form.r#type.clone(),
             date_formats: form.date_format.clone(),
             nulls: form.null.clone(),
-            drops_missing: self.table.is_some() && !form.no_null,
             keeps_missing: form.no_null,
-            survey: tables::Survey::default(),
+            is_for_table: self.table.is_some(),
+            survey: Default::default(),
         })
     }
 }

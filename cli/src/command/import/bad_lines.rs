@@ -1,6 +1,9 @@
-//! The error of an import that had bad lines.
+//! The lines of an import that cannot be stored.
 
 use crate::failure::{Failure, UNEXPECTED};
+
+/// Number of bad lines that are reported individually.
+const REPORTED_MAX: u64 = 20;
 
 #[derive(Default)]
 pub struct BadLines {
@@ -9,21 +12,36 @@ pub struct BadLines {
 }
 
 impl BadLines {
-    pub fn add(&mut self, number: u64, why: &str) {
-        if self.count == 0 {
-            self.first = format!("line {number}: {why}");
-        }
+    pub fn add(&mut self, number: u64, why: &str, report: impl Fn(&str)) {
         self.count += 1;
+        if self.count <= REPORTED_MAX {
+            let line = format!("line {number}: {why}");
+            report(&line);
+            if self.count == 1 {
+                self.first = line;
+            }
+        }
+    }
+
+    /// The result of an import that has left them out.
+    pub fn result(&self) -> Result<(), Failure> {
+        self.failure(|lines| format!("left out {lines}"))
+    }
+
+    /// The result of a check that accepts none.
+    pub fn refusal(&self) -> Result<(), Failure> {
+        self.failure(|lines| {
+            format!("cannot store {lines}; --skip-bad-lines imports the other lines")
+        })
     }
 
     /// The error repeats the first cause, because the last line is often all that is read.
-    pub fn result(&self) -> Result<(), Failure> {
-        let first = &self.first;
-        let message = match self.count {
+    fn failure(&self, message: impl Fn(&str) -> String) -> Result<(), Failure> {
+        let lines = match self.count {
             0 => return Ok(()),
-            1 => format!("left out {first}"),
-            count => format!("left out {count} lines, first {first}"),
+            1 => self.first.clone(),
+            count => format!("{count} lines, first {}", self.first),
         };
-        Err(Failure::new(UNEXPECTED, message))
+        Err(Failure::new(UNEXPECTED, message(&lines)))
     }
 }

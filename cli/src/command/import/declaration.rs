@@ -1,35 +1,79 @@
-//! `--table`: declares the imported rows as a table.
+//! `--table`: checks the rows against their table, or finds the one that they prove.
 
+use super::files::Place;
 use super::first_query;
 use crate::args::{Global, Import};
 use crate::command::table::{check_hides_nothing, create, declared};
-use crate::failure::Failure;
-use crate::output;
-use crate::text::Encoding;
-use bytes::Bytes;
+use crate::failure::{Failure, UNEXPECTED};
+use crate::text::{Encoding, shell_word};
 use isotherm_client::Client;
-use isotherm_schema::{Column, ColumnType, KeyPattern, Table, suggest_fields, with_doubled_braces};
-use isotherm_tables::{KeyTemplate, Line, Summary};
+use isotherm_schema::{Column, ColumnType, Fields, Table, with_doubled_braces};
+use isotherm_tables::{KeyTemplate, Kind, Options, Survey};
 use isotherm_types::ValueKind;
 
-/// The first rows show the fields of JSON.
-const ROWS_MAX: usize = 10_000;
-const BYTES_MAX: usize = 16 << 20;
+/// The types of `--type`. A number is never a `bigint`, because the next file can have 0.5.
+const KINDS: [(Kind, ColumnType, &str); 6] = [
+    (Kind::Text, ColumnType::Text, "text"),
+    (Kind::Number, ColumnType::Numeric, "number"),
+    (Kind::Boolean, ColumnType::Boolean, "boolean"),
+    (Kind::Date, ColumnType::Date, "date"),
+    (Kind::Timestamp, ColumnType::Timestamptz, "timestamp"),
+    (Kind::Json, ColumnType::Json, "json"),
+];
+
+fn widened(kind: ColumnType) -> ColumnType {
+    if kind == ColumnType::Bigint { ColumnType::Numeric } else { kind }
+}
+
+fn type_flag(column: &str, kind: Option<ColumnType>) -> String {
+    let name = KINDS.iter().find(|own| Some(own.1) == kind).map_or("TYPE", |own| own.2);
+    let flag = format!("--type {}", shell_word(&format!("{column}={name}")));
+    if kind.is_some() {
+        flag
+    } else {
+        flag + ", where TYPE is " + &KINDS.map(|own| own.2).join(", ")
+    }
+}
+
+/// Whether [`Declaration::pattern`] can have made up the name of this part.
+fn is_made_up(part: &str) -> bool {
+    let rest = part.trim_start_matches("row_").strip_prefix("key");
+    rest.is_some_and(|number| number.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
+/// The template for the keys of a table: its parts are columns of the file, but for a last one that numbers the rows.
+fn template_of(table: &Table) -> String {
+    let pattern = table.key().to_string();
+    let last = table.key().parts().last().map(|(name, _)| name).filter(|name| is_made_up(name));
+    match last.and_then(|name| pattern.rsplit_once(&format!("{{{name}}}"))) {
+        Some((start, end)) => format!("{start}{{}}{end}"),
+        None => pattern,
+    }
+}
 
 /// Sets the flags that `--table` implies.
-pub fn complete(global: &Global, args: &mut Import) -> Result<(), Failure> {
-    let Some(name) = &args.table else { return Ok(()) };
-    Table::check_name(name).map_err(Failure::usage)?;
-    if global.encoding() != Encoding::Text {
-        return Err(Failure::usage("--table needs keys of text: leave out --hex and --base64"));
-    }
-    if first_query::prefix(global, args).is_empty() {
-        args.prefix = format!("{name}/");
-    }
-    let of_key = format!("{{{}}}", args.key.take().unwrap_or_default());
+fn complete(args: &mut Import, name: &str, known: Option<&Table>) -> Result<(), Failure> {
+    let start = known.map(|table| String::from_utf8_lossy(&table.key().prefix()).into_owned());
+    let has_key = args.key.is_some() || args.key_template.is_some();
+    let text = match known {
+        Some(table)
+            if !has_key && (args.prefix.is_empty() || start.as_ref() == Some(&args.prefix)) =>
+        {
+            args.prefix.clear();
+            template_of(table)
+        }
+        _ => {
+            if args.prefix.is_empty()
+                && args.key_template.as_ref().is_none_or(|own| own.start.is_empty())
+            {
+                args.prefix = start.unwrap_or_else(|| format!("{name}/"));
+            }
+            format!("{{{}}}", args.key.take().unwrap_or_default())
+        }
+    };
     let mut template = match args.key_template.take() {
         Some(template) => template,
-        None => of_key
+        None => text
             .parse()
             .map_err(|_| Failure::usage("with --table, give a --key with braces by its number"))?,
     };
@@ -38,7 +82,7 @@ pub fn complete(global: &Global, args: &mut Import) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What the rows show of their table.
+/// The table of an import.
 pub struct Declaration {
     name: String,
     /// Precedes the template.
@@ -46,74 +90,171 @@ pub struct Declaration {
     template: KeyTemplate,
     /// It was declared before, and stays as it is.
     known: Option<Table>,
-    /// Number of rows whose keys do not fit that.
-    outside: usize,
-    sample: Vec<(Bytes, ValueKind)>,
-    bytes: usize,
-}
-
-fn type_of(column: &isotherm_tables::ColumnType) -> ColumnType {
-    match column.kind {
-        "number" => ColumnType::Numeric,
-        "date" => ColumnType::Date,
-        "timestamp" => ColumnType::Timestamptz,
-        "boolean" => ColumnType::Boolean,
-        "json" => ColumnType::Json,
-        _ => ColumnType::Text,
-    }
+    /// The columns that `--type` names.
+    named: Vec<Column>,
+    fields: Fields,
+    /// The table that the rows prove, if none is known.
+    new: Option<Table>,
 }
 
 impl Declaration {
-    /// `None` without `--table`. Fails before anything is written if the table cannot have its name, or no key with this `start`.
+    /// `None` without `--table`, for which it completes `args`. Fails if the table cannot have its name, or no key of this import.
     pub async fn new(
-        client: &Client,
-        args: &Import,
-        start: &[u8],
+        global: &Global,
+        client: Option<&Client>,
+        args: &mut Import,
     ) -> Result<Option<Self>, Failure> {
-        let (Some(name), Some(template)) = (args.table.clone(), &args.key_template) else {
-            return Ok(None);
+        let Some(name) = args.table.clone() else { return Ok(None) };
+        Table::check_name(&name).map_err(Failure::usage)?;
+        if global.encoding() != Encoding::Text {
+            return Err(Failure::usage("--table needs keys of text: leave out --hex and --base64"));
+        }
+        let known = match client {
+            Some(client) => declared(client).await?.get(&name).cloned(),
+            None => None,
         };
-        let known = declared(client).await?.get(&name).cloned();
-        match &known {
-            Some(table) if !start.starts_with(&table.key().prefix()) => {
+        complete(args, &name, known.as_ref())?;
+        let start = first_query::prefix(global, args);
+        match (&known, client) {
+            (Some(table), _) if start.iter().zip(table.key().prefix()).any(|(a, b)| *a != b) => {
                 return Err(Failure::usage(format!(
                     "the table {name} has the keys {:?}: give --prefix or --key-template for those, or use another name",
                     table.key().to_string()
                 )));
             }
-            Some(_) => {}
-            None => check_hides_nothing(client, &name, start).await?,
+            (None, Some(client)) => check_hides_nothing(client, &name, &start).await?,
+            _ => {}
         }
-        let (prefix, template) = (args.prefix.clone(), template.parsed.clone());
-        Ok(Some(Self { name, prefix, template, known, outside: 0, sample: Vec::new(), bytes: 0 }))
+        Ok(args.key_template.as_ref().map(|template| Self {
+            name,
+            prefix: args.prefix.clone(),
+            template: template.parsed.clone(),
+            known,
+            named: Vec::new(),
+            fields: Fields::new(Vec::new()),
+            new: None,
+        }))
     }
 
-    pub fn add(&mut self, line: &Line) {
-        let Line::Row(_, key, value, kind, _) = line else { return };
-        self.outside += usize::from(self.known.as_ref().is_some_and(|table| !table.has_key(key)));
-        if self.sample.len() < ROWS_MAX && self.bytes < BYTES_MAX {
-            self.sample.push((value.clone(), *kind));
-            self.bytes += value.len();
+    /// The columns of the table, if it exists.
+    pub fn survey(&self) -> Survey {
+        let mut survey = Survey::default();
+        for (column, _) in self.known.iter().flat_map(Table::columns) {
+            let kind = KINDS.iter().find(|own| own.1 == widened(column.kind));
+            kind.into_iter().for_each(|own| survey.declare(&column.name, own.0));
         }
+        survey
     }
 
-    /// Also returns whether a field has no column. A number is never a `bigint`, because the next file can have 0.5.
-    fn fields(&self, summary: &Summary) -> (Vec<Column>, bool) {
-        let (mut all, mut lacks_any) =
-            suggest_fields(self.sample.iter().map(|(value, kind)| (&value[..], *kind)));
-        all.iter_mut()
-            .filter(|own| own.kind == ColumnType::Bigint)
-            .for_each(|own| own.kind = ColumnType::Numeric);
-        // The types of these come from all their cells.
-        for stored in &summary.columns {
-            let column = Column { name: stored.name.clone(), kind: type_of(stored) };
-            match all.iter_mut().find(|own| own.name.to_lowercase() == column.name.to_lowercase()) {
-                Some(sampled) if sampled.name == column.name => *sampled = column,
-                None if Column::check_name(&column.name).is_ok() => all.push(column),
-                _ => lacks_any = true,
+    /// To be called after the survey of the files, which knows the columns that flags mean.
+    pub fn begin(&mut self, options: &Options) {
+        let column = |(name, kind): (&str, Kind)| {
+            let own = KINDS.iter().find(|own| own.0 == kind)?;
+            Some(Column { name: name.to_owned(), kind: own.1 })
+        };
+        self.named = options.survey.named_types(options).filter_map(column).collect();
+        self.fields =
+            Fields::new(self.known.as_ref().map_or(&self.named[..], Table::fields).to_vec());
+    }
+
+    /// Fails for a row that the known table would leave out, or show with another key than its fields have.
+    pub fn add(&mut self, key: &[u8], value: &[u8], place: &Place) -> Result<(), Failure> {
+        let Some(table) = &self.known else {
+            self.fields.add(value, ValueKind::String, || place.to_string(), |_, _| {});
+            return Ok(());
+        };
+        let refuse = |why: String| {
+            let (key, pattern) = (Encoding::Text.show(key), table.key().to_string());
+            let advice = "give a --key-template for that pattern, or no flag for the key";
+            let name = &self.name;
+            let why = format!(
+                "{place}: the key {key} {why}; the table {name} has the keys {pattern:?}: {advice}"
+            );
+            Err(Failure::new(UNEXPECTED, why))
+        };
+        let Some(parts) = table.parts_of(key) else {
+            return refuse("has another shape".to_owned());
+        };
+        let mut odd = parts.iter().find(|part| !part.fits()).map(|part| {
+            format!("has no {} for its part {:?}", part.column.kind.name(), part.column.name)
+        });
+        self.fields.add(
+            value,
+            ValueKind::String,
+            || place.to_string(),
+            |name, cell| {
+                if let Some(part) = parts.iter().find(|part| part.contradicts(name, cell)) {
+                    odd = Some(format!(
+                        "differs in its part {:?} from the field of that name",
+                        part.column.name
+                    ));
+                }
+            },
+        );
+        odd.map_or(Ok(()), refuse)
+    }
+
+    /// To be called after the last row. Fails if the rows do not fit the known table, or prove no new one.
+    pub fn finish(&mut self, note: impl Fn(&str)) -> Result<(), Failure> {
+        if self.fields.is_empty() {
+            return Ok(());
+        }
+        let has_field = |name: &str| self.fields.names().any(|own| own == name);
+        if let Some(unknown) = self.named.iter().find(|own| !has_field(&own.name)) {
+            return Err(Failure::usage(format!(
+                "no row has the field {:?}, which --type names",
+                unknown.name
+            )));
+        }
+        let refusal = |why: String| Failure::new(UNEXPECTED, why);
+        let lacks_fields = match &self.known {
+            Some(known) => self.check(known).map_err(refusal)?,
+            None => {
+                let (table, lacks_fields) = self.proven().map_err(refusal)?;
+                self.new = Some(table);
+                lacks_fields
             }
+        };
+        if lacks_fields {
+            note(&format!(
+                "warning: the table has no columns for some fields, which only _value has: see `isotherm table show {}`",
+                self.name
+            ));
         }
-        (all, lacks_any)
+        Ok(())
+    }
+
+    /// Returns whether a field has no column.
+    fn check(&self, table: &Table) -> Result<bool, String> {
+        let (name, fields) = (&self.name, &self.fields);
+        if let Some(misfit) = fields.misfit() {
+            return Err(format!(
+                "{misfit} of the table {name}: correct the line, or change the type with `isotherm table alter`"
+            ));
+        }
+        table.fields().iter().try_for_each(|own| fields.check_spelling(&own.name))?;
+        let extra =
+            fields.names().find(|own| table.columns().all(|(column, _)| column.name != *own));
+        let is_absent = |own: &&Column| {
+            own.name != Column::VALUE && fields.names().all(|name| name != own.name)
+        };
+        match (extra, table.fields().iter().find(is_absent)) {
+            (Some(extra), Some(Column { name: absent, .. })) => Err(format!(
+                "the rows lack the column {absent:?} of the table {name}, and have {extra:?}, which that lacks: rename it in \
+                 the file, or add it with `isotherm table alter {name} --column`"
+            )),
+            _ => Ok(extra.is_some()),
+        }
+    }
+
+    /// Also returns whether a field has no column.
+    fn proven(&self) -> Result<(Table, bool), String> {
+        let id = self.template.stretches().0.last().and_then(|(_, column)| *column);
+        let (mut columns, lacks_any) = self.fields.columns(id, type_flag)?;
+        columns.iter_mut().for_each(|own| own.kind = widened(own.kind));
+        let (table, has_dropped) =
+            Table::with_first_columns(&self.pattern(&columns).parse()?, columns)?;
+        Ok((table, lacks_any || has_dropped))
     }
 
     /// A part takes the place of its field only if that is text, because the key has the cell as the file spells it.
@@ -140,43 +281,11 @@ impl Declaration {
         pattern + &with_doubled_braces(end)
     }
 
-    /// To be called after the last row was written.
-    pub async fn store(self, client: &Client, summary: &Summary) -> Result<(), Failure> {
-        let (name, (mut fields, mut lacks_fields)) = (&self.name, self.fields(summary));
-        let failed = |why: String| {
-            format!("the rows are written, but the table {name} is not declared: {why}")
-        };
-        if let Some(known) = &self.known {
-            lacks_fields =
-                fields.iter().any(|new| known.columns().all(|(own, _)| own.name != new.name));
-        } else {
-            let key: KeyPattern =
-                self.pattern(&fields).parse().map_err(|why| Failure::usage(failed(why)))?;
-            let table = loop {
-                match Table::new(key.clone(), fields.clone()) {
-                    Ok(table) => break table,
-                    Err(_) if fields.pop().is_some() => lacks_fields = true,
-                    Err(why) => return Err(Failure::usage(failed(why))),
-                }
-            };
-            create(client, name, table).await.map_err(|mut failure| {
-                failure.message = failed(failure.message);
-                failure
-            })?;
+    /// Declares a new table. It comes before the rows, so that none is written if that fails.
+    pub async fn store(self, client: &Client) -> Result<(), Failure> {
+        match self.new {
+            Some(table) => create(client, &self.name, table).await,
+            None => Ok(()),
         }
-        let advice =
-            format!("see `isotherm table show {name}`, and change it with `isotherm table alter`");
-        if self.outside > 0 {
-            let rows = output::count(self.outside, "row");
-            output::stderr_line(&format!(
-                "warning: the table leaves out {rows} with another shape of key: {advice}"
-            ));
-        }
-        if lacks_fields {
-            output::stderr_line(&format!(
-                "warning: the table has no columns for some fields: {advice}"
-            ));
-        }
-        Ok(())
     }
 }

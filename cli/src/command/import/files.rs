@@ -1,195 +1,185 @@
 //! The files of an import, which are read as one.
 
-use super::source::{self, Input};
+use super::{folder, source};
 use crate::args::Import;
 use crate::failure::Failure;
 use crate::text::{Encoding, escape_chars, is_control};
-use isotherm_tables::{ColumnType, Line, Options, Partition, Sequence, Summary};
+use isotherm_tables::{ColumnType, Line, Options, Sequence, Summary, Survey};
 use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io;
-use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::fmt;
+use std::io::{self, Read, Seek};
+use std::path::Path;
+use std::sync::Arc;
 
-const FILES_MAX: usize = 100_000;
-/// It also ends a loop of links.
-const DEPTH_MAX: usize = 16;
 /// Most different warnings of several files that are shown.
 const NOTES_MAX: usize = 200;
+/// Of the number of a row in its key.
+const ROW_DIGITS: usize = 10;
+
+struct File {
+    options: Options,
+    /// Its size at the start. What is appended later was not checked, and is not read.
+    bytes: u64,
+    /// What messages end with; `None` for the only file.
+    suffix: Option<Arc<str>>,
+}
+
+impl File {
+    fn read<T>(&self, read: impl FnOnce(&mut dyn Read) -> io::Result<T>) -> io::Result<T> {
+        let opened = self.options.open().unwrap_or_else(|| Err(io::ErrorKind::NotFound.into()));
+        let done = opened.and_then(|mut file| {
+            file.rewind()?;
+            read(&mut file.take(self.bytes))
+        });
+        done.map_err(|error| io::Error::new(error.kind(), self.named(&error.to_string())))
+    }
+
+    fn named(&self, message: &str) -> String {
+        format!("{message}{}", self.suffix.as_deref().unwrap_or_default())
+    }
+}
+
+/// A line of one of the files.
+pub struct Place {
+    line: u64,
+    suffix: Option<Arc<str>>,
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "line {}{}", self.line, self.suffix.as_deref().unwrap_or_default())
+    }
+}
 
 pub struct Files {
     /// Never empty.
-    all: Vec<Options>,
-    /// Of the only file, which may be a pipe.
-    opened: Option<Input>,
+    all: Vec<File>,
+    /// What the keys of numbered rows begin with if they have no template.
+    numbered_start: Vec<u8>,
 }
 
-fn shown(path: &Path) -> String {
+pub fn shown(path: &Path) -> String {
     escape_chars(&path.to_string_lossy(), is_control).into_owned()
 }
 
-/// Adds the files in a folder and below it, by their names. Writers of tables keep their own notes in those that begin with `_`.
-fn list(folder: &Path, depth: usize, found: &mut Vec<PathBuf>) -> io::Result<()> {
-    let entries = fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name()));
-    for name in entries.take(FILES_MAX + 1).collect::<io::Result<BTreeSet<_>>>()? {
-        let path = folder.join(&name);
-        match name.as_bytes() {
-            b"_delta_log" => {
-                return Err(io::Error::other(
-                    "a Delta table also has the files of deleted rows: export it first",
-                ));
-            }
-            [b'.', ..] => {}
-            [b'_', rest @ ..] if !rest.contains(&b'=') => {}
-            _ if depth == DEPTH_MAX || found.len() == FILES_MAX => {
-                return Err(io::Error::other("it has too many files or levels: import its parts"));
-            }
-            _ if path.is_dir() => list(&path, depth + 1, found)?,
-            _ => found.push(path),
-        }
-    }
-    Ok(())
-}
-
-/// The files that an argument stands for.
-fn expand(named: &Path) -> Result<Vec<(PathBuf, Option<Partition>)>, Failure> {
-    if named.as_os_str() == "-" || !named.is_dir() {
-        return Ok(vec![(named.to_owned(), None)]);
-    }
-    // The name of the current folder can have a column.
-    let named =
-        &if named.file_name().is_some() { named.to_owned() } else { named.canonicalize()? };
-    let mut found = Vec::new();
-    list(named, 0, &mut found)
-        .map_err(|error| Failure::usage(format!("cannot read {}: {error}", shown(named))))?;
-    if found.is_empty() {
-        return Err(Failure::usage(format!("the folder {} has no files", shown(named))));
-    }
-    // The user may have named one of the partitions.
-    let levels = named.iter().rev().take_while(|name| name.as_bytes().contains(&b'=')).count();
-    let table = named.ancestors().nth(levels).unwrap_or(named);
-    let with_partition = |file: PathBuf| {
-        let partition = Partition::of(file.strip_prefix(table).unwrap_or(&file));
-        (file, Some(partition))
-    };
-    Ok(found.into_iter().map(with_partition).collect())
-}
-
-/// Adds the columns of a further file. Returns the first that has another type there.
-fn merge_columns(all: &mut Vec<ColumnType>, more: Vec<ColumnType>) -> Option<String> {
-    let mut differing = None;
+/// Adds the columns of a further file. The survey has given each the same type in all files.
+fn merge_columns(all: &mut Vec<ColumnType>, more: Vec<ColumnType>) {
+    let known = all.len();
     for new in more {
-        let Some(known) = all.iter_mut().find(|known| known.name == new.name) else {
+        let Some(old) = all[..known].iter_mut().find(|old| old.name == new.name) else {
             all.push(new);
             continue;
         };
-        known.other_cells += new.other_cells;
-        known.kind = match (known.kind, new.kind) {
-            (old, new) if old == new => old,
-            ("empty", other) | (other, "empty") => other,
-            ("date", "timestamp") | ("timestamp", "date") => "timestamp",
-            _ => {
-                differing.get_or_insert(new.name);
-                "text"
-            }
-        };
+        old.other_cells += new.other_cells;
+        if new.kind == "timestamp" {
+            old.kind = new.kind;
+        }
     }
-    differing
 }
 
 impl Files {
-    /// Checks all files that can be read twice. The inner error is a problem of the content of one.
-    pub fn open(args: &Import, encoding: Encoding) -> Result<io::Result<Self>, Failure> {
+    /// Blocks until a pipe has ended. `declared` has the columns of the table that the rows are for.
+    pub fn open(args: &Import, encoding: Encoding, declared: Survey) -> Result<Self, Failure> {
         let mut paths = Vec::new();
         for named in [&args.file].into_iter().chain(&args.more_files) {
-            paths.extend(expand(named)?);
+            match named.as_os_str() != "-" && named.is_dir() {
+                true => paths.extend(folder::files(named)?),
+                false => paths.push((named.clone(), None)),
+            }
         }
-        let (is_single, mut real) = (paths.len() == 1, BTreeSet::new());
-        let mut this = Self { all: Vec::new(), opened: None };
+        let (are_several, survey) = (paths.len() > 1, Arc::new(declared));
+        let (mut all, mut real_paths) = (Vec::new(), BTreeSet::new());
         for (path, partition) in paths {
-            let mut options = Options { partition, ..args.options(&path, encoding)? };
-            if !is_single && options.path.is_none() {
-                // It may be a URL with a password.
-                return Err(Failure::usage(format!(
-                    "of several files, number {} is no regular file: check its name, or import it alone",
-                    this.all.len() + 1
-                )));
-            }
-            if !is_single && !real.insert(path.canonicalize()?) {
-                return Err(Failure::usage(format!(
-                    "{} is named twice: leave one out",
-                    shown(&path)
-                )));
-            }
-            match source::open(&path, &mut options)? {
-                Ok(input) => this.opened = is_single.then_some(input),
-                Err(error) if is_single => return Ok(Err(error)),
-                Err(error) => {
-                    return Ok(Err(io::Error::new(
-                        error.kind(),
-                        format!("{}: {error}", shown(&path)),
+            let mut options =
+                Options { partition, survey: survey.clone(), ..args.options(&path, encoding)? };
+            if are_several {
+                if options.path.is_none() {
+                    // It may be a URL with a password.
+                    return Err(Failure::usage(format!(
+                        "of several files, number {} is no regular file: check its name, or import it alone",
+                        all.len() + 1
+                    )));
+                }
+                let real = path.canonicalize()?;
+                folder::check_has_no_log(real.parent().unwrap_or(&real)).map_err(|error| {
+                    Failure::usage(format!("cannot read {}: {error}", shown(&path)))
+                })?;
+                if !real_paths.insert(real) {
+                    return Err(Failure::usage(format!(
+                        "{} is named twice: leave one out",
+                        shown(&path)
                     )));
                 }
             }
-            this.all.push(options);
+            let bytes = source::open(&path, &mut options)?;
+            let suffix = are_several.then(|| format!(" (in {})", shown(&path)).into());
+            all.push(File { options, bytes, suffix });
         }
-        Ok(Ok(this))
+        let mut this = Self { all, numbered_start: Vec::new() };
+        this.set_import_id(this.options().import_id);
+        Ok(this)
     }
 
     pub fn are_several(&self) -> bool {
         self.all.len() > 1
     }
 
-    /// For another reading. `None` for a pipe.
-    pub fn again(&self) -> Option<Self> {
-        self.all[0].path.as_ref().map(|_| Self { all: self.all.clone(), opened: None })
-    }
-
-    pub fn may_number_rows(&self) -> bool {
-        self.all[0].may_number_rows()
+    /// The options of the first file. Those of the others differ only in what their paths say.
+    pub fn options(&self) -> &Options {
+        &self.all[0].options
     }
 
     pub fn set_import_id(&mut self, id: u64) {
-        self.all.iter_mut().for_each(|options| options.import_id = id);
+        self.all.iter_mut().for_each(|file| file.options.import_id = id);
+        self.numbered_start = [&self.options().prefix[..], format!("{id}-").as_bytes()].concat();
+    }
+
+    /// Whether the key has the number of its row.
+    pub fn is_numbered(&self, key: &[u8]) -> bool {
+        let options = self.options();
+        let has_number =
+            |rest: &[u8]| rest.len() >= ROW_DIGITS && rest.iter().all(u8::is_ascii_digit);
+        options.may_number_rows()
+            && (options.key_template.is_some()
+                || key.strip_prefix(&self.numbered_start[..]).is_some_and(has_number))
+    }
+
+    /// Finds the types of the columns, for all later readings.
+    pub fn survey(&mut self) -> io::Result<()> {
+        let mut survey = Survey::clone(&self.options().survey);
+        for file in &self.all {
+            file.read(|input| survey.add_file(input, &file.options))?;
+        }
+        let survey = Arc::new(survey);
+        self.all.iter_mut().for_each(|file| file.options.survey = survey.clone());
+        Ok(())
     }
 
     /// Like [`isotherm_tables::read`]. Of several files, each message names its own.
     pub fn read(
-        mut self,
-        mut send: impl FnMut(Line) -> bool,
+        &self,
+        mut send: impl FnMut(Line, Place) -> bool,
         mut note: impl FnMut(&str),
     ) -> io::Result<Summary> {
         let (mut sequence, mut all, mut said) =
             (Sequence::default(), Summary::default(), BTreeSet::new());
-        let (are_several, mut is_open) = (self.are_several(), true);
-        for options in &self.all {
-            let path = options.path.as_deref().unwrap_or(Path::new("-"));
-            let place = if are_several { format!(" (in {})", shown(path)) } else { String::new() };
-            let placed = |error: io::Error| io::Error::new(error.kind(), format!("{error}{place}"));
-            let input = match self.opened.take() {
-                Some(input) => input,
-                None => Box::new(File::open(path).map_err(placed)?),
-            };
-            let send = |line| {
-                is_open = send(match line {
-                    Line::Bad(number, why) => Line::Bad(number, why + &place),
-                    row => row,
-                });
+        let mut is_open = true;
+        for file in &self.all {
+            let send = |line: Line| {
+                let (number, line) = match line {
+                    Line::Bad(number, why) => (number, Line::Bad(number, file.named(&why))),
+                    Line::Row(number, ..) => (number, line),
+                };
+                is_open = send(line, Place { line: number, suffix: file.suffix.clone() });
                 is_open
             };
-            let mut note = |text: &str| {
-                if !are_several || (said.len() < NOTES_MAX && said.insert(text.to_owned())) {
-                    note(&format!("{text}{place}"));
+            let note = |text: &str| {
+                if !self.are_several() || (said.len() < NOTES_MAX && said.insert(text.to_owned())) {
+                    note(&file.named(text));
                 }
             };
-            let own = sequence.read(input, options, send, &mut note).map_err(placed)?;
-            if let Some(name) = merge_columns(&mut all.columns, own.columns) {
-                note(&format!(
-                    "warning: the column {name:?} has another type than in an earlier file: --type sets one for all"
-                ));
-            }
-            all.repeated += own.repeated;
-            all.may_repeat_more |= own.may_repeat_more;
+            let own = file.read(|input| sequence.read(input, &file.options, send, note))?;
+            merge_columns(&mut all.columns, own.columns);
             all.is_numbered |= own.is_numbered;
             if !is_open {
                 break;

@@ -1,7 +1,6 @@
-//! Writes the rows of lines, and reports bad lines.
+//! Writes the rows of lines.
 
 use crate::args::Speed;
-use crate::output;
 use indicatif::ProgressBar;
 use isotherm_client::{Client, ClientError};
 use isotherm_copier::bulk::{self, Lanes, SendTimer, row_queue};
@@ -9,9 +8,6 @@ use isotherm_tables::Line;
 use isotherm_types::Expiry;
 use std::num::NonZeroU32;
 use std::time::Duration;
-
-/// Number of bad lines that are reported individually.
-const REPORTED_MAX: u64 = 20;
 
 impl From<Speed> for bulk::Speed {
     fn from(speed: Speed) -> Self {
@@ -25,8 +21,6 @@ impl From<Speed> for bulk::Speed {
 /// Passes rows to the [`Lanes`].
 pub struct LineWriter {
     pub lanes: Lanes,
-    /// Number of bad lines.
-    pub bad: u64,
     expiry: Option<Expiry>,
     bar: ProgressBar,
     send_timer: SendTimer,
@@ -36,25 +30,15 @@ impl LineWriter {
     pub fn new(client: Client, speed: Speed, ttl: Option<Duration>) -> Self {
         let lanes = Lanes::new(client, speed.into());
         let expiry = ttl.map(|ttl| Expiry::AfterMs(ttl.as_millis() as u64));
-        Self {
-            lanes,
-            bad: 0,
-            expiry,
-            bar: super::bar(None, "rows"),
-            send_timer: SendTimer::start(),
-        }
+        Self { lanes, expiry, bar: super::bar(None, "rows"), send_timer: SendTimer::start() }
     }
 
-    /// Adds the lines of `first`, then those of `queue` until it ends. The last batches are not awaited. If
+    /// Adds the lines of `queue` until it ends. The last batches are not awaited. If
     /// the future is dropped, the lines up to some point were added.
     pub async fn add_all(
         &mut self,
-        first: Vec<Line>,
         queue: &mut row_queue::Receiver<Line>,
     ) -> Result<(), ClientError> {
-        for line in first {
-            self.add(line).await?;
-        }
         while let Some(line) = self.next_line(queue).await? {
             self.add(line).await?;
         }
@@ -76,13 +60,8 @@ impl LineWriter {
                 let expiry = self.expiry.or(deadline.map(Expiry::At));
                 self.lanes.push_row(number, key, value, kind, expiry).await
             }
-            Line::Bad(number, why) => {
-                self.bad += 1;
-                if self.bad <= REPORTED_MAX {
-                    self.bar.suspend(|| output::stderr_line(&format!("line {number}: {why}")));
-                }
-                Ok(())
-            }
+            // The check has reported it.
+            Line::Bad(..) => Ok(()),
         }
     }
 

@@ -1,20 +1,22 @@
 //! `import`: writes the rows of files.
 //!
-//! One thread reads the lines (`isotherm_tables`), and several batches are written concurrently. A bad line is reported with its
-//! number and skipped; the command fails at the end. If several lines have the same key, the last one wins
-//! (`isotherm_copier::bulk::Lanes`).
+//! All files are read before the first write: once for the types of their columns, and once for the `check`. Then one thread reads
+//! the lines again (`isotherm_tables`), and several batches are written concurrently. If several lines may have the same key, the
+//! last one wins (`isotherm_copier::bulk::Lanes`).
 
 mod bad_lines;
+mod check;
 mod declaration;
 mod dry_run;
 mod files;
 mod first_query;
+mod folder;
 mod line_writer;
 mod presplit;
 mod redis;
 mod repeated;
-mod resume;
 mod source;
+mod stored_rows;
 mod warm_up;
 
 pub use presplit::presplit;
@@ -22,23 +24,26 @@ pub use presplit::presplit;
 use super::client;
 use super::signals::stop_signal;
 use crate::args::{Global, Import};
-use crate::failure::{Failure, INTERRUPTED, UNEXPECTED};
+use crate::failure::{CONDITION, Failure, INTERRUPTED, UNEXPECTED, UNREACHABLE};
 use crate::output::{self, Format};
-use bad_lines::BadLines;
+use check::{Check, Findings};
 use declaration::Declaration;
 use files::Files;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use isotherm_client::Client;
 use isotherm_copier::bulk::row_queue;
-use isotherm_tables::{Line, Summary};
+use isotherm_tables::Line;
 use line_writer::LineWriter;
 use serde_json::json;
-use std::io::{self, IsTerminal};
+use std::io::IsTerminal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
-/// The sample of a pipe ends at this size: its rows wait in memory until the ranges are split.
-const SAMPLE_BYTES_MAX: usize = 32 << 20;
+/// After this time, the user hears why a pipe has not been imported yet.
+const PIPE_PATIENCE: Duration = Duration::from_secs(10);
 
 /// A progress bar on stderr; hidden if stderr is not a terminal.
 pub fn bar(total: Option<u64>, what: &'static str) -> ProgressBar {
@@ -60,164 +65,162 @@ pub fn bar(total: Option<u64>, what: &'static str) -> ProgressBar {
     bar
 }
 
-pub async fn run(global: &Global, mut args: Import) -> Result<(), Failure> {
+pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
     if let Some(url) = redis::url(&args.file) {
         return redis::run(global, &args, url).await;
     }
-    declaration::complete(global, &mut args)?;
-    let files = Files::open(&args, global.encoding())?;
-    if args.dry_run {
-        return dry_run::run(global, files.map_err(|error| source::failure(&error))?);
-    }
+    let (started, stop) = (Instant::now(), stop_signal()?);
+    let prepared = stop.run_until_cancelled(prepare(global, args)).await;
+    let interrupted = || Failure::new(INTERRUPTED, "interrupted; nothing was written");
+    let Some(Prepared { args, files, mut found, import_id }) =
+        prepared.ok_or_else(interrupted)??
+    else {
+        return Ok(());
+    };
     let client = client(global)?;
-    let mut files = match files {
-        Ok(files) => files,
-        Err(error) => return stop_for(global, &error, Written::default()),
-    };
-    let prefix = first_query::prefix(global, &args);
-    let mut table = Declaration::new(&client, &args, &prefix).await?;
-    let import_id = match args.resume {
-        _ if !files.may_number_rows() => None,
-        Some(id) => Some(id.get()),
-        // The cluster issues each timestamp once, so no earlier or concurrent import has these keys.
-        None => Some(client.timestamp().await?.get()),
-    };
-    import_id.into_iter().for_each(|id| files.set_import_id(id));
-    let (again, has_lines) = (files.again(), !files.are_several());
-    let is_pipe = again.is_none();
-    if let Some((pieces, again)) = args.presplit.zip(again) {
-        presplit(&client, presplit::sample(again).await?, pieces).await?;
-    }
-    let (lines, mut queue) = row_queue::channel(Line::bytes);
-    let shares_lines = Arc::new(AtomicBool::new(false));
-    let shares = shares_lines.clone();
-    let reader = std::thread::spawn(move || {
-        let (mut bad, mut previous) = (BadLines::default(), 0_u64);
-        let send = |line: Line| {
-            match &line {
-                Line::Row(number, ..) if *number == previous => {
-                    shares.store(true, Ordering::Relaxed)
-                }
-                Line::Row(number, ..) => previous = *number,
-                Line::Bad(number, why) => bad.add(*number, why),
-            }
-            table.iter_mut().for_each(|table| table.add(&line));
-            lines.send(line)
-        };
-        files.read(send, source::note).map(|keys| (bad, keys, table))
-    });
-    let mut sample = Vec::new();
-    if let Some(id) = args.resume.and(import_id) {
-        read_ahead(&mut queue, &mut sample, resume::LINES).await;
-        resume::check(&client, id, &sample).await?;
-    }
-    // A pipe can be read only once: the sample consists of its first rows.
-    if let Some(pieces) = args.presplit.filter(|_| is_pipe) {
-        read_ahead(&mut queue, &mut sample, presplit::SAMPLE_ROWS).await;
-        let keys = sample.iter().filter_map(|line| match line {
-            Line::Row(_, key, ..) => Some(key.clone()),
-            Line::Bad(..) => None,
-        });
-        presplit(&client, keys.collect(), pieces).await?;
-    }
-    let started = std::time::Instant::now();
-    let writer = LineWriter::new(client.clone(), args.speed, args.ttl);
-    let written =
-        write_all(writer, sample, &mut queue, has_lines.then_some(&*shares_lines), import_id)
-            .await?;
-    if let Some(line) = written.interrupted {
-        // The reader thread is not joined: it may be blocked on its input, and ends with the process.
-        return Err(Failure::new(
-            INTERRUPTED,
-            format!(
-                "interrupted; {}",
-                resume_advice(written.rows, has_lines.then_some(line), import_id)
-            ),
+    let import_id = import_id.filter(|_| found.summary.is_numbered);
+    // Said before the first row is written: a killed import prints no summary.
+    if let Some(id) = import_id {
+        output::stderr_line(&format!(
+            "the rows are numbered: importing them again adds them again, except with --resume {id}"
         ));
     }
-    let read = reader.join().map_err(|_| Failure::new(UNEXPECTED, "reading the file failed"))?;
-    match read {
-        Ok((bad, keys, table)) => {
-            print(global, &written, keys.clone())?;
-            if let Some(table) = table.filter(|_| written.rows > 0) {
-                table.store(&client, &keys).await?;
-            }
-            if args.record && written.rows > 0 {
-                if written.rows >= warm_up::ROWS_MIN {
-                    warm_up::run(&client, &prefix, started.elapsed()).await;
-                }
-                first_query::suggest(global, &prefix, args.table.as_deref());
-            }
-            bad.result()
+    let set_up = set_up(&client, &args, &mut found);
+    stop.run_until_cancelled(set_up).await.ok_or_else(interrupted)??;
+    let writer = LineWriter::new(client.clone(), args.speed, args.ttl);
+    let rows = write_all(writer, files, &stop, import_id).await?;
+    print(global, &found, rows, started.elapsed(), import_id)?;
+    if args.record && rows > 0 {
+        let prefix = first_query::prefix(global, &args);
+        if rows >= warm_up::ROWS_MIN {
+            warm_up::run(&client, &prefix, started.elapsed()).await;
         }
-        Err(error) => stop_for(global, &error, written),
+        first_query::suggest(global, &prefix, args.table.as_deref());
+    }
+    found.bad.result()
+}
+
+/// An import that has passed its check.
+struct Prepared {
+    args: Import,
+    files: Files,
+    found: Findings,
+    /// `None` if the options let no row be numbered.
+    import_id: Option<u64>,
+}
+
+/// Runs `work` on a thread that is not joined: after an interruption it may be blocked on its input, and ends with the process.
+fn on_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> impl Future<Output = Result<T, Failure>> {
+    let (done, result) = oneshot::channel();
+    std::thread::spawn(move || done.send(work()).is_ok());
+    async { result.await.map_err(|_| Failure::new(UNEXPECTED, "reading the file failed")) }
+}
+
+/// The cluster of a dry run, if the rows have to be compared with one and it answers.
+async fn dry_run_client(global: &Global, compares: bool) -> Result<Option<Client>, Failure> {
+    if !compares {
+        return Ok(None);
+    }
+    let client = client(global)?;
+    match client.timestamp().await.map_err(Failure::from) {
+        Ok(_) => Ok(Some(client)),
+        Err(failure) if failure.code == UNREACHABLE => Ok(None),
+        Err(failure) => Err(failure),
     }
 }
 
-/// Moves lines to `sample`, until it has `count` of them or is too large.
-async fn read_ahead(queue: &mut row_queue::Receiver<Line>, sample: &mut Vec<Line>, count: usize) {
-    let mut bytes: usize = sample.iter().map(Line::bytes).sum();
-    while sample.len() < count
-        && bytes < SAMPLE_BYTES_MAX
-        && let Some(line) = queue.recv().await
-    {
-        bytes += line.bytes();
-        sample.push(line);
+/// Does all that comes before the first write. `None` after a dry run.
+async fn prepare(global: &Global, mut args: Import) -> Result<Option<Prepared>, Failure> {
+    let is_list =
+        !args.record && args.key.is_none() && args.value.is_none() && args.key_template.is_none();
+    let compares = args.table.is_some() || args.resume.is_some() || !(is_list || args.overwrite);
+    let client = match args.dry_run {
+        true => dry_run_client(global, compares).await?,
+        false => Some(client(global)?),
+    };
+    let table = Declaration::new(global, client.as_ref(), &mut args).await?;
+    let (encoding, declared) = (global.encoding(), table.as_ref().map(Declaration::survey));
+    let mut opening = std::pin::pin!(on_thread(move || {
+        Files::open(&args, encoding, declared.unwrap_or_default()).map(|files| (args, files))
+    }));
+    let (args, mut files) = match tokio::time::timeout(PIPE_PATIENCE, &mut opening).await {
+        Ok(opened) => opened??,
+        Err(_) => {
+            output::stderr_line(
+                "waiting for the end of the input, which is checked before any row is written",
+            );
+            opening.await??
+        }
+    };
+    let import_id = match (args.resume, &client) {
+        _ if !files.options().may_number_rows() => None,
+        (Some(id), _) => Some(id.get()),
+        // The cluster issues each timestamp once, so no earlier or concurrent import has these keys.
+        (None, Some(client)) if !args.dry_run => Some(client.timestamp().await?.get()),
+        (None, _) => None,
+    };
+    import_id.into_iter().for_each(|id| files.set_import_id(id));
+    let mut check = Check::new(&args, &files, encoding, client.as_ref(), table);
+    let (checked, found, files) =
+        on_thread(move || (check.run(&mut files), check.found, files)).await?;
+    if args.dry_run {
+        return dry_run::report(global, &found, checked, compares && client.is_none())
+            .map(|()| None);
+    }
+    if checked.as_ref().is_err_and(|failure| matches!(failure.code, UNEXPECTED | CONDITION)) {
+        output::stderr_line("nothing was written");
+        // Scripts get the summary, in which the problem counts as a bad line.
+        if global.format() == Format::Json {
+            let mut refused = Findings::default();
+            refused.bad.count = found.bad.count.max(1);
+            print(global, &refused, 0, Duration::ZERO, None)?;
+        }
+    }
+    checked.map(|()| Some(Prepared { args, files, found, import_id }))
+}
+
+/// Declares the table, and splits the ranges.
+async fn set_up(client: &Client, args: &Import, found: &mut Findings) -> Result<(), Failure> {
+    if let Some(table) = found.table.take() {
+        table.store(client).await?;
+    }
+    match args.presplit.zip(found.sample.take()) {
+        Some((pieces, sample)) => presplit(client, sample.keys, pieces).await,
+        None => Ok(()),
     }
 }
 
-/// Ends an import for a problem of the whole file, whose cause is the last line of the message.
-fn stop_for(global: &Global, error: &io::Error, written: Written) -> Result<(), Failure> {
-    match written.rows {
-        0 => output::stderr_line("nothing was written"),
-        rows => output::stderr_line(&format!("{rows} rows were written before this problem")),
-    }
-    // Scripts get the summary, in which the problem counts as a bad line.
-    if global.format() == Format::Json {
-        let has_rows = written.rows > 0;
-        let keys =
-            Summary { may_repeat_more: has_rows, is_numbered: has_rows, ..Summary::default() };
-        print(global, &Written { bad: written.bad + 1, ..written }, keys)?;
-    }
-    Err(source::failure(error))
-}
-
-fn print(global: &Global, written: &Written, keys: Summary) -> Result<(), Failure> {
-    let (rows, seconds) = (written.rows, written.elapsed.as_secs_f64());
+fn print(
+    global: &Global,
+    found: &Findings,
+    rows: u64,
+    elapsed: Duration,
+    import_id: Option<u64>,
+) -> Result<(), Failure> {
+    let (seconds, Findings { bad, summary, repeated, .. }) = (elapsed.as_secs_f64(), found);
     let per_s = rows as f64 / seconds.max(1e-6);
     match global.format() {
         Format::Json => {
-            let mut summary = json!({
-                "rows": rows, "bad_lines": written.bad, "seconds": seconds, "rows_per_s": per_s,
-                "rows_repeated": keys.repeated, "rows_repeated_exact": !keys.may_repeat_more,
+            let mut object = json!({
+                "rows": rows, "bad_lines": bad.count, "seconds": seconds, "rows_per_s": per_s,
+                "rows_repeated": repeated.count, "rows_repeated_exact": !repeated.may_be_more,
             });
-            if let Some(id) = written.import_id.filter(|_| keys.is_numbered) {
-                summary["import_id"] = output::digits(id);
+            if let Some(id) = import_id {
+                object["import_id"] = output::digits(id);
             }
-            if !keys.columns.is_empty() {
-                summary["columns"] = json!(keys.columns);
+            if !summary.columns.is_empty() {
+                object["columns"] = json!(summary.columns);
             }
-            output::json(&summary)
+            output::json(&object)
         }
         Format::Table => {
-            let repeated = repeated::clause(&keys);
-            source::show_types(&keys);
+            let repeated = repeated::clause(repeated);
+            source::show_types(summary);
             output::line(&format!("{rows} rows in {seconds:.1} s, {per_s:.0} rows/s{repeated}"))
         }
     }
-}
-
-/// The result of an import.
-#[derive(Default)]
-struct Written {
-    rows: u64,
-    /// Number of bad lines.
-    bad: u64,
-    elapsed: Duration,
-    /// After an interruption: the last line up to which all rows are written.
-    interrupted: Option<u64>,
-    /// `None` if the options let no row be numbered.
-    import_id: Option<u64>,
 }
 
 /// Part of the error of an import that ended early: what was written, and how to continue.
@@ -230,32 +233,51 @@ fn resume_advice(rows: u64, line: Option<u64>, import_id: Option<u64>) -> String
     )
 }
 
-/// Writes the rows of `first` and `queue`, until the queue ends or the user interrupts. `shares_lines` says whether a
-/// line has several rows, as in a JSON array. It is `None` for several files, whose lines have no common order.
+/// Writes all rows, unless the user interrupts, and returns their number.
 async fn write_all(
     mut writer: LineWriter,
-    first: Vec<Line>,
-    queue: &mut row_queue::Receiver<Line>,
-    shares_lines: Option<&AtomicBool>,
+    files: Files,
+    stop: &CancellationToken,
     import_id: Option<u64>,
-) -> Result<Written, Failure> {
-    let started = Instant::now();
-    let stop = stop_signal()?;
-    let added = stop.run_until_cancelled(writer.add_all(first, queue)).await;
+) -> Result<u64, Failure> {
+    let (lines, mut queue) = row_queue::channel(Line::bytes);
+    // The lines of several files have no common order.
+    let has_lines = !files.are_several();
+    // Whether a line has several rows, as in a JSON array.
+    let shares_lines = Arc::new(AtomicBool::new(false));
+    let shares = shares_lines.clone();
+    let reader = on_thread(move || {
+        let mut previous = 0;
+        let send = |line: Line, _| {
+            if let Line::Row(number, ..) = line
+                && std::mem::replace(&mut previous, number) == number
+            {
+                shares.store(true, Ordering::Relaxed);
+            }
+            lines.send(line)
+        };
+        // The check has shown the notes.
+        files.read(send, |_| {})
+    });
+    let added = stop.run_until_cancelled(writer.add_all(&mut queue)).await;
     let finished = writer.finish(matches!(added, Some(Ok(())))).await;
-    let (rows, line) = (writer.lanes.rows(), writer.lanes.written_up_to());
+    let rows = writer.lanes.rows();
     // More rows of the last line may follow.
     let line =
-        line.saturating_sub(u64::from(shares_lines.is_some_and(|own| own.load(Ordering::Relaxed))));
-    let interrupted = added.is_none().then_some(line);
+        writer.lanes.written_up_to().saturating_sub(shares_lines.load(Ordering::Relaxed).into());
+    let advice = resume_advice(rows, has_lines.then_some(line), import_id);
+    let is_interrupted = added.is_none();
     if let Err(error) = added.unwrap_or(Ok(())).and(finished) {
-        let mut failure = Failure::from(error);
-        failure.message = format!(
-            "{}\n{}",
-            failure.message,
-            resume_advice(rows, shares_lines.map(|_| line), import_id)
-        );
-        return Err(failure);
+        let Failure { code, message } = error.into();
+        return Err(Failure::new(code, format!("{message}\n{advice}")));
     }
-    Ok(Written { rows, bad: writer.bad, elapsed: started.elapsed(), interrupted, import_id })
+    if is_interrupted {
+        return Err(Failure::new(INTERRUPTED, format!("interrupted; {advice}")));
+    }
+    reader.await?.map(|_| rows).map_err(|error| {
+        output::stderr_line(&format!(
+            "{rows} rows were written before this problem, which the check has not met"
+        ));
+        source::failure(&error)
+    })
 }

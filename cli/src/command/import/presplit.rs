@@ -1,43 +1,37 @@
 //! `--presplit`: splits the key space by a sample of the keys of a file.
 
-use super::files::Files;
-use super::source;
-use crate::failure::{Failure, UNEXPECTED};
+use crate::failure::Failure;
 use crate::output;
 use isotherm_client::Client;
-use isotherm_copier::bulk::{self, PresplitWarning, row_queue};
-use isotherm_tables::Line;
+use isotherm_copier::bulk::{self, PresplitWarning};
 use isotherm_types::Key;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 /// Number of keys in a sample.
-pub const SAMPLE_ROWS: usize = 20_000;
+const SAMPLE_ROWS: usize = 20_000;
 
 /// A uniform random sample of the keys of a file (algorithm R, Vitter 1985). The first keys would not be
 /// representative, because files are often sorted.
-pub async fn sample(files: Files) -> Result<Vec<Key>, Failure> {
-    let (lines, mut queue) = row_queue::channel(Line::bytes);
-    // The import itself shows the warnings.
-    let reader = std::thread::spawn(move || files.read(|line| lines.send(line), |_| {}));
-    let mut rng = SmallRng::seed_from_u64(1);
-    let mut keys = Vec::new();
-    let mut row_count = 0;
-    while let Some(line) = queue.recv().await {
-        let Line::Row(_, key, ..) = line else { continue };
-        row_count += 1;
-        if keys.len() < SAMPLE_ROWS {
-            keys.push(key);
-        } else {
-            let at = rng.random_range(0..row_count);
-            if let Some(replaced) = keys.get_mut(at) {
-                *replaced = key;
-            }
+pub struct Sample {
+    pub keys: Vec<Key>,
+    rows: usize,
+    rng: SmallRng,
+}
+
+impl Sample {
+    pub fn new() -> Self {
+        Self { keys: Vec::new(), rows: 0, rng: SmallRng::seed_from_u64(1) }
+    }
+
+    pub fn add(&mut self, key: &Key) {
+        self.rows += 1;
+        if self.keys.len() < SAMPLE_ROWS {
+            self.keys.push(key.clone());
+        } else if let Some(replaced) = self.keys.get_mut(self.rng.random_range(0..self.rows)) {
+            *replaced = key.clone();
         }
     }
-    let read = reader.join().map_err(|_| Failure::new(UNEXPECTED, "reading the file failed"))?;
-    read.map_err(|error| source::failure(&error))?;
-    Ok(keys)
 }
 
 /// Splits the key space into `pieces` ranges with about the same number of `keys` each. Warnings go to stderr.

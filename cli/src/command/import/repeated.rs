@@ -1,11 +1,11 @@
 //! Reports the rows that repeated a key.
 
-use isotherm_tables::Summary;
+use isotherm_tables::Repeated;
 
 /// The end of a summary; empty if it is certain that no key was repeated.
-pub fn clause(keys: &Summary) -> String {
+pub fn clause(repeated: &Repeated) -> String {
     const WHAT: &str = "of them repeated a key, and only the last row of a key is kept";
-    match (keys.repeated, keys.may_repeat_more) {
+    match (repeated.count, repeated.may_be_more) {
         (0, false) => String::new(),
         (0, true) => {
             "; no repeated key was found, but there were too many to compare all".to_owned()

@@ -1,41 +1,48 @@
-//! Opens the input of an import, and shows what its reader says.
+//! Opens the input of an import so that it can be read several times.
 
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
-use isotherm_tables::{ColumnType, Options, Pipe, Summary};
+use isotherm_tables::{ColumnType, Options, Summary, of_temporary};
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
+use std::sync::Arc;
 
-pub type Input = Box<dyn Read + Send>;
+const CHUNK_BYTES: usize = 256 << 10;
 
-/// Fails if the file cannot be opened. The inner error is a problem of its content, which is checked if the file can be
-/// read twice. Then `options` also get the types of its columns.
-pub fn open(path: &Path, options: &mut Options) -> Result<io::Result<Input>, Failure> {
-    if path.as_os_str() == "-" {
-        return Ok(Ok(pipe(io::stdin(), options)));
-    }
-    if path.to_string_lossy().contains("://") && !path.exists() {
+/// The size of the input. A pipe is read to its end, and `options` get its copy.
+pub fn open(path: &Path, options: &mut Options) -> Result<u64, Failure> {
+    let input: Box<dyn Read> = if path.as_os_str() == "-" {
+        Box::new(io::stdin())
+    } else if path.to_string_lossy().contains("://") && !path.exists() {
         // The message does not repeat it, because it may have a password.
         return Err(Failure::usage(
             "of all URLs, import reads only redis:// and rediss://, in lower case: download a file first",
         ));
-    }
-    let mut file = File::open(path)
-        .map_err(|e| Failure::usage(format!("cannot read {}: {e}", path.display())))?;
-    if !path.is_file() {
-        return Ok(Ok(pipe(file, options)));
-    }
-    options.survey = isotherm_tables::survey(&mut file, options)?;
-    if let Err(error) = isotherm_tables::check(&mut file, options) {
-        return Ok(Err(error));
-    }
-    Ok(Ok(Box::new(file)))
+    } else {
+        let file = File::open(path)
+            .map_err(|e| Failure::usage(format!("cannot read {}: {e}", path.display())))?;
+        if options.path.is_some() {
+            return Ok(file.metadata()?.len());
+        }
+        Box::new(file)
+    };
+    let copy = copied(input).map_err(|error| failure(&error))?;
+    Ok(options.copy.insert(Arc::new(copy)).metadata()?.len())
 }
 
-/// Only records wait for a sample.
-fn pipe(input: impl Read + Send + 'static, options: &Options) -> Input {
-    if options.record { Box::new(Pipe::new(input)) } else { Box::new(input) }
+/// Unlike `io::copy`, it tells a full disk from a failure of the input.
+fn copied(mut input: impl Read) -> io::Result<File> {
+    let (mut copy, mut chunk) = (tempfile::tempfile().map_err(of_temporary)?, Vec::new());
+    while input.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut chunk)? > 0 {
+        copy.write_all(&chunk).map_err(of_temporary)?;
+        // A terminal would wait for a second end of input.
+        if chunk.len() < CHUNK_BYTES {
+            break;
+        }
+        chunk.clear();
+    }
+    Ok(copy)
 }
 
 pub fn show_types(summary: &Summary) {
@@ -49,14 +56,4 @@ pub fn failure(error: &io::Error) -> Failure {
         io::ErrorKind::InvalidData => Failure::new(UNEXPECTED, error),
         _ => Failure::new(UNEXPECTED, format!("reading the file failed: {error}")),
     }
-}
-
-/// Prints a warning, or what was recognized. On a terminal it replaces the line of the progress bar.
-pub fn note(text: &str) {
-    // Held for both writes, so that the bar is not drawn between them.
-    let mut stderr = io::stderr().lock();
-    if output::is_interactive() {
-        let _ = write!(stderr, "\r\x1b[K");
-    }
-    output::stderr_line(text);
 }

@@ -13,6 +13,9 @@ const CHUNK_BYTES: usize = 16 << 10;
 /// any bytes.
 pub fn decode<'a>(input: Input<'a>, sink: &mut Sink<'_>) -> io::Result<Input<'a>> {
     let (head, mut input) = peek(input, |_| true)?;
+    if matches!(head[..], [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..]) {
+        return Err(problem("the file is UTF-32: save it as UTF-8"));
+    }
     let encoding = match (sink.options.charset, Encoding::for_bom(&head)) {
         (Some(named), Some((marked, _))) if named.0 != marked => {
             let name = marked.name();

@@ -8,14 +8,13 @@ use serde::Serialize;
 pub struct ColumnType {
     /// Its name in the records.
     pub name: String,
-    /// `text`, `number`, `date`, `timestamp`, or `empty` if it had no value. Parquet and xlsx also have `boolean`,
-    /// `binary` and `json`.
+    /// `text`, `number`, `date`, `timestamp`, `boolean`, `json`, `binary`, or `empty` if it had no value.
     #[serde(rename = "type")]
     pub kind: &'static str,
     /// The format of the first date that was converted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub date_format: Option<String>,
-    /// Number of cells that are neither empty nor of this type, and were stored as text.
+    /// Number of placeholders that `--no-null` has kept as text in a column of another type.
     pub other_cells: u64,
 }
 

@@ -26,7 +26,7 @@ pub fn position_of(number: &str) -> Option<usize> {
 }
 
 /// A name without letter case and without the marks between its words.
-fn folded(name: &str) -> String {
+pub fn folded(name: &str) -> String {
     name.to_lowercase().replace(|c: char| c.is_whitespace() || matches!(c, '_' | '-'), "")
 }
 

@@ -10,17 +10,23 @@ use std::io::{self, Read};
 /// A zstd frame says how much memory it needs. 128 MiB is also the limit of `zstd -d`, and suffices for `--long`.
 const WINDOW_LOG_MAX: u32 = 27;
 
-/// Position and bytes of the signatures of other files, with advice.
-const FOREIGN: &[(usize, &[u8], &str)] = &[
-    (0, b"\xd0\xcf\x11\xe0", "an old (xls) or encrypted workbook: save it as plain xlsx"),
-    (0, b"\xfd7zXZ\0", "compressed with xz: unpack it, or use gzip or zstd"),
-    (0, b"BZh91AY&SY", "compressed with bzip2: unpack it, or use gzip or zstd"),
-    (0, b"\x1f\x8b", "still compressed with gzip: unpack it"),
-    (0, b"SQLite format 3\0", "an SQLite database: export a table as CSV"),
-    (0, b"\xff\xfe\0\0", "UTF-32: save it as UTF-8"),
-    (0, b"\0\0\xfe\xff", "UTF-32: save it as UTF-8"),
-    (256, b"\0ustar", "a tar archive: unpack it"),
-];
+/// What a file of another format is, with advice.
+fn foreign(head: &[u8]) -> Option<&'static str> {
+    // Some signatures are three letters, with which a header can begin too.
+    if !head.contains(&0) && std::str::from_utf8(head).is_ok() {
+        return None;
+    }
+    Some(match infer::get(head)?.extension() {
+        // All of them have one container, and `infer` does not look into it.
+        "doc" | "xls" | "msi" => "an old (xls) or encrypted workbook: save it as plain xlsx",
+        "xz" => "compressed with xz: unpack it, or use gzip or zstd",
+        "bz2" => "compressed with bzip2: unpack it, or use gzip or zstd",
+        "gz" => "still compressed with gzip: unpack it",
+        "sqlite" => "an SQLite database: export a table as CSV",
+        "tar" => "a tar archive: unpack it",
+        _ => return None,
+    })
+}
 
 const RDB: &str = "the file is a Redis dump (RDB): load it with `redis-server --port 6390 --dir FOLDER --dbfilename NAME`, \
                    and run `isotherm import redis://127.0.0.1:6390`";
@@ -59,23 +65,17 @@ pub fn unpack<'a>(input: Input<'a>, sink: &mut Sink<'_>) -> io::Result<Input<'a>
             buffered(Explained { name: "zstd", inner })
         }
     };
-    let (mut head, input) = peek(input, |_| true)?;
+    let (head, input) = peek(input, |_| true)?;
     if is_row(&head) {
         return Ok(input);
     }
     if is_rdb(&head) {
         return Err(problem(RDB));
     }
-    // The signature of bzip2 contains its level.
-    if let [b'B', b'Z', b'h', level, ..] = head.as_mut_slice() {
-        *level = b'9';
+    match foreign(&head) {
+        Some(what) => Err(problem(format!("the file is {what}"))),
+        None => Ok(input),
     }
-    for (at, signature, what) in FOREIGN {
-        if head.get(*at..).is_some_and(|rest| rest.starts_with(signature)) {
-            return Err(problem(format!("the file is {what}")));
-        }
-    }
-    Ok(input)
 }
 
 /// Says what the errors of a decompressor mean.

@@ -1,107 +1,112 @@
 //! Counts what the cells of one column look like, and chooses its type from that.
 
 use crate::dates::{ORDERS, Order, Spelling, resembles_date};
-use crate::numbers::{Numbers, resembles_number};
-use crate::type_flags::DateFormat;
+use crate::missing::is_placeholder;
+use crate::numbers::{Marks, Numbers, resembles_number};
+use crate::options::Options;
+use crate::trailer::total_in;
+use crate::type_flags::{DateFormat, Kind};
+use crate::typing::{Cell, Origin};
 use isotherm_plan::value::Time;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use serde::de::IgnoredAny;
+use std::net::Ipv4Addr;
+use xxhash_rust::xxh3::xxh3_64;
 
-/// What people and programs write for a missing value. It says nothing about the type.
-#[rustfmt::skip]
-const PLACEHOLDERS: [&str; 24] = [
-    "", "-", "--", "\u{2013}", "\u{2014}", ".", "..", "?", "\\N", "NA", "N/A", "n.a.", "<NA>", "#N/A", "#DIV/0!", "#VALUE!",
-    "NaN", "NaT", "nil", "none", "null", "missing", "unknown", "TBD",
-];
-/// Those of them that hardly mean anything else among words.
-const NULLS: [&str; 9] = ["\\N", "NA", "N/A", "n.a.", "<NA>", "#N/A", "NaN", "NaT", "null"];
-/// Names of a last row that adds up the others.
-pub const TOTALS: [&str; 7] =
-    ["Total", "Totals", "Grand total", "Subtotal", "Sum", "Summe", "Gesamt"];
-/// A column with fewer values is worth reading on for.
-const VALUES_MIN: u64 = 100;
+/// A column whose values are mostly words is text for good once it has this many, and its further cells cost nothing.
+const WORDS_MAX: u64 = 100;
+/// About the years 1970 to 2060, as spreadsheets count days.
+const SERIAL_DAYS: std::ops::Range<&[u8]> = b"25569".as_slice()..b"58500".as_slice();
 
-/// The name of a total is one too: its row has a warning of its own.
-pub fn is_placeholder(text: &str) -> bool {
-    let text = text.trim_ascii();
-    !text.starts_with(|c: char| c.is_ascii_digit())
-        && PLACEHOLDERS.iter().chain(&TOTALS).any(|known| known.eq_ignore_ascii_case(text))
-}
-
-/// If SQL takes this cell for a value although it probably stands for none: a number that tells it from other placeholders.
-pub fn missing(text: &str, choice: Choice) -> Option<usize> {
-    let is_text = matches!(choice, Choice::Text | Choice::Open | Choice::Doubtful(_));
-    let is = |known: &&str| known.eq_ignore_ascii_case(text);
-    // Beside numbers and dates, SQL reads an empty text as null.
-    let is_missing = if text.is_empty() { is_text } else { !is_text || NULLS.iter().any(is) };
-    PLACEHOLDERS.iter().position(is).filter(|_| is_missing)
-}
-
-/// Whether nothing is lost if the cell becomes null. `#DIV/0!` is a computation that has failed, and among words, `NA` and `Nan` are names.
-pub fn is_surely_missing(text: &str, choice: Choice) -> bool {
-    match choice {
-        Choice::Text | Choice::Open => {
-            matches!(text, "" | "NULL" | "n/a") || (text != "NA" && NULLS.contains(&text))
-        }
-        _ => text.is_empty() || (missing(text, choice).is_some() && !text.ends_with('!')),
-    }
-}
-
-/// Whether it is like `007`, `a81f` or `309944e2`. A number such as `25e3` is shorter.
+/// Whether it is like `007` or `309944e2`. A number such as `25e3` is shorter.
 pub fn is_code(text: &str, is_number: bool) -> bool {
-    if (is_number && text.len() < 6) || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return false;
-    }
-    match text.bytes().filter(u8::is_ascii_digit).count() {
-        0 => false,
-        digits if digits == text.len() => !is_number,
-        _ => text.len() >= 4,
+    match is_number {
+        true => {
+            text.len() >= 6
+                && !text.bytes().all(|byte| byte.is_ascii_digit())
+                && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+        }
+        false => text.bytes().all(|byte| byte.is_ascii_digit()),
     }
 }
 
-/// Where the types of the columns of records come from.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Survey(pub(crate) Source);
+/// Whether it is an object or an array of JSON.
+pub fn is_json(text: &str) -> bool {
+    text.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
+}
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Source {
-    /// The first rows, which wait in memory meanwhile.
-    #[default]
-    FirstRows,
-    /// This reading sends no rows, and so can go on for as long as it needs.
-    ThisReading,
-    Known(Vec<Evidence>),
+/// The number without a plus sign.
+pub fn without_plus(text: &str) -> &str {
+    text.strip_prefix('+').filter(|rest| !rest.starts_with(['-', '\u{2212}'])).unwrap_or(text)
+}
+
+/// A type that does not come from the cells.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Wanted {
+    /// By the table that the rows are for.
+    Declared(Kind),
+    /// By `--type`, which also converts `007` to a number.
+    Named(Kind),
+    /// By the `--date-format` that has this position.
+    Format(usize),
 }
 
 /// How the cells of a column are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Choice {
-    /// There was no value yet.
+    /// There is no value.
     Open,
     Text,
     Number,
+    Boolean,
+    Json,
     /// Without an order, only cells that have an evident one are converted.
     Dates(Option<Order>),
     /// Dates in the format of the user that has this position.
     Formatted(usize),
-    /// Text that resembles dates, with the reason why it is not converted.
+    /// Dates that cannot be converted, with the reason.
     Doubtful(&'static str),
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// The values that are neither numbers nor dates.
+#[derive(Debug, Clone, Default)]
+struct Words {
+    count: u64,
+    /// The hash of the first.
+    first: u64,
+    /// Whether they may all stand for a missing value: they are one word without a digit, such as `pending`.
+    is_sentinel: bool,
+    /// Whether each has a number between its words, as `about 12.5` has.
+    have_numbers: bool,
+    /// Whether the first value of the column has a letter, as a unit or a second header has.
+    begins_column: bool,
+}
+
+#[derive(Debug, Clone, Default)]
 pub struct Evidence {
     /// All cells but placeholders.
     values: u64,
+    /// Those that a workbook or a Parquet file has as text.
+    texts: u64,
+    /// Whether a cell has no quotes, so that those of other cells mean something.
+    pub has_bare_cells: bool,
     numbers: u64,
-    /// Such as `$5` or `1,300`.
+    /// Numbers with other marks than the flags say, such as `1,300`.
+    marked: u64,
+    /// For the files without and with semicolons, which come from programs with other languages.
+    marks: [Marks; 2],
+    has_plus: bool,
+    /// Such as `$5`.
     near_numbers: u64,
     codes: u64,
-    /// Whether a number has a sign or a fraction, as no code has.
+    serial_days: u64,
+    /// Whether a number has a minus sign or a fraction, as no code has.
     has_quantity: bool,
     /// The length of the last number or code, and whether another one differs.
     width: usize,
     widths_differ: bool,
-    /// The hash of the first other text, and the number of cells that have it.
-    word: Option<(u64, u64)>,
+    words: Words,
+    booleans: u64,
+    json: u64,
     iso_dates: u64,
     other_dates: u64,
     near_dates: u64,
@@ -113,40 +118,89 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    pub fn add(&mut self, text: &str, numbers: &Numbers, formats: &[DateFormat]) {
-        if is_placeholder(text) {
+    pub fn add(&mut self, cell: Cell<'_>, numbers: &Numbers, options: &Options) {
+        self.has_bare_cells |= cell.origin == Origin::Bare;
+        let text = cell.trimmed(options);
+        if self.is_text_for_good() || (cell.origin.is_text() && is_placeholder(text)) {
             return;
         }
         self.values += 1;
-        let is_number = numbers.read_in_record(text).is_some();
-        // `%Y%m%d` would also read the amount 123411.
-        if !is_number || text.len() >= 8 {
-            let fits = |format: &DateFormat| format.column.is_none() && format.read(text).is_some();
-            match &mut self.formatted {
-                Some((at, count)) => *count += u64::from(fits(&formats[*at])),
-                None => self.formatted = formats.iter().position(fits).map(|at| (at, 1)),
+        match cell.origin {
+            Origin::Number => {
+                self.numbers += 1;
+                self.add_digits(text);
+                self.add_format(text, true, &options.date_formats);
+            }
+            Origin::Boolean => self.booleans += 1,
+            Origin::Time => self.iso_dates += 1,
+            Origin::Json => self.json += 1,
+            Origin::Binary | Origin::Null => self.add_word(text),
+            Origin::Bare | Origin::Quoted => self.add_text(text, numbers, &options.date_formats),
+            Origin::Text | Origin::Exact => {
+                self.texts += 1;
+                self.add_text(text, numbers, &options.date_formats);
             }
         }
+    }
+
+    fn is_text_for_good(&self) -> bool {
+        let Words { count, is_sentinel, .. } = self.words;
+        count >= WORDS_MAX && 2 * count > self.values && !is_sentinel && self.formatted.is_none()
+    }
+
+    fn add_text(&mut self, text: &str, numbers: &Numbers, formats: &[DateFormat]) {
+        let unsigned = without_plus(text);
+        let is_number = numbers.read_in_record(unsigned).is_some();
+        self.add_format(text, is_number, formats);
+        let marks = &mut self.marks[usize::from(numbers.has_semicolons)];
         if is_code(text, is_number) {
             self.codes += 1;
             self.add_width(text);
         } else if is_number {
+            if !numbers.is_named {
+                marks.add(unsigned);
+            }
             self.numbers += 1;
-            self.has_quantity |= !text.bytes().all(|byte| byte.is_ascii_alphanumeric());
-            self.add_width(text);
+            self.has_plus |= unsigned.len() < text.len();
+            let days = text.split('.').next().unwrap_or_default().as_bytes();
+            self.serial_days += u64::from(days.len() == 5 && SERIAL_DAYS.contains(&days));
+            self.add_digits(unsigned);
         } else if Time::parse(text.as_bytes()).is_some() {
             self.iso_dates += 1;
+        } else if self.json + 1 == self.values && is_json(text) {
+            self.json += 1;
+        } else if text.parse::<Ipv4Addr>().is_ok() {
+            self.add_word(text);
         } else if let Some(spelling) = Spelling::of(text) {
-            self.add_date(spelling);
-        } else if resembles_number(text) {
+            self.add_date(text, spelling);
+        } else if numbers.may_have_marks(unsigned) && marks.add(unsigned) {
+            self.marked += 1;
+            self.add_digits(unsigned);
+        } else if numbers.warns && resembles_number(text) {
             self.near_numbers += 1;
         } else if resembles_date(text) {
             self.near_dates += 1;
         } else {
-            let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(text);
-            let (first, count) = self.word.get_or_insert((hash, 0));
-            *count += u64::from(*first == hash);
+            self.add_word(text);
         }
+    }
+
+    fn add_format(&mut self, text: &str, is_number: bool, formats: &[DateFormat]) {
+        // `%Y%m%d` would also read the amount 123411.
+        if formats.is_empty() || (is_number && text.len() < 8) {
+            return;
+        }
+        let fits = |format: &DateFormat| format.column.is_none() && format.read(text).is_some();
+        match &mut self.formatted {
+            Some((at, count)) => *count += u64::from(fits(&formats[*at])),
+            None => self.formatted = formats.iter().position(fits).map(|at| (at, 1)),
+        }
+    }
+
+    fn add_digits(&mut self, text: &str) {
+        self.has_quantity = self.has_quantity
+            || !text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b' ');
+        self.add_width(text);
     }
 
     fn add_width(&mut self, text: &str) {
@@ -154,82 +208,124 @@ impl Evidence {
         self.width = text.len();
     }
 
-    fn add_date(&mut self, mut spelling: Spelling<'_>) {
-        if let Some(order) = spelling.evident_order() {
-            self.other_dates += u64::from(spelling.read(order).is_some());
-            return;
+    fn add_word(&mut self, text: &str) {
+        let (words, hash) = (&mut self.words, xxh3_64(text.as_bytes()));
+        if words.count == 0 {
+            (words.first, words.have_numbers) = (hash, true);
+            words.is_sentinel =
+                !text.contains(|c: char| c.is_ascii_digit()) && total_in(text.as_bytes()).is_none();
+            words.begins_column = self.values == 1 && text.starts_with(char::is_alphabetic);
         }
-        let fits = ORDERS.map(|order| spelling.read(order).is_some());
+        words.is_sentinel &= words.first == hash;
+        words.have_numbers = words.have_numbers && text.split(' ').any(resembles_number);
+        words.count += 1;
+    }
+
+    fn add_date(&mut self, text: &str, mut spelling: Spelling<'_>) {
+        let evident = spelling.evident_order();
+        let fits = ORDERS
+            .map(|order| evident.is_none_or(|own| own == order) && spelling.read(order).is_some());
         if !fits.contains(&true) {
-            return;
-        }
-        if spelling.may_be_code() {
+            self.add_word(text);
+        } else if evident.is_some() {
+            self.other_dates += 1;
+        } else if spelling.may_be_code() {
             self.near_dates += 1;
-            return;
-        }
-        self.other_dates += 1;
-        self.needs_order = true;
-        for (excluded, fits) in self.excluded.iter_mut().zip(fits) {
-            *excluded |= !fits;
-        }
-    }
-
-    fn orders(&self) -> impl Iterator<Item = Order> {
-        ORDERS.into_iter().zip(self.excluded).filter(|it| !it.1).map(|it| it.0)
-    }
-
-    /// Whether it has dates whose order a later cell may prove.
-    pub fn awaits_order(&self) -> bool {
-        self.needs_order
-            && self.orders().count() > 1
-            && matches!(self.choice(), Choice::Doubtful(_))
-    }
-
-    pub fn is_sufficient(&self) -> bool {
-        self.values >= VALUES_MIN && !self.awaits_order()
-    }
-
-    /// Whether a cell that spells a number would be no surprise as text: it is an id, or a rare name such as `1984`.
-    pub fn expects_digits(&self) -> bool {
-        (self.codes > 0 && !self.has_quantity) || (1..=self.values / 20).contains(&self.numbers)
-    }
-
-    pub fn choice(&self) -> Choice {
-        let dates = self.iso_dates + self.other_dates;
-        // One stray `07` must not take a column of counts out of its sums.
-        let are_codes = self.codes > 0
-            && !self.has_quantity
-            && (!self.widths_differ || 20 * self.codes >= self.numbers);
-        let padded = if self.has_quantity { self.codes } else { 0 };
-        match self.formatted {
-            _ if self.values == 0 => Choice::Open,
-            Some((at, count)) if 2 * count > self.values - self.iso_dates => Choice::Formatted(at),
-            _ if 2 * (dates + self.near_dates) > self.values => self.choice_of_dates(dates),
-            _ if are_codes || self.numbers == 0 => Choice::Text,
-            _ if 2 * (self.numbers + self.near_numbers + padded) >= self.values => Choice::Number,
-            // One word such as `pending` stands for a missing number, however often it occurs.
-            _ if self.word.is_some_and(|(_, count)| {
-                count + self.numbers + self.near_numbers == self.values
-            }) =>
-            {
-                Choice::Number
+        } else {
+            self.other_dates += 1;
+            self.needs_order = true;
+            for (excluded, fits) in self.excluded.iter_mut().zip(fits) {
+                *excluded |= !fits;
             }
-            _ => Choice::Text,
         }
     }
 
-    fn choice_of_dates(&self, dates: u64) -> Choice {
-        if 2 * dates <= self.values {
+    /// The marks of its numbers in the files whose numbers are read like `numbers`.
+    pub fn marks(&self, numbers: &Numbers) -> Marks {
+        self.marks[usize::from(numbers.has_semicolons)]
+    }
+
+    /// Whether all values can be days as a spreadsheet counts them.
+    pub fn may_count_days(&self) -> bool {
+        self.serial_days == self.values
+    }
+
+    /// What a person would take the values for, although a column of text keeps them as they are written.
+    pub fn resemblance(&self) -> Option<Kind> {
+        let (numbers, dates) =
+            (self.numbers + self.marked + self.near_numbers, self.other_dates + self.near_dates);
+        if 2 * numbers > self.values && self.numbers < self.values && !self.are_ids() {
+            return Some(Kind::Number);
+        }
+        (dates > 0 && dates + self.iso_dates == self.values).then_some(Kind::Date)
+    }
+
+    /// The type of all cells. One that does not fit it makes the import stop.
+    pub fn choice(&self, wanted: Option<Wanted>, numbers: &Numbers) -> Choice {
+        let formatted =
+            self.formatted.filter(|(_, count)| 2 * count > self.values - self.iso_dates);
+        let formatted = formatted.map(|(at, _)| Choice::Formatted(at));
+        match wanted {
+            Some(Wanted::Format(at)) => Choice::Formatted(at),
+            Some(Wanted::Declared(kind) | Wanted::Named(kind)) => match kind {
+                Kind::Text => Choice::Text,
+                Kind::Number => Choice::Number,
+                Kind::Boolean => Choice::Boolean,
+                Kind::Json => Choice::Json,
+                Kind::Date | Kind::Timestamp => formatted.unwrap_or_else(|| self.choice_of_dates()),
+            },
+            None => formatted.unwrap_or_else(|| self.choice_by_cells(numbers)),
+        }
+    }
+
+    fn choice_by_cells(&self, numbers: &Numbers) -> Choice {
+        let Words { count, is_sentinel, have_numbers, begins_column, .. } = self.words;
+        // Such words do not turn a column of numbers into text. The user says what they are.
+        let are_strays = is_sentinel
+            || (have_numbers && self.has_quantity)
+            || (begins_column && count == 1 && self.values > 2);
+        let rest = self.values - if are_strays { count } else { 0 };
+        let odd_dates = self.other_dates + self.near_dates;
+        let dates = self.iso_dates + odd_dates;
+        if self.values == 0 {
+            Choice::Open
+        } else if self.texts == self.values || rest == 0 {
+            Choice::Text
+        } else if self.json == self.values {
+            Choice::Json
+        } else if self.booleans == self.values {
+            Choice::Boolean
+        } else if dates == rest || (self.other_dates > 0 && 2 * dates > self.values) {
+            self.choice_of_dates()
+        } else if self.numbers + self.marked + self.codes + self.near_numbers == rest
+            && self.numbers + self.marked > 0
+            && !self.are_ids()
+            && (self.numbers > 0 || !numbers.is_named)
+        {
+            Choice::Number
+        } else {
+            Choice::Text
+        }
+    }
+
+    /// Whether the digits are like `02134`, `+4179` or `612 345 678`. One `07` among many counts does not decide that.
+    fn are_ids(&self) -> bool {
+        let are_padded = self.codes > 0
+            && (!self.widths_differ || 20 * self.codes >= self.numbers + self.marked);
+        let are_grouped = self.marked == self.values && !self.widths_differ && self.width > 7;
+        !self.has_quantity && (are_padded || are_grouped || self.has_plus)
+    }
+
+    fn choice_of_dates(&self) -> Choice {
+        if self.near_dates > self.iso_dates + self.other_dates {
             return Choice::Doubtful("its format is not certain");
         }
-        let mut orders = self.orders();
+        let mut orders = ORDERS.into_iter().zip(self.excluded).filter(|it| !it.1).map(|it| it.0);
         match (orders.next(), orders.next()) {
             _ if !self.needs_order => Choice::Dates(None),
             (None, _) => Choice::Doubtful("the column has day and month in both orders"),
             (order, None) => Choice::Dates(order),
-            _ => Choice::Doubtful(
-                "the rows that were read do not prove the order of day, month and year",
-            ),
+            _ => Choice::Doubtful("no row proves the order of day, month and year"),
         }
     }
 }

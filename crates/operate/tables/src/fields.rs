@@ -10,7 +10,7 @@ use std::io;
 
 /// Size limit of a row of several lines: a quote without a closing quote within this size is an error.
 const ROW_BYTES_MAX: usize = 4 << 20;
-const COLUMNS_MAX: usize = 200_000;
+pub const COLUMNS_MAX: usize = 200_000;
 
 /// The separators that are recognized.
 pub const SEPARATORS: [u8; 4] = *b",;\t|";
@@ -34,7 +34,7 @@ impl Dialect {
 }
 
 /// The fields of one row. Its memory is used again for the next one.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct Fields {
     bytes: Vec<u8>,
     /// For each field its end in `bytes`, and whether it had quotes.
@@ -57,7 +57,7 @@ impl Fields {
         self.ends.get(at).is_some_and(|end| end.1)
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
+    pub fn iter(&self) -> impl Iterator<Item = &[u8]> + Clone {
         (0..self.count()).map(move |at| self.get(at))
     }
 

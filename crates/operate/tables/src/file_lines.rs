@@ -41,9 +41,6 @@ pub struct FileLines<'a> {
     /// Number of lines of the file that cannot be read again.
     released_lines: u64,
     position: Position,
-    /// Whether [`io::ErrorKind::Interrupted`] is returned instead of reading again.
-    pub reports_pauses: bool,
-    failure: Option<io::Error>,
 }
 
 impl<'a> FileLines<'a> {
@@ -57,8 +54,6 @@ impl<'a> FileLines<'a> {
             released: 0,
             released_lines: 0,
             position,
-            reports_pauses: false,
-            failure: None,
         }
     }
 
@@ -85,11 +80,6 @@ impl<'a> FileLines<'a> {
     /// Returns to the first line that was not released.
     pub fn rewind(&mut self) {
         self.position = Position { bytes: 0, lines: self.released_lines };
-    }
-
-    /// Returns this error once the lines that are in memory have been read.
-    pub fn fail_later(&mut self, error: io::Error) {
-        self.failure = Some(error);
     }
 
     /// The rest of the file, from the current position.
@@ -158,7 +148,6 @@ impl<'a> FileLines<'a> {
     }
 
     fn fill(&mut self) -> io::Result<()> {
-        self.failure.take().map_or(Ok(()), Err)?;
         self.buffer.drain(..self.released);
         self.released = 0;
         while !self.has_ended {
@@ -170,8 +159,7 @@ impl<'a> FileLines<'a> {
                     self.has_ended = count == 0;
                     break;
                 }
-                Err(error)
-                    if error.kind() == io::ErrorKind::Interrupted && !self.reports_pauses => {}
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }

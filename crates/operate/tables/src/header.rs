@@ -19,12 +19,23 @@ const TITLE_LINES_MAX: usize = 50;
 const TITLE_BYTES_MAX: usize = 256 << 10;
 const HEADER_BYTES_MAX: usize = 4 << 20;
 
+pub const DOUBTFUL_HEADER: &str = "begins a line that may be the header or a title: --skip-lines N says how many lines are above the header";
+
 /// How the rows of a table are read.
 pub struct Layout {
     pub dialect: Dialect,
     pub columns: Columns,
     /// Has no fields if the file has no header.
     pub header: Fields,
+    /// The names and values of the columns that the folders of the file add after those of the header.
+    pub folders: Vec<(String, Option<String>)>,
+}
+
+impl Layout {
+    /// Whether `export` can have written the file, whose values must then keep their bytes.
+    pub fn is_like_export(&self, options: &Options) -> bool {
+        options.is_list() && matches!(self.dialect.separator, b'\t' | b',')
+    }
 }
 
 /// Reads the file up to its first row. `None`: it is empty.
@@ -75,7 +86,7 @@ pub fn layout(
         _ => {
             file.go_to(start);
             let columns = Columns::by_number(options).map_err(problem)?;
-            Layout { dialect: dialects[0], columns, header: Fields::default() }
+            Layout { dialect: dialects[0], columns, header: Fields::default(), folders: Vec::new() }
         }
     };
     if layout.dialect.separator != dialects[0].separator {
@@ -130,6 +141,7 @@ struct Candidate {
     end: Position,
     dialect: Dialect,
     fields: Fields,
+    folders: Vec<(String, Option<String>)>,
     columns: Result<Columns, String>,
 }
 
@@ -146,7 +158,7 @@ impl Candidate {
     }
 
     fn accept(self, start: Position, format: Format, sink: &mut Sink<'_>) -> io::Result<Layout> {
-        let Self { number, dialect, fields, columns, .. } = self;
+        let Self { number, dialect, fields, folders, columns, .. } = self;
         let columns = columns.map_err(|why| {
             let why = if fields.iter().any(|name| utf8(name).is_err()) {
                 NOT_UTF8
@@ -163,11 +175,11 @@ impl Candidate {
             if options.record
                 && options.selected().next().is_none()
                 && options.skip_lines.is_none()
+                && fields.count() == 1
                 && let Some(at) = columns.key.first()
             {
-                let why = "makes this line the header, and those above it are left out: if it is a cell, \
-                           use --key-template '{}'";
-                sink.warn(("title", 0), number, fields.get(*at), why);
+                let why = "may be the header below a title: use --skip-lines N, or --key-template '{}' if it is a cell";
+                sink.refuse(number, fields.get(*at), why);
             }
         } else if format == Format::Tsv && sink.options.header.is_none() {
             sink.recognized(&format!("a header in line {number} (--no-header)"));
@@ -178,18 +190,24 @@ impl Candidate {
         if let Some(name) = &columns.respelled {
             sink.recognized(&format!("the column {} in another spelling", quoted(name)));
         }
+        // A line that has a column by its name is the header.
+        let has_name = match sink.options.selected().next() {
+            Some(_) => sink.options.selected().any(|column| position_of(column).is_none()),
+            None => !columns.key.is_empty(),
+        };
         if sink.options.header.is_none()
+            && !has_name
             && let Some(name) = fields.iter().find(|name| utf8(name).is_ok_and(is_number))
         {
             // Without a header, the first column would become the key.
             let is_numbered = columns.key.is_empty() && sink.options.key_template.is_none();
             let flags = if is_numbered { "--no-header --key-template '{}'" } else { "--no-header" };
             let why = format!(
-                "is taken for the name of a column: use --header, or {flags} if it is data"
+                "is a number, in what should be the header: use --header, or {flags} if it is data"
             );
-            sink.warn(("header", 0), number, name, &why);
+            sink.refuse(number, name, &why);
         }
-        Ok(Layout { dialect, columns, header: fields })
+        Ok(Layout { dialect, columns, header: fields, folders })
     }
 }
 
@@ -273,12 +291,7 @@ impl Search<'_> {
             None => self.best_at(file, guess.start)?,
         };
         if guess.is_doubtful {
-            let why = "begins the line that is taken for the header: --skip-lines N says how many lines are above it";
-            sink.warn(("title", 0), found.number, found.fields.get(0), why);
-        } else if guess.may_continue && self.options.header.is_none() {
-            let why = "begins the header, and only the row below it has no numbers: remove a second line of \
-                       names or units, or use --header if that row is data";
-            sink.warn(("title", 0), found.number, found.fields.get(0), why);
+            sink.refuse(found.number, found.fields.get(0), DOUBTFUL_HEADER);
         }
         Ok(Some(found))
     }
@@ -348,10 +361,17 @@ impl Search<'_> {
         if read.is_err() {
             fields = Fields::default();
         }
-        let names: Vec<_> =
+        let mut names: Vec<_> =
             fields.iter().map(|name| String::from_utf8_lossy(name).into_owned()).collect();
+        let folders = self.options.partition.clone().unwrap_or_default().beside(&names).0;
+        names.extend(folders.iter().map(|(name, _)| name.clone()));
         let columns =
             read.and_then(|()| Columns::by_header(self.options, &names, self.is_numbered));
-        Ok(Candidate { number: start.lines + 1, end, dialect, fields, columns })
+        // A row has no cells for the folders.
+        let columns = columns.map(|all| match folders.is_empty() {
+            true => all,
+            false => Columns { least: fields.count(), most: fields.count(), ..all },
+        });
+        Ok(Candidate { number: start.lines + 1, end, dialect, fields, folders, columns })
     }
 }

@@ -11,8 +11,8 @@ pub fn buffered<'a>(input: impl Read + 'a) -> Input<'a> {
     Box::new(BufReader::with_capacity(BUFFER_BYTES, input))
 }
 
-/// The first lines, until `is_enough` accepts them, and the whole stream again. It waits for no further line, so that
-/// the first row of a slow pipe is not delayed, and the result does not depend on how the bytes arrive.
+/// The first lines, until `is_enough` accepts them, and the whole stream again. The result does not depend on how
+/// the bytes arrive.
 pub fn peek<'a>(
     mut input: Input<'a>,
     is_enough: impl Fn(&[u8]) -> bool,

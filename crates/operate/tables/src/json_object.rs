@@ -52,15 +52,14 @@ impl<'a> Objects<'a> {
 
     pub fn row(&self, number: u64, text: &[u8], sink: &mut Sink<'_>) -> Typed {
         sink.row += 1;
-        let row = self.key_and_value(number, text, sink);
+        let row = self.key_and_value(text, sink);
         // An object that has the selected key is meant as a row, whatever arrays it has.
         if sink.row == 1
             && (row.is_err() || sink.summary.is_numbered)
             && self.options.rows_at.is_none()
         {
             if matches!(text.trim_ascii(), [b'{', .., b'[' | b'{' | b',']) {
-                sink.warn(
-                    ("wrapper", 0),
+                sink.refuse(
                     number,
                     text,
                     &format!("begins an object of several lines: {}", json_wrapper::ADVICE),
@@ -71,19 +70,19 @@ impl<'a> Objects<'a> {
         row
     }
 
-    fn key_and_value(&self, number: u64, text: &[u8], sink: &mut Sink<'_>) -> Typed {
+    fn key_and_value(&self, text: &[u8], sink: &mut Sink<'_>) -> Typed {
         if !text.trim_ascii_start().starts_with(b"{") {
             return Err(format!("not a JSON object: {}", quoted(text)));
         }
         if self.is_numbered(text)? {
             return Ok((sink.row_number().into_bytes(), compact(utf8(text)?), ValueKind::String));
         }
-        let exact = self.parse(number, text, false, sink);
+        let exact = self.parse(text, false, sink);
         if exact.is_ok() {
             return exact;
         }
         utf8(text)?;
-        let Ok(row) = self.parse(number, text, true, sink) else { return exact };
+        let Ok(row) = self.parse(text, true, sink) else { return exact };
         sink.recognized("names of fields in another letter case");
         Ok(row)
     }
@@ -115,7 +114,7 @@ impl<'a> Objects<'a> {
         parser.end().map(|()| found)
     }
 
-    fn parse(&self, number: u64, text: &[u8], ignores_case: bool, sink: &mut Sink<'_>) -> Typed {
+    fn parse(&self, text: &[u8], ignores_case: bool, sink: &mut Sink<'_>) -> Typed {
         let found = self.find(text, ignores_case).map_err(|error| {
             // The parser sees one line, so its line number is not that of the file.
             format!("not a JSON object: {error}").replace(" at line 1 column ", " at column ")

@@ -1,18 +1,18 @@
 //! Reads CSV, TSV, JSON, Parquet and xlsx as keys and values, and writes Parquet, in bounded memory.
 //! Knows nothing about clusters.
 //!
-//! The form of a file is recognized: compression, encoding, line ends, separator and header. What would change a
-//! value is not guessed: the value stays as it is, and a warning names the flag of `isotherm import` that decides.
+//! The form of a file is recognized: compression, encoding, line ends, separator and header. What the file does not
+//! decide is not guessed: the reading fails, and names the line, the value and the flag of `isotherm import` that decides.
 //!
 //! Bytes pass through `compression` and `charset`. JSON then goes to `jsonl` or `json_stream`. For other files
 //! `header` finds the layout and `separated` reads the rows. All rows and messages leave through `sink`.
 //! Parquet and xlsx go from `compression` to `typed`.
 //!
-//! For records, `sample` reads ahead, `evidence` chooses the type of each column, and `typing` applies it.
+//! A first reading of all files makes a [`Survey`]. From its `evidence`, later readings choose the type of each
+//! column, which `typing` applies to the cells of a `record`.
 
 mod cells;
 mod charset;
-mod checking;
 mod column_type;
 mod columns;
 mod compression;
@@ -33,33 +33,33 @@ mod json_wrapper;
 mod jsonl;
 mod lines;
 mod message;
+mod missing;
 mod numbers;
 mod options;
 mod partition;
-mod pipe;
-mod sample;
+mod record;
+mod repeated_header;
 mod separated;
 mod sink;
 mod sniff;
-mod surveying;
+mod survey;
 mod template;
 #[cfg(test)]
 mod tests;
+mod trailer;
 mod type_flags;
 mod typed;
 mod typing;
 
-pub use checking::check;
 pub use column_type::ColumnType;
-pub use evidence::Survey;
+pub use duplicates::{Repeated, SeenKeys};
 pub use json_hash::HASH_FIELDS;
 pub use lines::{Sequence, read};
 pub use numbers::Thousands;
 pub use options::{CellEncoding, Charset, Compression, Format, LineEnds, Options};
 pub use partition::Partition;
-pub use pipe::Pipe;
 pub use sink::{Line, Summary};
-pub use surveying::survey;
+pub use survey::Survey;
 pub use template::KeyTemplate;
-pub use type_flags::{DateFormat, NamedType};
-pub use typed::{Cell, ParquetExport, ParquetWriter};
+pub use type_flags::{DateFormat, Kind, NamedType};
+pub use typed::{Cell, ParquetExport, ParquetWriter, of_temporary};

@@ -1,7 +1,6 @@
 //! Reads the rows of a file in any format.
 
 use crate::columns::position_of;
-use crate::duplicates::SeenKeys;
 use crate::file_lines::FileLines;
 use crate::input::{buffered, peek};
 use crate::message::problem;
@@ -13,7 +12,8 @@ use std::io::{self, Read};
 /// Calls `send` for every row of `input`, until it returns `false`. `note` gets a bounded number of lines for the
 /// user: what was recognized, and warnings.
 ///
-/// A problem of the whole file is an error of the kind [`io::ErrorKind::InvalidData`], whose text names the cause.
+/// A problem of the whole file, or a cell whose meaning is open, is an error of the kind [`io::ErrorKind::InvalidData`], whose text
+/// names the cause. Rows before it have been sent, so a caller that must not use those reads the file twice.
 pub fn read(
     input: impl Read,
     options: &Options,
@@ -23,11 +23,10 @@ pub fn read(
     Sequence::default().read(input, options, send, note)
 }
 
-/// The files of one import. Their rows are numbered together, and a key counts as repeated if any of them had it.
+/// The files of one import. Their rows are numbered together.
 #[derive(Default)]
 pub struct Sequence {
     rows: u64,
-    seen: Option<SeenKeys>,
 }
 
 impl Sequence {
@@ -40,25 +39,19 @@ impl Sequence {
         mut note: impl FnMut(&str),
     ) -> io::Result<Summary> {
         let mut sink = Sink::new(options, &mut send, &mut note);
-        (sink.rows_before, sink.seen) = (self.rows, self.seen.take().or(sink.seen.take()));
+        sink.rows_before = self.rows;
         let summary = read_into(input, &mut sink);
-        (self.rows, self.seen) = (self.rows + sink.row, sink.seen.take());
+        self.rows += sink.row;
         summary
     }
 }
 
-fn read_into(input: impl Read, sink: &mut Sink<'_>) -> io::Result<Summary> {
+pub(crate) fn read_into(input: impl Read, sink: &mut Sink<'_>) -> io::Result<Summary> {
     let options = sink.options;
     let (head, input) = peek(compression::unpack(buffered(input), sink)?, |_| true)?;
-    if options.partition.as_ref().is_some_and(|own| !own.0.is_empty()) && !head.starts_with(b"PAR1")
-    {
-        return Err(problem(
-            "only Parquet files take columns from the names of folders: name the files to import them without those",
-        ));
-    }
     if typed::begins(&head) {
         typed::read(&head, input, sink)?;
-        return Ok(sink.finish());
+        return sink.finish();
     }
     if options.sheet.is_some() {
         return Err(problem("the file is no xlsx workbook: leave out --sheet"));
@@ -89,7 +82,8 @@ fn read_into(input: impl Read, sink: &mut Sink<'_>) -> io::Result<Summary> {
     if format == Format::Jsonl && (options.decimal.is_some() || options.thousands.is_some()) {
         return Err(problem("the file is JSON, and --decimal and --thousands are for CSV and TSV"));
     }
-    if format == Format::Jsonl && !(options.types.is_empty() && options.date_formats.is_empty()) {
+    let has_types = !(options.types.is_empty() || options.is_for_table);
+    if format == Format::Jsonl && (has_types || !options.date_formats.is_empty()) {
         return Err(problem(
             "JSON keeps its own types: leave out --type and --date-format, and use CAST or strptime in SQL",
         ));
@@ -99,6 +93,17 @@ fn read_into(input: impl Read, sink: &mut Sink<'_>) -> io::Result<Summary> {
     }
     if format != Format::Jsonl && options.rows_at.is_some() {
         return Err(problem("--rows-at is for JSON: leave it out, or use --format jsonl"));
+    }
+    let has_folders = options.partition.as_ref().is_some_and(|own| !own.0.is_empty());
+    if has_folders && (format == Format::Jsonl || !options.record || options.header == Some(false))
+    {
+        return Err(problem(
+            "the names of its folders have columns, which only Parquet, and records from a table with a header, can take: \
+             name the files to import them without those",
+        ));
+    }
+    if format == Format::Jsonl && sink.survey.is_some() {
+        return sink.finish();
     }
     let is_array = json_stream::is_array(&head);
     if options.rows_at.is_some() {
@@ -118,7 +123,7 @@ fn read_into(input: impl Read, sink: &mut Sink<'_>) -> io::Result<Summary> {
             separated::read(file, format, sink)?;
         }
     }
-    Ok(sink.finish())
+    sink.finish()
 }
 
 /// The position of the later column, if the key and the value are both selected by number. Then a row of a TSV file

@@ -11,11 +11,13 @@ pub enum Thousands {
     Mark(char),
 }
 
-/// Longer cells get no warning, which keeps large values fast.
+/// Longer cells are not searched for marks, which keeps large values fast.
 const DOUBTED_BYTES_MAX: usize = 64;
 
-/// Usual decimal and thousands marks, with the flags for them.
-const SPELLINGS: [(char, Option<char>, &str); 7] = [
+/// A decimal mark and a mark between thousands, with the flags for them.
+type Spelling = (char, Option<char>, &'static str);
+
+const SPELLINGS: [Spelling; 7] = [
     ('.', None, "--decimal ."),
     (',', None, "--decimal ,"),
     ('.', Some(','), "--thousands ,"),
@@ -27,10 +29,6 @@ const SPELLINGS: [(char, Option<char>, &str); 7] = [
 
 fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
-}
-
-fn starts_as_number(text: &str) -> bool {
-    matches!(text.as_bytes().first(), Some(b'0'..=b'9' | b'-'))
 }
 
 /// Whether the text is a number of JSON. `007` and `+41` are not.
@@ -97,7 +95,7 @@ fn converted(text: &str, decimal: char, thousands: Option<char>) -> Option<Strin
 
 /// Whether the text is a number with a currency, a percent sign, or a minus sign of accountants or typesetters; or one
 /// with full-width digits, or without a digit before its point.
-pub fn is_decorated(text: &str) -> bool {
+fn is_decorated(text: &str) -> bool {
     let unsigned = text.strip_prefix('-').unwrap_or(text);
     let is_wide = |c: char| matches!(c, '\u{ff0c}'..='\u{ff0e}' | '\u{ff10}'..='\u{ff19}');
     if unsigned.strip_prefix('.').is_some_and(is_digits)
@@ -120,15 +118,72 @@ pub fn resembles_number(text: &str) -> bool {
     is_decorated(bare) || SPELLINGS.iter().any(|marks| converted(bare, marks.0, marks.1).is_some())
 }
 
-/// How the numbers of a file are written.
+/// Which of the usual spellings all numbers of a column fit.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Marks {
+    /// For each of `SPELLINGS`, whether a number rules it out.
+    excluded: [bool; SPELLINGS.len()],
+    /// Without either, the decimal mark makes no difference.
+    has_point_or_comma: bool,
+}
+
+impl Marks {
+    /// Adds a cell if it is a number in any spelling, and returns whether it is.
+    pub fn add(&mut self, text: &str) -> bool {
+        let is_plain = is_number(text);
+        if is_plain && !text.contains('.') {
+            return true;
+        }
+        let fits: [bool; SPELLINGS.len()] = std::array::from_fn(|at| match SPELLINGS[at] {
+            ('.', ..) if is_plain => true,
+            _ if is_plain && self.excluded[at] => false,
+            spelling => Numbers::spelled(spelling, false).read_in_record(text).is_some(),
+        });
+        if !fits.contains(&true) {
+            return false;
+        }
+        self.excluded.iter_mut().zip(fits).for_each(|(excluded, fits)| *excluded |= !fits);
+        self.has_point_or_comma = self.has_point_or_comma || text.contains(['.', ',']);
+        true
+    }
+
+    /// The simplest spelling with this decimal mark that all numbers fit.
+    fn with_decimal(self, mark: char) -> Option<Spelling> {
+        let mut all = SPELLINGS.into_iter().zip(self.excluded);
+        all.find(|(spelling, is_excluded)| spelling.0 == mark && !is_excluded).map(|own| own.0)
+    }
+}
+
+/// The decimal marks that some column proves.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Decimals {
+    point: bool,
+    comma: bool,
+}
+
+impl FromIterator<Marks> for Decimals {
+    fn from_iter<I: IntoIterator<Item = Marks>>(columns: I) -> Self {
+        columns.into_iter().fold(Self::default(), |all, marks| {
+            let [point, comma] = ['.', ','].map(|mark| marks.with_decimal(mark).is_some());
+            Self { point: all.point || (point && !comma), comma: all.comma || (comma && !point) }
+        })
+    }
+}
+
+/// How the numbers of a file or a column are written.
+#[derive(Clone)]
 pub struct Numbers {
     decimal: char,
     thousands: Option<char>,
-    /// Whether a flag names a mark.
+    /// Whether a flag names a mark, or the column proves it.
     pub is_named: bool,
-    /// Whether a cell with other marks gets a warning.
+    /// The flags for the marks that the column proves.
+    proven: Option<&'static str>,
+    /// Whether a cell with other marks may be a number too.
     pub warns: bool,
-    /// Whether `1.300` may be 1300: files have semicolons where the comma is the decimal mark.
+    /// Files have semicolons where the comma is the decimal mark.
+    pub has_semicolons: bool,
+    /// Whether `1.300` may be 1300.
     doubts_points: bool,
 }
 
@@ -142,10 +197,54 @@ impl Numbers {
             Some(Thousands::Mark(mark)) => Some(mark),
             Some(Thousands::None) | None => None,
         };
-        let decimal = named_decimal.unwrap_or(if thousands == Some('.') { ',' } else { '.' });
         let is_named = named_decimal.is_some() || thousands.is_some();
-        let warns = named_thousands != Some(Thousands::None);
-        Self { decimal, thousands, is_named, warns, doubts_points: separator == b';' && !is_named }
+        let has_semicolons = separator == b';';
+        Self {
+            decimal: named_decimal.unwrap_or(if thousands == Some('.') { ',' } else { '.' }),
+            thousands,
+            is_named,
+            proven: None,
+            warns: named_thousands != Some(Thousands::None),
+            has_semicolons,
+            doubts_points: has_semicolons && !is_named,
+        }
+    }
+
+    fn spelled((decimal, thousands, flags): Spelling, has_semicolons: bool) -> Self {
+        let (is_named, proven, warns, doubts_points) = (true, Some(flags), true, false);
+        Self { decimal, thousands, is_named, proven, warns, has_semicolons, doubts_points }
+    }
+
+    /// The spelling of a column with these `marks`, unless a flag names one. If the column fits two that give other
+    /// numbers, as `1,300` does, the other columns can decide. Otherwise such cells stay [in doubt](Self::doubt).
+    pub fn proven_by(&self, marks: Marks, others: Decimals) -> Self {
+        if self.is_named || !self.warns {
+            return self.clone();
+        }
+        let proven = match (marks.with_decimal('.'), marks.with_decimal(',')) {
+            (Some(point), Some(_)) if !marks.has_point_or_comma => Some(point),
+            (Some(point), Some(comma)) => {
+                let is_plain = point.1.is_none();
+                match (others.point, others.comma) {
+                    // Lists such as `1,2` pass for decimal commas, and versions for points, so the separator must agree.
+                    (false, true) => (self.has_semicolons || !is_plain).then_some(comma),
+                    (has_points, false) if !self.has_semicolons => {
+                        (has_points || is_plain).then_some(point)
+                    }
+                    _ => None,
+                }
+            }
+            (point, comma) => point.or(comma),
+        };
+        match proven {
+            Some(spelling) => Self::spelled(spelling, self.has_semicolons),
+            None => Self { doubts_points: true, ..self.clone() },
+        }
+    }
+
+    /// The flags for the marks that the column proves, unless those are the marks of JSON.
+    pub fn proven_flags(&self) -> Option<&'static str> {
+        self.proven.filter(|_| self.decimal != '.' || self.thousands.is_some())
     }
 
     /// The cell as a number of JSON, if it is a number.
@@ -159,9 +258,11 @@ impl Numbers {
         }
     }
 
-    /// The same, and also for a number such as `.25`, to which JSON needs a zero added.
+    /// The same, and also for a number such as `.25`, to which JSON needs a zero added, or with a typographic minus.
     pub fn read_in_record<'t>(&self, text: &'t str) -> Option<Cow<'t, str>> {
-        self.read(text).or_else(|| self.read_fraction(text))
+        let negative =
+            || self.read(&format!("-{}", text.strip_prefix('\u{2212}')?)).map(Cow::into_owned);
+        self.read(text).or_else(|| self.read_fraction(text)).or_else(|| negative().map(Cow::Owned))
     }
 
     /// The same for a number such as `007` or `+41`.
@@ -182,22 +283,21 @@ impl Numbers {
         is_number(&plain).then_some(Cow::Owned(plain))
     }
 
-    /// The warning for a cell that other flags would read as a number, or as another one.
-    pub fn doubt(&self, text: &str) -> Option<String> {
-        if self.decimal == '.' && !self.doubts_points && is_number(text) {
-            return None;
-        }
-        let is_part = |c: char| matches!(simple(c), '0'..='9' | '.' | ',' | ' ' | '\'');
-        let may_be = self.warns
+    /// Whether it has only the characters of a number with marks.
+    pub fn may_have_marks(&self, text: &str) -> bool {
+        let unsigned = text.strip_prefix(['-', '\u{2212}']).unwrap_or(text);
+        self.warns
             && text.len() <= DOUBTED_BYTES_MAX
-            && starts_as_number(text)
-            && !is_digits(text)
-            && text.chars().skip(1).all(is_part);
-        if !may_be {
+            && unsigned.chars().all(|c| matches!(simple(c), '0'..='9' | '.' | ',' | ' ' | '\''))
+            && !is_digits(unsigned)
+    }
+
+    /// The flags that would read a cell as a number, or as another one if it `is_read` as one already.
+    pub fn doubt(&self, text: &str, is_read: bool) -> Option<String> {
+        if (is_read && !self.doubts_points) || !self.may_have_marks(text) {
             return None;
         }
-        let has_points = self.doubts_points && converted(text, ',', Some('.')).is_some();
-        if self.read(text).is_some() && !(has_points && text.contains('.')) {
+        if is_read && converted(text, ',', Some('.')).is_none() {
             return None;
         }
         let (mut found, mut ways) = (Vec::new(), Vec::new());
@@ -209,8 +309,6 @@ impl Numbers {
                 found.push(plain);
             }
         }
-        (!ways.is_empty()).then(|| {
-            format!("is stored as written: {}; `--thousands none` keeps it", ways.join("; "))
-        })
+        (!ways.is_empty()).then(|| ways.join("; "))
     }
 }

@@ -1,27 +1,32 @@
 //! What the user has said about a file.
 
-use crate::evidence::Survey;
 use crate::message::quoted;
 use crate::numbers::{Numbers, Thousands};
 use crate::partition::Partition;
+use crate::survey::Survey;
 use crate::template::KeyTemplate;
 use crate::type_flags::{DateFormat, NamedType};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::sync::Arc;
 
-/// How to read a file. What is `None` is recognized from the file, or gets a warning where it matters.
+/// How to read a file. What is `None` is recognized from the file, which is refused if it does not decide.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
     /// The format that the user has named.
     pub format: Option<Format>,
     /// The format that the name of the file suggests.
     pub format_by_name: Option<Format>,
-    /// The regular file that the input comes from. Without it, Parquet and xlsx need a temporary copy.
+    /// The regular file that the input comes from. Without it or a `copy`, Parquet and xlsx make a copy of their own.
     pub path: Option<PathBuf>,
-    /// Further columns of a Parquet file that was found in a folder.
+    /// The temporary file that has the content of a pipe.
+    pub copy: Option<Arc<File>>,
+    /// Further columns of a file that was found in a folder.
     pub partition: Option<Partition>,
     /// The sheet of a workbook: a name, or a number from 1.
     pub sheet: Option<String>,
@@ -61,7 +66,7 @@ pub struct Options {
     pub decimal: Option<char>,
     /// The mark between the thousands of numbers.
     pub thousands: Option<Thousands>,
-    /// Whether a last row with a name such as Total is left out.
+    /// Whether totals, such as a last row with the name Total, and notes are left out.
     pub skip_total: Option<bool>,
     /// Whether a row with too few cells gets empty ones at its end.
     pub fill_rows: bool,
@@ -75,12 +80,12 @@ pub struct Options {
     pub date_formats: Vec<DateFormat>,
     /// The cells that records store as null.
     pub nulls: Vec<String>,
-    /// Whether they also store empty cells and placeholders as null.
-    pub drops_missing: bool,
-    /// Whether other missing cells stay text without a warning.
+    /// Whether other empty cells and placeholders stay text.
     pub keeps_missing: bool,
-    /// What [`survey`](crate::survey) has found. By default, the first rows decide the types.
-    pub survey: Survey,
+    /// Whether the records are for a declared table, whose columns `types` can name even for JSON.
+    pub is_for_table: bool,
+    /// What a first reading has found. Without it, all cells are text.
+    pub survey: Arc<Survey>,
 }
 
 impl Options {
@@ -90,6 +95,17 @@ impl Options {
             Some(template) => template.has_row_number(),
             None => self.record && self.key.is_none(),
         }
+    }
+
+    /// Whether the rows are plain keys and values, as `export` writes them: any bytes, and a key that occurs again is an update.
+    pub fn is_list(&self) -> bool {
+        !self.record && self.key_template.is_none() && self.selected().next().is_none()
+    }
+
+    /// The file of `copy` or `path`. All handles of a copy share one position.
+    pub fn open(&self) -> Option<io::Result<File>> {
+        let copy = self.copy.as_deref().map(File::try_clone);
+        copy.or_else(|| self.path.as_ref().map(File::open))
     }
 
     /// Whether the user has said that this cell stands for null.

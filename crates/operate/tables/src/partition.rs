@@ -11,7 +11,7 @@ const NULL: &str = "__HIVE_DEFAULT_PARTITION__";
 pub struct Partition(pub(crate) Vec<(String, Option<String>)>);
 
 impl Partition {
-    /// That of the folders in the path of a file.
+    /// The columns of all folders in the path of a file.
     pub fn of(file: &Path) -> Self {
         let decoded = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
         let folders = file.parent().into_iter().flatten();
@@ -22,6 +22,17 @@ impl Partition {
                 .map(|(name, value)| (decoded(name), (value != NULL).then(|| decoded(value))))
                 .collect(),
         )
+    }
+
+    /// The columns of the folders directly above a file, up to the first that has none.
+    pub(crate) fn above(file: &Path) -> Self {
+        Self::of(file.strip_prefix(Self::table_of(file.parent().unwrap_or(file))).unwrap_or(file))
+    }
+
+    /// The folder of the whole table, if `folder` is one of its partitions, and otherwise `folder` itself.
+    pub fn table_of(folder: &Path) -> &Path {
+        let has_column = |name: &&std::ffi::OsStr| name.as_encoded_bytes().contains(&b'=');
+        folder.ancestors().nth(folder.iter().rev().take_while(has_column).count()).unwrap_or(folder)
     }
 
     /// Without the columns that a file has itself.

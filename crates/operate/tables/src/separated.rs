@@ -1,121 +1,136 @@
 //! Decides which lines of a CSV or TSV file are rows.
 
 use crate::cells::Cells;
-use crate::evidence::{Source, Survey, TOTALS};
 use crate::fields::{Fields, SEPARATORS};
 use crate::file_lines::FileLines;
 use crate::header::{self, Layout};
 use crate::message::{problem, quoted};
-use crate::options::Format;
-use crate::sample;
-use crate::sink::{Parsed, Sink};
+use crate::numbers::resembles_number;
+use crate::options::{Format, Options};
+use crate::repeated_header::is_repeated_header;
+use crate::sink::Sink;
+use crate::trailer::{Role, Trailer, total_in};
 use std::io;
 
-/// Limits for the footnotes below a total, which may be held back with it.
-pub const FOOTNOTES_MAX: usize = 10;
-const FOOTNOTE_BYTES_MAX: usize = 1 << 10;
+const NOTE_BYTES_MAX: usize = 1 << 10;
 
 /// Sends every row of a file, until the sink closes.
 pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io::Result<()> {
     let Some(layout) = header::layout(&mut file, format, sink)? else { return Ok(()) };
-    let header_line = file.position().lines;
-    let mut cells = Cells::new(&layout, header_line, sink)
-        .map_err(|why| problem(format!("line {header_line}: {why}")))?;
-    let options = sink.options;
-    if options.record {
-        let evidence = sample::gather(&mut file, &layout, options, |at| cells.has_named_type(at))?;
-        if options.survey.0 == Source::ThisReading {
-            sink.summary.survey = Survey(Source::Known(evidence));
-            return Ok(());
-        }
-        evidence.iter().for_each(|column| cells.add_column(column));
+    let (options, header_line) = (sink.options, file.position().lines);
+    let is_like_export = layout.is_like_export(options);
+    if sink.survey.is_some() && is_like_export {
+        return Ok(());
     }
-    let mut shape = Shape { layout: &layout, rows: 0, first_count: 0, title: None };
-    let mut fields = Fields::default();
-    // Line and name of the previous row if it is named like a total, not counting footnotes.
-    let mut total: Option<(u64, &str)> = None;
-    let mut footnotes = 0;
-    // That row and its footnotes, if it may have to be left out.
-    let mut held: Vec<(u64, Parsed)> = Vec::new();
+    let cells =
+        Cells::new(&layout, sink).map_err(|why| problem(format!("line {header_line}: {why}")))?;
+    let mut rows =
+        Rows { shape: Shape { layout: &layout, rows: 0, first: None, title: None }, cells };
+    let (mut fields, mut trailer) = (Fields::default(), Trailer::new());
+    let (mut is_apart, mut previous_key) = (false, Vec::new());
     while sink.is_open {
         file.release();
         let number = file.position().lines + 1;
         let Some(parsed) = fields.read(&mut file, layout.dialect)? else { break };
         if parsed.is_ok() && (fields.is_blank() || (options.record && fields.filled() == 0)) {
-            shape.skip_blank(&fields, sink);
+            rows.shape.skip_blank(&fields, sink);
+            is_apart = rows.shape.rows > 0;
             continue;
         }
-        let name = total_name(&fields, &layout);
-        if total.is_some()
-            && name.is_none()
-            && footnotes < FOOTNOTES_MAX
-            && is_footnote(&fields, &layout)
-        {
-            footnotes += 1;
-        } else {
-            for (number, row) in held.drain(..) {
-                sink.send(number, row);
+        let is_header =
+            parsed.is_ok() && is_repeated_header(number, fields.iter(), layout.header.iter(), sink);
+        if is_header {
+            if is_like_export
+                && may_be_exported(&previous_key, &fields, &mut file, &layout, options)?
+            {
+                let why = "repeats the header, but can also be a key of an export: --header leaves the line out, and \
+                           `--no-header --skip-lines 1` imports it";
+                sink.refuse(number, fields.get(0), why);
             }
-            total = name.map(|name| (number, name));
-            footnotes = 0;
+            // Files that were joined can each end with a total.
+            trailer.end(sink);
+            continue;
         }
-        if options.fill_rows {
+        if is_like_export && layout.header.count() > 0 {
+            fields.get(0).clone_into(&mut previous_key);
+        }
+        let role = role(&fields, &layout, options, std::mem::take(&mut is_apart));
+        let first = fields.iter().find(|field| !field.is_empty()).unwrap_or_default();
+        if !trailer.takes(number, role, first, || (fields.clone(), parsed.clone()), sink) {
+            rows.send_held(&mut trailer, sink);
+            rows.send(number, &mut fields, parsed, sink);
+        }
+    }
+    trailer.end(sink);
+    rows.send_held(&mut trailer, sink);
+    rows.cells.finish(sink);
+    Ok(())
+}
+
+/// Whether a line like the header is where an export, which is sorted, would have a row with these cells.
+fn may_be_exported(
+    previous_key: &[u8],
+    fields: &Fields,
+    file: &mut FileLines<'_>,
+    layout: &Layout,
+    options: &Options,
+) -> io::Result<bool> {
+    let (key, names): (_, [&[u8]; 2]) = (fields.get(0), [b"key", b"value"]);
+    if options.header.is_some() || !layout.header.iter().eq(names) || previous_key > key {
+        return Ok(false);
+    }
+    let (start, mut next) = (file.position(), Fields::default());
+    let is_last = next.read(file, layout.dialect)?.is_none();
+    file.go_to(start);
+    Ok(is_last || next.get(0) > key)
+}
+
+fn role(fields: &Fields, layout: &Layout, options: &Options, is_apart: bool) -> Role {
+    let first = fields.iter().find(|field| !field.is_empty());
+    let key = layout.columns.key.first().map(|at| fields.get(*at));
+    if let Some(name) = first.into_iter().chain(key).find_map(total_in) {
+        let is_number = |cell| str::from_utf8(cell).is_ok_and(resembles_number);
+        if fields.iter().any(is_number) {
+            return Role::named(name, options.is_list());
+        }
+    }
+    let is_note = layout.columns.least > 1
+        && fields.iter().filter(|field| !field.trim_ascii().is_empty()).nth(1).is_none()
+        && fields.iter().map(<[u8]>::len).sum::<usize>() <= NOTE_BYTES_MAX;
+    if is_note { Role::Note { is_apart } } else { Role::Row }
+}
+
+/// Takes the lines that are rows, good or bad.
+struct Rows<'a> {
+    shape: Shape<'a>,
+    cells: Cells<'a>,
+}
+
+impl Rows<'_> {
+    fn send(
+        &mut self,
+        number: u64,
+        fields: &mut Fields,
+        parsed: Result<(), String>,
+        sink: &mut Sink<'_>,
+    ) {
+        let layout = self.shape.layout;
+        if sink.options.fill_rows {
             fields.fill_to(layout.header.count().min(layout.columns.least));
         }
         sink.row += 1;
         let row = parsed.and_then(|()| {
-            shape.check(number, &fields, sink)?;
-            cells.row(number, &fields, sink)
+            self.shape.check(number, fields, sink)?;
+            self.cells.row(number, fields, sink)
         });
-        if total.is_some() && options.skip_total == Some(true) {
-            held.push((number, row));
-        } else {
-            sink.send(number, row);
-        }
-    }
-    for (number, row) in held.into_iter().skip(1) {
         sink.send(number, row);
     }
-    cells.finish(sink);
-    note_total(total, sink);
-    Ok(())
-}
 
-/// Says what has become of a last row with this line and name.
-pub fn note_total(total: Option<(u64, &str)>, sink: &mut Sink<'_>) {
-    match (total.filter(|_| sink.is_open), sink.options.skip_total) {
-        (Some((number, name)), None) => {
-            let why = "names the last row, so sums may count twice: `--total-row skip` leaves it \
-                       out, `--total-row keep` imports it";
-            sink.warn(("total", 0), number, name.as_bytes(), why);
+    fn send_held(&mut self, held: &mut Trailer<(Fields, Result<(), String>)>, sink: &mut Sink<'_>) {
+        for (number, (mut fields, parsed)) in held.release() {
+            self.send(number, &mut fields, parsed, sink);
         }
-        (Some((number, _)), Some(true)) => {
-            sink.recognized(&format!("a total in line {number}, which is left out"));
-        }
-        _ => {}
     }
-}
-
-/// Whether the row is a single short cell in a wider table, such as the source of its figures.
-fn is_footnote(fields: &Fields, layout: &Layout) -> bool {
-    layout.columns.least > 1
-        && fields.filled() == 1
-        && fields.iter().map(<[u8]>::len).sum::<usize>() <= FOOTNOTE_BYTES_MAX
-}
-
-fn total_name(fields: &Fields, layout: &Layout) -> Option<&'static str> {
-    let first = fields.iter().find(|field| !field.is_empty())?;
-    let key = layout.columns.key.first().map(|at| fields.get(*at));
-    [first].into_iter().chain(key).find_map(total_in)
-}
-
-pub fn total_in(cell: &[u8]) -> Option<&'static str> {
-    let cell = match cell.trim_ascii() {
-        [name @ .., b':'] => name,
-        name @ [.., b'a'..=b'z' | b'A'..=b'Z'] => name,
-        _ => return None,
-    };
-    TOTALS.into_iter().find(|name| cell.eq_ignore_ascii_case(name.as_bytes()))
 }
 
 /// Compares rows with the layout.
@@ -123,8 +138,8 @@ struct Shape<'a> {
     layout: &'a Layout,
     /// Number of rows that had the right columns.
     rows: u64,
-    /// Number of fields of the first of them.
-    first_count: usize,
+    /// The line and the number of fields of the first of them.
+    first: Option<(u64, usize)>,
     /// Line and text of the only row so far, if it has a single cell.
     title: Option<(u64, Vec<u8>)>,
 }
@@ -132,8 +147,10 @@ struct Shape<'a> {
 impl Shape<'_> {
     fn skip_blank(&mut self, fields: &Fields, sink: &mut Sink<'_>) {
         if let Some((number, text)) = self.title.take() {
-            let why = format!("is imported as a row: if it is a title, use --skip-lines {number}");
-            sink.warn(("title", 0), number, &text, &why);
+            let why = format!(
+                "may be a title: --skip-lines {number} leaves it out, and --skip-lines 0 imports it"
+            );
+            sink.refuse(number, &text, &why);
         }
         if fields.count() > 1 || !fields.get(0).is_empty() {
             sink.recognized("empty rows, which are left out");
@@ -157,23 +174,30 @@ impl Shape<'_> {
             return Err(self.too_few(number, fields));
         }
         if count > layout.columns.most {
-            self.check_surplus(number, fields, sink)?;
+            self.check_surplus(fields, sink)?;
         }
         self.rows += 1;
         self.title = None;
-        if *fields == layout.header {
-            let why = "begins a row that repeats the header, and is imported: remove the line";
-            sink.warn(("repeated header", 0), number, first, why);
+        if let Some((line, first_count)) = self.first
+            && first_count > count.max(layout.columns.most)
+            && !self.is_narrow_or_tabbed()
+        {
+            let why = format!(
+                "begins a row with fewer separators than line {line}, which has more than the header: quote the values \
+                 there that contain the separator, or remove it from the end of that line"
+            );
+            sink.refuse(number, first, &why);
         }
         if self.rows > 1 {
             return Ok(());
         }
-        self.first_count = count;
+        self.first = Some((number, count));
         if layout.header.count() == 0 {
             let has = |name: &str| fields.iter().any(|f| f.eq_ignore_ascii_case(name.as_bytes()));
             if sink.options.header.is_none() && has("key") && has("value") {
-                let why = "is imported as a row: use --header if it is a header, or --no-header";
-                sink.warn(("header", 0), number, first, why);
+                let why =
+                    "begins what may be a header: use --header, or --no-header if it is a row";
+                sink.refuse(number, first, why);
             }
             if sink.options.skip_lines.is_none() && fields.filled() == 1 {
                 self.title = Some((number, first.to_vec()));
@@ -182,21 +206,17 @@ impl Shape<'_> {
         Ok(())
     }
 
+    fn is_narrow_or_tabbed(&self) -> bool {
+        self.layout.columns.most == 2 || self.layout.dialect.separator == b'\t'
+    }
+
     /// Accepts separators at the end of a row. In a wide CSV file they can also be an empty last cell, pushed aside by
-    /// a value such as 1,300 without quotes. So there the first row must have them too.
-    fn check_surplus(
-        &self,
-        number: u64,
-        fields: &Fields,
-        sink: &mut Sink<'_>,
-    ) -> Result<(), String> {
+    /// a value such as 1,300 without quotes. So there all rows must have them.
+    fn check_surplus(&self, fields: &Fields, sink: &mut Sink<'_>) -> Result<(), String> {
         let (count, most) = (fields.count(), self.layout.columns.most);
         let is_empty = fields.iter().skip(most).all(|field| field.trim_ascii().is_empty());
-        if is_empty && (most == 2 || self.layout.dialect.separator == b'\t') {
+        if is_empty && (self.is_narrow_or_tabbed() || self.first.is_none_or(|own| own.1 == count)) {
             sink.recognized("separators at the end of rows");
-        } else if is_empty && (self.rows == 0 || self.first_count == count) {
-            let why = "begins a row with more separators than the header: its empty end is ignored";
-            sink.warn(("surplus", 0), number, fields.get(0), why);
         } else {
             let advice = if fields.iter().any(|field| field.contains(&b'\r')) {
                 "if a CR ends lines, use --line-ends cr"

@@ -1,13 +1,14 @@
 //! Checks the rows of all formats, and passes them and the messages to the caller.
 
 use crate::column_type::ColumnType;
-use crate::duplicates::SeenKeys;
-use crate::evidence::Survey;
-use crate::message::quoted;
+use crate::message::{NOT_UTF8, problem, quoted};
 use crate::options::{CellEncoding, Charset, Options};
+use crate::survey::Survey;
+use crate::typing::{Cell, NO_BREAK_SPACE};
 use bytes::Bytes;
 use isotherm_types::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use isotherm_types::{Key, Timestamp, ValueKind};
+use std::io;
 use std::time::UNIX_EPOCH;
 
 /// Number of columns that get the same warning.
@@ -35,16 +36,10 @@ impl Line {
 /// What is known about a file after its last row.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Number of rows that have the key of an earlier row.
-    pub repeated: u64,
-    /// Whether `repeated` is a lower bound, because there were too many keys to remember.
-    pub may_repeat_more: bool,
     /// Whether keys contain the numbers of their rows.
     pub is_numbered: bool,
     /// The types of the columns, if a table was read as records.
     pub columns: Vec<ColumnType>,
-    /// The result of a reading for [`survey`](crate::survey).
-    pub survey: Survey,
 }
 
 /// The key without the prefix and the value, or the error of a bad line.
@@ -74,8 +69,10 @@ pub struct Sink<'a> {
     pub deadline: Option<Timestamp>,
     /// Number of rows that were left out for their deadline, and the first key in quotes.
     expired: Option<(u64, String)>,
-    /// `None` if the keys cannot repeat.
-    pub seen: Option<SeenKeys>,
+    /// In the first reading, which sends no rows.
+    pub survey: Option<&'a mut Survey>,
+    /// Why the reading has stopped.
+    refusal: Option<String>,
     pub summary: Summary,
     /// The advice for the case that the first row remains the only one.
     pub if_single: Option<String>,
@@ -89,7 +86,6 @@ impl<'a> Sink<'a> {
         send: &'a mut dyn FnMut(Line) -> bool,
         note: &'a mut dyn FnMut(&str),
     ) -> Self {
-        let are_unique = options.key_template.is_some() && options.may_number_rows();
         Self {
             options,
             send,
@@ -102,7 +98,8 @@ impl<'a> Sink<'a> {
             rows_before: 0,
             deadline: None,
             expired: None,
-            seen: (!are_unique).then(SeenKeys::default),
+            survey: None,
+            refusal: None,
             summary: Summary::default(),
             if_single: None,
             untested_charset: options.charset.filter(|_| options.cells == CellEncoding::Text),
@@ -111,14 +108,8 @@ impl<'a> Sink<'a> {
 
     /// What identifies the current row among those of all imports. It sorts in the order of the rows.
     pub fn row_number(&mut self) -> String {
-        let id = self.options.import_id;
-        // Said before the first row is written: a killed import prints no summary.
-        if !std::mem::replace(&mut self.summary.is_numbered, true) && id != 0 {
-            (self.note)(&format!(
-                "the rows are numbered: importing them again adds them again, except with --resume {id}"
-            ));
-        }
-        format!("{id}-{:010}", self.rows_before + self.row)
+        self.summary.is_numbered = true;
+        format!("{}-{:010}", self.options.import_id, self.rows_before + self.row)
     }
 
     /// Says once how the file differs from the plain form of its format.
@@ -148,7 +139,26 @@ impl<'a> Sink<'a> {
             && self.warned.iter().filter(|warned| warned.0 == topic.0).count() < WARNED_COLUMNS_MAX
     }
 
-    /// Warns about `text` in a line, once for each topic.
+    /// Ends the reading at `text` in a line, whose meaning the file leaves open. `why` names the way out.
+    pub fn refuse(&mut self, number: u64, text: &[u8], why: &str) {
+        self.refuse_file(format!("line {number}: {} {why}", quoted(text)));
+    }
+
+    fn refuse_file(&mut self, why: String) {
+        if std::mem::take(&mut self.is_open) {
+            self.refusal = Some(why);
+        }
+    }
+
+    /// Warns about a text that keeps spaces at its ends.
+    pub fn check_padding(&mut self, number: u64, cell: Cell<'_>) {
+        if self.options.trim.is_none() && cell.is_padded() {
+            let why = "is stored with its spaces: --trim removes them, --no-trim keeps them";
+            self.warn(("spaces", 0), number, cell.text.as_bytes(), why);
+        }
+    }
+
+    /// Warns about `text` in a line, once for each topic. It is only for what is stored as the file has it.
     pub fn warn(&mut self, topic: Topic, number: u64, text: &[u8], why: &str) {
         if self.is_new(topic) {
             self.warned.push(topic);
@@ -170,26 +180,45 @@ impl<'a> Sink<'a> {
         {
             // Writing it would delete its key, which may have a newer value.
             self.expired.get_or_insert_with(|| (0, quoted(key))).0 += 1;
-        } else if self.is_open {
+        } else if self.is_open && self.survey.is_none() {
             let line = parsed.and_then(|(key, value, kind)| self.checked(number, key, value, kind));
-            self.sent += 1;
-            self.is_open = (self.send)(line.unwrap_or_else(|why| Line::Bad(number, why)));
+            self.pass_on(number, line);
         }
         self.deadline = None;
     }
 
-    pub fn finish(&mut self) -> Summary {
+    fn pass_on(&mut self, number: u64, line: Result<Line, String>) {
+        if self.options.charset.is_none() && line.as_ref().is_err_and(|why| why == NOT_UTF8) {
+            self.refuse_file(format!(
+                "line {number} is not UTF-8: name the encoding of the file, such as --encoding \
+                 windows-1252 for Latin-1; with --encoding utf-8 it is a bad line"
+            ));
+        }
+        if self.is_open {
+            self.sent += 1;
+            self.is_open = (self.send)(line.unwrap_or_else(|why| Line::Bad(number, why)));
+        }
+    }
+
+    pub fn finish(&mut self) -> io::Result<Summary> {
         if let Some((count, first)) = self.expired.take() {
             self.warn_of_file(&format!(
                 "expired rows are left out ({count}, the first is {first}): --ttl imports all rows with a new time to live"
             ));
-        } else if self.sent == 0 {
+        } else if self.sent == 0 && self.is_open {
             self.warn_of_file("the file has no rows");
         } else if let Some(advice) = self.if_single.take().filter(|_| self.sent == 1) {
-            self.warn_of_file(&format!("the whole file is one row: {advice}"));
+            let why = format!("the whole file is one row: {advice}");
+            // Otherwise that row is a bad line.
+            match self.summary.is_numbered {
+                true => self.refuse_file(why + "; --key FIELD stores it as one"),
+                false => self.warn_of_file(&why),
+            }
         }
-        let may_repeat_more = self.seen.as_ref().is_some_and(SeenKeys::may_have_missed);
-        Summary { may_repeat_more, ..std::mem::take(&mut self.summary) }
+        match self.refusal.take() {
+            Some(why) => Err(problem(why)),
+            None => Ok(std::mem::take(&mut self.summary)),
+        }
     }
 
     fn test_charset(&mut self, number: u64, text: &[u8]) {
@@ -198,18 +227,18 @@ impl<'a> Sink<'a> {
         if charset.has_misread_utf8(text) {
             let word = text.split([' ', '"']).find(|word| !word.is_ascii()).unwrap_or(text);
             let why = "looks like UTF-8 that is read in another encoding: leave out --encoding";
-            self.warn(("charset", 0), number, word.as_bytes(), why);
+            self.refuse(number, word.as_bytes(), why);
         }
     }
 
-    fn count_repetition(&mut self, number: u64, key: &[u8]) {
-        self.summary.repeated += 1;
-        // In a plain list of keys and values, a key that occurs again is an update. In a table it means that the
-        // selected columns do not identify a row.
-        if self.options.record || self.options.selected().next().is_some() {
-            let why = "is also the key of an earlier row, and only the last row of a key is kept: \
-                       --key-template builds keys from several columns, and from {} for the number of the row";
-            self.warn(("repeated key", 0), number, key, why);
+    fn check_no_break_space(&mut self, number: u64, record: &[u8]) {
+        if !record.is_ascii()
+            && let Some(at) = memchr::memmem::find(record, NO_BREAK_SPACE.as_bytes())
+        {
+            let start = memchr::memrchr(b'"', &record[..at]).map_or(0, |quote| quote + 1);
+            let text = record[start..].split(|byte| *byte == b'"').next().unwrap_or_default();
+            let why = "is stored with its no-break space, which SQL does not take for a space";
+            self.warn(("no-break space", 0), number, text, why);
         }
     }
 
@@ -223,7 +252,7 @@ impl<'a> Sink<'a> {
         let options = self.options;
         let prefix = &options.prefix[..];
         if key.is_empty() {
-            if prefix.is_empty() || options.record {
+            if prefix.is_empty() || !options.is_list() {
                 return Err("the key is empty".to_owned());
             }
             self.warn(("empty key", 0), number, prefix, "is the whole key: the row has none");
@@ -238,8 +267,8 @@ impl<'a> Sink<'a> {
                 return Err(format!("the {what} has {size} bytes; the limit is {max}"));
             }
         }
-        if self.seen.as_mut().is_some_and(|seen| seen.repeats(&key)) {
-            self.count_repetition(number, &key);
+        if options.record && options.trim.is_none() {
+            self.check_no_break_space(number, &value);
         }
         // Without spare capacity, which the bounds of queues would not count.
         Ok(Line::Row(

@@ -1,12 +1,11 @@
 //! Finds the separator and the header of a table of which no column is selected, by the shape of its first rows.
 //!
-//! In doubt a line is the header and not a title: a wrong header makes rows bad or gets a warning, whereas a wrong title
-//! loses a row.
+//! In doubt a line is the header and not a title, and the import stops there: a wrong title would lose a row.
 
 use crate::fields::{Dialect, Fields};
 use crate::file_lines::{FileLines, Position};
 use crate::message::utf8;
-use crate::numbers::is_number;
+use crate::numbers::resembles_number;
 use std::io;
 
 /// Size limits of the sample.
@@ -20,8 +19,6 @@ pub struct Guess {
     pub dialect: Option<Dialect>,
     /// Whether it also looks like a title.
     pub is_doubtful: bool,
-    /// Whether only the row below it has no numbers, like a second header or a row of units.
-    pub may_continue: bool,
 }
 
 /// The shape of a row that is not empty.
@@ -50,12 +47,7 @@ pub fn header(
         file.rewind();
         let rows = sample(file, *dialect)?;
         let Some(first) = rows.first() else { continue };
-        guess.get_or_insert(Guess {
-            start: first.start,
-            dialect: None,
-            is_doubtful: false,
-            may_continue: false,
-        });
+        guess.get_or_insert(Guess { start: first.start, dialect: None, is_doubtful: false });
         let Some((count, width)) = usual_width(&rows).filter(|found| *found > best) else {
             continue;
         };
@@ -63,20 +55,18 @@ pub fn header(
         let row = rows.iter().find(|row| may_have_title && !is_title(row)).unwrap_or(first);
         // What seems to be a title directly above the table can be the header of a single column.
         let above = rows.iter().rfind(|above| above.start.lines < row.start.lines);
-        let is_doubtful = may_have_title
-            && (row.is_set_apart || row.has_gap || above.is_some_and(|above| !above.is_set_apart));
-        let mut below = rows.iter().filter(|below| below.start.lines > row.start.lines).peekable();
-        let may_continue = below.next().is_some_and(|next| !next.has_number)
-            && below.peek().is_some()
-            && below.all(|later| later.has_number);
+        let may_be_cell = dialect.separator != dialects[0].separator
+            && above.is_some_and(|above| !above.is_set_apart && above.width == 1);
+        let next = rows.iter().find(|below| below.start.lines > row.start.lines);
+        let is_above_data =
+            !row.has_number && next.is_some_and(|next| next.has_number && next.width == row.width);
+        // Some files have an empty line after every row.
+        let is_set_apart = row.is_set_apart && next.is_some_and(|next| !next.is_set_apart);
+        let is_doubtful =
+            may_have_title && !is_above_data && (is_set_apart || row.has_gap || may_be_cell);
         if row.width != 1 {
             best = (count, width);
-            guess = Some(Guess {
-                start: row.start,
-                dialect: Some(*dialect),
-                is_doubtful,
-                may_continue,
-            });
+            guess = Some(Guess { start: row.start, dialect: Some(*dialect), is_doubtful });
         }
     }
     Ok(guess)
@@ -106,7 +96,7 @@ fn sample(file: &mut FileLines<'_>, dialect: Dialect) -> io::Result<Vec<Row>> {
                 // A column of row numbers is often named `#`.
                 is_set_apart: first.starts_with(b"#") && first.len() > 1,
                 has_gap: cells.any(<[u8]>::is_empty),
-                has_number: fields.iter().any(|cell| utf8(cell).is_ok_and(is_number)),
+                has_number: fields.iter().any(|cell| utf8(cell).is_ok_and(resembles_number)),
             });
         } else if let Some(above) = rows.last_mut() {
             above.is_set_apart = true;

@@ -6,25 +6,42 @@ use std::str::FromStr;
 /// The start of the year 1000, in days since 1970.
 const YEAR_1000: i64 = -354_285;
 
-/// Parsed from `COLUMN=text` or `COLUMN=number`.
+/// The type of a column.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum Kind {
+    Text,
+    Number,
+    Boolean,
+    Date,
+    Timestamp,
+    /// Objects and arrays.
+    Json,
+}
+
+/// Parsed from `COLUMN=TYPE`.
 #[derive(Debug, Clone)]
 pub struct NamedType {
     pub(crate) column: String,
-    pub(crate) is_number: bool,
+    pub(crate) kind: Kind,
 }
 
 impl FromStr for NamedType {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match text.rsplit_once('=') {
-            Some((column, name @ ("text" | "number"))) if !column.is_empty() => {
-                Ok(Self { column: column.to_owned(), is_number: name == "number" })
-            }
-            _ => Err(
-                "write COLUMN=text or COLUMN=number; for dates use --date-format 'COLUMN=%d/%m/%Y'",
-            ),
-        }
+        const FORM: &str = "write COLUMN=TYPE, with one of the types text, number, boolean, date, timestamp and json";
+        let (column, name) = text.rsplit_once('=').filter(|own| !own.0.is_empty()).ok_or(FORM)?;
+        let kind = match name {
+            "text" => Kind::Text,
+            "number" => Kind::Number,
+            "boolean" => Kind::Boolean,
+            "date" => Kind::Date,
+            "timestamp" => Kind::Timestamp,
+            "json" => Kind::Json,
+            _ => return Err(FORM),
+        };
+        Ok(Self { column: column.to_owned(), kind })
     }
 }
 

@@ -1,53 +1,142 @@
-//! Stores each cell as the type of its column says. A cell that contradicts the type keeps its text, and gets a warning.
+//! Stores each cell as the type of its column says. A cell that does not fit the type ends the import.
 
 use crate::column_type::ColumnType;
-use crate::dates::{ORDERS, Order, Spelling, resembles_date};
-use crate::evidence::{Choice, Evidence, is_code, is_placeholder, is_surely_missing, missing};
-use crate::numbers::{Numbers, is_decorated};
+use crate::dates::{ORDERS, Order, Spelling};
+use crate::evidence::{Choice, Wanted, is_code, is_json, without_plus};
+use crate::json_object::compact;
+use crate::missing::{is_formula_error, is_null_among_words, is_placeholder};
+use crate::numbers::{Decimals, Numbers};
+use crate::options::Options;
 use crate::sink::Sink;
+use crate::survey::Surveyed;
+use crate::type_flags::Kind;
 use isotherm_plan::value::Time;
 use std::borrow::Cow;
 
-/// Longer names are replaced by their number in the advice of a warning.
+/// Longer names and cells are not repeated in a flag.
 const LABEL_BYTES_MAX: usize = 60;
-/// About the years 1970 to 2060, as spreadsheets count days.
-const SERIAL_DAYS: std::ops::Range<f64> = 25_569.0..58_500.0;
+pub const NO_BREAK_SPACE: &str = "\u{a0}";
+
+/// What the file says about a cell, beside its text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// A cell of CSV or TSV without quotes, or the name of a folder.
+    Bare,
+    Quoted,
+    /// Text in a workbook.
+    Text,
+    /// Text in Parquet, which has a null of its own.
+    Exact,
+    Null,
+    Number,
+    Boolean,
+    Time,
+    Json,
+    /// Its text is Base64.
+    Binary,
+}
+
+impl Origin {
+    pub fn is_text(self) -> bool {
+        matches!(self, Self::Bare | Self::Quoted | Self::Text | Self::Exact)
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Cell<'t> {
+    pub text: &'t str,
+    pub origin: Origin,
+}
+
+impl<'t> Cell<'t> {
+    /// Whether the file or `--null` says that it has no value.
+    pub fn is_null(self, options: &Options) -> bool {
+        self.origin == Origin::Null || (self.origin.is_text() && options.is_null(self.text))
+    }
+
+    /// Spaces around a number or a date mean nothing.
+    pub fn trimmed(self, options: &Options) -> &'t str {
+        if options.trim == Some(false) { self.text } else { self.text.trim_ascii() }
+    }
+
+    /// Whether it has spaces at its ends that no quotes enclose.
+    pub fn is_padded(self) -> bool {
+        matches!(self.origin, Origin::Bare | Origin::Text)
+            && matches!(self.text.as_bytes(), [b' ', ..] | [.., b' '])
+    }
+
+    /// Whether it has spaces that a reader would overlook, and SQL would not.
+    pub fn has_odd_spaces(self) -> bool {
+        self.is_padded() || (!self.text.is_ascii() && self.text.contains(NO_BREAK_SPACE))
+    }
+
+    pub fn with_ordinary_spaces(self) -> String {
+        self.text.replace(NO_BREAK_SPACE, " ").trim_matches(' ').to_owned()
+    }
+}
 
 pub enum Stored<'t> {
-    AsWritten,
-    Number(Cow<'t, str>),
+    Null,
+    Text(&'t str),
+    /// Valid JSON.
+    Json(Cow<'t, [u8]>),
     Time(Time),
 }
 
 pub struct TypedColumn {
+    /// Its position in the survey, if that has seen it.
+    id: Option<usize>,
     at: usize,
+    name: String,
     /// Its name in a flag.
     label: String,
     choice: Choice,
-    /// Whether a flag has made the choice.
-    is_named: bool,
-    expects_digits: bool,
-    /// Whether its name speaks of a date, until its first number has been looked at.
+    wanted: Option<Wanted>,
+    numbers: Numbers,
+    /// Whether its name speaks of a date, and all its numbers can be days as a spreadsheet counts them.
     may_count_days: bool,
+    /// Whether quotes mark a cell as text, as in the files of PostgreSQL and R.
+    heeds_quotes: bool,
+    has_odd_spaces: bool,
+    /// Until it has got its warning.
+    resemblance: Option<Kind>,
     has_clock: bool,
+    is_binary: bool,
     date_format: Option<String>,
     other_cells: u64,
 }
 
+/// Whether a shell reads the text between single quotes as it is, and a terminal shows it so.
+fn is_plain(text: &str) -> bool {
+    text.len() <= LABEL_BYTES_MAX
+        && text.chars().all(|c| c.is_alphanumeric() || " _-.#/!?".contains(c))
+}
+
 impl TypedColumn {
-    pub fn new(at: usize, name: &str, named: Option<Choice>, evidence: &Evidence) -> Self {
-        // Users paste the advice into a shell.
-        let is_plain = name.len() <= LABEL_BYTES_MAX
-            && name.starts_with(char::is_alphabetic)
-            && name.chars().all(|c| c.is_alphanumeric() || " _-.".contains(c));
+    /// `numbers` are those of the flags, and `decimals` what all columns prove.
+    pub fn new(
+        at: usize,
+        id: Option<usize>,
+        surveyed: &Surveyed,
+        numbers: &Numbers,
+        decimals: Decimals,
+    ) -> Self {
+        let Surveyed { name, wanted, evidence, has_odd_spaces } = surveyed;
+        let has_label = is_plain(name) && name.starts_with(char::is_alphabetic);
         Self {
+            id,
             at,
-            label: if is_plain { name.to_owned() } else { (at + 1).to_string() },
-            choice: named.unwrap_or_else(|| evidence.choice()),
-            is_named: named.is_some(),
-            expects_digits: evidence.expects_digits(),
-            may_count_days: named.is_none() && names_date(name),
+            name: name.clone(),
+            label: if has_label { name.clone() } else { (at + 1).to_string() },
+            choice: evidence.choice(*wanted, numbers),
+            wanted: *wanted,
+            numbers: numbers.proven_by(evidence.marks(numbers), decimals),
+            may_count_days: wanted.is_none() && evidence.may_count_days() && names_date(name),
+            heeds_quotes: evidence.has_bare_cells,
+            has_odd_spaces: *has_odd_spaces,
+            resemblance: evidence.resemblance().filter(|_| wanted.is_none()),
             has_clock: false,
+            is_binary: false,
             date_format: None,
             other_cells: 0,
         }
@@ -57,143 +146,216 @@ impl TypedColumn {
         self.choice
     }
 
-    pub fn described(self, name: String) -> ColumnType {
+    pub fn described(self) -> ColumnType {
         let kind = match self.choice {
             Choice::Open => "empty",
-            Choice::Text | Choice::Doubtful(_) => "text",
+            Choice::Text if self.is_binary => "binary",
+            Choice::Text => "text",
             Choice::Number => "number",
-            Choice::Dates(_) | Choice::Formatted(_) if self.has_clock => "timestamp",
-            Choice::Dates(_) | Choice::Formatted(_) => "date",
+            Choice::Boolean => "boolean",
+            Choice::Json => "json",
+            _ if self.has_clock => "timestamp",
+            Choice::Dates(_) | Choice::Formatted(_) | Choice::Doubtful(_) => "date",
         };
-        ColumnType { name, kind, date_format: self.date_format, other_cells: self.other_cells }
+        let Self { name, date_format, other_cells, .. } = self;
+        ColumnType { name, kind, date_format, other_cells }
     }
 
-    /// To be called for a cell that would be stored as it is written. Returns whether it is to be null instead.
-    pub fn check_missing(&self, line: u64, text: &str, sink: &mut Sink<'_>) -> bool {
-        if sink.options.drops_missing && is_surely_missing(text, self.choice) {
-            if !text.is_empty() && sink.is_new(("null", self.at)) {
-                let what = format!("'{text}' as null in the column {} (--no-null)", self.label);
-                sink.recognized_in(("null", self.at), &what);
+    /// After a refusal, the result has no meaning.
+    pub fn store<'t>(&mut self, line: u64, cell: Cell<'t>, sink: &mut Sink<'_>) -> Stored<'t> {
+        if cell.is_null(sink.options) {
+            return Stored::Null;
+        }
+        let text = cell.trimmed(sink.options);
+        let stored = match (self.choice, cell.origin) {
+            (Choice::Open | Choice::Text, _) => self.text(line, cell, sink),
+            (Choice::Number, Origin::Number)
+            | (Choice::Boolean, Origin::Boolean)
+            | (Choice::Json, Origin::Json) => Ok(Stored::Json(text.as_bytes().into())),
+            (Choice::Dates(_) | Choice::Formatted(_) | Choice::Doubtful(_), Origin::Time) => {
+                self.has_clock |= text.contains('T');
+                Ok(Stored::Text(text))
             }
-            return true;
-        }
-        if !sink.options.keeps_missing
-            && let Some(topic) = missing(text, self.choice).map(|at| ("missing", at))
-            && sink.is_new(topic)
-        {
-            // No placeholder has a quote, so a shell reads the advice as it is.
-            let why = format!(
-                "in the column {} is stored as text, which IS NULL may not find: --null '{text}' stores null, --no-null keeps it",
-                self.label
-            );
-            sink.warn(topic, line, text.as_bytes(), &why);
-        }
-        false
+            (_, origin) if origin.is_text() && is_placeholder(text) => {
+                self.missing(cell.text, sink)
+            }
+            (Choice::Number, _) => self.number(text, sink),
+            // The check against the table knows the spellings of booleans.
+            (Choice::Boolean, _) => Ok(Stored::Text(text)),
+            (Choice::Json, _) if is_json(text) => Ok(Stored::Json(compact(text).into())),
+            (Choice::Json, _) => Err(self.misfit("object or array of JSON", text)),
+            (Choice::Formatted(at), _) => self.formatted(text, at, sink.options),
+            _ if self.is_iso(text) => Ok(Stored::Text(text)),
+            (Choice::Dates(order), _) => self.date(line, text, order, sink),
+            (Choice::Doubtful(why), _) => {
+                Err(format!("may be a date, but {why}: {}", self.advice_on_dates(text)))
+            }
+        };
+        stored.unwrap_or_else(|why| {
+            sink.refuse(line, cell.text.as_bytes(), &format!("in the column {} {why}", self.label));
+            Stored::Null
+        })
     }
 
-    pub fn store<'t>(
+    fn text<'t>(
         &mut self,
         line: u64,
-        text: &'t str,
-        numbers: &Numbers,
+        cell: Cell<'t>,
         sink: &mut Sink<'_>,
-    ) -> Stored<'t> {
-        if self.choice == Choice::Open {
-            let mut evidence = Evidence::default();
-            evidence.add(text, numbers, &sink.options.date_formats);
-            (self.choice, self.expects_digits) = (evidence.choice(), evidence.expects_digits());
+    ) -> Result<Stored<'t>, String> {
+        let (text, label, options) = (cell.text, &self.label, sink.options);
+        let may_be_missing = match cell.origin {
+            Origin::Bare | Origin::Text => true,
+            Origin::Quoted => !self.heeds_quotes,
+            _ => false,
+        };
+        if may_be_missing && !options.keeps_missing && is_null_among_words(cell.trimmed(options)) {
+            return Ok(self.null(text, sink));
         }
-        let cell = &mut Cell { line, at: self.at, text, sink };
-        match self.choice {
-            _ if text.is_empty() => {}
-            Choice::Number => return self.number(cell, numbers),
-            Choice::Dates(order) => return self.date(cell, order),
-            Choice::Formatted(at) => return self.formatted(cell, at),
-            Choice::Doubtful(why) => self.doubt(cell, why),
-            Choice::Text if !self.is_named => self.check_text(cell, numbers),
-            Choice::Text | Choice::Open => {}
+        if cell.origin == Origin::Binary && !std::mem::replace(&mut self.is_binary, true) {
+            let what = format!(
+                "binary data in the column {label}, which is stored as Base64 (--type '{label}=text')"
+            );
+            sink.recognized_in(("binary", self.at), &what);
         }
-        Stored::AsWritten
-    }
-
-    fn check_text(&self, cell: &mut Cell<'_, '_, '_>, numbers: &Numbers) {
-        if numbers.read_in_record(cell.text).is_none() {
-            cell.check_near_number(numbers);
-        } else if !self.expects_digits {
-            cell.warn("number as text", || {
-                format!(
-                    "is stored as text, like the rest of its column: --type '{}=number' stores numbers",
-                    self.label
-                )
-            });
-        }
-    }
-
-    fn number<'t>(&mut self, cell: &mut Cell<'t, '_, '_>, numbers: &Numbers) -> Stored<'t> {
-        let (text, label) = (cell.text, &self.label);
-        let mut plain = numbers.read_in_record(text);
-        if self.is_named {
-            plain = plain.or_else(|| numbers.read_padded(text).map(Cow::Owned));
-        }
-        let is_code = !self.is_named && is_code(text, plain.is_some());
-        if is_code {
-            cell.warn("code", || {
-                format!("looks like an id, in a column of numbers: use --type '{label}=text' or --type '{label}=number'")
-            });
-        }
-        if let Some(plain) = plain {
-            cell.check_marks(numbers);
-            if std::mem::take(&mut self.may_count_days)
-                && plain.parse().is_ok_and(|days: f64| SERIAL_DAYS.contains(&days))
-            {
-                cell.warn("serial", || {
-format!("may be a spreadsheet's number for a date: save the column as dates, or use --type '{label}=number'")
-});
+        if self.has_odd_spaces {
+            if self.id.is_some_and(|id| options.survey.has_odd_twin(id, cell)) {
+                return Err(
+                    "differs from another cell only in spaces at its ends or in a no-break space: --trim removes \
+                     spaces at the ends, and --no-trim keeps both spellings"
+                        .to_owned(),
+                );
             }
-            return Stored::Number(plain);
+            sink.check_padding(line, cell);
         }
-        self.other_cells += 1;
-        if !is_code && !is_placeholder(text) && !cell.check_near_number(numbers) {
-            cell.warn("no number", || {
-                format!("is stored as text, in a column of numbers: --type '{label}=text' makes all cells text")
-            });
+        if let Some(kind) = self.resemblance.take_if(|_| !is_placeholder(text)) {
+            let why = match kind {
+                Kind::Number => format!(
+                    "begins a column that is stored as text, which cannot be added up, because not all its cells are plain \
+                     numbers: see --type '{label}=number', --decimal and --thousands"
+                ),
+                _ => format!("is text in the file, and stays text: {}", self.advice_on_dates(text)),
+            };
+            sink.warn(("text", self.at), line, text.as_bytes(), &why);
         }
-        Stored::AsWritten
+        Ok(Stored::Text(text))
     }
 
-    fn date(&mut self, cell: &mut Cell<'_, '_, '_>, order: Option<Order>) -> Stored<'static> {
-        if self.is_iso(cell.text) {
-            return Stored::AsWritten;
+    fn null(&self, text: &str, sink: &mut Sink<'_>) -> Stored<'static> {
+        let text = text.trim_ascii();
+        if !text.is_empty() && sink.is_new(("null", self.at)) {
+            let what = format!("'{text}' as null in the column {} (--no-null)", self.label);
+            sink.recognized_in(("null", self.at), &what);
         }
-        let Some(mut spelling) = Spelling::of(cell.text) else { return self.no_date(cell) };
-        let Some(order) = spelling.evident_order().or(order) else { return self.no_date(cell) };
-        let Some(time) = spelling.read(order) else { return self.no_date(cell) };
+        Stored::Null
+    }
+
+    fn missing<'t>(&mut self, text: &'t str, sink: &mut Sink<'_>) -> Result<Stored<'t>, String> {
+        if sink.options.keeps_missing {
+            self.other_cells += u64::from(!text.is_empty());
+            Ok(Stored::Text(text))
+        } else if is_formula_error(text.trim_ascii()) {
+            Err(format!("is the error of a formula: correct it, {}", null_flag(text)))
+        } else {
+            Ok(self.null(text, sink))
+        }
+    }
+
+    /// Why a cell is refused that is no `what`.
+    fn misfit(&self, what: &str, text: &str) -> String {
+        format!("is no {what}: correct or remove its line, {}, {}", null_flag(text), self.as_text())
+    }
+
+    fn as_text(&self) -> String {
+        match self.wanted {
+            Some(Wanted::Declared(_)) => {
+                "or change the type of the column with `isotherm table alter`".to_owned()
+            }
+            _ => format!("or keep the column as text with --type '{}=text'", self.label),
+        }
+    }
+
+    fn number<'t>(&self, text: &'t str, sink: &mut Sink<'_>) -> Result<Stored<'t>, String> {
+        let (numbers, label, unsigned) = (&self.numbers, &self.label, without_plus(text));
+        let mut plain = numbers.read_in_record(unsigned);
+        if self.wanted == Some(Wanted::Named(Kind::Number)) {
+            plain = plain.or_else(|| numbers.read_padded(text).map(Cow::Owned));
+        } else if is_code(text, plain.is_some()) {
+            return Err(format!(
+                "looks like an id, in a column of numbers: convert it with --type '{label}=number', {}",
+                self.as_text()
+            ));
+        }
+        if let Some(ways) = numbers.doubt(unsigned, plain.is_some()) {
+            return Err(format!("needs its marks named: {ways}; {}", self.as_text()));
+        }
+        let plain = plain.ok_or_else(|| self.misfit("number", text))?;
+        if self.may_count_days {
+            return Err(format!(
+                "may be a spreadsheet's number for a date: save the column as dates, or use --type '{label}=number'"
+            ));
+        }
+        Ok(Stored::Json(match plain {
+            Cow::Borrowed(plain) => plain.as_bytes().into(),
+            Cow::Owned(plain) => {
+                if let Some(flags) =
+                    numbers.proven_flags().filter(|_| sink.is_new(("marks", self.at)))
+                {
+                    let what =
+                        format!("numbers such as {text:?}, which is stored as {plain} ({flags})");
+                    sink.recognized_in(("marks", self.at), &what);
+                }
+                plain.into_bytes().into()
+            }
+        }))
+    }
+
+    fn date(
+        &mut self,
+        line: u64,
+        text: &str,
+        order: Option<Order>,
+        sink: &mut Sink<'_>,
+    ) -> Result<Stored<'static>, String> {
+        let mut spelling = Spelling::of(text).ok_or_else(|| self.no_date(text))?;
+        let order = spelling.evident_order().or(order).ok_or_else(|| self.no_date(text))?;
+        let time = spelling.read(order).ok_or_else(|| self.no_date(text))?;
+        let label = &self.label;
         if self.date_format.is_none() {
             self.date_format = spelling.format(order);
             let what = format!(
-                "dates such as {:?}, which is stored as {time} (--type '{}=text')",
-                cell.text, self.label
+                "dates such as {text:?}, which is stored as {time} (--type '{label}=text')"
             );
-            cell.sink.recognized_in(("dates", self.at), &what);
+            sink.recognized_in(("dates", self.at), &what);
         }
-        if spelling.has_short_year() {
-            cell.warn("century", || {
-                let format = spelling.format(order).unwrap_or_default();
-                format!("has no century, so years are taken from 1969 to 2068: --date-format '{}={format}' confirms that", self.label)
-            });
+        if spelling.has_short_year() && sink.is_new(("century", self.at)) {
+            let format = spelling.format(order).unwrap_or_default();
+            let why = format!(
+                "has no century, so years are taken from 1969 to 2068: --date-format '{label}={format}' confirms that"
+            );
+            sink.warn(("century", self.at), line, text.as_bytes(), &why);
         }
         self.has_clock |= !time.is_date();
-        Stored::Time(time)
+        Ok(Stored::Time(time))
     }
 
-    fn formatted(&mut self, cell: &mut Cell<'_, '_, '_>, at: usize) -> Stored<'static> {
-        let format = &cell.sink.options.date_formats[at];
-        let Some(time) = format.read(cell.text) else {
-            return if self.is_iso(cell.text) { Stored::AsWritten } else { self.no_date(cell) };
+    fn formatted<'t>(
+        &mut self,
+        text: &'t str,
+        at: usize,
+        options: &Options,
+    ) -> Result<Stored<'t>, String> {
+        let format = &options.date_formats[at];
+        let Some(time) = format.read(text) else {
+            return if self.is_iso(text) {
+                Ok(Stored::Text(text))
+            } else {
+                Err(self.no_date(text))
+            };
         };
         self.date_format.get_or_insert_with(|| format.text.clone());
         self.has_clock |= !time.is_date();
-        Stored::Time(time)
+        Ok(Stored::Time(time))
     }
 
     fn is_iso(&mut self, text: &str) -> bool {
@@ -202,49 +364,26 @@ format!("may be a spreadsheet's number for a date: save the column as dates, or 
         time.is_some()
     }
 
-    fn no_date(&mut self, cell: &mut Cell<'_, '_, '_>) -> Stored<'static> {
-        self.other_cells += 1;
-        let text = cell.text;
-        // Two topics, so that a stray word does not use up the warning that casts doubt on the whole column.
-        if !formats_of(text).is_empty() {
-            cell.warn("other format", || {
-                format!("contradicts the format of its column and is stored as text, so check the other dates: {}", self.advice(text))
-            });
-        } else if !is_placeholder(text) {
-            cell.warn("no date", || {
-                format!(
-                    "is stored as text, in a column of dates: correct it, or use --type '{}=text'",
-                    self.label
-                )
-            });
-        }
-        Stored::AsWritten
-    }
-
-    fn doubt(&self, cell: &mut Cell<'_, '_, '_>, why: &str) {
-        let text = cell.text;
-        if cell.sink.is_new(("doubtful date", self.at))
-            && Time::parse(text.as_bytes()).is_none()
-            && (!formats_of(text).is_empty() || resembles_date(text))
-        {
-            cell.warn("doubtful date", || {
-                format!(
-                    "is stored as text, which does not sort as a date, because {why}: {}",
-                    self.advice(text)
-                )
-            });
+    fn no_date(&self, text: &str) -> String {
+        match formats_of(text).is_empty() {
+            true => self.misfit("date", text),
+            false => format!("contradicts the format of the dates: {}", self.advice_on_dates(text)),
         }
     }
 
-    fn advice(&self, text: &str) -> String {
+    fn advice_on_dates(&self, text: &str) -> String {
         let (label, mut formats) = (&self.label, formats_of(text));
         if formats.is_empty() {
             formats.push("FORMAT".to_owned());
         }
         let flags: Vec<_> =
             formats.iter().map(|it| format!("--date-format '{label}={it}'")).collect();
-        format!("{} converts it, and --type '{label}=text' keeps it", flags.join(" or "))
+        format!("convert it with {}, {}", flags.join(" or "), self.as_text())
     }
+}
+
+fn null_flag(text: &str) -> String {
+    format!("store null with --null '{}'", if is_plain(text) { text } else { "TEXT" })
 }
 
 fn names_date(name: &str) -> bool {
@@ -259,41 +398,4 @@ fn names_date(name: &str) -> bool {
 fn formats_of(text: &str) -> Vec<String> {
     let Some(mut spelling) = Spelling::of(text) else { return Vec::new() };
     ORDERS.into_iter().filter_map(|order| spelling.format(order)).collect()
-}
-
-/// A cell, and where its warnings go.
-pub struct Cell<'t, 's, 'a> {
-    pub line: u64,
-    pub at: usize,
-    pub text: &'t str,
-    pub sink: &'s mut Sink<'a>,
-}
-
-impl Cell<'_, '_, '_> {
-    fn warn(&mut self, kind: &'static str, why: impl FnOnce() -> String) {
-        if self.sink.is_new((kind, self.at)) {
-            self.sink.warn((kind, self.at), self.line, self.text.as_bytes(), &why());
-        }
-    }
-
-    pub fn check_marks(&mut self, numbers: &Numbers) {
-        if self.sink.is_new(("marks", self.at))
-            && let Some(why) = numbers.doubt(self.text)
-        {
-            self.warn("marks", || why);
-        }
-    }
-
-    /// Returns whether the user knows by now that the column has numbers which are stored as text.
-    fn check_near_number(&mut self, numbers: &Numbers) -> bool {
-        self.check_marks(numbers);
-        if self.sink.is_new(("number", self.at)) && is_decorated(self.text) {
-            self.warn("number", || {
-                "is no plain number: it is stored as text, which sums leave out".to_owned()
-            });
-        }
-        !(numbers.warns
-            && self.sink.is_new(("marks", self.at))
-            && self.sink.is_new(("number", self.at)))
-    }
 }

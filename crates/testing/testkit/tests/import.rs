@@ -123,18 +123,19 @@ async fn the_last_line_of_a_key_wins_while_leaderships_move() {
     // An interrupted import reports the line up to which all rows are written. Repeated, it gives the same
     // result as an import without interruption.
     let path = file("rows.jsonl", lines(5, times, jsonl));
-    let mut interrupted = 0;
-    for after in [50, 150, 300] {
-        let child = spawn(&cluster, &["import", &path], None);
-        tokio::time::sleep(Duration::from_millis(after)).await;
-        kill_process(Pid::from_child(&child), Signal::INT).unwrap();
-        let done = output_of(child).await;
-        let stderr_text = String::from_utf8_lossy(&done.stderr).into_owned();
-        let early = done.status.code() == Some(130) && stderr_text.contains("up to line");
-        interrupted += u64::from(early);
-        assert!(early || done.status.success() || done.status.code().is_none(), "{done:?}");
-    }
-    assert!(interrupted > 0, "no import was interrupted");
+    let child = spawn(&cluster, &["import", &path], None);
+    crate::common::eventually(Duration::from_secs(60), async || {
+        let row = client.get(key(0)).await.unwrap().unwrap();
+        row.value
+            .starts_with(b"round 5")
+            .then_some(())
+            .ok_or_else(|| "no row is written".to_owned())
+    })
+    .await;
+    kill_process(Pid::from_child(&child), Signal::INT).unwrap();
+    let done = output_of(child).await;
+    let names_line = String::from_utf8_lossy(&done.stderr).contains("up to line");
+    assert!(done.status.code() == Some(130) && names_line, "{done:?}");
     let done = output_of(spawn(&cluster, &["import", &path], None)).await;
     assert!(done.status.success(), "{done:?}");
     assert_last_values(&client, 5, times).await;
@@ -142,41 +143,6 @@ async fn the_last_line_of_a_key_wins_while_leaderships_move() {
     let moved = moving.await.unwrap();
     println!("{moved} leaderships moved");
     assert!(moved > 10, "{moved}");
-}
-
-/// Rows from a slow pipe are written at once, also if the same key may follow again, and if the pipe never pauses.
-#[tokio::test(flavor = "multi_thread")]
-async fn rows_of_a_slow_pipe_are_written_while_it_is_open() {
-    let (cluster, client) = started().await;
-    let mut child = isotherm_command()
-        .args(["import", "-"])
-        .env("ISOTHERM_META", cluster.meta_addresses().join(","))
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .spawn()
-        .unwrap();
-    let mut pipe = child.stdin.take().unwrap();
-    for n in 0..3 {
-        writeln!(pipe, "slow\t{n}").unwrap();
-        crate::common::eventually(Duration::from_secs(10), async || {
-            let row = client.get("slow").await.unwrap();
-            if row.is_some_and(|row| row.value == n.to_string()) {
-                Ok(())
-            } else {
-                Err("not yet".into())
-            }
-        })
-        .await;
-    }
-    let mut lines = 0;
-    while client.get("steady/0").await.unwrap().is_none() {
-        assert!(lines < 2000, "the first row waits for a full batch");
-        writeln!(pipe, "steady/{lines}\tv").unwrap();
-        lines += 1;
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    drop(pipe);
-    assert!(child.wait().unwrap().success());
 }
 
 fn import_of(cluster: &ProcessCluster, dir: &Path, name: &str, text: &[u8], prefix: &str) -> Child {

@@ -44,6 +44,7 @@ mod hot_keys;
 mod hot_node;
 mod image;
 mod import;
+mod import_checks;
 mod imports;
 mod index_groups;
 mod indexes;

@@ -155,6 +155,8 @@ async fn import_reports_what_it_leaves_out_and_keeps_databases_apart() {
     assert!(mistyped.code == 2 && !mistyped.err.contains(":other"), "{mistyped:?}");
     let warned = operator.ok(&format!("import redis://:other@{address}/0 --dry-run"));
     assert!(warned.err.contains("1 × HyperLogLog, such as visitors"), "{warned:?}");
+    let unnamed = operator.run(&format!("import redis://:other@{address}"));
+    assert!(unnamed.code == 2 && unnamed.err.contains("database 3 has keys too"), "{unnamed:?}");
     let url = format!("redis://:other@{address}/3");
     assert_eq!(operator.run(&format!("import {url} --record")).code, 2);
     assert_eq!(operator.run(&format!("import {url} --dry-run")).json()["rows"], 1);

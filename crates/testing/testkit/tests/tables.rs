@@ -100,7 +100,8 @@ async fn imports_of_numbered_rows_add_up_unless_one_is_resumed() {
     let other = import(&script, &format!("{line} {resume}"), b"region,amount\neu,5\neu,9\n");
     assert!(other.code == 5 && other.err.contains("line 3 differs"), "{other:?}");
     assert_eq!(sum()["sum"], 5 * 13);
-    assert!(import(&script, &format!("{line} --resume 7"), file).err.contains("wrong id"));
+    let unknown = import(&script, &format!("{line} --resume 7"), file);
+    assert!(unknown.code == 5 && unknown.err.contains("no row of the import 7"), "{unknown:?}");
 
     let keyed = import(&script, "t.csv --record --key region", file).json();
     assert!(keyed["rows_repeated"] == 1 && keyed["rows_repeated_exact"] == true, "{keyed}");
@@ -154,16 +155,18 @@ async fn several_files_become_one_declared_table() {
     write("b.csv", b"id,region,amount,note\n4,us,0.5,\nx/y,us,7,\n");
     write("c.csv", b"other,amount\n1,2\n");
     let refused = run("import a.csv c.csv --table orders --key id");
-    assert!(refused.code == 1 && refused.err.contains("c.csv: "), "{refused:?}");
+    assert!(refused.code == 1 && refused.err.contains("(in c.csv)"), "{refused:?}");
     assert_eq!(run("get orders/1").code, 4);
     assert_eq!(run("import a.csv ./a.csv --record").code, 2);
 
-    let done = run("import a.csv b.csv --table orders --key id");
+    let word = run("import a.csv b.csv --table orders --key id --overwrite");
+    assert!(word.code == 1 && word.err.contains("--type 'id=text' (in b.csv)"), "{word:?}");
+    let done = run("import a.csv b.csv --table orders --key id --overwrite --type id=text");
     assert_eq!((done.code, &done.json()["rows_repeated"]), (0, &1.into()), "{done:?}");
     let totals = "SELECT count(*), sum(amount), count(note), count(region) FROM orders";
     assert_eq!(rows(&script, totals), "[[5,13.5,1,5]]");
     let other = run("import b.csv --table orders --key-template {region}/{id}");
-    assert!(other.err.contains("leaves out 2 rows with another shape"), "{other:?}");
+    assert!(other.code == 1 && other.err.contains("has another shape"), "{other:?}");
     write("pages.csv", b"twin,page,n\na%2Fb,a%2Fb,1\na/b,a/b,2\n");
     assert_eq!(run("import pages.csv --table pages --key-template {page}/{}").code, 0);
     assert_eq!(run("table show pages -o json").json()["key"], "pages/{page}/{key2}");
@@ -182,5 +185,5 @@ async fn several_files_become_one_declared_table() {
         "[[2026-02,2],[a/b,3],[null,4]]"
     );
     let single = run("import costs/month=2026-02/0.parquet --record --dry-run");
-    assert!(single.err.contains("only in the name of a folder"), "{single:?}");
+    assert!(single.out.contains("2026-02"), "{single:?}");
 }

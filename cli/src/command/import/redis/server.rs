@@ -48,6 +48,8 @@ pub struct Server {
     /// Without the password, for messages.
     address: String,
     pub database: i64,
+    /// Whether the URL has chosen it.
+    names_database: bool,
     /// `PEXPIRETIME` exists since Redis 7.
     has_expiry_times: bool,
     /// `None` after the last `SCAN`.
@@ -106,9 +108,9 @@ fn accepts_command(reply: &Value) -> bool {
 
 impl Server {
     pub async fn connect(url: &str) -> Result<Self, Failure> {
-        let client = client_of(url)?;
+        let (client, names_database) = client_of(url)?;
         let has_tls = matches!(client.get_connection_info().addr(), ConnectionAddr::TcpTls { .. });
-        Self::open(&client).await.map_err(|mut failure| {
+        Self::open(&client, names_database).await.map_err(|mut failure| {
             // In TLS 1.3 a client is refused after its handshake, so it may see only a closed connection.
             if has_tls && failure.code == UNREACHABLE {
                 failure.message += "\nWith TLS, Redis demands a certificate by default: end the URL with \
@@ -118,7 +120,7 @@ impl Server {
         })
     }
 
-    async fn open(client: &redis::Client) -> Result<Self, Failure> {
+    async fn open(client: &redis::Client, names_database: bool) -> Result<Self, Failure> {
         let info = client.get_connection_info();
         let (address, database) = (info.addr().to_string(), info.redis_settings().db());
         let config = AsyncConnectionConfig::new()
@@ -130,6 +132,7 @@ impl Server {
             connection,
             address,
             database,
+            names_database,
             has_expiry_times: false,
             cursor: Some(0),
             listed: VecDeque::new(),
@@ -175,9 +178,17 @@ impl Server {
         Ok(time.map(|(seconds, micros)| seconds.saturating_mul(1000).saturating_add(micros / 1000)))
     }
 
-    /// What the import will miss.
+    /// What the import will miss. Fails if that is a database of which the user may not know.
     pub async fn warnings(&mut self) -> Result<Vec<String>, Failure> {
         let info = self.optional::<String>(&cmd("INFO")).await?;
+        if let Some((number, _)) = databases(info.as_deref().unwrap_or_default())
+            .find(|(number, _)| !self.names_database && *number != self.database)
+        {
+            return Err(Failure::usage(format!(
+                "database {number} has keys too, and an import copies one database: name it in the URL, as in \
+                 redis://HOST/0 and redis://HOST/{number}"
+            )));
+        }
         let unknown = "this user may not run INFO, so other databases, other servers of a Redis Cluster and expiring fields go unnoticed";
         Ok(info.map_or_else(|| vec![unknown.to_owned()], |info| warnings(&info, self.database)))
     }
@@ -308,6 +319,12 @@ impl Server {
     }
 }
 
+/// The number and the counts of each database that has keys, by the reply to `INFO`.
+fn databases(info: &str) -> impl Iterator<Item = (i64, &str)> {
+    let named = info.lines().filter_map(|line| line.strip_prefix("db")?.split_once(':'));
+    named.filter_map(|(name, counts)| Some((name.parse().ok()?, counts)))
+}
+
 /// What an import of `database` misses, by the reply to `INFO`.
 fn warnings(info: &str, database: i64) -> Vec<String> {
     let mut warnings = Vec::new();
@@ -320,8 +337,7 @@ fn warnings(info: &str, database: i64) -> Vec<String> {
                 .to_owned(),
         );
     }
-    for (name, counts) in info.lines().filter_map(|line| line.strip_prefix("db")?.split_once(':')) {
-        let Ok(number) = name.parse::<i64>() else { continue };
+    for (number, counts) in databases(info) {
         let count = |name: &str| {
             counts.split(',').find_map(|count| count.strip_prefix(name)?.parse::<u64>().ok())
         };

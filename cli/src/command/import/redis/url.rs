@@ -25,8 +25,8 @@ fn invalid(error: RedisError) -> Failure {
     ))
 }
 
-/// A client that is not connected yet. Warns of parameters that have no effect.
-pub fn client_of(text: &str) -> Result<Client, Failure> {
+/// A client that is not connected yet, and whether the URL names a database. Warns of parameters that have no effect.
+pub fn client_of(text: &str) -> Result<(Client, bool), Failure> {
     let info = text.into_connection_info().map_err(invalid)?;
     let url = redis::parse_redis_url(text).ok_or_else(|| Failure::usage("not a URL of Redis"))?;
     let is_socket = matches!(info.addr(), ConnectionAddr::Unix(_));
@@ -64,7 +64,7 @@ pub fn client_of(text: &str) -> Result<Client, Failure> {
         let what = if is_name { format!("the parameter {name}") } else { "a parameter".to_owned() };
         output::stderr_line(&format!("warning: {what} of the URL is ignored"));
     }
-    Ok(client)
+    Ok((client, has_database))
 }
 
 /// Takes the parameters that name the files of TLS.

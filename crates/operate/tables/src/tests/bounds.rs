@@ -1,4 +1,4 @@
-//! Memory does not grow with a file, and reading waits for no more than it needs.
+//! Memory does not grow with a file.
 
 use super::{csv, gzip, piped};
 use crate::{Line, read};
@@ -31,23 +31,5 @@ fn memory_is_a_tenth_of_a_compressed_file() {
         });
         assert_eq!(rows, 20_001_u32);
         assert!(used.bytes_max < 2_000_000, "{}", used.bytes_max);
-    }
-}
-
-/// A pipe that has nothing more yet.
-struct Waiting;
-
-impl Read for Waiting {
-    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
-        Err(io::ErrorKind::WouldBlock.into())
-    }
-}
-
-#[test]
-fn first_row_is_sent_before_more_is_read() {
-    for start in ["a\t1\n", "Key;Value\na;1\n", "{\"key\":1,\"value\":1}\n"] {
-        let input = start.as_bytes().chain(Waiting);
-        let stopped = read(input, &piped(), |line| !matches!(line, Line::Row(..)), |_| {});
-        assert!(stopped.is_ok(), "{start}");
     }
 }

@@ -1,34 +1,32 @@
-//! What may mean something else is stored as written, with a warning, until a flag decides.
+//! What may mean something else is refused until a flag decides. A list of keys and values keeps its bytes, as an export needs.
 
-use super::{csv, expect, outcome_of, piped};
+use super::{csv, expect, expect_refusal, outcome_of, piped, record_by};
 use crate::{Options, Thousands};
 
 #[test]
-fn marks_in_numbers_are_converted_only_by_flags() {
+fn marks_in_a_list_are_converted_only_by_flags() {
     for (cell, flags, decimal, thousands, plain) in [
         ("1,300", "--thousands ,", None, Some(','), "1300"),
         ("1,300", "--decimal ,", Some(','), None, "1.300"),
         ("-12,50", "--decimal ,", Some(','), None, "-12.50"),
-        ("1.300", "--decimal , --thousands .", Some(','), Some('.'), "1300"),
-        ("1.300", "--decimal .", Some('.'), None, "1.300"),
+        ("1.300,5", "--decimal , --thousands .", Some(','), Some('.'), "1300.5"),
         ("1\u{a0}300,5", "--decimal , --thousands space", Some(','), Some(' '), "1300.5"),
         ("1'300.5", "--thousands apostrophe", None, Some('\''), "1300.5"),
         ("1,00,000", "--thousands ,", None, Some(','), "100000"),
     ] {
-        let semicolons = Options { separator: Some(b';'), ..csv() };
-        let file = format!("key;value\n{cell};{cell}\n");
+        let file = format!("{cell}\t{cell}\n");
         let (kept, read) = (format!("{cell}={cell}"), format!("{cell}={plain}"));
         let advice = format!("`{flags}` reads it as {plain};");
-        expect(semicolons.clone(), file.as_str(), &[kept.as_str()], &advice);
+        expect(piped(), file.as_str(), &[kept.as_str()], &advice);
         let thousands = thousands.map(Thousands::Mark);
-        expect(Options { decimal, thousands, ..semicolons }, file, &[read.as_str()], "");
+        expect(Options { decimal, thousands, ..piped() }, file, &[read.as_str()], "");
     }
 }
 
 #[test]
-fn number_that_contradicts_the_flags_is_not_converted() {
+fn number_that_contradicts_the_flags_is_refused() {
     let with = |thousands| Options { thousands: Some(thousands), ..piped() };
-    expect(with(Thousands::Mark(',')), "a\t12,50\n", &["a=12,50"], "line 1: \"12,50\"");
+    expect_refusal(with(Thousands::Mark(',')), "a\t12,50\n", "line 1: \"12,50\"");
     expect(with(Thousands::None), "a\t12,50\n", &["a=12,50"], "");
 }
 
@@ -41,7 +39,7 @@ fn column_is_warned_about_once() {
 #[test]
 fn only_a_last_row_is_a_total() {
     let (file, all) = ("total\t1\nb\t2\nTotal\t3\n\n", ["total=1", "b=2", "Total=3"]);
-    expect(piped(), file, &all, "line 3: \"Total\"");
+    expect_refusal(piped(), file, "line 3: \"Total\"");
     expect(Options { skip_total: Some(false), ..piped() }, file, &all, "");
     expect(Options { skip_total: Some(true), ..piped() }, file, &all[..2], "line 3");
 }
@@ -50,6 +48,7 @@ fn only_a_last_row_is_a_total() {
 fn quotes_in_tsv_stay_until_a_flag_removes_them() {
     let file = "\"a\"\t\"1\"\n";
     expect(piped(), file, &["\"a\"=\"1\""], "--quotes");
+    expect_refusal(record_by("id"), "id\ta\n1\t\"x\"\n", "line 2: \"\\\"x\\\"\" has quotes");
     expect(Options { quotes: Some(false), ..piped() }, file, &["\"a\"=\"1\""], "");
     expect(Options { quotes: Some(true), ..piped() }, file, &["a=1"], "");
 }
@@ -62,15 +61,67 @@ fn spaces_stay_unless_the_header_has_them() {
 }
 
 #[test]
-fn first_row_of_tsv_stays_a_row() {
-    expect(piped(), "Key\tValue\na\t1\n", &["Key=Value", "a=1"], "--header");
-    expect(piped(), "Trees\t\n\t\na\t1\n", &["Trees=", "a=1"], "--skip-lines 1");
+fn first_row_of_tsv_that_may_be_a_header_or_a_title_needs_a_flag() {
+    let (named, titled) = ("Key\tValue\na\t1\n", "Trees\t\n\t\na\t1\n");
+    expect_refusal(piped(), named, "--header");
+    expect(Options { header: Some(false), ..piped() }, named, &["Key=Value", "a=1"], "");
+    expect_refusal(piped(), titled, "--skip-lines 1");
+    expect(Options { skip_lines: Some(0), ..piped() }, titled, &["Trees=", "a=1"], "empty rows");
     expect(piped(), "{\"a\":1}\tx\ry\0\n", &["{\"a\":1}=x\ry\0"], "");
 }
 
 #[test]
-fn repeated_header_and_empty_file_get_a_warning() {
-    expect(csv(), "key,value\nkey,value\n", &["key=value"], "repeats the header");
+fn repeated_header_is_left_out() {
+    let rows = [r#"1={"id":1,"n":5}"#, r#"2={"id":2,"n":6}"#];
+    for again in ["id,n", "ID, N", "\u{feff}\"id\",\"n\""] {
+        expect(record_by("id"), format!("id,n\n1,5\n{again}\n2,6\n"), &rows, "the header again");
+    }
+    expect_refusal(
+        record_by("id"),
+        "id,n\n1,5\nn,id\n6,2\n",
+        "line 3: \"n\" begins the header again",
+    );
+    expect_refusal(record_by("id"), "id,n\n1,5\nTotal,5\nid,n\n2,6\n", "line 3: \"Total\"");
+    expect(record_by("id"), "id\nid\n", &[r#"id={"id":"id"}"#], "header in line 1");
+    expect(csv(), "key,value\nb,1\nkey,value\na,2\n", &["b=1", "a=2"], "the header again");
+    expect_refusal(csv(), "key,value\na,1\nkey,value\nz,2\n", "a key of an export");
+}
+
+#[test]
+fn value_gets_the_marks_that_its_column_proves() {
+    expect(csv(), "key;value\na;1.300\nb;2,5\n", &["a=1300", "b=2.5"], "--decimal , --thousands .");
+    expect_refusal(csv(), "key;value\na;1.300\nb;2\n", "line 2: \"1.300\" needs its marks named");
+}
+
+#[test]
+fn subtotals_and_notes_are_no_records_unless_a_flag_says_so() {
+    let rows = [r#"1={"id":1,"n":5}"#, r#"2={"id":2,"n":6}"#];
+    for (file, cause) in [
+        ("id,n\n1,5\nSubtotal,5\n2,6\n", "line 3: \"Subtotal\""),
+        ("id,n\n1,5\n2,6\n\nEstimated,\nby us\n", "line 5: \"Estimated\""),
+        ("id,n\n1,5\n2,6\nTotal,11\nEstimated,\n", "line 4: \"Total\""),
+    ] {
+        expect_refusal(record_by("id"), file, cause);
+        expect(Options { skip_total: Some(true), ..record_by("id") }, file, &rows, "left out");
+    }
+}
+
+#[test]
+fn texts_that_differ_only_in_odd_spaces_need_a_flag() {
+    for odd in ["Acme GmbH ", "Acme\u{a0}GmbH"] {
+        let (alone, row) = (format!("id,a\n1,{odd}\n"), format!(r#"1={{"id":1,"a":"{odd}"}}"#));
+        expect(record_by("id"), &alone, &[&row], "space");
+        let file = alone + "2,Acme GmbH\n";
+        expect_refusal(record_by("id"), &file, "line 3: \"Acme GmbH\" in the column a differs");
+        let kept = Options { trim: Some(false), ..record_by("id") };
+        assert_eq!(outcome_of(&kept, file.as_bytes()).0[0], row);
+    }
+    let notes = outcome_of(&record_by("id"), "{\"id\":1,\"a\":\"b\u{a0}c\"}".as_bytes()).1;
+    assert!(notes.contains("no-break space"), "{notes}");
+}
+
+#[test]
+fn empty_file_gets_a_warning() {
     expect(csv(), "key,value\n", &[], "no rows");
     expect(csv(), "", &[], "no rows");
 }
@@ -79,6 +130,7 @@ fn repeated_header_and_empty_file_get_a_warning() {
 fn row_shifted_by_a_comma_in_a_number_is_bad() {
     let (rows, _) = outcome_of(&csv(), "key,value,note\na,1,\nb,1,300,\n".as_bytes());
     assert!(rows[1].starts_with("line 3: it has 4 columns"), "{rows:?}");
+    expect_refusal(csv(), "key,value,note\nb,1,300,\na,1,\n", "fewer separators than line 2");
 }
 
 #[test]
@@ -105,15 +157,15 @@ fn latin1_is_converted_when_it_is_named() {
 fn total_above_a_footnote_is_found() {
     let file = "a\t1\nTotal\t1\n\nEstimated\t\n";
     let skip = Options { skip_total: Some(true), ..piped() };
-    expect(piped(), file, &["a=1", "Total=1", "Estimated="], "line 2: \"Total\"");
+    expect_refusal(piped(), file, "line 2: \"Total\"");
     expect(skip.clone(), file, &["a=1", "Estimated="], "line 2");
     expect(skip, format!("{file}b\t2\n"), &["a=1", "Total=1", "Estimated=", "b=2"], "");
 }
 
 #[test]
-fn utf8_that_is_read_in_another_encoding_gets_a_warning() {
+fn utf8_that_is_read_in_another_encoding_is_refused() {
     for name in ["ascii", "latin1"] {
         let options = Options { charset: name.parse().ok(), ..piped() };
-        expect(options, "a\tBern\nb\tZürich\n", &["a=Bern", "b=ZÃ¼rich"], "line 2: \"ZÃ¼rich\"");
+        expect_refusal(options, "a\tBern\nb\tZürich\n", "line 2: \"ZÃ¼rich\"");
     }
 }

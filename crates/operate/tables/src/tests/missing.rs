@@ -9,33 +9,46 @@ fn nulls(cells: &[&str]) -> Options {
 }
 
 #[test]
-fn missing_cell_stays_text_with_a_warning_whose_flag_makes_it_null() {
+fn missing_cell_is_null_unless_a_flag_keeps_it() {
     for (cell, other) in [("", "declined"), ("NULL", "declined"), ("N/A", "7"), ("-", "2026-03-01")]
     {
         let file = format!("id,a\n1,{cell}\n2,{other}\n");
-        let (rows, notes) = outcome_of(&nulls(&[]), file.as_bytes());
-        assert_eq!(rows[0], format!(r#"1={{"id":1,"a":"{cell}"}}"#));
-        assert!(
-            notes.contains(&format!(
-                "column a is stored as text, which IS NULL may not find: --null '{cell}'"
-            )),
-            "{notes}"
+        let first = |options: Options| outcome_of(&options, file.as_bytes()).0.remove(0);
+        assert_eq!(first(nulls(&[])), r#"1={"id":1,"a":null}"#);
+        assert_eq!(
+            first(Options { keeps_missing: true, ..nulls(&[]) }),
+            format!(r#"1={{"id":1,"a":"{cell}"}}"#)
         );
-        expect(Options { keeps_missing: true, ..nulls(&[]) }, &file, &[&rows[0], &rows[1]], "");
-        expect(nulls(&[cell]), &file, &[r#"1={"id":1,"a":null}"#, &rows[1]], "");
     }
 }
 
 #[test]
-fn words_among_words_and_empty_numbers_get_no_warning() {
-    let rows = [r#"1={"id":1,"plan":"none","n":""}"#, r#"2={"id":2,"plan":"pro","n":5}"#];
-    expect(nulls(&[]), "id,plan,n\n1,none,\n2,pro,5\n", &rows, "");
+fn words_among_words_stay() {
+    for cell in ["none", "NA", "Nan", "-"] {
+        let first = format!(r#"1={{"id":1,"plan":"{cell}"}}"#);
+        expect(
+            nulls(&[]),
+            format!("id,plan\n1,{cell}\n2,pro\n"),
+            &[&first, r#"2={"id":2,"plan":"pro"}"#],
+            "",
+        );
+    }
 }
 
 #[test]
-fn each_placeholder_gets_one_warning() {
-    let notes = outcome_of(&nulls(&["NULL"]), &b"id,a,b\n1,NULL,x\n2,NA,NA\n3,,NA\n"[..]).1;
-    assert_eq!(notes.lines().count(), 2, "{notes}");
+fn quotes_tell_empty_text_from_null_as_in_postgresql() {
+    expect(
+        nulls(&[]),
+        "id,a\n1,\"\"\n2,\n",
+        &[r#"1={"id":1,"a":""}"#, r#"2={"id":2,"a":null}"#],
+        "",
+    );
+    expect(
+        nulls(&[]),
+        "id,a\n1,\"\"\n2,\"x\"\n",
+        &[r#"1={"id":1,"a":null}"#, r#"2={"id":2,"a":"x"}"#],
+        "",
+    );
 }
 
 #[test]

@@ -17,8 +17,9 @@ mod round_trips;
 mod types;
 mod workbooks;
 
-use crate::{Format, Line, Options, read};
-use std::io::{Read, Write};
+use crate::{Format, Line, Options, Summary, Survey, read};
+use std::io::{self, Read, Write};
+use std::sync::Arc;
 
 fn csv() -> Options {
     Options { format_by_name: Some(Format::Csv), ..Options::default() }
@@ -39,8 +40,32 @@ fn fixture(name: &str) -> Vec<u8> {
     std::fs::read(format!("{package}/fixtures/{name}")).unwrap()
 }
 
+/// Reads a file twice, as an import does.
+pub fn read_surveyed(
+    file: &[u8],
+    options: &Options,
+    send: impl FnMut(Line) -> bool,
+    note: impl FnMut(&str),
+) -> io::Result<Summary> {
+    let mut survey = Survey::clone(&options.survey);
+    survey.add_file(file, options)?;
+    read(file, &Options { survey: Arc::new(survey), ..options.clone() }, send, note)
+}
+
+fn summary_of(options: &Options, file: &[u8]) -> Summary {
+    read_surveyed(file, options, |_| true, |_| {}).unwrap()
+}
+
+#[track_caller]
 fn refusal(options: Options, file: &[u8]) -> String {
-    read(file, &options, |_| true, |_| {}).unwrap_err().to_string()
+    read_surveyed(file, &options, |_| true, |_| {}).unwrap_err().to_string()
+}
+
+/// Asserts that the file is refused, and a part of the message.
+#[track_caller]
+fn expect_refusal(options: Options, file: impl AsRef<[u8]>, cause: &str) {
+    let why = refusal(options, file.as_ref());
+    assert!(why.contains(cause), "{why}");
 }
 
 fn gzip(text: &str) -> Vec<u8> {
@@ -58,7 +83,16 @@ fn utf16(text: &str) -> Vec<u8> {
 }
 
 /// Rows as `key=value` and bad lines as `line N: why`; then all notes.
-fn outcome_of(options: &Options, input: impl Read) -> (Vec<String>, String) {
+#[track_caller]
+fn outcome_of(options: &Options, file: &[u8]) -> (Vec<String>, String) {
+    let mut survey = Survey::clone(&options.survey);
+    survey.add_file(file, options).unwrap();
+    outcome_of_stream(&Options { survey: Arc::new(survey), ..options.clone() }, file)
+}
+
+/// The same without a survey.
+#[track_caller]
+fn outcome_of_stream(options: &Options, input: impl Read) -> (Vec<String>, String) {
     let (mut rows, mut notes) = (Vec::new(), Vec::<String>::new());
     let send = |line: Line| {
         rows.push(match line {

@@ -1,7 +1,7 @@
-//! Rows without a key are numbered, and rows that repeat a key are counted.
+//! Rows without a key are numbered.
 
-use super::{csv, expect, outcome_of, piped, record_by};
-use crate::{Options, read};
+use super::{csv, expect, expect_refusal, outcome_of};
+use crate::Options;
 
 const ROWS: [&str; 2] = [r#"7-0000000001={"a":"x","b":5}"#, r#"7-0000000002={"a":"x","b":5}"#];
 
@@ -27,7 +27,10 @@ fn equal_rows_stay_apart_in_every_form() {
         r#"[{"a":"x","b":5},{"a":"x","b":5}]"#,
     ] {
         for options in [records(), with_template("{}")] {
-            expect(Options { format_by_name: None, ..options }, file, &ROWS, "--resume 7");
+            assert_eq!(
+                outcome_of(&Options { format_by_name: None, ..options }, file.as_bytes()).0,
+                ROWS
+            );
         }
     }
 }
@@ -37,7 +40,7 @@ fn cells_are_not_taken_for_the_header_or_its_separator() {
     for (file, first) in [
         ("a,b\nx,5\ny,1,300\nz,1,400\nw,1,500\n", r#"{"a":"x","b":5}"#),
         ("a,b\nx,5\nkey,6\n", r#"{"a":"x","b":5}"#),
-        ("a;b\n1,5;2,5\n1,5;2,5\n", r#"{"a":"1,5","b":"2,5"}"#),
+        ("a;b\n1,5;2,5\n1,5;2,5\n", r#"{"a":1.5,"b":2.5}"#),
         ("a\nx\ny;z\nw\n", r#"{"a":"x"}"#),
     ] {
         assert_eq!(outcome_of(&records(), file.as_bytes()).0[0], format!("7-0000000001={first}"));
@@ -45,10 +48,12 @@ fn cells_are_not_taken_for_the_header_or_its_separator() {
 }
 
 #[test]
-fn header_that_may_be_a_title_or_a_row_gets_a_warning() {
+fn header_that_may_be_a_title_or_a_row_needs_a_flag() {
     for file in ["Trees,May\n\na,b\nx,5\n", "Tree,,Size\na,b,c\nx,y,5\n", "tags\nx|y\nx|z\n"] {
-        let warns = |options| outcome_of(&options, file.as_bytes()).1.contains("for the header");
-        assert!(warns(records()) && !warns(Options { skip_lines: Some(0), ..records() }), "{file}");
+        expect_refusal(records(), file, "may be the header or a title");
+    }
+    for file in ["Trees\na,b\nx,5\nx,5\n", "a,b\n\nx,5\nx,5\n", "Trees\na;b\nx;5\nx;5\n"] {
+        assert_eq!(outcome_of(&records(), file.as_bytes()).0, ROWS);
     }
 }
 
@@ -69,29 +74,14 @@ fn column_named_key_is_the_key() {
 fn template_puts_the_number_beside_columns() {
     for (template, row) in [("{a}/{}", "x/7-0000000001=5"), ("{}", "7-0000000001=5")] {
         let options = Options { record: false, value: Some("b".into()), ..with_template(template) };
-        expect(options, "a,b\nx,5\n", &[row], "--resume 7");
+        expect(options, "a,b\nx,5\n", &[row], "");
     }
 }
 
 #[test]
-fn rows_that_repeat_a_key_are_counted_in_tables_and_lists() {
-    for options in [piped(), record_by("id")] {
-        let file = "id\tn\nb\t1\na\t2\nb\t3\nb\t4\na\t5\nc\t6\n";
-        let summary = read(file.as_bytes(), &options, |_| true, |_| {}).unwrap();
-        assert_eq!((summary.repeated, summary.may_repeat_more), (3, false));
-    }
-}
-
-#[test]
-fn second_line_of_names_or_units_gets_a_warning() {
-    let warns = |options, file: &str| outcome_of(&options, file.as_bytes()).1.contains("or units");
-    for file in ["Tree,Size\na,b\nx,5\ny,6\n", "a,b\n,m\nx,5\n"] {
-        assert!(
-            warns(records(), file) && !warns(Options { header: Some(true), ..records() }, file)
-        );
-    }
-    for file in ["a,b\nx,y\n", "a,b\nx,\ny,5\nz,\n", "a,b\nx,5\ny,6\n"] {
-        assert!(!warns(records(), file), "{file}");
+fn second_line_of_names_or_units_is_refused() {
+    for file in ["Tree,Size\na,b\nx,5\ny,6\n", "a,b\n,m2\nx,5\ny,6\n"] {
+        expect_refusal(records(), file, "line 2");
     }
 }
 
@@ -103,11 +93,11 @@ fn record_with_a_key_among_numbered_ones_is_bad() {
 }
 
 #[test]
-fn warning_about_a_row_that_became_the_header_says_how_to_number_all() {
+fn refusal_of_a_row_that_became_the_header_says_how_to_number_all() {
     for (file, header, count) in
         [("x,5\nx,6\n", Some(false), 2), ("word\nash\nkey\nelm\n", None, 3)]
     {
-        assert!(outcome_of(&records(), file.as_bytes()).1.contains("--key-template"), "{file}");
+        expect_refusal(records(), file, "--key-template");
         let advised = Options { header, ..with_template("{}") };
         assert_eq!(outcome_of(&advised, file.as_bytes()).0.len(), count, "{file}");
     }

@@ -1,6 +1,6 @@
 //! Parquet files of other programs, damaged ones, and our own.
 
-use super::{expect, fixture, outcome_of, piped, record_by, refusal};
+use super::{expect, fixture, outcome_of, piped, record_by, refusal, summary_of};
 use crate::{Cell, Line, Options, ParquetExport, ParquetWriter, read};
 use isotherm_types::{Timestamp, ValueKind};
 
@@ -14,7 +14,7 @@ fn types_of_duckdb_are_exact() {
         r#""id":"80000000-0000-4000-8000-0000000000ff","raw":"/wA=","doc":{"a":1.10}}"#
     );
     let file = fixture("duckdb-types.parquet");
-    for note in ["no finite number", "Base64", "--date-format 'us=%m/%d/%Y'"] {
+    for note in ["Base64", "--date-format 'us=%m/%d/%Y'"] {
         expect(record_by("zip"), &file, &[record], note);
     }
     let types = vec!["zip=number".parse().unwrap(), "small=text".parse().unwrap()];
@@ -128,7 +128,7 @@ fn later_row_widens_the_type_and_nothing_is_rounded() {
         let values: Vec<_> =
             rows.iter().map(|row| row.split_once(':').unwrap().1.trim_end_matches('}')).collect();
         assert_eq!(values.join(" "), expected);
-        assert_eq!(read(&file[..], &options, |_| true, |_| {}).unwrap().columns[0].kind, kind);
+        assert_eq!(summary_of(&options, &file).columns[0].kind, kind);
     }
 }
 

@@ -1,8 +1,6 @@
-//! A problem of the whole file is found by the check, which names the cause.
+//! A problem of the whole file ends the reading, with a message that names the cause.
 
-use super::{csv, gzip, piped, record_by, utf16, zstd_of};
-use crate::{Options, check};
-use std::io::Cursor;
+use super::{csv, expect_refusal, gzip, piped, record_by, utf16, zstd_of};
 
 fn rows() -> String {
     "a\t1\n".repeat(100_000)
@@ -13,17 +11,11 @@ fn cut(mut file: Vec<u8>) -> Vec<u8> {
     file
 }
 
-#[track_caller]
-fn expect_problem(options: Options, file: impl AsRef<[u8]>, cause: &str) {
-    let error = check(&mut Cursor::new(file), &options).unwrap_err().to_string();
-    assert!(error.contains(cause), "{error}");
-}
-
 macro_rules! problems {
     ($($name:ident: $options:expr, $file:expr, $cause:expr;)*) => {$(
         #[test]
         fn $name() {
-            expect_problem($options, $file, $cause);
+            expect_refusal($options, $file, $cause);
         }
     )*};
 }
@@ -39,6 +31,11 @@ problems! {
     utf16_without_mark: piped(), utf16("ash\t5\n"), "--encoding utf-16le";
     late_latin1: piped(), [rows().into_bytes(), b"\xe9\t2\n".to_vec()].concat(), "line 100001";
     bzip2: csv(), b"BZh11AY&SY\xc1\x00", "bzip2";
+    xz: csv(), b"\xfd7zXZ\0\0\x04", "xz";
+    sqlite: csv(), b"SQLite format 3\0\x10", "SQLite";
+    old_workbook: csv(), b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\0", "xls";
+    tar: csv(), [&b"a.csv"[..], &[0; 252], b"ustar\0"].concat(), "tar";
+    utf32: csv(), b"\xff\xfe\0\0a\0\0\0", "UTF-32";
     workbook: csv(), b"PK\x03\x04\x14\x00", "xlsx";
     missing_column: record_by("id"), "Trees\n\na;b\n1;2\n", "line 3: there is no column \"id\"";
     columns_not_selected: csv(), "a,b,c\n1,2,3\n", "--record";
@@ -46,11 +43,4 @@ problems! {
     repeated_name_of_the_key: record_by("a"), "id,a,a\n1,2,3\n", "two columns have the name \"a\"";
     quoted_header_of_tsv: record_by("id"), "\"id\"\t\"a\"\n1\t2\n", "--quotes";
     control_characters_in_names: csv(), "\x1b[2J,b,c\n", "\\u{1b}[2J, b, c";
-}
-
-#[test]
-fn bad_line_is_no_problem_of_the_file() {
-    let mut file = Cursor::new(gzip("bad\na\t1\n"));
-    check(&mut file, &piped()).unwrap();
-    assert_eq!(file.position(), 0);
 }

@@ -1,6 +1,6 @@
 //! Whole rows as values, and keys from several columns.
 
-use super::{expect, piped, record_by};
+use super::{expect, expect_refusal, piped, record_by};
 use crate::{Format, KeyTemplate, Options};
 
 fn of_csv(key: &str) -> Options {
@@ -11,8 +11,8 @@ fn of_csv(key: &str) -> Options {
 fn numbers_keep_every_digit_and_codes_stay_text() {
     let file = "id,a,b,c,d,e\n007,2.50,98765432109876543210.1,+41,,\"x\"\"\n\"\n";
     let row =
-        r#"007={"id":"007","a":2.50,"b":98765432109876543210.1,"c":"+41","d":"","e":"x\"\n"}"#;
-    expect(of_csv("id"), file, &[row], "--null ''");
+        r#"007={"id":"007","a":2.50,"b":98765432109876543210.1,"c":"+41","d":null,"e":"x\"\n"}"#;
+    expect(of_csv("id"), file, &[row], "");
 }
 
 #[test]
@@ -37,13 +37,7 @@ fn names_follow_the_spelling_of_the_key() {
 
 #[test]
 fn number_with_a_currency_stays_text_with_a_warning() {
-    expect(of_csv("id"), "id,a\n1,$2\n", &[r#"1={"id":1,"a":"$2"}"#], "no plain number");
-}
-
-#[test]
-fn repeated_key_gets_a_warning() {
-    let rows = [r#"1={"id":1}"#, r#"2={"id":2}"#, r#"1={"id":1}"#];
-    expect(of_csv("id"), "id\n1\n2\n1\n", &rows, "line 4: \"1\" is also the key");
+    expect(of_csv("id"), "id,a\n1,$2\n", &[r#"1={"id":1,"a":"$2"}"#], "cannot be added up");
 }
 
 #[test]
@@ -66,7 +60,7 @@ fn template_without_a_column_or_with_a_single_brace_is_refused() {
 fn number_that_json_cannot_spell_stays_text_with_a_warning() {
     for cell in ["5%", "\u{ff11}\u{ff0e}\u{ff15}"] {
         let row = format!(r#"1={{"id":1,"a":"{cell}"}}"#);
-        expect(of_csv("id"), format!("id,a\n1,{cell}\n"), &[row.as_str()], "no plain number");
+        expect(of_csv("id"), format!("id,a\n1,{cell}\n"), &[row.as_str()], "cannot be added up");
     }
 }
 
@@ -92,8 +86,8 @@ fn short_rows_are_filled_on_request() {
     expect(
         Options { fill_rows: true, ..of_csv("id") },
         file,
-        &[r#"1={"id":1,"a":2,"b":""}"#],
-        "--null ''",
+        &[r#"1={"id":1,"a":2,"b":null}"#],
+        "",
     );
 }
 
@@ -101,7 +95,7 @@ fn short_rows_are_filled_on_request() {
 fn rows_are_taken_from_a_wrapped_array_on_request() {
     let page = r#"{"n":2,"data":{"items":[{"id":1}]},"next":[]}"#;
     let numbered = Options { record: true, ..piped() };
-    expect(numbered, page, &[&format!("0-0000000001={page}")], "--rows-at data.items ");
+    expect_refusal(numbered, page, "--rows-at data.items ");
     let named = Options { format: Some(Format::Jsonl), ..record_by("n") };
     expect(named, page, &[&format!("2={page}")], "");
 
@@ -116,7 +110,6 @@ fn rows_are_taken_from_a_wrapped_array_on_request() {
         ("n", page, "--rows-at"),
         ("data.items", &cut, "truncated"),
     ] {
-        let error = crate::check(&mut std::io::Cursor::new(file), &at(path)).unwrap_err();
-        assert!(error.to_string().contains(why), "{error}");
+        expect_refusal(at(path), file, why);
     }
 }

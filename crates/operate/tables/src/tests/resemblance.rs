@@ -15,6 +15,13 @@ fn key_may_begin_like_a_signature() {
 }
 
 #[test]
+fn header_may_begin_like_a_signature() {
+    for name in ["SQLite", "BZh"] {
+        expect(csv(), format!("{name},key,value\nx,a,1\n"), &["a=1"], "");
+    }
+}
+
+#[test]
 fn sep_line_with_a_tab_is_a_row_unless_a_header_follows() {
     expect(piped(), "sep=\t\nz\t2\n", &["sep==", "z=2"], "--skip-lines 1");
     expect(record_by("id"), "sep=\t\nid\ta\n1\t2\n", &[r#"1={"id":1,"a":2}"#], "sep=");

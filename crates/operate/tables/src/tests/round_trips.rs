@@ -1,7 +1,7 @@
 //! Random rows, written by other libraries in random forms, are read back unchanged.
 
-use super::{gzip, outcome_of, piped, utf16, zstd_of};
-use crate::{Format, Options};
+use super::{gzip, outcome_of_stream, piped, utf16, zstd_of};
+use crate::{Format, Options, Thousands};
 use fastrand::Rng;
 use serde_json::json;
 use std::io::{self, Read};
@@ -40,7 +40,8 @@ fn assert_read_back(mut rng: Rng, options: &Options, text: &str, rows: &[[String
         _ => text.as_bytes().to_vec(),
     };
     let expected: Vec<_> = rows.iter().map(|row| row.join("=")).collect();
-    assert_eq!(outcome_of(options, Trickle(&file, rng)).0, expected, "{text:?}");
+    let options = &Options { skip_total: Some(false), ..options.clone() };
+    assert_eq!(outcome_of_stream(options, Trickle(&file, rng)).0, expected, "{text:?}");
 }
 
 #[test]
@@ -62,7 +63,9 @@ fn csv_of_any_dialect_is_read_back() {
             text.push_str(line.strip_suffix('\n').unwrap());
             text.push_str(end);
         }
-        assert_read_back(rng, &Options { format: Some(Format::Csv), ..piped() }, &text, &rows);
+        let options =
+            Options { format: Some(Format::Csv), thousands: Some(Thousands::None), ..piped() };
+        assert_read_back(rng, &options, &text, &rows);
     }
 }
 

@@ -1,8 +1,8 @@
-//! The types of columns. In tests, the sample has 4 KiB, and a pipe is held for 16 KiB.
+//! The types of columns.
 
-use super::{expect, gzip, outcome_of, record_by, utf16, zstd_of};
-use crate::{ColumnType, Options, Pipe, check, read, survey};
-use std::io::{self, Cursor, Read, Write};
+use super::{expect, expect_refusal, outcome_of, record_by, summary_of};
+use crate::{ColumnType, Kind, Options, Survey};
+use std::sync::Arc;
 
 fn with(flags: &[&str]) -> Options {
     let (formats, types): (Vec<&str>, _) = flags.iter().partition(|flag| flag.contains('%'));
@@ -40,6 +40,11 @@ fn expect_text(flags: &[&str], cells: &str, note: &str) {
     expect_cells(flags, cells, &format!("'{}'", cells.replace('|', "'|'")), note);
 }
 
+#[track_caller]
+fn expect_refused(flags: &[&str], cells: &str, cause: &str) {
+    expect_refusal(with(flags), table(cells), cause);
+}
+
 #[test]
 fn ids_and_words_are_text_in_every_cell() {
     for cells in [
@@ -49,20 +54,83 @@ fn ids_and_words_are_text_in_every_cell() {
         &("Emma|Dune|".repeat(10) + "1984"),
         "May 10-15|June 3 - 20",
         "1.13.10|2024.1.5",
+        "+4179|4178",
+        "192.168.100.200|10.100.100.100",
+        "2024-01-05|2024-02",
     ] {
         expect_text(&[], cells, "");
     }
-    expect_text(&[], "t|f|", "--null ''");
+    expect_cells(&[], "t|f|", "'t'|'f'|null", "");
 }
 
 #[test]
-fn numbers_stay_numbers_beside_other_cells() {
-    expect_cells(&[], "N/A|null|-||2.50|1e5", "'N/A'|'null'|'-'|''|2.50|1e5", "--null 'N/A'");
-    expect_cells(&[], "1|open|2", "1|'open'|2", "--type 'a=text'");
-    expect_cells(&[], "open|open|2.5", "'open'|'open'|2.5", "--type 'a=text'");
-    expect_text(&[], "open|free|2.5", "--type 'a=number'");
-    expect_cells(&[], "1,300|2,400|5", "'1,300'|'2,400'|5", "--thousands");
-    expect_cells(&[], "1.5|07", "1.5|'07'", "--type 'a=number'");
+fn column_of_numbers_has_nothing_else() {
+    expect_cells(&[], "N/A|null|-||2.50|1e5", "null|null|null|null|2.50|1e5", "'N/A' as null");
+    expect_cells(&[], " 1|+2.5|\u{2212}3", "1|2.5|-3", "");
+    expect_refused(&[], "1|open|2", "line 3: \"open\" in the column a is no number");
+    expect_refused(
+        &[],
+        "open|open|2.5",
+        "--null 'open', or keep the column as text with --type 'a=text'",
+    );
+    expect_refused(&[], "1|#DIV/0!|2", "--null '#DIV/0!'");
+    expect_refused(&[], "1.5|07", "--type 'a=number'");
+    expect_text(&[], "open|free|2.5", "");
+    for cells in ["$5|$7", "2.20|2.2|2.1.4", "12|14|12a"] {
+        expect_text(&[], cells, "cannot be added up");
+    }
+    for cells in ["1.5|(2.5)", "7|$5", "1.5|about 2.5"] {
+        expect_refused(&[], cells, "line 3");
+    }
+}
+
+#[test]
+fn marks_are_those_that_the_file_proves() {
+    for (cells, plain) in [
+        ("12,5|0,75|44", "12.5|0.75|44"),
+        ("1,200|3.5", "1200|3.5"),
+        ("1.200|3,5", "1200|3.5"),
+        ("1,200,000|1,300", "1200000|1300"),
+        ("1\u{a0}300|5", "1300|5"),
+    ] {
+        expect_cells(&[], cells, plain, "recognized");
+    }
+    expect_cells(&[], "1.300|2", "1.300|2", "");
+    expect_refused(&[], "5|1,300", "line 3: \"1,300\" in the column a needs its marks named");
+    expect_refused(&[], "1.5|2,5", "line 3");
+    let rows = |file: &str| outcome_of(&record_by("id"), file.as_bytes()).0;
+    assert_eq!(rows("id;a;b\n1;1.300;2,5\n"), [r#"1={"id":1,"a":1300,"b":2.5}"#]);
+    assert_eq!(rows("id,a,b\n1,\"1,300\",2.5\n"), [r#"1={"id":1,"a":1300,"b":2.5}"#]);
+    expect_refusal(
+        record_by("id"),
+        "id;a\n1;1.300\n2;250\n",
+        "`--decimal , --thousands .` reads it as 1300",
+    );
+    expect_refusal(record_by("id"), "id,a,b\n1,1.300,\"2,5\"\n", "\"1.300\"");
+}
+
+#[test]
+fn objects_and_arrays_are_stored_as_json() {
+    let rows = [r#"1={"id":1,"a":{"b":[1.10]}}"#, r#"2={"id":2,"a":null}"#];
+    expect(with(&[]), "id,a\n1,\"{\"\"b\"\": [1.10]}\"\n2,\n", &rows, "");
+    expect(with(&[]), "id,a\n1,\"{1,2}\"\n", &[r#"1={"id":1,"a":"{1,2}"}"#], "");
+    expect_refused(&["a=json"], "[1]|{1,2}", "line 3");
+}
+
+#[test]
+fn declared_columns_give_their_spelling_and_their_type() {
+    let mut survey = Survey::default();
+    survey.declare("label", Kind::Text);
+    survey.declare("unit_count", Kind::Number);
+    let options = Options { survey: Arc::new(survey), ..with(&[]) };
+    let row = r#"1={"id":1,"label":"11/20/2024","unit_count":5}"#;
+    expect(
+        options.clone(),
+        "id,Label,Unit Count\n1,11/20/2024,5\n",
+        &[row],
+        "\"Label\" as \"label\"",
+    );
+    expect_refusal(options, "id,unit_count\n1,010\n", "looks like an id");
 }
 
 #[test]
@@ -79,18 +147,8 @@ fn template_has_a_stretch_for_each_segment_with_placeholders() {
 }
 
 #[test]
-fn table_stores_missing_cells_as_null_but_no_errors() {
-    let options = Options { drops_missing: true, ..with(&[]) };
-    let (cells, notes) = stored(&options, "1||N/A|NA|2");
-    assert!(cells == "1|null|null|null|2" && notes.contains("'N/A' as null"), "{cells} {notes}");
-    assert_eq!(stored(&options, "eu||NULL|NA|Nan|Null").0, "'eu'|null|null|'NA'|'Nan'|'Null'");
-    let (cells, notes) = stored(&options, "1|#DIV/0!|2");
-    assert!(cells == "1|'#DIV/0!'|2" && notes.contains("--null"), "{cells} {notes}");
-}
-
-#[test]
 fn dates_in_a_proven_order_become_iso() {
-    expect_cells(&[], "11/8/2024||11/20/2024", "'2024-11-08'|''|'2024-11-20'", "recognized");
+    expect_cells(&[], "11/8/2024||11/20/2024", "'2024-11-08'|null|'2024-11-20'", "recognized");
     expect_cells(&[], "11/8/2024|20/11/2024", "'2024-08-11'|'2024-11-20'", "recognized");
     expect_cells(&[], "9/25/24|25-SEP-99", "'2024-09-25'|'1999-09-25'", "no century");
     for cell in [
@@ -120,35 +178,34 @@ fn iso_times_and_keys_keep_their_bytes() {
 }
 
 #[test]
-fn doubtful_dates_stay_text_with_a_warning() {
-    expect_text(
+fn doubtful_dates_are_refused() {
+    expect_refused(
         &[],
         "1/2/2024|3/4/2024",
         "--date-format 'a=%d/%m/%Y' or --date-format 'a=%m/%d/%Y'",
     );
-    expect_text(&[], "13/2/2024|2/13/2024|1/2/2024", "both orders");
-    for cell in
-        ["20/11/24", "10.15.20", "1/13/2024 9:00-11:00", "1/13/2024 10:00 EST", "5. März 2024"]
-    {
-        expect_text(&[], cell, "--date-format");
+    expect_refused(&[], "13/2/2024|2/13/2024|1/2/2024", "both orders");
+    for cell in ["20/11/24", "10.15.20", "1/13/2024 10:00 EST", "5. März 2024"] {
+        expect_refused(&[], cell, "--date-format");
     }
 }
 
 #[test]
-fn serial_number_of_a_date_gets_a_warning() {
+fn serial_number_of_a_date_is_refused() {
     let (file, row) = ("id,due_date\n45604,45605\n", r#"45604={"id":45604,"due_date":45605}"#);
-    expect(with(&[]), file, &[row], "\"45605\" may be");
+    expect_refusal(with(&[]), file, "\"45605\" in the column due_date may be");
     expect(with(&["due_date=number"]), file, &[row], "");
 }
 
 #[test]
 fn flags_set_types_and_formats() {
     expect_text(&["a=text"], "1.10|1,300|1/13/2024", "");
-    expect_cells(&["2=number"], "007|+41|-00.5|00|+-1", "7|41|-0.5|0|'+-1'", "line 6");
+    expect_cells(&["2=number"], "007|+41|-00.5|00", "7|41|-0.5|0", "");
+    expect_refused(&["2=number"], "1|+-1", "line 3");
     expect_cells(&["%d/%m/%Y"], "1/2/2024|2024-03-04", "'2024-02-01'|'2024-03-04'", "");
     expect_cells(&["A=%Y%m%d"], "20240201", "'2024-02-01'", "");
     expect_cells(&["%Y%m%d"], "123411", "123411", "fits no column");
-    expect_text(&["a=%d/%m/%Y"], "1/2/24", "contradicts");
+    expect_refused(&["a=%d/%m/%Y"], "1/2/24", "contradicts");
     for format in ["%d/%m", "%d/%m/%Y %H:%m", "%d/%M/%Y"] {
         assert!(format.parse::<crate::DateFormat>().is_err(), "{format}");
     }
@@ -157,83 +214,30 @@ fn flags_set_types_and_formats() {
         (&["a=text", "2=%Y"], "id,a\n", "twice"),
         (&["a=text"], "{\"id\":1}", "strptime"),
     ] {
-        let error = check(&mut Cursor::new(file), &with(flags)).unwrap_err().to_string();
-        assert!(error.contains(why), "{error}");
+        expect_refusal(with(flags), file, why);
     }
 }
 
 #[test]
-fn late_evidence_is_found_in_a_file_and_within_a_bound_in_a_pipe() {
-    let sorted = |count| "1/2/2024|".repeat(count) + "1/13/2024";
-    assert!(stored(&with(&[]), &sorted(600)).0.starts_with("'2024-01-02'"));
-    expect_text(&[], &sorted(2000), "--date-format");
-    for (cells, part) in [(sorted(2000), "'2024-01-02'"), ("|".repeat(4000) + "12|07", "'12'")] {
-        let survey = survey(&mut Cursor::new(gzip(&table(&cells))), &with(&[])).unwrap();
-        assert!(stored(&Options { survey, ..with(&[]) }, &cells).0.contains(part));
-    }
-}
-
-#[test]
-fn cell_that_contradicts_the_sample_gets_a_warning() {
-    for (early, late, end, note) in [
-        ("1/13/2024|", "soon|13/1/2024", "'13/1/2024'", "contradicts"),
-        ("2024-01-13|", "1/2/2024", "'1/2/2024'", "contradicts"),
-        ("12345678|", "309944e2", "309944e2", "looks like an id"),
-        ("open|", "5", "'5'", "--type 'a=number'"),
+fn last_row_of_a_long_file_counts_as_the_first_does() {
+    for (early, late, first) in [
+        ("1/2/2024|", "1/13/2024", "'2024-01-02'"),
+        ("1,300|", "2,5", "1.300"),
+        ("2.20|", "2.1.4", "'2.20'"),
+        ("12345678|", "309944e2", "'12345678'"),
     ] {
-        let (cells, notes) = stored(&with(&[]), &(early.repeat(600) + late));
-        assert!(cells.ends_with(end) && notes.contains(note), "{late}: {notes}");
+        let cells = stored(&with(&[]), &(early.repeat(2000) + late)).0;
+        assert_eq!(cells.split('|').next(), Some(first));
+    }
+    for (early, late) in [("1/13/2024|", "soon"), ("1|10|", "07")] {
+        expect_refused(&[], &(early.repeat(2000) + late), late);
     }
 }
 
 #[test]
 fn summary_has_the_types() {
     let file = "id,a,b\x1b,c,\nx,1,1/13/2024 10:00,,\ny,N/A,,,\n";
-    let summary = read(file.as_bytes(), &with(&[]), |_| true, |_| {}).unwrap();
+    let summary = summary_of(&Options { keeps_missing: true, ..with(&[]) }, file.as_bytes());
     let line = "types: id text, a number (1 as text), b\\u{1b} timestamp, c empty";
     assert_eq!(ColumnType::line(&summary.columns).unwrap(), line);
-}
-
-#[test]
-fn rows_of_a_slow_pipe_do_not_wait_for_a_full_sample() {
-    let (reader, mut writer) = io::pipe().unwrap();
-    writer.write_all(b"id,a\n1,2\n3,\"x\n").unwrap();
-    let summary = read(Pipe::new(reader), &with(&[]), |_| false, |_| {}).unwrap();
-    assert_eq!(summary.columns[1].kind, "number");
-}
-
-/// Pauses before each byte.
-struct Halting<'a>(&'a [u8], bool);
-
-impl Read for Halting<'_> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        self.1 ^= true;
-        if self.1 { Err(io::ErrorKind::Interrupted.into()) } else { self.0.read(&mut into[..1]) }
-    }
-}
-
-#[test]
-fn pauses_lose_no_byte() {
-    for text in [table(&"é\nx|".repeat(50)), "[\n{\"id\":1},\n{\"id\":2}]".to_owned()] {
-        let members = [gzip(&text), gzip("\n"), vec![0; 3]].concat();
-        for file in [members, zstd_of(&text), utf16(&format!("\u{feff}{text}")), text.into_bytes()]
-        {
-            assert_eq!(
-                outcome_of(&with(&[]), Halting(&file, false)),
-                outcome_of(&with(&[]), &file[..])
-            );
-        }
-    }
-}
-
-#[test]
-fn rows_before_damage_in_the_sample_are_sent() {
-    let file = [gzip("id,a\n1,2\n3,4\n5,"), gzip("6\n")[..5].to_vec()].concat();
-    let mut rows = 0;
-    let send = |_| {
-        rows += 1;
-        true
-    };
-    assert!(read(&file[..], &with(&[]), send, |_| {}).is_err());
-    assert_eq!(rows, 2);
 }

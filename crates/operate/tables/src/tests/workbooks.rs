@@ -1,6 +1,8 @@
 //! Workbooks of other programs, and damaged ones.
 
-use super::{expect, fixture, outcome_of, piped, record_by, refusal};
+use super::{
+    expect, expect_refusal, fixture, outcome_of, piped, read_surveyed, record_by, refusal,
+};
 use crate::Options;
 use std::io::{Cursor, Write};
 
@@ -14,15 +16,25 @@ fn sheet(name: &str) -> Options {
 fn sheet_with_title_gaps_errors_and_dates_from_1904() {
     let rows = [
         r#"007={"order_id":"007","amount":30.25,"when":"2026-03-01T00:00:00","took":"09:30:00"}"#,
-        r#"8={"order_id":8,"amount":60.5,"when":"2026-03-02T23:59:59","took":"30:00:00"}"#,
-        r##"9={"order_id":9,"amount":"#DIV/0!","when":null,"took":null}"##,
+        r#"8={"order_id":"8","amount":60.5,"when":"2026-03-02T23:59:59","took":"30:00:00"}"#,
+        r#"9={"order_id":"9","amount":null,"when":null,"took":null}"#,
     ];
     let file = fixture("libreoffice.xlsx");
-    for note in ["header in line 3", "error of a formula", "another type", "total in line 8"] {
-        expect(Options { skip_total: Some(true), ..sheet("sales") }, &file, &rows, note);
+    expect_refusal(sheet("1"), &file, "line 8: \"Total\"");
+    let skipping = Options { skip_total: Some(true), ..sheet("sales") };
+    expect_refusal(
+        skipping.clone(),
+        &file,
+        "line 7: \"#DIV/0!\" in the column amount is the error of a formula",
+    );
+    for note in ["header in line 3", "total in line 8"] {
+        expect(
+            Options { nulls: vec!["#DIV/0!".to_owned()], ..skipping.clone() },
+            &file,
+            &rows,
+            note,
+        );
     }
-    let (rows, notes) = outcome_of(&Options { key: None, ..sheet("1") }, &file[..]);
-    assert!(rows.len() == 4 && notes.contains("count twice"), "{rows:?} {notes}");
 }
 
 /// A workbook with a label and an amount in each row. An amount can be a formula and its result, as in `B2+1=11`.
@@ -62,18 +74,16 @@ fn with_parts(parts: &[(&str, &str)]) -> Vec<u8> {
 }
 
 #[test]
-fn amount_with_a_bare_unit_is_not_silently_a_date() {
+fn amount_with_a_bare_unit_is_a_number() {
     let sheet = r#"<worksheet><sheetData><row r="1"><c r="A1" t="inlineStr"><is><t>amount</t></is></c></row>
         <row r="2"><c r="A2" s="1"><v>1234.56</v></c></row></sheetData></worksheet>"#;
-    for (unit, is_date) in [("USD", true), ("&quot;USD&quot;", false)] {
+    for unit in ["USD", "&quot;USD&quot;"] {
         let styles = format!(
             r#"<styleSheet><numFmts><numFmt numFmtId="164" formatCode="0.00 {unit}"/></numFmts>
             <cellXfs><xf numFmtId="0"/><xf numFmtId="164"/></cellXfs></styleSheet>"#
         );
         let file = with_parts(&[(SHEET, sheet), ("xl/styles.xml", &styles)]);
-        let (rows, notes) = outcome_of(&record_by("amount"), &file[..]);
-        let found = [!rows[0].contains("1234.56"), notes.contains("may be an amount")];
-        assert_eq!(found, [is_date; 2], "{rows:?} {notes}");
+        expect(record_by("amount"), file, &[r#"1234.56={"amount":1234.56}"#], "the sheet");
     }
 }
 
@@ -86,7 +96,7 @@ fn row_that_adds_up_its_column_is_a_total_whatever_its_name() {
         ..piped()
     };
     let file = amounts(&[("a", "10"), ("b", "B2+15=25"), ("All (USD)", "SUM(B2:B3)=35")]);
-    expect(plain(None), &file, &["a=10", "b=25", "All (USD)=35"], "may count twice");
+    expect_refusal(plain(None), &file, "line 4: \"All (USD)\" begins a row that adds up");
     expect(plain(Some(true)), &file, &["a=10", "b=25"], "a total in line 4");
     let file = amounts(&[
         ("a", "10"),
@@ -94,12 +104,7 @@ fn row_that_adds_up_its_column_is_a_total_whatever_its_name() {
         ("b", "5"),
         ("Grand Total", "SUBTOTAL(9,B2:B4)=15"),
     ]);
-    expect(
-        plain(Some(true)),
-        &file,
-        &["a=10", "a Total=10", "b=5"],
-        "warning: line 3: \"=SUM(…)\" adds up the rows above",
-    );
+    expect(plain(Some(true)), &file, &["a=10", "b=5"], "a total in line 3");
     expect(
         plain(Some(false)),
         &file,
@@ -109,9 +114,34 @@ fn row_that_adds_up_its_column_is_a_total_whatever_its_name() {
 }
 
 #[test]
+fn merged_cell_and_rounded_number_need_a_flag() {
+    let long = amounts(&[("a", "12345678901234567")]);
+    expect_refusal(
+        record_by("who"),
+        &long,
+        "line 2: \"amount\" has a number of more than 15 digits",
+    );
+    let confirmed = Options { types: vec!["amount=number".parse().unwrap()], ..record_by("who") };
+    assert_eq!(outcome_of(&confirmed, &long).0.len(), 1);
+    let merged = with_parts(&[(
+        SHEET,
+        r#"<worksheet><sheetData><row r="1"><c r="A1" t="inlineStr"><is><t>id</t></is></c><c r="B1" t="inlineStr"><is><t>n</t></is></c></row>
+        <row r="2"><c r="A2"><v>1</v></c><c r="B2"><v>5</v></c></row><row r="3"><c r="A3"><v>2</v></c></row></sheetData>
+        <mergeCells><mergeCell ref="B2:B3"/></mergeCells></worksheet>"#,
+    )]);
+    expect_refusal(record_by("id"), &merged, "line 3: \"2\" begins a row into which a merged cell");
+    let rows = [r#"1={"id":1,"n":5}"#, r#"2={"id":2,"n":null}"#];
+    expect(Options { fill_rows: true, ..record_by("id") }, merged, &rows, "the sheet");
+}
+
+#[test]
 fn formula_without_a_result_is_a_bad_line() {
-    let rows = outcome_of(&sheet("1"), &fixture("openpyxl.xlsx")[..]).0;
-    assert!(rows[1].starts_with("line 6: the column \"amount\" has a formula without"), "{rows:?}");
+    let rows = outcome_of(
+        &Options { skip_total: Some(true), ..sheet("1") },
+        &fixture("openpyxl.xlsx")[..],
+    )
+    .0;
+    assert!(rows[1].starts_with("line 6: the column \"Amount\" has a formula without"), "{rows:?}");
 }
 
 #[test]
@@ -140,7 +170,7 @@ fn damage_changes_no_row() {
     for at in (5..file.len()).step_by(97) {
         let mut file = file.clone();
         file[at] ^= 4;
-        if crate::check(&mut Cursor::new(&file), &record_by("key")).is_ok() {
+        if read_surveyed(&file, &record_by("key"), |_| true, |_| {}).is_ok() {
             assert_eq!(outcome_of(&record_by("key"), &file[..]).0, whole);
         }
     }

@@ -17,6 +17,7 @@ pub fn damaged(why: impl Display) -> io::Error {
     problem(format!("the file is truncated or damaged: copy or write it again ({why})"))
 }
 
+/// Says where a temporary file that could not be written was to be.
 pub fn of_temporary(error: io::Error) -> io::Error {
     io::Error::other(format!("cannot write a temporary file: {error}; TMPDIR names its folder"))
 }

@@ -3,23 +3,23 @@
 mod damage;
 mod parquet;
 mod rows;
-mod stored_column;
 mod value;
 mod xlsx;
 
 pub use self::parquet::{Cell, ParquetExport, ParquetWriter};
+pub use damage::of_temporary;
 
 use crate::compression::is_row;
-use crate::evidence::Source;
 use crate::input::Input;
 use crate::message::problem;
 use crate::options::Options;
 use crate::sink::Sink;
+use crate::type_flags::Kind;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 
-/// Size limit of the temporary copy of a pipe or a compressed file.
+/// Size limit of the temporary copy of a compressed file.
 const COPY_BYTES_MAX: u64 = 16 << 30;
 const WORKBOOK: &[u8] = b"PK\x03\x04";
 
@@ -38,8 +38,8 @@ pub fn extension(options: &Options) -> Option<&str> {
 
 /// Sends every row of a file that [`begins`] has accepted, until the sink closes.
 pub fn read(head: &[u8], input: Input<'_>, sink: &mut Sink<'_>) -> io::Result<()> {
-    // The file has its types already.
-    if sink.options.survey.0 == Source::ThisReading {
+    // A whole value keeps the type that it has in the file.
+    if sink.survey.is_some() && !sink.options.record {
         return Ok(());
     }
     let is_workbook = head.starts_with(WORKBOOK);
@@ -52,7 +52,7 @@ pub fn read(head: &[u8], input: Input<'_>, sink: &mut Sink<'_>) -> io::Result<()
 }
 
 fn useless_flag(options: &Options, is_workbook: bool) -> Option<&'static str> {
-    let converts = options.types.iter().any(|named| named.is_number);
+    let converts = options.types.iter().any(|named| named.kind == Kind::Number);
     let flags = [
         ("--format", options.format.is_some()),
         ("--encoding", options.charset.is_some()),
@@ -71,8 +71,8 @@ fn useless_flag(options: &Options, is_workbook: bool) -> Option<&'static str> {
 }
 
 fn seekable(head: &[u8], input: Input<'_>, options: &Options) -> io::Result<File> {
-    if let Some(path) = &options.path {
-        let (file, mut start) = (File::open(path)?, [0; 4]);
+    if let Some(file) = options.open() {
+        let (file, mut start) = (file?, [0; 4]);
         file.read_exact_at(&mut start, 0)?;
         // A compressed file begins otherwise than its content.
         if head.starts_with(&start) {

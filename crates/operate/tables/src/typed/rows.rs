@@ -1,25 +1,22 @@
 //! Builds a key and a value from cells that have types.
 
-use super::stored_column::StoredColumn;
-use super::value::{Value, json_string};
-use crate::cells::{named_types, record_names, unnamed};
+use super::value::Value;
 use crate::columns::{Columns, find_column};
-use crate::evidence::Choice;
 use crate::message::quoted;
-use crate::numbers::Numbers;
 use crate::options::Options;
+use crate::record::{Records, unnamed};
 use crate::sink::{Parsed, Sink};
-use isotherm_types::limits::VALUE_BYTES_MAX;
-use std::collections::BTreeMap;
+use crate::type_flags::Kind;
+use crate::typing::{Cell, Origin};
 
 pub struct Rows {
     selected: Columns,
     /// Empty for a column without a name.
     names: Vec<String>,
-    /// The types that flags have set, by position.
-    named: BTreeMap<usize, Choice>,
-    columns: Vec<StoredColumn>,
-    numbers: Numbers,
+    /// `None` if one column is the value.
+    records: Option<Records>,
+    /// What the format says of its texts.
+    of_text: Origin,
 }
 
 /// The selected columns. Without a header, `names` is empty.
@@ -32,14 +29,28 @@ pub fn columns_of(names: &[String], options: &Options) -> Result<Columns, String
 }
 
 impl Rows {
-    pub fn new(header: &[String], line: u64, sink: &mut Sink<'_>) -> Result<Self, String> {
-        let selected = columns_of(header, sink.options)?;
-        let names = match sink.options.record {
-            true => record_names(header.iter().map(String::as_bytes), &selected, line, sink)?,
-            false => header.to_vec(),
+    pub fn new(header: &[String], of_text: Origin, sink: &mut Sink<'_>) -> Result<Self, String> {
+        let (options, selected) = (sink.options, columns_of(header, sink.options)?);
+        let names = header.iter().map(String::as_bytes);
+        let records = match options.record {
+            true => Some(Records::new(names, &selected, options.numbers(b','), sink)?),
+            false => None,
         };
-        let (named, numbers) = (named_types(sink.options, &names)?, sink.options.numbers(b','));
-        Ok(Self { selected, names, named, columns: Vec::new(), numbers })
+        Ok(Self { selected, names: header.to_vec(), records, of_text })
+    }
+
+    fn named_kind(&self, at: usize) -> Option<Kind> {
+        self.records.as_ref()?.named_kind(at)
+    }
+
+    /// Whether the cells of a column are stored.
+    fn uses(&self, at: usize) -> bool {
+        self.selected.value.is_none_or(|value| value == at) || self.selected.key.contains(&at)
+    }
+
+    /// Whether a column is stored, and no flag confirms that it has numbers.
+    pub fn needs_confirmation(&self, at: usize) -> bool {
+        self.uses(at) && self.named_kind(at) != Some(Kind::Number)
     }
 
     fn name(&self, at: usize) -> String {
@@ -53,7 +64,7 @@ impl Rows {
         }
         cells.resize(cells.len().max(self.names.len()), Value::Null);
         for (at, cell) in cells.iter_mut().enumerate() {
-            if selected.value.is_none_or(|value| value == at) || selected.key.contains(&at) {
+            if self.uses(at) {
                 self.check(line, at, cell, sink)?;
             }
         }
@@ -86,15 +97,14 @@ impl Rows {
     ) -> Result<(), String> {
         match cell {
             Value::Bad(why) => return Err(format!("the column {} {why}", quoted(self.name(at)))),
-            Value::Doubtful(_, why) => sink.warn((*why, at), line, self.name(at).as_bytes(), why),
+            Value::Doubtful(_, why) if self.needs_confirmation(at) => {
+                sink.refuse(line, self.name(at).as_bytes(), why)
+            }
             Value::Text(text) if sink.options.trim == Some(true) => {
                 *text = text.trim_ascii().to_owned()
             }
-            Value::Text(text)
-                if sink.options.trim.is_none() && text.trim_matches(' ').len() < text.len() =>
-            {
-                let why = "is stored with its spaces: --trim removes them, --no-trim keeps them";
-                sink.warn(("spaces", 0), line, text.as_bytes(), why);
+            Value::Text(text) if self.records.is_none() || self.selected.key.contains(&at) => {
+                sink.check_padding(line, Cell { text, origin: self.of_text })
             }
             _ => {}
         }
@@ -104,41 +114,27 @@ impl Rows {
     fn record(
         &mut self,
         line: u64,
-        cells: Vec<Value>,
+        mut cells: Vec<Value>,
         sink: &mut Sink<'_>,
     ) -> Result<Vec<u8>, String> {
-        for at in self.columns.len()..cells.len() {
-            self.columns.push(StoredColumn::new(at, self.name(at), self.named.get(&at).copied()));
-        }
-        let mut json = "{".to_owned();
-        for (at, (cell, column)) in cells.into_iter().zip(&mut self.columns).enumerate() {
-            if cell == Value::Null && self.names.get(at).is_none_or(String::is_empty) {
-                continue;
-            }
-            let cell = column.store(line, cell, &self.numbers, sink)?;
-            let comma = if json.len() > 1 { "," } else { "" };
-            json.extend([comma, &json_string(&column.name), ":", &cell.json()]);
-            if json.len() > VALUE_BYTES_MAX {
-                return Err(format!("the record is longer than {VALUE_BYTES_MAX} bytes"));
+        for (at, cell) in cells.iter_mut().enumerate() {
+            if let Value::Binary(bytes) = cell
+                && self.named_kind(at).is_some()
+            {
+                let why = |_| {
+                    format!("the column {} is not UTF-8: leave out its type", quoted(self.name(at)))
+                };
+                *cell = Value::Text(String::from_utf8(std::mem::take(bytes)).map_err(why)?);
             }
         }
-        Ok((json + "}").into_bytes())
+        let (texts, of_text) = (Vec::from_iter(cells.iter().map(Value::text)), self.of_text);
+        let cells = cells.iter().zip(&texts);
+        let cells = cells.map(|(cell, text)| Ok(Cell { text, origin: cell.origin(of_text) }));
+        self.records.as_mut().map_or(Ok(Vec::new()), |records| records.row(line, cells, sink))
     }
 
     /// Adds the types to the summary.
     pub fn finish(self, sink: &mut Sink<'_>) {
-        let all = self.columns.into_iter().map(StoredColumn::described).enumerate();
-        let stored =
-            all.filter(|(at, column)| column.kind != "empty" || column.name != unnamed(*at));
-        sink.summary.columns.extend(stored.map(|(_, column)| column));
-        for format in &sink.options.date_formats {
-            if !sink.summary.columns.iter().any(|it| it.date_format.as_ref() == Some(&format.text))
-            {
-                sink.warn_of_file(&format!(
-                    "--date-format {} fits no column",
-                    quoted(&format.text)
-                ));
-            }
-        }
+        self.records.into_iter().for_each(|records| records.finish(sink));
     }
 }

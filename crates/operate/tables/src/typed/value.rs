@@ -1,5 +1,6 @@
 //! A cell with a type, and its spelling in a record.
 
+use crate::typing::Origin;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, Datelike};
@@ -21,7 +22,9 @@ pub enum Value {
     Time(String),
     Binary(Vec<u8>),
     Json(String),
-    /// A value that is stored with this warning.
+    /// The value of a folder, which has no type.
+    Untyped(String),
+    /// A number that may not be what the user saw, with the reason. `--type COLUMN=number` confirms it.
     Doubtful(Box<Value>, &'static str),
     /// Why a row that needs this cell is left out.
     Bad(&'static str),
@@ -34,9 +37,7 @@ impl Value {
     pub fn float(number: impl Debug) -> Self {
         let text = format!("{number:?}");
         if matches!(text.as_str(), "NaN" | "inf" | "-inf") {
-            let why =
-                "has a value that is no finite number: it is stored as text, which sums leave out";
-            return Self::Text(text.replace("inf", "Infinity")).doubtful(why);
+            return Self::Text(text.replace("inf", "Infinity"));
         }
         Self::Number(text.strip_suffix(".0").unwrap_or(&text).to_owned())
     }
@@ -56,26 +57,18 @@ impl Value {
         Self::Doubtful(Box::new(self), why)
     }
 
-    /// The warning for this value in a record.
-    pub fn doubt(&self) -> Option<&'static str> {
+    /// `of_text` is what the format says of its texts.
+    pub fn origin(&self, of_text: Origin) -> Origin {
         match self {
-            Self::Doubtful(_, why) => Some(why),
-            Self::Binary(_) => Some("has binary data, which is stored as Base64"),
-            _ => None,
-        }
-    }
-
-    pub fn type_name(&self) -> Option<&'static str> {
-        match self {
-            Self::Null | Self::Bad(_) => None,
-            Self::Bool(_) => Some("boolean"),
-            Self::Number(_) => Some("number"),
-            Self::Text(_) => Some("text"),
-            Self::Date(_) => Some("date"),
-            Self::Time(_) => Some("timestamp"),
-            Self::Binary(_) => Some("binary"),
-            Self::Json(_) => Some("json"),
-            Self::Doubtful(value, _) => value.type_name(),
+            Self::Null | Self::Bad(_) => Origin::Null,
+            Self::Bool(_) => Origin::Boolean,
+            Self::Number(_) => Origin::Number,
+            Self::Text(_) => of_text,
+            Self::Untyped(_) => Origin::Bare,
+            Self::Date(_) | Self::Time(_) => Origin::Time,
+            Self::Binary(_) => Origin::Binary,
+            Self::Json(_) => Origin::Json,
+            Self::Doubtful(value, _) => value.origin(of_text),
         }
     }
 
@@ -87,6 +80,7 @@ impl Value {
             Self::Bool(false) => b"false",
             Self::Number(text)
             | Self::Text(text)
+            | Self::Untyped(text)
             | Self::Date(text)
             | Self::Time(text)
             | Self::Json(text) => text.as_bytes(),

@@ -557,13 +557,7 @@ pub const INTERRUPTED: &[Row] = &[
         "{\"at\":\"#\",…\"rows\":[[0]],…}\n",
         "…",
     ),
-    row(
-        "import -",
-        130,
-        "",
-        "isotherm: interrupted; 1 rows were written, including all up to line 1. …",
-    )
-    .reads("k\tw\n"),
+    row("import -", 130, "", "isotherm: interrupted; nothing was written\n").reads("k\tw\n"),
     row(
         "bench put --seconds 60 --clients 2 -o json",
         130,

@@ -38,13 +38,11 @@ pub struct Field {
 #[derive(Default)]
 struct Built {
     json: String,
-    doubt: Option<&'static str>,
     bad: Option<Value>,
 }
 
 impl Built {
     fn add(&mut self, value: &Value, json: &str) {
-        self.doubt = self.doubt.or(value.doubt());
         self.json.push_str(json);
         if matches!(value, Value::Bad(_)) {
             self.bad = Some(value.clone());
@@ -106,11 +104,10 @@ impl Field {
                 return Err(damaged("a list does not end with its row"));
             }
         }
-        Ok(match (built.bad, built.doubt) {
-            (Some(bad), _) => bad,
-            (_, Some(why)) => Value::Json(built.json).doubtful(why),
-            _ if built.json == "null" => Value::Null,
-            _ => Value::Json(built.json),
+        Ok(match built.bad {
+            Some(bad) => bad,
+            None if built.json == "null" => Value::Null,
+            None => Value::Json(built.json),
         })
     }
 

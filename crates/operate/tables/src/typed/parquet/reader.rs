@@ -4,12 +4,14 @@ use super::column::Column;
 use super::nesting::Field;
 use super::{bounds, export, pandas};
 use crate::columns::NO_HEADER;
-use crate::message::{problem, quoted};
+use crate::message::problem;
+use crate::options::Options;
 use crate::partition::Partition;
 use crate::sink::Sink;
 use crate::typed::damage::{damaged, guarded};
 use crate::typed::rows::Rows;
 use crate::typed::value::{ROW_BYTES_MAX, Value};
+use crate::typing::Origin;
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
@@ -25,13 +27,19 @@ pub fn read(file: File, sink: &mut Sink<'_>) -> io::Result<()> {
     }
     let mut names: Vec<_> =
         schema.get_fields().iter().map(|field| field.name().to_owned()).collect();
-    if let Some(notes) = footer.file_metadata().key_value_metadata() {
-        pandas::warn(notes, sink);
-    }
+    let notes = pandas::Notes::of(footer.file_metadata().key_value_metadata());
     let is_export = export::is_export(&names, sink.options);
-    let (added, of_folders): (Vec<_>, Vec<_>) = partition(&names, sink).into_iter().unzip();
+    let index = notes.index().filter(|index| !names.contains(&index.name));
+    names.extend(index.as_ref().map(|index| index.name.clone()));
+    let (added, of_folders): (Vec<_>, Vec<_>) = partition(&names, sink.options).unzip();
     names.extend(added);
-    let mut rows = Rows::new(&names, 1, sink).map_err(|why| problem(why.replace(NO_HEADER, "")))?;
+    let mut rows = Rows::new(&names, Origin::Exact, sink)
+        .map_err(|why| problem(why.replace(NO_HEADER, "")))?;
+    for (name, why) in notes.disguised() {
+        if names.iter().position(|own| own == name).is_some_and(|at| rows.needs_confirmation(at)) {
+            sink.refuse(1, name.as_bytes(), why);
+        }
+    }
     for group in footer.row_groups().iter().filter(|group| group.num_rows() != 0) {
         let mut columns: Vec<_> = guarded(|| {
             bounds::check_pages(&file, group)?;
@@ -47,6 +55,9 @@ pub fn read(file: File, sink: &mut Sink<'_>) -> io::Result<()> {
             if is_export {
                 export::send(&cells, sink);
             } else {
+                cells.extend(
+                    index.as_ref().map(|index| Value::Number(index.at(sink.row).to_string())),
+                );
                 cells.extend(of_folders.iter().cloned());
                 let parsed = rows.row(sink.row, cells, sink);
                 sink.send(sink.row, parsed);
@@ -67,20 +78,11 @@ pub fn read(file: File, sink: &mut Sink<'_>) -> io::Result<()> {
 }
 
 /// The columns that the folders of a file add to those with these `names`.
-fn partition(names: &[String], sink: &mut Sink<'_>) -> Vec<(String, Value)> {
-    let options = sink.options;
-    if let Some(partition) = options.partition.clone() {
-        let cell = |(name, text): (_, Option<_>)| (name, text.map_or(Value::Null, Value::Text));
-        return partition.beside(names).0.into_iter().map(cell).collect();
-    }
-    let left_out = options.path.as_deref().map(Partition::of).unwrap_or_default().beside(names);
-    if let Some((name, _)) = left_out.0.last().filter(|_| options.record) {
-        sink.warn_of_file(&format!(
-            "the column {} is only in the name of a folder, and is left out: import the folder above that one",
-            quoted(name)
-        ));
-    }
-    Vec::new()
+fn partition(names: &[String], options: &Options) -> impl Iterator<Item = (String, Value)> + use<> {
+    let of_named_file = || options.path.as_deref().filter(|_| options.record).map(Partition::above);
+    let partition = options.partition.clone().or_else(of_named_file).unwrap_or_default();
+    let cell = |(name, text): (_, Option<_>)| (name, text.map_or(Value::Null, Value::Untyped));
+    partition.beside(names).0.into_iter().map(cell)
 }
 
 fn cells(fields: &[Field], columns: &mut [Column], row: i64) -> io::Result<Vec<Value>> {

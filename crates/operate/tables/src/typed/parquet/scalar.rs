@@ -30,7 +30,7 @@ pub fn integer(column: &ColumnDescriptor, number: i128, bits: u32) -> Value {
             if number.abs() >= (1 << (bits - 1)) - 1 =>
         {
             let text = if number < 0 { "-infinity" } else { "infinity" };
-            Value::Text(text.to_owned()).doubtful("has an infinite time, which is stored as text")
+            Value::Text(text.to_owned())
         }
         (Some(LogicalType::Timestamp(of)), _) => {
             Value::time(number * unit_ns(&of.unit), of.is_adjusted_to_u_t_c)

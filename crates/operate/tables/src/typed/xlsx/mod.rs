@@ -10,11 +10,15 @@ use crate::columns::position_of;
 use crate::message::{listed, problem, quoted};
 use crate::sink::Sink;
 use crate::typed::damage::{damaged, guarded};
+use crate::typed::value::Value;
 use archive::Doubts;
 use calamine::{Reader, SheetType};
 use sheet::{Sheet, Workbook};
 use std::fs::File;
 use std::io::{self, BufReader};
+
+/// A sheet with more rows is no mere note.
+const NOTE_ROWS_MAX: usize = 20;
 
 /// Sends every row, until the sink closes. The line of a row is its number in the sheet.
 pub fn read(file: File, sink: &mut Sink<'_>) -> io::Result<()> {
@@ -22,17 +26,16 @@ pub fn read(file: File, sink: &mut Sink<'_>) -> io::Result<()> {
     let mut book = guarded(|| Workbook::new(BufReader::new(file)).map_err(damaged))?;
     let Some(name) = choose(&mut book, sink.options.sheet.as_deref())? else { return Ok(()) };
     sink.recognized(&format!("the sheet {} (--sheet)", quoted(&name)));
-    if contents.has_merged_cells {
-        let merged = guarded(|| book.merge_cells_by_sheet_name(&name).map_err(damaged))?;
-        if let Some(area) = merged.iter().find(|area| area.end.0 > area.start.0) {
-            let why = "has a cell that spans several rows, and only the first gets its value: unmerge and fill it";
-            sink.warn(("merged", 0), u64::from(area.start.0) + 1, name.as_bytes(), why);
-        }
-    }
-    table::read(Sheet::open(&mut book, &name, contents.doubts)?, sink)
+    let merged = match contents.has_merged_cells && !sink.options.fill_rows {
+        true => guarded(|| book.merge_cells_by_sheet_name(&name).map_err(damaged))?,
+        false => Vec::new(),
+    };
+    let spanning = merged.iter().filter(|area| area.end.0 > area.start.0);
+    let continued = spanning.map(|area| u64::from(area.start.0) + 2).collect();
+    table::read(Sheet::open(&mut book, &name, contents.doubts)?, &continued, sink)
 }
 
-/// The sheet with this name or number, or else the only one that has cells.
+/// The sheet with this name or number, or else the only one that has more than a note.
 fn choose(book: &mut Workbook, wanted: Option<&str>) -> io::Result<Option<String>> {
     let sheets = book.sheets_metadata().iter().filter(|sheet| sheet.typ == SheetType::WorkSheet);
     let names: Vec<_> = sheets.map(|sheet| sheet.name.clone()).collect();
@@ -50,11 +53,20 @@ fn choose(book: &mut Workbook, wanted: Option<&str>) -> io::Result<Option<String
             ))),
         };
     }
-    let mut filled = Vec::new();
+    let (mut filled, mut tables, mut has_wide_rows) = (Vec::new(), Vec::new(), false);
     for name in names {
-        if Sheet::open(book, &name, Doubts::default())?.next().transpose()?.is_some() {
-            filled.push(name);
+        let (mut count, mut is_note) = (0, true);
+        for row in Sheet::open(book, &name, Doubts::default())?.take(NOTE_ROWS_MAX + 1) {
+            let cells = Vec::from_iter(row?.cells.into_iter().filter(|cell| *cell != Value::Null));
+            count += 1;
+            is_note &= count <= NOTE_ROWS_MAX && matches!(cells[..], [Value::Text(_)]);
+            has_wide_rows |= cells.len() > 1;
         }
+        tables.extend((!is_note).then(|| name.clone()));
+        filled.extend((count > 0).then_some(name));
+    }
+    if tables.len() == 1 && has_wide_rows {
+        return Ok(tables.pop());
     }
     if filled.len() > 1 {
         return Err(problem(format!(

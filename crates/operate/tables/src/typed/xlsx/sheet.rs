@@ -1,10 +1,12 @@
 //! Reads the rows of a sheet that are not empty, one at a time.
 
 use super::archive::Doubts;
+use super::number_formats::has_bare_unit;
 use super::sums::adds_own_column;
 use crate::typed::damage::{damaged, guarded};
 use crate::typed::value::{DAY_NS, ROW_BYTES_MAX, Value, clock};
 use calamine::{DataRef, ExcelDateTime, Xlsx, XlsxCellReader, XlsxFormulaMetadata};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufReader};
 
@@ -28,23 +30,48 @@ pub struct Sheet<'a> {
     reader: Option<XlsxCellReader<'a, BufReader<File>>>,
     is_1904: bool,
     doubts: Doubts,
+    amounts: Amounts,
     row: Option<Row>,
     /// Row and column of the previous cell.
     previous: Option<(u32, u32)>,
 }
 
+/// For each column, whether the library has taken amounts with a bare unit for times, and whether it has real times.
+type Amounts = BTreeMap<u32, [bool; 2]>;
+
+/// Needs a reading of its own, because the library gives either the style of a cell or its formula.
+fn find_amounts(book: &mut Workbook, name: &str) -> io::Result<Amounts> {
+    let (mut reader, mut found) =
+        (book.worksheet_cells_reader(name).map_err(damaged)?, Amounts::new());
+    let formats = reader.styles().iter().map(|style| style.number_format.as_ref());
+    let have_units: Vec<_> =
+        formats.map(|format| format.is_some_and(|own| has_bare_unit(&own.format_code))).collect();
+    while let Some((cell, style)) = reader.next_cell_with_style_id().map_err(damaged)? {
+        let column = cell.get_position().1.min(COLUMNS_MAX);
+        if matches!(cell.get_value(), DataRef::DateTime(_)) {
+            found.entry(column).or_default()[usize::from(have_units.get(style) != Some(&true))] =
+                true;
+        }
+    }
+    Ok(found)
+}
+
 impl<'a> Sheet<'a> {
     pub fn open(book: &'a mut Workbook, name: &str, doubts: Doubts) -> io::Result<Self> {
         let is_1904 = book.has_1904_epoch();
+        let amounts = match doubts.has_bare_units {
+            true => guarded(|| find_amounts(book, name))?,
+            false => Amounts::new(),
+        };
         let reader = Some(guarded(|| book.worksheet_cells_reader(name).map_err(damaged))?);
-        Ok(Self { reader, is_1904, doubts, row: None, previous: None })
+        Ok(Self { reader, is_1904, doubts, amounts, row: None, previous: None })
     }
 
     fn next_row(&mut self) -> io::Result<Option<Row>> {
         while let Some(reader) = &mut self.reader
             && let Some(cell) = reader.next_cell_with_formula_metadata().map_err(damaged)?
         {
-            let value = self.value(cell.value, cell.formula.is_some());
+            let value = self.value(cell.value, cell.pos.1, cell.formula.is_some());
             if value == Value::Null {
                 continue;
             }
@@ -73,27 +100,28 @@ impl<'a> Sheet<'a> {
         Ok(self.row.take())
     }
 
-    fn value(&self, data: DataRef<'_>, is_formula: bool) -> Value {
+    fn value(&self, data: DataRef<'_>, column: u32, is_formula: bool) -> Value {
         match data {
             DataRef::Empty if is_formula => Value::Bad("has a formula without a result: open the file in a spreadsheet, and save it"),
             // XlsxWriter saves this result for every formula.
             DataRef::Float(0.0) if is_formula && self.doubts.is_uncalculated => Value::float(0.0)
-                .doubtful("has a formula whose result 0 may be a placeholder: recalculate the file in a spreadsheet"),
+                .doubtful("has a formula whose result 0 may be a placeholder: recalculate the file in a spreadsheet, or confirm it with --type COLUMN=number"),
             DataRef::Empty | DataRef::SharedString("") => Value::Null,
             DataRef::String(text) if text.is_empty() => Value::Null,
             DataRef::Int(number) => Value::Number(number.to_string()),
             DataRef::Float(number) if number.abs() >= 1e15 => Value::float(number)
-                .doubtful("has a number of more than 15 digits, which may be rounded: save long ids as text"),
+                .doubtful("has a number of more than 15 digits, which may be rounded: save long ids as text, or confirm it with --type COLUMN=number"),
             DataRef::Float(number) => Value::float(number),
             DataRef::Bool(truth) => Value::Bool(truth),
             DataRef::SharedString(text) => Value::Text(text.to_owned()),
             DataRef::String(text) | DataRef::DurationIso(text) => Value::Text(text),
             DataRef::DateTimeIso(text) => Value::Time(text),
-            DataRef::DateTime(time) if self.doubts.has_bare_units => self.time(&time)
-                .doubtful("has a time that may be an amount, because a number format has a unit without quotes: write it as in 0.00 \"EUR\""),
-            DataRef::DateTime(time) => self.time(&time),
-            DataRef::Error(error) => Value::Text(error.to_string())
-                .doubtful("has the error of a formula: it is stored as text, which sums leave out"),
+            DataRef::DateTime(time) => match self.amounts.get(&column) {
+                Some([true, false]) => Value::float(time.as_f64()),
+                Some([true, true]) => Value::Bad("has both times and amounts whose format has a unit without quotes: write that as in 0.00 \"EUR\""),
+                _ => self.time(&time),
+            },
+            DataRef::Error(error) => Value::Text(error.to_string()),
         }
     }
 

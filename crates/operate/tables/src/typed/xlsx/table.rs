@@ -2,19 +2,20 @@
 
 use super::sheet::{Row, Sheet};
 use crate::columns::position_of;
+use crate::header::DOUBTFUL_HEADER;
 use crate::message::problem;
 use crate::options::Options;
-use crate::separated::{FOOTNOTES_MAX, note_total, total_in};
+use crate::repeated_header::is_repeated_header;
 use crate::sink::Sink;
+use crate::trailer::{Role, Trailer, total_in};
 use crate::typed::rows::{Rows, columns_of};
 use crate::typed::value::{ROW_BYTES_MAX, Value};
+use crate::typing::Origin;
 use std::collections::BTreeSet;
 use std::io;
 
 /// How far the header is searched for.
 const SAMPLE_ROWS_MAX: usize = 50;
-/// Stands for the name of a row that only its formula shows to be a total.
-const SUM: &str = "=SUM(…)";
 
 fn filled(row: &Row) -> impl Iterator<Item = &Value> {
     row.cells.iter().filter(|cell| **cell != Value::Null)
@@ -32,7 +33,8 @@ fn is_text(row: &Row) -> bool {
     filled(row).all(|cell| matches!(cell, Value::Text(_)))
 }
 
-pub fn read(sheet: Sheet<'_>, sink: &mut Sink<'_>) -> io::Result<()> {
+/// `continued` has the lines into which a merged cell reaches from the line above.
+pub fn read(sheet: Sheet<'_>, continued: &BTreeSet<u64>, sink: &mut Sink<'_>) -> io::Result<()> {
     let options = sink.options;
     let mut rest =
         sheet.filter(|row| !row.as_ref().is_ok_and(|row| Some(row.number) <= options.skip_lines));
@@ -53,49 +55,56 @@ pub fn read(sheet: Sheet<'_>, sink: &mut Sink<'_>) -> io::Result<()> {
         (line, header) = (sample[at].number, names(&sample[at]));
         sample.drain(..=at);
     }
-    let mut rows =
-        Rows::new(&header, line, sink).map_err(|why| problem(format!("line {line}: {why}")))?;
+    let mut rows = Rows::new(&header, Origin::Text, sink)
+        .map_err(|why| problem(format!("line {line}: {why}")))?;
     let mut timed = BTreeSet::new();
     sample.iter_mut().for_each(|row| add_midnights(row, &mut timed));
-    // A row that is named like a total waits here with its footnotes, until a further row shows that it is none.
-    let (mut total, mut is_sum, mut held) = (None, false, Vec::new());
+    let (mut trailer, mut has_rows, mut has_more_than_text) = (Trailer::new(), false, false);
+    let mut send = |number: u64, cells: Vec<Value>, sink: &mut Sink<'_>| {
+        sink.row += 1;
+        let parsed = rows.row(number, cells, sink);
+        sink.send(number, parsed);
+    };
     for row in sample.into_iter().map(Ok).chain(rest) {
         let mut row = row?;
         add_midnights(&mut row, &mut timed);
-        let name = total_in(first(&row)).or(row.is_sum.then_some(SUM));
-        let is_footnote = header.len() > 1 && filled(&row).count() == 1 && is_text(&row);
-        if name.is_some() || !is_footnote || held.len() > FOOTNOTES_MAX {
-            if let Some((number, _)) = total.filter(|_| is_sum && options.skip_total != Some(false))
-            {
-                let why = "adds up the rows above it, and is imported, so sums count them twice: remove the subtotals, or confirm them with `--total-row keep`";
-                sink.warn(("subtotal", 0), number, SUM.as_bytes(), why);
+        let (is_apart, number) = (has_rows && row.number > line + 1, row.number);
+        line = number;
+        let names = header.iter().map(String::as_bytes);
+        if is_repeated_header(number, row.cells.iter().map(Value::bytes), names, sink) {
+            trailer.end(sink);
+            continue;
+        }
+        let role = match total_in(first(&row)).filter(|_| !is_text(&row)) {
+            _ if row.is_sum => Role::Sum,
+            Some(name) => Role::named(name, options.is_list()),
+            None if header.len() > 1 && filled(&row).count() == 1 && is_text(&row) => {
+                Role::Note { is_apart }
             }
-            held.drain(..).for_each(|(number, parsed)| sink.send(number, parsed));
-            (total, is_sum) = (name.map(|name| (row.number, name)), row.is_sum);
-        }
-        if row.number > line + 1 && name.is_none() && is_text(&row) {
-            let why = "begins a row of text below a gap, and is imported: move a note or a second table to another sheet";
-            sink.warn(("gap", 0), row.number, first(&row), why);
-        } else if row.cells.iter().map(Value::bytes).eq(header.iter().map(String::as_bytes)) {
-            let why = "begins a row that repeats the header, and is imported: remove the line";
-            sink.warn(("repeated header", 0), row.number, first(&row), why);
-        }
-        line = row.number;
-        sink.row += 1;
-        let parsed = rows.row(line, row.cells, sink);
-        if total.is_some() {
-            held.push((line, parsed))
-        } else {
-            sink.send(line, parsed)
+            None => Role::Row,
+        };
+        if !trailer.takes(number, role, first(&row), || row.cells.clone(), sink) {
+            if is_apart && has_more_than_text && is_text(&row) && options.skip_total != Some(false)
+            {
+                let why = "begins a row of text below a gap: move a second table to another sheet, or import it as a \
+                           row with `--total-row keep`";
+                sink.refuse(number, first(&row), why);
+            }
+            if continued.contains(&number) {
+                let why = "begins a row into which a merged cell reaches from above: unmerge and fill the cell, or \
+                           leave it empty here with --fill-rows";
+                sink.refuse(number, first(&row), why);
+            }
+            (has_rows, has_more_than_text) = (true, has_more_than_text || !is_text(&row));
+            trailer.release().for_each(|(number, cells)| send(number, cells, sink));
+            send(number, row.cells, sink);
         }
         if !sink.is_open {
             return Ok(());
         }
     }
-    for (number, parsed) in held.into_iter().skip(usize::from(options.skip_total == Some(true))) {
-        sink.send(number, parsed);
-    }
-    note_total(total, sink);
+    trailer.end(sink);
+    trailer.release().for_each(|(number, cells)| send(number, cells, sink));
     rows.finish(sink);
     Ok(())
 }
@@ -145,18 +154,20 @@ fn explain_header(sample: &[Row], at: usize, sink: &mut Sink<'_>) {
             header.number
         ));
     }
-    let is_title_plain = sample[..at]
-        .iter()
-        .all(|row| filled(row).count() == 1 && is_text(row) && row.number + 1 < header.number);
-    let is_narrow =
-        sample.get(at + 1).is_some_and(|next| filled(next).count() > filled(header).count());
-    if options.skip_lines.is_none() && (!is_title_plain || is_narrow) {
-        let why = "begins the line that is taken for the header: --skip-lines N says how many lines are above it";
-        sink.warn(("title", 0), header.number, first(header), why);
+    // A line that has a column by its name is the header.
+    if options.selected().any(|column| position_of(column).is_none()) {
+        return;
+    }
+    let (next, width) = (sample.get(at + 1), filled(header).count());
+    let is_above_data = width > 1 && next.is_some_and(|next| !is_text(next));
+    let is_narrow = next.is_some_and(|next| filled(next).count() > width);
+    let is_below_rows = sample[..at].iter().any(|row| filled(row).count() > 1);
+    if options.skip_lines.is_none() && !is_above_data && (is_narrow || is_below_rows) {
+        sink.refuse(header.number, first(header), DOUBTFUL_HEADER);
     }
     if options.header.is_none() && !is_text(header) {
         let why =
             "begins a header that has more than text: use --header, or --no-header if it is data";
-        sink.warn(("header", 0), header.number, first(header), why);
+        sink.refuse(header.number, first(header), why);
     }
 }

@@ -1,0 +1,126 @@
+//! The evidence for the type of each column, from all rows of all files of an import.
+
+use crate::columns::folded;
+use crate::evidence::{Choice, Evidence, Wanted};
+use crate::fields::COLUMNS_MAX;
+use crate::lines::read_into;
+use crate::numbers::{Decimals, Numbers};
+use crate::options::Options;
+use crate::sink::Sink;
+use crate::type_flags::Kind;
+use crate::typing::Cell;
+use std::collections::{HashMap, HashSet};
+use std::io::{self, Read};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// Number of different cells with odd spaces that are remembered, in about 2 MiB.
+const ODD_CELLS_MAX: usize = 100_000;
+
+/// A column of one or more files.
+#[derive(Debug, Clone, Default)]
+pub struct Surveyed {
+    /// Its name in the records.
+    pub name: String,
+    /// The type that a flag or a declared table gives it.
+    pub wanted: Option<Wanted>,
+    pub evidence: Evidence,
+    /// Whether a cell has [odd spaces](Cell::has_odd_spaces).
+    pub has_odd_spaces: bool,
+}
+
+/// What a first reading of all files has found. It belongs into [`Options::survey`] for all further readings.
+#[derive(Debug, Clone, Default)]
+pub struct Survey {
+    columns: Vec<Surveyed>,
+    by_name: HashMap<String, usize>,
+    by_folded_name: HashMap<String, usize>,
+    /// Hashes of the cells with odd spaces, as they would be with ordinary ones.
+    odd_cells: HashSet<u64>,
+    /// The name in the records for each column as `--type` spells it.
+    pub(crate) flagged: HashMap<String, String>,
+}
+
+impl Survey {
+    /// Adds a column of the table that the rows are for. Files get its spelling and its type.
+    pub fn declare(&mut self, name: &str, kind: Kind) {
+        if let Ok(id) = self.find_or_add(name, false) {
+            self.columns[id].wanted = Some(Wanted::Declared(kind));
+        }
+    }
+
+    /// Reads a file to its end, if its cells need types. Fails as [`read`](crate::read) does.
+    pub fn add_file(&mut self, input: impl Read, options: &Options) -> io::Result<()> {
+        let (mut send, mut note) = (|_| true, |_: &str| {});
+        let mut sink = Sink::new(options, &mut send, &mut note);
+        sink.survey = Some(self);
+        read_into(input, &mut sink).map(drop)
+    }
+
+    /// The name in the records and the type of each column that `--type` names.
+    pub fn named_types<'a>(
+        &'a self,
+        options: &'a Options,
+    ) -> impl Iterator<Item = (&'a str, Kind)> {
+        let name = |typed: &'a String| self.flagged.get(typed).unwrap_or(typed).as_str();
+        options.types.iter().map(move |named| (name(&named.column), named.kind))
+    }
+
+    /// The position of the column with this name. With `may_differ`, also in another letter case or with spaces for `_`.
+    pub(crate) fn find(&self, name: &str, may_differ: bool) -> Option<usize> {
+        let similar = || self.by_folded_name.get(&folded(name)).filter(|_| may_differ);
+        self.by_name.get(name).or_else(similar).copied()
+    }
+
+    pub(crate) fn find_or_add(&mut self, name: &str, may_differ: bool) -> Result<usize, String> {
+        if let Some(id) = self.find(name, may_differ) {
+            return Ok(id);
+        }
+        let id = self.columns.len();
+        if id == COLUMNS_MAX {
+            return Err(format!("the files have more than {COLUMNS_MAX} columns together"));
+        }
+        self.columns.push(Surveyed { name: name.to_owned(), ..Surveyed::default() });
+        self.by_name.insert(name.to_owned(), id);
+        self.by_folded_name.entry(folded(name)).or_insert(id);
+        Ok(id)
+    }
+
+    pub(crate) fn column(&self, id: usize) -> &Surveyed {
+        &self.columns[id]
+    }
+
+    /// A flag takes precedence over a declaration.
+    pub(crate) fn want(&mut self, id: usize, wanted: Wanted) {
+        self.columns[id].wanted = Some(wanted);
+    }
+
+    pub(crate) fn add(&mut self, id: usize, cell: Cell<'_>, numbers: &Numbers, options: &Options) {
+        if cell.is_null(options) {
+            return;
+        }
+        let column = &mut self.columns[id];
+        column.evidence.add(cell, numbers, options);
+        if options.trim.is_none() && cell.has_odd_spaces() {
+            column.has_odd_spaces = true;
+            if self.odd_cells.len() < ODD_CELLS_MAX {
+                self.odd_cells.insert(hash(id, &cell.with_ordinary_spaces()));
+            }
+        }
+    }
+
+    /// Whether the column has a cell that differs from this one only in its odd spaces.
+    pub(crate) fn has_odd_twin(&self, id: usize, cell: Cell<'_>) -> bool {
+        self.odd_cells.contains(&hash(id, cell.text))
+    }
+
+    /// The decimal marks that the columns of numbers prove, in the files whose numbers are read like `numbers`.
+    pub(crate) fn decimals(&self, numbers: &Numbers) -> Decimals {
+        let is_number =
+            |own: &&Surveyed| own.evidence.choice(own.wanted, numbers) == Choice::Number;
+        self.columns.iter().filter(is_number).map(|own| own.evidence.marks(numbers)).collect()
+    }
+}
+
+fn hash(id: usize, text: &str) -> u64 {
+    xxh3_64_with_seed(text.as_bytes(), id as u64)
+}
