@@ -7,9 +7,11 @@ use crate::command::table::{check_hides_nothing, create, declared};
 use crate::failure::{Failure, UNEXPECTED};
 use crate::text::{Encoding, shell_word};
 use isotherm_client::Client;
-use isotherm_schema::{Column, ColumnType, Fields, Table, with_doubled_braces};
+use isotherm_schema::{Column, ColumnType, Fields, Misfit, Table, with_doubled_braces};
 use isotherm_tables::{KeyTemplate, Kind, Options, Survey};
 use isotherm_types::ValueKind;
+
+const SHOWN_CHARS_MAX: usize = 60;
 
 /// The types of `--type`. A number is never a `bigint`, because the next file can have 0.5.
 const KINDS: [(Kind, ColumnType, &str); 6] = [
@@ -23,6 +25,11 @@ const KINDS: [(Kind, ColumnType, &str); 6] = [
 
 fn widened(kind: ColumnType) -> ColumnType {
     if kind == ColumnType::Bigint { ColumnType::Numeric } else { kind }
+}
+
+/// Whether the column is this field, or a member of it such as `tags.region`.
+fn reads(column: &Column, field: &str) -> bool {
+    column.name.strip_prefix(field).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
 fn type_flag(column: &str, kind: Option<ColumnType>) -> String {
@@ -191,7 +198,30 @@ impl Declaration {
                 }
             },
         );
-        odd.map_or(Ok(()), refuse)
+        odd.map_or(Ok(()), refuse)?;
+        // `Fields` sees only the members of the record itself.
+        let is_no_member = |own: &Column| own.name == Column::VALUE || own.name.contains('.');
+        if table.fields().iter().any(is_no_member)
+            && let Some(Misfit::Value(column, text)) =
+                table.misfits(key, value, ValueKind::String).first()
+        {
+            let text =
+                String::from_iter(String::from_utf8_lossy(text).chars().take(SHOWN_CHARS_MAX));
+            let why = format!(
+                "{text:?} in {place} does not fit the {} column {:?}",
+                column.kind.name(),
+                column.name
+            );
+            return Err(Failure::new(UNEXPECTED, self.with_advice(&why)));
+        }
+        Ok(())
+    }
+
+    fn with_advice(&self, misfit: &str) -> String {
+        format!(
+            "{misfit} of the table {}: correct the line, or change the type with `isotherm table alter`",
+            self.name
+        )
     }
 
     /// To be called after the last row. Fails if the rows do not fit the known table, or prove no new one.
@@ -228,15 +258,13 @@ impl Declaration {
     fn check(&self, table: &Table) -> Result<bool, String> {
         let (name, fields) = (&self.name, &self.fields);
         if let Some(misfit) = fields.misfit() {
-            return Err(format!(
-                "{misfit} of the table {name}: correct the line, or change the type with `isotherm table alter`"
-            ));
+            return Err(self.with_advice(&misfit));
         }
         table.fields().iter().try_for_each(|own| fields.check_spelling(&own.name))?;
         let extra =
-            fields.names().find(|own| table.columns().all(|(column, _)| column.name != *own));
+            fields.names().find(|own| table.columns().all(|(column, _)| !reads(column, own)));
         let is_absent = |own: &&Column| {
-            own.name != Column::VALUE && fields.names().all(|name| name != own.name)
+            own.name != Column::VALUE && fields.names().all(|name| !reads(own, name))
         };
         match (extra, table.fields().iter().find(is_absent)) {
             (Some(extra), Some(Column { name: absent, .. })) => Err(format!(
