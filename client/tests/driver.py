@@ -43,6 +43,8 @@ def plain(value):
             return [plain(one) for one in value]
         case iso.FORGOTTEN:
             return "FORGOTTEN"
+        case iso.QueryResult() if value.error:
+            return {"error": plain(value.error), "at": value.at}
         case _ if dataclasses.is_dataclass(value):
             return {field.name: plain(getattr(value, field.name)) for field in dataclasses.fields(value)}
     return value

@@ -43,12 +43,3 @@ def test_case(driver, addresses, prefix, lines):
                 [value] = raised.args
                 assert expected.startswith("error("), f"{line}\n{value}"
             assert remote.matches(value, eval(expected, names)), f"{line}\n{value!s:.2000}"
-
-
-def test_strict_sql_of_a_client_is_the_default_of_its_calls(driver, addresses, prefix):
-    statement = f'SELECT sum(unit) FROM "{prefix}"'
-    with driver.connect(addresses, strict_sql=True) as client:
-        client.put(prefix, {"units": 1})
-        with remote.raises("SqlWarningError", "units"):
-            client.query(statement)
-        assert client.query(statement, strict_sql=False)["rows"] == [[None]]

@@ -14,7 +14,7 @@ db, prefix = Client(sys.argv[2:]), sys.argv[1]
 from gevent import monkey; monkey.patch_all()
 import gevent
 signal.alarm(60)
-feeds = [db.watch_query(f'SELECT count(*) FROM "{prefix}"') for _ in range(20)]
+feeds = [db.watch_query('SELECT count(*) FROM "" WHERE starts_with(_key, $1)', prefix) for _ in range(20)]
 print(sum(next(feed).rows[0][0] for feed in feeds))
 viewers = [gevent.spawn(next, feed) for feed in feeds]
 gevent.sleep(0)

@@ -74,6 +74,7 @@ def test_streams_continue_at_another_node(cluster, direct, all_drivers):
     rows = [b"large/%02d" % n for n in range(ROWS)]
     for row in rows:
         direct.put(row, bytes(ROW_BYTES))
+    count = """SELECT count(*) FROM "" WHERE starts_with(_key, 'small/')"""
     # While the second node is down, every client has to use the first.
     kill(cluster.nodes()[1])
     addresses = [node["address"] for node in cluster.nodes()[:2]]
@@ -82,7 +83,7 @@ def test_streams_continue_at_another_node(cluster, direct, all_drivers):
         for driver in all_drivers:
             client = stack.enter_context(driver.connect(addresses, timeout=PATIENT_S))
             streams.append(
-                [client.scan("large/"), client.watch("small/"), client.watch_query("SELECT count(*) FROM small")]
+                [client.scan("large/"), client.watch("small/"), client.watch_query(count)]
             )
             assert [len(stream.take(1)) for stream in streams[-1]] == [1, 1, 1]
         direct.put("small/1", "before")

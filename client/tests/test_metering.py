@@ -44,7 +44,7 @@ def addresses(cluster):
 
 @pytest.fixture
 def db(addresses):
-    with Client(addresses, strict_sql=True) as client:
+    with Client(addresses) as client:
         client.batch([op.delete(entry.key_bytes) for entry in client.scan("", keys_only=True)])
         plan = {"search": {"tiers": TIERS, "per_month": 150, "per_day": 100}, "export": {"tiers": TIERS}}
         subscribe(client, "dock", date(2026, 1, 1), plan)
@@ -270,7 +270,7 @@ def test_tenant_sees_its_own_dashboard_and_no_other():
         assert cluster.succeeds("token", "create", "tenant", "--out", token)
         read = ["get", customer_prefix(tenant) + "plans", "--certs", token]
         wait_until("the node knows the token", lambda: cluster.succeeds(*read), 60)
-        with Client(address, credentials=Credentials.from_dir(token), strict_sql=True) as db:
+        with Client(address, credentials=Credentials.from_dir(token)) as db:
             assert [row[1:] for row in chart(db, tenant, MAY, "search")] == [(0, 0), (20, 20)] + [(0, 20)] * 29
             assert invoices(db, tenant) == [(MAY, 1)] and differences(db, tenant, MAY) == []
             for call in (

@@ -272,7 +272,7 @@ def test_generated_year_is_billed_exactly_and_no_closed_invoice_changes():
             found = cluster.run("range", "show", "usage/a/")["leader"]
             return next((node for node in cluster.nodes() if node["id"] == found), cluster.nodes()[0])
 
-        with Client([node["address"] for node in cluster.nodes()], strict_sql=True) as db:
+        with Client([node["address"] for node in cluster.nodes()]) as db:
             year, events = Year(db, pool), {}
             for customer in CUSTOMERS:
                 year.new_plan(customer, date(YEAR - 1, 12, 15))

@@ -86,26 +86,37 @@ def test_records_with_floats_suit_the_json_module(direct):
 
 
 def test_sql_warning_names_the_line_of_the_program(addresses, direct, prefix):
-    direct.put(prefix, {"units": 1})
-    statement = f'SELECT sum(unit) FROM "{prefix}"'
+    direct.put(prefix, {"tags": []})
+    statement = f'SELECT length(tags) FROM "{prefix}"'
 
     async def main():
         async with AsyncClient(addresses) as client:
             return await client.query(statement)
 
-    with pytest.warns(UserWarning, match="^unknown_column: .*units") as caught:
-        assert direct.query(statement).rows == asyncio.run(main()).rows == [(None,)]
+    with pytest.warns(UserWarning, match="^array_length: ") as caught:
+        assert direct.query(statement).rows == asyncio.run(main()).rows == [(2,)]
     assert [one.filename for one in caught if one.category is isotherm_client.SqlWarning] == [__file__] * 2
 
 
 def test_live_query_does_not_repeat_its_sql_warning(direct, prefix):
-    direct.put(prefix, {"units": "many"})
-    results = direct.watch_query(f'SELECT count(*), sum(units) FROM "{prefix}"')
-    with pytest.warns(UserWarning, match="invalid_values"):
+    direct.put(prefix, {"tags": []})
+    results = direct.watch_query(f'SELECT count(*), sum(length(tags)) FROM "{prefix}"')
+    with pytest.warns(UserWarning, match="array_length"):
         next(results)
-    direct.put(prefix + "2", {"units": "more"})
+    direct.put(prefix + "2", {"tags": [1]})
     with warnings.catch_warnings(action="error", category=isotherm_client.SqlWarning):
-        assert next(results).warnings[0].count == 2
+        assert next(results).warnings[0].code == "array_length"
+    results.close()
+
+
+def test_failed_live_result_raises_in_place_of_its_rows(direct, prefix):
+    direct.put(prefix, {"units": "many"})
+    results = direct.watch_query(f'SELECT sum(units) FROM "{prefix}"')
+    failed = next(results)
+    for read in (lambda: failed.rows, failed.records, failed.to_pandas):
+        with pytest.raises(isotherm_client.NotAppliedError, match="'many' is no number"):
+            read()
+    assert "many" in repr(failed)
     results.close()
 
 

@@ -51,7 +51,7 @@ def load(run: Run, cluster: Cluster) -> Figures:
     cluster.run("config", "set", "history.retention", RETENTION)
     resp.call_when_ready(cluster.nodes()[0]["redis"], "EVAL", "return 1", "0")
     best, imports = players.fill(cluster, run.count("BENCH_ROWS", 400_000)), Imports(cluster, count)
-    before = cluster.run("sql", "SELECT count(*) FROM bulk")["at"]
+    before = cluster.run("sql", "SELECT 1")["at"]
     result(imports.start())
 
     programs = {

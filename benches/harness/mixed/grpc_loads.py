@@ -109,7 +109,7 @@ async def watch_ticks(tally: Tally, db: Any, topic: int, after: int) -> None:
 
 
 async def live_total(tally: Tally, db: Any) -> None:
-    results = db.watch_query("SELECT count(*), sum(n) FROM ticks")
+    results = db.watch_query("""SELECT count(*), sum(n) FROM "" WHERE starts_with(_key, 'ticks/')""")
     while True:
         [(count, total)] = (await asyncio.wait_for(anext(results), SILENCE_MAX_S)).rows
         require((total or 0) == count * (count - 1) / 2, f"wrong live total: {total} of {count} ticks")

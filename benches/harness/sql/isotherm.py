@@ -52,7 +52,7 @@ def connect(cluster: Cluster, *flags: object, parameters: Sequence[str] = ()) ->
     condition = f" and id in ({placeholders(parameters)})" if parameters else ""
     with closing(Shell([cluster.binary, "sql", "--timeout", f"{ANSWER_MAX_S}s", *flags], cluster.env)) as shell:
         # The command connects at its first statement. An absent key fills no cache.
-        shell.ask(f"select count(*) from absent where _key = 'absent/0'{condition}")
+        shell.ask(f"select count(*) from \"\" where _key = 'absent/0'{condition}")
         yield shell
 
 

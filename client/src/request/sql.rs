@@ -66,15 +66,15 @@ impl From<&str> for Sql {
     }
 }
 
-/// A remark on a result, such as a column that no row has.
+/// A remark on a result that is right. Whatever can make a result wrong is an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QueryWarning {
-    /// A name such as `unknown_column` or `text_order`. The SQL reference lists them, and more may be added.
+    /// A name such as `empty_table` or `sampled`. The SQL reference lists them, and more may be added.
     pub code: String,
     /// A sentence for people. It can contain any text of a row.
     pub message: String,
-    /// The number of values or rows that it is about, or 0 if they were not counted.
+    /// The number of rows that it is about, or 0.
     pub count: u64,
 }
 
@@ -82,7 +82,7 @@ pub struct QueryWarning {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QuerySummary {
-    /// What a user should know about the result.
+    /// What a user may want to know about the result.
     pub warnings: Vec<QueryWarning>,
     /// Number of rows that were read because no index had their result.
     pub rows_read: u64,
@@ -198,6 +198,7 @@ impl QueryStream {
     }
 
     /// At least one further row; `None` at the end. No row is lost if the future is dropped.
+    /// The result is whole only after `None`, because a later row can still make the statement fail.
     ///
     /// During an upgrade, a node that takes over may order the rows differently. Then this and all later calls fail with
     /// [`ErrorKind::Unavailable`]: discard the rows, and run the statement again.

@@ -21,6 +21,7 @@ pub struct LiveQuery {
     client: Client,
     request: QueryRequest,
     stream: Option<Stream>,
+    failed_at: Option<Timestamp>,
 }
 
 /// The responses of one node.
@@ -35,7 +36,7 @@ impl Client {
     /// Creates a live statement. No request is sent before the first call of [`LiveQuery::next`].
     pub fn watch_query(&self, sql: impl Into<Sql>) -> LiveQuery {
         let Sql(request) = sql.into();
-        LiveQuery { client: self.clone(), request, stream: None }
+        LiveQuery { client: self.clone(), request, stream: None, failed_at: None }
     }
 }
 
@@ -43,6 +44,8 @@ impl LiveQuery {
     /// The current result at first, and then the next one that is different. Each is exact at its timestamp; those in between
     /// can be left out. If its node fails, another one continues with the current result, which can be the same as the last.
     /// After an error, or after the future was dropped, another call tries again.
+    ///
+    /// While the rows make the statement fail, that error [takes the place](Self::failed_at) of the result.
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> BoxFuture<'_, Result<QueryResult, ClientError>> {
         Box::pin(async move {
@@ -52,6 +55,9 @@ impl LiveQuery {
                     Ok(result) => return Ok(result),
                     Err(error) => error,
                 };
+                if self.failed_at.is_some() {
+                    return Err(error);
+                }
                 self.stream = None;
                 let attempts = attempts.get_or_insert_with(|| connection.attempts());
                 let pause = Next::AfterPause(error.retry_after.unwrap_or_default());
@@ -67,7 +73,14 @@ impl LiveQuery {
         })
     }
 
+    /// If the last error of [`Self::next`] has taken the place of a result, its timestamp. The next call then waits until the
+    /// rows give a result or another error.
+    pub fn failed_at(&self) -> Option<Timestamp> {
+        self.failed_at
+    }
+
     async fn receive(&mut self) -> Result<QueryResult, ClientError> {
+        self.failed_at = None;
         let stream = match &mut self.stream {
             Some(stream) => stream,
             closed => closed.insert(Stream::open(&self.client, self.request.clone()).await?),
@@ -75,10 +88,17 @@ impl LiveQuery {
         loop {
             let message = timeout(SILENCE_MAX, stream.responses.message()).await;
             let message = message.map_err(|_| silent(stream.node))?.map_err(error_of)?;
-            if let Some(part) = message.ok_or_else(|| silent(stream.node))?.part
-                && let Some(result) = stream.add(part)?
-            {
-                return Ok(result);
+            match message.ok_or_else(|| silent(stream.node))?.part {
+                Some(Part::Failure(failure)) => {
+                    self.failed_at = Some(Timestamp(failure.at));
+                    return Err(ClientError::new(ErrorKind::Invalid, failure.message));
+                }
+                Some(part) => {
+                    if let Some(result) = stream.add(part)? {
+                        return Ok(result);
+                    }
+                }
+                None => {}
             }
         }
     }

@@ -18,13 +18,11 @@ type WriteOptions = Options.CallOptions & Options.Expiry;
 /** A client for the whole process. It connects at its first call. */
 export class Client {
   readonly #session: Session;
-  readonly #strictSql: boolean;
 
   /** `addresses` are those of some nodes as `HOST:PORT`, in an array or separated by commas. */
   constructor(addresses: string | readonly string[], options: Options.ClientOptions = {}) {
     checkOptions('Client', options);
     this.#session = new Session(addresses, options);
-    this.#strictSql = options.strictSql ?? false;
   }
 
   /** The value of a key, or `undefined` if it is absent. */
@@ -170,22 +168,21 @@ export class Client {
   async query(
     statement: string,
     parameters: readonly sql.Parameter[] = [],
-    options: Options.ReadOptions & Options.SqlOptions = {},
+    options: Options.ReadOptions = {},
   ): Promise<sql.QueryResult> {
     const request = sql.request(statement, parameters, values.optionalTimestamp(options.at, 'at'));
-    const mode = { isLive: false, isStrict: options.strictSql ?? this.#strictSql };
+    const mode = { isLive: false };
     for await (const result of sql.results(this.#attempts('query', options), request, mode)) return result;
     throw new Error('the results of a query end only with an error');
   }
 
-  /** The result of a statement now, and again when it is different or the stream was broken. */
+  /** The result of a statement now, and again when it is different or the stream was broken. It can have an `error`. */
   watchQuery(
     statement: string,
     parameters: readonly sql.Parameter[] = [],
-    options: Options.CallOptions & Options.SqlOptions = {},
+    options: Options.CallOptions = {},
   ): AsyncGenerator<sql.QueryResult, void> {
-    const mode = { isLive: true, isStrict: options.strictSql ?? this.#strictSql };
-    return sql.results(this.#attempts('watchQuery', options), sql.request(statement, parameters), mode);
+    return sql.results(this.#attempts('watchQuery', options), sql.request(statement, parameters), { isLive: true });
   }
 
   /** Every change of the keys with a prefix, once and in order. Without other options it begins with the iteration. */

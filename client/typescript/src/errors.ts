@@ -28,9 +28,6 @@ export class AccessDeniedError extends NotAppliedError {}
 /** The cluster no longer has the history that the read or the watch needs. */
 export class SnapshotTooOldError extends NotAppliedError {}
 
-/** A result has warnings, and `strictSql` is set. `reason` is the code of the first, such as `UNKNOWN_COLUMN`. */
-export class SqlWarningError extends NotAppliedError {}
-
 /** The guard at `position`, counted from 0, has cancelled its transaction. */
 export class GuardFailedError extends NotAppliedError {
   /** The value of its key: `undefined` if that was absent, and `FORGOTTEN` if the cluster cannot say it exactly. */

@@ -9,7 +9,6 @@ export {
   NotAppliedError,
   OutcomeUnknownError,
   SnapshotTooOldError,
-  SqlWarningError,
   UnavailableError,
 } from './errors.js';
 export { Decimal } from './json.js';

@@ -34,14 +34,14 @@ const COUNTS = [...SETS, BOUND];
 
 type Rule = [known: Name[], refused?: Intent[]];
 const RULES = {
-  Client: [['credentials', 'timeoutMs', 'attemptTimeoutMs', 'strictSql']],
+  Client: [['credentials', 'timeoutMs', 'attemptTimeoutMs']],
   get: [READ],
   getMany: [READ],
   timestamp: [CALL],
   ttlMs: [CALL],
   scan: [[...READ, 'start', 'end', 'limit', 'reverse', 'keysOnly']],
-  query: [[...READ, 'strictSql']],
-  watchQuery: [[...CALL, 'strictSql']],
+  query: [READ],
+  watchQuery: [CALL],
   watch: [[...CALL, 'after', 'snapshot', 'until', 'previous', 'coalesce', 'keysOnly']],
   put: [[...CALL, 'ttlMs'], SETS],
   compareAndSet: [[...CALL, 'ttlMs'], SETS],

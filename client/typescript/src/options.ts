@@ -1,12 +1,7 @@
 import type { Credentials } from './credentials.js';
 import type { Integer, Key } from './values.js';
 
-export interface SqlOptions {
-  /** The warnings of a statement throw `SqlWarningError`. The option of a call replaces that of the client. */
-  strictSql?: boolean | undefined;
-}
-
-export interface ClientOptions extends SqlOptions {
+export interface ClientOptions {
   /** For a cluster with certificates. */
   credentials?: Credentials | undefined;
   /** Limits a call with all its retries. The default is 30,000. */

@@ -2,7 +2,7 @@
 
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import type { Attempts } from './attempts.js';
-import { NotAppliedError, SqlWarningError } from './errors.js';
+import { NotAppliedError } from './errors.js';
 import { Decimal } from './json.js';
 import { COLLECTED_BYTES_MAX, ResumingStream } from './stream.js';
 import * as pb from './stubs/isotherm/v1/kv_pb.js';
@@ -14,15 +14,18 @@ export type Parameter = null | boolean | number | bigint | Decimal | string | Ui
 export type SqlValue = null | boolean | Decimal | string | Buffer;
 
 export interface QueryWarning {
-  /** A name such as `unknown_column`. */
+  /** A name such as `empty_table`. */
   code: string;
   message: string;
-  /** The number of values or rows that it is about, or 0 if they were not counted. */
+  /** The number of rows that it is about, or 0. */
   count: bigint;
 }
 
 /** The rows at the timestamp `at`. */
 export class QueryResult {
+  /** Set while the rows make a live query fail. Its columns, rows and warnings then throw this. */
+  declare readonly error?: NotAppliedError;
+
   constructor(
     readonly columns: string[],
     readonly rows: SqlValue[][],
@@ -43,6 +46,18 @@ export class QueryResult {
   }
 }
 
+/** It throws in place of its rows, so that a program cannot take it for an empty result. */
+function failure(error: NotAppliedError, at: bigint): QueryResult {
+  const missing = {
+    enumerable: false,
+    get(): never {
+      throw error;
+    },
+  };
+  const properties = { error: { value: error, enumerable: true }, columns: missing, rows: missing, warnings: missing };
+  return Object.defineProperties(new QueryResult([], [], [], at), properties);
+}
+
 export function request(sql: string, parameters: readonly Parameter[], at?: bigint): pb.QueryRequest {
   if (typeof sql !== 'string') throw new TypeError(`the statement must be a string, not ${kindOf(sql)}`);
   const given: unknown = parameters;
@@ -55,7 +70,7 @@ export function request(sql: string, parameters: readonly Parameter[], at?: bigi
 export async function* results(
   attempts: Attempts,
   query: pb.QueryRequest,
-  { isLive, isStrict }: { isLive: boolean; isStrict: boolean },
+  { isLive }: { isLive: boolean },
 ): AsyncGenerator<QueryResult, void> {
   const method = isLive ? pb.Kv.method.watchQuery : pb.Kv.method.query;
   const stream = new ResumingStream(attempts, method, () => query, attempts.session.attemptTimeoutMs);
@@ -75,11 +90,14 @@ export async function* results(
         if (size > COLLECTED_BYTES_MAX) {
           throw new NotAppliedError('the result has more than 256 MiB: select fewer rows, or scan', 'TOO_LARGE');
         }
+      } else if (part.case === 'failure') {
+        stream.madeProgress();
+        yield failure(new NotAppliedError(part.value.message, 'INVALID'), part.value.at);
       } else if (part.case === 'summary') {
         stream.madeProgress();
         const warnings = part.value.warnings.map(({ code, message, count }) => ({ code, message, count }));
         const fresh = warnings.filter(({ code }) => !reported.includes(code));
-        report(fresh, isStrict);
+        for (const { code, message } of fresh) warn('IsothermSqlWarning', code, message);
         // A live query would repeat them with each result.
         reported = warnings.map(({ code }) => code);
         yield new QueryResult(header.columns, rows, warnings, header.at);
@@ -88,14 +106,6 @@ export async function* results(
   } finally {
     stream.cancel();
   }
-}
-
-function report(warnings: QueryWarning[], isStrict: boolean): void {
-  if (isStrict && warnings[0]) {
-    const all = warnings.map(({ code, message }) => `${code}: ${message}`);
-    throw new SqlWarningError(all.join('; '), warnings[0].code.toUpperCase());
-  }
-  for (const { code, message } of warnings) warn('IsothermSqlWarning', code, message);
 }
 
 function parameter(name: string, value: Parameter): MessageInitShape<typeof pb.SqlValueSchema>['kind'] {

@@ -50,10 +50,19 @@ async function warningsOf(calls: () => Promise<unknown>): Promise<string> {
 }
 
 await test('a warning of SQL reaches the process once', async () => {
-  await db.put('ts/warned/1', { units: 1 });
-  const query = () => db.query('SELECT sum(unit) FROM "ts/warned/"');
-  assert.match(await warningsOf(query), /^IsothermSqlWarning: .*units/);
+  await db.put('ts/warned/1', { tags: [] });
+  const query = () => db.query('SELECT length(tags) FROM "ts/warned/"');
+  assert.match(await warningsOf(query), /^IsothermSqlWarning: .*array_length/);
   assert.equal(await warningsOf(query), '');
+});
+
+await test('a failed live result throws in place of its rows', async () => {
+  await db.put('ts/failed/1', { units: 'many' });
+  for await (const result of db.watchQuery('SELECT sum(units) FROM "ts/failed/"')) {
+    assert.throws(() => result.rows, /'many' is no number/);
+    assert.throws(() => result.records(), /'many' is no number/);
+    break;
+  }
 });
 
 await test('an option whose loss would change a write is refused', async () => {

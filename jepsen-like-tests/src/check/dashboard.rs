@@ -42,9 +42,9 @@ mod tests {
         let outcomes = [
             json!({"rows": ["1"], "warnings": []}),
             json!({"rows": ["2"], "warnings": []}),
-            json!({"rows": ["1"], "warnings": [["invalid_values", 1, "'free' is no number"]]}),
-            json!({"rows": ["1"], "warnings": [["invalid_values", 2, "'free' is no number"]]}),
-            json!({"rows": ["1"], "warnings": [["invalid_values", 1, "'heavy' is no number"]]}),
+            json!({"rows": ["1"], "warnings": [["array_length", 0, "such as '[1]'"]]}),
+            json!({"rows": ["1"], "warnings": [["array_length", 1, "such as '[1]'"]]}),
+            json!({"rows": ["1"], "warnings": [["array_length", 0, "such as '[2]'"]]}),
             json!({"error": "it fails at the key 'a'"}),
             json!({"error": "it fails at the key 'b'"}),
         ];

@@ -12,8 +12,9 @@ use crate::command::{client, live};
 use crate::failure::Failure;
 use crate::output;
 use isotherm_client::{Client, ClientError, QueryStream, QuerySummary, Sql, SqlValue, Timestamp};
+use serde_json::json;
 
-/// A result with less memory is printed only after its summary, which may show that a column is misspelled.
+/// A result with less memory is printed only when it is whole, because a later row can make it fail.
 const HELD_BYTES: usize = 4 << 20;
 
 /// The connection and the flags, which all statements of a command share.
@@ -48,7 +49,6 @@ impl<'a> Runner<'a> {
     pub async fn run(&self, text: &str) -> Result<(), Failure> {
         let mut stream = self.explained(self.client.query_stream(self.request(text)).await).await?;
         let held = self.explained(first_rows(&mut stream).await).await?;
-        stream.summary().map_or(Ok(()), check_columns)?;
         let mut layout = self.layout(stream.at(), stream.column_types());
         layout.begin(stream.columns(), &held)?;
         let mut next = Some(held);
@@ -59,12 +59,7 @@ impl<'a> Runner<'a> {
             next = self.explained(stream.next_rows().await).await?;
         }
         let summary = stream.summary().expect("the rows end with a summary");
-        if self.global.output == Some(Output::Parquet) {
-            // A command that fails must leave no complete file.
-            check_columns(summary)?;
-        }
         layout.end(summary)?;
-        check_columns(summary)?;
         warn(summary);
         Ok(())
     }
@@ -76,16 +71,16 @@ impl<'a> Runner<'a> {
         loop {
             let result = match results.next().await {
                 Ok(result) => result,
+                Err(error) if let Some(at) = results.failed_at() => {
+                    self.show_failure(at, &error, outages.note_result())?;
+                    continue;
+                }
                 Err(error) => {
                     outages.wait(error).await?;
                     continue;
                 }
             };
             let is_first = outages.note_result();
-            // A column that vanishes later is not misspelled, and gets only a warning.
-            if is_first {
-                check_columns(&result.summary)?;
-            }
             if !matches!(self.global.output, Some(Output::Json | Output::Csv)) {
                 live::begin_table(result.at, is_first)?;
             }
@@ -95,6 +90,25 @@ impl<'a> Runner<'a> {
             layout.end(&result.summary)?;
             warn(&result.summary);
         }
+    }
+
+    /// Prints the error that takes the place of a live result.
+    fn show_failure(
+        &self,
+        at: Timestamp,
+        error: &ClientError,
+        is_first: bool,
+    ) -> Result<(), Failure> {
+        match self.global.output {
+            Some(Output::Json) => {
+                let (at, why) = (output::digits(at.get()), json!(error.message));
+                output::line(&format!(r#"{{"at":{at},"error":{why}}}"#))?;
+            }
+            Some(Output::Csv) => {}
+            _ => live::begin_table(at, is_first)?,
+        }
+        output::stderr_line(&format!("error: {}", error.message));
+        Ok(())
     }
 
     fn layout(&self, at: Timestamp, types: &[String]) -> Box<dyn Layout> {
@@ -140,11 +154,4 @@ fn warn(summary: &QuerySummary) {
     for warning in &summary.warnings {
         output::stderr_line(&format!("warning: {}", warning.message));
     }
-}
-
-/// Fails if no row of the table has one of the columns.
-fn check_columns(summary: &QuerySummary) -> Result<(), Failure> {
-    let unknown = summary.warnings.iter().filter(|warning| warning.code == "unknown_column");
-    let messages: Vec<_> = unknown.map(|warning| warning.message.as_str()).collect();
-    if messages.is_empty() { Ok(()) } else { Err(Failure::usage(messages.join("\n"))) }
 }

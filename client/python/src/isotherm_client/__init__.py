@@ -12,7 +12,6 @@ from ._errors import (
     NotAppliedError,
     OutcomeUnknownError,
     SnapshotTooOldError,
-    SqlWarningError,
     UnavailableError,
 )
 from ._reads import Entry
@@ -48,7 +47,6 @@ __all__ = [
     "QueryWarning",
     "SnapshotTooOldError",
     "SqlWarning",
-    "SqlWarningError",
     "Transaction",
     "UnavailableError",
     "Value",

@@ -29,10 +29,9 @@ class AsyncClient(Calls):
         credentials: Credentials | None = None,
         timeout: Duration = TIMEOUT_S,
         attempt_timeout: Duration = ATTEMPT_TIMEOUT_S,
-        strict_sql: bool = False,
     ) -> None:
         self._transport = AsyncTransport(credentials)
-        super().__init__(Session(addresses, self._transport, timeout, attempt_timeout), strict_sql=strict_sql)
+        super().__init__(Session(addresses, self._transport, timeout, attempt_timeout))
 
     async def transaction(
         self, function: Callable[[AsyncTransaction], Awaitable[T]], *, timeout: Duration | None = None

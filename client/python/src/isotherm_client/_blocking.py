@@ -69,11 +69,10 @@ class Client:
         credentials: Credentials | None = None,
         timeout: Duration = TIMEOUT_S,
         attempt_timeout: Duration = ATTEMPT_TIMEOUT_S,
-        strict_sql: bool = False,
     ) -> None:
         self._transport = BlockingTransport(credentials)
         self._session = Session(addresses, self._transport, timeout, attempt_timeout)
-        self._calls = Calls(self._session, strict_sql=strict_sql)
+        self._calls = Calls(self._session)
 
     get = _call(Calls.get)
     get_json = _call(Calls.get_json)

@@ -27,8 +27,8 @@ ATTEMPT_TIMEOUT_S = 12
 
 
 class Calls:
-    def __init__(self, session: Session, *, strict_sql: bool) -> None:
-        self._session, self._strict_sql = session, strict_sql
+    def __init__(self, session: Session) -> None:
+        self._session = session
 
     async def get(self, key: Key, *, at: int | None = None, timeout: Duration | None = None) -> bytes | None:
         """The value of a key, now or at a timestamp. None if the key is absent."""
@@ -196,27 +196,24 @@ class Calls:
         sql: str,
         *parameters: Parameter,
         at: int | None = None,
-        strict_sql: bool | None = None,
         timeout: Duration | None = None,
     ) -> QueryResult:
         """Runs a SQL statement, whose $1, $2 and so on are the further arguments.
 
-        Its warnings are issued as SqlWarning. With `strict_sql`, here or on the client, they raise SqlWarningError.
+        It fails if a name or a value would make the result wrong. Its warnings are issued as SqlWarning.
         """
         request = sql_.request(sql, parameters, values.optional_integer(at, "at", UINT64))
-        attempts, strict = self._session.attempts(timeout), self._strict_sql if strict_sql is None else strict_sql
-        async with aclosing(sql_.results(attempts, request, live=False, strict=strict)) as results:
+        async with aclosing(sql_.results(self._session.attempts(timeout), request, live=False)) as results:
             return await anext(results)
 
     def watch_query(
-        self, sql: str, *parameters: Parameter, strict_sql: bool | None = None, timeout: Duration | None = None
+        self, sql: str, *parameters: Parameter, timeout: Duration | None = None
     ) -> AsyncGenerator[QueryResult, None]:
         """The result of a statement now, and again when it is different or the stream was broken.
 
-        It fails if it cannot go on for `timeout`, and with `strict_sql` at the first warning.
+        While the rows make it fail, the result has an `error`. It ends if it cannot go on for `timeout`.
         """
-        attempts, strict = self._session.attempts(timeout), self._strict_sql if strict_sql is None else strict_sql
-        return sql_.results(attempts, sql_.request(sql, parameters), live=True, strict=strict)
+        return sql_.results(self._session.attempts(timeout), sql_.request(sql, parameters), live=True)
 
     def watch(
         self,

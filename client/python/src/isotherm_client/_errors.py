@@ -30,10 +30,6 @@ class SnapshotTooOldError(NotAppliedError):
     """The cluster no longer has the history that the read or the watch needs."""
 
 
-class SqlWarningError(NotAppliedError):
-    """A result has warnings, and `strict_sql` is set. `reason` is the code of the first, such as "UNKNOWN_COLUMN"."""
-
-
 class GuardFailedError(NotAppliedError):
     """The guard at `position`, counted from 0, has cancelled its transaction.
 

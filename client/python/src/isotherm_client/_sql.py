@@ -1,14 +1,14 @@
 """SQL: parameters, results, and live queries."""
 
 from collections.abc import AsyncGenerator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, TypeAlias
 from uuid import UUID
 
 from ._attempts import Attempts
-from ._errors import NotAppliedError, SqlWarningError
+from ._errors import NotAppliedError
 from ._stream import COLLECTED_BYTES_MAX, ResumingStream
 from ._stubs import kv_pb2 as pb
 from ._values import builtin
@@ -22,7 +22,7 @@ Parameter: TypeAlias = bool | int | float | Decimal | str | bytes | date | datet
 
 @dataclass(frozen=True)
 class QueryWarning:
-    """`code` is a name such as "unknown_column", and `count` the number of its values or rows, or 0 if unknown."""
+    """`code` is a name such as "empty_table", and `count` the number of the rows that it is about, or 0."""
 
     code: str
     message: str
@@ -31,12 +31,16 @@ class QueryWarning:
 
 @dataclass(frozen=True)
 class QueryResult:
-    """The rows at the timestamp `at`. Values are None, bool, Decimal, str, bytes, date, or datetime in UTC."""
+    """The rows at the timestamp `at`. Values are None, bool, Decimal, str, bytes, date, or datetime in UTC.
+
+    While the rows make a live query fail, its result has an `error`, and raises that in place of its columns and rows.
+    """
 
     columns: list[str]
     rows: list[tuple[Any, ...]]
     warnings: list[QueryWarning]
     at: int
+    error: NotAppliedError | None = field(default=None, repr=False)
 
     def records(self, *, floats: bool = False) -> list[dict[str, Any]]:
         """The rows by the names of their columns. With `floats`, a whole number is an int, and any other a float."""
@@ -53,15 +57,31 @@ class QueryResult:
         return pandas.DataFrame.from_records(self.rows, columns=self.columns, coerce_float=floats)
 
 
+class _Failure(QueryResult):
+    """It has no columns, rows or warnings, so that a program cannot take it for an empty result."""
+
+    def __init__(self, error: NotAppliedError, at: int) -> None:
+        vars(self).update(error=error, at=at)
+
+    def __getattr__(self, name: str) -> Any:
+        if self.error and name in ("columns", "rows", "warnings"):
+            raise self.error
+        raise AttributeError(name)
+
+    def __eq__(self, other: object) -> bool:
+        return self is other
+
+    def __repr__(self) -> str:
+        return f"QueryResult(error={self.error!r}, at={self.at})"
+
+
 def request(sql: str, parameters: Sequence[Parameter], at: int | None = None) -> pb.QueryRequest:
     if not isinstance(sql, str):
         raise TypeError(f"the statement must be str, not {type(sql).__name__}")
     return pb.QueryRequest(sql=sql, parameters=[_parameter(n, one) for n, one in enumerate(parameters, 1)], at=at)
 
 
-async def results(
-    attempts: Attempts, request: pb.QueryRequest, *, live: bool, strict: bool
-) -> AsyncGenerator[QueryResult, None]:
+async def results(attempts: Attempts, request: pb.QueryRequest, *, live: bool) -> AsyncGenerator[QueryResult, None]:
     """The complete results of a stream. After a break, a query that is not live is repeated at its timestamp."""
     method, silence = "WatchQuery" if live else "Query", attempts.session.attempt_timeout
     header, size = pb.QueryHeader(), 0
@@ -78,23 +98,20 @@ async def results(
             size += message.ByteSize()
             if size > COLLECTED_BYTES_MAX:
                 raise NotAppliedError("the result has more than 256 MiB: select fewer rows, or scan", "TOO_LARGE")
+            if message.HasField("failure"):
+                stream.made_progress()
+                yield _Failure(NotAppliedError(message.failure.message, "INVALID"), message.failure.at)
             if message.HasField("summary"):
                 stream.made_progress()
                 warnings = [QueryWarning(one.code, one.message, one.count) for one in message.summary.warnings]
-                _report([one for one in warnings if one.code not in reported], strict=strict)
+                for one in warnings:
+                    if one.code not in reported:
+                        warn(f"{one.code}: {one.message}")
                 # A live query would repeat them with each result.
                 reported = {one.code for one in warnings}
                 # The program owns the list from here on.
                 result, rows = QueryResult(list(header.columns), rows, warnings, header.at), []
                 yield result
-
-
-def _report(warnings: list[QueryWarning], *, strict: bool) -> None:
-    messages = [f"{one.code}: {one.message}" for one in warnings]
-    if strict and warnings:
-        raise SqlWarningError("; ".join(messages), warnings[0].code.upper())
-    for message in messages:
-        warn(message)
 
 
 def _rounded(value: object) -> object:

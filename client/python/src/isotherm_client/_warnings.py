@@ -5,12 +5,12 @@ import warnings
 from typing import Any
 
 REMEMBERED_MAX = 1000
-# Messages contain counts, so the registry that `warnings.warn` keeps in the program's module would grow for ever.
+# Messages contain prefixes and values, so the registry that `warnings.warn` keeps in the program's module would grow for ever.
 _shown: dict[Any, Any] = {}
 
 
 class SqlWarning(UserWarning):
-    """The category of the warnings of a statement. Each message begins with its code, such as "unknown_column"."""
+    """The category of the warnings of a statement. Each message begins with its code, such as "empty_table"."""
 
 
 def warn(message: str) -> None:

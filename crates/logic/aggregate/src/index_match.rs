@@ -71,7 +71,7 @@ fn text(plan: &Plan, kind: ValueKind) -> Option<QueryText> {
         let source = source(plan, column, kind)?;
         // Outside of JSON, `007` is a number for an index, but text for SQL until it is converted.
         let has_same_numbers = !conversions.is_empty() || source.starts_with("json:");
-        functions.insert(match function.in_first_format() {
+        functions.insert(match function.untyped() {
             Function::Count | Function::Sum => "sum",
             Function::Stddev => "stddev",
             Function::Min if has_same_numbers => "min",

@@ -45,7 +45,7 @@ fn plan(key: Expr, checks: Checks) -> Plan {
         ]),
         condition: None,
         sink: Sink::Groups { keys: vec![3], aggregates },
-        checks: Some(checks),
+        checks,
         joins: Vec::new(),
     }
 }
@@ -142,7 +142,7 @@ fn declared_plan(pattern: &KeyPattern, conversion: Option<Op>) -> Plan {
         program,
         condition: Some(4),
         sink: Sink::Groups { keys: vec![key], aggregates },
-        checks: Some(Checks::default()),
+        checks: Checks::default(),
         joins: Vec::new(),
     }
 }

@@ -53,7 +53,7 @@ fn since(day: u64, has_star: bool) -> Plan {
         Expr::Call(Op::CompareTyped(Comparison::GreaterOrEqual), vec![0, 1]),
     ]);
     let aggregates = vec![Aggregate { function: Function::Sum, argument: 0 }];
-    let (sink, checks) = (Sink::Groups { keys: Vec::new(), aggregates }, Some(Checks::default()));
+    let (sink, checks) = (Sink::Groups { keys: Vec::new(), aggregates }, Checks::default());
     Plan { fields, program, condition: Some(2), sink, checks, joins: Vec::new() }
 }
 

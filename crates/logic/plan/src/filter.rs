@@ -2,12 +2,14 @@
 
 use crate::error::Result;
 use crate::expr::{Checks, Evaluation, ExprId, Review, Role};
-use crate::remarks::{Remark, Remarks};
+use crate::remarks::{Remark, RowKeys};
 use crate::value::Value;
 
 /// Keeps what conditions show by row, because a page reads the rows after its end again.
 pub(crate) struct Filter<'a> {
-    checks: Option<&'a Checks>,
+    checks: &'a Checks,
+    /// The keys of the rows that the remarks are about.
+    pub keys: RowKeys<'a>,
     pub remarks: Vec<(usize, Remark)>,
     /// The rows for which a condition was invalid, ascending.
     pub invalid: Vec<(ExprId, Vec<u16>)>,
@@ -16,14 +18,14 @@ pub(crate) struct Filter<'a> {
 }
 
 impl<'a> Filter<'a> {
-    pub fn new(checks: Option<&'a Checks>) -> Self {
-        Self { checks, remarks: Vec::new(), invalid: Vec::new(), pairs: 0 }
+    pub fn new(checks: &'a Checks, keys: RowKeys<'a>) -> Self {
+        Self { checks, keys, remarks: Vec::new(), invalid: Vec::new(), pairs: 0 }
     }
 
     /// Notes what the key of a join shows.
-    pub fn review(&mut self, rows: &mut Evaluation<'a>, id: ExprId, known: &Remarks) -> Result<()> {
+    pub fn review(&mut self, rows: &mut Evaluation<'a>, id: ExprId) -> Result<()> {
         let mut note = |row, remark: &Remark| self.remarks.push((row, remark.clone()));
-        Review::new(self.checks, rows, known).check(rows, id, Role::Identity, &mut note)?;
+        Review::new(self.checks, rows).check(rows, id, Role::Identity, &mut note)?;
         if rows.invalid(id)? > 0 {
             let values = rows.vector(id)?;
             let invalid = (0..rows.rows()).filter(|at| *values.get(*at) == Value::Invalid);
@@ -33,10 +35,10 @@ impl<'a> Filter<'a> {
     }
 
     /// Keeps the visible rows for which the condition holds.
-    pub fn apply(&mut self, rows: &mut Evaluation<'a>, id: ExprId, known: &Remarks) -> Result<()> {
+    pub fn apply(&mut self, rows: &mut Evaluation<'a>, id: ExprId) -> Result<()> {
         if rows.rows() > 0 {
             let mut note = |row, remark: &Remark| self.remarks.push((row, remark.clone()));
-            Review::new(self.checks, rows, known).check(rows, id, Role::Condition, &mut note)?;
+            Review::new(self.checks, rows).check(rows, id, Role::Condition, &mut note)?;
             self.invalid.push((id, rows.filter(Some(id))?));
         }
         Ok(())

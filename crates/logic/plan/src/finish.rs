@@ -86,7 +86,7 @@ impl Finish {
         best: &mut Best,
         findings: &mut Findings,
     ) -> Result<()> {
-        let mut review = Review::new(Some(&self.checks), &mut rows, &findings.remarks);
+        let review = Review::new(&self.checks, &mut rows);
         review.survey_bounded(&rows, &mut findings.remarks)?;
         if let Some(id) = self.condition {
             review.check(&mut rows, id, Role::Condition, &mut |_, remark| {
@@ -105,6 +105,6 @@ impl Finish {
             rows.count_copies(id)?;
         }
         review.survey(&mut rows, &mut findings.remarks)?;
-        best.add(&self.ranking, &mut rows, &mut review)
+        best.add(&self.ranking, &mut rows, &review)
     }
 }

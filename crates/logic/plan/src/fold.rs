@@ -11,7 +11,7 @@ use crate::partial::{Page, Partial};
 use crate::plan::{Plan, Sink};
 use crate::progress::{Progress, Tally};
 use crate::pruner::Pruner;
-use crate::remarks::{Remarks, Topic};
+use crate::remarks::{Remarks, RowKeys, Topic};
 use crate::sink::{Function, GroupFinder, Outputs};
 use crate::value::Value;
 use isotherm_types::Key;
@@ -125,12 +125,16 @@ impl Fold {
         if self.is_complete {
             return Ok(());
         }
-        let (checks, known) = (plan.checks.as_ref(), &mut self.partial.findings.remarks);
+        let (checks, known) = (&plan.checks, &mut self.partial.findings.remarks);
         let mut rows = Evaluation::new(&plan.program, input, part.clone()).counted_by(tally);
-        let mut filter = Filter::new(checks);
-        Review::new(checks, &mut rows, known).survey_bounded(&rows, known)?;
+        if let Input::Batch(batch) = input {
+            let keys = plan.fields.iter().position(|field| *field == Field::Key);
+            rows.keys = RowKeys(keys.map(|at| &*batch.columns[at]));
+        }
+        let mut filter = Filter::new(checks, rows.keys);
+        Review::new(checks, &mut rows).survey_bounded(&rows, known)?;
         match plan.condition {
-            Some(condition) => filter.apply(&mut rows, condition, known)?,
+            Some(condition) => filter.apply(&mut rows, condition)?,
             None => drop(rows.filter(None)?),
         }
         let Sink::Page { key, outputs, limit } = &plan.sink else {
@@ -144,11 +148,11 @@ impl Fold {
             return Err(PlanError::malformed("computed rows have no keys"));
         };
         for join in &plan.joins {
-            rows = Probe::new(join, rows, &mut filter, known)?.last_round(&mut filter, known)?;
+            rows = Probe::new(join, rows, &mut filter)?.last_round(&mut filter, known)?;
         }
         rows.retain((0..*limit.min(&(rows.rows() as u64)) as u16).collect());
-        let mut review = Review::new(checks, &mut rows, known);
-        let outputs = Outputs::of(outputs, &mut rows, &mut review)?;
+        let review = Review::new(checks, &mut rows);
+        let outputs = Outputs::of(outputs, &mut rows, &review)?;
         part.end = self.fill_page(&batch.columns[*key], part.end, (&rows, &outputs), *limit)?;
         self.note_conditions(&mut filter, part.end);
         self.note_fields(plan, batch, &rows, part)?;
@@ -170,7 +174,7 @@ impl Fold {
             return Ok(());
         }
         let Some(join) = plan.joins.get(rows.partners.len()) else { return self.keep(plan, rows) };
-        let mut probe = Probe::new(join, rows, filter, self.partial.remarks())?;
+        let mut probe = Probe::new(join, rows, filter)?;
         while let Some(round) = probe.next_round(filter, &mut self.partial.findings.remarks)? {
             self.join(plan, round, filter, tally)?;
         }
@@ -181,8 +185,8 @@ impl Fold {
     /// Notes what the conditions have shown of the rows before `end`.
     fn note_conditions(&mut self, filter: &mut Filter<'_>, end: usize) {
         let findings = &mut self.partial.findings;
-        for (_, remark) in filter.remarks.drain(..).filter(|(row, _)| *row < end) {
-            findings.remarks.add(&remark);
+        for (row, remark) in filter.remarks.drain(..).filter(|(row, _)| *row < end) {
+            findings.remarks.add_at(&remark, filter.keys, row);
         }
         for (id, rows) in filter.invalid.drain(..) {
             findings.add_invalid(id, rows.partition_point(|row| usize::from(*row) < end) as u64);
@@ -191,12 +195,14 @@ impl Fold {
 
     fn keep<'a>(&mut self, plan: &'a Plan, mut rows: Evaluation<'a>) -> Result<()> {
         let Partial { findings, groups, best, .. } = &mut self.partial;
-        let mut review = Review::new(plan.checks.as_ref(), &mut rows, &findings.remarks);
+        let (review, row_keys) = (Review::new(&plan.checks, &mut rows), rows.keys);
         // Of several roles of an expression, the last includes the others.
         let roles = || BTreeSet::from_iter(plan.deciding()).into_iter().collect();
         for (&id, &role) in self.roles.get_or_insert_with(roles).iter() {
             findings.add_invalid(id, rows.invalid(id)?);
-            review.check(&mut rows, id, role, &mut |_, remark| findings.remarks.add(remark))?;
+            review.check(&mut rows, id, role, &mut |row, remark| {
+                findings.remarks.add_at(remark, row_keys, row)
+            })?;
             rows.count_copies(id)?;
         }
         review.survey(&mut rows, &mut findings.remarks)?;
@@ -222,9 +228,9 @@ impl Fold {
             }
             Sink::Firsts { keys, ranking } => {
                 let found = self.finder.find(groups, 1, &rows.vectors(keys)?, rows.rows())?;
-                groups.keep_firsts((keys, ranking), &groups.assign(found), &mut rows, &mut review)
+                groups.keep_firsts((keys, ranking), &groups.assign(found), &mut rows, &review)
             }
-            Sink::Best(ranking) => best.add(ranking, &mut rows, &mut review),
+            Sink::Best(ranking) => best.add(ranking, &mut rows, &review),
             Sink::Page { .. } => Ok(()),
         }
     }

@@ -109,19 +109,11 @@ impl Partial {
             _ => cell.value(),
         };
 
-        match &plan.checks {
-            Some(checks) if cell.is_empty_text() && checks.texts.contains(&field) => {
-                match checks.is_empty_text_a_value {
-                    _ if matches!(key, Expr::Call(..)) => return None,
-                    true => return Some(Value::text("")),
-                    false => self.findings.remarks.note(field, Topic::EmptyText, b""),
-                }
-            }
-            Some(_) if cell.may_be_id() && matches!(key, Expr::Column(_)) => self
-                .findings
-                .remarks
-                .note(field, Topic::IdAsNumber, cell.bytes().unwrap_or_default()),
-            _ => {}
+        if cell.is_empty_text() && plan.checks.keeps_empty().contains(&field) {
+            return (!matches!(key, Expr::Call(..))).then(|| Value::text(""));
+        }
+        if cell.may_be_id() && matches!(key, Expr::Column(_)) {
+            self.findings.remarks.note(field, Topic::IdAsNumber, cell.bytes().unwrap_or_default());
         }
         Some(value)
     }
@@ -242,7 +234,7 @@ impl Partial {
         Ok(partial)
     }
 
-    /// Whether both give the same rows and warnings. Their groups can be in another order.
+    /// Whether both give the same rows and findings. Their groups can be in another order.
     pub fn has_result_of(&self, other: &Self, plan: &Plan) -> Result<bool> {
         let (keys, aggregates) = match &plan.sink {
             Sink::Groups { keys, aggregates } => (keys, aggregates),

@@ -12,9 +12,10 @@ use isotherm_types::limits::{PLAN_BYTES_MAX, SQL_COLUMNS_MAX};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// The first byte of plans and their partials. Older nodes refuse a higher one.
+/// The first byte of a plan or a partial is its format, and a node refuses one that it does not know. This one is only that of
+/// partials without remarks.
 const FIRST_FORMAT: u8 = 1;
-/// It has further operations. A plan is followed by its checks and joins, and a partial by its remarks.
+/// A plan is followed by its checks and joins, and a partial by its remarks.
 const SECOND_FORMAT: u8 = 2;
 /// Only of plans, and only with further operations.
 const THIRD_FORMAT: u8 = 3;
@@ -34,10 +35,10 @@ pub struct Plan {
     pub condition: Option<ExprId>,
     /// What is kept of them.
     pub sink: Sink,
-    /// `None` in the first format, whose partials have no remarks.
+    /// What its values are checked for.
     #[serde(skip)]
-    pub checks: Option<Checks>,
-    /// In the order in which a row passes them. The first format has none.
+    pub checks: Checks,
+    /// In the order in which a row passes them.
     #[serde(skip)]
     pub joins: Vec<Join>,
 }
@@ -131,10 +132,9 @@ impl Plan {
 
     /// The form in which it is sent.
     pub fn encode(&self) -> Result<Vec<u8>> {
-        let mut bytes =
-            encode(self, self.checks.as_ref().map(|checks| (checks, &self.joins)).as_ref())?;
+        let mut bytes = encode(self, Some(&(&self.checks, &self.joins)))?;
         let is_newer = |expr: &Expr| matches!(expr, Expr::Call(op, _) if op.needs_third_format());
-        if self.checks.is_some() && self.program.0.iter().any(is_newer) {
+        if self.program.0.iter().any(is_newer) {
             bytes[0] = THIRD_FORMAT;
         }
         check_size(&bytes, self.table_bytes()).map(|()| bytes)
@@ -144,8 +144,8 @@ impl Plan {
     pub fn decode(bytes: &[u8]) -> Result<Self> {
         check_size(bytes, 0)?;
         let (plan, appendix) = decode(bytes)?;
-        let (checks, joins) = appendix.unzip();
-        let plan = Self { checks, joins: joins.unwrap_or_default(), ..plan };
+        let (checks, joins) = appendix.ok_or_else(|| PlanError::malformed("it has no checks"))?;
+        let plan = Self { checks, joins, ..plan };
         plan.validate()?;
         let has_rules =
             plan.program.zone_names().next().is_none() || plan.program.zones().is_some();
@@ -218,13 +218,12 @@ impl Plan {
                 (&outputs[..], self.fields.get(*key) == Some(&Field::Key))
             }
         };
-        if let Some(Checks { sorted, bounded, texts, .. }) = &self.checks {
-            require(
-                texts.iter().chain([&self.fields.len()]).is_sorted_by(|a, b| a < b),
-                "an unknown column",
-            )?;
-            used.extend(sorted.keys().chain(bounded));
-        }
+        let Checks { sorted, bounded, texts, .. } = &self.checks;
+        require(
+            texts.iter().chain([&self.fields.len()]).is_sorted_by(|a, b| a < b),
+            "an unknown column",
+        )?;
+        used.extend(sorted.keys().chain(bounded));
         used.extend(outputs.iter().chain(&self.condition));
         require(
             is_valid
@@ -237,7 +236,7 @@ impl Plan {
     /// Sorts texts by their bytes where only some have turned out to spell numbers or times. Returns whether it has changed, and
     /// so has to run again. Only the `remarks` of all rows can tell that.
     pub fn revise(&mut self, remarks: &Remarks) -> bool {
-        let Some(checks) = &mut self.checks else { return false };
+        let checks = &mut self.checks;
         let has_changed = checks.revise(remarks, &mut self.program);
         match &mut self.sink {
             Sink::Groups { aggregates, .. } => {
@@ -300,8 +299,8 @@ impl Plan {
     /// The remark on a key or a counted expression that has this value in several spellings.
     pub(crate) fn twin_remark(&self, subject: ExprId, twin: Option<Value>) -> Option<Remark> {
         // A cast to text asks for the spellings.
-        let is_checked = self.checks.is_some()
-            && !matches!(self.program.0[subject], Expr::Call(Op::CastText, _) | Expr::Key { .. });
+        let is_checked =
+            !matches!(self.program.0[subject], Expr::Call(Op::CastText, _) | Expr::Key { .. });
         twin.filter(|_| is_checked).map(|value| Remark { subject, topic: Topic::Spellings, value })
     }
 

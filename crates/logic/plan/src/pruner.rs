@@ -1,4 +1,4 @@
-//! Tells from the bounds of their columns that a condition accepts none of some rows, and that they would cause no warning.
+//! Tells from the bounds of their columns that a condition accepts none of some rows, and that they would cause no remark.
 
 use crate::batch::{Bounds, Extent, Field, Outline};
 use crate::expr::doubts::is_only_text;
@@ -219,7 +219,7 @@ impl Pruner {
     /// `None` if bounds cannot help the plan.
     pub fn of(plan: &Plan) -> Option<Self> {
         // All rows have a say in the order of such an expression, accepted or not.
-        let has_bounded = plan.checks.as_ref().is_some_and(|checks| !checks.bounded.is_empty());
+        let has_bounded = !plan.checks.bounded.is_empty();
         let mut compiler = Compiler { all: &plan.program.0, tests: 0, has_comparison: false };
         let test = compiler.test(plan.condition.filter(|_| !has_bounded)?);
         compiler.has_comparison.then_some(Self(test))

@@ -89,7 +89,7 @@ impl RunningPartial {
         self.partial.size_bytes() + size_of_val(&self.having[..])
     }
 
-    /// Whether its rows have shown nothing that could become a warning.
+    /// Whether its rows have shown nothing that could become an error or a warning.
     pub fn is_regular(&self) -> bool {
         let Findings { remarks, invalid, unlisted, .. } = &self.partial.findings;
         remarks.is_empty() && invalid.is_empty() && unlisted.is_none()

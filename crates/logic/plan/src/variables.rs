@@ -39,7 +39,8 @@ pub struct Margins {
     /// With all these bounds at their lowest, and at their highest.
     programs: [Program; 2],
     comparisons: Vec<ExprId>,
-    texts: Vec<usize>,
+    /// The fields whose empty text is a value.
+    keeps_empty: Vec<usize>,
 }
 
 /// What refers to each expression of a plan.
@@ -86,9 +87,7 @@ impl<'p> Uses<'p> {
             Sink::Page { outputs, .. } => named.extend(outputs),
         }
         named.extend(plan.joins.iter().flat_map(|join| [join.on, join.filter]).flatten());
-        if let Some(checks) = &plan.checks {
-            named.extend(checks.sorted.keys().chain(&checks.bounded));
-        }
+        named.extend(plan.checks.sorted.keys().chain(&plan.checks.bounded));
         let mut is_named = vec![false; all.len()];
         named.into_iter().for_each(|id| is_named[id] = true);
         Self { plan, users, is_named, is_joined }
@@ -197,8 +196,7 @@ impl Plan {
             programs.iter_mut().zip(ends).for_each(|(program, end)| bound.set(program, end));
             comparisons.extend(&bound.comparisons);
         }
-        let texts = self.checks.as_ref().map(|checks| checks.texts.clone()).unwrap_or_default();
-        Margins { programs, comparisons, texts }
+        Margins { programs, comparisons, keeps_empty: self.checks.keeps_empty().to_vec() }
     }
 }
 
@@ -212,23 +210,17 @@ impl Margins {
     /// The visible rows that lie between the two ends of a bound, ascending. Any other row adds the same to a partial, wherever
     /// the bounds are between their ends.
     pub fn rows(&self, batch: &Batch, progress: &Progress<'_>) -> Result<Vec<u16>> {
-        let has_empty_text = |field: &usize| batch.columns[*field].traits().has_empty_text;
-        // Both readings of empty text count, because their difference is a remark.
-        let readings = [&[][..], &self.texts[..]];
-        let readings = &readings[..1 + usize::from(self.texts.iter().any(has_empty_text))];
         let (tally, mut differs) = (Tally::new(progress), vec![false; batch.rows]);
         for part in batch.parts(self.programs[0].weight()) {
-            for keeps_empty in readings {
-                let [mut low, mut high] = self.programs.each_ref().map(|program| {
-                    Evaluation::new(program, Input::Batch(batch), part.clone()).counted_by(&tally)
-                });
-                (low.keeps_empty, high.keeps_empty) = (keeps_empty, keeps_empty);
-                for id in &self.comparisons {
-                    let (low, high) = (low.vector(*id)?, high.vector(*id)?);
-                    let (low, high) = (low.truths(part.len()), high.truths(part.len()));
-                    let pairs = differs[part.clone()].iter_mut().zip(low.iter().zip(&*high));
-                    pairs.for_each(|(differs, (low, high))| *differs |= low != high);
-                }
+            let [mut low, mut high] = self.programs.each_ref().map(|program| {
+                Evaluation::new(program, Input::Batch(batch), part.clone()).counted_by(&tally)
+            });
+            (low.keeps_empty, high.keeps_empty) = (&self.keeps_empty, &self.keeps_empty);
+            for id in &self.comparisons {
+                let (low, high) = (low.vector(*id)?, high.vector(*id)?);
+                let (low, high) = (low.truths(part.len()), high.truths(part.len()));
+                let pairs = differs[part.clone()].iter_mut().zip(low.iter().zip(&*high));
+                pairs.for_each(|(differs, (low, high))| *differs |= low != high);
             }
         }
         Ok(batch.visible().filter(|row| differs[usize::from(*row)]).collect())

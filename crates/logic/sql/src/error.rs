@@ -2,6 +2,7 @@
 
 use isotherm_pgtypes::{PgError, SqlState};
 use isotherm_plan::PlanError;
+use isotherm_types::limits::cut_text;
 use std::fmt::Display;
 
 /// Says what is wrong with a statement, and what to do.
@@ -16,7 +17,8 @@ impl SqlError {
 }
 
 impl From<PgError> for SqlError {
-    fn from(error: PgError) -> Self {
+    fn from(mut error: PgError) -> Self {
+        cut_text(&mut error.message);
         Self(error.message, error.state)
     }
 }

@@ -11,17 +11,13 @@ use isotherm_types::KeyRange;
 use std::cell::Cell;
 
 /// Together they use every operation, function and sink.
-const STATEMENTS: [&str; 6] = [
+const STATEMENTS: [&str; 8] = [
     "SELECT date_trunc('month', day) m, avg(price * qty), min(day), max(zip), stddev(qty) FROM t GROUP BY 1 HAVING count(*) > 0 ORDER BY m DESC",
     "SELECT count(DISTINCT region), median(-qty), approx_count_distinct(_value), approx_quantile(qty, 0.5) FILTER (WHERE qty <> 1) FROM t",
     "SELECT *, upper(substr(region, 2, 3)) || length(zip), split_part(_key, '/', 2) FROM t WHERE region ILIKE 'n_r%' OR t.to.tags[0] IN ('a', 1e50) LIMIT 3",
     "SELECT qty::int, zip::text, qty::bool, day::date, day::timestamp, to_timestamp(qty), abs(qty % 2 / 3) FROM t ORDER BY \"price\" NULLS FIRST OFFSET 1",
     "SELECT DISTINCT extract(epoch FROM day + INTERVAL '1 day'), coalesce(ceil(qty + 1), 0) FROM t WHERE zip IS NULL AND day BETWEEN now() AND '3'",
     "SELECT starts_with(day, qty), starts_with(region, 'n_'), zip LIKE '%!_%' ESCAPE '!' FROM t WHERE starts_with(_key, 't/0')",
-];
-
-/// The same for what the first format lacks.
-const NEWER: [&str; 2] = [
     "SELECT strptime(day, '%Y-%m-%d'), array_length(t.to.tags), zip FROM t WHERE qty IN (0, 1, 2, 4) OR region IN ('a', 'b', 'c', 'd') ORDER BY day",
     "SELECT zip, max(price), count(DISTINCT qty * 0) FROM t WHERE lower(zip) < '9' GROUP BY 1 SETTINGS empty_text = 'value'",
 ];
@@ -59,23 +55,15 @@ fn parameter(_: usize, kind: Type) -> crate::error::Result<Datum> {
     Ok(values.next().unwrap_or(Datum::NULL))
 }
 
-/// Each statement, and whether it is planned for older nodes if it can be.
-fn cases() -> impl Iterator<Item = (&'static str, bool)> {
-    STATEMENTS
-        .map(|sql| (sql, true))
-        .into_iter()
-        .chain(STATEMENTS.into_iter().chain(NEWER).map(|sql| (sql, false)))
-        .chain(STAGED.iter().map(|sql| (*sql, false)))
+fn cases() -> impl Iterator<Item = &'static str> {
+    STATEMENTS.into_iter().chain(STAGED.iter().copied())
 }
 
-fn prepare((sql, is_older): (&str, bool)) -> (Cursor, Plan) {
+fn prepare(sql: &str) -> (Cursor, Plan) {
     let mut cursor = Statement::parse(sql, Context::default())
         .and_then(|statement| Table::default().plan(&statement))
         .expect(sql);
     cursor.begin(Allowance::default()).expect(sql);
-    if is_older {
-        cursor.fall_back();
-    }
     let plan = cursor.next_read().expect("a query").0.clone();
     (cursor, plan)
 }
@@ -84,7 +72,7 @@ fn partial_of(plan: &Plan) -> isotherm_plan::Result<Partial> {
     fold(plan, &Table::orders().rows(Some(&KeyRange::all())), 4)
 }
 
-fn encoded(case: (&str, bool)) -> [Vec<u8>; 2] {
+fn encoded(case: &str) -> [Vec<u8>; 2] {
     let (_, plan) = prepare(case);
     [plan.encode(), partial_of(&plan).and_then(|partial| partial.encode())]
         .map(|bytes| bytes.expect("encodes"))
@@ -94,8 +82,10 @@ fn encoded(case: (&str, bool)) -> [Vec<u8>; 2] {
 fn staged_samples_are_answered_and_have_every_kind_of_join() {
     let mut kinds = Vec::new();
     for sql in STAGED {
-        Table::orders().ask(sql).expect(sql);
-        kinds.extend(prepare((sql, false)).1.joins.iter().map(|join| join.kind));
+        Table::orders().answer(sql, Context::default(), WHOLE).expect(sql);
+        // It also compares the rows of a statement that fails its check.
+        Table::orders().ask(sql).ok();
+        kinds.extend(prepare(sql).1.joins.iter().map(|join| join.kind));
     }
     assert!(
         [JoinKind::Inner, JoinKind::Left, JoinKind::Right].iter().all(|own| kinds.contains(own))
@@ -110,7 +100,7 @@ fn any_statement_is_refused_or_has_one_result() {
     for sql in TYPED {
         table.bind(sql, declared.clone(), parameter).expect(sql);
     }
-    fuzz("statement", cases().map(|(sql, _)| sql).chain(TYPED), |input| {
+    fuzz("statement", cases().chain(TYPED), |input| {
         // A short statement can rightly ask for a long series or a large join.
         let (sql, steps) = (String::from_utf8_lossy(input), Cell::new(0));
         let admits = |bytes| bytes < 256 << 10 && steps.replace(steps.get() + 1) < 500;
@@ -118,7 +108,7 @@ fn any_statement_is_refused_or_has_one_result() {
         let small = table.answer_within(&sql, Context::default(), WHOLE, allowance);
         steps.set(0);
         let typed = table.bind(&sql, declared.clone(), parameter).and_then(|(_, context)| {
-            table.answer_within(&sql, context.clone(), WHOLE, allowance)?;
+            table.answer_within(&sql, context.clone(), WHOLE, allowance)?.checked()?;
             assert_eq!(
                 table.run(&sql, context.clone(), WHOLE)?,
                 table.run(&sql, context, DIVIDED[1])?
@@ -148,7 +138,7 @@ fn damaged_partial_of_a_plan_causes_no_panic() {
     fuzz("plan_partial", cases().map(|case| encoded(case)[1].clone()), |input| {
         for (case, plan) in &plans {
             let Ok(mut partial) = Partial::decode(input, plan) else { continue };
-            let (mut cursor, _) = prepare(*case);
+            let (mut cursor, _) = prepare(case);
             if partial.merge(partial_of(plan).expect("intact"), plan).is_ok()
                 && cursor.accept(&KeyRange::all(), partial, Allowance::default()).is_ok()
             {
@@ -160,7 +150,7 @@ fn damaged_partial_of_a_plan_causes_no_panic() {
                         .all(|row| row.len() == cursor.columns().len())
                 );
                 assert!(
-                    cursor.warnings(&Samples::default()).len()
+                    cursor.check(&Samples::default()).unwrap_or_default().len()
                         <= isotherm_types::limits::SQL_WARNINGS_MAX
                 );
             }
@@ -171,10 +161,20 @@ fn damaged_partial_of_a_plan_causes_no_panic() {
 /// Nodes of two releases exchange both during an upgrade.
 #[test]
 fn plans_and_partials_keep_their_bytes() {
-    let line = |case @ (sql, is_older)| {
-        let [plan, partial] = encoded(case).map(hex::encode);
-        (is_older == plan.starts_with("01"))
-            .then(|| format!("{}{sql} = {plan} {partial}", if is_older { "" } else { "2: " }))
+    let line = |sql| {
+        let [plan, partial] = encoded(sql).map(hex::encode);
+        format!("{sql} = {plan} {partial}")
     };
-    isotherm_compat::Snapshot::open("sent-plans").check(&cases().filter_map(line).collect());
+    isotherm_compat::Snapshot::open("sent-plans").check(&cases().map(line).collect());
+}
+
+#[test]
+fn plans_of_release_5_give_the_partials_of_that_release() {
+    for line in include_str!("../tests/sent/release-5.txt").lines() {
+        let (sql, sent) = line.rsplit_once(" = ").expect("a statement and its bytes");
+        let (plan, partial) = sent.split_once(' ').expect("a plan and a partial");
+        let plan = Plan::decode(&hex::decode(plan).expect(sql)).expect(sql);
+        let partial = Partial::decode(&hex::decode(partial).expect(sql), &plan).expect(sql);
+        assert_eq!(partial_of(&plan).expect(sql).has_result_of(&partial, &plan), Ok(true), "{sql}");
+    }
 }

@@ -49,7 +49,7 @@ pub(crate) struct Graph {
     /// The nodes with unquoted names in lower case, so that `GROUP BY region` covers `SELECT Region`.
     shapes: IndexSet<Node>,
     folding_cost: usize,
-    /// How the statement spells the nodes that warnings can name.
+    /// How the statement spells the nodes that errors can name.
     pub labels: HashMap<NodeId, String>,
 }
 

@@ -2,11 +2,13 @@
 //!
 //! 1. [`Statement::parse`] checks the text, and finds the spans, which the caller authorizes.
 //! 2. [`Statement::plan`] makes a [`Cursor`]; for `*`, `DESCRIBE` and ambiguous names it needs a [`Sample`] of the rows.
-//! 3. The cursor says which plan to run on which keys, takes the partial results, and returns rows and warnings.
+//! 3. The cursor says which plan to run on which keys, takes the partial results, and returns rows.
+//! 4. [`Cursor::check`] fails if a name or a value makes those rows wrong. The caller passes on no row before that.
 //!
 //! The parser accepts far more than is executed here. So its nodes are taken apart without `..`, and whatever is not used is
 //! refused: a new clause in the library is then an error of the compiler, and never ignored.
 
+mod ambiguity;
 mod bind;
 mod checks;
 mod clock;
@@ -17,7 +19,6 @@ mod dialect;
 mod emit;
 mod error;
 mod execute;
-mod first_format;
 #[cfg(test)]
 mod fuzz_tests;
 mod graph;
@@ -28,6 +29,7 @@ mod node;
 mod number_text;
 mod parse;
 mod planner;
+mod redact;
 mod remarks;
 mod respell;
 mod result_types;
@@ -42,6 +44,7 @@ mod table_search;
 #[cfg(test)]
 mod tests;
 mod typing;
+mod unknown;
 mod warning;
 mod zones;
 
@@ -50,7 +53,9 @@ pub use error::SqlError;
 pub use execute::{Allowance, Cursor, TempFile, TempFiles};
 pub use lower::{Context, Postgres};
 pub use parse::Mode;
+pub use redact::without_constants;
 pub use sample::{Sample, Samples};
 pub use statement::{Planning, Statement};
 pub use table_search::TableSearch;
+pub use unknown::Undeclared;
 pub use warning::Warning;

@@ -3,11 +3,10 @@
 use crate::checks::{note_bounds, text_fields};
 use crate::condition::Condition;
 use crate::emit::{Emitter, Labels, Place};
-use crate::error::{Result, refuse};
+use crate::error::{Result, SqlError, refuse};
 use crate::graph::{Graph, Node, NodeId, SourceId};
 use crate::layout::{Layout, Lookup, Probed};
 use crate::stages::{Block, Scan, Source, Stages};
-use crate::warning::Warning;
 use crate::zones;
 use indexmap::IndexSet;
 use isotherm_plan::batch::Field;
@@ -36,7 +35,10 @@ pub(crate) struct Planned {
     pub passes: Vec<Pass>,
     /// See [`Emitter::branches`].
     branches: Vec<(ExprId, Vec<ExprId>)>,
-    notices_empty_text: bool,
+    /// Length of the namespace, if the plan reads stored rows.
+    pub namespace_bytes: Option<usize>,
+    /// The fields of its [operands](Block::operands).
+    pub operands: BTreeSet<usize>,
     /// Whether its values have PostgreSQL's types.
     pub has_types: bool,
 }
@@ -48,8 +50,8 @@ pub(crate) struct Pass {
     pub expected: BTreeSet<usize>,
     /// See [`Emitter::converted`].
     converted: BTreeSet<usize>,
-    /// Fields of the plan that a name was not taken for, each with the warning that is due if a row has it.
-    pub hidden: Vec<(usize, Warning)>,
+    /// Fields of the plan that a name was not taken for, each with the error that is due if a row has it.
+    pub hidden: Vec<(usize, SqlError)>,
 }
 
 impl Planned {
@@ -60,7 +62,7 @@ impl Planned {
         for (id, each) in &self.branches {
             all[*id] = each.get(pass).map_or(Expr::Constant(Value::Null), |own| all[*own].clone());
         }
-        let mut texts = match (self.has_types, self.notices_empty_text) {
+        let mut texts = match (self.has_types, self.plan.checks.is_empty_text_a_value) {
             // The type of a field decides, and not what is done with it.
             (true, _) => {
                 BTreeSet::from_iter(all.iter().filter_map(Expr::field)).into_iter().collect()
@@ -70,11 +72,17 @@ impl Planned {
         };
         texts
             .retain(|field| self.passes.get(pass).is_none_or(|own| !own.converted.contains(field)));
-        self.plan.checks.get_or_insert_default().texts = texts;
+        self.plan.checks.texts = texts;
     }
 
-    pub fn is_of_union(&self) -> bool {
-        self.passes.len() > 1
+    /// Lets the plan read the keys of its rows, so that its remarks name them. Returns whether it has changed.
+    pub fn read_keys(&mut self) -> bool {
+        let lacks_keys = self.namespace_bytes.is_some() && !self.plan.fields.contains(&Field::Key);
+        if lacks_keys {
+            self.plan.fields.push(Field::Key);
+            self.field_names.push(None);
+        }
+        lacks_keys
     }
 }
 
@@ -118,6 +126,8 @@ pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Re
         None => (Sink::Best(ranking(block, &ties, &mut rows)?), None),
     };
     let joins = joins(&layout.lookups, &mut rows)?;
+    let operands = rows.all(&block.operands)?;
+    let operands = operands.into_iter().filter_map(|id| rows.program.0[id].field()).collect();
     let reads_records = rows.fields.keys().any(|field| matches!(field, Field::Path(..)));
     let mut passes = Vec::from_iter(scans.into_iter().map(|scan| pass(scan, &mut rows)));
     passes.resize_with(passes.len().max(1), Pass::default);
@@ -129,8 +139,7 @@ pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Re
         _ => rows.fields.into_iter().unzip(),
     };
     note_bounds(&mut rows.program, &mut rows.checks);
-    let checks =
-        Some(Checks { is_empty_text_a_value: stages.empty_is_value == Some(true), ..rows.checks });
+    let checks = Checks { is_empty_text_a_value: !stages.empty_is_null, ..rows.checks };
     let mut planned = Planned {
         aliases: block.aliases.clone(),
         plan: Plan { fields, program: rows.program, condition, sink, checks, joins },
@@ -142,7 +151,8 @@ pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Re
         passes,
         branches: rows.branches,
         has_types: stages.graph.typing.is_some(),
-        notices_empty_text: stages.empty_is_value != Some(false),
+        namespace_bytes: stored.map(|_| stages.namespace.len()),
+        operands,
     };
     if stored.is_some() {
         zones::attach(&mut planned.plan, &planned.branches);
@@ -259,7 +269,7 @@ fn pass((table, mut scan): (SourceId, Scan), rows: &mut Emitter<'_>) -> Pass {
         .hidden
         .drain(..)
         .take(room)
-        .map(|(field, warning)| (rows.field(field, None), warning))
+        .map(|(field, error)| (rows.field(field, None), error))
         .collect();
     let [mut expected, converted]: [BTreeSet<usize>; 2] = [&rows.expected, &rows.converted]
         .map(|all| all.iter().filter(|own| own.0 == table).map(|own| own.1).collect());

@@ -1,19 +1,19 @@
-//! Makes warnings of the remarks on a program. Each quotes a value and names a remedy.
+//! Judges the remarks on a program. Each error quotes a value, names its row if that is known, and says what to do.
 
 use crate::emit::Labels;
-use crate::error::excerpt;
+use crate::error::{Result, SqlError, excerpt};
 use crate::planner::Planned;
 use crate::sample::{Sample, Seen, places};
-use crate::warning::{Warning, counted};
+use crate::warning::Warning;
 use isotherm_pgtypes::SqlState;
 use isotherm_plan::batch::{Cell, Field};
 use isotherm_plan::expr::{Comparison, Expr, ExprId, Op, Program};
 use isotherm_plan::remarks::{Need, Topic};
 use isotherm_plan::sink::Function;
 use isotherm_plan::sink::Ranking;
-use isotherm_plan::value::{Value, is_hexadecimal};
+use isotherm_plan::value::{TextKind, Value, is_hexadecimal};
 use isotherm_plan::{Findings, Sink};
-use isotherm_types::limits::SQL_WARNINGS_MAX;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The program over rows or over groups, with what it has found.
@@ -26,12 +26,29 @@ pub(crate) struct Reviewed<'a> {
     fields: &'a [Field],
     field_names: &'a [Option<String>],
     findings: &'a Findings,
+    /// The fields whose values are only calculated with, so that their spellings do not matter.
+    operands: Option<&'a BTreeSet<usize>>,
+    /// The length of the namespace with which each key starts.
+    namespace_bytes: usize,
     /// With PostgreSQL's types it is settled what a text stands for.
     pub has_types: bool,
 }
 
 fn quoted(example: &[u8]) -> String {
     format!("'{}'", excerpt(String::from_utf8_lossy(example)))
+}
+
+const EMPTY_ADVICE: &str =
+    "write nullif(…, ''), or end the statement with SETTINGS empty_text = 'null'";
+
+/// Whether it depends on the other values of its column that a remark is an error.
+fn depends_on_column(topic: Topic, example: &[u8]) -> bool {
+    match topic {
+        Topic::IdAsNumber | Topic::UnequalWord(_) => true,
+        // Only a join has this: it has found a number or a time, and its table has only words.
+        Topic::Mismatch(Need::Number | Need::Time) => TextKind::of(example) == TextKind::Word,
+        _ => false,
+    }
 }
 
 /// What is wrong with a value, and what to do.
@@ -104,7 +121,15 @@ impl<'a> Reviewed<'a> {
         of_rows: &'a Findings,
         of_groups: &'a Findings,
     ) -> impl Iterator<Item = Self> {
-        let Planned { plan, labels, field_names, finish, .. } = planned;
+        let groups = planned.finish.as_ref().map(|(finish, labels)| Self {
+            has_types: planned.has_types,
+            ..Self::of_computed(&finish.program, &finish.ranking, labels, of_groups)
+        });
+        [Self::of_rows(planned, of_rows)].into_iter().chain(groups)
+    }
+
+    pub fn of_rows(planned: &'a Planned, findings: &'a Findings) -> Self {
+        let Planned { plan, labels, field_names, .. } = planned;
         let sorted = match &plan.sink {
             Sink::Best(ranking) | Sink::Firsts { ranking, .. } => {
                 ranking.sorted(&plan.program).collect()
@@ -118,20 +143,17 @@ impl<'a> Reviewed<'a> {
                 .collect(),
             Sink::Page { .. } => Vec::new(),
         };
-        let rows = Self {
+        Self {
             program: &plan.program,
             labels,
             sorted,
             fields: &plan.fields,
             field_names,
-            findings: of_rows,
+            findings,
+            operands: Some(&planned.operands),
+            namespace_bytes: planned.namespace_bytes.unwrap_or(0),
             has_types: planned.has_types,
-        };
-        let groups = finish.as_ref().map(|(finish, labels)| Self {
-            has_types: planned.has_types,
-            ..Self::of_computed(&finish.program, &finish.ranking, labels, of_groups)
-        });
-        [rows].into_iter().chain(groups)
+        }
     }
 
     /// A program that reads no stored fields.
@@ -148,23 +170,33 @@ impl<'a> Reviewed<'a> {
             fields: &[],
             field_names: &[],
             findings,
+            operands: None,
+            namespace_bytes: 0,
             has_types: false,
         }
     }
 
-    /// Whether a warning depends on what else a column has.
+    /// Whether an error depends on what else a column has.
     pub fn needs_sample(&self) -> bool {
-        let mut topics = self.findings.remarks.iter().map(|(_, topic, _)| topic);
-        topics.any(|topic| {
-            matches!(topic, Topic::EmptyText | Topic::IdAsNumber | Topic::UnequalWord(_))
-        }) || self.compared_versions().next().is_some()
+        self.findings.remarks.iter().any(|(_, topic, example)| depends_on_column(topic, example))
+            || self.compared_versions().next().is_some()
     }
 
-    /// Of the `samples`, the first that has a field tells what else is in it.
-    pub fn warnings(&self, samples: &[Arc<Sample>]) -> Vec<Warning> {
-        let mut warnings = Vec::from_iter(
-            self.findings.invalid.iter().map(|(id, count)| self.invalid(*id, *count)),
-        );
+    /// Whether it fails whatever the samples are, and only the keys of the rows could tell where.
+    pub fn fails_at_a_row(&self) -> bool {
+        let fails = |(subject, topic, example)| {
+            !matches!(topic, Topic::Broken)
+                && !depends_on_column(topic, example)
+                && self.judge(subject, topic, example, &[]).is_err()
+        };
+        !self.findings.invalid.is_empty() || self.findings.remarks.iter().any(fails)
+    }
+
+    /// Fails for the first value that makes the result wrong. Of the `samples`, the first that has a field tells what else is in it.
+    pub fn check(&self, samples: &[Arc<Sample>]) -> Result<Vec<Warning>> {
+        if let Some(id) = self.findings.invalid.keys().next() {
+            return Err(self.invalid(*id));
+        }
         let is_sampled_id = |(field, text): &(usize, &[u8])| {
             self.seen(*field, samples).is_some_and(|seen| {
                 !seen.places.is_empty() && (seen.has_ids || Cell::Plain(text).may_be_id())
@@ -174,12 +206,9 @@ impl<'a> Reviewed<'a> {
             .compared_versions()
             .filter(is_sampled_id)
             .map(|(field, text)| (field, Topic::IdAsNumber, text));
-        for (subject, topic, example) in self.findings.remarks.iter().chain(versions) {
-            if let Some(new) = self.warning(subject, topic, example, samples) {
-                new.add_to(&mut warnings, SQL_WARNINGS_MAX);
-            }
-        }
-        warnings
+        let all = self.findings.remarks.iter().chain(versions);
+        let judged = all.map(|(subject, topic, text)| self.judge(subject, topic, text, samples));
+        judged.filter_map(Result::transpose).collect()
     }
 
     /// The fields that must equal a text such as `'1.10'`, which the number 1.1 does.
@@ -237,116 +266,125 @@ impl<'a> Reviewed<'a> {
         }
     }
 
-    fn advice(&self, need: Need, example: &[u8]) -> &'static str {
-        if self.has_types { typed_advice(need, example) } else { advice(need, example) }
+    fn advice(&self, need: Need, example: &[u8]) -> String {
+        match need {
+            _ if self.has_types => typed_advice(need, example).to_owned(),
+            Need::Divisor | Need::Range => advice(need, example).to_owned(),
+            _ if example.is_empty() => format!("is empty text: {EMPTY_ADVICE}"),
+            _ => advice(need, example).to_owned(),
+        }
     }
 
-    fn invalid(&self, id: ExprId, count: u64) -> Warning {
+    fn shown_key(&self, key: &[u8]) -> String {
+        String::from_utf8_lossy(key.get(self.namespace_bytes..).unwrap_or_default()).into_owned()
+    }
+
+    /// An error about the example of a remark.
+    fn error(&self, state: SqlState, why: String, subject: usize, topic: Topic) -> SqlError {
+        let place = self.findings.remarks.key(subject, topic).map(|key| {
+            let is_declared = |expr: &Expr| matches!(expr, Expr::Call(Op::KeyMatches, _));
+            let others = match self.program.0.iter().any(is_declared) {
+                true => ", and `isotherm table check` lists all rows that do not fit",
+                false => "",
+            };
+            format!("; it fails at the key '{}'{others}", self.shown_key(key))
+        });
+        state.error(why + &place.unwrap_or_default()).into()
+    }
+
+    fn invalid(&self, id: ExprId) -> SqlError {
         let cause =
             self.findings.remarks.iter().find_map(|(subject, topic, example)| match topic {
-                Topic::Invalid(need) if subject == id => Some((need, example)),
-                // Beside numbers, `min` and `max` leave it out.
-                Topic::Word if subject == id => Some((Need::Number, example)),
+                Topic::Invalid(need) if subject == id => Some((topic, need, example)),
+                // Beside numbers, `min` and `max` cannot compare it.
+                Topic::Word if subject == id => Some((topic, Need::Number, example)),
                 _ => None,
             });
-        let state = match cause.map(|own| own.0) {
-            Some(Need::Divisor) => SqlState::DIVISION_BY_ZERO,
-            Some(Need::Range) => SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
-            Some(Need::Time | Need::Format) => SqlState::INVALID_DATETIME_FORMAT,
-            Some(Need::Zone | Need::Array) => SqlState::INVALID_PARAMETER_VALUE,
-            Some(Need::Number | Need::Integer | Need::Bool | Need::Uuid | Need::Json) => {
-                SqlState::INVALID_TEXT_REPRESENTATION
-            }
-            Some(Need::Unit) | None => SqlState::DATA_EXCEPTION,
-        };
-        let mut cause = cause
-            .map(|(need, example)| format!("; {} {}", quoted(example), self.advice(need, example)))
-            .unwrap_or_default();
-        if let Some(key) = self.findings.remarks.example(id, Topic::Row) {
-            let key = String::from_utf8_lossy(key);
-            cause += &format!(
-                "; it fails at the key '{key}', and `isotherm table check` lists all rows that do not fit"
-            );
-        }
-        let (label, values) =
-            (self.labels.get(&id).map_or("an expression", String::as_str), counted(count, "value"));
-        Warning::new(
-            "invalid_values",
-            count,
-            format!(
-                "{values} of {label} counted as null, because of a wrong type, a division by zero or a result out of range{cause}"
-            ),
-        ).or_error(state.error(format!("a value of {} cannot be computed{cause}", self.label(id))))
+        cause.map_or_else(
+            || {
+                let why = format!(
+                    "a value of {} cannot be computed, because of a wrong type or a result out of range: leave such values out with TRY_CAST",
+                    self.label(id)
+                );
+                SqlState::DATA_EXCEPTION.error(why).into()
+            },
+            |(topic, need, example)| self.not_computed(id, topic, need, example),
+        )
     }
 
-    fn warning(
+    fn not_computed(&self, id: ExprId, topic: Topic, need: Need, example: &[u8]) -> SqlError {
+        let state = match need {
+            Need::Divisor => SqlState::DIVISION_BY_ZERO,
+            Need::Range => SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
+            Need::Time | Need::Format => SqlState::INVALID_DATETIME_FORMAT,
+            Need::Zone | Need::Array => SqlState::INVALID_PARAMETER_VALUE,
+            Need::Number | Need::Integer | Need::Bool | Need::Uuid | Need::Json => {
+                SqlState::INVALID_TEXT_REPRESENTATION
+            }
+            Need::Unit => SqlState::DATA_EXCEPTION,
+        };
+        let (name, value, advice) = (self.label(id), quoted(example), self.advice(need, example));
+        let why = format!("a value of {name} cannot be computed; {value} {advice}");
+        self.error(state, why, id, topic)
+    }
+
+    /// Whether the first side of an equality also has values of the type of the second. `None` stands for words.
+    fn has_fitting(&self, equality: ExprId, kind: Option<Need>, samples: &[Arc<Sample>]) -> bool {
+        let seen = self.compared_field(equality).and_then(|field| self.seen(field, samples));
+        self.findings.remarks.example(equality, Topic::Typed).is_some()
+            || seen.is_some_and(|seen| seen.readings.contains(&kind))
+    }
+
+    fn judge(
         &self,
         subject: usize,
         topic: Topic,
         example: &[u8],
         samples: &[Arc<Sample>],
-    ) -> Option<Warning> {
+    ) -> Result<Option<Warning>> {
         const CASTS: &str = "write TRY_CAST(… AS DECIMAL) or TRY_CAST(… AS TIMESTAMP), or …::TEXT if bytes are meant";
-        const BROKEN: &str =
-            "look for NaN, a raw tab or a missing end in its _value, and write it again";
         let (remarks, value, name, field) = (
             &self.findings.remarks,
             quoted(example),
             self.label(subject),
             self.field_name(subject),
         );
-        let seen = self.seen(subject, samples);
-        let (code, message) = match topic {
-            Topic::Spellings | Topic::IdAsNumber if self.has_types => return None,
+        let why = match topic {
+            Topic::Spellings | Topic::IdAsNumber if self.has_types => return Ok(None),
             Topic::Broken => {
-                let message = format!(
-                    "all fields counted as null in {} without valid JSON, such as {value}: {BROKEN}",
-                    counted(remarks.broken_rows, "row")
+                let why = format!(
+                    "the row '{}' has no valid JSON: look for NaN, a raw tab or a missing end in its _value, and write it again, or leave it out by a condition on _key",
+                    self.shown_key(example)
                 );
-                let error = SqlState::INVALID_TEXT_REPRESENTATION.error(format!(
-                    "the row '{}' has no valid JSON: {BROKEN}, or leave it out by a condition on _key",
-                    String::from_utf8_lossy(example)
-                ));
-                return Some(
-                    Warning::new("broken_records", remarks.broken_rows, message).or_error(error),
-                );
-            }
-            // Among numbers, times or flags it is a gap.
-            Topic::EmptyText
-                if seen.is_none_or(|seen| {
-                    seen.readings.is_empty() || seen.readings.contains(&None)
-                }) =>
-            {
-                (
-                    "empty_text",
-                    format!(
-                        "the empty text '' in {field} counted as null: end the statement with SETTINGS empty_text = 'value' as the standard has it, or with SETTINGS empty_text = 'null' to keep this result without the warning"
-                    ),
-                )
+                return Err(SqlState::INVALID_TEXT_REPRESENTATION.error(why).into());
             }
             // Prices have the same places in all rows, and a column of ids has other text.
             Topic::IdAsNumber
                 if self.fields.get(subject) != Some(&Field::Value)
-                    && match is_hexadecimal(example) {
-                        true => seen?.readings.contains(&None),
-                        false => seen?.places.iter().any(|own| Some(*own) != places(example)),
-                    } =>
+                    && self.operands.is_none_or(|all| !all.contains(&subject))
+                    && self.seen(subject, samples).is_some_and(|seen| {
+                        match is_hexadecimal(example) {
+                            true => seen.readings.contains(&None),
+                            false => seen.places.iter().any(|own| Some(*own) != places(example)),
+                        }
+                    }) =>
             {
-                (
-                    "several_spellings",
-                    format!(
-                        "{value} in {field} was read as a number, which has other spellings too: write {field}::TEXT for ids and versions, or else {field}::DECIMAL"
-                    ),
+                format!(
+                    "{value} in {field} would be read as a number, which has other spellings too: write {field}::TEXT for ids and versions, or else {field}::DECIMAL"
                 )
             }
+            // A word is unequal to every number and time, so that is only a mistake if no value could be equal.
             Topic::UnequalWord(need)
-                if !self.has_types
-                    && self
-                        .compared_field(subject)
-                        .and_then(|field| self.seen(field, samples))
-                        .is_some_and(|seen| seen.readings.contains(&Some(need))) =>
+                if !self.has_types && self.has_fitting(subject, Some(need), samples) =>
             {
-                return None;
+                return Ok(None);
+            }
+            Topic::Mismatch(_)
+                if !self.has_types
+                    && depends_on_column(topic, example)
+                    && self.has_fitting(subject, None, samples) =>
+            {
+                return Ok(None);
             }
             Topic::Placeholder
                 if remarks.example(subject, Topic::Spelled).is_some()
@@ -354,91 +392,64 @@ impl<'a> Reviewed<'a> {
                         == remarks.example(subject, Topic::LastLayout)
                     && remarks.example(subject, Topic::Typed).is_none() =>
             {
-                (
-                    "text_order",
-                    format!(
-                        "in {name}, {value} was ordered among numbers or times by its bytes: {CASTS}"
-                    ),
+                format!(
+                    "in {name}, {value} would be ordered among numbers or times by its bytes: {CASTS}"
                 )
             }
-            Topic::Mismatch(need) | Topic::UnequalWord(need) => (
-                "type_mismatch",
-                format!(
-                    "in {name}, values of different types counted as unequal; {value} {}",
-                    self.advice(need, example)
-                ),
+            Topic::Mismatch(need) | Topic::UnequalWord(need) => format!(
+                "in {name}, values of different types are compared; {value} {}",
+                self.advice(need, example)
             ),
-            Topic::Spellings => (
-                "several_spellings",
-                format!(
-                    "in {name}, spellings of {value} counted as different values: cast them to DECIMAL, TIMESTAMP or BOOLEAN, or to TEXT if they do differ"
-                ),
+            Topic::Spellings => format!(
+                "in {name}, spellings of {value} would count as different values: cast them to DECIMAL, TIMESTAMP or BOOLEAN, or to TEXT if they do differ"
             ),
-            Topic::FormattedDate => (
-                "text_order",
-                format!(
-                    "in {name}, {value} was compared as text and not as a date: write a constant like '2026-11-08', read a field as in strptime(…, '%m/%d/%Y'), or write …::TEXT if bytes are meant"
-                ),
+            Topic::FormattedDate => format!(
+                "in {name}, {value} would be compared as text and not as a date: write a constant like '2026-11-08', read a field as in strptime(…, '%m/%d/%Y'), or write …::TEXT if bytes are meant"
             ),
-            Topic::FormattedNumber => (
-                "text_order",
-                format!(
-                    "in {name}, {value} was compared as text and not as a number: store it without units and separators, or write …::TEXT if bytes are meant"
-                ),
+            Topic::FormattedNumber => format!(
+                "in {name}, {value} would be compared as text and not as a number: store it without units and separators, or write …::TEXT if bytes are meant"
             ),
             Topic::ByteOrder => {
-                ("text_order", format!("in {name}, {value} was compared by its bytes: {CASTS}"))
+                format!("in {name}, {value} would be compared by its bytes: {CASTS}")
             }
-            Topic::FirstLayout => {
-                let other = quoted(
-                    remarks
-                        .example(subject, Topic::LastLayout)
-                        .filter(|other| *other != example)?,
-                );
-                (
-                    "text_order",
-                    format!(
-                        "{name} was ordered by its bytes, which can be wrong for texts such as {value} and {other}: {CASTS}"
-                    ),
+            Topic::FirstLayout
+                if let Some(other) = remarks.example(subject, Topic::LastLayout)
+                    && other != example =>
+            {
+                format!(
+                    "{name} would be ordered by its bytes, which can be wrong for texts such as {value} and {}: {CASTS}",
+                    quoted(other)
                 )
             }
             Topic::Word
                 if remarks.example(subject, Topic::Typed).is_some()
                     && self.sorted.contains(&subject) =>
             {
-                (
-                    "text_order",
-                    format!(
-                        "in {name}, text such as {value} counted as greater than all numbers and times: {CASTS}"
-                    ),
+                format!(
+                    "in {name}, text such as {value} would count as greater than all numbers and times: {}",
+                    if example.is_empty() { EMPTY_ADVICE } else { CASTS }
                 )
             }
+            // They would take the value for a missing one.
             Topic::Invalid(need)
                 if !self.has_types
-                    && !self.findings.invalid.contains_key(&subject)
                     && let Some(Expr::Call(Op::IsNull | Op::Coalesce, _)) =
                         self.program.0.get(subject) =>
             {
-                (
-                    "invalid_values",
-                    format!(
-                        "in {name}, a value that cannot be computed counted as a missing one; {value} {}",
-                        advice(need, example)
-                    ),
-                )
+                return Err(self.not_computed(subject, topic, need, example));
             }
-            Topic::ArrayLength => (
-                "array_length",
-                format!(
+            Topic::ArrayLength => {
+                let message = format!(
                     "length counted the characters of arrays such as {value}: write array_length(…) for their elements, or length(…::TEXT)"
-                ),
-            ),
-            Topic::NoCapital => (
-                "unchanged_letter",
-                format!(
+                );
+                return Ok(Some(Warning::new("array_length", 0, message)));
+            }
+            Topic::NoCapital => {
+                let message = format!(
                     "upper left a letter of {value} as it is, because its capital is several letters: use lower to compare texts"
-                ),
-            ),
+                );
+                return Ok(Some(Warning::new("unchanged_letter", 0, message)));
+            }
             Topic::EmptyText
             | Topic::IdAsNumber
             | Topic::Invalid(_)
@@ -447,9 +458,10 @@ impl<'a> Reviewed<'a> {
             | Topic::Placeholder
             | Topic::Word
             | Topic::Row
-            | Topic::LastLayout => return None,
+            | Topic::FirstLayout
+            | Topic::LastLayout => return Ok(None),
         };
-        Some(Warning::new(code, 0, message))
+        Err(self.error(SqlState::DATATYPE_MISMATCH, why, subject, topic))
     }
 
     fn compared_field(&self, comparison: ExprId) -> Option<usize> {

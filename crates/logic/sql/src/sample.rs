@@ -1,4 +1,4 @@
-//! The fields of the first rows of a prefix, for `*`, `DESCRIBE`, ambiguous names and warnings. They never decide how a value is read.
+//! The fields of the first rows of a prefix, for `*`, `DESCRIBE`, ambiguous names and errors. They never decide how a value is read.
 
 use crate::error::excerpt;
 use indexmap::IndexMap;

@@ -6,6 +6,7 @@ use crate::error::{Result, refuse};
 use crate::graph::{Graph, Node, NodeId};
 use crate::span_set::SpanSet;
 use crate::table_name::prefix_of;
+use crate::unknown::table_of;
 use isotherm_plan::expr::{Comparison, Op, Pattern};
 use isotherm_plan::value::Value;
 use isotherm_schema::{Table, Tables};
@@ -28,6 +29,8 @@ pub(crate) struct Keys {
     pub parts: SpanSet,
     /// The span before it was narrowed.
     pub whole: Option<KeyRange>,
+    /// The [table](table_of) that the prefix is a part of. Its keys show whether it exists, and which columns it has.
+    pub table_span: Option<KeyRange>,
     pub is_narrowed: bool,
     /// With its name.
     pub declared: Option<(String, Arc<Table>)>,
@@ -53,6 +56,7 @@ impl Keys {
             span: whole.clone(),
             parts: SpanSet::of(whole.clone()),
             whole,
+            table_span: Some(KeyRange::prefix(&[namespace, table_of(&prefix)].concat())),
             table: Some(String::from_utf8_lossy(&prefix).into_owned()),
             is_narrowed: false,
             declared: None,

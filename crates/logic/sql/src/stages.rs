@@ -1,7 +1,7 @@
 //! A statement whose names are resolved: a list of stages, each of which can read stored tables and the results of earlier ones.
 
 use crate::condition::Condition;
-use crate::error::excerpt;
+use crate::error::{SqlError, excerpt};
 use crate::graph::{Graph, NodeId, SourceId, StageId};
 use crate::span::Keys;
 use crate::warning::Warning;
@@ -10,7 +10,9 @@ use isotherm_pgtypes::{Description, Type};
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::Op;
 use isotherm_plan::value::tuple::Direction;
+use isotherm_schema::Tables;
 use isotherm_types::{Key, KeyRange};
+use std::sync::Arc;
 
 #[derive(Default)]
 pub(crate) struct Stages {
@@ -23,10 +25,9 @@ pub(crate) struct Stages {
     /// See [`Cursor::column_types`](crate::Cursor::column_types).
     pub types: Vec<Option<Type>>,
     pub namespace: Key,
-    /// What `SETTINGS empty_text` says.
-    pub empty_is_value: Option<bool>,
-    /// See [`Lowering::reads_declared`](crate::lower::Lowering::reads_declared).
-    pub reads_declared: bool,
+    pub tables: Arc<Tables>,
+    /// Set by `SETTINGS empty_text = 'null'`.
+    pub empty_is_null: bool,
     /// About the statement itself, whatever the rows are.
     pub warnings: Vec<Warning>,
 }
@@ -47,10 +48,10 @@ pub(crate) struct Scan {
     pub authorized: Option<KeyRange>,
     /// What `*` stands for, if that is a part of a result.
     pub starred: Vec<Field>,
-    /// The fields that exist in PostgreSQL's dialect even if none of the rows that are read has them.
+    /// The fields that exist even if none of the rows that are read has them.
     pub described: IndexSet<Field>,
-    /// The fields that a name was not taken for, each with the warning that is due if a row has it.
-    pub hidden: IndexMap<Field, Warning>,
+    /// The fields that a name was not taken for, each with the error that is due if a row has it.
+    pub hidden: IndexMap<Field, SqlError>,
 }
 
 pub(crate) struct Stage {
@@ -96,6 +97,8 @@ pub(crate) struct Block {
     pub limit: Option<u64>,
     /// The aliases that are not also a field of their own expression.
     pub aliases: Vec<String>,
+    /// The outputs that a join fetches only to calculate with them.
+    pub operands: Vec<NodeId>,
 }
 
 #[derive(Clone)]

@@ -12,6 +12,7 @@ use crate::span::Keys;
 use crate::syntax::Syntax;
 use crate::table_name::prefix_of;
 use crate::table_search::TableSearch;
+use crate::unknown::Undeclared;
 use crate::warning::Warning;
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Datum, Scalar, SqlState, Type};
@@ -113,6 +114,13 @@ impl Statement {
         })
     }
 
+    /// The tables that it names, and that are not declared.
+    pub fn prefix_tables(&self) -> impl Iterator<Item = Undeclared> {
+        let Context { namespace, tables, .. } = &self.context;
+        let named = self.tables.iter().filter(|_| self.search.is_none());
+        named.filter_map(|keys| Undeclared::of(keys, namespace, tables))
+    }
+
     /// All keys of the first table that PostgreSQL's dialect refuses because it is not declared, and that refusal.
     pub fn undeclared(&self) -> Option<(KeyRange, SqlError)> {
         if self.context.postgres.is_none() || self.search.is_some() {
@@ -150,7 +158,7 @@ impl Statement {
     fn plan_with(&self, samples: &Samples, types: &mut [Option<Type>]) -> Result<Planning> {
         match &self.parsed {
             Parsed::Query(_, query) => on_own_stack(|| self.plan_query(query, samples, types)),
-            Parsed::Describe(_) => Ok(describe(&self.tables[0], samples)),
+            Parsed::Describe(_) => Ok(describe(&self.tables[0], samples, &self.context)),
             Parsed::ShowTables(_) => match &self.search {
                 Some(search) if search.next_read().is_none() => {
                     let warnings = Vec::from_iter(search.warning());
@@ -176,11 +184,11 @@ impl Statement {
             Syntax::new(self.context.postgres.is_some(), self.context.namespace.clone());
         let select = syntax.query(query)?;
         let reads_declared = self.tables.iter().any(|keys| keys.declared.is_some());
-        let empty_is_value = syntax.empty_is_value.or(reads_declared.then_some(true));
+        let empty_is_null = syntax.empty_is_null;
         let (mut context, samples) = (self.context.clone(), samples.clone());
         context.postgres.iter_mut().for_each(|own| own.types = types.into());
         let mut binder = Binder::new(
-            Lowering { samples, empty_is_value, reads_declared, ..Lowering::new(context) },
+            Lowering { samples, empty_is_null, reads_declared, ..Lowering::new(context) },
             &self.tables,
         );
         let stages = binder.statement(&select);
@@ -215,7 +223,7 @@ fn value_bytes(value: &Datum) -> usize {
     }
 }
 
-fn describe(keys: &Keys, samples: &Samples) -> Planning {
+fn describe(keys: &Keys, samples: &Samples, context: &Context) -> Planning {
     if let Some((_, table)) = &keys.declared {
         let rows = declared::description(table);
         return Planning::Ready(Cursor::of_list(&Sample::DESCRIPTION, rows, Vec::new()).into());
@@ -223,8 +231,12 @@ fn describe(keys: &Keys, samples: &Samples) -> Planning {
     let Some(sample) = keys.span.as_ref().and_then(|span| samples.get(span)) else {
         return Planning::NeedsSamples(Vec::from_iter(keys.span.clone()));
     };
-    let mut warnings = Vec::from_iter(Warning::empty(keys).filter(|_| sample.rows() == 0));
+    let empty = (sample.rows() == 0).then_some(keys);
+    let mut warnings = Vec::from_iter(empty.and_then(Warning::empty));
     warnings.extend(sample.is_partial().then(|| Warning::sampled(sample.rows())));
     let rows = sample.describe().map(Vec::from).collect();
-    Planning::Ready(Cursor::of_list(&Sample::DESCRIPTION, rows, warnings).into())
+    let mut cursor = Cursor::of_list(&Sample::DESCRIPTION, rows, warnings);
+    cursor.described =
+        empty.and_then(|keys| Undeclared::of(keys, &context.namespace, &context.tables));
+    Planning::Ready(cursor.into())
 }

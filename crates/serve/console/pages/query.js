@@ -17,11 +17,11 @@ const draft = { sql: "", isLive: false, view: "table" };
 class Refusal extends Error {}
 
 /**
- * The results of one request.
+ * The results of one request. While the rows make a live statement fail, an error takes the place of its result.
  * @param {string} sql
  * @param {boolean} live
  * @param {AbortSignal} signal
- * @returns {AsyncGenerator<Result>}
+ * @returns {AsyncGenerator<Result & { error?: string }>}
  */
 export async function* results(sql, live, signal) {
     const headers = { "content-type": "application/json" };
@@ -33,7 +33,7 @@ export async function* results(sql, live, signal) {
     for await (const line of lines(response)) {
         if (line === "") continue;
         const result = JSON.parse(line);
-        if (result.error !== undefined) throw result.is_temporary ? new Error(result.error) : new Refusal(result.error);
+        if (result.error !== undefined && result.at === undefined) throw result.is_temporary ? new Error(result.error) : new Refusal(result.error);
         yield result;
         if (!live) return;
     }
@@ -100,7 +100,7 @@ export function query(root, linked) {
         summarize();
         if (!result) return;
         if (result.is_unchecked) {
-            const why = "Warning: the statement was not read to its end, so its warnings are unknown. Add LIMIT 1000, or use isotherm sql.";
+            const why = "Warning: the statement was not read to its end, so it could still fail. Add LIMIT 1000, or use isotherm sql.";
             warnings.append(element("p", { class: "warning" }, why));
         }
         if (view.value === "chart" && result.rows.length > 0) {
@@ -132,7 +132,13 @@ export function query(root, linked) {
             try {
                 for await (const next of results(sql, isLive, signal)) {
                     if (signal.aborted) return;
-                    result = next;
+                    result = next.error === undefined ? next : undefined;
+                    errors.replaceChildren(...(result ? [] : [element("pre", { class: "bad", role: "alert" }, next.error)]));
+                    if (!result) {
+                        say("The query is live, and goes on when the rows are mended.", true);
+                        draw();
+                        continue;
+                    }
                     const earlier = course.filter(({ at_ms, columns }) => at_ms < next.at_ms && columns.length === next.columns.length);
                     course = isLive && isOneRowOfNumbers(next) ? [...earlier, next].slice(-COURSE_MAX) : [];
                     say("The query is live.");

@@ -5,6 +5,7 @@
 //! because its result depends on the rights.
 //!
 //! The request is `{"sql": "…", "live": true}`. The response has a line of JSON for each result, and ends after an error.
+//! Only an error of a live statement that has a timestamp takes the place of a result.
 //! Empty lines show that the statement is still running.
 
 use crate::json;
@@ -13,7 +14,7 @@ use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt, stream};
-use isotherm_client::{Client, ErrorKind, Refresh, Sql, SqlValue};
+use isotherm_client::{Client, ClientError, ErrorKind, QueryStream, Refresh, Sql, SqlValue};
 use isotherm_gateway::{GatewayError, TableSearch, authorize_statement};
 use isotherm_net::Peer;
 use isotherm_transport::Principal;
@@ -35,7 +36,7 @@ const ROWS_BYTES_MAX: usize = 2 << 20;
 /// A character can take six in JSON.
 const REQUEST_BYTES_MAX: usize = 6 * SQL_BYTES_MAX + 64;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Warnings follow the last row. For their sake, rows that are not shown are read for so long.
+/// A later row can show that the first ones are wrong, so rows that are not shown are read for this long.
 const REST_TIMEOUT: Duration = Duration::from_secs(1);
 const KEEP_ALIVE_EVERY: Duration = Duration::from_millis(500);
 
@@ -96,9 +97,15 @@ pub async fn run(State(queries): State<Arc<Queries>>, request: Request) -> Respo
     };
     let user = viewer.peer().map(|peer| peer.name.clone());
     let (client, sql) = (queries.client.for_user(user), sql.to_owned());
-    let statement =
-        Statement { refresh: Refresh::new(client.clone()), client, sql, viewer, last: None };
-    let lines = lines(statement, is_live).map(move |line| {
+    let statement = Statement {
+        refresh: Refresh::new(client.clone()),
+        client,
+        sql,
+        viewer,
+        is_live,
+        last: None,
+    };
+    let lines = lines(statement).map(move |line| {
         let _counted = &place;
         Ok::<_, Infallible>(line)
     });
@@ -113,10 +120,12 @@ struct Shown {
     rows: Vec<String>,
     bytes: usize,
     is_cut: bool,
-    /// The statement was not read to its end, so its warnings are unknown.
+    /// The statement was not read to its end, so it could still have failed.
     is_unchecked: bool,
     /// Codes and messages.
     warnings: Vec<(String, String)>,
+    /// Why a live statement has no result at this time.
+    error: Option<String>,
 }
 
 impl Shown {
@@ -144,11 +153,15 @@ impl Shown {
     fn says_the_same(&self, other: &Self) -> bool {
         let [codes, others] = [self, other].map(|of| of.warnings.iter().map(|(code, _)| code));
         (&self.columns, &self.rows, self.is_cut) == (&other.columns, &other.rows, other.is_cut)
-            && self.is_unchecked == other.is_unchecked
+            && (self.is_unchecked, &self.error) == (other.is_unchecked, &other.error)
             && codes.eq(others)
     }
 
     fn line(&self) -> String {
+        if let Some(error) = &self.error {
+            let (at, at_ms) = (json::digits(self.at.get()), self.at.physical_ms());
+            return format!("{{\"at\":{at},\"at_ms\":{at_ms},\"error\":{}}}\n", json!(error));
+        }
         let warnings = self.warnings.iter();
         let warnings: Value =
             warnings.map(|(code, message)| json!({"code": code, "message": message})).collect();
@@ -182,6 +195,7 @@ struct Statement {
     sql: String,
     viewer: Principal,
     refresh: Refresh,
+    is_live: bool,
     last: Option<Shown>,
 }
 
@@ -208,7 +222,23 @@ impl Statement {
     ) -> Result<Shown, GatewayError> {
         let client =
             declared.map_or_else(|| self.client.clone(), |own| self.client.with_tables(own));
-        let mut result = client.query_stream(Sql::new(&self.sql).at(at)).await?;
+        // A mistake in the text shows in the first plan. Any other can be mended in the rows.
+        let error = match client.query_stream(Sql::new(&self.sql).at(at)).await {
+            Err(error) if self.last.is_none() => return Err(error.into()),
+            Err(error) => error,
+            Ok(result) => match self.read(result).await {
+                Ok(shown) => return Ok(shown),
+                Err(error) => error,
+            },
+        };
+        if self.is_live && error.kind == ErrorKind::Invalid {
+            return Ok(Shown { at, error: Some(error.message), ..Shown::default() });
+        }
+        Err(error.into())
+    }
+
+    async fn read(&mut self, mut result: QueryStream) -> Result<Shown, ClientError> {
+        let at = result.at();
         let mut shown = Shown { at, columns: result.columns().to_vec(), ..Shown::default() };
         while !shown.is_cut
             && let Some(rows) = result.next_rows().await?
@@ -217,9 +247,16 @@ impl Statement {
         }
         // A live statement would read in vain again, and its pauses grow with the time that it takes.
         if self.last.as_ref().is_none_or(|last| !last.is_unchecked) {
-            // A failure among the other rows does not make the shown ones wrong.
-            let rest = async { while let Ok(Some(_)) = result.next_rows().await {} };
-            let _ = timeout(REST_TIMEOUT, rest).await;
+            let rest = async {
+                while result.next_rows().await?.is_some() {}
+                Ok::<_, ClientError>(())
+            };
+            // That other rows are unavailable does not make the shown ones wrong.
+            if let Ok(Err(error)) = timeout(REST_TIMEOUT, rest).await
+                && error.kind == ErrorKind::Invalid
+            {
+                return Err(error);
+            }
         }
         shown.is_unchecked = result.summary().is_none();
         let warnings = result.summary().into_iter().flat_map(|summary| summary.warnings.clone());
@@ -240,11 +277,11 @@ impl Statement {
 }
 
 /// The lines of the response. Dropping them ends the statement.
-fn lines(statement: Statement, is_live: bool) -> impl Stream<Item = String> {
+fn lines(statement: Statement) -> impl Stream<Item = String> {
     let results = stream::unfold(Some(statement), move |statement| async move {
         let mut statement = statement?;
         Some(match statement.next_line().await {
-            Ok(line) => (line, is_live.then_some(statement)),
+            Ok(line) => (line, statement.is_live.then_some(statement)),
             Err(error) => (failure_line(&error), None),
         })
     });

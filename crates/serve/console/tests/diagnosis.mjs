@@ -258,12 +258,18 @@ test("a live query resumes after its process has restarted, and ends with its pa
     run("put", "shop/2", "42");
     await sees("#result td", /^742$/);
     await until("a new state", () => page.isHidden("#notice"));
+    run("put", "shop/2", "N/A");
+    await sees("[role=alert]", "at the key 'shop/2'");
+    assert.equal(await page.locator("#result td").count(), 0);
+    run("put", "shop/2", "43");
+    await sees("#result td", /^743$/);
+    assert.equal(await page.locator("[role=alert]").count(), 0);
 
     bench("get --prefix many/ --keys 1100 --rate 1 --accept-delays");
     await ask("SELECT _key FROM many");
     await sees("#query-state", "Only the first 1,000 rows are shown");
     await ask("SELECT _key, nowhere FROM many");
-    await sees(".warning", /nowhere|warnings are unknown/);
+    await sees(".warning, [role=alert]", /nowhere|could still fail/);
     const aborted = page.waitForEvent("requestfailed", (request) => request.url().endsWith("/api/query"));
     await page.click("nav >> text=Nodes");
     await aborted;

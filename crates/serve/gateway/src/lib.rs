@@ -24,6 +24,7 @@ mod samples;
 mod spans;
 mod spill;
 mod sql;
+mod sql_check;
 mod sql_step;
 mod statement_costs;
 mod statement_text;

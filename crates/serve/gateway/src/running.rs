@@ -6,6 +6,7 @@ use crate::error::GatewayError;
 use crate::statement_costs::{StatementCost, StatementCosts};
 use isotherm_client::{ErrorKind, QueryId, QueryTag};
 use isotherm_net::Role;
+use isotherm_sql::without_constants;
 use isotherm_transport::Principal;
 use isotherm_types::activity::Activity;
 use isotherm_types::limits::{QUERIES_LISTED_MAX, QUERY_TAG_BYTES_MAX, cut_to};
@@ -94,6 +95,15 @@ fn bounded(mut text: String) -> String {
     text
 }
 
+/// A constant can be personal data, and nothing erases a log.
+fn logged_text(text: &str) -> String {
+    match text.strip_prefix("aggregate ").map(|rest| rest.split_once(" where ")) {
+        None => without_constants(text),
+        Some(Some((before, _))) => format!("aggregate {before} where …"),
+        Some(None) => text.to_owned(),
+    }
+}
+
 /// The user that a request is about. Only a sender with at least the role `trusted` can name another one.
 fn user_of(sender: &Principal, trusted: Role, named: Option<String>) -> Option<String> {
     let own = sender.peer().filter(|peer| peer.role < trusted).map(|peer| peer.name.to_string());
@@ -101,7 +111,7 @@ fn user_of(sender: &Principal, trusted: Role, named: Option<String>) -> Option<S
 }
 
 impl RunningQueries {
-    /// Passes each slow query to `log` when it ends, with the number of those that were left out before it.
+    /// Passes each slow query to `log` when it ends, without its constants, and with the number of those that were left out before it.
     pub fn log_with(&self, log: fn(&QueryTag, u64)) {
         self.0.lock().log = Some(log);
     }
@@ -259,7 +269,8 @@ impl Drop for Running {
             return;
         };
         drop(state);
-        log(&self.tag(), unlogged);
+        let tag = self.tag();
+        log(&QueryTag { text: logged_text(&tag.text), ..tag }, unlogged);
     }
 }
 
@@ -318,6 +329,20 @@ mod tests {
         all.learn(&BTreeMap::from([("query.time_max".to_owned(), "9s".to_owned())]));
         let running = [1, 100].map(|id| all.register(of_ada(id), &Principal::default(), true));
         assert_eq!(running.each_ref().map(is_stopped), [true, false]);
+    }
+
+    #[test]
+    fn slow_query_is_logged_without_its_constants() {
+        static LOGGED: Mutex<Vec<String>> = Mutex::new(Vec::new());
+        let all = RunningQueries::default();
+        all.learn(&BTreeMap::from([("query.log_after".to_owned(), "1s".to_owned())]));
+        all.log_with(|tag, _| LOGGED.lock().push(tag.text.clone()));
+        let texts = ["SELECT n FROM t WHERE mail = 'ada'", "aggregate count where json:mail = ada"];
+        for (id, text) in (1..).zip(texts) {
+            let tag = QueryTag { text: text.to_owned(), ..of_ada(id) };
+            drop(all.register(tag, &Principal::default(), true));
+        }
+        assert_eq!(*LOGGED.lock(), ["SELECT n FROM t WHERE mail = ?", "aggregate count where …"]);
     }
 
     #[test]

@@ -7,28 +7,31 @@ use isotherm_client::ScanOptions;
 use isotherm_sql::Sample;
 use isotherm_types::{KeyRange, Timestamp};
 
-/// The sample of `span`. The first `namespace_bytes` of each key are no part of `_key`.
+/// The sample of `spans`. The first `namespace_bytes` of each key are no part of `_key`.
 pub(crate) async fn read_sample(
     gateway: &Gateway,
-    span: KeyRange,
+    spans: Vec<KeyRange>,
     at: Timestamp,
     namespace_bytes: usize,
 ) -> Result<Sample, GatewayError> {
     let (limit, at) = (Some(Sample::ROWS_MAX), Some(at));
-    let mut scan = gateway.client.scan(ScanOptions { span, limit, at, ..ScanOptions::default() });
     let mut sample = Sample::default();
-    while !sample.is_full()
-        && let Some(page) = scan.next_entries().await?
-    {
-        let bytes = page.entries.iter().map(|(key, row)| key.len() + row.value.len());
-        let _memory = gateway.try_reserve(bytes.sum(), 0)?;
-        let add = move || {
-            for (key, row) in &page.entries {
-                sample.add(&key[namespace_bytes..], &row.value, row.kind);
-            }
-            Ok(sample)
-        };
-        sample = off_thread(add).await?;
+    for span in spans {
+        let mut scan =
+            gateway.client.scan(ScanOptions { span, limit, at, ..ScanOptions::default() });
+        while !sample.is_full()
+            && let Some(page) = scan.next_entries().await?
+        {
+            let bytes = page.entries.iter().map(|(key, row)| key.len() + row.value.len());
+            let _memory = gateway.try_reserve(bytes.sum(), 0)?;
+            let add = move || {
+                for (key, row) in &page.entries {
+                    sample.add(&key[namespace_bytes..], &row.value, row.kind);
+                }
+                Ok(sample)
+            };
+            sample = off_thread(add).await?;
+        }
     }
     Ok(sample)
 }

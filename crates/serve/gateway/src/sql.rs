@@ -11,6 +11,7 @@ use crate::responses::ResponseSender;
 use crate::running::Running;
 use crate::samples::read_sample;
 use crate::spill::SpillSpace;
+use crate::sql_check::{check_readable, confirm, readable};
 use crate::sql_step::{Execution, Step};
 use crate::statement_text::{
     PLAN_BYTES_PER_CHARACTER, TREE_BYTES_PER_CHARACTER, Text, TextMemory, off_thread,
@@ -63,7 +64,7 @@ pub struct SqlRequest {
 /// What is known after the last row.
 #[derive(Debug)]
 pub struct SqlSummary {
-    /// What a user should know about the result.
+    /// What a user may want to know about the result.
     pub warnings: Vec<Warning>,
     /// Number of rows that were read because no index had their result.
     pub rows_read: u64,
@@ -85,6 +86,7 @@ pub struct SqlRun {
     pub(crate) running: Arc<Running>,
     /// The authorized keys.
     spans: Vec<KeyRange>,
+    sender: Principal,
     text: Arc<Text>,
     pub(crate) mode: Mode,
     is_explained: bool,
@@ -94,6 +96,10 @@ pub struct SqlRun {
     /// `None` once it was tried.
     spill: Option<Arc<SpillSpace>>,
     samples: Samples,
+    /// The tables that are known to exist, although they have shown no row.
+    confirmed: Vec<KeyRange>,
+    /// Set when the whole result has passed its check.
+    warnings: Option<Vec<Warning>>,
     work: WorkDone,
     memory: TextMemory,
     samples_memory: Vec<BytesHeld>,
@@ -136,6 +142,7 @@ pub async fn authorize_statement(
         Some(search) => find_tables(client, search, at, sender).await?,
         None => statement = Authorized::new(statement, sender)?.into_inner(),
     }
+    check_readable(&statement, sender)?;
     Ok((statement, digest))
 }
 
@@ -204,6 +211,7 @@ impl Gateway {
             account: self.pacer().current_or(Class::Queries),
             running,
             spans,
+            sender: sender.clone(),
             text,
             mode: statement.mode(),
             is_explained: false,
@@ -211,6 +219,8 @@ impl Gateway {
             execution: None,
             spill: self.spill.clone(),
             samples: Samples::default(),
+            confirmed: Vec::new(),
+            warnings: None,
             work: WorkDone::default(),
             memory,
             samples_memory: Vec::new(),
@@ -269,11 +279,6 @@ impl SqlRun {
 
     pub(crate) fn cursor(&self) -> Result<&Cursor, GatewayError> {
         Ok(&self.execution.as_ref().ok_or_else(interrupted)?.cursor)
-    }
-
-    /// The warnings about the rows so far.
-    pub(crate) fn warnings(&self) -> Result<Vec<Warning>, GatewayError> {
-        Ok(self.cursor()?.warnings(&self.samples))
     }
 
     /// Sends a part of its result. Returns whether it should go on.
@@ -350,6 +355,7 @@ impl SqlRun {
     }
 
     /// As many further rows as fit into a message, at least one; `None` at the end. `convert` runs on another thread.
+    /// The result is whole only when it has ended, because a later row can still make it fail.
     pub async fn next_rows<T: Send + 'static>(
         &mut self,
         convert: fn(Vec<Vec<Value>>) -> T,
@@ -401,13 +407,42 @@ impl SqlRun {
                 Step::Advanced(execution, rows) => {
                     self.execution = Some(execution);
                     if rows.is_some() {
+                        Box::pin(self.check()).await?;
                         return Ok(rows);
                     }
                 }
                 Step::GaveWay(memory) => Box::pin(self.begin_again(*memory)).await?,
             }
         }
-        Ok(None)
+        Box::pin(self.check()).await.map(|_| None)
+    }
+
+    /// Fails if a name or a value makes the rows so far wrong. Otherwise it returns their warnings.
+    async fn check(&mut self) -> Result<Vec<Warning>, GatewayError> {
+        if let Some(warnings) = &self.warnings {
+            return Ok(warnings.clone());
+        }
+        for table in self.cursor()?.unconfirmed_tables() {
+            if !self.confirmed.contains(&table.span) {
+                let span = table.span.clone();
+                let probe = confirm(&self.gateway.client, table, self.at(), &self.sender);
+                self.reader.protect_during(probe).await??;
+                self.confirmed.push(span);
+            }
+        }
+        let sampled = self.cursor()?.sampled();
+        let is_quick = sampled.is_empty() && !self.cursor()?.has_stages();
+        self.sample(sampled).await?;
+        let (execution, samples) =
+            (self.execution.take().ok_or_else(interrupted)?, self.samples.clone());
+        let check = move || execution.cursor.check(&samples).map(|all| (all, execution));
+        let (warnings, execution) = match is_quick {
+            true => check().map_err(|error| GatewayError::Statement(error.into()))?,
+            false => off_thread(check).await?,
+        };
+        self.warnings = execution.cursor.is_done().then(|| warnings.clone());
+        self.execution = Some(execution);
+        Ok(warnings)
     }
 
     /// Reads what the cursor asks for, if anything, and lets it work.
@@ -425,9 +460,6 @@ impl SqlRun {
                     .reader
                     .read(plan, spans, cursor.copies(), memory, self.running.tag())
                     .await;
-                if read.as_ref().is_err_and(PlanReader::is_too_new) && cursor.fall_back() {
-                    return Ok(Step::Advanced(execution, None));
-                }
                 let Some(read) = read.map_err(read_failed)? else {
                     return off_thread(move || Ok(execution.give_way())).await;
                 };
@@ -448,15 +480,7 @@ impl SqlRun {
 
     /// Ends the statement, after its last rows.
     pub async fn summary(mut self) -> Result<SqlSummary, GatewayError> {
-        let cursor = self.execution.take().ok_or_else(interrupted)?.cursor;
-        let sampled = cursor.sampled();
-        let is_quick = sampled.is_empty() && !cursor.has_stages();
-        self.sample(sampled).await?;
-        let samples = std::mem::take(&mut self.samples);
-        let warnings = match is_quick {
-            true => cursor.warnings(&samples),
-            false => self.account.scope(off_thread(move || Ok(cursor.warnings(&samples)))).await?,
-        };
+        let warnings = self.account.clone().scope(Box::pin(self.check())).await?;
         Ok(SqlSummary {
             warnings,
             rows_read: self.work.rows,
@@ -471,7 +495,8 @@ impl SqlRun {
                 continue;
             }
             let namespace_bytes = self.text.context.namespace.len();
-            let reading = read_sample(&self.gateway, span.clone(), self.at(), namespace_bytes);
+            let parts = readable(&span, &self.sender);
+            let reading = read_sample(&self.gateway, parts, self.at(), namespace_bytes);
             let sample = Arc::new(self.reader.protect_during(Box::pin(reading)).await??);
             let before = self.samples_memory.iter().map(BytesHeld::bytes).sum();
             self.samples_memory.push(self.gateway.try_reserve(sample.size_bytes(), before)?);

@@ -1,4 +1,4 @@
-//! Statements in PostgreSQL's dialect: their types are known before they run, and a warning about a wrong answer is an error.
+//! Statements in PostgreSQL's dialect: their types are known before they run.
 
 use crate::authorize::Authorized;
 use crate::declarations::check_visible;
@@ -10,7 +10,7 @@ use crate::sql::{EXPLAIN_COLUMNS, SqlRequest, SqlRun};
 use crate::statement_text::{Text, off_thread};
 use isotherm_pgtypes::{Column, Description, PgError, Scalar};
 use isotherm_plan::value::Value;
-use isotherm_sql::{Context, Cursor, Mode, Planning, Samples, Warning};
+use isotherm_sql::{Context, Cursor, Mode, Planning, Samples};
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub struct TypedPage {
     pub bytes: usize,
     /// Whether the statement has ended.
     pub is_last: bool,
-    /// The warnings that are no errors.
+    /// The messages of the warnings.
     pub notices: Vec<String>,
 }
 
@@ -106,7 +106,6 @@ fn page_of(rows: Vec<Vec<Value>>) -> TypedPage {
     }
 }
 
-/// The warnings are checked before each page, because a client that asks for one row never sees an error after it.
 async fn send_pages(
     mut run: SqlRun,
     responses: &ResponseSender<TypedPage, PgError>,
@@ -116,9 +115,6 @@ async fn send_pages(
         if run.cursor()?.is_done() {
             break page;
         }
-        if let Some(error) = run.warnings()?.iter().find_map(Warning::error) {
-            return Err(error);
-        }
         let bytes = page.bytes;
         if !run.send(responses, (page, bytes)).await {
             return Ok(());
@@ -126,9 +122,6 @@ async fn send_pages(
     };
     let charge = run.take_page_charge(last.bytes);
     let warnings = run.summary().await?.warnings;
-    if let Some(error) = warnings.iter().find_map(Warning::error) {
-        return Err(error);
-    }
     let (notices, bytes) = (warnings.into_iter().map(|own| own.message).collect(), last.bytes);
     responses.send_charged(TypedPage { is_last: true, notices, ..last }, bytes, charge).await;
     Ok(())

@@ -61,6 +61,14 @@ async fn kept_total_follows_writes_expiry_an_undo_splits_and_merges() {
     check(&client, TOTAL, "; kept 1 of 1", "1999 2007").await;
     assert_eq!(answer(&client, Sql::new(TOTAL).at(before)).await, "2000 2000");
 
+    client.put("events/c-3/odd", r#"{"units":"N/A"}"#).await.unwrap();
+    for sql in [Sql::new(TOTAL), Sql::new(TOTAL), Sql::new(TOTAL), Sql::new(TOTAL).no_index()] {
+        let error = client.query(sql).await.unwrap_err();
+        assert!(error.message.ends_with("at the key 'events/c-3/odd'"), "{error}");
+    }
+    client.delete("events/c-3/odd").await.unwrap();
+    wait_for(&client, TOTAL, "; kept 1 of 1 ranges, with 1999 rows").await;
+
     operator.ok(&format!("undo --prefix events/ --to {} --yes", before.get()));
     check(&client, TOTAL, "; kept 1 of 1", "2000 2000").await;
 

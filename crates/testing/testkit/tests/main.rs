@@ -98,6 +98,7 @@ mod returning_nodes;
 mod secure;
 mod service_manager;
 mod sql_command;
+mod sql_errors;
 mod sql_failures;
 mod sql_features;
 mod sql_redis;

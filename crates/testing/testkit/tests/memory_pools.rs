@@ -93,6 +93,7 @@ async fn with_dead_range() -> (Operated, Client, Member, Timestamp) {
     nodes.sort_by_key(|node| range["replicas"][0]["node"] != operator.id(*node));
     let (from, to) = (operator.id(nodes[0]), operator.id(nodes[1]));
     operator.eventually_ok(&format!("range move {} --from {from} --to {to} --wait", range["id"]));
+    client.put("a/1", "1").await.unwrap();
     let before = client.timestamp().await.unwrap();
     operator.kill(&nodes[1..]);
     (operator, client, nodes[0], before)
@@ -315,7 +316,7 @@ async fn sql_stages_that_wait_for_a_dead_range_leave_the_memory_to_others() {
     }
 }
 
-async fn console_query(
+pub async fn console_query(
     operator: &Operated,
     sql: &str,
     is_live: bool,

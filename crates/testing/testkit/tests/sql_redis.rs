@@ -42,11 +42,8 @@ async fn reply_has_strings_nulls_and_warnings(redis: &mut RedisClient) {
     let oldest = r#"SELECT _key FROM "user:" ORDER BY age DESC LIMIT $1"#;
     assert_eq!(rows(redis, &[oldest, "PARAMS", "1"]).await, "[[user:bob]]");
 
-    let warnings = field(&query(redis, &[r#"SELECT citty FROM "user:""#]).await, "warnings").text();
-    assert!(
-        warnings.starts_with("[[code, unknown_column, message, ") && warnings.contains("city"),
-        "{warnings}"
-    );
+    let warnings = field(&query(redis, &["SELECT 1 / 3 * 3 = 1"]).await, "warnings").text();
+    assert!(warnings.starts_with("[[code, rounded_quotient, message, "), "{warnings}");
 }
 
 async fn other_databases_are_out_of_reach(redis: &mut RedisClient) {
@@ -57,10 +54,10 @@ async fn other_databases_are_out_of_reach(redis: &mut RedisClient) {
         (r#""""#, "[[user:cat, 2]]"),
         (r#""" WHERE _key < 'z' OR _key > 'a'"#, "[[user:cat, 2]]"),
         (r#""user:" WHERE _key = 'user:cat'"#, "[[user:cat, 2]]"),
-        (r#""redis/0/""#, "[]"),
     ] {
         assert_eq!(rows(redis, &[&format!("SELECT * FROM {keys}")]).await, expected, "{keys}");
     }
+    assert!(query(redis, &[r#"SELECT * FROM "redis/0/""#]).await.is_error("does not exist"));
     assert_eq!(rows(redis, &["SHOW TABLES"]).await, r#"[["user:", user:]]"#);
     assert_eq!(
         rows(redis, &[r#"DESCRIBE """#]).await,

@@ -61,10 +61,14 @@ async fn sql_shows_a_limited_user_neither_rows_nor_field_names_of_another() {
             assert_eq!(answer(&client, sql.bind(format!("orders/{name}{end}"))).await, "1");
         }
         let described = answer(&client, Sql::new(format!(r#"DESCRIBE "orders/{name}/""#))).await;
-        let mistyped = client.query(Sql::new(format!("SELECT sum(price) {own}"))).await.unwrap();
-        for text in [described, format!("{:?}", mistyped.summary.warnings)] {
+        // That the other has this field must not show either.
+        let mistyped = Sql::new(format!("SELECT sum(price_{other}) {own}"));
+        let error = client.query(mistyped).await.unwrap_err().message;
+        for text in [described, error.replace(&format!("price_{other}"), "")] {
             assert!(text.contains(&format!("price_{name}")) && !text.contains(other), "{text}");
         }
+        let empty = format!("SELECT count(*) FROM orders WHERE _key = 'orders/{name}/2'");
+        assert_eq!(answer(&client, Sql::new(empty)).await, "0");
         for sql in [
             Sql::new("SELECT count(*) FROM orders"),
             Sql::new("DESCRIBE orders"),

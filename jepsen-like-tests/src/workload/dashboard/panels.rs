@@ -15,10 +15,11 @@ use crate::workload::client::{Completion, WorkloadClient};
 
 pub(super) const GROUPED: &str =
     r#"SELECT feature, count(*), sum(units) FROM "dashboard/" GROUP BY 1"#;
-/// An odd weight is an error here, …
+/// An odd weight is an error here.
 pub(super) const DECLARED: &str = "SELECT customer, count(*), sum(weight) FROM events GROUP BY 1";
-/// … and a warning here.
-pub(super) const WARNED: &str = r#"SELECT sum(weight), sum(price) FROM "dashboard/""#;
+/// A price that is an array causes a warning.
+pub(super) const WARNED: &str =
+    r#"SELECT sum(TRY_CAST(weight AS DECIMAL)), sum(length(_value.price)) FROM "dashboard/""#;
 const SLIDING: &str = r#"SELECT count(*), sum(units) FROM "dashboard/" WHERE sent >= "#;
 const OF_FEATURE: &str = r#"SELECT count(*), sum(units) FROM "dashboard/" WHERE feature = "#;
 

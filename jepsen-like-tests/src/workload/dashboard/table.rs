@@ -59,7 +59,7 @@ pub(super) async fn fill(cluster: &Client) -> Result<(), ClientError> {
     for customer in CUSTOMERS {
         for id in 0..ROWS {
             let mut row = event(FEATURES[rng.usize(..FEATURES.len())], &mut rng);
-            row["price"] = if id == ROWS - 1 { json!("free") } else { json!(id) };
+            row["price"] = if id == ROWS - 1 { json!([id]) } else { json!(id) };
             lanes.push(id, key(customer, id).into(), Bytes::from(row.to_string())).await?;
         }
     }

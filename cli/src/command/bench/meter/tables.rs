@@ -109,7 +109,7 @@ impl Tables {
 
     /// The query of the dashboard.
     pub async fn total(&self) -> Result<(), ClientError> {
-        let sql = self.select("feature, sum(units)", EVENTS, "WHERE counted GROUP BY feature");
+        let sql = self.select("feature, sum(units)", EVENTS, "AND counted GROUP BY feature");
         self.client.query(sql).await.map(drop)
     }
 
@@ -118,15 +118,11 @@ impl Tables {
         const TOTALS: &str = "counted, count(*), sum(units)";
         let (counters, events) = match self.recipe.is_together {
             true => (
-                self.select(
-                    "split_part(_key, '/', -3), _value",
-                    EVENTS,
-                    "WHERE _key LIKE '%/used'",
-                ),
+                self.select("split_part(_key, '/', -3), _value", EVENTS, "AND _key LIKE '%/used'"),
                 self.select(
                     &format!("split_part(_key, '/', -4), {TOTALS}"),
                     EVENTS,
-                    "WHERE _key NOT LIKE '%/used' GROUP BY 1, 2",
+                    "AND _key NOT LIKE '%/used' GROUP BY 1, 2",
                 ),
             ),
             false => (
@@ -155,9 +151,11 @@ impl Tables {
         Ok((counters.at, usages))
     }
 
+    /// A condition selects the keys, because a table without any would be an error.
     fn select(&self, columns: &str, table: &str, rest: &str) -> Sql {
-        let prefix = self.recipe.prefix.replace('"', "\"\"");
-        Sql::new(format!("SELECT {columns} FROM \"{prefix}{table}\" {rest}"))
+        let sql =
+            Sql::new(format!("SELECT {columns} FROM \"\" WHERE starts_with(_key, $1) {rest}"));
+        sql.bind(SqlValue::Text(format!("{}{table}", self.recipe.prefix)))
     }
 }
 

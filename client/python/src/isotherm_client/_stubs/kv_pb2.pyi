@@ -842,14 +842,16 @@ class SqlValue(_message.Message):
     def __init__(self, boolean: bool = ..., number: _Optional[str] = ..., text: _Optional[str] = ..., binary: _Optional[bytes] = ..., date: _Optional[str] = ..., timestamp: _Optional[str] = ...) -> None: ...
 
 class QueryResponse(_message.Message):
-    __slots__ = ("header", "rows", "summary")
+    __slots__ = ("header", "rows", "summary", "failure")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     ROWS_FIELD_NUMBER: _ClassVar[int]
     SUMMARY_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
     header: QueryHeader
     rows: QueryRows
     summary: QuerySummary
-    def __init__(self, header: _Optional[_Union[QueryHeader, _Mapping]] = ..., rows: _Optional[_Union[QueryRows, _Mapping]] = ..., summary: _Optional[_Union[QuerySummary, _Mapping]] = ...) -> None: ...
+    failure: QueryFailure
+    def __init__(self, header: _Optional[_Union[QueryHeader, _Mapping]] = ..., rows: _Optional[_Union[QueryRows, _Mapping]] = ..., summary: _Optional[_Union[QuerySummary, _Mapping]] = ..., failure: _Optional[_Union[QueryFailure, _Mapping]] = ...) -> None: ...
 
 class QueryFailure(_message.Message):
     __slots__ = ("at", "message")

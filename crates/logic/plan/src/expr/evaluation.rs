@@ -11,7 +11,7 @@ use super::{arithmetic, comparisons, key_loops, key_shape, loops, time_op_loops}
 use crate::batch::{Batch, Cell, Column, IntegerColumn, Meaning};
 use crate::error::{PlanError, Result};
 use crate::progress::Tally;
-use crate::remarks::{Need, Remark, Topic};
+use crate::remarks::{Need, Remark, RowKeys, Topic};
 use crate::value::Value;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -52,6 +52,8 @@ pub struct Evaluation<'a> {
     pub(crate) partners: Vec<Rc<Partners<'a>>>,
     /// The columns whose empty text is a value, ascending.
     pub(crate) keeps_empty: &'a [usize],
+    /// By which remarks name their rows.
+    pub(crate) keys: RowKeys<'a>,
     /// `None`: all rows.
     selection: Option<Vec<u16>>,
     known: Vec<Option<Rc<Vector>>>,
@@ -72,6 +74,7 @@ impl<'a> Evaluation<'a> {
             input,
             partners: Vec::new(),
             keeps_empty: &[],
+            keys: RowKeys::default(),
             selection: None,
             known,
             doubts: BTreeMap::new(),
@@ -104,10 +107,11 @@ impl<'a> Evaluation<'a> {
         self.spend(bytes, 0)
     }
 
-    /// One of the same rows, in which the empty text of these columns is a value.
-    pub(super) fn keeping_empty(&self, keeps_empty: &'a [usize]) -> Self {
+    /// One of the same rows, which has computed nothing yet.
+    pub(super) fn restarted(&self) -> Self {
         Self {
-            keeps_empty,
+            keeps_empty: self.keeps_empty,
+            keys: self.keys,
             partners: self.partners.clone(),
             selection: self.selection.clone(),
             bytes: self.bytes,

@@ -34,7 +34,7 @@ impl Extreme {
     }
 
     pub(super) fn apply(self, arguments: &[Value]) -> Value {
-        // Otherwise `greatest(used - 100, 0)` would bill a damaged amount as 0, without a warning.
+        // Otherwise `greatest(used - 100, 0)` would bill a damaged amount as 0, without an error.
         if arguments.contains(&Value::Invalid) {
             return Value::Invalid;
         }

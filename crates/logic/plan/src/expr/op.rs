@@ -154,30 +154,6 @@ impl Op {
         matches!(self, OnlyNumber | OnlyInteger | ToNumber | OnlyDate | CastTimestamp | And)
     }
 
-    /// Whether the first format of plans has it.
-    pub fn is_in_first_format(self) -> bool {
-        !self.needs_third_format()
-            && !matches!(
-                self,
-                Self::LikeEscaped(_)
-                    | Self::StartsWith
-                    | Self::CompareChecked(_)
-                    | Self::CompareTyped(_)
-                    | Self::Time(_)
-                    | Self::Ordinal
-                    | Self::Nanoseconds
-                    | Self::Extreme(_)
-                    | Self::Trim { .. }
-                    | Self::CastUuid
-                    | Self::OnlyNumber
-                    | Self::OnlyDate
-                    | Self::Pair
-                    | Self::LengthChecked
-                    | Self::ArrayLength
-                    | Self::ParseTime
-            )
-    }
-
     pub(crate) fn needs_third_format(self) -> bool {
         matches!(
             self,

@@ -109,14 +109,6 @@ impl Program {
         })
     }
 
-    /// The expression of the keys, if it reads a declared table.
-    pub(crate) fn declared_key(&self) -> Option<ExprId> {
-        self.0.iter().find_map(|expr| match expr {
-            Expr::Call(Op::KeyMatches, arguments) => arguments.first().copied(),
-            _ => None,
-        })
-    }
-
     /// Its rules of zones. A program that stays on the coordinator needs none.
     pub(crate) fn zones(&self) -> Option<&Zones> {
         self.0

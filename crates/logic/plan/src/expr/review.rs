@@ -5,7 +5,7 @@ use super::evaluation::{Evaluation, Input, cause};
 use super::op::Op;
 use super::program::{Expr, ExprId, Program};
 use super::vector::{Vector, truth};
-use crate::batch::{Batch, Column, Meaning};
+use crate::batch::{Column, Meaning};
 use crate::error::Result;
 use crate::remarks::{Remark, Remarks, Topic};
 use crate::value::{TextKind, Value, uuid};
@@ -29,13 +29,18 @@ pub struct Checks {
     /// Those of them that are also compared with a text by `<` or `>`, as a program does that reads page after page. All
     /// rows decide about their order, so that it is the same for every page, and the comparison follows it.
     pub bounded: BTreeSet<ExprId>,
-    /// The fields that are read as text, ascending. Their empty text gets a remark where it matters, …
+    /// The fields that are read as text, ascending.
     pub texts: Vec<usize>,
-    /// … unless it is a value.
+    /// Whether their empty text is a value. In all other fields it is null.
     pub is_empty_text_a_value: bool,
 }
 
 impl Checks {
+    /// The fields whose empty text is a value, ascending.
+    pub(crate) fn keeps_empty(&self) -> &[usize] {
+        if self.is_empty_text_a_value { &self.texts } else { &[] }
+    }
+
     /// Gives up the typed order of the expressions that have shown other text too. Returns whether there are any.
     pub(crate) fn revise(&mut self, remarks: &Remarks, program: &mut Program) -> bool {
         let mut has_changed = false;
@@ -70,50 +75,30 @@ pub(crate) enum Role {
 
 /// Belongs to one [`Evaluation`].
 pub(crate) struct Review<'a> {
-    /// `None`: the plan wants no remarks.
-    checks: Option<&'a Checks>,
-    /// The fields with empty text that has no remark yet.
-    unnoted: Vec<usize>,
-    /// The same rows with empty text as a value.
-    standard: Option<Evaluation<'a>>,
+    checks: &'a Checks,
 }
 
 impl<'a> Review<'a> {
     /// Also tells `rows` how to read empty text.
-    pub fn new(checks: Option<&'a Checks>, rows: &mut Evaluation<'a>, known: &Remarks) -> Self {
-        let mut unnoted = Vec::new();
-        match (checks, rows.input) {
-            (Some(checks), _) if checks.is_empty_text_a_value => rows.keeps_empty = &checks.texts,
-            (Some(checks), Input::Batch(batch)) => {
-                unnoted.extend(checks.texts.iter().filter(|field| {
-                    batch.columns[**field].traits().has_empty_text
-                        && known.example(**field, Topic::EmptyText).is_none()
-                }))
-            }
-            _ => {}
-        }
-        Self { checks, unnoted, standard: None }
+    pub fn new(checks: &'a Checks, rows: &mut Evaluation<'a>) -> Self {
+        rows.keeps_empty = checks.keeps_empty();
+        Self { checks }
     }
 
     /// Gives each remark on an expression to `note`, with its row of the input.
     pub fn check(
-        &mut self,
+        &self,
         rows: &mut Evaluation<'a>,
         id: ExprId,
         role: Role,
         note: &mut dyn FnMut(usize, &Remark),
     ) -> Result<()> {
-        let Some(checks) = self.checks else { return Ok(()) };
         let hidden = rows.hidden();
         let mut note = |row: usize, remark: &Remark| {
-            hidden.binary_search(&(row as u16)).map_err(|_| note(row, remark)).is_err()
+            if hidden.binary_search(&(row as u16)).is_err() {
+                note(row, remark);
+            }
         };
-        if let (Input::Batch(batch), false) = (rows.input, self.unnoted.is_empty()) {
-            // A selection only shrinks.
-            self.standard.take_if(|standard| standard.rows() != rows.rows());
-            let standard = self.standard.get_or_insert_with(|| rows.keeping_empty(&checks.texts));
-            check_empty_text([rows, standard], (batch, &self.unnoted), id, role, &mut note)?;
-        }
         if let (Role::Identity | Role::Output, Input::Batch(batch), Expr::Column(field)) =
             (role, rows.input, &rows.program.0[id])
             && batch.columns[*field].traits().may_have_ids
@@ -149,14 +134,9 @@ impl<'a> Review<'a> {
             _ if values.invalid(count) == 0 => Vec::new(),
             _ => (0..count).filter(|at| *values.get(*at) == Value::Invalid).collect(),
         };
-        let key = (!invalid.is_empty()).then(|| rows.program.declared_key()).flatten();
-        let keys = key.map(|key| rows.vector(key)).transpose()?;
         for at in invalid {
             let (need, value) = cause(rows, id, at);
             note(rows.row(at), &Remark { subject: id, topic: Topic::Invalid(need), value });
-            if let Some(value) = keys.as_ref().map(|keys| keys.get(at).into_owned()) {
-                note(rows.row(at), &Remark { subject: id, topic: Topic::Row, value });
-            }
         }
         Ok(())
     }
@@ -168,10 +148,10 @@ impl<'a> Review<'a> {
 
     /// The same for the [bounded](Checks::bounded) expressions, before `rows` are filtered.
     pub fn survey_bounded(&self, rows: &Evaluation<'a>, remarks: &mut Remarks) -> Result<()> {
-        if self.checks.is_none_or(|checks| checks.bounded.is_empty()) {
+        if self.checks.bounded.is_empty() {
             return Ok(());
         }
-        let mut visible = rows.keeping_empty(rows.keeps_empty);
+        let mut visible = rows.restarted();
         visible.filter(None)?;
         if visible.rows() == 0 { Ok(()) } else { self.survey_where(&mut visible, remarks, true) }
     }
@@ -182,7 +162,7 @@ impl<'a> Review<'a> {
         remarks: &mut Remarks,
         is_bounded: bool,
     ) -> Result<()> {
-        let Some(Checks { sorted, bounded, .. }) = self.checks else { return Ok(()) };
+        let Checks { sorted, bounded, .. } = self.checks;
         for (&id, &order) in sorted.iter().filter(|(id, _)| bounded.contains(id) == is_bounded) {
             let (is_typed, count) = (order == TextOrder::Typed, rows.rows());
             let of_all = match rows.column(id) {
@@ -203,39 +183,42 @@ impl<'a> Review<'a> {
                 continue;
             }
             let values = rows.vector(id)?;
-            let mut note = |value: &Value| match value {
+            let rows = &*rows;
+            let mut note = |at: usize, value: &Value| match value {
                 Value::Number(_) | Value::Time(_) => remarks.note(id, Topic::Typed, b""),
-                Value::Text(text) => survey_text(id, text, is_typed, remarks),
+                Value::Text(text) => {
+                    survey_text(id, (text, &|| rows.keys.of(rows.row(at))), is_typed, remarks)
+                }
                 _ => {}
             };
             match &*values {
-                Vector::Constant(value) => note(value),
+                Vector::Constant(value) => note(0, value),
                 Vector::Integers(own) if own.meaning != Meaning::DateText => {
                     (0..count)
                         .find(|at| own.get(*at).is_some())
                         .into_iter()
-                        .for_each(|at| note(&values.get(at)));
+                        .for_each(|at| note(at, &values.get(at)));
                 }
                 Vector::Coded(codes, values) => {
                     let mut are_new = vec![true; values.len()];
                     let firsts = codes
                         .iter()
                         .map(|code| usize::from(*code))
-                        .filter(|code| std::mem::take(&mut are_new[*code]));
-                    firsts.for_each(|code| note(&values[code]));
+                        .enumerate()
+                        .filter(|(_, code)| std::mem::take(&mut are_new[*code]));
+                    firsts.for_each(|(at, code)| note(at, &values[code]));
                 }
                 Vector::Stored(stored)
                     if let (Some(uuids), None) = (stored.uuids(), values.nulls(count)) =>
                 {
-                    uuids
-                        .iter()
-                        .min()
-                        .into_iter()
-                        .for_each(|least| note(&Value::text(uuid::text(*least))));
+                    if let Some((least, at)) = uuids.iter().zip(0..).min() {
+                        note(at, &Value::text(uuid::text(*least)));
+                    }
                 }
                 _ => {
-                    for value in (0..count).map(|at| values.get(at)) {
-                        note(&value);
+                    for at in 0..count {
+                        let value = values.get(at);
+                        note(at, &value);
                         if let (Some(Topic::Typed), Value::Number(_)) | (Some(_), Value::Text(_)) =
                             (of_all, &*value)
                         {
@@ -249,60 +232,28 @@ impl<'a> Review<'a> {
     }
 }
 
-fn survey_text(id: ExprId, text: &[u8], is_typed: bool, remarks: &mut Remarks) {
+/// `key` gives the key of the row that has the `text`.
+fn survey_text(
+    id: ExprId,
+    (text, key): (&[u8], &dyn Fn() -> Vec<u8>),
+    is_typed: bool,
+    remarks: &mut Remarks,
+) {
     let kind = TextKind::of(text);
     if let Some(layout) =
         kind.layout(text).filter(|_| !is_typed || matches!(kind, TextKind::Code(_)))
     {
-        remarks.note_ranked((id, Topic::FirstLayout), layout, text);
-        remarks.note_ranked((id, Topic::LastLayout), !layout, text);
+        remarks.note_ranked((id, Topic::FirstLayout), layout, text, key);
+        remarks.note_ranked((id, Topic::LastLayout), !layout, text, Vec::new);
     }
-    match kind {
+    let topic = match kind {
         TextKind::Number(_) | TextKind::Time(_) => return remarks.note(id, Topic::Spelled, b""),
-        TextKind::FormattedDate => remarks.note(id, Topic::FormattedDate, text),
-        TextKind::FormattedNumber => remarks.note(id, Topic::FormattedNumber, text),
-        TextKind::Word if is_placeholder(text) => remarks.note(id, Topic::Placeholder, text),
-        TextKind::Code(_) | TextKind::Word => {}
-    }
-    remarks.note(id, Topic::Word, text);
-}
-
-/// Notes those of the `unnoted` fields that are empty in a row for which the two readings differ. `note` says whether the row counts.
-fn check_empty_text<'a>(
-    [rows, standard]: [&mut Evaluation<'a>; 2],
-    (batch, unnoted): (&Batch, &[usize]),
-    id: ExprId,
-    role: Role,
-    note: &mut dyn FnMut(usize, &Remark) -> bool,
-) -> Result<()> {
-    let (mut open, mut fields) = (BTreeSet::from([id]), BTreeSet::new());
-    while let Some(expr) = open.pop_last().map(|id| &rows.program.0[id]) {
-        fields.extend(expr.field().filter(|field| unnoted.contains(field)));
-        open.extend(expr.arguments());
-    }
-    if fields.is_empty() {
-        return Ok(());
-    }
-    let (own, other, count) = (rows.vector(id)?, standard.vector(id)?, rows.rows());
-    let truths = (role == Role::Condition).then(|| (own.truths(count), other.truths(count)));
-    let differs = |at: &usize| match (&truths, &*own, &*other) {
-        (Some((own, other)), ..) => (own[*at] ^ other[*at]) & truth::TRUE != 0,
-        (_, Vector::Integers(own), Vector::Integers(other)) if own.meaning == other.meaning => {
-            own.get(*at) != other.get(*at)
-        }
-        _ => {
-            let (own, other) = (own.get(*at), other.get(*at));
-            own != other && !(own.is_null() && other.is_null())
-        }
+        TextKind::FormattedDate => Some(Topic::FormattedDate),
+        TextKind::FormattedNumber => Some(Topic::FormattedNumber),
+        TextKind::Word if is_placeholder(text) => Some(Topic::Placeholder),
+        TextKind::Code(_) | TextKind::Word => None,
     };
-    let mut buffer = Vec::new();
-    for row in (0..count).filter(differs).map(|at| rows.row(at)) {
-        fields.retain(|field| {
-            let remark = Remark { subject: *field, topic: Topic::EmptyText, value: Value::Null };
-            let is_noted =
-                batch.columns[*field].cell(row, &mut buffer).is_empty_text() && note(row, &remark);
-            !is_noted || role == Role::Output
-        });
+    for topic in topic.into_iter().chain([Topic::Word]) {
+        remarks.note_ranked((id, topic), 0, text, key);
     }
-    Ok(())
 }

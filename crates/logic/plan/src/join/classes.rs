@@ -10,7 +10,7 @@ use crate::expr::{Dictionary, Op, Vector};
 use crate::remarks::Topic;
 use crate::value::{Value, uuid};
 use foldhash::HashMap;
-use std::mem::discriminant;
+use std::mem::{Discriminant, discriminant};
 
 pub(super) const NO_CLASS: u32 = u32::MAX;
 
@@ -43,6 +43,11 @@ pub(super) struct Found {
 pub(super) fn converted(value: &Value) -> Option<Value> {
     let number = value.to_number().or_else(|| Some(u64::from(value.to_bool()?).into()));
     number.map(Value::Number).or_else(|| Some(Value::Time(value.to_time()?.instant())))
+}
+
+/// The type that a value has or spells.
+pub(super) fn kind(value: &Value) -> Discriminant<Value> {
+    discriminant(&value.ordinal())
 }
 
 /// A word on the right passes for a constant that means what it says, but either side of a join can come to be there.
@@ -84,7 +89,6 @@ impl Classes {
         let present = || entries.iter().filter(|value| !value.is_null());
         this.are_numbers = present().all(|value| value.to_number().is_some());
         this.are_words = present().all(is_only_text);
-        let kind = |value: &Value| discriminant(&value.ordinal());
         let first_kind = present().next().map(kind);
         let are_alike = this.are_words || present().all(|value| Some(kind(value)) == first_kind);
         this.witness = present().next().filter(|_| are_alike).cloned();

@@ -5,10 +5,11 @@
 
 use super::table::{Join, JoinKind};
 use crate::error::Result;
-use crate::expr::{Evaluation, Expr, ExprId, NO_ROW, Partners, positions};
+use crate::expr::{Evaluation, Expr, ExprId, Input, NO_ROW, Partners, positions};
 use crate::filter::Filter;
-use crate::remarks::{Remark, Remarks};
+use crate::remarks::{Remark, Remarks, Topic};
 use crate::simd;
+use crate::value::Value;
 use std::rc::Rc;
 
 pub(crate) struct Probe<'a> {
@@ -27,20 +28,28 @@ pub(crate) struct Probe<'a> {
 }
 
 impl<'a> Probe<'a> {
-    pub fn new(
-        join: &'a Join,
-        mut input: Evaluation<'a>,
-        filter: &mut Filter<'a>,
-        known: &Remarks,
-    ) -> Result<Self> {
+    pub fn new(join: &'a Join, mut input: Evaluation<'a>, filter: &mut Filter<'a>) -> Result<Self> {
         let (index, rows) = (join.index(), input.rows());
         let (mut buckets, mut conditions) = (vec![0; rows], Vec::new());
         for (at, key) in join.keys.iter().enumerate().filter(|_| rows > 0) {
             let Expr::Call(op, sides) = &input.program.0[key.equality] else {
                 unreachable!("the plan is valid")
             };
-            filter.review(&mut input, sides[0], known)?;
-            let found = index.keys[at].find(*op, &*input.vector(sides[0])?, rows);
+            filter.review(&mut input, sides[0])?;
+            let values = input.vector(sides[0])?;
+            let mut found = index.keys[at].find(*op, &values, rows);
+            if join.is_mixed(at) {
+                found.doubts.clear();
+            }
+            // For stored rows a sample tells this, so that their totals stay without remarks and can be kept.
+            if let Input::Rows(_) = input.input {
+                let present = (0..rows).filter(|at| !values.get(*at).is_null());
+                if present.take(found.doubts.len() + 1).count() > found.doubts.len() {
+                    let remark =
+                        Remark { subject: key.equality, topic: Topic::Typed, value: Value::Null };
+                    filter.remarks.push((input.row(0), remark));
+                }
+            }
             conditions.extend(found.is_uncertain.then_some(key.equality));
             filter.remarks.extend(found.doubts.into_iter().map(|(at, (topic, value))| {
                 (input.row(at), Remark { subject: key.equality, topic, value })
@@ -74,7 +83,7 @@ impl<'a> Probe<'a> {
         if self.join.kind == JoinKind::Left {
             (0..round.rows()).for_each(|at| self.were_matched[round.row(at)] = true);
         }
-        self.join.filter.iter().try_for_each(|id| filter.apply(&mut round, *id, known))?;
+        self.join.filter.iter().try_for_each(|id| filter.apply(&mut round, *id))?;
         Ok(Some(round))
     }
 
@@ -103,7 +112,7 @@ impl<'a> Probe<'a> {
             let kept = all.filter(|at| stays(self.input.row(usize::from(*at)))).collect();
             round = self.with_partners(kept, rows);
         }
-        self.join.filter.iter().try_for_each(|id| filter.apply(&mut round, *id, known))?;
+        self.join.filter.iter().try_for_each(|id| filter.apply(&mut round, *id))?;
         Ok(round)
     }
 
@@ -117,7 +126,7 @@ impl<'a> Probe<'a> {
     ) -> Result<Evaluation<'a>> {
         filter.pairs += positions.len();
         let mut round = self.with_partners(positions, rows);
-        self.conditions.iter().try_for_each(|id| filter.apply(&mut round, *id, known))?;
+        self.conditions.iter().try_for_each(|id| filter.apply(&mut round, *id))?;
         if self.join.kind == JoinKind::Right {
             let rows = &round.partners[self.input.partners.len()].rows;
             (0..round.rows()).for_each(|at| known.note_match(rows[round.row(at)] as usize));

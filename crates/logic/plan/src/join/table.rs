@@ -1,12 +1,15 @@
 //! A join, as a plan describes it.
 
+use super::classes::kind;
 use super::index::Index;
 use crate::error::{Result, require};
 use crate::expr::{Comparison, Dictionary, Expr, ExprId, NO_ROW, Program};
-use crate::remarks::Remarks;
+use crate::remarks::{Remarks, Topic};
 use crate::sink::MEMORY_MAX;
 use crate::value::Value;
 use serde::{Deserialize, Serialize};
+use std::collections::HashSet;
+use std::mem::Discriminant;
 use std::sync::{Arc, OnceLock};
 
 /// What becomes of rows without a partner.
@@ -44,17 +47,42 @@ pub struct Join {
     rows: usize,
     #[serde(skip)]
     index: Arc<OnceLock<Index>>,
+    /// For each key, its types in all parts of the table so far.
+    #[serde(skip)]
+    kinds: Vec<HashSet<Discriminant<Value>>>,
 }
 
 impl Join {
     /// A join with a table of so many `rows`.
     pub fn new(kind: JoinKind, keys: Vec<JoinKey>, columns: Vec<Dictionary>, rows: usize) -> Self {
-        Self { kind, on: None, filter: None, keys, columns, rows, index: Arc::default() }
+        let (index, kinds) = Default::default();
+        Self { kind, on: None, filter: None, keys, columns, rows, index, kinds }
     }
 
-    /// Replaces the rows of its table. The `columns` have to mean the same.
+    /// Replaces the rows of its table by another part of it. The `columns` have to mean the same.
     pub fn set_table(&mut self, columns: Vec<Dictionary>, rows: usize) {
         (self.columns, self.rows, self.index) = (columns, rows, Arc::default());
+        self.kinds.resize(self.keys.len(), HashSet::new());
+        for (key, kinds) in self.keys.iter().zip(&mut self.kinds) {
+            let values = self.columns[key.column].entries().iter();
+            kinds.extend(values.filter(|value| !value.is_null()).map(kind));
+        }
+    }
+
+    /// Whether a key has several types in the parts so far. A value without a partner then shows no wrong type.
+    pub(super) fn is_mixed(&self, key: usize) -> bool {
+        self.kinds.get(key).is_some_and(|kinds| kinds.len() > 1)
+    }
+
+    /// Whether some `remarks` doubt the type of a key that has turned out to have several. They can come from a part with only one.
+    pub fn has_outdated(&self, remarks: &Remarks) -> bool {
+        let is_mixed = |subject| {
+            self.keys
+                .iter()
+                .enumerate()
+                .any(|(at, key)| key.equality == subject && self.is_mixed(at))
+        };
+        remarks.iter().any(|(subject, topic, _)| topic != Topic::Typed && is_mixed(subject))
     }
 
     pub(crate) fn index(&self) -> &Index {

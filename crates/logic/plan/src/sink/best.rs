@@ -204,7 +204,7 @@ impl Best {
         &mut self,
         ranking: &Ranking,
         rows: &mut Evaluation<'a>,
-        review: &mut Review<'a>,
+        review: &Review<'a>,
     ) -> Result<()> {
         let (first, direction) = ranking.order[0];
         if let Some((column, meaning)) =

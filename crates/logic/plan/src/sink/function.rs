@@ -35,8 +35,8 @@ pub enum Function {
 }
 
 impl Function {
-    /// What stands for it in the first format of plans.
-    pub fn in_first_format(self) -> Self {
+    /// The same function without the reading of texts as numbers or times, and without the check of spellings.
+    pub fn untyped(self) -> Self {
         match self {
             Self::MinTyped => Self::Min,
             Self::MaxTyped => Self::Max,
@@ -45,16 +45,10 @@ impl Function {
         }
     }
 
-    /// Whether the first format of plans has it.
-    pub fn is_in_first_format(self) -> bool {
-        self == self.in_first_format()
-            && !matches!(self, Self::Choice(_) | Self::Statistic(_) | Self::FirstRow)
-    }
-
     /// The same function, which orders texts by their bytes.
     pub fn by_bytes(self) -> Self {
         match self {
-            Self::MinTyped | Self::MaxTyped => self.in_first_format(),
+            Self::MinTyped | Self::MaxTyped => self.untyped(),
             Self::Choice(choice) => Self::Choice(Choice { is_typed: false, ..choice }),
             Self::Statistic(own @ Statistic { measure: Measure::DiscreteTyped(at), .. }) => {
                 Self::Statistic(Statistic { measure: Measure::Discrete(at), ..own })
@@ -81,11 +75,11 @@ impl Function {
 
     /// Whether it returns the least or the greatest value.
     pub fn is_extreme(self) -> bool {
-        matches!(self.in_first_format(), Self::Min | Self::Max)
+        matches!(self.untyped(), Self::Min | Self::Max)
     }
 
     pub(super) fn is_min(self) -> bool {
-        self.in_first_format() == Self::Min
+        self.untyped() == Self::Min
     }
 }
 

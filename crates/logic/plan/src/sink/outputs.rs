@@ -1,4 +1,4 @@
-//! The rows of a result. Each is a tuple that is followed by its remarks, so a row that is not returned causes no warning.
+//! The rows of a result. Each is a tuple that is followed by its remarks, so a row that is not returned causes no error.
 
 use super::limits::check_row;
 use crate::error::{PlanError, Result, require};
@@ -25,15 +25,11 @@ pub(crate) struct Outputs {
 }
 
 impl Outputs {
-    pub fn of<'a>(
-        ids: &[ExprId],
-        rows: &mut Evaluation<'a>,
-        review: &mut Review<'a>,
-    ) -> Result<Self> {
-        let mut remarks = BTreeMap::<_, Remarks>::new();
+    pub fn of<'a>(ids: &[ExprId], rows: &mut Evaluation<'a>, review: &Review<'a>) -> Result<Self> {
+        let (mut remarks, keys) = (BTreeMap::<_, Remarks>::new(), rows.keys);
         for id in ids {
             review.check(rows, *id, Role::Output, &mut |row, remark| {
-                remarks.entry(row).or_default().add(remark)
+                remarks.entry(row).or_default().add_at(remark, keys, row)
             })?;
         }
         Ok(Self {

@@ -8,7 +8,7 @@ use std::hash::BuildHasher;
 /// So many encoded values are recognized when they come again, as the days of many customers do.
 const ADDED_MAX: usize = 4096;
 
-/// Keeps only hashes, so it takes far less memory than the values. A collision could only cause a needless warning.
+/// Keeps only hashes, so it takes far less memory than the values. A collision could only cause a needless error.
 #[derive(Default)]
 pub(super) struct Twins {
     /// A spelling of each ordinal.

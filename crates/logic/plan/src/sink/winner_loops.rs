@@ -104,7 +104,7 @@ impl Groups {
         (keys, ranking): (&[ExprId], &Ranking),
         groups: &Assignment,
         rows: &mut Evaluation<'a>,
-        review: &mut Review<'a>,
+        review: &Review<'a>,
     ) -> Result<()> {
         let varying = ranking.sorted(rows.program).position(|id| !keys.contains(&id));
         let (lead, direction) = ranking.order[varying.unwrap_or(0)];

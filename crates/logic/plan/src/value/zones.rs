@@ -184,7 +184,7 @@ mod tests {
             ]),
             condition: None,
             sink: Sink::Groups { keys: vec![2], aggregates: Vec::new() },
-            checks: Some(Checks::default()),
+            checks: Checks::default(),
             joins: Vec::new(),
         };
         assert!(Plan::decode(&plan.encode().expect("small")).is_err());

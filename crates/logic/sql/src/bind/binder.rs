@@ -53,12 +53,14 @@ impl<'a> Binder<'a> {
         let mut bound = self.select(select)?;
         bound.block.outputs.iter_mut().for_each(|id| *id = self.lowering.graph.shown(*id));
         self.stage_of("the result", &bound);
+        if let Some(error) = self.lowering.ambiguity.take() {
+            return Err(error);
+        }
         let types = match self.lowering.is_postgres() {
             true => Vec::new(),
             false => result_types(&self.lowering.graph, &self.lowering.sources, &self.stages),
         };
-        let Lowering { graph, sources, context, empty_is_value, warnings, reads_declared, .. } =
-            &mut self.lowering;
+        let Lowering { graph, sources, context, empty_is_null, warnings, .. } = &mut self.lowering;
         let column =
             |(name, id): (&String, &NodeId)| kinds::column(name.clone(), graph.column_type(&[*id]));
         let columns = bound.names.iter().zip(&bound.block.outputs).map(column).collect();
@@ -70,8 +72,8 @@ impl<'a> Binder<'a> {
             list: take(&mut self.stages),
             columns: bound.names,
             namespace: context.namespace.clone(),
-            empty_is_value: *empty_is_value,
-            reads_declared: *reads_declared,
+            tables: context.tables.clone(),
+            empty_is_null: *empty_is_null,
             warnings: take(warnings),
         };
         stages.filter_before_windows();

@@ -88,6 +88,7 @@ impl BucketJoin {
         let sides = sides.into_values().collect();
         let (mut run, sources) =
             space.plan_for_pages(&self.block, (probed.at, &probed.side), sides, allowance)?;
+        let mut knows_all_types = false;
         loop {
             let mut tables = Vec::new();
             for (join, sources) in sources.iter().enumerate() {
@@ -98,7 +99,11 @@ impl BucketJoin {
             for part in self.parts() {
                 join_part(&mut run, (&probed, &mut tables), part, space, allowance)?;
             }
-            if space.end_pages(&mut run, allowance)? {
+            // The types of a key are those of its whole table, which are only known after the last part.
+            if !std::mem::replace(&mut knows_all_types, true) && run.has_outdated_remarks() {
+                space.bytes -= run.size_bytes();
+                run.restart();
+            } else if space.end_pages(&mut run, allowance)? {
                 let computed = tables.into_iter().flat_map(|table| table.computed.into_values());
                 computed.for_each(|run| space.retire(run));
                 return Ok(Some(run));

@@ -7,7 +7,10 @@ use isotherm_plan::expr::Comparison;
 use std::collections::BTreeMap;
 
 /// The sides of each `=`, in both orders.
-fn equalities<'c>(all: impl IntoIterator<Item = &'c Condition>, graph: &Graph) -> Vec<[NodeId; 2]> {
+pub(super) fn equalities<'c>(
+    all: impl IntoIterator<Item = &'c Condition>,
+    graph: &Graph,
+) -> Vec<[NodeId; 2]> {
     let sides = |condition: &Condition| match graph.node(condition.id) {
         Node::Call(op, sides) if op.comparison() == Some(Comparison::Equal) => {
             Some([[sides[0], sides[1]], [sides[1], sides[0]]])

@@ -14,6 +14,7 @@ use crate::layout::{Layout, Probed};
 use crate::planner::plan;
 use crate::sample::Samples;
 use crate::stages::{Source, Stages, Work};
+use crate::unknown::Undeclared;
 use crate::warning::Warning;
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Column, Description, Scalar, Type};
@@ -25,9 +26,13 @@ use isotherm_types::limits::{SQL_PAGE_BYTES, SQL_WARNINGS_MAX};
 
 /// The state of a statement. Until it [is done](Self::is_done), the caller [takes its rows](Self::take_rows), or else
 /// [answers](Self::accept) its [next read](Self::next_read), or else lets it [begin](Self::begin).
+///
+/// Rows are right only if they then pass the [check](Self::check), as does the end of the result.
 pub struct Cursor {
     space: Workspace,
     state: State,
+    /// The table of `DESCRIBE`, if it has shown no row.
+    pub(crate) described: Option<Undeclared>,
 }
 
 #[derive(Default)]
@@ -46,8 +51,8 @@ enum State {
 
 impl Cursor {
     pub(crate) fn of_stages(stages: Stages) -> Result<Self> {
-        let mut this =
-            Self { space: Workspace { stages, ..Workspace::default() }, state: State::Between };
+        let space = Workspace { stages, ..Workspace::default() };
+        let mut this = Self { space, state: State::Between, described: None };
         if this.is_one_plan() { this.advance(Allowance::default()) } else { this.rehearse() }?;
         Ok(this)
     }
@@ -63,7 +68,8 @@ impl Cursor {
             Description { columns: columns.iter().map(column).collect(), parameters: Vec::new() };
         let columns = columns.iter().map(|(name, _)| (*name).to_owned()).collect();
         let stages = Stages { columns, description, warnings, ..Stages::default() };
-        Self { space: Workspace { stages, ..Workspace::default() }, state: State::Listing(rows) }
+        let space = Workspace { stages, ..Workspace::default() };
+        Self { space, state: State::Listing(rows), described: None }
     }
 
     fn is_one_plan(&self) -> bool {
@@ -152,21 +158,9 @@ impl Cursor {
     /// Does the work before the first read or the first rows, unless that was done. It can take long.
     pub fn begin(&mut self, allowance: Allowance<'_>) -> Result<()> {
         match self.state {
-            State::Between => on_own_stack(|| self.advance(allowance))?,
-            _ => return Ok(()),
+            State::Between => on_own_stack(|| self.advance(allowance)),
+            _ => Ok(()),
         }
-        self.check_values()
-    }
-
-    /// A statement on a declared table fails where another would count a value as null.
-    fn check_values(&self) -> Result<()> {
-        if !(self.space.stages.reads_declared && self.is_returning()) {
-            return Ok(());
-        }
-        let of_runs = self.runs().flat_map(|run| run.warnings(&Samples::default()));
-        let mut all = of_runs.chain(self.space.stages.warnings.iter().cloned());
-        let failure = all.find(|own| matches!(own.code, "invalid_values" | "broken_records"));
-        failure.and_then(|own| own.error()).map_or(Ok(()), |error| Err(error.into()))
     }
 
     /// The plan to run next, and its keys, if there are any. For a [page](isotherm_plan::Sink::Page), any beginning of them is enough.
@@ -177,11 +171,6 @@ impl Cursor {
     /// The spans among those keys that have to be read, in key order.
     pub fn next_spans(&self) -> Vec<KeyRange> {
         self.run().map(Run::next_spans).unwrap_or_default()
-    }
-
-    /// After a node has refused the plan as too new, goes on with one for older nodes. Returns whether there is one.
-    pub fn fall_back(&mut self) -> bool {
-        self.run_mut().is_some_and(Run::fall_back)
     }
 
     /// How often the result of the next read exists while [`Self::accept`] makes rows of it.
@@ -202,7 +191,7 @@ impl Cursor {
         if !self.is_returning() {
             on_own_stack(|| self.advance(allowance))?;
         }
-        self.check_values()
+        Ok(())
     }
 
     fn advance(&mut self, allowance: Allowance<'_>) -> Result<()> {
@@ -284,10 +273,7 @@ impl Cursor {
     /// As many of the next rows as fit into a message. No value in them is [`Value::Invalid`].
     pub fn take_rows(&mut self) -> Result<Vec<Vec<Value>>> {
         match (self.is_returning(), &mut self.state) {
-            (true, State::Running(run, _)) => {
-                let rows = run.take_rows()?;
-                self.check_values().map(|()| rows)
-            }
+            (true, State::Running(run, _)) => run.take_rows(),
             (_, State::Listing(rows)) => {
                 let mut bytes = 0;
                 let fills = |row: &Vec<Value>| {
@@ -325,7 +311,7 @@ impl Cursor {
         self.space.ended.iter().chain(self.run())
     }
 
-    /// The spans whose samples [`Self::warnings`] looks at.
+    /// The spans whose samples [`Self::check`] looks at. Those of whole tables can exceed the spans of the statement.
     pub fn sampled(&self) -> Vec<KeyRange> {
         IndexSet::<&KeyRange>::from_iter(self.runs().flat_map(Run::sampled))
             .into_iter()
@@ -333,15 +319,26 @@ impl Cursor {
             .collect()
     }
 
-    /// The warnings, after the last row was taken.
-    pub fn warnings(&self, samples: &Samples) -> Vec<Warning> {
-        let absences = self.runs().flat_map(|run| run.absences(samples));
-        let of_values = self.runs().flat_map(|run| run.warnings(samples));
-        let mut warnings = Vec::new();
-        for new in absences.chain(self.space.stages.warnings.clone()).chain(of_values) {
-            new.add_to(&mut warnings, SQL_WARNINGS_MAX);
+    /// The tables that have shown no row, and so may not exist. The caller finds that out before the [check](Self::check).
+    pub fn unconfirmed_tables(&self) -> Vec<Undeclared> {
+        let Stages { namespace, tables, .. } = &self.space.stages;
+        let empty = self.runs().flat_map(Run::empty_tables);
+        let undeclared = empty.filter_map(|keys| Undeclared::of(keys, namespace, tables));
+        undeclared.chain(self.described.clone()).collect()
+    }
+
+    /// Fails if a name or a value makes the rows wrong that were taken so far. Otherwise it returns the warnings.
+    pub fn check(&self, samples: &Samples) -> Result<Vec<Warning>> {
+        // A misspelled name explains most other errors.
+        self.runs().try_for_each(|run| run.check_names(samples))?;
+        let empty = self.runs().flat_map(Run::empty_tables).filter_map(Warning::empty);
+        let mut all = Vec::from_iter(empty.chain(self.space.stages.warnings.clone()));
+        for run in self.runs() {
+            all.extend(run.check_values(samples)?);
         }
-        warnings
+        let mut warnings = Vec::new();
+        all.into_iter().for_each(|new| new.add_to(&mut warnings, SQL_WARNINGS_MAX));
+        Ok(warnings)
     }
 
     /// The plan or the stages, as pairs of a topic and a text. After the last row they also say where each stage has run.

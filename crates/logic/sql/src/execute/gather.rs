@@ -1,11 +1,11 @@
 //! Finds out which inputs of a block are small, by reading them.
 //!
 //! The table of which the fewest rows were read gets the next page, until all but the largest have ended. The leaders read that one, so it
-//! costs about as many rows here as the next largest has, unless the others do not fit into their plan. The choice does not depend on the pages, because warnings depend on it.
+//! costs about as many rows here as the next largest has, unless the others do not fit into their plan. The choice does not depend on the pages, because errors depend on it.
 
 use super::allowance::Allowance;
 use super::bucket_join::BucketJoin;
-use super::bucket_keys::bucket_keys;
+use super::bucket_keys::{bucket_keys, equalities};
 use super::in_parts::InParts;
 use super::joins::Joiner;
 use super::pages::Pages;
@@ -19,6 +19,7 @@ use crate::planner::plan;
 use crate::stages::Block;
 use crate::warning::counted;
 use isotherm_plan::Plan;
+use isotherm_plan::sink::Function;
 use isotherm_types::limits::PLAN_BYTES_MAX;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -146,7 +147,7 @@ impl Gather {
         (0..self.inputs.len()).filter(|at| Some(*at) != probed).map(|at| self.side(at)).collect()
     }
 
-    /// Keeps the warnings of these sides.
+    /// Keeps the findings of these sides.
     fn retire(&mut self, probed: Option<usize>, space: &mut Workspace) {
         for (at, (_, state)) in self.inputs.drain(..).enumerate() {
             if let State::Fetched(run, _) = state
@@ -308,7 +309,23 @@ impl Gather {
     fn fetched(&self, at: usize, graph: &Graph) -> (Block, Layout) {
         let (source, conditions) = (self.block.inputs[at].source, self.inputs[at].0.clone());
         let layout = Layout { probed: Probed::Stored(source), conditions, lookups: Vec::new() };
-        (Block::of(source, self.leaves(at, &[], graph)), layout)
+        let (leaves, identities) = (self.leaves(at, &[], graph), self.identities(graph));
+        let operands = leaves.iter().copied().filter(|id| !identities.contains(id)).collect();
+        (Block { operands, ..Block::of(source, leaves) }, layout)
+    }
+
+    /// The expressions that the block returns, or by which it tells rows apart.
+    fn identities(&self, graph: &Graph) -> Vec<NodeId> {
+        let Block { inputs, conditions, keys, outputs, distinct_on, .. } = &self.block;
+        let counted = |id| match graph.node(id) {
+            Node::Aggregate(Function::CountSet, argument) => Some(*argument),
+            _ => None,
+        };
+        let counts = graph.find(&self.block.roots(), |id| counted(id).is_some());
+        let on = inputs.iter().flat_map(|input| input.on.iter().flatten());
+        let joined = equalities(on.chain(conditions), graph).into_iter().map(|sides| sides[0]);
+        let named = keys.iter().flatten().chain(outputs).chain(distinct_on).copied();
+        named.chain(joined).chain(counts.into_iter().filter_map(counted)).collect()
     }
 
     /// Whether an input is too large to keep, or to be looked up by the rows of the `others`.

@@ -263,7 +263,7 @@ impl<'a> Joiner<'a> {
         }
         for id in wanted.into_iter().take(PRECOMPUTED_MAX) {
             let (values, run) = self.compute(side, id)?;
-            // A warning is due only if the row has a partner.
+            // An error is due only if the row has a partner.
             columns.extend((run.of_rows == Findings::default()).then_some((id, values)));
         }
         Ok(())

@@ -1,16 +1,18 @@
-//! The warnings of a plan that has run.
+//! Decides whether the rows of a plan that has run are right.
 
 use super::run::{Passed, Run};
+use crate::error::Result;
 use crate::planner::Pass;
 use crate::remarks::Reviewed;
 use crate::sample::{Sample, Samples};
+use crate::span::Keys;
+use crate::unknown;
 use crate::warning::Warning;
 use isotherm_types::KeyRange;
-use isotherm_types::limits::SQL_WARNINGS_MAX;
 use std::sync::Arc;
 
-fn sample_of(pass: &Pass, samples: &Samples) -> Arc<Sample> {
-    pass.scan.authorized.as_ref().and_then(|span| samples.get(span)).cloned().unwrap_or_default()
+fn sample_of<'s>(span: &Option<KeyRange>, samples: &'s Samples) -> Option<&'s Arc<Sample>> {
+    samples.get(span.as_ref()?)
 }
 
 impl Run {
@@ -18,62 +20,78 @@ impl Run {
         self.planned.passes.iter().zip(&self.passed)
     }
 
-    fn unseen(&self, pass: &Pass, passed: &Passed) -> Vec<&String> {
+    /// Only after the last read is it known what the rows lack.
+    fn ended_passes(&self) -> impl Iterator<Item = (&Pass, &Passed)> {
+        self.passes().filter(|_| self.next_read().is_none())
+    }
+
+    /// The positions and the names of the fields that no row has.
+    fn unseen(&self, pass: &Pass, passed: &Passed) -> Vec<(usize, &String)> {
         let unseen = pass.expected.difference(&passed.seen).filter(|_| passed.rows > 0);
-        unseen.filter_map(|at| self.planned.field_names[*at].as_ref()).collect()
+        unseen.filter_map(|at| Some((*at, self.planned.field_names[*at].as_ref()?))).collect()
     }
 
     fn reviewed(&self) -> impl Iterator<Item = Reviewed<'_>> {
         Reviewed::parts(&self.planned, &self.of_rows, &self.of_groups)
     }
 
-    /// The samples that [`Self::warnings`] looks at.
+    /// The samples that its checks look at.
     pub fn sampled(&self) -> impl Iterator<Item = &KeyRange> {
         let needs_all = self.reviewed().any(|part| part.needs_sample());
-        let passes = self
-            .passes()
-            .filter(move |(pass, passed)| needs_all || !self.unseen(pass, passed).is_empty());
-        passes.filter_map(|(pass, _)| pass.scan.authorized.as_ref())
+        let of_values = self.passes().filter(move |_| needs_all).map(|own| &own.0.scan.authorized);
+        let of_names = self
+            .ended_passes()
+            .filter(|(pass, passed)| !self.unseen(pass, passed).is_empty())
+            .flat_map(|(pass, _)| [&pass.scan.authorized, &pass.scan.keys.table_span]);
+        of_values.chain(of_names).flatten()
     }
 
-    /// The warnings about missing tables and columns, which explain most others.
-    pub fn absences(&self, samples: &Samples) -> Vec<Warning> {
-        let mut warnings = Vec::new();
-        for (pass, passed) in self.passes() {
-            let (keys, has_read_all) = (&pass.scan.keys, passed.left.is_none());
-            warnings.extend(Warning::empty(keys).filter(|_| passed.rows == 0 && has_read_all));
-            for name in self.unseen(pass, passed).into_iter().take(SQL_WARNINGS_MAX / 2) {
+    /// The tables in whose spans it has found no row.
+    pub fn empty_tables(&self) -> impl Iterator<Item = &Keys> {
+        let empty = self.ended_passes().filter(|(_, own)| own.rows == 0 && own.left.is_none());
+        empty.map(|(pass, _)| &pass.scan.keys)
+    }
+
+    /// Fails for a column that does not exist, or for a name that has another meaning in some rows.
+    pub fn check_names(&self, samples: &Samples) -> Result<()> {
+        for (pass, passed) in self.ended_passes() {
+            let keys = &pass.scan.keys;
+            let [own, of_table] =
+                [&pass.scan.authorized, &keys.table_span].map(|span| sample_of(span, samples));
+            for (at, name) in self.unseen(pass, passed) {
+                let field = &self.planned.plan.fields[at];
+                if own.into_iter().chain(of_table).any(|one| unknown::is_in_sample(field, one)) {
+                    continue;
+                }
+                // The console reads with its own rights, so only names from the authorized keys are shown.
                 let advice = match self.planned.aliases.contains(name) {
-                    true => "the alias does not work here: repeat its expression, or use HAVING for a condition on an aggregate".to_owned(),
-                    false => sample_of(pass, samples).advice(name),
+                    true => Some("the alias does not work here: repeat its expression, or use HAVING for a condition on an aggregate".to_owned()),
+                    false => own.map(|sample| sample.advice(name)),
                 };
-                warnings.push(Warning::missing(
-                    name,
-                    passed.rows,
-                    has_read_all && !keys.is_narrowed,
-                    &advice,
-                ));
+                let is_part = passed.left.is_some() || keys.is_narrowed;
+                return Err(unknown::column((name, field), is_part.then_some(passed.rows), advice));
             }
         }
-        warnings.extend(self.of_rows.unlisted.as_deref().map(Warning::unlisted));
-        warnings
+        for (pass, passed) in self.passes() {
+            if let Some((_, error)) = pass.hidden.iter().find(|own| passed.seen.contains(&own.0)) {
+                return Err(error.clone());
+            }
+        }
+        self.of_rows.unlisted.as_deref().map_or(Ok(()), |name| Err(unknown::unlisted(name)))
     }
 
-    /// The other warnings. Some can be there twice.
-    pub fn warnings(&self, samples: &Samples) -> Vec<Warning> {
-        let mut warnings = Vec::from_iter(self.older.as_ref().map(|_| Warning::older_node()));
-        let mut samples = Vec::from_iter(self.passes().map(|(pass, _)| sample_of(pass, samples)));
-        for (pass, passed) in self.passes() {
-            // The index of an older node reports all fields as seen.
-            let hidden = pass
-                .hidden
-                .iter()
-                .filter(|(at, _)| self.older.is_none() && passed.seen.contains(at));
-            warnings.extend(hidden.take(SQL_WARNINGS_MAX / 8).map(|(_, warning)| warning.clone()));
-            warnings.extend(self.reviewed().flat_map(|part| part.warnings(&samples)));
+    /// Fails for a value that would make the result wrong. Some of the warnings can be there twice.
+    pub fn check_values(&self, samples: &Samples) -> Result<Vec<Warning>> {
+        let of_pass = |(pass, _): (&Pass, _)| sample_of(&pass.scan.authorized, samples).cloned();
+        let mut samples = Vec::from_iter(self.passes().map(of_pass).map(Option::unwrap_or_default));
+        let mut warnings = Vec::new();
+        for _ in 0..samples.len() {
+            for part in self.reviewed() {
+                warnings.extend(part.check(&samples)?);
+            }
             // A remark does not say which table of a union it is about, so each gets its turn.
             samples.rotate_left(1);
         }
-        warnings
+        Ok(warnings)
     }
 }

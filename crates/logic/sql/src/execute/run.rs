@@ -4,8 +4,8 @@ use super::allowance::Allowance;
 use super::merge::Merge;
 use super::overflow::Overflow;
 use crate::error::Result;
-use crate::first_format::OlderPlan;
 use crate::planner::{Pass, Planned};
+use crate::remarks::Reviewed;
 use crate::span_set::SpanSet;
 use isotherm_plan::expr::ExprId;
 use isotherm_plan::sink::decode_row;
@@ -26,8 +26,6 @@ const SKIPPED_ROWS_MAX: u64 = 1024;
 
 pub(super) struct Run {
     pub planned: Planned,
-    /// What runs in place of its plan.
-    pub older: Option<OlderPlan>,
     /// One for each pass so far.
     pub passed: Vec<Passed>,
     /// The partials of the earlier passes or pages.
@@ -76,10 +74,9 @@ impl Run {
         let unchecked = outputs.iter().copied().enumerate().filter(is_unchecked).collect();
         let (columns, is_done) =
             (outputs.len(), matches!(planned.plan.sink, Sink::Page { limit: 0, .. }));
-        let (older, passed, merged, rows, of_rows, of_groups) = Default::default();
+        let (passed, merged, rows, of_rows, of_groups) = Default::default();
         let mut run = Self {
             planned,
-            older,
             passed,
             merged,
             overflow: None,
@@ -109,7 +106,7 @@ impl Run {
     }
 
     pub fn next_read(&self) -> Option<(&Plan, Option<&KeyRange>)> {
-        let plan = self.older.as_ref().map_or(&self.planned.plan, |older| &older.plan);
+        let plan = &self.planned.plan;
         self.passed.last().filter(|_| !self.is_done).map(|passed| (plan, passed.left.as_ref()))
     }
 
@@ -123,10 +120,18 @@ impl Run {
         scan.keys.parts.within(left).collect()
     }
 
-    pub fn fall_back(&mut self) -> bool {
-        let planned = Some(&self.planned).filter(|own| self.older.is_none() && !own.is_of_union());
-        let older = planned.and_then(|planned| OlderPlan::of(&planned.plan));
-        older.map(|older| self.older = Some(older)).is_some()
+    /// Drops what it has read, and asks for the same rows again.
+    pub fn restart(&mut self) {
+        (self.merged, self.overflow, self.merge, self.is_done) = (None, None, None, false);
+        self.of_groups = Findings::default();
+        self.passed.clear();
+        self.begin_pass();
+    }
+
+    /// Whether a join in parts has [doubted](isotherm_plan::join::Join::has_outdated) a type that the whole table does not.
+    pub fn has_outdated_remarks(&self) -> bool {
+        let joins = &self.planned.plan.joins;
+        self.merged.iter().any(|own| joins.iter().any(|join| join.has_outdated(own.remarks())))
     }
 
     /// The statement has `held` bytes beside the partials of this run.
@@ -141,6 +146,13 @@ impl Run {
             Sink::Page { .. } => self.accept_page(read, partial.into_page()),
             _ => self.accept_table(partial, held, allowance)?,
         };
+        // Reading the keys would slow down every total, so only one that is going to fail runs again with them.
+        if Reviewed::of_rows(&self.planned, &page.findings).fails_at_a_row()
+            && self.planned.read_keys()
+        {
+            self.restart();
+            return Ok(());
+        }
         self.pass_on(page);
         while self.planned.offset > 0
             && let Some(merge) = &mut self.merge
@@ -159,7 +171,6 @@ impl Run {
         let skipped = self.planned.offset.min(page.rows.len() as u64);
         self.planned.offset -= skipped;
         self.rows.extend(page.rows.drain(skipped as usize..));
-        self.older.iter().for_each(|older| older.translate(&mut page.findings));
         self.of_rows.merge(page.findings);
     }
 
@@ -201,8 +212,7 @@ impl Run {
         let passed = self.passed.last_mut().expect("a pass has begun");
         passed.left = left;
         self.is_done = passed.left.is_none() && !self.begin_pass();
-        let plan = self.older.as_mut().map_or(&mut self.planned.plan, |older| &mut older.plan);
-        if let Sink::Page { limit, .. } = &mut plan.sink {
+        if let Sink::Page { limit, .. } = &mut self.planned.plan.sink {
             page.rows.truncate(usize::try_from(*limit).unwrap_or(usize::MAX));
             *limit -= page.rows.len() as u64;
             self.is_done |= *limit == 0;
@@ -234,11 +244,9 @@ impl Run {
         }
         self.planned.turn_to(0);
         let copies = self.copies();
-        let plan = self.older.as_mut().map_or(&mut self.planned.plan, |older| &mut older.plan);
+        let plan = &mut self.planned.plan;
         if plan.revise(partial.remarks()) {
-            self.overflow = None;
-            self.passed.clear();
-            self.begin_pass();
+            self.restart();
             return Ok(Page::default());
         }
         self.is_done = true;
@@ -283,7 +291,7 @@ impl Run {
         if sorted > SORTED_GROUPS_FEW { 3 } else { 1 }
     }
 
-    /// Only what its warnings need.
+    /// Only what its checks need.
     pub fn without_rows(mut self) -> Self {
         self.planned.plan.joins.clear();
         Self { rows: VecDeque::new(), merge: None, ..self }

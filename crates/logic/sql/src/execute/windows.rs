@@ -44,7 +44,7 @@ impl Workspace {
         let mut reviewed =
             Reviewed::of_computed(&windows.program, &windows.ranking, &labels, &findings);
         reviewed.has_types = graph.typing.is_some();
-        self.stages.warnings.extend(reviewed.warnings(&[]));
+        self.stages.warnings.extend(reviewed.check(&[])?);
         self.append(input, results, allowance)
     }
 

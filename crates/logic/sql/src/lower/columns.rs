@@ -2,10 +2,10 @@
 
 use super::scope::{field, is_built_in, is_named, step};
 use super::state::{Alias, Lowering, Relation};
+use crate::ambiguity;
 use crate::depth::TOKENS_MAX;
 use crate::error::{Result, excerpt, refuse, unsupported};
 use crate::graph::{Node, NodeId};
-use crate::warning::Warning;
 use isotherm_plan::batch::Step;
 use isotherm_plan::value::Value;
 use sqlparser::ast::{AccessExpr, Expr, Ident, Subscript};
@@ -31,14 +31,14 @@ impl Lowering {
         Ok(first)
     }
 
-    /// Asks for a warning if a row has a field with the name of this alias.
+    /// Asks for an error if a row has a field with the name of this alias.
     pub fn hide_field(&mut self, alias: &Ident) {
-        let warning = || Warning::hidden_by_alias(&excerpt(alias));
+        let error = || ambiguity::alias_or_field(&excerpt(alias));
         for relation in self.names.relations.clone() {
             if !relation.columns_named(&step(alias)).is_empty() {
-                self.warn(Warning::column_hidden_by_alias(&excerpt(alias)));
+                self.note_ambiguity(ambiguity::alias_or_column(&excerpt(alias)));
             } else if let Some(table) = relation.table.filter(|_| !relation.is_declared) {
-                self.scan(table).hidden.entry(field(&[step(alias)])).or_insert_with(warning);
+                self.scan(table).hidden.entry(field(&[step(alias)])).or_insert_with(error);
             }
         }
     }
@@ -102,7 +102,7 @@ impl Lowering {
         self.scan(table)
             .hidden
             .entry(field(if is_nested { plain } else { nested }))
-            .or_insert_with(|| Warning::table_or_field(&excerpt(expr), is_nested));
+            .or_insert_with(|| ambiguity::table_or_field(&excerpt(expr)));
         if is_nested { steps } else { &steps[1..] }
     }
 

@@ -1,6 +1,7 @@
 //! Comparisons. A constant text that is meant as something else gets its type here.
 
 use super::state::Lowering;
+use crate::ambiguity;
 use crate::error::{Result, excerpt, refuse};
 use crate::graph::{Node, NodeId};
 use crate::warning::Warning;
@@ -44,9 +45,10 @@ impl Lowering {
             && let Some(prefix) = self.scan(table).keys.table.clone()
             && let Some(example) =
                 self.sample(other).seen(&field).and_then(|seen| seen.example.clone())
-            && !example.starts_with(&excerpt(&prefix))
+            && prefix.ends_with(['/', ':'])
+            && !example.contains(['/', ':'])
         {
-            self.warn(Warning::key_without_prefix(&example, &prefix));
+            self.note_ambiguity(ambiguity::key_without_prefix(&example, &prefix));
         }
     }
 
@@ -107,11 +109,11 @@ impl Lowering {
                 (_, Value::Null)
                     if matches!(self.graph.node(other), Node::Field(..))
                         && comparison == Comparison::Equal
-                        && self.empty_is_value != Some(true)
+                        && self.empty_is_null
                         && !self.context.parameters.contains(&Value::text("")) =>
                 {
                     return refuse(
-                        "a field never equals '', because empty text in a row is null: write IS NULL, or end the statement with SETTINGS empty_text = 'value'",
+                        "a field never equals '', because SETTINGS empty_text = 'null' makes empty text null: write IS NULL, or leave out the setting",
                     );
                 }
                 _ => Value::Text(text),

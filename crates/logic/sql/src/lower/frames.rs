@@ -161,7 +161,7 @@ impl Lowering {
         ))
     }
 
-    /// Gives the sort key the type of the distances. Values of another type become null, with a warning.
+    /// Gives the sort key the type of the distances. A value of another type is an error.
     fn convert_key(&mut self, Over { order, frame, .. }: &mut Over) -> Result<()> {
         let has_number = frame.iter().any(|edge| matches!(edge, Edge::Number(_)));
         let has_interval = frame.iter().any(|edge| matches!(edge, Edge::Time { .. }));

@@ -223,7 +223,7 @@ impl Lowering {
         self.expr_as(number, Scalar::Float8).map(|id| self.rounded(id, rounding))
     }
 
-    /// Null without a warning where the node is invalid.
+    /// Null without an error where the node is invalid.
     pub(super) fn quietly(&mut self, id: NodeId) -> NodeId {
         // Of a bare field, `IsNull` would test the stored cells.
         let tested = match self.graph.node(id) {

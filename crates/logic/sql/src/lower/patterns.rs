@@ -1,9 +1,9 @@
 //! `LIKE` and `ILIKE`.
 
 use super::state::Lowering;
+use crate::ambiguity;
 use crate::error::{Result, excerpt, refuse, refuse_as};
 use crate::graph::NodeId;
-use crate::warning::Warning;
 use isotherm_pgtypes::{Scalar, SqlState};
 use isotherm_plan::expr::Op;
 use isotherm_plan::value::Value;
@@ -39,8 +39,7 @@ impl Lowering {
                 && escape.is_none()
                 && pattern.windows(2).any(|pair| matches!(pair, br"\_" | br"\%"))
             {
-                let warning = Warning::backslash(&shown());
-                self.warn(warning);
+                return Err(ambiguity::backslash(&shown()));
             }
         }
         if ignores_case {

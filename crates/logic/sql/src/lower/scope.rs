@@ -1,12 +1,12 @@
 //! Finds the table that a name belongs to. Rows have no schema, so where a name can belong to several, their samples decide.
 
 use super::state::{Lowering, Relation};
+use crate::ambiguity;
 use crate::error::{Result, excerpt, refuse, refuse_as, refuse_feature};
 use crate::graph::{Node, NodeId, SourceId};
 use crate::kinds::is_text;
 use crate::sample::Sample;
 use crate::stages::{Scan, Source};
-use crate::warning::Warning;
 use isotherm_pgtypes::SqlState;
 use isotherm_plan::batch::{Field, Records, Step};
 use isotherm_plan::similar;
@@ -112,8 +112,8 @@ impl Lowering {
                 let others = own.iter().filter(|one| !one.is_declared && !Rc::ptr_eq(one, only));
                 for table in others.filter_map(|one| one.table) {
                     if self.sample(table).is_partial() {
-                        let warning = Warning::taken_for_sampled(&written, &only.shown());
-                        self.scan(table).hidden.entry(field(&steps[..1])).or_insert(warning);
+                        let error = ambiguity::of_later_rows(&written, &only.shown());
+                        self.scan(table).hidden.entry(field(&steps[..1])).or_insert(error);
                     }
                 }
                 return Ok(Rc::clone(only));
@@ -140,8 +140,8 @@ impl Lowering {
             (_, [only]) => Ok(only.clone()),
             (Some(empty), _) => {
                 for table in own.iter().filter(|one| !one.is_declared).filter_map(|one| one.table) {
-                    let warning = Warning::taken_for_empty_table(&written, &empty.shown());
-                    self.scan(table).hidden.entry(field(&steps[..1])).or_insert(warning);
+                    let error = ambiguity::of_empty_table(&written, &empty.shown());
+                    self.scan(table).hidden.entry(field(&steps[..1])).or_insert(error);
                 }
                 Ok(empty.clone())
             }
@@ -240,7 +240,11 @@ impl Lowering {
             (None, Some(table)) => match steps {
                 [only] if is_named(only, "_key") => Node::Key(table),
                 [only] if is_named(only, "_value") => Node::Field(table, Field::Value),
-                [first, ..] if is_named(first, "_value") => Node::Field(table, field(rest)),
+                [first, ..] if is_named(first, "_value") => {
+                    // This spelling says that all rows may lack the field.
+                    self.scan(table).described.insert(field(rest));
+                    Node::Field(table, field(rest))
+                }
                 _ => Node::Field(table, field(steps)),
             },
             (None, None) if relation.is_blank => Node::Constant(Value::Null),

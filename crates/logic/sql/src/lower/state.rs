@@ -1,5 +1,6 @@
 //! What expressions can refer to.
 
+use crate::error::SqlError;
 use crate::graph::{Graph, NodeId, SourceId, StageId};
 use crate::sample::Samples;
 use crate::stages::Source;
@@ -123,9 +124,9 @@ pub(crate) struct Lowering {
     /// The aliases that the current clause can use.
     pub aliases: Vec<Alias>,
     pub names: Names,
-    /// What `SETTINGS empty_text` says.
-    pub empty_is_value: Option<bool>,
-    /// Whether the statement reads a declared table, and so fails at an invalid value in both dialects.
+    /// Set by `SETTINGS empty_text = 'null'`.
+    pub empty_is_null: bool,
+    /// Whether the statement reads a declared table, whose values are converted in both dialects.
     pub reads_declared: bool,
     /// The instants that were made of the local times of a zone other than UTC. A constant no longer shows that.
     pub zoned_instants: HashSet<NodeId>,
@@ -136,6 +137,8 @@ pub(crate) struct Lowering {
     pub depth: usize,
     /// About the statement itself, whatever the rows are.
     pub warnings: Vec<Warning>,
+    /// The first ambiguity of the statement. It is reported unless there is a plain mistake too.
+    pub ambiguity: Option<SqlError>,
 }
 
 impl Lowering {
@@ -145,6 +148,10 @@ impl Lowering {
 
     pub fn is_postgres(&self) -> bool {
         self.context.postgres.is_some()
+    }
+
+    pub fn note_ambiguity(&mut self, error: SqlError) {
+        self.ambiguity.get_or_insert(error);
     }
 
     /// Adds a warning once, and leaves room for those about the rows.

@@ -2,11 +2,11 @@
 
 use super::state::Lowering;
 use super::types::time_unit;
+use crate::ambiguity;
 use crate::clock::Clock;
 use crate::error::{Result, excerpt, refuse, unsupported};
 use crate::graph::{Node, NodeId, Origin};
 use crate::sample::Seen;
-use crate::warning::Warning;
 use isotherm_plan::expr::{Comparison, Op, TimeOp};
 use isotherm_plan::value::{Conversion, HOUR, Interval, SECOND, TimeUnit, Value, Zones};
 use sqlparser::ast::{BinaryOperator as B, Expr};
@@ -147,9 +147,9 @@ impl Lowering {
         let may_be_instant = graph.clock(time) == Some(Clock::Cast)
             || matches!(graph.node(time), Node::Call(TO_LOCAL, own) if graph.is_field(own[0]) && self.is_utc(own[1]));
         if may_be_instant && !self.is_utc(zone) {
-            self.warn(Warning::taken_for_local(&excerpt(written)));
+            self.note_ambiguity(ambiguity::local_or_instant(&excerpt(written)));
         } else if op == TO_LOCAL && !self.is_utc(zone) && self.shifts_dates(time) {
-            self.warn(Warning::dates_as_instants(&excerpt(written)));
+            self.note_ambiguity(ambiguity::dates_as_instants(&excerpt(written)));
         }
         Ok(if op == TO_INSTANT {
             self.instant_of(time, zone)
@@ -166,7 +166,7 @@ impl Lowering {
         instant
     }
 
-    /// Warns if days or months are added to the instant of a local time. The native dialect has no zone to count them in.
+    /// Notes if days or months are added to the instant of a local time. The native dialect has no zone to count them in.
     pub fn check_calendar(&mut self, time: NodeId, step: Interval, written: &Expr) {
         let has_hours = || written.to_string().to_lowercase().contains("hour");
         if self.zoned_instants.contains(&time)
@@ -174,7 +174,7 @@ impl Lowering {
             && !self.is_postgres()
             && !has_hours()
         {
-            self.warn(Warning::days_in_utc());
+            self.note_ambiguity(ambiguity::days_in_utc());
         }
     }
 
@@ -192,7 +192,7 @@ impl Lowering {
         self.sample(table).seen(&field).is_some_and(Seen::has_only_dates)
     }
 
-    /// Warns if a local time meets an instant.
+    /// Notes if a local time meets an instant.
     pub(super) fn check_clocks(&mut self, [a, b]: [NodeId; 2]) {
         let graph = &self.graph;
         let is_mixed = |(local, other): (NodeId, NodeId)| {
@@ -205,7 +205,7 @@ impl Lowering {
                 }
         };
         if [(a, b), (b, a)].into_iter().any(is_mixed) {
-            self.warn(Warning::local_and_instant());
+            self.note_ambiguity(ambiguity::local_and_instant());
         }
     }
 

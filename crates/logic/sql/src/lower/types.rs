@@ -40,14 +40,25 @@ impl Lowering {
     pub(super) fn cast(&mut self, id: NodeId, target: &DataType) -> Result<NodeId> {
         use DataType as T;
         let op = match target {
-            // As in DuckDB, a length neither cuts nor pads.
+            // PostgreSQL cuts or pads to a length, and DuckDB ignores it.
+            T::Varchar(Some(_))
+            | T::Nvarchar(Some(_))
+            | T::Char(Some(_))
+            | T::Character(Some(_))
+            | T::CharVarying(Some(_))
+            | T::CharacterVarying(Some(_)) => {
+                return refuse(format!(
+                    "a cast to {} is ambiguous: write TEXT for the whole text, or left(…, length) to cut it",
+                    excerpt(target)
+                ));
+            }
             T::Text
-            | T::Varchar(_)
-            | T::Nvarchar(_)
-            | T::Char(_)
-            | T::Character(_)
-            | T::CharVarying(_)
-            | T::CharacterVarying(_)
+            | T::Varchar(None)
+            | T::Nvarchar(None)
+            | T::Char(None)
+            | T::Character(None)
+            | T::CharVarying(None)
+            | T::CharacterVarying(None)
             | T::String(None) => {
                 let text = self.spelled(id)?;
                 return Ok(self.graph.call(Op::CastText, &[text]));

@@ -52,7 +52,7 @@ impl<'a> Syntax<'a> {
         };
 
         if let Some(settings) = settings {
-            self.empty_is_value = Some(empty_is_value(settings)?);
+            self.empty_is_null = !empty_is_value(settings)?;
         }
         let visible = self.common.len();
         self.depth += 1;

@@ -12,8 +12,8 @@ pub(crate) struct Syntax<'a> {
     pub tables: Vec<&'a Ident>,
     /// All that can name one.
     pub selects: Vec<Rc<Select<'a>>>,
-    /// What `SETTINGS empty_text` says.
-    pub empty_is_value: Option<bool>,
+    /// Set by `SETTINGS empty_text = 'null'`.
+    pub empty_is_null: bool,
     pub(super) is_postgres: bool,
     pub(super) namespace: Key,
     /// The queries of `WITH` that can be named here, innermost last.
@@ -99,8 +99,7 @@ pub(crate) enum Usage {
 
 impl Syntax<'_> {
     pub fn new(is_postgres: bool, namespace: Key) -> Self {
-        let empty_is_value = is_postgres.then_some(true);
-        Self { is_postgres, namespace, empty_is_value, ..Self::default() }
+        Self { is_postgres, namespace, ..Self::default() }
     }
 
     /// In PostgreSQL's dialect, the names without quotes are in lower case already.

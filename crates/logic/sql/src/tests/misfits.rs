@@ -1,9 +1,7 @@
 //! A value that does not fit the type of its column is an error, or counts as what PostgreSQL loads of its text.
 
 use super::described::postgres_with;
-use super::table::{DIVIDED, Division, Table, WHOLE, shown};
-use crate::Warning;
-use isotherm_pgtypes::PgError;
+use super::table::{Answer, DIVIDED, Division, Table, WHOLE, shown};
 use isotherm_types::ValueKind;
 
 /// For each type: values that fit, and those of [`LATER`] that PostgreSQL loads, with what it makes of them.
@@ -94,11 +92,8 @@ fn answer(
     division: Division,
 ) -> Result<Vec<String>, String> {
     let context = postgres_with(&format!("probe:{}", TYPES[kind]));
-    let answer = table.answer(sql, context, division).map_err(|error| error.0)?;
-    match answer.warnings.iter().find_map(Warning::error) {
-        Some(error) => Err(error.to_string()),
-        None => Ok(answer.rows.iter().flatten().map(shown).collect()),
-    }
+    let answer = table.answer(sql, context, division).and_then(Answer::checked);
+    Ok(answer.map_err(|error| error.0)?.rows.iter().flatten().map(shown).collect())
 }
 
 #[test]
@@ -156,14 +151,4 @@ fn casts_that_an_error_names_work_also_in_a_join() {
             assert_eq!(found, Ok(vec![expected.to_owned()]), "{sql}");
         }
     }
-}
-
-#[test]
-fn notices_do_not_crowd_out_an_error() {
-    let letters =
-        Vec::from_iter((0..40).map(|at| format!("min(upper(word || '{at}'))"))).join(", ");
-    let (table, context) =
-        (Table::of([r#"{"word":"ß","n":0}"#]), postgres_with("word:text n:numeric"));
-    let error = table.answer(&format!("SELECT {letters}, 1 / sum(n) FROM t"), context, WHOLE).err();
-    assert_eq!(error.map(|own| PgError::from(own).state.0), Some("22012"));
 }

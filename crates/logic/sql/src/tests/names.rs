@@ -25,5 +25,6 @@ fn field_after_the_sample_is_reported() {
     // `t/999` is the last key.
     let table =
         Table::of((0..1001).map(|at| if at == 999 { r#"{"a":2,"b":0}"# } else { r#"{"a":1}"# }));
-    assert_eq!(table.ask("SELECT a AS b FROM t WHERE b = 2").as_deref(), Ok("2|ambiguous_name 0"));
+    let error = table.ask("SELECT a AS b FROM t WHERE b = 2").expect_err("two meanings");
+    assert!(error.0.contains("b is ambiguous"), "{error}");
 }

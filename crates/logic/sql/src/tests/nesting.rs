@@ -215,14 +215,13 @@ fn json_of_any_depth_is_read_by_the_longest_path() {
             let whole = repeated(form, "1", DEPTH);
             let table = Table::of([&whole[..], &whole[..whole.len() / 2]]);
             let ask = |sql: &str| table.run(sql, Context::default(), WHOLE);
-            let length =
-                |steps| ask(&format!("SELECT length(_value{}::TEXT) FROM t", step.repeat(steps)));
-            let warning = if step == ".a" { "|broken_records 1" } else { "" };
-            assert_eq!(
-                length(128),
-                Ok(format!("{}|NULL{warning}", repeated(form, "1", DEPTH - 128).len()))
-            );
-            assert!(length(129).expect_err("too long").0.contains("128 steps"));
+            let length = |steps, keys| {
+                ask(&format!("SELECT length(_value{}::TEXT) FROM t {keys}", step.repeat(steps)))
+            };
+            let expected = repeated(form, "1", DEPTH - 128).len().to_string();
+            assert_eq!(length(128, "WHERE _key = 't/0'"), Ok(expected));
+            assert_eq!(length(128, "WHERE _key = 't/1'").is_err(), step == ".a");
+            assert!(length(129, "").expect_err("too long").0.contains("128 steps"));
             assert!(ask("DESCRIBE t").expect("described").starts_with("_key,text"));
         }
     });

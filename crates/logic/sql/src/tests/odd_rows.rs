@@ -77,7 +77,7 @@ proptest! {
         let before = table.answer(&sql, context.clone(), WHOLE).expect(&sql).rows;
         table.put(key, value.into(), ValueKind::String);
         if let Ok(after) = table.answer(&sql, context, WHOLE) {
-            prop_assert!(after.rows == before || !after.warnings.is_empty(), "{sql}: {:?} for {before:?}", after.rows);
+            prop_assert!(after.rows == before || after.failure.is_some(), "{sql}: {:?} for {before:?}", after.rows);
         }
     }
 

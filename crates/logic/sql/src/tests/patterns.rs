@@ -1,36 +1,16 @@
 //! `starts_with` and `LIKE … ESCAPE`, for names that contain wildcards.
 
 use super::table::Table;
-use crate::{Context, Statement};
 use isotherm_types::ValueKind;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use std::collections::BTreeSet;
 
-#[test]
-fn only_unusual_patterns_need_the_second_format() {
-    for (condition, format) in [
-        ("starts_with(_key, 't/a_') OR starts_with(name, '%')", 1),
-        ("_key LIKE 't/a!_%' ESCAPE '!' OR name LIKE 'a!%' ESCAPE '!'", 1),
-        ("name LIKE '%!!_' ESCAPE '!'", 1),
-        ("name LIKE '%!_' ESCAPE '!'", 2),
-        ("starts_with(_key, name)", 2),
-    ] {
-        let sql = format!("SELECT sum(_value) FROM t WHERE {condition}");
-        let mut cursor = Statement::parse(&sql, Context::default())
-            .and_then(|statement| Table::default().plan(&statement))
-            .expect(condition);
-        assert_eq!(cursor.fall_back(), format == 1, "{condition}");
-        let (plan, _) = cursor.next_read().expect("a query");
-        assert_eq!(plan.encode().expect("encodes")[0], format, "{condition}");
-    }
-}
-
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn spans_and_older_operations_agree_with_the_match_of_each_row(
+    fn spans_agree_with_the_match_of_each_row(
         keys in prop::collection::vec("t_/[é%_!]{0,3}", 30),
         pattern in "t!?_/([é%_]|![%_!]){0,3}",
     ) {

@@ -1,26 +1,25 @@
 //! Results over generated tables.
 
-use super::table::Table;
+use super::table::{Table, WHOLE};
+use crate::Context;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
 #[test]
-fn star_warns_of_a_field_that_the_sample_lacks() {
+fn star_fails_for_a_field_that_the_sample_lacks() {
     let table =
         Table::of((0..1001).map(|at| if at == 999 { r#"{"a":2,"late":1}"# } else { r#"{"a":1}"# }));
-    assert_eq!(
-        table.ask("SELECT * FROM t WHERE late = 1").as_deref(),
-        Ok("t/999,2|omitted_columns 0")
-    );
+    let error = table.ask("SELECT * FROM t WHERE late = 1").expect_err("it lacks a field");
+    assert!(error.0.contains("would leave out \"late\""), "{error}");
+    assert_eq!(table.ask("SELECT * FROM t WHERE _key = 't/999'").as_deref(), Ok("t/999,2,1"));
 }
 
 #[test]
-fn join_on_a_missing_field_has_the_same_warnings_through_files() {
+fn join_on_a_missing_field_fails_also_through_files() {
     let sql = "SELECT a.*, b.zip FROM t a JOIN (SELECT * FROM t WHERE _key > 't/0') b USING (ron) \
                CROSS JOIN t2 WHERE a.qty NOT IN (SELECT -qty FROM t)";
-    let warnings = "unseen_column 4|unknown_column 5|empty_text 0";
-    assert_eq!(Table::orders().ask(sql).as_deref(), Ok(warnings));
+    assert!(Table::orders().ask(sql).is_err_and(|error| error.0.contains("column ron")));
 }
 
 fn column() -> impl Strategy<Value = Vec<String>> {
@@ -76,7 +75,9 @@ proptest! {
             "SELECT _key, 1 / b FROM t WHERE b <> 2 ORDER BY a NULLS FIRST LIMIT 2",
             "SELECT _key, b FROM t WHERE a > 1 LIMIT 7 OFFSET 2",
         ] {
-            table.ask(sql)?;
+            table.answer(sql, Context::default(), WHOLE)?;
+            // It also compares the rows of a statement that fails its check.
+            table.ask(sql).ok();
         }
     }
 }

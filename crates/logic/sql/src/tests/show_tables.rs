@@ -31,7 +31,13 @@ fn show(keys: &[Key], sql: &str, namespace: &'static str, grants: &[&str]) -> (S
         while !cursor.is_done() {
             words.extend(cursor.take_rows().expect(sql).iter().map(|row| shown(&row[0])));
         }
-        words.extend(cursor.warnings(&Samples::default()).iter().map(|one| one.code.to_owned()));
+        words.extend(
+            cursor
+                .check(&Samples::default())
+                .expect("a list")
+                .iter()
+                .map(|one| one.code.to_owned()),
+        );
         (words.join(" "), reads)
     });
     assert_eq!(single.0, full.0);

@@ -165,9 +165,10 @@ fn node_refuses_a_join_that_outweighs_its_program() {
 #[test]
 fn field_after_the_sample_is_not_silently_taken_for_one_of_an_empty_table() {
     // The key `t/999` is the last.
-    let table = Table::of((0..1001).map(|n| if n == 999 { r#"{"late":1}"# } else { "{}" }));
+    let mut table = Table::of((0..1001).map(|n| if n == 999 { r#"{"late":1}"# } else { "{}" }));
+    table.put("u/2", b"{}".into(), ValueKind::String);
     let sql = |name| format!("SELECT sum({name}) FROM t LEFT JOIN u ON u._key = 'u/1'");
-    assert_eq!(ask(&table, &sql("late")), "NULL|ambiguous_name 0");
+    assert!(table.ask(&sql("late")).is_err_and(|error| error.0.contains("is ambiguous")));
     assert_eq!(ask(&table, &sql("t.late")), "1");
     assert_eq!(ask(&table, &sql("other")), "NULL");
 }
@@ -177,7 +178,7 @@ fn field_after_the_sample_is_not_silently_taken_for_that_of_another_table() {
     let mut table = Table::of((0..1001).map(|n| if n == 999 { r#"{"late":1}"# } else { "{}" }));
     table.put("u/1", br#"{"late":0,"own":0}"#.into(), ValueKind::String);
     let sql = |name| format!("SELECT sum({name}) FROM t, u");
-    assert_eq!(ask(&table, &sql("late")), "0|ambiguous_name 0");
+    assert!(table.ask(&sql("late")).is_err_and(|error| error.0.contains("is ambiguous")));
     assert_eq!(ask(&table, &sql("t.late")), "1");
     assert_eq!(ask(&table, &sql("own")), "0");
 }

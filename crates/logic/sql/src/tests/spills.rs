@@ -87,21 +87,41 @@ fn joins_of_large_tables_give_the_answers_of_small_ones() {
         let [whole, spilled] = [WHOLE, SPILLED]
             .map(|division| table.answer(&sql, Context::default(), division).expect(&sql));
         assert_eq!(spilled.rows, whole.rows, "seed {seed}: {sql}");
-        for code in ["several_spellings", "invalid_values"]
-            .into_iter()
-            .filter(|code| whole.warnings.iter().any(|own| own.code == *code))
-        {
-            assert!(
-                spilled.warnings.iter().any(|own| own.code == code),
-                "seed {seed}: {sql} lacks {code}"
-            );
-        }
+        assert_eq!(
+            spilled.failure.is_some(),
+            whole.failure.is_some(),
+            "seed {seed}: {sql}: {:?} in files, {:?} in memory",
+            spilled.failure,
+            whole.failure
+        );
         let ran =
-            table.run(&format!("EXPLAIN ANALYZE {sql}"), Context::default(), SPILLED).unwrap();
+            table.answer(&format!("EXPLAIN ANALYZE {sql}"), Context::default(), SPILLED).unwrap();
+        let ran = String::from_iter(ran.rows.iter().flatten().map(shown));
         (in_buckets, rows) =
             (in_buckets + usize::from(ran.contains("temporary files")), rows + whole.rows.len());
     }
     assert!(in_buckets > 250 && rows > 3000, "{in_buckets} joins in buckets gave {rows} rows");
+}
+
+#[test]
+fn words_among_the_numbers_of_a_key_fail_no_join_in_any_place() {
+    let id = |n: usize| if n.is_multiple_of(7) { format!(r#""old-{n}""#) } else { n.to_string() };
+    let joined = |of_events: &dyn Fn(usize) -> String, of_customers: &dyn Fn(usize) -> String| {
+        let mut table = Table::default();
+        for (name, id) in [("e", of_events), ("c", of_customers)] {
+            for n in 0..60 {
+                let row = format!(r#"{{"id":{}}}"#, id(n));
+                table.put(&format!("{name}/{n:02}"), row.into(), ValueKind::String);
+            }
+        }
+        ["e JOIN c", "c JOIN e"]
+            .map(|from| table.ask(&format!("SELECT count(*) FROM {from} USING (id)")).ok())
+    };
+    let counts = |count: &str| [(); 2].map(|()| Some(count.to_owned()));
+    assert_eq!(joined(&|n| id(n + 30), &id), counts("30"));
+    assert_eq!(joined(&|n| (n + 30).to_string(), &id), counts("26"));
+    assert_eq!(joined(&|n| format!(r#""old-{n}""#), &id), counts("9"));
+    assert_eq!(joined(&|n| format!(r#""old-{n}""#), &|n| n.to_string()), [None, None]);
 }
 
 /// Half of the events are those of one customer.

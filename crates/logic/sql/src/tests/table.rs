@@ -1,7 +1,7 @@
 //! Runs statements as a gateway and its nodes do, with everything encoded in between.
 
 use super::files::Files;
-use crate::error::Result;
+use crate::error::{Result, SqlError};
 use crate::{Allowance, Context, Cursor, Mode, Planning, Sample, Samples, Statement, Warning};
 use isotherm_plan::batch::{Bounds, Outline};
 use isotherm_plan::value::Value;
@@ -18,9 +18,15 @@ pub(crate) struct Answer {
     pub columns: usize,
     pub rows: Vec<Vec<Value>>,
     pub warnings: Vec<Warning>,
+    /// Why no user gets these rows.
+    pub failure: Option<SqlError>,
 }
 
 impl Answer {
+    pub fn checked(mut self) -> Result<Self> {
+        self.failure.take().map_or(Ok(self), Err)
+    }
+
     /// Those of the rows, and those of the warnings.
     fn lines(&self) -> [Vec<String>; 2] {
         let rows = self.rows.iter().map(|row| Vec::from_iter(row.iter().map(shown)).join(","));
@@ -107,9 +113,8 @@ impl Table {
         }
     }
 
-    fn add_samples(&self, spans: Vec<KeyRange>, statement: &Statement, samples: &mut Samples) {
+    fn add_samples(&self, spans: Vec<KeyRange>, samples: &mut Samples) {
         for span in spans {
-            assert!(statement.spans().contains(&span), "a sample is not authorized");
             let mut sample = Sample::default();
             for (key, value, kind) in self.rows(Some(&span)) {
                 sample.add(key.as_bytes(), value, *kind);
@@ -123,7 +128,11 @@ impl Table {
         loop {
             match statement.plan(&samples)? {
                 Planning::Ready(cursor) => return Ok(*cursor),
-                Planning::NeedsSamples(spans) => self.add_samples(spans, statement, &mut samples),
+                Planning::NeedsSamples(spans) => {
+                    let is_authorized = spans.iter().all(|own| statement.spans().contains(own));
+                    assert!(is_authorized, "a sample is not authorized");
+                    self.add_samples(spans, &mut samples);
+                }
             }
         }
     }
@@ -180,32 +189,36 @@ impl Table {
             (columns, rows) = (2, lines.collect());
         }
         let mut samples = Samples::default();
-        self.add_samples(cursor.sampled(), &statement, &mut samples);
-        Ok(Answer { columns, rows, warnings: cursor.warnings(&samples) })
+        self.add_samples(cursor.sampled(), &mut samples);
+        let mut tables = cursor.unconfirmed_tables().into_iter();
+        let missing = tables.find(|table| self.rows(Some(&table.span)).is_empty());
+        let checked = missing.map_or_else(|| cursor.check(&samples), |table| Err(table.error));
+        let failure = checked.as_ref().err().cloned();
+        Ok(Answer { columns, rows, warnings: checked.unwrap_or_default(), failure })
     }
 
     /// The rows and then the warnings, separated by `|`.
     pub fn run(&self, sql: &str, context: Context, division: Division) -> Result<String> {
-        Ok(self.answer(sql, context, division)?.lines().concat().join("|"))
+        Ok(self.answer(sql, context, division)?.checked()?.lines().concat().join("|"))
     }
 
-    /// The result, which must not depend on how the rows are divided.
+    /// The result or the error, which must not depend on how the rows are divided.
     pub fn ask(&self, sql: &str) -> Result<String> {
-        let whole = self.answer(sql, Context::default(), WHOLE)?.lines();
+        let whole = self.answer(sql, Context::default(), WHOLE)?;
         for division in DIVIDED {
-            let [mut found, mut expected] =
-                [self.answer(sql, Context::default(), division)?.lines(), whole.clone()];
-            if division == SPILLED {
-                // "The warnings about a fetched table or a stage can also concern rows that find no partner."
-                // They come in the order of the reads, which temporary files change.
-                if found[1].len() > expected[1].len() {
-                    expected[1].push("empty_text 0".to_owned());
+            let found = self.answer(sql, Context::default(), division)?;
+            let [found, expected] = [&found, &whole].map(|answer| {
+                let [rows, mut warnings] = answer.lines();
+                let mut failure = answer.failure.as_ref().map(ToString::to_string);
+                // Temporary files change the order of the reads, and so which error is the first.
+                if division == SPILLED {
+                    warnings.sort();
+                    failure = failure.map(|_| String::new());
                 }
-                found[1].sort();
-                expected[1].sort();
-            }
+                (rows, warnings, failure)
+            });
             assert_eq!(found, expected, "{sql} by {division:?}");
         }
-        Ok(whole.concat().join("|"))
+        Ok(whole.checked()?.lines().concat().join("|"))
     }
 }

@@ -119,7 +119,8 @@ fn value_that_does_not_fit_is_an_error() {
         "ts > now()",
         "rank() OVER (ORDER BY ts)",
     ] {
-        let error = answer(&format!("SELECT {part} FROM t WHERE _key = 't/x'")).err().expect(part);
+        let sql = format!("SELECT {part} FROM t WHERE _key = 't/x'");
+        let error = table.run(&sql, postgres(), WHOLE).expect_err(part);
         assert!(error.0.contains("cannot be computed"), "{part}: {error}");
     }
     for tables in ["t", "t, t other"] {
@@ -131,7 +132,7 @@ fn value_that_does_not_fit_is_an_error() {
             Vec::from_iter(found.rows[0].iter().map(shown)),
             ["N/A", "5", "soon", "NULL", "NULL"]
         );
-        assert_eq!(found.warnings, []);
+        assert_eq!((found.warnings, found.failure), (Vec::new(), None));
     }
 }
 

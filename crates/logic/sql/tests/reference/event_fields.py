@@ -1,78 +1,52 @@
-"""The fields of events in both systems, and which warning may change which use of them.
-
-DuckDB reads the typed column. If Isotherm has given a warning that fits, DuckDB does exactly what that warning
-admits instead, such as ordering by bytes. So an excused answer is still compared in every value.
-"""
+"""The fields of events in both systems, and which use of them may end with which error. DuckDB reads the typed column."""
 
 from events import TYPES, Cell, Events
+from local import Doubt
 from terms import either, quoted
-
-# A hash has no quotes, so such an id is a number there.
-IS_NUMBER = "regexp_full_match(sha, '[1-9][0-9]*')"
 
 
 class Fields:
-    """`empty_text` is the setting of the statement, if it has one. `warned` has the codes of Isotherm's warnings."""
+    """`empty_text` is the setting of the statement, if it has one."""
 
-    def __init__(self, table: Events, empty_text: str, warned: frozenset[str]) -> None:
-        self.table, self.empty_text, self.warned = table, empty_text, warned
-        self.fitting = set[str]()
+    def __init__(self, table: Events, empty_text: str) -> None:
+        self.table, self.empty_text = table, empty_text
+        self.fitting = set[Doubt]()
 
-    def admits(self, code: str) -> bool:
-        """Notes that the warning fits the statement, and tells whether it was given."""
-        self.fitting.add(code)
-        return code in self.warned
-
-    def column(self, name: str) -> str:
-        if name == "coupon" and (self.empty_text == "null" or (not self.empty_text and self.admits("empty_text"))):
-            name = "nullif(coupon, '')"
-        return (
-            f"(CASE WHEN NOT broken THEN {name} END)" if self.table.broken and self.admits("broken_records") else name
-        )
+    def admit(self, doubt: Doubt, fits: bool) -> None:
+        if fits:
+            self.fitting.add(doubt)
 
     def value(self, name: str) -> str:
-        return either(name, self.column(name))
-
-    def spelling(self, name: str) -> str:
-        return either(name, self.column(f"{name}_text"))
+        self.admit(Doubt.BROKEN, bool(self.table.broken))
+        return either(name, "nullif(coupon, '')") if name == "coupon" and self.empty_text == "null" else name
 
     def shown(self, name: str) -> str:
-        # A hash shows 8.50 as 8.5. That is worth a warning, but changes no value.
-        if self.table.is_hash and name in ("balance", "ratio"):
-            self.fitting.add("several_spellings")
+        # A hash would show 8.50 as 8.5.
+        self.admit(Doubt.SPELLINGS, self.table.is_hash and name in ("balance", "ratio"))
         return self.value(name)
-
-    def is_kept_apart(self, name: str) -> bool:
-        self.shown(name)
-        has_spellings = name == "settled" or (name == "balance" and not self.table.is_hash)
-        return has_spellings and self.admits("several_spellings")
 
     def identity(self, name: str) -> str:
         """What GROUP BY and DISTINCT tell apart."""
-        return self.spelling(name) if self.is_kept_apart(name) else self.value(name)
+        self.admit(Doubt.SPELLINGS, name in ("settled", "balance"))
+        return self.shown(name)
 
     def rank(self, name: str) -> str:
         """What is sorted."""
-        if name == "ordered" and self.admits("text_order"):
-            return self.spelling(name)
-        if name == "sha" and self.admits("text_order") and self.table.is_hash:
-            return either(name, f"((NOT {IS_NUMBER})::TEXT || sha)")
+        self.admit(Doubt.ORDER, name in ("ordered", "sha"))
         return self.value(name)
 
     def extreme(self, function: str, name: str) -> str:
-        value, rank = self.shown(name), self.rank(name)
-        plain = f"{function}({value})"
-        if name == "sha" and self.table.is_hash and self.admits("invalid_values"):
-            return either(plain, f"coalesce({plain} FILTER (WHERE {IS_NUMBER}), {plain})")
-        return plain if rank == value else either(plain, f"arg_{function}({value}, {rank})")
+        # A hash has no quotes, so some ids are numbers there.
+        self.admit(Doubt.VALUE, name == "sha" and self.table.is_hash)
+        self.shown(name)
+        return f"{function}({self.rank(name)})"
 
     def length_of_tags(self) -> str:
-        return f"length({self.spelling('tags') if self.admits('array_length') else self.value('tags')})"
+        """Both count the characters."""
+        return f"length({either(self.value('tags'), 'tags_text')})"
 
     def is_one(self, flag: str) -> str:
-        is_word = flag == "trial" or (flag == "paid" and self.table.is_hash)
-        if is_word and self.admits("type_mismatch"):
-            return either(f"{flag} = 1", f"{self.spelling(flag)} = '1'")
+        self.admit(Doubt.TYPES, flag == "trial" or (flag == "paid" and self.table.is_hash))
         return f"{self.value(flag)} = 1"
 
 

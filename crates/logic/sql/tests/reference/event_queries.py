@@ -4,7 +4,8 @@ from random import Random
 
 from event_fields import Fields, constant
 from events import AMOUNTS, EVENT_TABLES, FLAGS, TIMES, TYPES, US_DATE, Cell
-from queries import Excuse, Query
+from local import Doubt
+from queries import Query
 from terms import Kind, Term, either, for_duckdb, for_isotherm, listed, quoted
 
 # DuckDB rounds after each of some thousand additions. The doubles are positive, so nothing cancels.
@@ -14,21 +15,20 @@ SORTABLE = [*TIMES, *TIMES, *NUMBERS, "amount", "customer", "sha", "coupon", "ti
 INEQUALITIES = ["<", "<=", ">", ">="]
 
 
-def event_query(seed: int, warned: frozenset[str] = frozenset()) -> Query:
-    """`warned` changes only the text for DuckDB."""
-    select = EventSelect(Random(seed), warned)
+def event_query(seed: int) -> Query:
+    select = EventSelect(Random(seed))
     text = select.random.choices([select.totals, select.grouped, select.top, select.distinct], [6, 9, 4, 1])[0]()
     if setting := select.fields.empty_text:
         text += either(f" SETTINGS empty_text = '{setting}'", "")
-    excuse = Excuse(frozenset(select.fields.fitting), lambda codes: event_query(seed, codes).duckdb)
-    return Query(seed, for_isotherm(text), for_duckdb(text), select.outputs, select.table, True, excuse)
+    fitting = frozenset(select.fields.fitting)
+    return Query(seed, for_isotherm(text), for_duckdb(text), select.outputs, select.table, True, fitting)
 
 
 class EventSelect:
-    def __init__(self, random: Random, warned: frozenset[str]) -> None:
+    def __init__(self, random: Random) -> None:
         self.random, self.pick = random, random.choice
-        self.table = random.choices(EVENT_TABLES, [10, 3, 7])[0]
-        self.fields = Fields(self.table, random.choices(["", "value", "null"], [8, 1, 1])[0], warned)
+        self.table = random.choices(EVENT_TABLES, [12, 1, 7])[0]
+        self.fields = Fields(self.table, random.choices(["", "value", "null"], [5, 1, 4])[0])
         self.value = self.fields.value
         self.outputs: list[Term] = []
 
@@ -36,15 +36,15 @@ class EventSelect:
         return self.random.random() < share
 
     def name(self, names: list[str]) -> str:
-        if "coupon" in names and self.chance(0.4 if self.fields.empty_text else 0.03):
+        if "coupon" in names and self.chance(0.15):
             return "coupon"
         # No typed column has both numbers and empty text as values.
-        return self.pick([name for name in names if name != "discount" or self.fields.empty_text != "value"])
+        return self.pick([name for name in names if name != "discount" or self.fields.empty_text == "null"])
 
     def cell(self, name: str) -> Cell:
         while True:
             cell = self.table.rows[self.pick(self.table.keys)].get(name)
-            if cell and (cell.text or self.fields.empty_text == "value"):
+            if cell and (cell.text or self.fields.empty_text != "null"):
                 return cell
 
     def parsed_date(self) -> str:
@@ -71,10 +71,8 @@ class EventSelect:
         name = self.name(["customer", "customer", "sha", "sha", "coupon", "secs", *NUMBERS, *TIMES])
         cells = [self.cell(name) for _ in range(self.pick([1, 1, 3, 40, 40, 90, 300, 1000]))]
         is_quoted = cells[0].is_quoted and (name not in NUMBERS or self.chance(0.4))
-        if name == "balance" and is_quoted and self.fields.is_kept_apart(name):
-            field, items = (self.fields.spelling(name), [quoted(cell.text) for cell in cells])
-        else:
-            field, items = (self.value(name), [constant(name, cell, is_quoted) for cell in cells])
+        self.fields.admit(Doubt.SPELLINGS, name == "balance" and is_quoted)
+        field, items = (self.value(name), [constant(name, cell, is_quoted) for cell in cells])
         if len(items) == 1:
             return f"{field} {self.pick(['=', '<>'])} {items[0]}"
         return f"{field} {self.pick(['IN', 'IN', 'NOT IN'])} ({listed(*items, *['NULL'] * self.chance(0.1))})"
@@ -84,8 +82,7 @@ class EventSelect:
         a = self.name(names)
         b, operator = (self.name([name for name in names if name != a]), self.pick([*INEQUALITIES, "=", "<>"]))
         are_quoted = not self.table.is_hash and {a, b} <= set(AMOUNTS) - {"units"}
-        if are_quoted and operator not in INEQUALITIES and self.fields.admits("several_spellings"):
-            return f" {operator} ".join(either(name, f"nullif({self.fields.spelling(name)}, '')") for name in (a, b))
+        self.fields.admit(Doubt.SPELLINGS, are_quoted and operator not in INEQUALITIES)
         return f"{self.value(a)} {operator} {self.value(b)}"
 
     def flagged(self) -> str:
@@ -101,8 +98,7 @@ class EventSelect:
         cell, operator = self.cell("ordered"), self.pick(INEQUALITIES)
         if self.chance(0.7):
             return f"{self.parsed_date()} {operator} DATE '{cell.value}'"
-        bound = quoted(cell.text) if self.fields.admits("text_order") else constant("ordered", cell, True)
-        return f"{self.fields.rank('ordered')} {operator} {bound}"
+        return f"{self.fields.rank('ordered')} {operator} {constant('ordered', cell, True)}"
 
     def present(self) -> str:
         name = self.name(["coupon", "coupon", "discount", "created", "customer", "tags"])
@@ -173,9 +169,9 @@ class EventSelect:
             self.outputs.append(self.bucket())
             return str(len(self.outputs)), str(len(self.outputs))
         name = self.name([*SORTABLE, "customer", "sha", "tier", "paid", "active", "trial"])
-        value, rank = self.fields.shown(name), self.fields.rank(name)
+        value, rank = self.fields.identity(name), self.fields.rank(name)
         self.outputs.append(Term(value, is_stored=True))
-        return either(name, listed(*dict.fromkeys([value, self.fields.identity(name), rank]))), rank
+        return value, rank
 
     def order(self, *terms: object) -> str:
         directed = (f"{term}{self.pick(['', '', ' DESC', ' DESC', ' DESC NULLS FIRST'])}" for term in terms)
@@ -187,10 +183,9 @@ class EventSelect:
 
     def grouped(self) -> str:
         groups, ranks = zip(*(self.add_key() for _ in range(self.pick([1, 1, 1, 2]))), strict=True)
-        # Groups that only their spellings keep apart are a tie, which all their figures have to break.
-        can_tie, is_top = "several_spellings" in self.fields.fitting, self.chance(0.3)
-        self.outputs += [self.figure(can_tie or is_top) for _ in range(self.random.randint(1, 2))]
-        figures = range(len(groups) + 1, len(self.outputs) + 1) if can_tie or is_top else range(0)
+        is_top = self.chance(0.3)
+        self.outputs += [self.figure(is_top) for _ in range(self.random.randint(1, 2))]
+        figures = range(len(groups) + 1, len(self.outputs) + 1) if is_top else range(0)
         text = f"{self.select()} GROUP BY {listed(*groups)}"
         if self.chance(0.15):
             name = self.pick([*TIMES, "amount", "threshold"])

@@ -14,7 +14,6 @@ from terms import (
     either,
     escaped,
     listed,
-    never_invalid,
     quoted,
 )
 
@@ -110,13 +109,6 @@ class Expressions(ABC):
     def position(self) -> str:
         return str(self.random.randint(-4, 5))
 
-    def divisor(self, divisor: Term) -> str:
-        guarded = f"nullif({divisor}, 0)"
-        return self.pick(guarded, either(divisor, guarded))
-
-    def failing_cast(self) -> str:
-        return self.pick("TRY_CAST", either("CAST", "TRY_CAST"))
-
     def branches(self, kind: Kind, depth: int) -> Term:
         terms = [self.of(kind, depth), self.operand(kind, depth), self.operand(kind, 0)]
         a, b, c = (term.wide() if term.width is Width.FULL else term for term in terms)
@@ -124,14 +116,14 @@ class Expressions(ABC):
             case 0:
                 text = self.pick(f"coalesce({a}, {b})", f"ifnull({a}, {b})", f"coalesce(NULL, {a}, {b}, {c})")
             case 1:
-                text = f"nullif({a}, {never_invalid(b)})"
+                text = f"nullif({a}, {b})"
             case 2:
-                subject, first, second = map(never_invalid, self.comparable(0))
+                subject, first, second = self.comparable(0)
                 text = f"CASE {subject} WHEN {first} THEN {b} WHEN {second} THEN {c} ELSE {a} END"
             case _:
-                second = never_invalid(self.predicate(0))
+                second = self.predicate(0)
                 rest = self.pick("", f" ELSE {b}", f" ELSE {b}", f" WHEN {second} THEN {b} ELSE {c}")
-                text = f"CASE WHEN {never_invalid(self.predicate(depth))} THEN {a}{rest} END"
+                text = f"CASE WHEN {self.predicate(depth)} THEN {a}{rest} END"
         return Term(text, kind, max(term.whole for term in terms), max(term.scale for term in terms), a.width)
 
     def arithmetic(self, depth: int) -> Term:
@@ -141,7 +133,7 @@ class Expressions(ABC):
         operator, whole, scale = self.pick(*"++--***%"), max(a.whole, b.whole) + 1, max(a.scale, b.scale)
         if operator == "%":
             a, b = (term.wide() if term.width is Width.FULL else term for term in (a, b))
-            return Term(f"({a} % {self.divisor(b)})", Kind.NUMBER, b.whole, scale, a.width)
+            return Term(f"({a} % nullif({b}, 0))", Kind.NUMBER, b.whole, scale, a.width)
         if operator == "*":
             whole, scale = a.whole + b.whole, a.scale + b.scale
         if a.width is Width.NARROW and b.width is Width.NARROW:
@@ -171,7 +163,7 @@ class Expressions(ABC):
             case _:
                 scale, (target, whole) = 0, self.random.choice([("SMALLINT", 5), ("INTEGER", 10), ("BIGINT", 19)])
         a = self.cast_argument(depth)
-        cast = "CAST" if a.whole < whole else self.failing_cast()
+        cast = "CAST" if a.whole < whole else "TRY_CAST"
         return Term(f"{cast}({a} AS {target})", Kind.NUMBER, min(whole, a.whole + 1), scale)
 
     def measured(self, depth: int) -> Term:
@@ -194,7 +186,7 @@ class Expressions(ABC):
     def quotient(self, depth: int) -> Term:
         """Only for outputs: an error of a double would change a comparison or a group."""
         a, b = self.converted(Kind.NUMBER, depth), self.operand(Kind.NUMBER, depth)
-        return replace(a, text=f"{a} / {self.divisor(b)}", tolerance=QUOTIENT_TOLERANCE)
+        return replace(a, text=f"{a} / nullif({b}, 0)", tolerance=QUOTIENT_TOLERANCE)
 
     def text(self, depth: int) -> str:
         a = self.converted(Kind.TEXT, depth)

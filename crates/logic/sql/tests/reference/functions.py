@@ -26,7 +26,7 @@ WIDTHS = ["90 seconds", "15 minutes", "1 hour", "7 hours"]
 
 
 class Functions(Constants):
-    """No value is invalid, because `never_invalid` could not see that behind the column of a subquery."""
+    """The expressions of statements in stages."""
 
     def literal(self, kind: Kind) -> Term:
         return literal_of(near_change(self.random), kind) if kind is Kind.TIMESTAMP else super().literal(kind)

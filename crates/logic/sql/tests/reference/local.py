@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from decimal import Decimal
+from enum import Enum
 from typing import NamedTuple
 
 from harness.cluster import Cluster
@@ -31,8 +32,22 @@ def spread_leaders(cluster: Cluster, keys: list[str]) -> None:
         cluster.lead(key, node)
 
 
+class Doubt(Enum):
+    """The errors about stored values, each with a part of its messages."""
+
+    VALUE = "cannot be computed"
+    BROKEN = "has no valid JSON"
+    ORDER = "if bytes are meant"
+    SPELLINGS = "spellings"
+    TYPES = "values of different types are compared"
+
+
 class Refused(Exception):
     """The command has ended with an error."""
+
+    @property
+    def doubt(self) -> Doubt | None:
+        return next((one for one in Doubt if one.value in str(self)), None)
 
 
 class Warned(NamedTuple):
@@ -77,7 +92,7 @@ class Shell:
                 self.close()
                 if code < 0:
                     raise Failed(f"signal {-code}, or no answer within {ANSWER_MAX_S} s: {statement}")
-                raise Refused(f"exit code {code}: {self.errors.read_text()[-1000:].strip()}")
+                raise Refused(f"exit code {code}: {self.errors.read_text().rpartition('isotherm: ')[2].strip()}")
         finally:
             watchdog.cancel()
         warnings = [Warned(one["code"], one["message"], int(one["count"])) for one in answer["warnings"]]

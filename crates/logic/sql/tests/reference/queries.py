@@ -1,24 +1,16 @@
 """The random statement of a seed."""
 
-from collections.abc import Callable
 from dataclasses import dataclass
 from random import Random
 
 from events import Events
 from expressions import QUOTIENT_TOLERANCE
+from local import Doubt
 from scopes import STDDEV_DIGITS_MAX, STDDEV_TOLERANCE, Constants, Groups, Rows
 from tables import DENSE, HASHES, INDEXES, LARGE, ORDERS, SCORES, Table
 from terms import Kind, Term, either, for_duckdb, for_isotherm, listed
 
 TABLE_WEIGHTS = {ORDERS: 10, DENSE: 4, LARGE: 3, HASHES: 2, SCORES: 1}
-
-
-@dataclass(frozen=True)
-class Excuse:
-    # The codes of the warnings for which the query and its fields give a reason.
-    fitting: frozenset[str]
-    # The statement with which DuckDB does what the given warnings admit.
-    admitted: Callable[[frozenset[str]], str]
 
 
 @dataclass(frozen=True)
@@ -31,7 +23,8 @@ class Query:
     table: Table | Events
     # No limit ends its scan early, so only an index lets it read fewer rows.
     reads_all: bool
-    excuse: Excuse | None = None
+    # The kinds of errors for which the query and its fields give a reason.
+    fitting: frozenset[Doubt] = frozenset()
 
 
 def query(seed: int) -> Query:
@@ -39,7 +32,10 @@ def query(seed: int) -> Query:
     shapes = {select.plain: 30, select.grouped: 42, select.distinct: 9, select.indexed: 14, select.constant: 5}
     shape = select.random.choices(list(shapes), list(shapes.values()))[0]
     text = shape()
-    return Query(seed, for_isotherm(text), for_duckdb(text), select.outputs, select.rows.table, shape != select.plain)
+    # Some texts resemble numbers and dates, a hash can have 1.0 for 1, and an index is on the untidy column.
+    fitting = {Doubt.ORDER, Doubt.SPELLINGS, *[Doubt.VALUE] * (shape == select.indexed and "untidy" in text.lower())}
+    table, reads_all = select.rows.table, shape != select.plain
+    return Query(seed, for_isotherm(text), for_duckdb(text), select.outputs, table, reads_all, frozenset(fitting))
 
 
 class Select:

@@ -20,12 +20,6 @@ class Constants(Expressions):
     def leaf(self, kind: Kind) -> Term:
         return self.literal(kind)
 
-    def divisor(self, divisor: Term) -> str:
-        return f"nullif({divisor}, 0)"
-
-    def failing_cast(self) -> str:
-        return "TRY_CAST"
-
 
 class Rows(Expressions):
     def __init__(self, random: Random, table: Table, qualifier: str = "") -> None:
@@ -63,13 +57,17 @@ class Rows(Expressions):
 
     def converted(self, kind: Kind, depth: int) -> Term:
         if "untidy" in self.columns and kind in (Kind.NUMBER, Kind.TEXT) and self.chance(0.06):
-            return self.field(self.columns["untidy"]) if kind is Kind.NUMBER else Term("untidy", kind)
+            return self.untidy_number() if kind is Kind.NUMBER else Term("untidy", kind)
         return self.stored(kind) if depth <= 0 else self.of(kind, depth)
 
     def cast_argument(self, depth: int) -> Term:
         if "untidy" in self.columns and self.chance(0.1):
-            return Term(either("untidy", "TRY_CAST(replace(untidy, 'true', '1') AS DECIMAL(19, 2))"), whole=2, scale=2)
+            return self.untidy_number()
         return super().cast_argument(depth)
+
+    def untidy_number(self) -> Term:
+        argument = either("untidy", "replace(untidy, 'true', '1')")
+        return Term(f"TRY_CAST({argument} AS DECIMAL(19, 2))", Kind.NUMBER, 2, 2, Width.WIDE)
 
     def value(self, kind: Kind, depth: int) -> Term:
         """The text of a date prints and sorts like the date."""

@@ -155,7 +155,8 @@ USAGE = Table("usage", "json", SHARED, 1100, FOLDERS[-1:])
 VISITS = Table("visits", "json", [*SHARED, TITLE], 90, FOLDERS[2:])
 CUSTOMERS = Table("customers", "json", [*SHARED, ZONE, TITLE], 20, FOLDERS)
 RATES = Table("rates", "json", [*SHARED, TIER], 9, FOLDERS)
-VACANT = Table("vacant", "json", SHARED, 0, [])
+# A part of a table that has no rows yet. The table exists, because the neighbours of these keys are stored.
+VACANT = Table("vacant/2099", "json", SHARED, 0, [])
 JOINED = [USAGE, VISITS, CUSTOMERS, RATES, VACANT]
 
 # The table, the column with the number, and that of the group. `_key` stands for the folder in the key.

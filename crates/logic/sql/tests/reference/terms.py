@@ -67,12 +67,6 @@ def for_duckdb(text: str) -> str:
     return re.sub("⟦[^¦]*¦([^⟧]*)⟧", r"\1", text)
 
 
-def never_invalid(term: object) -> str:
-    """For what decides a CASE: an invalid value would make its result null, while DuckDB has a plain null there."""
-    can_fail = re.search("¦[^⟧]*(TRY_CAST|nullif)", str(term))
-    return either(f"CASE WHEN ({term}) IS NOT NULL THEN {term} END", term) if can_fail else str(term)
-
-
 def cast_in_duckdb(term: object, target: str) -> str:
     return either(term, f"CAST({term} AS {target})")
 

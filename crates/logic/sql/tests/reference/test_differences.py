@@ -55,49 +55,45 @@ CASES = [
     Case("CAST(1.23456 AS DECIMAL)", "1.23456", "1.235", is_cut=True),
     Case("CAST(1.50 * 2 AS TEXT)", "3", "3.00"),
     Case("0.1::DOUBLE + 0.2::DOUBLE", "0.3", "0.30000000000000004"),
-    # An operation that fails is null in a row, and an error in a constant.
-    Case("n / (n - 1) FROM t", "None, 2", "inf, 2.0", "invalid_values"),
-    Case("n % (n - 1) FROM t", "None, 0", REFUSED, "invalid_values"),
-    Case("CAST(zip AS INTEGER) FROM t", "7, None", REFUSED, "invalid_values"),
-    Case("CASE WHEN zip::INTEGER > 5 THEN 1 ELSE 0 END FROM t", "1, None", REFUSED, "invalid_values"),
-    Case("coalesce(zip::INTEGER, 0) FROM t", "7, 0", REFUSED, "invalid_values"),
+    # A division by zero is an error.
+    Case("n / (n - 1) FROM t", REFUSED, "inf, 2.0"),
     Case("1 / 0", REFUSED, "inf"),
     # Types belong to values.
-    Case("count(word) FROM t", "1", "2", "empty_text"),
-    Case("n FROM t WHERE word = ''", REFUSED, "1"),
-    Case("sum(zip) FROM t", "7", REFUSED, "invalid_values"),
     Case("n <> 'N/A' FROM t", "True, True", REFUSED),
-    Case("n FROM t WHERE n", "1", "1, 2", "invalid_values"),
+    Case("n FROM t WHERE n", REFUSED, "1, 2"),
     Case("'on'::BOOLEAN", "True", REFUSED),
-    Case("median(due) FROM t", "None", "2024-01-31 00:00:00", "invalid_values"),
-    Case("sum(n) FROM b", "1", "3", "broken_records"),
+    Case("median(due) FROM t", REFUSED, "2024-01-31 00:00:00"),
+    Case("sum(n) FROM b", REFUSED, "3"),
     # Both count characters, but DuckDB has loaded the arrays without their spaces.
     Case("length(tags) FROM t", "8, 8", "7, 7", "array_length"),
     # A field keeps its spelling.
     Case("min(seen)::TEXT FROM t", "2024-01-01T12:00:00+05:00", "2024-01-01 07:00:00+00"),
-    Case("n FROM t ORDER BY us", "1, 2", "2, 1", "text_order"),
-    Case("count(DISTINCT fee) FROM t", "2", "1", "several_spellings"),
-    Case("n FROM t WHERE fee = '8.50'", "2", "1, 2", "several_spellings"),
-    Case("count(DISTINCT flag) FROM t", "2", "1", "several_spellings"),
-    Case("n FROM t WHERE flag = 1", "1", "1, 2", "type_mismatch"),
-    Case("n FROM t WHERE paid = 't'", "", "1, 2", "several_spellings"),
+    Case("n FROM t ORDER BY us", REFUSED, "2, 1"),
+    Case("count(DISTINCT fee) FROM t", REFUSED, "1"),
+    Case("n FROM t WHERE fee = '8.50'", REFUSED, "1, 2"),
+    Case("count(DISTINCT flag) FROM t", REFUSED, "1"),
+    Case("n FROM t WHERE flag = 1", REFUSED, "1, 2"),
+    Case("n FROM t WHERE paid = 't'", REFUSED, "1, 2"),
     # Dates stay dates, and times are ISO 8601 in UTC.
     Case("date_trunc('month', DATE '2024-01-31')", "2024-01-01", "2024-01-01 00:00:00"),
     Case("count(*) FROM t WHERE zip > '2023-02-29'", REFUSED, "1"),
     Case("DATE '2024-01-31' + INTERVAL '1' month", "2024-02-29", "2024-02-29 00:00:00"),
-    Case("count(DISTINCT coalesce(due::DATE, TIMESTAMP '2024-01-31')) FROM t", "2", "1", "several_spellings"),
+    Case("count(DISTINCT coalesce(due::DATE, TIMESTAMP '2024-01-31')) FROM t", REFUSED, "1"),
     Case("DATE '2024-01-31' - INTERVAL '1' day (3)", "2024-01-30", REFUSED),
     Case("TIMESTAMPTZ '2024-01-01 12:00:00+05:00'::TEXT", "2024-01-01T07:00:00Z", "2024-01-01 07:00:00+00"),
     Case("n FROM t WHERE due > '2024-1-5'", REFUSED, "1"),
-    Case("max(seen::TIMESTAMP) - min(seen::TIMESTAMP) FROM t", "None", "1:00:00", "invalid_values"),
+    Case("max(seen::TIMESTAMP) - min(seen::TIMESTAMP) FROM t", REFUSED, "1:00:00"),
     # A letter whose capital is several letters stays.
     Case("upper(street) FROM t", "ß, ᾳ", "ẞ, ᾼ", "unchanged_letter"),
     # The escape character is a constant, and has no case.
     Case("'a_' ILIKE 'AX_' ESCAPE 'x'", REFUSED, "True"),
     Case("'a' LIKE 'a' ESCAPE NULL", REFUSED, "None"),
+    Case(r"'a_' LIKE 'a\_'", REFUSED, "False"),
+    # PostgreSQL cuts a text to the length of its type.
+    Case("CAST('abcdef' AS VARCHAR(3))", REFUSED, "abcdef"),
     # Names.
     Case('"N" FROM t', REFUSED, "1, 2"),
-    Case("n * 0 AS n FROM t GROUP BY n", "0", "0, 0", "ambiguous_name"),
+    Case("n * 0 AS n FROM t GROUP BY n", REFUSED, "0, 0"),
 ]
 
 # What follows SELECT, and the values in both systems.
@@ -119,8 +115,17 @@ ALIKE = [
     ("count(DISTINCT coalesce(due, DATE '2024-01-31')) FROM t", "1"),
     ("min(coalesce(due, DATE '2099-01-01')) FROM t", "2024-01-31"),
     ("min(CASE WHEN n = 1 THEN due ELSE DATE '2099-01-01' END) FROM t", "2024-01-31"),
+    # A value that cannot be computed is an error.
+    ("n % (n - 1) FROM t", REFUSED),
+    ("CAST(zip AS INTEGER) FROM t", REFUSED),
+    ("CASE WHEN zip::INTEGER > 5 THEN 1 ELSE 0 END FROM t", REFUSED),
+    ("coalesce(zip::INTEGER, 0) FROM t", REFUSED),
+    ("sum(zip) FROM t", REFUSED),
+    # Empty text is a value.
+    ("count(word) FROM t", "2"),
+    ("n FROM t WHERE word = ''", "1"),
     # Only ESCAPE makes an escape character.
-    (r"'a_' LIKE 'a\_', 'a_' LIKE 'a\_' ESCAPE '\', 'a\b' LIKE 'a\_' ESCAPE ''", "False, True, True"),
+    (r"'a_' LIKE 'a\_' ESCAPE '\', 'a\b' LIKE 'a\_' ESCAPE ''", "True, True"),
     ("'a%' LIKE 'a%%' ESCAPE '%', 'ab' LIKE 'a%%' ESCAPE '%', 'ab' LIKE 'a!b' ESCAPE '!'", "True, False, True"),
     ("'ab' LIKE 'a!' ESCAPE '!'", REFUSED),
     # The default precedence of sqlparser would read these otherwise. Random queries have parentheses here.

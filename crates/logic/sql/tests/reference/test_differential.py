@@ -15,9 +15,9 @@ from comparison import difference
 from event_fields import Fields
 from event_queries import event_query
 from events import DAMAGED, EVENT_TABLES, EVENTS, TYPES, US_DATE, Events
-from local import Answer, Refused, Shell, Warned, new_cluster
+from local import Answer, Doubt, Refused, Shell, new_cluster
 from oracle import Oracle, Unanswered
-from queries import Excuse, Query, query
+from queries import Query, query
 from staged_queries import staged_query
 from tables import DENSE, JOINED, TABLES
 from terms import Term, for_duckdb, for_isotherm
@@ -29,15 +29,14 @@ FAILURES_SHOWN = 20
 LEAST_SHARES = {
     "return a value": 0.7,
     "return different rows": 0.45,
-    "report invalid values": 0.0025,
     "have stages and return rows": 0.3,
     "read several ranges": 0.6,
     "use an index": 0.0075,
-    "are about events and agree without a warning": 0.1,
+    "are about events and agree": 0.1,
 }
 LEAST_QUERIES = 100
-# Of the queries about events, and of the rows that queries read from the large tables.
-MOST_EXCUSED, LEAST_CACHED = 0.3, 0.6
+# Of all queries, and of the rows that queries read from the large tables.
+MOST_REFUSED, LEAST_CACHED = 0.2, 0.6
 
 
 def generator(seed: int) -> Callable[[int], Query]:
@@ -45,26 +44,25 @@ def generator(seed: int) -> Callable[[int], Query]:
 
 
 def digest(answer: Answer) -> bytes:
-    return hashlib.sha256(repr((answer.columns, answer.rows)).encode()).digest()
+    return hashlib.sha256(repr((answer.columns, answer.rows, answer.warnings)).encode()).digest()
 
 
-def plain_total(table: Events, warned: frozenset[str] = frozenset()) -> Query:
+def plain_total(table: Events) -> Query:
     """The query of the negative controls."""
-    fields = Fields(table, "", warned)
+    fields = Fields(table, "")
     text = f"SELECT sum({fields.value('amount')}) FROM {table.name}"
-    excuse = Excuse(frozenset(fields.fitting), lambda codes: plain_total(table, codes).duckdb)
-    return Query(0, for_isotherm(text), for_duckdb(text), [Term("sum")], table, True, excuse)
+    return Query(0, for_isotherm(text), for_duckdb(text), [Term("sum")], table, True, frozenset(fields.fitting))
 
 
 class Run:
-    """The first answer to a query has to be that of DuckDB. Later ones have to repeat it, without any tolerance."""
+    """The first answer to a query has to be that of DuckDB, or an error that fits. Later ones have to repeat it, without any tolerance."""
 
     def __init__(self, oracle: Oracle) -> None:
         self.oracle = oracle
-        self.first: dict[int, tuple[bytes, list[Warned]]] = {}
+        self.first: dict[int, bytes | str] = {}
         self.rows_read: dict[int, int] = {}
         self.failures: dict[int, str] = {}
-        self.excused: dict[int, frozenset[str]] = {}
+        self.refused: dict[int, Doubt] = {}
         self.facts = set[tuple[int, str]]()
 
     def check_all(self, shell: Shell, queries: list[Query], layout: str) -> float:
@@ -85,7 +83,7 @@ class Run:
             if not problem:
                 self.observe(query, answer)
         except Refused as error:
-            problem = f"Isotherm fails with {error}"
+            problem = self.unfitting(query, error)
         except Unanswered as error:
             problem = f"DuckDB fails with {error}"
         if problem:
@@ -96,40 +94,31 @@ class Run:
             lines.append(f"repeat: make test-sql TEST=random FROM={query.seed} QUERIES=1 BIN={binary}")
             self.failures.setdefault(query.seed, "\n  ".join(lines))
 
+    def unfitting(self, query: Query, error: Refused) -> str | None:
+        if not error.doubt or error.doubt not in query.fitting:
+            return f"neither the query nor its fields give a reason for {error}"
+        self.refused[query.seed] = error.doubt
+        if self.first.setdefault(query.seed, str(error)) != str(error):
+            return f"the rows of one range give {self.first[query.seed]!r}, and these {error}"
+        return None
+
     def problem(self, query: Query, answer: Answer) -> str | None:
         if query.seed not in self.first:
-            self.first[query.seed] = digest(answer), answer.warnings
+            self.first[query.seed] = digest(answer)
             return self.against_duckdb(query, answer)
-        rows, warnings = self.first[query.seed]
-        if answer.warnings != warnings:
-            return f"the warnings are\n    {answer.warnings}, but from the rows of one range\n    {warnings}"
-        if digest(answer) != rows:
-            return self.against_duckdb(query, answer) or "names or spellings differ from those of the rows of one range"
+        if digest(answer) != self.first[query.seed]:
+            return self.against_duckdb(query, answer) or "the rows of one range give other spellings, warnings or errors"
         return None
 
     def against_duckdb(self, query: Query, answer: Answer) -> str | None:
-        found = difference(answer.rows, self.oracle.ask(query.duckdb), query.columns)
-        if not query.excuse:
-            return found
-        if needless := [warning for warning in answer.warnings if warning.code not in query.excuse.fitting]:
-            return f"neither the query nor its fields give a reason for {needless}; {found or 'the rows are right'}"
-        if not found:
-            return None
-        if not answer.warnings:
-            return f"without a warning, {found}"
-        admitted = query.excuse.admitted(answer.codes)
-        if found := difference(answer.rows, self.oracle.ask(admitted), query.columns):
-            return f"beyond what {sorted(answer.codes)} admits, {found}\n  admitted: {admitted}"
-        self.excused[query.seed] = answer.codes
-        return None
+        return difference(answer.rows, self.oracle.ask(query.duckdb), query.columns)
 
     def observe(self, query: Query, answer: Answer) -> None:
         facts = {
             "have the same text in DuckDB": query.isotherm == query.duckdb,
             "return a value": any(map(any, answer.rows)),
             "return different rows": any(row != answer.rows[0] for row in answer.rows),
-            "report invalid values": "invalid_values" in answer.codes,
-            "are about events and agree without a warning": query.table in EVENT_TABLES and not answer.warnings,
+            "are about events and agree": query.table in EVENT_TABLES,
             "have stages and return rows": generator(query.seed) is staged_query and bool(answer.rows),
             "read several ranges": answer.ranges > 1,
             "use an index": query.reads_all
@@ -155,11 +144,10 @@ class Differential(unittest.TestCase):
             whole = [one for one in queries if one.reads_all or generator(one.seed) is staged_query]
             run.check_all(shell, [one for one in whole if one.table in TABLES], "with indexes")
             counts = Counter(fact for _, fact in run.facts)
-            excused = len(run.excused) / max(1, sum(one.table in EVENT_TABLES for one in queries))
-            excuses = Counter(code for codes in run.excused.values() for code in codes)
+            refused, doubts = len(run.refused) / COUNT, Counter(doubt.name for doubt in run.refused.values())
             report = [
                 f"\nof {COUNT} queries, " + ", ".join(f"{n} {fact}" for fact, n in counts.most_common()),
-                f"warnings excuse {excused:.1%} of those about events (at most {MOST_EXCUSED:.0%}): {dict(excuses)}",
+                f"{refused:.1%} end with a fitting error (at most {MOST_REFUSED:.0%}): {dict(doubts)}",
                 f"{cached:.1%} of the rows of cached tables came from columns (at least {LEAST_CACHED:.0%})",
             ]
             print(*report, sep="\n", file=sys.stderr)
@@ -171,10 +159,10 @@ class Differential(unittest.TestCase):
             if COUNT >= LEAST_QUERIES:
                 for fact, share in LEAST_SHARES.items():
                     self.assertGreaterEqual(counts[fact], share * COUNT, f"too few queries {fact}")
-                self.assertLessEqual(excused, MOST_EXCUSED, "too many queries are excused")
+                self.assertLessEqual(refused, MOST_REFUSED, "too many queries are refused")
                 self.assertGreaterEqual(cached, LEAST_CACHED, "too few rows came from columns")
             # The negative controls share the cluster, which takes longer to fill than to query.
-            self.notices_wrong_warnings(Run(run.oracle), shell)
+            self.notices_wrong_errors(Run(run.oracle), shell)
             self.notices_wrong_cents(Run(run.oracle), shell)
 
     def spellings_mean_the_typed_values(self, oracle: Oracle) -> None:
@@ -185,20 +173,23 @@ class Differential(unittest.TestCase):
             parsed = f"{name}_text" if typed == "TEXT" else f"{special.get(typed, text)}::{typed}"
             self.assertEqual(oracle.ask(f"SELECT {text} FROM events WHERE {parsed} IS DISTINCT FROM {name}"), [], name)
 
-    def notices_wrong_warnings(self, run: Run, shell: Shell) -> None:
+    def notices_wrong_errors(self, run: Run, shell: Shell) -> None:
         one = plain_total(DAMAGED)
-        answer = shell.ask(one.isotherm)
-        self.assertIsNone(run.problem(one, answer))
-        unfit = Warned("text_order", "", 1)
-        for warnings in ([], [unfit], [*answer.warnings, unfit]):
-            self.assertIsNotNone(run.against_duckdb(one, replace(answer, warnings=warnings)), warnings)
-        self.assertIsNotNone(run.problem(one, replace(answer, warnings=[answer.warnings[0]._replace(number=1)])))
+        with self.assertRaises(Refused) as caught:
+            shell.ask(one.isotherm)
+        self.assertIsNone(run.unfitting(one, caught.exception))
+        self.assertIsNotNone(run.unfitting(replace(one, fitting=frozenset([Doubt.ORDER])), caught.exception))
+        self.assertIsNotNone(run.unfitting(one, Refused(f"another row {Doubt.BROKEN.value}")))
 
     def notices_wrong_cents(self, run: Run, shell: Shell) -> None:
-        """Also in an answer that has a fitting warning."""
-        for table, field in ((DENSE, "price"), (EVENTS, "amount"), (DAMAGED, "amount")):
+        for table, field in ((DENSE, "price"), (EVENTS, "amount")):
             run.oracle.ask(f"UPDATE {table.name} SET {field} = {field} + 0.01 WHERE _key = '{table.keys[100]}'")
         prices = (one for one in map(query, range(1, 600)) if "price" in one.isotherm.rpartition(" FROM dense")[0])
-        for queries in (prices, [plain_total(EVENTS)], [plain_total(DAMAGED)]):
-            problems = (run.against_duckdb(one, shell.ask(one.isotherm)) for one in queries)
-            self.assertTrue(any(problems), "the comparison cannot fail")
+        for queries in (prices, [plain_total(EVENTS)]):
+            self.assertTrue(any(self.differs(run, shell, one) for one in queries), "the comparison cannot fail")
+
+    def differs(self, run: Run, shell: Shell, one: Query) -> bool:
+        try:
+            return bool(run.against_duckdb(one, shell.ask(one.isotherm)))
+        except Refused:
+            return False

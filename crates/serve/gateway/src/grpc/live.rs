@@ -10,7 +10,10 @@ use crate::sql::SqlRun;
 use crate::streams::{AggregateMessage, StreamMessage, next_message};
 use isotherm_client::AggregateOptions;
 use isotherm_proto::v1 as pb;
+use isotherm_proto::v1::query_response::Part;
 use isotherm_transport::Principal;
+use isotherm_types::limits::cut_text;
+use isotherm_types::{KeyRange, Timestamp};
 use prost::Message;
 use std::sync::Arc;
 use tonic::Status;
@@ -68,12 +71,20 @@ impl Live {
         let first = gateway.query(sql_request(request.clone())?, &sender).await?;
         // The keys of a statement can depend on the time, so each run is authorized, and only senders with the same rights share one.
         let name = format!("{:?} {request:?}", sender.peer()).into_bytes();
+        let spans = first.spans();
         let (first, own) = (Box::pin(result_of(gateway.clone(), first)), gateway.clone());
         let compute = move || -> Computing<_> {
             let (gateway, request, sender) = (own.clone(), request.clone(), sender.clone());
+            let spans = spans.clone();
             Box::pin(async move {
-                let run = gateway.query(sql_request(request)?, &sender).await?;
-                result_of(gateway, run).await
+                match gateway.query(sql_request(request)?, &sender).await {
+                    // The statement was planned before, so its tables have changed, and can change back.
+                    Err(GatewayError::Statement(error)) => {
+                        let at = gateway.client.timestamp().await?;
+                        Ok(failure(&gateway, (at, spans), error.message))
+                    }
+                    run => result_of(gateway, run?).await,
+                }
             })
         };
         self.queries.subscribe(gateway, name, first, compute)
@@ -113,13 +124,36 @@ async fn aggregate(
     }
 }
 
+/// What takes the place of a result.
+fn failure(
+    gateway: &Gateway,
+    (at, spans): (Timestamp, Vec<KeyRange>),
+    mut message: String,
+) -> Total<pb::QueryResponse> {
+    cut_text(&mut message);
+    let (outline, body) = (message.clone(), Arc::new(Body::new(gateway)));
+    let part = Some(Part::Failure(pb::QueryFailure { at: at.get(), message }));
+    Total { at, spans, first: Default::default(), body, last: pb::QueryResponse { part }, outline }
+}
+
 async fn result_of(
     gateway: Gateway,
+    run: SqlRun,
+) -> Result<Total<pb::QueryResponse>, GatewayError> {
+    let read = (run.at(), run.spans());
+    match rows_of(&gateway, run).await {
+        Err(GatewayError::Statement(error)) => Ok(failure(&gateway, read, error.message)),
+        result => result,
+    }
+}
+
+async fn rows_of(
+    gateway: &Gateway,
     mut run: SqlRun,
 ) -> Result<Total<pb::QueryResponse>, GatewayError> {
     let message = |part| pb::QueryResponse { part: Some(part) };
     let (at, spans, first) = (run.at(), run.spans(), message(header(&run)));
-    let (columns, mut body) = (format!("{:?}", run.columns()), Body::new(&gateway));
+    let (columns, mut body) = (format!("{:?}", run.columns()), Body::new(gateway));
     while let Some(part) = run.next_rows(rows).await? {
         body.push(message(part)).await?;
     }

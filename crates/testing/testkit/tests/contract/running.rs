@@ -118,7 +118,8 @@ pub const RUNNING: &[Row] = &[
         "a,b\n-4,\"x,y\"\n",
         "",
     ),
-    row("sql 'SELECT _key FROM nope'", 0, " _key\n", "warning: the table is empty…"),
+    row("sql 'SELECT _key FROM nope'", 2, "", "isotherm: the table \"nope\" does not exist…"),
+    row("sql 'SELECT _key FROM \"im/9/\"'", 0, " _key\n", "warning: the table is empty…"),
     row("sql 'SELECT nope FROM im'", 2, "", "isotherm: no row has the column …nope…"),
     row("sql 'SELECT 1 )'", 2, "", "isotherm: syntax error…\n  SELECT 1 )\n           ^\n"),
     row("sql -o csv", 0, "a\n1\nb\n\";\"\n", "").reads("SELECT 1 AS a; -- ;\nSELECT ';' AS b"),
@@ -554,8 +555,8 @@ pub const INTERRUPTED: &[Row] = &[
     row(
         "sql 'SELECT count(*) FROM nothing' --watch -o json",
         0,
-        "{\"at\":\"#\",…\"rows\":[[0]],…}\n",
-        "…",
+        "{\"at\":\"#\",\"error\":\"the table…}\n",
+        "error: the table…",
     ),
     row("import -", 130, "", "isotherm: interrupted; nothing was written\n").reads("k\tw\n"),
     row(

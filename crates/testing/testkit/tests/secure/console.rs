@@ -47,6 +47,8 @@ pub async fn assert_shows_only_the_cart(secured: &Secured, bearer: &str) {
         assert!(tables.contains(r#""rows":[[{"text":"cart"},{"text":"cart/"}]]"#), "{tables}");
         let inside = query(port, bearer, "SHOW TABLES FROM payroll", true).await;
         assert!(inside.contains("do not allow") && !inside.contains("rows"), "{inside}");
+        let unread = query(port, bearer, "SELECT 1 FROM payroll WHERE _key = 'a'", false).await;
+        assert!(unread.contains("does not exist"), "{unread}");
         for is_live in [false, true] {
             let refused = query(port, bearer, r#"SELECT count(*) FROM """#, is_live).await;
             assert!(refused.contains("do not allow") && !refused.contains("rows"), "{refused}");

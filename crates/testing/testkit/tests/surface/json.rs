@@ -61,8 +61,8 @@ const READS: &[&str] = &[
     "scan --prefix k",
     "export --prefix k",
     "aggregate --prefix k --fn count,sum,avg,min,max --explain",
-    // Comments stand for spaces, which would divide the argument. The division causes a warning.
-    r#"sql SELECT/**/_key,_value,_value/0/**/FROM""WHERE(_key='k1')"#,
+    // Comments stand for spaces, which would divide the argument. The quotient causes a warning.
+    r#"sql SELECT/**/_key,_value,1/3*3=1/**/FROM""WHERE(_key='k1')"#,
     "top total --once",
     "status",
     "health",

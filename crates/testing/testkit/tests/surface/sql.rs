@@ -1,9 +1,9 @@
-//! The columns, values, types and warnings that statements had in a release.
+//! The columns, values, types, warnings and errors that statements had in a release.
 
 use super::root;
 use crate::common::client;
 use crate::common::operated::{Operated, with_redis};
-use isotherm_client::{QueryResult, Sql, SqlValue};
+use isotherm_client::{ErrorKind, QueryResult, Sql, SqlValue};
 use isotherm_compat::{Lines, Snapshot};
 use isotherm_testkit::{ClusterOptions, Member};
 
@@ -62,7 +62,13 @@ async fn sql_statements_keep_their_results() {
         // The second run fills the cache of columns, and the third can use it.
         for sql in [sql.clone().no_index(), sql.clone(), sql] {
             let result = client.query(sql).await;
-            results.push(describe(&statement, &result.expect(&statement)));
+            results.push(match result {
+                Ok(result) => describe(&statement, &result),
+                Err(error) => {
+                    assert_eq!(error.kind, ErrorKind::Invalid, "{statement}: {error}");
+                    [format!("{statement} => error")].into()
+                }
+            });
         }
         results.dedup();
         assert_eq!(results.len(), 1, "{results:#?}");

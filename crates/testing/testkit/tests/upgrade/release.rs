@@ -189,6 +189,10 @@ impl Rollout {
             })
             .await;
         }
+        // The release warns of a wrong value that this version reports, and this version fails at one that the release reports.
+        let mut redis = self.old.redis(&self.cluster).await;
+        let reply = redis.call(&["ISO.QUERY", "SELECT sum(6 / (n - 1)) FROM fees"]).await.unwrap();
+        assert!(reply.text().contains("'6' is divided by zero"), "{}", reply.text());
     }
 
     /// A limited user deletes a span, whichever version leads its range.

@@ -110,8 +110,7 @@ impl Windows {
             for batch in rows.chunks(BATCH_ROWS) {
                 check(0)?;
                 let mut batch = Evaluation::new(&self.program, Input::Rows(batch), 0..batch.len());
-                Review::new(Some(&self.checks), &mut batch, &remarks)
-                    .survey(&mut batch, &mut remarks)?;
+                Review::new(&self.checks, &mut batch).survey(&mut batch, &mut remarks)?;
             }
             if !self.checks.revise(&remarks, &mut self.program) {
                 return Ok(remarks);

@@ -120,17 +120,17 @@ impl Case<'_> {
         self.description.map_or(Ok(()), |expected| compare_types(&found, expected))
     }
 
-    /// As on the port, most warnings are errors in PostgreSQL's dialect. Each error there begins with its code.
+    /// In PostgreSQL's dialect each error begins with its code.
     fn answer(&self, table: &Table, division: Division) -> Result<Answer, String> {
-        let answer =
-            self.context(table).and_then(|context| table.answer(&self.sql, context, division));
+        let answer = self
+            .context(table)
+            .and_then(|context| table.answer(&self.sql, context, division)?.checked());
         if self.context.postgres.is_none() {
             return answer.map_err(|error| error.0);
         }
         let coded = |error: PgError| format!("{}: {error}", error.state.0);
         let answer = answer.map_err(|error| coded(error.into()))?;
-        let error = answer.warnings.iter().find_map(Warning::error);
-        error.map_or_else(|| self.encoded(answer, table), Err).map_err(coded)
+        self.encoded(answer, table).map_err(coded)
     }
 
     fn check_names(&self, table: &Table) -> Result<(), String> {

@@ -8,11 +8,11 @@ put t/b 0
 
 span "t/" "t0"
 query R
-SELECT 1 / _value FROM t
+SELECT 1 / nullif(_value, 0) FROM t WHERE 1 / 3 * 3 <> 1
 ----
 0.5
 NULL
-warning invalid_values 1: division by zero
+warning rounded_quotient 0: is rounded
 
 statement error
 SELECT sqrt(4)
@@ -38,9 +38,9 @@ fn wrong_record_fails_with_its_file_and_line() {
         ("0.5\n", "", 4, "found:"),
         ("0.5\nNULL", "NULL\n0.5", 4, "found:"),
         ("\nwarning", "\n\n# warning", 4, "found:"),
-        ("values 1", "values 2", 4, "found:"),
-        ("by zero", "by one", 4, "found:"),
-        ("zero\n\n", "zero\n", 4, "found:"),
+        ("quotient 0", "quotient 2", 4, "found:"),
+        ("is rounded", "is exact", 4, "found:"),
+        ("rounded\n\n", "rounded\n", 4, "found:"),
         ("query R", "query I", 4, "not of type I"),
         ("query R", "query T", 4, "not of type T"),
         ("query R", "query RR", 4, "number of columns"),
@@ -49,8 +49,8 @@ fn wrong_record_fails_with_its_file_and_line() {
         ("query R", "zone UTC\nquery R", 4, "directive"),
         ("t0", "t1", 4, "the span is"),
         ("\nquery", "\n\nquery", 4, "must follow"),
-        ("FROM t\n----", "FROM t", 4, "---- is missing"),
-        ("1 / _value", "sqrt(1)", 4, "unexpected error"),
+        ("<> 1\n----", "<> 1", 4, "---- is missing"),
+        ("1 / nullif(_value, 0)", "sqrt(1)", 4, "unexpected error"),
         ("sqrt(4)", "4", 12, "not refused"),
         ("function sqrt", "function cbrt", 12, "unexpected error"),
         ("function sqrt", "", 12, "a part of the error"),
