@@ -124,7 +124,7 @@ impl ClientError {
         self.kind == ErrorKind::Condition && self.wire().is_some_and(WireError::needs_upgrade)
     }
 
-    /// If an aggregate has failed for a value that it cannot use, or for a field that no row has: the timestamp at which it has read
+    /// If an aggregate or a live statement has failed for a value that it cannot use, or for a field that no row has: the timestamp at which it has read
     /// the rows. The kind is then [`ErrorKind::Invalid`], and the same request succeeds when the rows are corrected.
     pub fn unusable_rows_at(&self) -> Option<Timestamp> {
         self.source.as_deref()?.downcast_ref().map(|rows: &UnusableRows| rows.at)

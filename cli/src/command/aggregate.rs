@@ -89,7 +89,7 @@ async fn watch(
         let done = match results.next().await {
             Ok(done) => done,
             Err(error) if let Some(at) = error.unusable_rows_at() => {
-                live::show_error(global, at, &error.message, outages.note_result())?;
+                live::show_error(global.format(), at, &error.message, outages.note_result())?;
                 continue;
             }
             Err(error) => {

@@ -2,7 +2,6 @@
 
 use super::at::time;
 use super::signals::stop_signal;
-use crate::args::Global;
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use isotherm_types::Timestamp;
@@ -29,12 +28,12 @@ pub fn begin_table(at: Timestamp, is_first: bool) -> Result<(), Failure> {
 
 /// Shows why there is no result at `at`, in the place of one.
 pub fn show_error(
-    global: &Global,
+    format: Format,
     at: Timestamp,
     message: &str,
     is_first: bool,
 ) -> Result<(), Failure> {
-    match global.format() {
+    match format {
         Format::Json => output::json(&json!({"at": output::digits(at.get()), "error": message}))?,
         Format::Table => begin_table(at, is_first)?,
     }

@@ -58,7 +58,7 @@ async fn show(global: &Global, client: &Client, top: &Top, is_live: bool) -> Res
     let options = AggregateOptions { span: index.span, query, at: None, no_index: false };
     let mut done = match client.aggregate(options).await {
         Err(error) if is_live && let Some(at) = error.unusable_rows_at() => {
-            return live::show_error(global, at, &error.message, true);
+            return live::show_error(global.format(), at, &error.message, true);
         }
         done => done?,
     };

@@ -21,7 +21,6 @@ pub struct LiveQuery {
     client: Client,
     request: QueryRequest,
     stream: Option<Stream>,
-    failed_at: Option<Timestamp>,
 }
 
 /// The responses of one node.
@@ -36,7 +35,7 @@ impl Client {
     /// Creates a live statement. No request is sent before the first call of [`LiveQuery::next`].
     pub fn watch_query(&self, sql: impl Into<Sql>) -> LiveQuery {
         let Sql(request) = sql.into();
-        LiveQuery { client: self.clone(), request, stream: None, failed_at: None }
+        LiveQuery { client: self.clone(), request, stream: None }
     }
 }
 
@@ -45,7 +44,7 @@ impl LiveQuery {
     /// can be left out. If its node fails, another one continues with the current result, which can be the same as the last.
     /// After an error, or after the future was dropped, another call tries again.
     ///
-    /// While the rows make the statement fail, that error [takes the place](Self::failed_at) of the result.
+    /// After an error for [unusable rows](ClientError::unusable_rows_at), that call waits until the result or the error is different.
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> BoxFuture<'_, Result<QueryResult, ClientError>> {
         Box::pin(async move {
@@ -55,7 +54,7 @@ impl LiveQuery {
                     Ok(result) => return Ok(result),
                     Err(error) => error,
                 };
-                if self.failed_at.is_some() {
+                if error.unusable_rows_at().is_some() {
                     return Err(error);
                 }
                 self.stream = None;
@@ -73,14 +72,7 @@ impl LiveQuery {
         })
     }
 
-    /// If the last error of [`Self::next`] has taken the place of a result, its timestamp. The next call then waits until the
-    /// rows give a result or another error.
-    pub fn failed_at(&self) -> Option<Timestamp> {
-        self.failed_at
-    }
-
     async fn receive(&mut self) -> Result<QueryResult, ClientError> {
-        self.failed_at = None;
         let stream = match &mut self.stream {
             Some(stream) => stream,
             closed => closed.insert(Stream::open(&self.client, self.request.clone()).await?),
@@ -90,8 +82,7 @@ impl LiveQuery {
             let message = message.map_err(|_| silent(stream.node))?.map_err(error_of)?;
             match message.ok_or_else(|| silent(stream.node))?.part {
                 Some(Part::Failure(failure)) => {
-                    self.failed_at = Some(Timestamp(failure.at));
-                    return Err(ClientError::new(ErrorKind::Invalid, failure.message));
+                    return Err(ClientError::of_rows(failure.message, Timestamp(failure.at)));
                 }
                 Some(part) => {
                     if let Some(result) = stream.add(part)? {

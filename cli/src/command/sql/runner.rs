@@ -12,7 +12,6 @@ use crate::command::{client, live};
 use crate::failure::Failure;
 use crate::output;
 use isotherm_client::{Client, ClientError, QueryStream, QuerySummary, Sql, SqlValue, Timestamp};
-use serde_json::json;
 
 /// A result with less memory is printed only when it is whole, because a later row can make it fail.
 const HELD_BYTES: usize = 4 << 20;
@@ -71,8 +70,13 @@ impl<'a> Runner<'a> {
         loop {
             let result = match results.next().await {
                 Ok(result) => result,
-                Err(error) if let Some(at) = results.failed_at() => {
-                    self.show_failure(at, &error, outages.note_result())?;
+                Err(error) if let Some(at) = error.unusable_rows_at() => {
+                    let is_first = outages.note_result();
+                    if self.global.output == Some(Output::Csv) {
+                        output::stderr_line(&format!("error: {error}"));
+                    } else {
+                        live::show_error(self.global.plain(), at, &error.message, is_first)?;
+                    }
                     continue;
                 }
                 Err(error) => {
@@ -90,25 +94,6 @@ impl<'a> Runner<'a> {
             layout.end(&result.summary)?;
             warn(&result.summary);
         }
-    }
-
-    /// Prints the error that takes the place of a live result.
-    fn show_failure(
-        &self,
-        at: Timestamp,
-        error: &ClientError,
-        is_first: bool,
-    ) -> Result<(), Failure> {
-        match self.global.output {
-            Some(Output::Json) => {
-                let (at, why) = (output::digits(at.get()), json!(error.message));
-                output::line(&format!(r#"{{"at":{at},"error":{why}}}"#))?;
-            }
-            Some(Output::Csv) => {}
-            _ => live::begin_table(at, is_first)?,
-        }
-        output::stderr_line(&format!("error: {}", error.message));
-        Ok(())
     }
 
     fn layout(&self, at: Timestamp, types: &[String]) -> Box<dyn Layout> {

@@ -105,9 +105,11 @@ async fn live_totals_go_on(operator: &Operated, client: &Client) {
         let (Ok(text) | Err(text)) = expected;
         match rust.next().await {
             Ok(result) => assert_eq!(Ok(shown(&result).as_str()), expected),
-            Err(error) => assert!(error.message.contains(text), "{error}"),
+            Err(error) => {
+                let is_in_place = expected.is_err() && error.unusable_rows_at().is_some();
+                assert!(is_in_place && error.message.contains(text), "{error}");
+            }
         }
-        assert_eq!(rust.failed_at().is_some(), expected.is_err());
         let failure = loop {
             match received(&mut grpc).await.unwrap().part {
                 Some(Part::Failure(failure)) => break Some(failure.message),

@@ -99,7 +99,7 @@ async fn aggregate(
     let computed = gateway.client.aggregate_in_pool(options, &gateway.pools.queries, |_| ()).await;
     let mut groups = match computed {
         Err(mut error) if let Some(at) = error.unusable_rows_at() => {
-            isotherm_types::limits::cut_text(&mut error.message);
+            cut_text(&mut error.message);
             let (outline, body) = (error.message.clone(), Arc::new(Body::new(&gateway)));
             let failure = pb::QueryFailure { at: at.get(), message: error.message };
             let last = pb::AggregateResponse {
