@@ -1,6 +1,7 @@
 //! The initial ranges of a cluster: their boundaries and the nodes of their replicas.
 
-use isotherm_types::labels::{RankedLabels, separation};
+use isotherm_scheduler::FailureDomains;
+use isotherm_types::labels::separation;
 use isotherm_types::{Key, KeyRange, NodeId, RaftTiming};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -34,17 +35,18 @@ fn prefix(mut number: usize, len: usize) -> Key {
     key.into()
 }
 
-/// A node that can host replicas, with its labels.
-pub type Candidate = (NodeId, BTreeMap<String, String>);
+/// A node that can host replicas, with its labels and its advertised address.
+pub type Candidate = (NodeId, BTreeMap<String, String>, Option<String>);
 
 /// Spans of the initial ranges with the nodes of their replicas, at most one per node. The first replica
-/// of each range is placed round-robin. The others go to the node whose labels separate it best from
+/// of each range is placed round-robin. The others go to the node whose labels and host separate it best from
 /// the nodes chosen so far (by the same ranking as in the scheduler); among equal
 /// nodes to the one with the fewest replicas.
 pub fn plan(ranges: usize, replicas: usize, nodes: &[Candidate]) -> Vec<(KeyRange, Vec<NodeId>)> {
     let keys = split_keys(ranges);
     let spans = KeyRange::all().split_at(&keys).expect("the keys ascend and none is empty");
-    let ranked = RankedLabels::of(&nodes.iter().map(|(_, labels)| labels).collect::<Vec<_>>());
+    let places: Vec<_> = nodes.iter().map(|(_, labels, at)| (labels, at.as_deref())).collect();
+    let ranked = FailureDomains::of(&places).ranked;
     // Without labels, round-robin alone is exactly even. With labels, the first replicas of all ranges
     // are counted in advance.
     let has_labels = !ranked.value_counts.is_empty();
@@ -90,8 +92,9 @@ mod tests {
     /// One node per entry, labelled with that zone; `None`: without a label.
     fn in_zones(zones: &[Option<&str>]) -> Vec<Candidate> {
         let labels = |zone: &str| BTreeMap::from([("zone".to_owned(), zone.to_owned())]);
-        let node =
-            |(n, zone): (u64, &Option<&str>)| (NodeId(n), zone.map(labels).unwrap_or_default());
+        let node = |(n, zone): (u64, &Option<&str>)| {
+            (NodeId(n), zone.map(labels).unwrap_or_default(), None)
+        };
         (1..).zip(zones).map(node).collect()
     }
 
@@ -106,9 +109,20 @@ mod tests {
     }
 
     #[test]
+    fn initial_replicas_of_a_range_are_on_different_hosts() {
+        let mut nodes = in_zones(&[None; 4]);
+        for ((_, _, address), given) in nodes.iter_mut().zip(["x:1", "x:2", "y:1", "z:1"]) {
+            *address = Some(given.to_owned());
+        }
+        for (_, holders) in plan(8, 3, &nodes) {
+            assert!(holders.contains(&NodeId(3)) && holders.contains(&NodeId(4)), "{holders:?}");
+        }
+    }
+
+    #[test]
     fn racks_do_not_cost_an_initial_range_a_zone() {
         let mut nodes = in_zones(&["a", "b", "c", "a", "a"].map(Some));
-        for ((_, labels), rack) in nodes.iter_mut().zip(["1", "1", "1", "2", "3"]) {
+        for ((_, labels, _), rack) in nodes.iter_mut().zip(["1", "1", "1", "2", "3"]) {
             labels.insert("rack".to_owned(), rack.to_owned());
         }
         for (_, holders) in plan(10, 3, &nodes) {
@@ -164,7 +178,7 @@ mod tests {
             *first.entry(holders[0]).or_default() += 1;
             holders.into_iter().for_each(|n| *all.entry(n).or_default() += 1);
         }
-        assert!(nodes.iter().all(|(n, _)| first[n] == 10 && all[n] == 30), "{first:?} {all:?}");
+        assert!(nodes.iter().all(|(n, ..)| first[n] == 10 && all[n] == 30), "{first:?} {all:?}");
     }
 
     #[test]

@@ -104,7 +104,9 @@ impl Founder {
         let nodes = view.state.nodes().iter();
         let is_up = |id: &NodeId| view.reports.nodes.state(*id, view.now) == NodeState::Up;
         let up = nodes.filter(|(id, _)| is_up(id));
-        let up: Vec<_> = up.map(|(id, record)| (*id, record.details.labels.clone())).collect();
+        let up = up.map(|(id, record)| (*id, &record.details));
+        let up: Vec<_> =
+            up.map(|(id, node)| (id, node.labels.clone(), Some(node.address.clone()))).collect();
         let is_complete = up.len() >= founding.nodes;
         is_complete.then(|| bootstrap::plan(founding.ranges, founding.replicas, &up))
     }

@@ -59,7 +59,7 @@ fn number_and_size_of_listed_hot_ranges_are_limited() {
 
 #[test]
 fn initial_ranges_fit_into_one_response() {
-    let nodes: Vec<_> = (0..9).map(|n| (NodeId(u64::MAX - n), BTreeMap::new())).collect();
+    let nodes: Vec<_> = (0..9).map(|n| (NodeId(u64::MAX - n), BTreeMap::new(), None)).collect();
     let seeds: Vec<_> = (1..)
         .zip(bootstrap::plan(BOOTSTRAP_RANGES_MAX, 9, &nodes))
         .map(|(id, (span, nodes))| RangeDescriptor::first(RangeId(id), span, &nodes))

@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn initial_ranges_fit_into_one_command() {
-        let nodes: Vec<_> = (0..9).map(|n| (NodeId(u64::MAX - n), BTreeMap::new())).collect();
+        let nodes: Vec<_> = (0..9).map(|n| (NodeId(u64::MAX - n), BTreeMap::new(), None)).collect();
         let ranges = bootstrap::plan(BOOTSTRAP_RANGES_MAX, 9, &nodes);
         let command = Command::Bootstrap { ranges }.encode();
         assert!(command.len() < META_COMMAND_BYTES_MAX, "{} bytes", command.len());

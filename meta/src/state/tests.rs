@@ -32,7 +32,7 @@ pub(super) fn bootstrapped() -> MetaState {
     for n in 1..=3 {
         register(&mut meta_state, None, &format!("n{n}"));
     }
-    let nodes: Vec<_> = meta_state.nodes().keys().map(|&id| (id, BTreeMap::new())).collect();
+    let nodes: Vec<_> = meta_state.nodes().keys().map(|&id| (id, BTreeMap::new(), None)).collect();
     let ranges = bootstrap::plan(FOUNDING.ranges, FOUNDING.replicas, &nodes);
     assert_eq!(meta_state.apply_command(1, Command::Bootstrap { ranges }), Reply::Done);
     meta_state
@@ -101,7 +101,7 @@ fn the_bootstrap_happens_once_and_tiles() {
     assert_eq!(meta_state.seeds().len(), 4);
     let before = meta_state.clone();
     let ranges =
-        bootstrap::plan(FOUNDING.ranges, FOUNDING.replicas, &[(NodeId(1), BTreeMap::new())]);
+        bootstrap::plan(FOUNDING.ranges, FOUNDING.replicas, &[(NodeId(1), BTreeMap::new(), None)]);
     let again = meta_state.apply_command(2, Command::Bootstrap { ranges });
     assert!(matches!(again, Reply::Refused(_)));
     assert_eq!(meta_state, before);
@@ -229,7 +229,7 @@ fn any_command() -> impl Strategy<Value = Command> {
             ranges: bootstrap::plan(
                 FOUNDING.ranges,
                 FOUNDING.replicas,
-                &[(NodeId(1), BTreeMap::new())]
+                &[(NodeId(1), BTreeMap::new(), None)]
             )
         }),
         Just(Command::SeedingDone),

@@ -8,6 +8,7 @@ mod column_use;
 mod cost_model;
 mod decision;
 mod destination;
+mod domains;
 mod expected_change;
 mod explain;
 mod format;
@@ -23,6 +24,7 @@ mod trials;
 mod view;
 
 pub use decision::{Action, Decision, Rule};
+pub use domains::FailureDomains;
 pub use isotherm_types::load::{CpuPool, HotKey, KeySample, RangeCost, RangeLoad, Rates};
 pub use scheduler::Scheduler;
 pub use settings::Settings;

@@ -4,12 +4,12 @@
 //! Nodes and ranges are identified by their index in the view. Rules read the state of a
 //! [`SchedulingRound`] and change it only through [`SchedulingRound::order`].
 
+use crate::domains::FailureDomains;
 use crate::expected_change::ExpectedChange;
 use crate::format::Seconds;
 use crate::memory::{Memory, Order, Piece, RangeHistory};
 use crate::node_state::NodeState;
 use crate::{Action, ClusterView, Decision, PendingMerge, PendingMove, RangeView, Rule, Settings};
-use isotherm_types::labels::RankedLabels;
 use isotherm_types::{NodeId, RangeId};
 use std::collections::HashMap;
 
@@ -42,6 +42,8 @@ pub(crate) struct SchedulingRound<'a> {
     declined: [usize; 9],
     /// Number of values of each label, the most significant label first.
     pub label_values: Vec<usize>,
+    /// Whether the last label is the host of the node.
+    pub has_hosts: bool,
 }
 
 impl<'a> SchedulingRound<'a> {
@@ -69,6 +71,7 @@ impl<'a> SchedulingRound<'a> {
             ordinals: (0..).zip(view.nodes.keys()).map(|(number, &id)| (id, number)).collect(),
             declined: [0; 9],
             label_values: Vec::new(),
+            has_hosts: false,
         };
         round.number_labels();
         for range in &view.ranges {
@@ -79,8 +82,10 @@ impl<'a> SchedulingRound<'a> {
 
     /// Numbers the labels and their values.
     fn number_labels(&mut self) {
-        let labels: Vec<_> = self.nodes.iter().map(|node_state| &*node_state.view.labels).collect();
-        let ranked = RankedLabels::of(&labels);
+        let views = self.view.nodes.values();
+        let nodes: Vec<_> = views.map(|node| (&*node.labels, node.address.as_deref())).collect();
+        let FailureDomains { ranked, has_hosts } = FailureDomains::of(&nodes);
+        self.has_hosts = has_hosts;
         for (node_state, numbers) in self.nodes.iter_mut().zip(ranked.nodes) {
             node_state.labels = numbers;
         }

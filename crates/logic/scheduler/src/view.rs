@@ -38,7 +38,7 @@ pub struct NodeView {
     /// Id of the node.
     pub id: NodeId,
     /// Advertised address; `None` if it is not known. A node that was started with an empty directory has a new id,
-    /// and the address of its former one.
+    /// and the address of its former one. Replicas of a range spread over different hosts.
     pub address: Option<String>,
     /// Whether the node is up.
     pub liveness: Liveness,

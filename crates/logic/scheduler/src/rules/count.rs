@@ -49,12 +49,16 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
     replicas(round, None);
     // Because of labels, nodes of one failure domain may have more replicas than those of another. Within
     // each domain the numbers are balanced nevertheless.
-    let mut domains: Vec<_> =
-        round.nodes.iter().map(|node_state| node_state.labels.clone()).collect();
-    domains.sort();
-    domains.dedup();
-    if domains.len() > 1 {
-        domains.iter().for_each(|domain| replicas(round, Some(domain)));
+    let labels = round.label_values.len();
+    // First over the hosts of a domain, and then within each host.
+    for depth in labels - usize::from(round.has_hosts)..=labels {
+        let mut domains: Vec<_> =
+            round.nodes.iter().map(|node_state| node_state.labels[..depth].to_vec()).collect();
+        domains.sort();
+        domains.dedup();
+        if domains.len() > 1 {
+            domains.iter().for_each(|domain| replicas(round, Some(domain)));
+        }
     }
     supply_stranded(round);
 }
@@ -227,10 +231,11 @@ fn supply_stranded(round: &mut SchedulingRound<'_>) {
     }
 }
 
-/// Balances replicas over all nodes, or over the nodes with the labels `domain`.
+/// Balances replicas over all nodes, or over the nodes whose labels begin with `domain`.
 fn replicas(round: &mut SchedulingRound<'_>, domain: Option<&Vec<u32>>) {
-    let is_in =
-        |node_state: &NodeState<'_>| domain.is_none_or(|labels| node_state.labels == *labels);
+    let is_in = |node_state: &NodeState<'_>| {
+        domain.is_none_or(|labels| node_state.labels.starts_with(labels))
+    };
     let counts = |node_state: &NodeState<'_>| node_state.may_receive && is_in(node_state);
     let fair = Fair::of(round, |node_state| node_state.replicas, counts);
     let mut over = sources(round, fair, |node_state| node_state.replicas, counts);
@@ -303,7 +308,7 @@ fn move_away(
         (has as f64 > fair.most || (node_state.replicas as f64) < fair.least)
             && has >= node_state.replicas + 2
             && node_state.disk() <= disk + 0.1
-            && domain.is_none_or(|labels| node_state.labels == *labels)
+            && domain.is_none_or(|labels| node_state.labels.starts_with(labels))
     };
     let by_number = |node_state: &NodeState<'_>| node_state.replicas as f64;
     match round.destination(i, from, Spread::Kept, by_number, helps) {

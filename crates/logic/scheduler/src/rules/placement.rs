@@ -1,10 +1,12 @@
-//! Spreads the replicas of a range over failure domains: over different values of every label, `zone` first.
+//! Spreads the replicas of a range over failure domains: over different values of every label, `zone` first, and
+//! then over different hosts.
 //!
 //! A replica moves only if the spread gets strictly better. The spread takes precedence over even numbers
 //! of replicas: a range that loses two replicas with one zone is unavailable, while uneven numbers only
 //! cost performance. No other rule makes the spread worse, unless a replica has to leave its node.
 
 use crate::destination::{Diversity, Spread};
+use crate::domains::host_of;
 use crate::round::{NO_NODE, SchedulingRound};
 use crate::rules::repair::by_count;
 use crate::{Action, Rule};
@@ -132,5 +134,11 @@ pub(crate) fn spread(round: &SchedulingRound<'_>, i: usize, minus: u32, plus: u3
             values.iter().map(|value| value.map_or("none", |value| value.as_str())).collect();
         format!("{key} {}", names.join("+"))
     });
-    words.collect::<Vec<_>>().join(", ")
+    let hosts = round.has_hosts.then(|| {
+        let addresses = set.iter().map(|node_state| node_state.view.address.as_deref());
+        let mut hosts: Vec<_> = addresses.map(|own| host_of(own.unwrap_or("none"))).collect();
+        hosts.sort();
+        format!("host {}", hosts.join("+"))
+    });
+    words.chain(hosts).collect::<Vec<_>>().join(", ")
 }

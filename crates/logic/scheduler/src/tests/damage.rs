@@ -177,6 +177,52 @@ fn replicas_spread_over_zones() {
     expect(&world.decided_by(Rule::Placement), "");
 }
 
+/// Node N is on the N-th of these hosts.
+fn on_hosts(hosts: &[&str]) -> World {
+    let mut world = World::new(hosts.len() as u64);
+    for (id, host) in (1..).zip(hosts) {
+        world.node(id).address = Some(format!("{host}:741{id}"));
+    }
+    world
+}
+
+#[test]
+fn replicas_spread_over_hosts_unless_that_costs_a_zone() {
+    let placed = |hosts: [&str; 4], zones: &[&str]| {
+        let mut world = on_hosts(&hosts);
+        (1..).zip(zones).for_each(|(id, zone)| world.label(id, zone));
+        world.range("", &[1, 2, 3]);
+        world.decided_by(Rule::Placement)
+    };
+    expect(
+        &placed(["x", "X", "y", "[::1]"], &[]),
+        r#"
+         Placement: move r1 from n2 to n4: replicas spread better: host x+x+y now, host [::1]+x+y then
+        "#,
+    );
+    expect(&placed(["x"; 4], &[]), "");
+    expect(
+        &placed(["x", "x", "y", "z"], &["a", "b", "c", "c"]),
+        r#"
+         Placement: leave r1: replicas are not spread as they could be (zone a+b+c, host x+x+y), but no node helps: of 4 nodes: 3 with a replica already, 1 ruled out by labels (replicas would be spread worse)
+        "#,
+    );
+}
+
+#[test]
+fn hosts_of_one_zone_get_even_numbers_of_replicas() {
+    let mut world = on_hosts(&["a", "b", "c", "c", "d"]);
+    for (id, zone) in [(1, "a"), (2, "b"), (3, "c"), (4, "c"), (5, "c")] {
+        world.label(id, zone);
+    }
+    // No node of zone c has more than the mean of the cluster.
+    for (n, start) in ["", "b", "d", "f", "h", "j", "l", "n"].into_iter().enumerate() {
+        world.range(start, &[1, 2, 3 + n as u64 % 2]);
+    }
+    let decided = world.decided_by(Rule::Count);
+    assert!(decided.contains("from n3 to n5") && decided.contains("from n4 to n5"), "{decided}");
+}
+
 /// A range that becomes unavailable with one zone is worse than uneven numbers of replicas.
 #[test]
 fn spread_over_zones_goes_before_even_replica_counts() {
