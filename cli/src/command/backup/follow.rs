@@ -46,6 +46,7 @@ pub async fn run(global: &Global, args: FollowBackup) -> Result<(), Failure> {
         let why = format!("{place} is a backup: name a directory for several backups");
         return Err(Failure::new(CONDITION, why));
     }
+    place.restrict_backups();
     let mut follower = Follower::new(client.clone(), place.clone(), &prefix, args.keep_history);
     let job = Job {
         inspector: Inspector::new(client.clone(), place.clone(), &prefix),

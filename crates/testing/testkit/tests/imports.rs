@@ -41,7 +41,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-columns", &["codec", "plan", "types"]),
     ("isotherm-totals", &["memory", "plan", "types"]),
     // Knows files, and not where the rows come from.
-    ("isotherm-backup", &["types"]),
+    ("isotherm-backup", &["permissions", "types"]),
     // Reads files, and does not know where the rows go.
     ("isotherm-tables", &["plan", "types", "values"]),
     // Pure functions: no clock, no thread, no network.
@@ -52,6 +52,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-load", &["client", "metering", "proto", "task", "transport"]),
     ("isotherm-proto", &["types"]),
     ("isotherm-codec", &[]),
+    ("isotherm-permissions", &[]),
     // Pure and deterministic, because replicas apply it.
     ("isotherm-values", &["codec", "types"]),
     ("isotherm-storage", &["codec", "task", "memory", "types"]),
@@ -225,6 +226,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "meta",
             "metering",
             "load",
+            "permissions",
             "proto",
             "rangestore",
             "recovery",

@@ -2,6 +2,7 @@
 
 use super::storage::{Entries, Storage};
 use crate::plan::LOCK;
+use isotherm_permissions::{create_dir, create_file, restrict_dir};
 use rustix::fs::{Access, CWD, FlockOperation, RenameFlags, access, flock, renameat_with};
 use rustix::io::Errno;
 use std::fmt::{self, Display};
@@ -28,13 +29,21 @@ impl Storage for Directory {
         self.to_string()
     }
 
+    fn path(&self) -> Option<&Path> {
+        Some(&self.0)
+    }
+
     fn create(&self) -> io::Result<()> {
-        fs::create_dir_all(&self.0)
+        create_dir(&self.0)
     }
 
     fn lock(&self) -> io::Result<Option<File>> {
-        let file =
-            File::options().create(true).truncate(false).write(true).open(self.0.join(LOCK))?;
+        let file = match create_file(&self.0, LOCK) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                File::options().create(true).truncate(false).write(true).open(self.0.join(LOCK))?
+            }
+            created => created?,
+        };
         match flock(&file, FlockOperation::NonBlockingLockExclusive) {
             Err(Errno::WOULDBLOCK) => Err(ErrorKind::WouldBlock.into()),
             // Some network file systems have no locks.
@@ -69,10 +78,13 @@ impl Storage for Directory {
 
     fn write(&self, name: &str, bytes: Vec<u8>, replaces: bool) -> io::Result<()> {
         // A new file: another attempt can write the same one, and a link would lead out of the directory.
-        let partial = self.0.join(format!("{name}.{:08x}.partial", rand::random::<u32>()));
-        let path = self.0.join(name);
+        let partial_name = format!("{name}.{:08x}.partial", rand::random::<u32>());
+        let (partial, path) = (self.0.join(&partial_name), self.0.join(name));
+        // Not in `create`, which runs before a directory is known to be that of a backup. The mode of the file protects it
+        // also in a directory of another owner.
+        let _ = restrict_dir(&self.0);
         let write = || {
-            let mut file = File::create_new(&partial)?;
+            let mut file = create_file(&self.0, &partial_name)?;
             for chunk in bytes.chunks(SYNC_BYTES) {
                 file.write_all(chunk)?;
                 if chunk.len() == SYNC_BYTES {

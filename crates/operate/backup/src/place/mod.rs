@@ -135,6 +135,17 @@ impl Place {
             .collect()
     }
 
+    /// Closes the backups in this directory to other users, as far as this process owns them. The directory itself stays as it
+    /// is, because it can contain other things.
+    pub fn restrict_backups(&self) {
+        if self.storage.path().is_none() {
+            return;
+        }
+        for (backup, _) in self.backups().into_iter().flatten().flatten() {
+            let _ = backup.storage.path().map(isotherm_permissions::restrict_dir);
+        }
+    }
+
     /// The timestamps of the backups in this directory that were begun and can still be completed.
     pub fn unfinished_timestamps(&self) -> Result<Vec<Timestamp>> {
         let mut found = Vec::new();

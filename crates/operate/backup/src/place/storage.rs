@@ -3,6 +3,7 @@
 use std::fmt::{Debug, Display};
 use std::fs::File;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 /// Names of what a folder contains.
@@ -16,6 +17,11 @@ pub(super) struct Entries {
 pub(super) trait Storage: Debug + Display + Send + Sync {
     /// A text that no other folder has.
     fn id(&self) -> String;
+
+    /// Its path, if it is a directory of a file system.
+    fn path(&self) -> Option<&Path> {
+        None
+    }
 
     /// Creates the folder if it does not exist.
     fn create(&self) -> io::Result<()>;
