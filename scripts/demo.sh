@@ -252,7 +252,7 @@ else
 fi
 
 step "kill a node (kill -9) while 64 clients write"
-"$BIN" bench put --clients 64 --seconds 14 --keys 100000 -o json \
+"$BIN" bench put --prefix= --overwrite --clients 64 --seconds 14 --keys 100000 -o json \
     >"$WORK/bench.json" 2>/dev/null &
 LOAD=$!
 sleep 4

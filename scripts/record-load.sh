@@ -54,11 +54,12 @@ unset "${!ISOTHERM_@}"
 ISOTHERM_KEYS=$(scaled 100000) ROWS=$(scaled 200000)
 export ISOTHERM_META=127.0.0.1:$PORT ISOTHERM_TIMEOUT=2min ISOTHERM_KEYS ROWS
 
-for clients in 1 64 256 1024; do bench 8 put --clients $clients; done
-bench 4 get --clients 256
-for clients in 1 64 1024; do bench 6 put --unary --clients $clients; done
-bench 4 get --unary --no-load --clients 256
-bench 4 mixed --clients 64
+all_ranges=(--prefix= --overwrite)
+for clients in 1 64 256 1024; do bench 8 put "${all_ranges[@]}" --clients $clients; done
+bench 4 get "${all_ranges[@]}" --clients 256
+for clients in 1 64 1024; do bench 6 put "${all_ranges[@]}" --unary --clients $clients; done
+bench 4 get "${all_ranges[@]}" --unary --no-load --clients 256
+bench 4 mixed "${all_ranges[@]}" --clients 64
 bench 2 incr --prefix counter/ --keys 1 --clients 256
 
 if command -v redis-benchmark >/dev/null; then

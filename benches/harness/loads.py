@@ -3,10 +3,11 @@
 import json
 import os
 import signal
-from functools import partial
+from functools import cache, partial
+from pathlib import Path
 
 from harness.cluster import REPLICAS, Cluster, Command, Json, result
-from harness.process import require
+from harness.process import output, require
 from harness.results import Figures
 from harness.run import Variant
 
@@ -28,7 +29,17 @@ def checked(load: Json, may_be_busy: bool = False) -> Json:
     return load
 
 
+@cache
+def has_overwrite(binary: Path) -> bool:
+    """The release that is measured for comparison can lack the flag."""
+    return "--overwrite" in output(binary, "bench", "--help")
+
+
 def start(cluster: Cluster, *args: object, timeout: str = TIMEOUT) -> Command:
+    """A load without a prefix spreads over all ranges, and any load may write among the rows of its benchmark."""
+    if args[0] not in ("meter", "transfer"):
+        args += () if "--prefix" in args else ("--prefix=",)
+        args += ("--overwrite",) if has_overwrite(cluster.binary) else ()
     # With one seed every round would use the same keys, and find them in the caches.
     return cluster.start("bench", *args, "--seed", next(cluster.seeds), "--timeout", timeout)
 

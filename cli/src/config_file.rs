@@ -29,7 +29,7 @@ pub fn add_flags(command: &Command, args: Vec<OsString>) -> Result<Vec<OsString>
         };
         if is_command_line_only(sub.get_name(), &key) {
             let why = format!(
-                "{shown}: {key:?} can remove data and is accepted on the command line only"
+                "{shown}: {key:?} can remove or expose data and is accepted on the command line only"
             );
             return Err(Failure::usage(why));
         }

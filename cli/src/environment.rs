@@ -26,7 +26,7 @@ pub const PROCESS_VARIABLES: [&str; 12] = [
 ];
 
 /// Flags, with their command, that are accepted on the command line only.
-const COMMAND_LINE_ONLY: [(&str, &str); 45] = [
+const COMMAND_LINE_ONLY: &[(&str, &str)] = &[
     ("put", "ttl"),
     ("cas", "ttl"),
     ("incr", "ttl"),
@@ -67,6 +67,13 @@ const COMMAND_LINE_ONLY: [(&str, &str); 45] = [
     ("undo", "delete-renewed"),
     ("erase", "prefix"),
     ("erase", "before"),
+    ("erase", "keep-rows"),
+    ("grant", "all"),
+    ("revoke", "all"),
+    ("create-client", "all"),
+    ("create-client", "read-all"),
+    ("bench", "overwrite"),
+    ("sweep", "overwrite"),
     ("transfer", "overwrite"),
     ("meter", "resume"),
     ("node", "insecure"),

@@ -3,17 +3,18 @@
 //! Variables and files add no flag that the command line has, so overriding them is no repetition.
 
 use crate::failure::Failure;
-use crate::output;
 use clap::{ArgAction, ArgMatches, Command};
 use std::ffi::OsString;
 
-/// The flags that select rows, their parts, or what is computed of them.
+/// The flags that select rows, their parts, what is computed of them, or the file that has them. The others tune a command,
+/// so their last value overrides.
 const SELECTING: &[&str] = &[
     "after",
     "at",
     "base",
     "before",
     "by",
+    "file",
     "fn",
     "from",
     "group-by",
@@ -22,27 +23,19 @@ const SELECTING: &[&str] = &[
     "key",
     "key-template",
     "node",
+    "out",
     "prefix",
+    "range",
+    "rows-at",
+    "sheet",
+    "table",
     "to",
     "until",
     "value",
     "where",
 ];
 
-/// These would store or remove other data than was meant. Other commands only warn, because scripts override flags.
-const REFUSING: [&str; 9] = [
-    "backup create",
-    "backup follow",
-    "delete",
-    "erase",
-    "index create",
-    "restore",
-    "table alter",
-    "table create",
-    "undo",
-];
-
-/// Fails or warns if `args`, which clap has parsed to `matches`, have different values for such a flag.
+/// Fails if `args`, which clap has parsed to `matches`, have different values for such a flag.
 pub fn check(
     mut command: &Command,
     mut matches: &ArgMatches,
@@ -60,16 +53,11 @@ pub fn check(
     for flag in single.filter_map(|arg| arg.get_long()).filter(|flag| SELECTING.contains(flag)) {
         let values = values(args, &format!("--{flag}"));
         let Some((last, earlier)) = values.split_last() else { continue };
-        for ignored in earlier.iter().filter(|value| *value != last) {
+        if let Some(other) = earlier.iter().find(|value| *value != last) {
             let advice = advice(&path, flag);
-            if REFUSING.contains(&path.as_str()) {
-                return Err(Failure::usage(format!(
-                    "{path} takes one --{flag}, but got {ignored:?} and {last:?}{advice}"
-                )));
-            }
-            output::stderr_line(&format!(
-                "warning: --{flag} {ignored:?} is ignored, because --{flag} {last:?} follows{advice}"
-            ));
+            return Err(Failure::usage(format!(
+                "{path} takes one --{flag}, but got {other:?} and {last:?}{advice}"
+            )));
         }
     }
     Ok(())
@@ -95,7 +83,7 @@ fn advice(command: &str, flag: &str) -> &'static str {
         (_, "fn") => ": separate functions by commas",
         ("import", "key") => ": --key-template builds keys from several columns",
         ("import", "value") => ": --record stores all columns",
-        (_, "prefix" | "value") => ": run the command once for each",
+        (_, "prefix" | "value" | "table" | "sheet") => ": run the command once for each",
         _ => "",
     }
 }

@@ -18,7 +18,7 @@ use isotherm_types::settings::{
     HEALTH_SLOW_ABOVE, HISTORY_BEGINS, HISTORY_BEGINS_ACKNOWLEDGED, HISTORY_RETENTION,
     REPLICA_COUNT,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 /// Maximum bytes of a name or a value: the response to every heartbeat contains all settings.
@@ -123,6 +123,21 @@ pub fn check(name: &str, value: &str) -> Result<(), RequestError> {
         return Err(invalid(format!("there is no setting {name:?}; there are: {known}")));
     };
     (definition.check)(value).map_err(|why| invalid(format!("setting {name}: {why}")))
+}
+
+/// Refuses a list of revoked names that lacks one of the `current` list, because that certificate would work again.
+pub fn check_revocations(current: &str, new: &str) -> Result<(), RequestError> {
+    let kept: BTreeSet<_> = Policy::items(new).collect();
+    let Some(dropped) = Policy::items(current).find(|name| !kept.contains(name)) else {
+        return Ok(());
+    };
+    let dropped = &dropped[..dropped.floor_char_boundary(TEXT_MAX)];
+    let why = format!(
+        "this value of {} lacks {dropped:?}, whose certificate would work again: add names with `isotherm cert revoke NAME`, \
+         and take one back with `isotherm cert unrevoke NAME`",
+        Policy::REVOKED
+    );
+    Err(RequestError::new(Reason::Condition, why))
 }
 
 /// The settings in use, parsed from the replicated state.

@@ -9,6 +9,9 @@ use isotherm_types::limits;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// The default prefix of the keys of a load.
+pub const BENCH_PREFIX: &str = "bench/";
+
 /// The operations of a load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Workload {
@@ -263,9 +266,12 @@ pub struct LoadOptions {
     /// Split the keys into this many ranges first, from 1 to 10000
     #[arg(long, value_parser = number(1..=limits::BOOTSTRAP_RANGES_MAX))]
     pub presplit: Option<usize>,
-    /// Prefix of all keys
-    #[arg(long, default_value = "")]
+    /// Prefix of all keys, which may have no rows but those of earlier loads. The keys stay after the run
+    #[arg(long, default_value = BENCH_PREFIX)]
     pub prefix: String,
+    /// Write although the prefix is empty or has other rows: random keys then lie among them, and can replace them
+    #[arg(long)]
+    pub overwrite: bool,
     /// Use keys of 16 digits, which are easier to read than the default of 16 printable characters
     #[arg(long)]
     pub digit_keys: bool,

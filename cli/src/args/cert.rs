@@ -27,15 +27,10 @@ pub enum CertCommand {
         /// Name of the holder, for logs
         name: String,
         /// The holder may administer the cluster, and not only read and write data
-        #[arg(long, conflicts_with_all = ["read", "write"])]
+        #[arg(long, conflicts_with_all = ["read", "write", "read_all", "all"])]
         admin: bool,
-        /// The holder may read keys with this prefix. With --read or --write, only such keys can be used; both can be
-        /// repeated
-        #[arg(long, value_name = "PREFIX")]
-        read: Vec<String>,
-        /// The holder may read and write keys with this prefix
-        #[arg(long, value_name = "PREFIX")]
-        write: Vec<String>,
+        #[command(flatten)]
+        rights: CertRights,
     },
     /// Check that the certificates in a directory belong together and are valid now
     Verify {
@@ -50,6 +45,34 @@ pub enum CertCommand {
     },
     /// Make every process of the cluster read its certificates again now, instead of within ten seconds
     Reload,
+    /// Lock out the clients and administrators with these names in their certificates
+    Revoke {
+        /// Names of the holders, as in cert list; the certificate of a node cannot be revoked
+        #[arg(required = true)]
+        names: Vec<String>,
+    },
+    /// Accept all certificates with a revoked name again
+    Unrevoke {
+        /// Name of the holder
+        name: String,
+    },
+}
+
+// The keys that the holder of a new certificate may use.
+#[derive(Debug, ClapArgs)]
+pub struct CertRights {
+    /// The holder may read keys with this prefix; can be repeated
+    #[arg(long, value_name = "PREFIX")]
+    pub read: Vec<String>,
+    /// The holder may read and write keys with this prefix; can be repeated
+    #[arg(long, value_name = "PREFIX")]
+    pub write: Vec<String>,
+    /// The holder may read all keys
+    #[arg(long, conflicts_with = "read")]
+    pub read_all: bool,
+    /// The holder may read and write all keys
+    #[arg(long, conflicts_with_all = ["read", "write", "read_all"])]
+    pub all: bool,
 }
 
 /// Where a new certificate comes from and goes to.

@@ -59,9 +59,12 @@ pub struct Undo {
 
 #[derive(Debug, ClapArgs)]
 pub struct Erase {
-    /// Erase the deleted, replaced and expired values of the keys with this prefix; current rows stay
+    /// Erase the deleted, replaced and expired values of the keys with this prefix, which must have no rows
     #[arg(long)]
     pub prefix: String,
+    /// Go on although the prefix has rows; their current values stay
+    #[arg(long)]
+    pub keep_rows: bool,
     /// Erase only what was deleted before this time: a timestamp, an age such as -1h, or an RFC 3339 time [default: now]
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub before: Option<At>,

@@ -23,9 +23,11 @@ pub use admin::{
     UpgradeCommand,
 };
 pub use backup::{BackupCommand, CreateBackup, FollowBackup, Restore};
-pub use bench::{Bench, BenchTool, Distribution, LoadOptions, Meter, Sweep, Transfer, Workload};
+pub use bench::{
+    BENCH_PREFIX, Bench, BenchTool, Distribution, LoadOptions, Meter, Sweep, Transfer, Workload,
+};
 pub use bulk::{Export, ExportFormat, FileFormat, Formulas, Import, Speed};
-pub use cert::{CertCommand, NewCert};
+pub use cert::{CertCommand, CertRights, NewCert};
 pub use debug::{DebugCommand, Dump};
 pub use history::{Erase, Undo, Watch};
 pub use local::{Down, Up};
@@ -278,6 +280,9 @@ pub enum Command {
         /// With --can-stop: wait until the process may stop
         #[arg(long)]
         wait: bool,
+        /// Directory of a cluster of `up`; without --certs, the command uses the certificates of that cluster, if it has any
+        #[arg(long, env = "ISOTHERM_DIR")]
+        dir: Option<PathBuf>,
     },
     /// Show and manage ranges
     Range {

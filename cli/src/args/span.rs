@@ -14,6 +14,9 @@ pub struct Delete {
     /// Remove every key of the cluster
     #[arg(long, conflicts_with = "prefix")]
     pub all: bool,
+    /// With --prefix or --all: count the keys, show the first and the last, and remove nothing
+    #[arg(long, conflicts_with = "key")]
+    pub dry_run: bool,
     /// Do not ask for confirmation
     #[arg(long)]
     pub yes: bool,

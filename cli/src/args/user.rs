@@ -33,9 +33,12 @@ pub struct ChangeRight {
     pub user: String,
     #[arg(hide_possible_values = true)]
     pub right: Right,
-    /// Only for keys with this prefix; without it for all keys
+    /// For the keys with this prefix
     #[arg(long)]
     pub prefix: Option<String>,
+    /// For all keys
+    #[arg(long, conflicts_with = "prefix")]
+    pub all: bool,
 }
 
 // `token`

@@ -1,10 +1,11 @@
-//! `cert`: creates, checks and renews the certificates of a cluster.
+//! `cert`: creates, checks, renews and revokes the certificates of a cluster.
 
 mod authority;
 mod list;
 mod reload;
+mod revoke;
 
-use crate::args::{CertCommand, Global, NewCert};
+use crate::args::{CertCommand, CertRights, Global, NewCert};
 use crate::failure::{CONDITION, Failure, UNEXPECTED, UNHEALTHY};
 use crate::output::{self, Format};
 use authority::Authority;
@@ -39,9 +40,9 @@ pub async fn run(global: &Global, command: CertCommand) -> Result<(), Failure> {
             create(&new, &Peer { role: Role::Node, name: name.into(), grants: None }, hosts)?;
             report(global, &new.out, "certificate for a process of the cluster")
         }
-        CertCommand::CreateClient { new, name, admin, read, write } => {
+        CertCommand::CreateClient { new, name, admin, rights } => {
             let role = if admin { Role::Admin } else { Role::Client };
-            let grants = grants(global, &read, &write)?;
+            let grants = if admin || rights.all { None } else { Some(grants(global, &rights)?) };
             let what = format!("certificate for role {role}{}", grants_text(grants.as_deref()));
             create(&new, &Peer { role, name: name.into(), grants }, Vec::new())?;
             report(global, &new.out, &what)
@@ -62,6 +63,8 @@ pub async fn run(global: &Global, command: CertCommand) -> Result<(), Failure> {
         }
         CertCommand::List { dir } => list::run(global, &dir),
         CertCommand::Reload => reload::run(global).await,
+        CertCommand::Revoke { names } => revoke::revoke(global, &names).await,
+        CertCommand::Unrevoke { name } => revoke::unrevoke(global, &name).await,
     }
 }
 
@@ -81,18 +84,28 @@ fn time_text(time: SystemTime) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }
 
-/// The rights for keys with these prefixes; `None` without any prefix: all keys.
-fn grants(
-    global: &Global,
-    read: &[String],
-    write: &[String],
-) -> Result<Option<Arc<[Grant]>>, Failure> {
-    let kinds = read.iter().map(|p| (p, false)).chain(write.iter().map(|p| (p, true)));
-    let grant = |(prefix, may_write): (&String, bool)| {
-        Ok(Grant { prefix: global.encoding().parse(prefix)?.to_vec(), may_write })
-    };
-    let grants: Vec<Grant> = kinds.map(grant).collect::<Result<_, Failure>>()?;
-    Ok((!grants.is_empty()).then(|| grants.into()))
+/// The rights of a certificate that is limited to some keys, or to reading.
+fn grants(global: &Global, rights: &CertRights) -> Result<Arc<[Grant]>, Failure> {
+    let mut grants =
+        Vec::from_iter(rights.read_all.then(|| Grant { prefix: Vec::new(), may_write: false }));
+    for (prefixes, may_write, wide) in
+        [(&rights.read, false, "--read-all"), (&rights.write, true, "--all")]
+    {
+        for prefix in prefixes {
+            let prefix = global.encoding().parse(prefix)?.to_vec();
+            if prefix.is_empty() {
+                let why = format!("an empty prefix matches every key; to allow that, use {wide}");
+                return Err(Failure::usage(why));
+            }
+            grants.push(Grant { prefix, may_write });
+        }
+    }
+    if grants.is_empty() {
+        return Err(Failure::usage(
+            "say what the holder may do: --read PREFIX, --write PREFIX, --read-all, --all or --admin",
+        ));
+    }
+    Ok(grants.into())
 }
 
 pub fn grant_json(global: &Global, grant: &Grant) -> Value {

@@ -2,17 +2,15 @@
 
 use super::at::ReadTime;
 use super::client;
-use super::delete_span::{Outcome, delete_span};
 use super::expiry::{other_result, write_with_ttl};
 use super::hash;
-use super::signals::stop_signal;
 use super::trace::Traced;
-use crate::args::{Delete, Global};
+use crate::args::Global;
 use crate::failure::{CONDITION, Failure, NOT_FOUND, REFUSED, UNEXPECTED};
 use crate::output::{self, Format};
 use crate::text::At;
 use isotherm_client::{Write as KeyWrite, WriteResult};
-use isotherm_types::{KeyRange, ValueKind, limits};
+use isotherm_types::{ValueKind, limits};
 use serde_json::{Map, Value, json};
 use std::fs::File;
 use std::io::{BufRead, IsTerminal, Read, Write};
@@ -208,30 +206,9 @@ pub async fn incr(
     }
 }
 
-pub async fn delete(global: &Global, delete: Delete) -> Result<(), Failure> {
+pub async fn delete(global: &Global, key: &str) -> Result<(), Failure> {
     let client = client(global)?;
-    if delete.prefix.is_some() || delete.all {
-        let (span, what) = match &delete.prefix {
-            Some(prefix) if prefix.is_empty() => {
-                let why = "an empty prefix matches every key; to remove all keys, use --all";
-                return Err(Failure::usage(why));
-            }
-            Some(prefix) => {
-                let span = KeyRange::prefix(&global.encoding().parse(prefix)?);
-                (span, format!("remove every key that begins with {prefix:?}"))
-            }
-            None => (KeyRange::all(), "remove every key of the cluster".to_owned()),
-        };
-        confirm(&what, delete.yes)?;
-        let Outcome { removed, failure } = delete_span(&client, span, &stop_signal()?).await;
-        match global.plain() {
-            Format::Json => output::json(&json!({"deleted": removed, "all": failure.is_none()}))?,
-            Format::Table => output::line(&format!("{removed} keys removed"))?,
-        }
-        return failure.map_or(Ok(()), Err);
-    }
-    let key = delete.key.unwrap_or_default();
-    let done = client.delete(global.encoding().parse(&key)?).await?;
+    let done = client.delete(global.encoding().parse(key)?).await?;
     match global.plain() {
         Format::Json => {
             output::json(&json!({"existed": done.existed, "ts": output::digits(done.ts.get())}))

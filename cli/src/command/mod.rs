@@ -13,10 +13,12 @@ mod console;
 mod data;
 mod delete_span;
 mod dump;
+mod edge_keys;
 mod erase;
 mod expiry;
 mod export;
 mod export_resp;
+mod file_modes;
 mod hash;
 mod health;
 mod healthcheck;
@@ -76,7 +78,11 @@ static CLIENT: OnceLock<Client> = OnceLock::new();
 
 /// Runs a command, within its time limit.
 pub fn run(args: Args) -> Result<(), Failure> {
-    let Args { global, command } = args;
+    let Args { mut global, command } = args;
+    // The health check of the image is one command for all that a container can run, with or without certificates.
+    if let (None, Command::Healthcheck { dir: Some(dir), .. }) = (&global.certs, &command) {
+        global.certs = local::admin_certs(dir);
+    }
     if global.output == Some(Output::Html) && !matches!(command, Command::Heatmap { .. }) {
         return Err(Failure::usage("only heatmap prints HTML: use --output table or json"));
     }
@@ -90,7 +96,10 @@ pub fn run(args: Args) -> Result<(), Failure> {
     }
     // The other commands connect to no cluster, or have certificates of their own.
     let uses_certificates = match &command {
-        Command::Cert { command } => matches!(command, CertCommand::Reload),
+        Command::Cert { command } => matches!(
+            command,
+            CertCommand::Reload | CertCommand::Revoke { .. } | CertCommand::Unrevoke { .. }
+        ),
         Command::Recover { command: crate::args::RecoverCommand::Meta(args) } => args.dir.is_none(),
         Command::Up(_)
         | Command::Down(_)
@@ -177,6 +186,7 @@ fn limit(command: &Command, global: &Global) -> Option<(Duration, u8)> {
         | Command::Upgrade { .. }
         | Command::Index { .. }
         | Command::User { .. }
+        | Command::Cert { command: CertCommand::Revoke { .. } | CertCommand::Unrevoke { .. } }
         | Command::Grant(_)
         | Command::Revoke(_)
         | Command::Token { .. }
@@ -226,7 +236,10 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Get { key, at, out, trace } => {
             data::get(global, &key, at, out.as_deref(), trace).await
         }
-        Command::Delete(delete) => data::delete(global, delete).await,
+        Command::Delete(delete) => match &delete.key {
+            Some(key) => data::delete(global, key).await,
+            None => Box::pin(delete_span::run(global, &delete)).await,
+        },
         Command::Cas { key, expected_or_new, new, absent, ttl } => {
             data::cas(global, &key, &expected_or_new, new.as_deref(), absent, ttl).await
         }
@@ -246,7 +259,7 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Undo(args) => Box::pin(undo::run(global, args)).await,
         Command::Erase(args) => Box::pin(erase::run(global, args)).await,
         Command::Recover { command } => recover::run(global, command).await,
-        Command::Healthcheck { address, can_stop: true, wait } => {
+        Command::Healthcheck { address, can_stop: true, wait, .. } => {
             can_stop::process(global, &address, wait).await
         }
         Command::Healthcheck { address, .. } => healthcheck::run(&address).await,

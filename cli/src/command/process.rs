@@ -1,5 +1,6 @@
 //! `meta` and `node`: run the processes of a cluster.
 
+use super::file_modes::{restrict_data_dir, restrict_new_files};
 use super::signals::server_stop_signal;
 use crate::args::{Global, Meta, Node, Security};
 use crate::failure::{Failure, REFUSED, UNEXPECTED, USAGE};
@@ -68,6 +69,8 @@ async fn serve<F: Future>(
     start: impl FnOnce(CancellationToken) -> F,
 ) -> Result<F::Output, Failure> {
     isotherm_net::serve_as(address, security.connection_age).map_err(Failure::usage)?;
+    restrict_new_files([data_dir].into_iter().chain(security.audit_dir.as_deref()));
+    restrict_data_dir(data_dir);
     // Also without certificates: `systemctl reload` must not stop a process.
     let mut hangup = signal(SignalKind::hangup())?;
     let (stop, ended) = (server_stop_signal()?, CancellationToken::new());

@@ -55,7 +55,7 @@ fn rights(user: &User) -> String {
 
 /// Gives a right to a user, or takes it away.
 pub async fn change(global: &Global, change: ChangeRight, is_given: bool) -> Result<(), Failure> {
-    let ChangeRight { user, right, prefix } = change;
+    let ChangeRight { user, right, prefix, all } = change;
     if right == Right::Admin && prefix.is_some() {
         return Err(Failure::usage("an administrator has rights for all keys: omit --prefix"));
     }
@@ -65,6 +65,10 @@ pub async fn change(global: &Global, change: ChangeRight, is_given: bool) -> Res
     } else {
         let prefix = prefix.map(|prefix| global.encoding().parse(&prefix)).transpose()?;
         let prefix = prefix.map_or_else(Vec::new, |prefix| prefix.to_vec());
+        if is_given && prefix.is_empty() && !all {
+            let why = "name the keys with a --prefix that is not empty, or give the right for every key with --all";
+            return Err(Failure::usage(why));
+        }
         UserRight::Keys(Grant { prefix, may_write: right == Right::Write })
     };
     let admin = client.admin();

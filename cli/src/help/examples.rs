@@ -34,7 +34,10 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     ("get", &["get greeting", "get greeting --at -30s"]),
-    ("delete", &["delete greeting", "delete --prefix images/"]),
+    (
+        "delete",
+        &["delete greeting", "delete --prefix images/ --dry-run", "delete --prefix images/"],
+    ),
     ("cas", &["cas jobs/1 queued --absent", "cas jobs/1 queued running"]),
     ("incr", &["incr visits", "incr stock/apples -3", "incr requests/alice --ttl 1min"]),
     (
@@ -186,10 +189,12 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
     ("cert verify", &["cert verify pki/db1"]),
     ("cert list", &["cert list pki"]),
     ("cert reload", &["cert reload --certs cluster/certs/admin"]),
+    ("cert revoke", &["cert revoke alice old-laptop"]),
+    ("cert unrevoke", &["cert unrevoke alice"]),
     ("user create", &["user create shop"]),
     ("user list", &["user list"]),
     ("user drop", &["user drop shop"]),
-    ("grant", &["grant shop write --prefix orders/"]),
+    ("grant", &["grant shop write --prefix orders/", "grant shop read --all"]),
     ("revoke", &["revoke shop write --prefix orders/"]),
     ("token create", &["token create shop --days 30 --out shop --certs cluster/certs/admin"]),
     ("token list", &["token list"]),
@@ -198,12 +203,12 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "bench",
         &[
-            "bench put --prefix bench/",
-            "bench mixed --prefix bench/ --read-percent 90 --dist zipfian",
-            "bench get --prefix bench/ --keys 1 --clients 256 --separate-clients --warm-up 3",
+            "bench put",
+            "bench mixed --read-percent 90 --dist zipfian",
+            "bench get --keys 1 --clients 256 --separate-clients --warm-up 3",
         ],
     ),
-    ("bench sweep", &["bench sweep put --prefix bench/ --output json > sweep.json"]),
+    ("bench sweep", &["bench sweep put --output json > sweep.json"]),
     ("bench transfer", &["bench transfer", "bench transfer --hot-account --prefix hot-account/"]),
     (
         "bench meter",

@@ -6,7 +6,7 @@ use crate::member::unexpected;
 use crate::oracle::{check_confirmation, wall_us};
 use crate::settings;
 use crate::state::{CatalogCommand, Command, Kind, Reply};
-use isotherm_net::AuditKind;
+use isotherm_net::{AuditKind, Policy};
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_transport::Principal;
@@ -90,13 +90,20 @@ impl Service {
         request: pb::SetSettingRequest,
     ) -> Result<pb::SetSettingResponse, WireError> {
         self.parts.meta.leading()?;
-        let pb::SetSettingRequest { name, value, expected } = request;
+        let pb::SetSettingRequest { name, value, mut expected } = request;
         settings::check(&name, &value)?;
         if name == EXPIRY_CONFIRMED_TIME.name {
             check_confirmation(&value, wall_us())
                 .map_err(|why| WireError::new(pb::error::Code::Invalid, why))?;
         }
         let in_turn = self.parts.meta.lock_settings().await;
+        // A caller that names the current list has seen what it drops.
+        if name == Policy::REVOKED && expected.is_none() {
+            let current = self.parts.meta.state().catalog().text(&name);
+            settings::check_revocations(&current, &value)?;
+            // The proposal of a caller that has disconnected can still be on its way.
+            expected = self.parts.meta.state().has_catalog().then_some(current);
+        }
         // In this order: if there is no catalog yet, these settings still have the users.
         let settings = self.parts.meta.settings();
         let kind = Kind::of(&name).filter(|_| self.parts.meta.state().has_catalog());

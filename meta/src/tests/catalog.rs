@@ -26,7 +26,7 @@ async fn limits_of_settings_apply_to_users_until_the_upgrade_is_finalized() {
         create_user(&first, n).await.unwrap();
     }
     set(&first, "certificate.revoked", "lost").await.unwrap();
-    let long = "x".repeat(257);
+    let long = format!("lost,{}", "x".repeat(252));
     for refused in
         [create_user(&first, USERS_MAX).await, set(&first, "certificate.revoked", &long).await]
     {

@@ -1,11 +1,11 @@
 //! Runs loads.
 
 use super::keys::Keys;
-use super::load;
 use super::progress::progress;
 use super::recorder::{Recorder, Recorders};
 use super::schedule::Schedule;
 use super::unary::Unary;
+use super::{load, other_rows};
 use crate::args::{Global, LoadOptions, Workload};
 use crate::command::signals::stop_signal;
 use crate::command::{client, separate_client};
@@ -61,6 +61,7 @@ impl Generator {
     pub async fn new(global: &Global, load: &Load) -> Result<Self, Failure> {
         let Load { workload, options, .. } = load;
         let (client, stop) = (client(global)?, stop_signal()?);
+        other_rows::refuse(global, &client, *workload, options).await?;
         let clients = if options.separate_clients {
             // Each has connections to the meta service and to the nodes, and the usual limit is 1,024 files.
             raise_file_limit();

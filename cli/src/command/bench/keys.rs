@@ -3,7 +3,7 @@
 //! The `n`-th key is the same for every distribution and every number of keys, so that a load can use the
 //! keys that another one has written.
 
-use crate::args::{Distribution, LoadOptions, Workload};
+use crate::args::{BENCH_PREFIX, Distribution, LoadOptions, Workload};
 use isotherm_types::Key;
 use rand::Rng;
 use rand::rngs::SmallRng;
@@ -18,6 +18,12 @@ const KEY_BYTES: usize = 16;
 const FIRST: u8 = 0x21;
 const LETTERS: u64 = 0x7f - FIRST as u64;
 
+/// Separates the keys of counters from those of other values.
+const COUNTER_SUFFIX: &str = "#";
+const APPENDED_DIGITS: usize = 20;
+/// Above the largest `--keys` together with the inserts of a load.
+const NUMBERS_MAX: u64 = 1 << 41;
+
 /// Hot keys are searched among this many keys at most, which takes some tenths of a second.
 const SEARCHED_MAX: u64 = 4_000_000;
 
@@ -26,7 +32,6 @@ pub struct Keys {
     count: u64,
     prefix: String,
     has_digits: bool,
-    /// Separates the keys of counters from those of other values.
     suffix: &'static str,
     choice: Choice,
     /// Number of new keys that this load has written.
@@ -60,6 +65,39 @@ fn scatter(n: u64) -> u64 {
     z ^ (z >> 31)
 }
 
+/// The inverse of [`scatter`].
+fn gather(mut z: u64) -> u64 {
+    z = (z ^ (z >> 31) ^ (z >> 62)).wrapping_mul(0x3196_42b2_d24d_8ec3);
+    z = (z ^ (z >> 27) ^ (z >> 54)).wrapping_mul(0x96de_1b17_3f11_9089);
+    (z ^ (z >> 30) ^ (z >> 60)).wrapping_sub(0x9e37_79b9_7f4a_7c15)
+}
+
+/// Whether a load with any prefix and flags has written this key. Its form alone does not tell, because the ids of users have
+/// 16 characters too. So this searches the number from which the key was computed.
+pub fn is_generated(key: &[u8]) -> bool {
+    if let Some(time) = key.last_chunk::<APPENDED_DIGITS>()
+        && key.starts_with(BENCH_PREFIX.as_bytes())
+        && time.iter().all(u8::is_ascii_digit)
+    {
+        // Elsewhere, a key of `append` cannot be told from a sequence number of a user.
+        return true;
+    }
+    let bodies = [Some(key), key.strip_suffix(COUNTER_SUFFIX.as_bytes())];
+    bodies.into_iter().flatten().filter_map(<[u8]>::last_chunk::<KEY_BYTES>).any(|body| {
+        let of_digits = |pair: &[u8]| u64::from(pair[0] - b'0') * 10 + u64::from(pair[1] - b'0');
+        let places: Vec<u64> = match body.iter().all(u8::is_ascii_digit) {
+            true => body.chunks(2).map(of_digits).collect(),
+            false => body.iter().map(|letter| u64::from(letter.wrapping_sub(FIRST))).collect(),
+        };
+        // The first letters are the low places of the hash, unless the hash is so small that it has fewer.
+        let low = |count: usize| places[..count].iter().rev().fold(0, |sum, n| sum * LETTERS + n);
+        let known = KEY_BYTES / 2;
+        let long = (low(known)..=u64::MAX).step_by(LETTERS.pow(known as u32) as usize);
+        let mut numbers = long.chain((1..known).map(low)).map(gather).filter(|n| *n < NUMBERS_MAX);
+        numbers.any(|n| letters(n) == *body || digits(n) == *body)
+    })
+}
+
 /// The `n`-th key without prefix and suffix.
 fn letters(n: u64) -> [u8; KEY_BYTES] {
     let mut rest = scatter(n);
@@ -68,6 +106,15 @@ fn letters(n: u64) -> [u8; KEY_BYTES] {
         let letter = FIRST + (rest % LETTERS) as u8;
         rest = if rest < LETTERS { scatter(rest ^ n) } else { rest / LETTERS };
         letter
+    })
+}
+
+/// The same as [`letters`] in digits. Two digits per letter keep the order of the keys, so hot ones stay adjacent.
+fn digits(n: u64) -> [u8; KEY_BYTES] {
+    let letters = letters(n);
+    std::array::from_fn(|at: usize| {
+        let number = letters[at / 2] - FIRST;
+        b'0' + if at.is_multiple_of(2) { number / 10 } else { number % 10 }
     })
 }
 
@@ -122,7 +169,7 @@ impl Keys {
             _ => choice,
         };
         let counts = matches!(workload, Workload::Incr | Workload::Cas);
-        let suffix = if counts { "#" } else { "" };
+        let suffix = if counts { COUNTER_SUFFIX } else { "" };
         Self {
             count: options.keys,
             prefix: options.prefix.clone(),
@@ -140,13 +187,7 @@ impl Keys {
     /// The `n`-th key. Consecutive numbers are far apart in key order.
     pub fn key(&self, n: u64) -> Key {
         let mut text = self.prefix.clone().into_bytes();
-        if self.has_digits {
-            // Two digits per letter keep the order of the keys, so hot ones stay adjacent.
-            let numbers = letters(n).into_iter().take(KEY_BYTES / 2).map(|letter| letter - FIRST);
-            text.extend(numbers.flat_map(|number| [b'0' + number / 10, b'0' + number % 10]));
-        } else {
-            text.extend(letters(n));
-        }
+        text.extend(if self.has_digits { digits(n) } else { letters(n) });
         text.extend_from_slice(self.suffix.as_bytes());
         text.into()
     }
@@ -157,7 +198,7 @@ impl Keys {
         let n = match &self.choice {
             Choice::Append { first } => {
                 let n = first + self.appended.fetch_add(1, Ordering::Relaxed);
-                return format!("{}{:020}", self.prefix, n).into();
+                return format!("{}{n:0APPENDED_DIGITS$}", self.prefix).into();
             }
             Choice::Uniform => rng.random_range(0..self.count),
             Choice::Zipfian(zipf) => (zipf.sample(rng) as u64 - 1).min(last),
@@ -210,8 +251,27 @@ mod tests {
     fn keys_of_digits_have_the_same_order() {
         let (usual, digits) = (keys(&["get"]), keys(&["get", "--digit-keys"]));
         for n in 0..1000 {
-            assert!(digits.key(n).iter().all(u8::is_ascii_digit));
+            assert!(digits.key(n)[BENCH_PREFIX.len()..].iter().all(u8::is_ascii_digit));
             assert_eq!(digits.key(n) < digits.key(n + 1), usual.key(n) < usual.key(n + 1));
+        }
+    }
+
+    #[test]
+    fn keys_of_every_load_are_told_from_ids_of_the_same_form() {
+        let mut rng = SmallRng::seed_from_u64(1);
+        for load in ["put", "incr", "put --digit-keys", "incr --digit-keys --prefix b/", "append"] {
+            let words: Vec<_> = load.split(' ').chain(["--keys", "1000000000000"]).collect();
+            let keys = keys(&words);
+            assert!((0..200).all(|_| is_generated(&keys.pick(&mut rng))), "{load}");
+        }
+        let short_hash = (0..).find(|n| scatter(*n) < LETTERS.pow(7)).unwrap();
+        assert!(is_generated(&keys(&["put"]).key(short_hash)));
+        for _ in 0..50 {
+            let id: u64 = rng.random();
+            let (hex, card) = (format!("bench/{id:016x}"), format!("card/{}", id % 10_u64.pow(16)));
+            for key in [hex, card, format!("log/{id:020}"), "bench/1".into(), "ü".repeat(9)] {
+                assert!(!is_generated(key.as_bytes()), "{key}");
+            }
         }
     }
 

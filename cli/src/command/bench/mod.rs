@@ -11,6 +11,7 @@ mod generator;
 mod keys;
 mod load;
 mod meter;
+mod other_rows;
 mod plot;
 mod progress;
 mod recorder;

@@ -4,12 +4,13 @@ mod obstacles;
 
 use super::at::{time, timestamp_of};
 use super::client;
+use super::edge_keys::{Edge, edge_keys, quoted};
 use super::wait::Wait;
 use crate::args::{self, Global};
-use crate::failure::{Failure, REFUSED, UNKNOWN};
+use crate::failure::{CONDITION, Failure, REFUSED, UNKNOWN};
 use crate::output::{self, Format};
-use isotherm_client::{Client, Erasure, ErasureWait, NodeState, ScanOptions};
-use isotherm_types::{KeyRange, NodeId, Timestamp};
+use isotherm_client::{Client, Erasure, ErasureWait, NodeState};
+use isotherm_types::{Key, KeyRange, NodeId, Timestamp};
 use obstacles::Obstacle;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -45,19 +46,12 @@ pub async fn run(global: &Global, args: args::Erase) -> Result<(), Failure> {
     } else if before == Timestamp::ZERO {
         return Err(Failure::usage("--before is too long ago: name a time after the delete"));
     }
-    // The rows only decide a warning, so a range without a quorum must not keep it from naming the absent nodes.
-    let has_rows = has_rows(&client, span.clone()).await;
-    match &has_rows {
-        Ok(false) => {}
-        Ok(true) => output::stderr_line(
-            "warning: the prefix has rows, which stay: to erase them too, run `isotherm delete --prefix` first",
-        ),
-        Err(failure) => output::stderr_line(&format!(
-            "warning: the prefix may have rows, which would stay: {}",
-            failure.message
-        )),
+    // A range without a quorum must not keep the command from naming the absent nodes. The rows are read again at the end.
+    let first = edge_keys(&client, &span, Edge::First, 1).await.ok();
+    if let Some(found) = &first {
+        check_rows(global, &args, found)?;
     }
-    let has_rows = has_rows.ok();
+    let has_rows = first.map(|found| !found.is_empty());
     let mut report =
         Report { before, is_done: false, has_rows, obstacles: Vec::new(), decommissioned: vec![] };
     let nodes = client.admin().nodes().await?;
@@ -71,7 +65,14 @@ pub async fn run(global: &Global, args: args::Erase) -> Result<(), Failure> {
         return report.print(global);
     }
     output::stderr_line(&format!("If this is interrupted, repeat it with --before {before}"));
-    let result = erase(global, &client, span, &mut report).await;
+    let result = async {
+        erase(global, &client, span.clone(), &mut report).await?;
+        // An erasure takes minutes, in which a program can have written to the prefix.
+        let found = edge_keys(&client, &span, Edge::First, 1).await?;
+        report.has_rows = Some(!found.is_empty());
+        check_rows(global, &args, &found)
+    };
+    let result = result.await;
     // Nodes may have been decommissioned meanwhile, because the erasure waited for them.
     let nodes = if result.is_ok() { client.admin().nodes().await? } else { nodes };
     let gone = nodes.iter().filter(|node| node.state == NodeState::Decommissioned);
@@ -81,20 +82,15 @@ pub async fn run(global: &Global, args: args::Erase) -> Result<(), Failure> {
     result
 }
 
-async fn has_rows(client: &Client, span: KeyRange) -> Result<bool, Failure> {
-    let mut scan = client.scan(ScanOptions {
-        span,
-        limit: Some(1),
-        reverse: false,
-        keys_only: true,
-        at: None,
-        page_bytes_max: 0,
-    });
-    let mut has_rows = false;
-    while let Some(page) = scan.next_page().await? {
-        has_rows |= !page.rows.is_empty();
-    }
-    Ok(has_rows)
+/// Fails if a key was `found`, because its value can still be read after the erasure.
+fn check_rows(global: &Global, args: &args::Erase, found: &[Key]) -> Result<(), Failure> {
+    let Some(key) = found.first().filter(|_| !args.keep_rows) else { return Ok(()) };
+    let why = format!(
+        "the prefix has rows, such as {}, which an erasure leaves readable: remove them with `isotherm delete --prefix` \
+         first, or erase only deleted and replaced values with --keep-rows",
+        quoted(global, key)
+    );
+    Err(Failure::new(CONDITION, why))
 }
 
 async fn name(

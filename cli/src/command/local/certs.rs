@@ -15,6 +15,11 @@ pub const ADMIN: &str = "root";
 /// The certificates are for this machine only, and need not be renewed.
 const DAYS: u32 = 3650;
 
+/// The directory with the certificate of the administrator, if the cluster in `dir` has one.
+pub fn admin_certs(dir: &Path) -> Option<PathBuf> {
+    Some(dir.join(ADMIN_CERTS)).filter(|admin| admin.exists())
+}
+
 /// Creates the certificates of a new cluster, and uses those of its administrator for the connections of this command.
 /// Returns their directory; `None` for a cluster without certificates.
 pub fn prepare(dir: &Path, cluster: &Cluster, is_wanted: bool) -> Result<Option<PathBuf>, Failure> {

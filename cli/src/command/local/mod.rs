@@ -14,8 +14,10 @@ mod process;
 mod start;
 mod without_meta;
 
+pub use certs::admin_certs;
 pub use without_meta::WithoutMeta;
 
+use super::file_modes::restrict_new_files;
 use super::signals::stop_signal_with;
 use crate::args::{Down, Global, Up};
 use crate::failure::{CONDITION, Failure, INTERRUPTED, NOT_FOUND, UNEXPECTED};
@@ -27,6 +29,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use start::Start;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -42,6 +45,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 pub async fn up(global: &Global, args: Up) -> Result<(), Failure> {
     let stop = stop_signal_with(process::kill_children)?;
+    restrict_new_files([args.dir.as_path()].into_iter());
     fs::create_dir_all(&args.dir)
         .map_err(|e| Failure::usage(format!("{}: {e}", args.dir.display())))?;
     let dir = args.dir.canonicalize()?;
@@ -67,6 +71,7 @@ pub async fn up(global: &Global, args: Up) -> Result<(), Failure> {
         cluster.log_in_json();
     }
     check_ports(&cluster)?;
+    restrict_logs(&dir, &cluster);
     let absent = |path: &&PathBuf| !path.exists();
     let new_dirs: Vec<_> =
         cluster.processes().map(|p| &p.data_dir).filter(absent).cloned().collect();
@@ -155,6 +160,17 @@ fn print_ready(
             dir.display(),
             psql.map_or(String::new(), |command| format!("\n{command}")),
         )),
+    }
+}
+
+/// Closes the logs that exist already, because they can contain keys. `dir` itself can have other contents, and each process
+/// closes its own data directory.
+fn restrict_logs(dir: &Path, cluster: &Cluster) {
+    if isotherm_permissions::group_bits(dir) == 0 {
+        for process in cluster.processes() {
+            // A new cluster has no logs yet.
+            let _ = fs::set_permissions(&process.log, fs::Permissions::from_mode(0o600));
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::args::{Global, RecoverMeta};
 use crate::command::data::confirm;
+use crate::command::file_modes::restrict_new_files;
 use crate::command::local::WithoutMeta;
 use crate::failure::{CONDITION, Failure, UNEXPECTED, UNREACHABLE, USAGE};
 use crate::output::{self, Format};
@@ -40,6 +41,7 @@ pub async fn run(global: &Global, args: RecoverMeta) -> Result<(), Failure> {
 
 async fn recover(options: RecoveryOptions, yes: bool) -> Result<Recovered, Failure> {
     let address = options.address.clone();
+    restrict_new_files([options.data_dir.as_path()].into_iter());
     // Boxed: they would be a part of the future of every command.
     let recovery = Box::pin(MetaRecovery::plan(options)).await.map_err(failure)?;
     let found = recovery.findings().clone();

@@ -114,7 +114,7 @@ async function kill(node) {
 test("a slow disk is named with its node", async (t) => {
     const { nodes, errors, open, bench, restart, diagnoses, sees } = await start(t, "--nodes 3 --ranges 3");
     await open("charts");
-    bench("put --clients 4 --rate 50 --accept-delays");
+    bench("put --prefix= --overwrite --clients 4 --rate 50 --accept-delays");
     await kill(nodes[1]);
     const faultMs = Date.now();
     restart(nodes[1], "--log-sync-delay", "300ms");
@@ -141,7 +141,7 @@ test("a CPU quota is named with its node", async (t) => {
     process.on("exit", () => rmdirSync(group));
     const { nodes, open, bench, diagnoses } = await start(t, "--nodes 3 --ranges 3");
     await open("overview");
-    bench("put --clients 16");
+    bench("put --prefix= --overwrite --clients 16");
     writeFileSync(`${group}/cgroup.procs`, String(nodes[2].pid));
     await diagnoses(new RegExp(`^The CPU quota of n${nodes[2].id}, 0.10 cores, is used up`), Date.now());
 });

@@ -42,7 +42,8 @@ after(() => browser?.close());
 test("the heat map shows a moving hot spot, and the splits that answered it", async () => {
     // The nodes share their cores, so no split would have a predicted gain.
     execFileSync(BIN, ["config", "set", "split.hot_cores", "0.25"]);
-    const load = spawn(BIN, ["bench", "hotspot-shift", "--seconds", "70", "--shift", "25s", "--clients", "64"], { stdio: "ignore" });
+    const flags = ["--prefix=", "--overwrite", "--seconds", "70", "--shift", "25s", "--clients", "64"];
+    const load = spawn(BIN, ["bench", "hotspot-shift", ...flags], { stdio: "ignore" });
     const ended = new Promise((resolve) => load.on("exit", resolve));
     await open("load");
     await until("a split with its reason", async () => /split r\d+ at .* cores over 1 s/s.test(await page.textContent("main")));

@@ -246,7 +246,7 @@ async fn restores_that_are_killed_or_run_at_once_are_completed_by_another_run() 
     killed.wait().unwrap();
     let refused = script.run(&["restore", place, "--into", "b/"]);
     assert!(refused.code == 5 && refused.err.contains("--resume"), "{refused:?}");
-    client.admin().set_setting("certificate.revoked", "late").await.unwrap();
+    client.admin().replace_setting("certificate.revoked", "late", "early").await.unwrap();
     assert_eq!(
         script.run(&["restore", place, "--into", "b/", "--resume", "--yes", "--settings"]).code,
         0

@@ -122,7 +122,8 @@ fn refusals(script: &Script) {
     script.fails(&["range", "transfer-leader", "1", "--to", "99"], 5, "n99");
     let unreachable = Script { meta: "127.0.0.1:1".to_owned() };
     unreachable.fails(&["get", "k", "--timeout", "1s"], 3, "Is the cluster running");
-    let load = ["bench", "put", "--seconds", "1", "--clients", "2", "--timeout", "1s"];
+    let load =
+        ["bench", "put", "--seconds", "1", "--clients", "2", "--timeout", "1s", "--overwrite"];
     unreachable.fails(&load, 3, "Unreachable");
     let empty = ["bench", "get", "--no-load", "--prefix", "nothing/", "--seconds", "1"];
     script.fails(&empty, 4, "none of the keys");

@@ -60,6 +60,7 @@ mod mending;
 mod meta_changes;
 mod metrics;
 mod modules;
+mod narrow_defaults;
 mod nesting;
 mod node_address;
 mod numbers;

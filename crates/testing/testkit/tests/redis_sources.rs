@@ -79,7 +79,7 @@ async fn server_that_demands_a_certificate_gets_that_of_the_url() {
     let [ca, node, app] = ["ca", "node", "app"].map(|dir| operator.path(dir).display().to_string());
     operator.ok(&format!("cert create-ca {ca}"));
     operator.ok(&format!("cert create-node --ca {ca} --out {node} 127.0.0.1"));
-    operator.ok(&format!("cert create-client app --ca {ca} --out {app}"));
+    operator.ok(&format!("cert create-client app --all --ca {ca} --out {app}"));
     let mut ports = PortBlock::take().unwrap();
     let address = ports.next_address().unwrap();
     let flags = format!(

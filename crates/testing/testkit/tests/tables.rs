@@ -110,7 +110,7 @@ async fn imports_of_numbered_rows_add_up_unless_one_is_resumed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn selecting_flag_with_two_values_is_refused_or_gets_a_warning() {
+async fn selecting_flag_with_two_values_is_refused() {
     let (cluster, script) = started().await;
     assert_eq!(import(&script, "rows.tsv", b"a\t1\nb\t2\n").code, 0);
     let run = |line: &str| -> CommandOutput {
@@ -122,14 +122,16 @@ async fn selecting_flag_with_two_values_is_refused_or_gets_a_warning() {
         "restore copy --into a --into=b",
         "delete --prefix=a --yes --prefix b",
         "index create sums --fn sum --fn max",
+        "scan --prefix a --prefix b",
+        "aggregate --where value>0 --where value<2",
+        "export --prefix a --prefix b",
+        "import rows.tsv --table a --table b",
     ] {
         let refused = run(line);
         assert!(refused.code == 2 && refused.err.contains("takes one --"), "{line}: {refused:?}");
     }
-    let read = run("scan --prefix a --prefix b");
-    assert!(read.out == "b\t2\n" && read.err.contains("--prefix \"a\" is ignored"), "{read:?}");
     let same = run("backup create copy --prefix a --prefix=a -o json -o table");
-    assert!(same.out.contains("with the prefix a") && !same.err.contains("ignored"), "{same:?}");
+    assert!(same.out.contains("with the prefix a"), "{same:?}");
 }
 
 fn rows(script: &Script, sql: &str) -> String {

@@ -402,7 +402,7 @@ fn initial_ranges_may_merge_under_load_unless_their_number_was_given() {
         let up =
             call(&format!("up --detach --nodes 1 --replicas 1 --base-port {port}{flag}")).wait();
         assert_eq!(up.code, Some(0), "{up:?}");
-        let mut load = call("bench put --clients 256 --seconds 60");
+        let mut load = call("bench put --clients 256 --seconds 60 --prefix= --overwrite");
         let explained = loop {
             let text = call("range explain r1 -o json").wait().out;
             if text.contains("writes per entry") || load.started_at.elapsed().as_secs() > 60 {

@@ -28,7 +28,7 @@ async fn secured() -> (Fixture, TempDir) {
     cert("create-ca ca");
     cert("create-client root --ca ca --out admin --admin");
     cert("create-client shop --ca ca --out shop --write cart/");
-    cert("create-client part --ca ca --out part --read= --write cart/1");
+    cert("create-client part --ca ca --out part --read-all --write cart/1");
     let certs = Some(dir.path().to_owned());
     let f = Fixture::with(ClusterOptions { certs, ..ClusterOptions::default() }).await;
     for name in ["shop", "part"] {

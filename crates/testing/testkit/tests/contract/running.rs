@@ -140,7 +140,7 @@ pub const RUNNING: &[Row] = &[
     )
     .reads("key,value\na,b\n"),
     row("delete --prefix im/ --yes", 0, "4 keys removed\n", ""),
-    row("delete --prefix im/ --yes -o json", 0, "{\"all\":true,\"deleted\":0}\n", ""),
+    row("delete --prefix im/ --yes -o json", 0, "{\"all\":true,\"deleted\":0}\n", "note: no key begins with…"),
     // Administration.
     row(
         "status",
@@ -252,7 +252,7 @@ pub const RUNNING: &[Row] = &[
     row("user create 'a b'", 2, "", "isotherm: a name has…"),
     row("grant shop write --prefix cart/", 0, "", ""),
     row("grant shop admin --prefix cart/", 2, "", "isotherm: an administrator has rights for all keys…"),
-    row("grant none read", 4, "", "isotherm: there is no user none\n"),
+    row("grant none read --all", 4, "", "isotherm: there is no user none\n"),
     row(
         "user list",
         0,
@@ -328,8 +328,10 @@ pub const RUNNING: &[Row] = &[
     row("cert create-ca $DIR/ca", 0, "certificate authority in $DIR/ca\n", ""),
     row("cert create-ca $DIR/ca", 5, "", "isotherm: $DIR/ca/ca.key: File exists…"),
     row("cert create-node --ca $DIR/ca --out $DIR/n1 localhost 10.0.0.1", 0, "…in $DIR/n1\n", ""),
-    row("cert create-client --ca $DIR/ca --out $DIR/shop shop", 0, "…role client in $DIR/shop\n", ""),
-    row("cert create-client --ca $DIR/none --out $DIR/x x", 2, "", "isotherm: $DIR/none/ca.key: No such…"),
+    row("cert create-client --ca $DIR/ca --out $DIR/shop shop --all", 0, "…role client in $DIR/shop\n", ""),
+    row("cert create-client --ca $DIR/none --out $DIR/x x --all", 2, "", "isotherm: $DIR/none/ca.key: No such…"),
+    row("cert revoke shop", 0, "", ""),
+    row("cert unrevoke shop", 0, "", ""),
     row("cert verify $DIR/n1", 0, "valid until #-#-#T#:#:#Z, for role node, name localhost\n", ""),
     row("cert verify $DIR/ca", 6, "", "isotherm: the certificates in $DIR/ca cannot be used…"),
     row(

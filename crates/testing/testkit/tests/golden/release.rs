@@ -142,7 +142,7 @@ async fn upgrade_and_restart(released: u16) {
     let options = ClusterOptions { redis: true, ..with_members(3) };
     let (root, mut cluster, expected) = start(dir.path(), options);
     for name in ["trusted", "stolen"] {
-        root.ok(&format!("cert create-client {name} --ca ca --out {name}"));
+        root.ok(&format!("cert create-client {name} --all --ca ca --out {name}"));
     }
     // Not `status`, which reports the protected timestamp once it is a day old.
     let check = async |cluster: &ProcessCluster, version: ClusterVersion| {

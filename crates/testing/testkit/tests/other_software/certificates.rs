@@ -144,7 +144,7 @@ fn authority_of_another_tool_issues_a_valid_certificate_or_none() {
     authority(&machine, "past", "Company", now - DAY);
     machine.write("company/ca.key", &machine.read("past/ca.key"));
     for (ca, why) in [("company", "belongs to ca.key"), ("past", "expired")] {
-        let refused = machine.run(&format!("cert create-client --ca {ca} --out none shop"));
+        let refused = machine.run(&format!("cert create-client --ca {ca} --out none shop --all"));
         assert!(refused.code == 2 && refused.err.contains(why), "{refused:?}");
         assert!(!machine.path("none/tls.key").exists());
     }
@@ -179,9 +179,9 @@ fn unsupported_key_is_refused_with_the_supported_kinds() {
         return;
     }
     machine.ok("cert create-ca own");
-    machine.ok("cert create-client --ca own --out shop shop");
+    machine.ok("cert create-client --ca own --out shop shop --all");
     machine.write("shop/tls.key", &machine.read("ca.key"));
-    for line in ["cert verify shop", "cert create-client --ca . --out none shop"] {
+    for line in ["cert verify shop", "cert create-client --ca . --out none shop --all"] {
         let refused = machine.run(line);
         assert!(refused.code != 0 && refused.err.contains("P-256, P-384"), "{line}: {refused:?}");
     }

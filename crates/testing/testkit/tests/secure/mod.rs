@@ -175,7 +175,7 @@ fn certificates_decide_who_may_do_what() {
     let secured = Secured::start();
     let ca = secured.path("cluster/certs/ca");
     let admin = secured.path("cluster/certs/admin");
-    let user = secured.create(&ca, "user", "create-client shop");
+    let user = secured.create(&ca, "user", "create-client shop --all");
     for (certs, line) in [
         (&user, "put k 7"),
         (&user, "get k"),
@@ -227,7 +227,7 @@ fn certificates_decide_who_may_do_what() {
     };
     assert_eq!(secured.run(&admin, "config set certificate.revoked lost,shop").code, 0);
     get_until(3);
-    assert_eq!(secured.run(&admin, "config set certificate.revoked lost").code, 0);
+    assert_eq!(secured.run(&admin, "cert unrevoke shop").code, 0);
     get_until(0);
 
     // A client without a certificate, or with one of another authority, is refused.

@@ -121,7 +121,8 @@ async fn routes_show_no_keys_of_others_and_follow_new_grants() {
 async fn node_that_starts_without_the_meta_service_uses_its_stored_policy_or_refuses() {
     let secured = Secured::start();
     secured.admin("config set certificate.revoked lost");
-    let lost = secured.create(&secured.path("cluster/certs/ca"), "lost", "create-client lost");
+    let lost =
+        secured.create(&secured.path("cluster/certs/ca"), "lost", "create-client lost --all");
     let shop = secured.user("shop", &["read --prefix cart/"]);
     if !isotherm_client::secure(&shop).unwrap() {
         return isotherm_testkit::skip("this test needs a process of its own");

@@ -78,7 +78,8 @@ fn user_keeps_a_hundred_grants_that_are_given_at_the_same_time() {
 #[test]
 fn thousands_of_certificates_can_be_revoked() {
     let secured = one_node();
-    let lost = secured.create(&secured.path("cluster/certs/ca"), "lost", "create-client lost");
+    let lost =
+        secured.create(&secured.path("cluster/certs/ca"), "lost", "create-client lost --all");
     assert_eq!(secured.run(&lost, "put k 1").code, 0);
     let names: Vec<String> = (0..5000).map(|n| format!("sales{n}@example.com")).collect();
     let names = names.join(",") + ",lost";
@@ -137,7 +138,8 @@ async fn metrics_status(address: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn member_admits_no_user_until_it_has_caught_up() {
     let secured = Secured::start_with(&["--nodes", "1", "--meta-nodes", "3"]);
-    let lost = secured.create(&secured.path("cluster/certs/ca"), "lost", "create-client lost");
+    let lost =
+        secured.create(&secured.path("cluster/certs/ca"), "lost", "create-client lost --all");
     if !isotherm_client::secure(&lost).unwrap() {
         return isotherm_testkit::skip("this test needs a process of its own");
     }
