@@ -17,12 +17,12 @@ COPY --from=build /src/LICENSE /src/NOTICE /usr/share/doc/isotherm/
 # A new volume gets the owner of this directory.
 COPY --from=build --chown=nonroot:nonroot /data /data
 VOLUME /data
-# The first is for `node` and `meta`, the second for `up`.
+# The first is for `node` and `meta`, the second for `up`, and for `healthcheck` to find the certificates of `up`.
 ENV ISOTHERM_DATA_DIR=/data ISOTHERM_DIR=/data
 # Of a node: gRPC, HTTP, Redis with --redis-listen 0.0.0.0:6379, and PostgreSQL with --postgres-listen 0.0.0.0:5432.
 EXPOSE 7410 8410 6379 5432
 # Of a node, also of the first one of `up`; 127.0.0.1:8400 of a member of the meta service.
 HEALTHCHECK --interval=10s --timeout=3s CMD ["/usr/bin/isotherm", "healthcheck", "127.0.0.1:8410"]
 ENTRYPOINT ["/usr/bin/isotherm"]
-# Without arguments the container runs a whole local cluster, for trying it out: connections are not encrypted.
-CMD ["up", "--listen-all", "--insecure", "--redis", "--postgres"]
+# Without arguments the container runs a whole local cluster, for trying it out. Its certificates are in /data/certs.
+CMD ["up", "--listen-all", "--secure", "--redis", "--postgres"]

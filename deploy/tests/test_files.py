@@ -34,7 +34,7 @@ def parse(text):
 
 class Release:
     def __init__(self, *flags: str, **values: object) -> None:
-        text = run("helm", "template", "db", CHART, *OPTIONS, *flags, stdin=json.dumps(values))
+        text = run("helm", "template", "db", CHART, *OPTIONS, *flags, stdin=json.dumps({"insecure": True, **values}))
         self.objects = {(found["kind"], found["metadata"]["name"]): found for found in parse(text)}
         self.specs = {name: found["spec"] for name, found in self.objects.items() if "spec" in found}
 
@@ -88,8 +88,19 @@ def upgrade_of_five_nodes(**values: object) -> Release:
 
 class Chart(unittest.TestCase):
     def test_passes_helm_lint(self):
-        for values in [{}, {**MONITORED, "backup": {"place": "s3://b/db"}}]:
+        for values in [{"insecure": True}, {**MONITORED, "backup": {"place": "s3://b/db"}}]:
             self.assertIn("0 chart(s) failed", run("helm", "lint", "--strict", CHART, *OPTIONS, stdin=json.dumps(values)))
+
+    def test_processes_are_open_only_on_request(self) -> None:
+        for insecure in [None, False, "false"]:
+            with self.assertRaisesRegex(RuntimeError, "insecure=true"):
+                Release(insecure=insecure)
+        with self.assertRaisesRegex(RuntimeError, "insecure=true"):
+            run("helm", "template", "db", CHART, *OPTIONS)
+        for kind in ["meta", "node"]:
+            self.assertEqual(Release(insecure=True).container(kind)["args"], [kind, "--insecure"])
+            for insecure in [False, True]:
+                self.assertEqual(Release(certificates="tls", insecure=insecure).container(kind)["args"], [kind])
 
     def test_pod_waits_for_a_quorum_and_then_still_has_time_to_stop(self):
         for release, seconds in [(Release(), 900), (Release(stopWaitSeconds=86400, certificates="tls"), 86400)]:

@@ -26,7 +26,10 @@ CHART = "deploy/helm/isotherm"
 UPGRADE = f"helm upgrade db {CHART} --reuse-values"
 STAND_INS = """
 kubectl() { if [ "$1" != exec ]; then command kubectl "$@"; elif [[ $2 == */* ]]; then kubectl get "$2"; else kubectl get pod "$2"; fi; }
-isotherm() { if [ "$1 $2 ${4:-}" = "token create --out" ]; then mkdir "$5" && echo secret >"$5/token" && echo ca >"$5/ca.crt"; fi; }
+isotherm() {
+    if [ "$1 $2 ${4:-}" = "token create --out" ]; then mkdir "$5" && echo secret >"$5/token" && echo ca >"$5/ca.crt"; fi
+    if [ "$1 $2 ${5:-}" = "cert create-node --out" ]; then mkdir "$6" && touch "$6"/{ca.crt,tls.crt,tls.key}; fi
+}
 """
 # This makes Helm 4 compute its patches as Helm 3 does.
 AS_HELM_3 = "--server-side=false"
@@ -40,7 +43,7 @@ def read_procedures() -> dict[str, list[str]]:
     for title, language, block in re.findall(r"^#+ ([^\n]+)|^```(\w*)\n(.*?)^```", text, re.MULTILINE | re.DOTALL):
         heading = title or heading
         if language == "yaml":
-            found.setdefault(heading, []).append(f"{UPGRADE} --install --values - <<<{shlex.quote(block)}")
+            found.setdefault(heading, []).append(f"{UPGRADE} --install --set certificates=tls --values - <<<{shlex.quote(block)}")
         elif block:
             found.setdefault(heading, []).extend(block.splitlines())
     return found
@@ -167,14 +170,14 @@ class Namespace(unittest.TestCase):
         self.assertIsNone(until, "the README has no such command")
 
     def install(self, flags: str = "") -> None:
-        self.succeeds(f"helm install db {CHART} {flags}")
+        self.succeeds(f"helm install db {CHART} --set certificates=tls {flags}")
 
     def install_old(self, flags: str = "") -> None:
         """Installs as charts up to 0.4.0 did: Kubernetes fills in the strategy, and later values are missing."""
         old = Path(shutil.copytree(os.environ.get("ISOTHERM_OLD_CHART", DEPLOY.parent / CHART), self.folder / "old"))
         for file, field in [("templates/_process.tpl", "updateStrategy"), ("values.yaml", "removedMembers")]:
             (old / file).write_text(re.sub(rf"(?m)^  {field}: .*\n", "", (old / file).read_text()))
-        self.succeeds(f"helm install db old {flags}")
+        self.succeeds(f"helm install db old --set certificates=tls {flags}")
         self.assertIn("rollingUpdate", self.spec("node")["updateStrategy"])
 
 
@@ -191,7 +194,7 @@ class Readme(Namespace):
         volumes = {name: claim["metadata"]["uid"] for name, claim in self.get("v1/persistentvolumeclaims").items()}
         self.follow()
         wait_until(lambda: not self.pods(), "the end of the pods")
-        self.is_refused(f"helm install db {CHART} --set meta.members=1", "from 3 to 1 would lose the quorum")
+        self.is_refused(f"helm install db {CHART} --set certificates=tls,meta.members=1", "from 3 to 1 would lose the quorum")
         self.install()
         self.assertEqual({name: claim["metadata"]["uid"] for name, claim in self.get("v1/persistentvolumeclaims").items()}, volumes)
 
@@ -208,7 +211,7 @@ class Readme(Namespace):
 
     @follows("Metrics")
     def test_monitors_get_a_token_without_a_newline(self) -> None:
-        self.install("--set certificates=tls")
+        self.install()
         self.follow()
         self.assertEqual(list(self.get("monitoring.coreos.com/v1/podmonitors")), ["db-meta", "db-node"])
         self.assertEqual(base64.b64decode(self.get("v1/secrets")["scrape"]["data"]["token"]), b"secret")
@@ -306,7 +309,7 @@ class Refusals(Namespace):
         self.is_refused(f"{UPGRADE} --set 'meta.members=3,meta.removedMembers={{5}}'", "from 5 to 3")
         self.is_refused(f"{UPGRADE} --set meta.members=3,meta.removedMembers=true", "give a list of ids")
         # Without --reuse-values, the number falls back to its default.
-        self.is_refused(f"helm upgrade db {CHART}", "from 5 to 3")
+        self.is_refused(f"helm upgrade db {CHART} --set certificates=tls", "from 5 to 3")
         self.succeeds("kubectl scale statefulset db-meta --replicas 0")
         self.is_refused(f"{UPGRADE} --set meta.members=3", "from 5 to 3")
 
@@ -335,8 +338,8 @@ class Refusals(Namespace):
 
     def test_name_that_is_too_long_for_pods_is_refused(self) -> None:
         for length in [49, 48]:
-            self.is_refused(f"helm install {'n' * length} {CHART}", f"has {length} characters.*at most 47")
-        self.succeeds(f"helm install {'n' * 47} {CHART}")
+            self.is_refused(f"helm install {'n' * length} {CHART} --set insecure=true", f"has {length} characters.*at most 47")
+        self.succeeds(f"helm install {'n' * 47} {CHART} --set insecure=true")
         self.assertEqual(len(self.pods()), 6)
 
 

@@ -109,6 +109,9 @@ podMonitor:
 storageClass: ""
 
 # Secret with ca.crt, tls.crt and tls.key, for 127.0.0.1, *.NAME-meta.NAMESPACE.svc and *.NAME-node.NAMESPACE.svc, and the
-# URI isotherm:node/NAME. Empty: connections are not encrypted, and every pod of the Kubernetes cluster can read and change
-# all data. Clients of the Service NAME-client also need NAME-client.NAMESPACE.svc in the certificate.
+# URI isotherm:node/NAME. Clients of the Service NAME-client also need NAME-client.NAMESPACE.svc in the certificate.
 certificates: ""
+
+# Without certificates the chart needs true here: connections are then not encrypted, and every pod of the Kubernetes cluster can
+# read and change all data.
+insecure: false

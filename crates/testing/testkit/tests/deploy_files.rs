@@ -49,7 +49,7 @@ async fn hook_of_the_chart_holds_a_node_until_the_previous_one_is_back() {
     }
     let rendered = run(
         "helm",
-        "template helm/isotherm --kube-version 1.31.0 -s templates/node.yaml --set stopWaitSeconds=2",
+        "template helm/isotherm --kube-version 1.31.0 -s templates/node.yaml --set stopWaitSeconds=2,insecure=true",
     );
     let (_, hook) = rendered.split_once("preStop:").expect("nodes have a preStop hook");
     let hook = hook.lines().find_map(|line| line.trim().strip_prefix("command: ")).unwrap();

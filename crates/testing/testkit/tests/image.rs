@@ -5,13 +5,14 @@ use isotherm_testkit::{isotherm_binary, skip};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::path::Path;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 const NAMESPACES: [&str; 5] = ["--net", "--pid", "--mount-proc", "--kill-child", "sh"];
 
 /// Its end also ends all processes in its namespaces.
-struct Container(Child);
+struct Container(Child, PathBuf);
 
 impl Drop for Container {
     fn drop(&mut self) {
@@ -36,22 +37,31 @@ impl Container {
         command.envs(
             variables.map(|(name, value)| (name, value.replace("/data", volume.to_str().unwrap()))),
         );
-        let mut container =
-            Self(command.current_dir("/proc").stdout(Stdio::piped()).spawn().unwrap());
+        let mut container = Self(
+            command.current_dir("/proc").stdout(Stdio::piped()).spawn().unwrap(),
+            volume.to_owned(),
+        );
         let mut ready = String::new();
         BufReader::new(container.0.stdout.as_mut().unwrap()).read_line(&mut ready).unwrap();
         assert!(ready.starts_with("ready: 3 nodes"), "{ready}");
         container
     }
 
-    /// Runs a program in its network.
-    fn run(&self, program: impl AsRef<Path>, line: &str) -> String {
+    /// Runs a program in its network and its volume, with the variable of the image that names the volume.
+    fn try_run(&self, program: impl AsRef<Path>, line: &str) -> CommandOutput {
         let mut command = Command::new("nsenter");
         command
             .arg(format!("--net=/proc/{}/ns/net", self.0.id()))
             .arg(program.as_ref())
-            .args(line.split(' '));
-        let output = CommandOutput::from(command.output().unwrap());
+            .args(line.split(' '))
+            .env_remove("ISOTHERM_CERTS")
+            .env("ISOTHERM_DIR", &self.1)
+            .current_dir(&self.1);
+        command.output().unwrap().into()
+    }
+
+    fn run(&self, program: impl AsRef<Path>, line: &str) -> String {
+        let output = self.try_run(program, line);
         assert_eq!(output.code, 0, "{line}: {output:?}");
         output.out
     }
@@ -86,9 +96,17 @@ fn one_container_runs_a_cluster_and_keeps_its_data() {
     for count in ["1", "2"] {
         let container = Container::start(volume.path());
         // A port that is bound to 127.0.0.1 does not respond at this address, as it would not to a published port.
-        assert_eq!(container.run("redis-cli", "-h 127.0.0.2 -p 7422 INCR starts").trim(), count);
-        assert!(container.run(&binary, "get redis/0/starts --meta 127.0.0.2:7400").contains(count));
-        container.run(&binary, "healthcheck 127.0.0.2:8410");
+        let tls = "--tls --cacert certs/admin/ca.crt --cert certs/admin/tls.crt --key certs/admin/tls.key";
+        let counted =
+            container.run("redis-cli", &format!("-h 127.0.0.2 -p 7422 {tls} INCR starts"));
+        assert_eq!(counted.trim(), count);
+        assert!(container.run(&binary, "get redis/0/starts --certs certs/admin").contains(count));
+        let stranger =
+            container.try_run(&binary, "get redis/0/starts --meta 127.0.0.2:7400 --timeout 1s");
+        assert_eq!(stranger.code, 3, "{stranger:?}");
+        container.run(&binary, "healthcheck 127.0.0.1:8410");
+        let log = fs::metadata(volume.path().join("node-1.log")).unwrap();
+        assert_eq!(log.permissions().mode() & 0o777, 0o600);
         container.stop();
     }
     let refused = isotherm_testkit::isotherm_command()

@@ -63,6 +63,14 @@ fail while the chart is rendered, before anything is applied. Under `helm templa
 {{- end -}}
 
 {{/* Takes the root. */}}
+{{- define "isotherm.checkSecurity" -}}
+{{- /* As a condition, the text "false" would count as true. */ -}}
+{{- if not (or .Values.certificates (eq (toString .Values.insecure) "true")) -}}
+{{- fail "without certificates, every pod of the Kubernetes cluster can read and change all data: name a Secret in the value certificates, as the README of the chart shows, or accept that with --set insecure=true" -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Takes the root. */}}
 {{- define "isotherm.checkMembers" -}}
 {{- $name := printf "%s-meta" .Release.Name -}}
 {{- $wanted := int .Values.meta.members -}}

@@ -9,6 +9,7 @@
 {{- define "isotherm.process" -}}
 {{- $name := printf "%s-%s" .root.Release.Name .kind -}}
 {{- $set := lookup "apps/v1" "StatefulSet" .root.Release.Namespace $name -}}
+{{- include "isotherm.checkSecurity" .root -}}
 {{- include "isotherm.checkName" .root -}}
 {{- include "isotherm.checkVolumes" (dict "root" .root "kind" .kind "settings" .settings "set" $set) -}}
 {{- $http := add .port 1000 -}}
