@@ -68,7 +68,7 @@ pub enum Topic {
     Spelled,
     /// Among sorted values is other text.
     Word,
-    /// Among sorted values is a word such as `N/A`.
+    /// Among sorted values is a word such as `N/A`, or a flag.
     Placeholder,
     /// Of the texts with numbers or times that are sorted by bytes, one with the least mark of its layout.
     FirstLayout,
@@ -172,6 +172,18 @@ impl Remarks {
 
     pub(crate) fn note(&mut self, subject: usize, topic: Topic, example: &[u8]) {
         self.note_ranked((subject, topic), 0, example, Vec::new);
+    }
+
+    /// Adds a remark without an example. It keeps the key of the first row.
+    pub(crate) fn note_once(
+        &mut self,
+        subject: usize,
+        topic: Topic,
+        key: impl FnOnce() -> Vec<u8>,
+    ) {
+        if !self.all.contains_key(&(subject, topic)) {
+            self.note_ranked((subject, topic), 0, b"", key);
+        }
     }
 
     pub(crate) fn note_ranked(

@@ -297,13 +297,21 @@ impl<'a> Reviewed<'a> {
             self.findings.remarks.iter().find_map(|(subject, topic, example)| match topic {
                 Topic::Invalid(need) if subject == id => Some((topic, need, example)),
                 // Beside numbers, `min` and `max` cannot compare it.
-                Topic::Word if subject == id => Some((topic, Need::Number, example)),
+                Topic::Word | Topic::Placeholder if subject == id => {
+                    Some((topic, Need::Number, example))
+                }
                 _ => None,
             });
         cause.map_or_else(
             || {
+                // `min` and `max` have met numbers and times.
+                let keys = [Topic::Typed, Topic::Spelled].map(|topic| self.findings.remarks.key(id, topic).map(|key| self.shown_key(key)));
+                let place = match keys {
+                    [Some(a), Some(b)] => format!("; compare its values at the keys '{a}' and '{b}'"),
+                    _ => String::new(),
+                };
                 let why = format!(
-                    "a value of {} cannot be computed, because of a wrong type or a result out of range: leave such values out with TRY_CAST",
+                    "a value of {} cannot be computed, because of a wrong type or a result out of range: leave such values out with TRY_CAST{place}",
                     self.label(id)
                 );
                 SqlState::DATA_EXCEPTION.error(why).into()
@@ -428,6 +436,14 @@ impl<'a> Reviewed<'a> {
                 format!(
                     "in {name}, text such as {value} would count as greater than all numbers and times: {}",
                     if example.is_empty() { EMPTY_ADVICE } else { CASTS }
+                )
+            }
+            Topic::Placeholder
+                if remarks.example(subject, Topic::Typed).is_some()
+                    && self.sorted.contains(&subject) =>
+            {
+                format!(
+                    "in {name}, {value} would be ordered apart from the numbers and times: write …::BOOLEAN for flags, or else TRY_CAST(… AS DECIMAL)"
                 )
             }
             // They would take the value for a missing one.

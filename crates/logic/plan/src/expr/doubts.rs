@@ -55,6 +55,12 @@ pub(crate) fn doubt(op: Op, arguments: &[Value]) -> Option<(Topic, &Value)> {
                 of_texts(op, comparison, (a, left), (b, right))
             }
             _ if comparison.is_equality() && a.compare(b).is_none() => mismatch(a, b),
+            // A flag counts as 0 or 1, which is no answer to `units > 50`.
+            (Value::Bool(_), Value::Number(_))
+                if !comparison.is_equality() && b.to_bool().is_none() =>
+            {
+                mismatch(a, b)
+            }
             _ => None,
         },
         _ => None,

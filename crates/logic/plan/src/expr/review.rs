@@ -184,12 +184,17 @@ impl<'a> Review<'a> {
             }
             let values = rows.vector(id)?;
             let rows = &*rows;
-            let mut note = |at: usize, value: &Value| match value {
-                Value::Number(_) | Value::Time(_) => remarks.note(id, Topic::Typed, b""),
-                Value::Text(text) => {
-                    survey_text(id, (text, &|| rows.keys.of(rows.row(at))), is_typed, remarks)
+            let mut note = |at: usize, value: &Value| {
+                let key = || rows.keys.of(rows.row(at));
+                match value {
+                    Value::Number(_) | Value::Time(_) => remarks.note_once(id, Topic::Typed, key),
+                    Value::Text(text) => survey_text(id, (text, &key), is_typed, remarks),
+                    Value::Bool(holds) => {
+                        let text: &[u8] = if *holds { b"true" } else { b"false" };
+                        remarks.note_ranked((id, Topic::Placeholder), 1, text, key);
+                    }
+                    Value::Null | Value::Invalid => {}
                 }
-                _ => {}
             };
             match &*values {
                 Vector::Constant(value) => note(0, value),
@@ -247,7 +252,9 @@ fn survey_text(
         remarks.note_ranked((id, Topic::LastLayout), !layout, text, Vec::new);
     }
     let topic = match kind {
-        TextKind::Number(_) | TextKind::Time(_) => return remarks.note(id, Topic::Spelled, b""),
+        TextKind::Number(_) | TextKind::Time(_) => {
+            return remarks.note_once(id, Topic::Spelled, key);
+        }
         TextKind::FormattedDate => Some(Topic::FormattedDate),
         TextKind::FormattedNumber => Some(Topic::FormattedNumber),
         TextKind::Word if is_placeholder(text) => Some(Topic::Placeholder),
