@@ -98,14 +98,8 @@ async fn aggregate(
     let spans = vec![options.span.clone()];
     let computed = gateway.client.aggregate_in_pool(options, &gateway.pools.queries, |_| ()).await;
     let mut groups = match computed {
-        Err(mut error) if let Some(at) = error.unusable_rows_at() => {
-            cut_text(&mut error.message);
-            let (outline, body) = (error.message.clone(), Arc::new(Body::new(&gateway)));
-            let failure = pb::QueryFailure { at: at.get(), message: error.message };
-            let last = pb::AggregateResponse {
-                part: Some(pb::aggregate_response::Part::Failure(failure)),
-            };
-            return Ok(Total { at, spans, first: Default::default(), body, last, outline });
+        Err(error) if let Some(at) = error.unusable_rows_at() => {
+            return Ok(failure(&gateway, (at, spans), error.message));
         }
         computed => computed?,
     };
@@ -125,15 +119,31 @@ async fn aggregate(
 }
 
 /// What takes the place of a result.
-fn failure(
+fn failure<M: StreamMessage + Default + FailureMessage>(
     gateway: &Gateway,
     (at, spans): (Timestamp, Vec<KeyRange>),
     mut message: String,
-) -> Total<pb::QueryResponse> {
+) -> Total<M> {
     cut_text(&mut message);
     let (outline, body) = (message.clone(), Arc::new(Body::new(gateway)));
-    let part = Some(Part::Failure(pb::QueryFailure { at: at.get(), message }));
-    Total { at, spans, first: Default::default(), body, last: pb::QueryResponse { part }, outline }
+    let last = M::of_failure(pb::QueryFailure { at: at.get(), message });
+    Total { at, spans, first: M::default(), body, last, outline }
+}
+
+trait FailureMessage {
+    fn of_failure(failure: pb::QueryFailure) -> Self;
+}
+
+impl FailureMessage for pb::AggregateResponse {
+    fn of_failure(failure: pb::QueryFailure) -> Self {
+        Self { part: Some(pb::aggregate_response::Part::Failure(failure)) }
+    }
+}
+
+impl FailureMessage for pb::QueryResponse {
+    fn of_failure(failure: pb::QueryFailure) -> Self {
+        Self { part: Some(Part::Failure(failure)) }
+    }
 }
 
 async fn result_of(
