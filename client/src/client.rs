@@ -23,6 +23,8 @@ pub struct Client {
     user: Option<Arc<str>>,
     /// See [`Self::with_tables`].
     pub(crate) tables: Option<u64>,
+    /// See [`Self::for_reader_of`].
+    pub(crate) readable: Option<Arc<[Vec<u8>]>>,
 }
 
 impl Client {
@@ -50,6 +52,7 @@ impl Client {
             tracer: None,
             user: None,
             tables: None,
+            readable: None,
         })
     }
 
@@ -71,6 +74,12 @@ impl Client {
     #[doc(hidden)]
     pub fn with_tables(&self, digest: u64) -> Self {
         Self { tables: Some(digest), ..self.clone() }
+    }
+
+    /// A client with the same connections, whose statements tell nothing about keys without one of these `prefixes`.
+    #[doc(hidden)]
+    pub fn for_reader_of(&self, prefixes: Option<Arc<[Vec<u8>]>>) -> Self {
+        Self { readable: prefixes, ..self.clone() }
     }
 
     /// The tag of a new query.

@@ -15,7 +15,7 @@ use isotherm_plan::PlanError;
 use isotherm_proto::internal::QueryTag;
 use isotherm_proto::v1::query_response::Part;
 use isotherm_proto::v1::{self, Reason};
-use isotherm_proto::{QUERY_TAG_HEADER, TABLES_HEADER};
+use isotherm_proto::{QUERY_TAG_HEADER, READABLE_HEADER, TABLES_HEADER};
 use isotherm_types::{NodeId, Timestamp};
 use prost::Message;
 use std::time::{Duration, Instant};
@@ -295,6 +295,9 @@ impl QueryStream {
         request
             .metadata_mut()
             .insert_bin(QUERY_TAG_HEADER, MetadataValue::from_bytes(&self.tag.encode_to_vec()));
+        for prefix in self.client.readable.as_deref().unwrap_or_default() {
+            request.metadata_mut().append_bin(READABLE_HEADER, MetadataValue::from_bytes(prefix));
+        }
         if let Some(digest) = self.client.tables {
             request.metadata_mut().insert(TABLES_HEADER, digest.into());
         }

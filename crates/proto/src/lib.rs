@@ -34,3 +34,5 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descrip
 pub const QUERY_TAG_HEADER: &str = "isotherm-query-bin";
 /// The header with the digest of the declared tables that a statement was authorized by. A node runs it only with the same ones.
 pub const TABLES_HEADER: &str = "isotherm-tables";
+/// The header with each prefix that the user may read for whom a process runs a statement. The checks of its names look at no other key.
+pub const READABLE_HEADER: &str = "isotherm-readable-bin";

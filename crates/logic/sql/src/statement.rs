@@ -114,11 +114,10 @@ impl Statement {
         })
     }
 
-    /// The tables that it names, and that are not declared.
-    pub fn prefix_tables(&self) -> impl Iterator<Item = Undeclared> {
-        let Context { namespace, tables, .. } = &self.context;
-        let named = self.tables.iter().filter(|_| self.search.is_none());
-        named.filter_map(|keys| Undeclared::of(keys, namespace, tables))
+    /// Whether one of its tables can have a key of `span`, even if the statement does not read that.
+    pub fn touches(&self, span: &KeyRange) -> bool {
+        let tables = self.tables.iter().flat_map(|keys| [&keys.whole, &keys.table_span]);
+        tables.flatten().any(|table| table.overlaps(span))
     }
 
     /// All keys of the first table that PostgreSQL's dialect refuses because it is not declared, and that refusal.

@@ -18,8 +18,8 @@ use isotherm_client::{Client, ClientError, ErrorKind, QueryStream, Refresh, Sql,
 use isotherm_gateway::{GatewayError, TableSearch, authorize_statement};
 use isotherm_net::Peer;
 use isotherm_transport::Principal;
-use isotherm_types::Timestamp;
 use isotherm_types::limits::SQL_BYTES_MAX;
+use isotherm_types::{KeyRange, Timestamp};
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -206,7 +206,13 @@ impl Statement {
             authorize_statement(&self.client, self.sql.clone(), at, &self.viewer).await?;
         let (spans, tables) =
             (parsed.spans(), parsed.table_search().map(|all| Shown::of_tables(all, at)));
+        // All grants might not fit into a request, and none would mean all keys.
+        let readable = self.viewer.grants().map(|all| {
+            let needed = all.iter().filter(|own| parsed.touches(&KeyRange::prefix(&own.prefix)));
+            needed.chain(all.first()).map(|own| own.prefix.clone()).collect()
+        });
         drop(parsed);
+        self.client = self.client.for_reader_of(readable);
         let shown = match tables {
             Some(tables) => tables,
             None => self.ask_a_node(at, declared).await?,

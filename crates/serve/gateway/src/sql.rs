@@ -11,7 +11,7 @@ use crate::responses::ResponseSender;
 use crate::running::Running;
 use crate::samples::read_sample;
 use crate::spill::SpillSpace;
-use crate::sql_check::{check_readable, confirm, readable};
+use crate::sql_check::{confirm, readable};
 use crate::sql_step::{Execution, Step};
 use crate::statement_text::{
     PLAN_BYTES_PER_CHARACTER, TREE_BYTES_PER_CHARACTER, Text, TextMemory, off_thread,
@@ -142,7 +142,6 @@ pub async fn authorize_statement(
         Some(search) => find_tables(client, search, at, sender).await?,
         None => statement = Authorized::new(statement, sender)?.into_inner(),
     }
-    check_readable(&statement, sender)?;
     Ok((statement, digest))
 }
 

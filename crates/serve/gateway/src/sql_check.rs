@@ -2,7 +2,7 @@
 
 use crate::error::GatewayError;
 use isotherm_client::{Client, ScanOptions};
-use isotherm_sql::{Statement, Undeclared};
+use isotherm_sql::Undeclared;
 use isotherm_transport::Principal;
 use isotherm_types::{KeyRange, Timestamp};
 
@@ -35,13 +35,4 @@ pub(crate) async fn confirm(
         }
     }
     Err(GatewayError::Statement(error.into()))
-}
-
-/// For a statement that runs with other rights than those of `sender`, and must not tell whether the tables of others exist.
-pub(crate) fn check_readable(
-    statement: &Statement,
-    sender: &Principal,
-) -> Result<(), GatewayError> {
-    let hidden = statement.prefix_tables().find(|table| readable(&table.span, sender).is_empty());
-    hidden.map_or(Ok(()), |table| Err(GatewayError::Statement(table.error.into())))
 }

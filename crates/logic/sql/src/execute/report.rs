@@ -63,7 +63,6 @@ impl Run {
                 if own.into_iter().chain(of_table).any(|one| unknown::is_in_sample(field, one)) {
                     continue;
                 }
-                // The console reads with its own rights, so only names from the authorized keys are shown.
                 let advice = match self.planned.aliases.contains(name) {
                     true => Some("the alias does not work here: repeat its expression, or use HAVING for a condition on an aggregate".to_owned()),
                     false => own.map(|sample| sample.advice(name)),

@@ -4,13 +4,14 @@ use crate::error::GatewayError;
 use crate::execute::Gateway;
 use crate::responses::{ResponseSender, ResponseStream, response_channel};
 use crate::sql::{SqlRequest, SqlRun, SqlSummary};
+use isotherm_net::{Grant, Peer, Role};
 use isotherm_pgtypes::Type;
 use isotherm_plan::value::{Exact, Time, Value};
 use isotherm_proto::internal::QueryTag;
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::query_response::Part;
 use isotherm_proto::v1::sql_value::Kind;
-use isotherm_proto::{QUERY_TAG_HEADER, TABLES_HEADER};
+use isotherm_proto::{QUERY_TAG_HEADER, READABLE_HEADER, TABLES_HEADER};
 use isotherm_sql::Warning;
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
@@ -32,7 +33,7 @@ pub(super) fn start(
     let tag = tag.and_then(|tag| QueryTag::decode(tag.to_bytes().ok()?).ok()).unwrap_or_default();
     let tables =
         request.metadata().get(TABLES_HEADER).and_then(|own| own.to_str().ok()?.parse().ok());
-    let (sender, request) = (Principal::of(&request), request.into_inner());
+    let (sender, request) = (sender_of(&request), request.into_inner());
     let (responses, stream) = response_channel(gateway.stream_limits());
     isotherm_task::spawn(async move {
         let sent = tokio::select! {
@@ -44,6 +45,21 @@ pub(super) fn start(
         }
     });
     stream
+}
+
+/// A process that runs a statement for a user with grants has only those.
+fn sender_of(request: &Request<pb::QueryRequest>) -> Principal {
+    let sender = Principal::of(request);
+    let prefixes = request.metadata().get_all_bin(READABLE_HEADER);
+    let prefixes = prefixes.iter().filter_map(|own| own.to_bytes().ok());
+    let grants =
+        Vec::from_iter(prefixes.map(|own| Grant { prefix: own.to_vec(), may_write: false }));
+    match sender.peer().zip(sender.address()) {
+        Some((peer, address)) if peer.role == Role::Node && !grants.is_empty() => {
+            Principal::new(Peer { grants: Some(grants.into()), ..peer.clone() }, address)
+        }
+        _ => sender,
+    }
 }
 
 /// Returns when the client is gone.

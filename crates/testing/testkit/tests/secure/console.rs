@@ -39,6 +39,7 @@ pub async fn assert_shows_only_the_cart(secured: &Secured, bearer: &str) {
         assert!(refused.starts_with("HTTP/1.0 403"), "{path}: {refused}");
     }
     secured.admin("put payroll/2026/1 7");
+    secured.admin(r#"put bonus/1 {"bonus":7}"#);
     // The processes themselves may read everything.
     for port in [secured.port + 1000, secured.port + 1010] {
         let own = query(port, bearer, "SELECT _key FROM cart", false).await;
@@ -49,6 +50,10 @@ pub async fn assert_shows_only_the_cart(secured: &Secured, bearer: &str) {
         assert!(inside.contains("do not allow") && !inside.contains("rows"), "{inside}");
         let unread = query(port, bearer, "SELECT 1 FROM payroll WHERE _key = 'a'", false).await;
         assert!(unread.contains("does not exist"), "{unread}");
+        // The field is only in a row that the user may not read.
+        let sql = r#"SELECT bonus FROM "" WHERE _key = 'cart/1'"#;
+        let hidden = query(port, bearer, sql, false).await;
+        assert!(hidden.contains("the column bonus is neither"), "{hidden}");
         for is_live in [false, true] {
             let refused = query(port, bearer, r#"SELECT count(*) FROM """#, is_live).await;
             assert!(refused.contains("do not allow") && !refused.contains("rows"), "{refused}");
