@@ -203,7 +203,6 @@ def patch_columns(cluster: Cluster, first: int) -> None:
 def write_tables_and_hashes(cluster: Cluster) -> None:
     """Writes the part of the first half that the first cluster version cannot store."""
     cluster.run("config set redis.prefixes 1=cache/")
-    cluster.run("config set sql.tables planned/")
     cluster.run("table create events --key usage/{id}", *(f"--column={column}" for column in COLUMNS.split()))
     cluster.run("table create sales_of_shops --key sales/{shop}/{id} --column _value:bigint")
     cluster.run("table create dropped --key dropped/{id}")
@@ -318,7 +317,7 @@ def contents(cluster: Cluster) -> list[dict[str, Any]]:
         cluster.answer("user list"),
         cluster.answer("index list", "name fn value group_by from to"),
         cluster.answer("table list"),
-        cluster.answer("config show", "history.retention scheduler.enabled certificate.revoked redis.prefixes sql.tables"),
+        cluster.answer("config show", "history.retention scheduler.enabled certificate.revoked redis.prefixes"),
     ]
 
 

@@ -209,7 +209,8 @@ impl Lowering {
             named = all.map(|(_, id)| *id).collect();
         }
         let rest = &steps[1..];
-        if let Some(table) = table.filter(|_| self.is_postgres() && is_built_in(&steps[0])) {
+        if let Some(table) = table.filter(|_| is_named(&steps[0], "_value")) {
+            // This spelling says that all rows may lack the field.
             self.scan(table).described.insert(field(rest));
         }
         let node = match (named.first(), table) {
@@ -240,11 +241,7 @@ impl Lowering {
             (None, Some(table)) => match steps {
                 [only] if is_named(only, "_key") => Node::Key(table),
                 [only] if is_named(only, "_value") => Node::Field(table, Field::Value),
-                [first, ..] if is_named(first, "_value") => {
-                    // This spelling says that all rows may lack the field.
-                    self.scan(table).described.insert(field(rest));
-                    Node::Field(table, field(rest))
-                }
+                [first, ..] if is_named(first, "_value") => Node::Field(table, field(rest)),
                 _ => Node::Field(table, field(steps)),
             },
             (None, None) if relation.is_blank => Node::Constant(Value::Null),
