@@ -134,12 +134,3 @@ pub use watch::{
 };
 #[doc(hidden)]
 pub use watch::{Refresh, WatchPool};
-
-/// The former name of [`ProtectedTimestamp`].
-#[deprecated(note = "use `ProtectedTimestamp`")]
-pub type Hold = ProtectedTimestamp;
-
-/// The predecessor of [`OperationState`], which has its three variants and more: a `match` needs further arms, and a
-/// cancelled operation is [`OperationState::Cancelled`] instead of `Failed`.
-#[deprecated(note = "use `OperationState`; it has more variants, and `Cancelled` is not `Failed`")]
-pub type OperationStatus = OperationState;

@@ -2,7 +2,6 @@
 
 import threading
 
-import grpc
 import pytest
 from isotherm_client._stubs import kv_pb2 as pb
 
@@ -10,7 +9,6 @@ from faults import forward, hold, in_turn, lose, refuse
 from remote import error, has, op, txn
 
 joining = pytest.mark.parametrize("driver", ["asyncio", "typescript"], indirect=True)
-older = pytest.mark.parametrize("code", [grpc.StatusCode.UNIMPLEMENTED, grpc.StatusCode.PERMISSION_DENIED])
 COUNT = 40
 
 
@@ -99,28 +97,6 @@ def test_closing_the_client_ends_joined_calls(disturbed, prefix):
     client.close()
     ended = dict(started.result())
     assert all(ended[at] == error("OutcomeUnknownError", reason="CLOSED") for at in range(1, COUNT))
-
-
-@joining
-@older
-def test_older_node_gets_single_calls_and_is_not_asked_again(disturbed, prefix, code):
-    client, proxy = disturbed(TransactEach=lambda call: call.context.abort(code, "no such method"))
-    client.put(prefix + "warm", "x")
-    assert sums(client.together(*adds(prefix)) + client.together(*adds(prefix))) == [*range(1, 2 * COUNT + 1)]
-    assert len(proxy.calls("TransactEach")) == 1
-
-
-@older
-def test_older_node_gets_many_transactions_one_by_one(disturbed, direct, prefix, code):
-    client, _ = disturbed(
-        TransactMany=lambda call: call.context.abort(code, "no such method"),
-        TransactEach=lambda call: call.context.abort(code, "no such method"),
-        Transact=in_turn(lose, forward),
-    )
-    outcomes = client.transact_many([[op.add(prefix, 1, max=99)]] * 100)
-    assert sorted(one["results"][0] for one in outcomes if "results" in one) == [*range(1, 100)]
-    assert outcomes.count(error("GuardFailedError")) == 1
-    assert direct.get(prefix) == b"99"
 
 
 def test_lost_response_of_many_transactions_is_retried_under_their_ids(disturbed, direct, prefix):

@@ -3,7 +3,6 @@
 import dataclasses
 import inspect
 import os
-import pickle
 import re
 import types
 import typing
@@ -96,8 +95,3 @@ def test_python_surface_only_grows() -> None:
 def test_typescript_surface_only_grows() -> None:
     lines = output("node", "surface.js", "node_modules/isotherm-client/dist/index.d.ts", cwd=NODE_PROJECT)
     check("typescript-package", set(lines.splitlines()))
-
-
-def test_pickle_of_a_released_result_loads() -> None:
-    released = b"cisotherm_client._writes\nForgotten\n(I1\ntR."
-    assert pickle.loads(released) is isotherm_client.FORGOTTEN

@@ -223,14 +223,9 @@ impl Target for ClusterTarget {
         if self.reading != Reading::Snapshot {
             return self.totals(span, group_bytes).await;
         }
-        match self.query(sql_totals::statement(span, group_bytes)).await {
-            Ok(result) => sql_totals::read(&result.rows, group_bytes.is_some())
-                .ok_or_else(|| OpError::Unknown(format!("not sums of whole numbers: {result:?}"))),
-            Err(error) if error.to_string().contains("a node is too old") => {
-                self.totals(span, group_bytes).await
-            }
-            Err(error) => Err(error),
-        }
+        let result = self.query(sql_totals::statement(span, group_bytes)).await?;
+        sql_totals::read(&result.rows, group_bytes.is_some())
+            .ok_or_else(|| OpError::Unknown(format!("not sums of whole numbers: {result:?}")))
     }
 
     async fn join(&self, branch: &str, form: JoinForm) -> Result<Vec<Vec<String>>, OpError> {

@@ -253,8 +253,7 @@ fn check_history(
     if options.workload.is_of_snapshots() && required > snapshots {
         return Err(format!("only {snapshots} snapshots were taken: too few"));
     }
-    // Another binary may be an older release.
-    let must_join = options.workload == Workload::Bank && options.binary.is_none();
+    let must_join = options.workload == Workload::Bank;
     if must_join && !report.ok_by_function.contains_key("join") {
         return Err("no join was checked".to_owned());
     }

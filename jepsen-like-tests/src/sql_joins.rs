@@ -46,8 +46,3 @@ pub(crate) fn pairs(branch: &str, rows: &[(String, String)]) -> Vec<Vec<String>>
     let pairs = checking.flat_map(|c| savings.clone().map(move |s| [&c.0, &c.1, &s.0, &s.1]));
     pairs.map(|pair| pair.map(String::clone).into()).collect()
 }
-
-/// Whether this is how a node from before joins refuses the [`statement`] or one of its plans.
-pub(crate) fn is_of_older_node(error: &str) -> bool {
-    ["a node is too old", "a subquery is not supported"].iter().any(|text| error.contains(text))
-}

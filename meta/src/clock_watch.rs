@@ -6,8 +6,8 @@
 use crate::member::{MemberClient, Meta, ask_all};
 use crate::oracle::{ClockGuard, Oracle, wall_us};
 use crate::state::{ClockLeads, Command};
+use isotherm_types::NodeId;
 use isotherm_types::limits::CLOCK_SKEW_MAX;
-use isotherm_types::{ClusterVersion, NodeId};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -73,9 +73,6 @@ impl ClockWatch {
     }
 
     async fn record_leads(&self, term: u64) {
-        if self.meta.state().version() < ClusterVersion::CONTAINMENT {
-            return;
-        }
         let clocks = self.now_ms();
         let Some(time_ms) = self.oracle.time_ms(term) else { return };
         let members = self.meta.member_table().addresses.into_keys();

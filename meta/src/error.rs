@@ -82,6 +82,9 @@ pub enum MetaError {
         /// The members that this one was started with.
         configured: Vec<NodeId>,
     },
+    /// Another member has software that is too old to run beside this one.
+    #[error("{0}")]
+    OldMember(String),
     /// The member does not belong to the service any more.
     #[error(
         "member {} was removed from the meta service, and its data directory is no longer needed. To use this machine \

@@ -33,12 +33,8 @@ pub(crate) fn token_ends(state: &MetaState, now: u64, before: u64) -> Vec<TokenE
         }
         _ => None,
     };
-    let in_catalog =
-        state.catalog().of_kind(Kind::Token).filter_map(|(name, entry)| end(name, entry));
-    // Older cluster versions have them among the settings.
-    let settings = state.settings().iter().filter(|(name, _)| Kind::of(name) == Some(Kind::Token));
-    let in_settings = settings.filter_map(|(name, text)| end(name, &Entry::parse(name, text)?));
-    let mut ends: Vec<_> = in_catalog.chain(in_settings).collect();
+    let tokens = state.catalog().of_kind(Kind::Token);
+    let mut ends: Vec<_> = tokens.filter_map(|(name, entry)| end(name, entry)).collect();
     ends.sort();
     ends
 }

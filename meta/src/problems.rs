@@ -47,6 +47,16 @@ pub(crate) fn names<T: std::fmt::Display>(ids: &[T], total: u64) -> String {
     format!("{}{more}", named.join(", "))
 }
 
+fn version_problem(state: &MetaState) -> Option<String> {
+    let (version, oldest) = (state.version(), isotherm_types::ClusterVersion::OLDEST);
+    (version < oldest).then(|| {
+        format!(
+            "the cluster is at version {version}, and writes wait until it has raised itself to {oldest}: `isotherm upgrade \
+             status` shows what that waits for"
+        )
+    })
+}
+
 fn unavailable_problem(ranges: &RangeCounts) -> Option<String> {
     let (count, total) = (ranges.unavailable, ranges.total);
     (count > 0).then(|| {
@@ -333,6 +343,7 @@ impl Problems {
         let settings = Settings::parse(view.state.settings(), view.state.founding());
         let mut problems = Vec::new();
         problems.extend(view.outdated_state());
+        problems.extend(version_problem(&view.state));
         let doubt = self.oracle.doubt();
         let waits_for_clock = doubt.is_some() && self.oracle.check_clock().is_err();
         problems.extend(doubt);

@@ -9,10 +9,7 @@ use isotherm_index::IndexDefinition;
 use isotherm_net::{Policy, Token, User};
 use isotherm_schema::Table;
 use isotherm_types::HistoryProtection;
-use isotherm_types::limits::{
-    CATALOG_VALUE_BYTES_MAX, INDEXES_MAX, PROTECTIONS_MAX, TABLE_BYTES_MAX, TABLES_MAX, TOKENS_MAX,
-    USERS_MAX,
-};
+use isotherm_types::limits::{CATALOG_VALUE_BYTES_MAX, TABLE_BYTES_MAX};
 use isotherm_types::settings::{
     BACKUP_LAST, DEFINITIONS, DURATION_MAX, Definition, EXPIRY_DOWNTIME_MAX, EXPIRY_IN_USE,
     HEALTH_SLOW_ABOVE, HISTORY_BEGINS, HISTORY_BEGINS_ACKNOWLEDGED, HISTORY_RETENTION,
@@ -24,16 +21,9 @@ use std::time::{Duration, SystemTime};
 /// Maximum bytes of a name or a value: the response to every heartbeat contains all settings.
 const TEXT_MAX: usize = isotherm_types::limits::SETTING_BYTES_MAX;
 
-/// What to do about a limit that the catalog does not have.
-const FINALIZE: &str = "finish the upgrade with `isotherm upgrade finalize`";
-
 /// Settings that operators give a name: each defines something.
 struct Kind {
     prefix: &'static str,
-    what: &'static str,
-    count_max: usize,
-    /// Whether a definition can be replaced by another one.
-    is_changeable: bool,
     /// Checks the rest of the name, and the value unless it is empty.
     check: fn(&str, &str) -> Result<(), String>,
 }
@@ -41,9 +31,6 @@ struct Kind {
 static KINDS: [Kind; 5] = [
     Kind {
         prefix: IndexDefinition::SETTING,
-        what: "index",
-        count_max: INDEXES_MAX,
-        is_changeable: false,
         check: |name, value| {
             IndexDefinition::check_name(name).map_err(|e| e.to_string())?;
             let definition = (!value.is_empty()).then(|| value.parse::<IndexDefinition>());
@@ -52,9 +39,6 @@ static KINDS: [Kind; 5] = [
     },
     Kind {
         prefix: Table::SETTING,
-        what: "table",
-        count_max: TABLES_MAX,
-        is_changeable: true,
         check: |name, value| match value.len() {
             0 => Table::check_name(name),
             1..=TABLE_BYTES_MAX => Table::check_name(name).and(value.parse::<Table>().map(drop)),
@@ -63,9 +47,6 @@ static KINDS: [Kind; 5] = [
     },
     Kind {
         prefix: User::SETTING,
-        what: "user",
-        count_max: USERS_MAX,
-        is_changeable: true,
         check: |name, value| match value.is_empty() {
             true => User::check_name(name),
             false => User::parse(name, value).map(drop),
@@ -73,9 +54,6 @@ static KINDS: [Kind; 5] = [
     },
     Kind {
         prefix: Token::SETTING,
-        what: "token",
-        count_max: TOKENS_MAX,
-        is_changeable: false,
         check: |name, value| {
             User::check_name(name)?;
             let token = (!value.is_empty()).then(|| value.parse::<Token>());
@@ -84,10 +62,6 @@ static KINDS: [Kind; 5] = [
     },
     Kind {
         prefix: HistoryProtection::SETTING,
-        what: "protected timestamp",
-        count_max: PROTECTIONS_MAX,
-        // A backup that is continued needs its history for longer.
-        is_changeable: true,
         check: |name, value| {
             User::check_name(name)?;
             let protection = (!value.is_empty()).then(|| value.parse::<HistoryProtection>());
@@ -187,19 +161,14 @@ impl Settings {
         self.changed.iter().filter(|(name, value)| kind_of(name).is_some() && !value.is_empty())
     }
 
-    /// Refuses a change that other settings do not allow: if the setting does not have the value that is `expected`, if
-    /// there is another index or token with this name, too many of them, or no user for a token. Not for entries of
-    /// the catalog, which has its own checks and limits.
+    /// Refuses a change if the setting does not have the value that is `expected`, or if only the cluster may make it. Not
+    /// for entries of the catalog, which has its own checks and limits.
     pub fn check_change(
         &self,
         name: &str,
         value: &str,
         expected: Option<&str>,
     ) -> Result<(), RequestError> {
-        if value.len() > TEXT_MAX {
-            let why = format!("{name} has at most {TEXT_MAX} bytes until you {FINALIZE}");
-            return Err(RequestError::new(Reason::Invalid, why));
-        }
         let refused = |why| Err(RequestError::new(Reason::Condition, why));
         let current = self.changed.get(name).map_or("", String::as_str);
         if expected.is_some_and(|expected| expected != current) {
@@ -218,40 +187,6 @@ impl Settings {
         }
         if name == HISTORY_BEGINS_ACKNOWLEDGED.name {
             return refused(format!("only `isotherm recover acknowledge` sets {name}"));
-        }
-        let Some((kind, own)) = kind_of(name) else { return Ok(()) };
-        if value.is_empty() {
-            // A later user with the same name would have them.
-            let is_token =
-                |value: &String| value.parse().is_ok_and(|token: Token| token.user == own);
-            let has_tokens = kind.prefix == User::SETTING && self.changed.values().any(is_token);
-            let why = || format!("the user {own} has tokens: revoke them first");
-            return if has_tokens { refused(why()) } else { Ok(()) };
-        }
-        // Hashes came with the catalog, so a cluster without it may have nodes that cannot parse this index.
-        if value.parse().is_ok_and(|index: IndexDefinition| index.query().reads_fields()) {
-            return refused(format!("an index cannot use field:NAME until you {FINALIZE}"));
-        }
-        let Kind { prefix, what, count_max, is_changeable, .. } = kind;
-        if !current.is_empty() && current != value && !is_changeable {
-            let why = format!("there is another {what} {own}: drop it first, or use another name");
-            return refused(why);
-        }
-        let count = || self.named().filter(|(name, _)| name.starts_with(prefix)).count();
-        if current.is_empty() && count() >= *count_max {
-            let why = format!(
-                "there are {count_max} of the kind {what}, the most that are possible: drop one first"
-            );
-            return refused(if Policy::has_setting(name) {
-                format!("{why}, or {FINALIZE}")
-            } else {
-                why
-            });
-        }
-        if let Ok(Token { user, .. }) = value.parse()
-            && !self.changed.contains_key(&format!("{}{user}", User::SETTING))
-        {
-            return refused(format!("there is no user {user}"));
         }
         Ok(())
     }
@@ -299,26 +234,6 @@ mod tests {
     }
 
     #[test]
-    fn number_of_replicas_changes_only_after_the_upgrade() {
-        let set = crate::state::Command::SetSetting {
-            name: REPLICA_COUNT.name.into(),
-            value: "5".into(),
-        };
-        assert!(set.since() > isotherm_types::ClusterVersion::PROTECTED_HISTORY);
-    }
-
-    #[test]
-    fn index_of_a_field_is_refused_before_the_upgrade() {
-        let settings = Settings::parse(&BTreeMap::new(), None);
-        for (value, group_by) in [("field:n", ""), ("", "field:g")] {
-            let all = isotherm_types::KeyRange::all();
-            let index = IndexDefinition::new(all, "sum", value, group_by).unwrap().to_string();
-            let refused = settings.check_change("index.total", &index, None).unwrap_err();
-            assert_eq!(refused.reason, Reason::Condition);
-        }
-    }
-
-    #[test]
     fn indexes_are_settings_with_a_checked_definition() {
         let definition = IndexDefinition::new(isotherm_types::KeyRange::all(), "sum", "", "");
         let definition = definition.unwrap().to_string();
@@ -329,67 +244,28 @@ mod tests {
         {
             assert_eq!(check(name, value).unwrap_err().reason, Reason::Invalid, "{name} {value}");
         }
-        let mut changed = BTreeMap::from([("index.total".to_owned(), definition.clone())]);
-        let settings = Settings::parse(&changed, None);
-        let reason = |name: &str, value: &str| {
-            settings.check_change(name, value, None).map_err(|e| e.reason)
-        };
-        assert_eq!(reason("index.total", &definition), Ok(()));
-        assert_eq!(reason("index.total", ""), Ok(()));
-        assert_eq!(reason("index.total", "another"), Err(Reason::Condition));
-        assert_eq!(reason("index.none", ""), Ok(()));
-        assert_eq!(reason("index.more", &definition), Ok(()));
-        changed.extend((1..INDEXES_MAX).map(|n| (format!("index.{n}"), definition.clone())));
-        let settings = Settings::parse(&changed, None);
-        assert_eq!(settings.named().count(), INDEXES_MAX);
-        assert_eq!(
-            settings.check_change("index.more", &definition, None).unwrap_err().reason,
-            Reason::Condition
-        );
     }
 
     #[test]
-    fn tokens_need_a_user_and_rights_change_one_after_the_other() {
+    fn users_and_tokens_are_checked() {
         let digest = isotherm_net::TokenDigest::of("secret");
         let expires = std::time::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
         let token = Token { user: "shop".into(), digest, expires }.to_string();
-        let (rights, others) = ("isotherm:limited/shop?read=a", "isotherm:admin/shop");
+        let rights = "isotherm:limited/shop?read=a";
         assert!(check("user.shop", rights).is_ok() && check("token.1", &token).is_ok());
         for (name, value) in [("user.other", rights), ("user.shop", "all"), ("token.1", "secret")] {
             assert_eq!(check(name, value).unwrap_err().reason, Reason::Invalid, "{name} {value}");
         }
-        let reason = |settings: &[(&str, &str)], name: &str, value: &str, expected| {
-            let settings = settings.iter().map(|(name, value)| ((*name).into(), (*value).into()));
-            let settings = Settings::parse(&settings.collect(), None);
-            settings.check_change(name, value, expected).map_err(|e| e.reason)
-        };
-        let refused = Err(Reason::Condition);
-        assert_eq!(reason(&[], "token.1", &token, None), refused);
-        let known = [("user.shop", rights)];
-        assert_eq!(reason(&known, "token.1", &token, None), Ok(()));
-        assert_eq!(reason(&known, "user.shop", others, Some(rights)), Ok(()));
-        assert_eq!(reason(&known, "user.shop", others, Some("")), refused);
-        assert_eq!(reason(&known, "user.shop", "", None), Ok(()));
-        assert_eq!(reason(&[known[0], ("token.1", &token)], "user.shop", "", None), refused);
-        assert_eq!(reason(&[], "user.shop", rights, Some("")), Ok(()));
-        assert_eq!(reason(&[], "user.shop", rights, Some(others)), refused);
     }
 
     #[test]
-    fn number_of_protected_timestamps_is_limited_and_each_can_be_extended() {
+    fn protected_timestamps_are_checked() {
         let value = |day: usize| format!("77 until 2026-01-{day}T12:00:00Z for the backup /b");
         assert!(check("protected.backup-1", &value(10)).is_ok());
         assert!(check("protected.backup-1", "").is_ok());
         for (name, value) in [("protected.", &*value(10)), ("protected.backup-1", "77")] {
             assert_eq!(check(name, value).unwrap_err().reason, Reason::Invalid, "{name} {value}");
         }
-        let all = (0..PROTECTIONS_MAX).map(|n| (format!("protected.{n}"), value(10)));
-        let settings = Settings::parse(&all.collect(), None);
-        assert_eq!(settings.named().count(), PROTECTIONS_MAX);
-        assert_eq!(settings.check_change("protected.0", &value(11), None), Ok(()));
-        assert_eq!(settings.check_change("protected.0", "", None), Ok(()));
-        let refused = settings.check_change("protected.more", &value(10), None);
-        assert_eq!(refused.unwrap_err().reason, Reason::Condition);
     }
 
     #[test]
@@ -404,13 +280,11 @@ mod tests {
     }
 
     #[test]
-    fn redis_settings_are_checked_and_change_only_after_the_upgrade() {
+    fn redis_settings_are_checked() {
         for (name, good, bad) in
             [("redis.prefixes", "0=a/", "0=redis/"), ("redis.scripts", "true", "on")]
         {
             assert!(check(name, good).is_ok() && check(name, bad).is_err(), "{name}");
-            let set = crate::state::Command::SetSetting { name: name.into(), value: good.into() };
-            assert_eq!(set.since(), isotherm_types::ClusterVersion::VALUE_OPS);
         }
     }
 

@@ -2,7 +2,10 @@
 
 use super::{DEFINITIONS, KINDS, Kind, TEXT_MAX};
 use isotherm_compat::{Page, code, prose};
-use isotherm_types::limits::{CATALOG_USERS_BYTES_MAX, CATALOG_VALUE_BYTES_MAX, GRANTS_MAX};
+use isotherm_types::limits::{
+    CATALOG_USERS_BYTES_MAX, CATALOG_VALUE_BYTES_MAX, GRANTS_MAX, INDEXES_MAX, PROTECTIONS_MAX,
+    TABLES_MAX,
+};
 
 const INTRODUCTION: &str = "\
 Settings apply to the whole cluster, without a restart. What concerns one process is a flag of
@@ -16,21 +19,17 @@ isotherm config set history.retention 1h
 A duration has a unit, such as `50ms`, `30s`, `10m`, `1h` or `7d`. A size is a whole number of `KiB`, `MiB` or `GiB`.";
 
 fn family(kind: &Kind) -> [String; 4] {
-    let count = kind.count_max;
-    let shared = format!(
-        "{} MiB for users and tokens together; {count} in an older cluster until `upgrade finalize`",
-        CATALOG_USERS_BYTES_MAX >> 20
-    );
+    let shared = format!("{} MiB for users and tokens together", CATALOG_USERS_BYTES_MAX >> 20);
     let (value, commands, limit) = match kind.prefix {
         "index." => (
             "The span, functions, value and groups of an index; cannot be changed",
             "[`index`](commands.md#index)",
-            count.to_string(),
+            INDEXES_MAX.to_string(),
         ),
         "table." => (
             "The pattern and the columns of a declared table, in up to 4 KiB",
             "[`table`](commands.md#table)",
-            count.to_string(),
+            TABLES_MAX.to_string(),
         ),
         "user." => (
             "The role and the grants of a user",
@@ -45,7 +44,7 @@ fn family(kind: &Kind) -> [String; 4] {
         "protected." => (
             "A timestamp whose history is kept for an unfinished backup, a follower or an undo, and until when",
             "[`backup create`](commands.md#backup-create)",
-            count.to_string(),
+            PROTECTIONS_MAX.to_string(),
         ),
         other => panic!("describe the settings {other}NAME here"),
     };
@@ -73,7 +72,7 @@ fn reference_page_is_up_to_date() {
     page.add("## Limits");
     page.add(&format!(
         "A name or a value has at most {TEXT_MAX} bytes. The values of `certificate.revoked` and `user.NAME` can have\n\
-         {} KiB, in an older cluster after `upgrade finalize`. A user has at most {GRANTS_MAX} grants.",
+         {} KiB. A user has at most {GRANTS_MAX} grants.",
         CATALOG_VALUE_BYTES_MAX >> 10
     ));
     page.check("settings");

@@ -2,7 +2,6 @@
 
 use futures::future::BoxFuture;
 use isotherm_proto::internal::SetSettingRequest;
-use isotherm_proto::internal::error::Code;
 use isotherm_transport::MetaLink;
 use isotherm_types::settings::EXPIRY_IN_USE;
 use std::sync::Arc;
@@ -48,12 +47,8 @@ impl ExpiryNotice {
             self.meta.forget_leader();
             status.message().to_owned()
         })?;
-        match self.meta.check(response.into_inner().error) {
-            Ok(()) => self.is_stored.store(true, Ordering::Release),
-            // The cluster version has no deadlines yet. The range refuses the write, and says so.
-            Err(error) if matches!(error.code(), Code::Condition | Code::Invalid) => {}
-            Err(error) => return Err(error.to_string()),
-        }
+        self.meta.check(response.into_inner().error).map_err(|error| error.to_string())?;
+        self.is_stored.store(true, Ordering::Release);
         Ok(())
     }
 }

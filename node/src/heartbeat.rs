@@ -281,9 +281,9 @@ impl Heartbeat {
         self.store.learn_nodes(&nodes);
         self.apply_settings(&response.settings, catalog);
         self.store.set_cluster_version(version);
-        // A new cluster gets its version with its first ranges. Until then it is starting, and not too old.
+        // A new cluster gets its settings with its first ranges. Until then it is starting.
         if response.seed_number > 0 {
-            self.redis.learn(&response.settings, self.store.cluster_version());
+            self.redis.learn(&response.settings);
         }
     }
 

@@ -168,6 +168,13 @@ impl Registrar {
                         return Ok(Registration { identity, incarnation });
                     }
                 }
+                // Only a leader of an earlier release says this, because it does not raise the cluster by itself.
+                Err(error) if is_final(&error) && error.0.message.contains("is too new") => {
+                    let (why, release) = (&error.0.message, ClusterVersion::OLDEST_RELEASE);
+                    return Err(NodeError::Refused(format!(
+                        "{why}. The step before this software is {release}"
+                    )));
+                }
                 Err(error) if is_final(&error) || error.code() == Code::Invalid => {
                     return Err(NodeError::Refused(error.0.message.clone()));
                 }
@@ -353,13 +360,15 @@ mod tests {
 
     #[test]
     fn start_record_is_valid_only_in_its_place_and_at_supported_versions() {
-        assert!(check_last_start(last(0), || Ok(place(2))).is_ok());
+        let oldest = ClusterVersion::OLDEST.to_wire();
+        assert!(check_last_start(last(oldest), || Ok(place(2))).is_ok());
+        assert!(check_last_start(last(oldest - 1), || Ok(place(2))).is_err());
         assert!(check_last_start(None, || Ok(place(2))).is_err());
-        let copy = check_last_start(last(0), || Ok(place(3))).unwrap_err();
+        let copy = check_last_start(last(oldest), || Ok(place(3))).unwrap_err();
         assert!(copy.contains("copied"), "{copy}");
         let other = Place { machine: "other".to_owned(), ..place(2) };
-        assert!(check_last_start(last(0), || Ok(other)).is_err());
-        assert!(check_last_start(last(0), || Err(std::io::Error::other("gone"))).is_err());
+        assert!(check_last_start(last(oldest), || Ok(other)).is_err());
+        assert!(check_last_start(last(oldest), || Err(std::io::Error::other("gone"))).is_err());
         let newer = ClusterVersion::CURRENT.to_wire() + 1;
         let refused = check_last_start(last(newer), || Ok(place(2))).unwrap_err();
         assert!(refused.contains(&format!("version {newer}")), "{refused}");

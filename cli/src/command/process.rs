@@ -135,6 +135,7 @@ pub async fn meta(global: &Global, args: Meta) -> Result<(), Failure> {
             isotherm_meta::MetaError::Config { .. }
             | isotherm_meta::MetaError::OtherMembers { .. } => USAGE,
             isotherm_meta::MetaError::Removed { .. }
+            | isotherm_meta::MetaError::OldMember(_)
             | isotherm_meta::MetaError::Superseded { .. } => REFUSED,
             _ => UNEXPECTED,
         };

@@ -137,7 +137,7 @@ impl Admin<'_> {
         let (mut history, mut after_ms) = (ActivityHistory::default(), after_ms);
         loop {
             let page =
-                self.read_meta().activity_if_known(pb::ActivityHistoryRequest { after_ms }).await?;
+                self.read_meta().activity_history(pb::ActivityHistoryRequest { after_ms }).await?;
             history.columns.extend(page.columns.into_iter().map(ActivityColumn::from));
             history.events.extend(page.events.into_iter().map(ClusterEvent::from));
             match history.columns.last() {
@@ -149,7 +149,7 @@ impl Admin<'_> {
 
     /// What has taken most of the time of requests in the last five seconds, and what to do about it.
     pub async fn diagnose(&self) -> Result<Diagnosis, ClientError> {
-        let response = self.read_meta().diagnose_if_known(pb::DiagnoseRequest {}).await?;
+        let response = self.read_meta().diagnose(pb::DiagnoseRequest {}).await?;
         Ok(Diagnosis {
             findings: response.findings.into_iter().map(Finding::from).collect(),
             cluster: response.cluster.unwrap_or_default().into(),

@@ -1,13 +1,12 @@
 //! Copies of backups that nodes make.
 
 use super::Admin;
+use crate::ClientError;
 use crate::call_error::NoResponse;
-use crate::{ClientError, ErrorKind};
 use isotherm_proto::internal as pb;
 use isotherm_types::NodeId;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
-use tonic::Status;
 
 /// Longest time between two responses of a node, which responds at least every second.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
@@ -41,7 +40,7 @@ impl Admin<'_> {
             plan,
             piece: number,
         };
-        let failed = |status| self.copy_error(node, status);
+        let failed = |status| ClientError::from(self.node_error(node, status));
         let silent = |_| ClientError::from(self.timed_out(node));
         let mut rpc = self.connection.rpc(node).await?;
         let called = timeout(SILENCE_MAX, rpc.copy_piece(request)).await.map_err(silent)?;
@@ -62,13 +61,5 @@ impl Admin<'_> {
         }
         let seconds = STALL_MAX.as_secs();
         Err(NoResponse::new(format!("{node} has read no row for {seconds} s")).into())
-    }
-
-    fn copy_error(&self, node: NodeId, status: Status) -> ClientError {
-        if status.code() == tonic::Code::Unimplemented {
-            let message = format!("{node} has older software, which cannot copy rows to a backup");
-            return ClientError::new(ErrorKind::Condition, message);
-        }
-        self.node_error(node, status).into()
     }
 }

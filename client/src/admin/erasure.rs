@@ -1,8 +1,7 @@
 //! Erasure of deleted values. Each node knows only its own files, so all are asked.
 
 use super::{Admin, META_TIMEOUT, NodeState};
-use crate::request::is_unknown_method;
-use crate::{ClientError, ErrorKind};
+use crate::ClientError;
 use futures::future::{BoxFuture, join_all};
 use isotherm_proto::internal as pb;
 use isotherm_transport::status_text;
@@ -54,7 +53,7 @@ impl Admin<'_> {
     /// Has every node take a step of `erasure`. Call it about once a second until it is done. It removes no current value, and no
     /// history that can still be read. Decommissioned nodes are left out.
     ///
-    /// Returns [`ErrorKind::Condition`] if the software of a node is too old. After other errors it can be called again.
+    /// After an error it can be called again.
     pub fn advance_erasure<'a>(
         &'a self,
         erasure: &'a mut Erasure,
@@ -93,12 +92,6 @@ impl Admin<'_> {
         };
         let response = match tokio::time::timeout(META_TIMEOUT, rpc.erase(request)).await {
             Ok(Ok(response)) => response.into_inner(),
-            Ok(Err(status)) if is_unknown_method(&status) => {
-                let why = format!(
-                    "the software of {node} is too old to erase values: upgrade it, and begin again"
-                );
-                return Err(ClientError::new(ErrorKind::Condition, why));
-            }
             Ok(Err(status)) if is_refusal(status.code()) => {
                 return Err(self.node_error(node, status).into());
             }

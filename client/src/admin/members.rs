@@ -3,7 +3,6 @@
 use super::{Admin, META_TIMEOUT};
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
-use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_types::NodeId;
@@ -205,12 +204,6 @@ impl Admin<'_> {
                 leader.transfer_meta_leader(transfer).await.map(|r| only(r.into_inner().error))
             }
         };
-        match response {
-            Err(status) if status.code() == tonic::Code::Unimplemented => {
-                let why = "the meta service has older software: upgrade it, and run `isotherm upgrade finalize`";
-                Ok(Response::new(only(Some(WireError::new(Code::Condition, why).into()))))
-            }
-            response => response.map(Response::new),
-        }
+        response.map(Response::new)
     }
 }

@@ -8,7 +8,6 @@ use super::{Admin, META_TIMEOUT};
 use crate::connection::Connection;
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
-use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{self as pb, RecoveryName, RecoveryState};
 use isotherm_transport::{MetaClient, MetaLink};
@@ -117,11 +116,11 @@ macro_rules! meta_calls {
 }
 
 meta_calls! {
-    activity_if_known(pb::ActivityHistoryRequest) -> pb::ActivityHistoryResponse;
+    activity_history(pb::ActivityHistoryRequest) -> pb::ActivityHistoryResponse;
     can_stop(pb::CanStopRequest) -> pb::CanStopResponse;
     cancel_operation(pb::CancelOperationRequest) -> pb::CancelOperationResponse;
     change_user(pb::ChangeUserRequest) -> pb::ChangeUserResponse;
-    diagnose_if_known(pb::DiagnoseRequest) -> pb::DiagnoseResponse;
+    diagnose(pb::DiagnoseRequest) -> pb::DiagnoseResponse;
     explain_range(pb::ExplainRangeRequest) -> pb::ExplainRangeResponse;
     finalize_upgrade(pb::FinalizeUpgradeRequest) -> pb::FinalizeUpgradeResponse;
     get_ranges(pb::GetRangesRequest) -> pb::GetRangesResponse;
@@ -139,47 +138,6 @@ meta_calls! {
     upgrade_status(pb::UpgradeStatusRequest) -> pb::UpgradeStatusResponse;
 }
 
-/// Calls that an older leader refuses at once. They would otherwise be repeated until their time limit.
-trait NewCalls {
-    async fn activity_if_known(
-        &mut self,
-        request: pb::ActivityHistoryRequest,
-    ) -> Called<pb::ActivityHistoryResponse>;
-    async fn diagnose_if_known(
-        &mut self,
-        request: pb::DiagnoseRequest,
-    ) -> Called<pb::DiagnoseResponse>;
-}
-
-impl NewCalls for MetaClient {
-    async fn activity_if_known(
-        &mut self,
-        request: pb::ActivityHistoryRequest,
-    ) -> Called<pb::ActivityHistoryResponse> {
-        let refusal = |error| pb::ActivityHistoryResponse { error, ..Default::default() };
-        self.activity_history(request).await.or_else(|status| too_old(status, refusal))
-    }
-
-    async fn diagnose_if_known(
-        &mut self,
-        request: pb::DiagnoseRequest,
-    ) -> Called<pb::DiagnoseResponse> {
-        let refusal = |error| pb::DiagnoseResponse { error, ..Default::default() };
-        self.diagnose(request).await.or_else(|status| too_old(status, refusal))
-    }
-}
-
-type Called<T> = Result<Response<T>, Status>;
-
-fn too_old<T>(status: Status, refusal: impl FnOnce(Option<pb::Error>) -> T) -> Called<T> {
-    if status.code() != tonic::Code::Unimplemented {
-        return Err(status);
-    }
-    let why =
-        "the leader of the meta service has older software, which knows no latencies: upgrade it";
-    Ok(Response::new(refusal(Some(WireError::new(Code::Condition, why).into()))))
-}
-
 /// Lets `meta_calls!` call a method of the leader's service for recoveries.
 trait GetRecovery {
     async fn get_recovery(&mut self, link: &MetaLink) -> Result<Response<RecoveryState>, Status>;
@@ -191,13 +149,10 @@ impl GetRecovery for MetaClient {
             link.recovery().ok_or_else(|| Status::unavailable("the leader has changed"))?;
         let response =
             leader.get_recovery(RecoveryName { cluster_id: link.cluster(), plan: 0 }).await;
-        // Older software and older cluster versions have no recoveries.
-        let is_older = match &response {
-            Ok(state) => {
-                state.get_ref().error.as_ref().is_some_and(|error| error.code() == Code::Condition)
-            }
-            Err(status) => crate::request::is_unknown_method(status),
-        };
+        // A cluster of release 5 whose version is older than recoveries refuses the call.
+        let is_older = response.as_ref().is_ok_and(|state| {
+            state.get_ref().error.as_ref().is_some_and(|error| error.code() == Code::Condition)
+        });
         if is_older { Ok(Response::new(RecoveryState::default())) } else { response }
     }
 }

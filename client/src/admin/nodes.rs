@@ -140,18 +140,8 @@ impl Admin<'_> {
     }
 
     async fn send_check(&self, node: NodeId, allows_zone_risk: bool) -> Result<(), ClientError> {
-        // An older leader refuses a word that it does not know. It would ignore a new field, and decommission the node.
         let intent = "check-decommissioning".to_owned();
         let request = pb::SetIntentRequest { node_id: node.get(), intent, allows_zone_risk };
-        let checked = self.read_meta().set_intent(request).await;
-        match checked {
-            Ok(_) => Ok(()),
-            Err(error) if error.kind == crate::ErrorKind::Invalid => {
-                let why = "the leader of the meta service is too old for a dry run: upgrade the members \
-                           first. Nothing was changed";
-                Err(ClientError::new(crate::ErrorKind::Condition, why))
-            }
-            Err(error) => Err(error),
-        }
+        self.read_meta().set_intent(request).await.map(drop)
     }
 }

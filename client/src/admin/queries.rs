@@ -1,7 +1,6 @@
 //! The running queries of a cluster. Each node knows only its own, so all are asked.
 
 use super::{Admin, META_TIMEOUT, NodeState};
-use crate::request::is_unknown_method;
 use crate::{ClientError, ErrorKind};
 use futures::future::join_all;
 use isotherm_proto::internal as pb;
@@ -127,7 +126,6 @@ async fn answer_of<T>(
 ) -> Result<T, String> {
     match tokio::time::timeout(limit, call?).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) if is_unknown_method(&status) => Err("its software is too old".to_owned()),
         Ok(Err(status)) => Err(status_text(&status)),
         Err(_) => Err("it did not answer in time".to_owned()),
     }

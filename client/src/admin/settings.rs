@@ -46,12 +46,12 @@ impl Admin<'_> {
         Ok(settings)
     }
 
-    /// The value of one setting, if there is one with this name, and whether the cluster has the catalog.
-    pub(super) async fn look_up(&self, name: &str) -> Result<(Option<String>, bool), ClientError> {
+    /// The value of one setting, if there is one with this name.
+    pub(super) async fn look_up(&self, name: &str) -> Result<Option<String>, ClientError> {
         let request = pb::GetSettingsRequest { name: name.to_owned(), without_users: false };
         let response = self.read_meta().get_settings(request).await?;
         let found = response.settings.into_iter().find(|setting| setting.name == name);
-        Ok((found.map(|setting| setting.value), response.has_catalog))
+        Ok(found.map(|setting| setting.value))
     }
 
     async fn list_settings(&self, without_users: bool) -> Result<Vec<Setting>, ClientError> {

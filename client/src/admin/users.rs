@@ -75,13 +75,13 @@ impl Admin<'_> {
 
     /// The user `name`. Fails with [`ErrorKind::NotFound`] if there is none.
     pub async fn user(&self, name: &str) -> Result<User, ClientError> {
-        let (value, _) = self.look_up(&UserSetting::setting(name)).await?;
+        let value = self.look_up(&UserSetting::setting(name)).await?;
         value.and_then(|value| User::parse(name, &value)).ok_or_else(|| no_user(name))
     }
 
     /// Creates a user without rights. Fails with [`ErrorKind::Condition`] if there is one with this name.
     pub async fn create_user(&self, name: &str) -> Result<(), ClientError> {
-        if self.look_up(&UserSetting::setting(name)).await?.0.is_some() {
+        if self.look_up(&UserSetting::setting(name)).await?.is_some() {
             let why = format!("there is a user {name} already");
             return Err(ClientError::new(ErrorKind::Condition, why));
         }
@@ -112,14 +112,9 @@ impl Admin<'_> {
         right: &Right,
         is_given: bool,
     ) -> Result<(), ClientError> {
-        let name = UserSetting::setting(user);
-        let (old, has_catalog) = self.look_up(&name).await?;
-        let old = old.ok_or_else(|| no_user(user))?;
+        let old = self.look_up(&UserSetting::setting(user)).await?.ok_or_else(|| no_user(user))?;
         let new = UserSetting::parse(user, &old).and_then(|old| old.with_right(right, is_given));
-        let new = new.map_err(|why| ClientError::new(ErrorKind::Invalid, why))?;
-        if !has_catalog {
-            return self.replace_setting(&name, &new.uri(), &old).await;
-        }
+        new.map_err(|why| ClientError::new(ErrorKind::Invalid, why))?;
         let right = match right {
             Right::Admin => pb::UserRight { is_admin: true, ..Default::default() },
             Right::Keys(Grant { prefix, may_write }) => pb::UserRight {
@@ -135,19 +130,10 @@ impl Admin<'_> {
 
     /// Drops a user and revokes all of its tokens. Fails with [`ErrorKind::NotFound`] if there is none.
     pub async fn drop_user(&self, name: &str) -> Result<(), ClientError> {
-        let (value, has_catalog) = self.look_up(&UserSetting::setting(name)).await?;
-        if value.is_none() {
-            return Err(no_user(name));
-        }
-        if has_catalog {
-            let request =
-                pb::ChangeUserRequest { user: name.to_owned(), change: Some(Change::Drop(true)) };
-            return self.change_meta(Effect::Repeatable).change_user(request).await.map(drop);
-        }
-        for token in self.tokens().await?.into_iter().filter(|token| token.user == name) {
-            self.revoke_token(&token.id).await?;
-        }
-        self.set_setting(&UserSetting::setting(name), "").await
+        self.look_up(&UserSetting::setting(name)).await?.ok_or_else(|| no_user(name))?;
+        let request =
+            pb::ChangeUserRequest { user: name.to_owned(), change: Some(Change::Drop(true)) };
+        self.change_meta(Effect::Repeatable).change_user(request).await.map(drop)
     }
 
     /// All tokens, also expired ones.
@@ -184,7 +170,7 @@ impl Admin<'_> {
     /// Revokes a token, within two seconds on all nodes. Fails with [`ErrorKind::NotFound`] if there is none with this id.
     pub async fn revoke_token(&self, id: &str) -> Result<(), ClientError> {
         let name = format!("{}{id}", Token::SETTING);
-        if self.look_up(&name).await?.0.is_none() {
+        if self.look_up(&name).await?.is_none() {
             return Err(ClientError::new(ErrorKind::NotFound, format!("there is no token {id}")));
         }
         self.set_setting(&name, "").await

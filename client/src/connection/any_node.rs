@@ -68,15 +68,12 @@ impl Connection {
     async fn call_any_node<T, F>(
         &self,
         context: &str,
-        except: &[NodeId],
         call: impl Fn(RangeServiceClient<Channel>) -> F,
     ) -> Result<(NodeId, T), ClientError>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let mut nodes = self.shuffled_nodes().await?;
-        nodes.retain(|node| !except.contains(node));
-        let mut nodes = nodes.into_iter();
+        let mut nodes = self.shuffled_nodes().await?.into_iter();
         let mut calls = FuturesUnordered::new();
         let call_node = |node: NodeId| {
             let call = &call;
@@ -140,20 +137,19 @@ impl Connection {
                 self.observe_ts(ts);
                 return Ok(ts);
             }
-            Ok(Box::pin(self.timestamp_of_any_node("no timestamp", &[])).await?.1)
+            Ok(Box::pin(self.timestamp_of_any_node("no timestamp")).await?.1)
         })
     }
 
     async fn timestamp_of_any_node(
         &self,
         context: &str,
-        except: &[NodeId],
     ) -> Result<(NodeId, Timestamp), ClientError> {
         let cluster_id = self.router.cluster();
         let call = |mut rpc: RangeServiceClient<Channel>| async move {
             rpc.timestamp(RangeTimestampRequest { cluster_id }).await
         };
-        let (node, response) = self.call_any_node(context, except, call).await?;
+        let (node, response) = self.call_any_node(context, call).await?;
         self.observe_ts(Timestamp(response.ts));
         Ok((node, Timestamp(response.ts)))
     }
@@ -176,7 +172,7 @@ impl Connection {
         let call = |mut rpc: RangeServiceClient<Channel>| async move {
             rpc.open_session(OpenSessionRequest { cluster_id }).await
         };
-        let response = self.call_any_node("no session could be opened", &[], call).await?.1;
+        let response = self.call_any_node("no session could be opened", call).await?.1;
         self.observe_ts(Timestamp(response.ts));
         let (issuer, number) = (response.session_issuer, response.session_number);
         let session = Session::new(SessionId { issuer, number });
@@ -185,11 +181,8 @@ impl Connection {
     }
 
     /// A client for the public API of a node that has just answered as a member of this cluster, which that API cannot check.
-    pub async fn any_gateway(
-        &self,
-        except: &[NodeId],
-    ) -> Result<(NodeId, KvClient<Channel>), ClientError> {
-        let (node, _) = self.timestamp_of_any_node("no node can take the query", except).await?;
+    pub async fn any_gateway(&self) -> Result<(NodeId, KvClient<Channel>), ClientError> {
+        let (node, _) = self.timestamp_of_any_node("no node can take the query").await?;
         Ok((node, KvClient::new(self.channel(node).await?)))
     }
 }

@@ -1,19 +1,19 @@
 //! Deletes the keys that a span has at one timestamp. The leaders do that page by page, and several ranges at the same time.
 //!
-//! A leader leaves the keys to the client that were written since, or that it cannot simply remove. So does an older one, with all keys.
+//! A leader leaves the keys to the client that were written since, or that it cannot simply remove.
 
 use super::leader::Target;
 use super::protected_timestamp::Keeper;
 use super::read::unexpected_response;
 use super::scan::rest;
-use super::{BulkPace, ScanOptions, WriteResult};
+use super::{BulkPace, WriteResult};
 use crate::client::Client;
 use crate::{ClientError, ErrorKind};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use isotherm_proto::internal::{self as pb, range_request, range_response};
-use isotherm_types::limits::{DELETE_PAGE_BYTES, SCAN_PAGE_KEYS_MAX};
+use isotherm_types::limits::SCAN_PAGE_KEYS_MAX;
 use isotherm_types::request::Write;
 use isotherm_types::{KeyRange, Timestamp};
 use std::ops::ControlFlow;
@@ -145,10 +145,6 @@ impl Delete<'_> {
             match connection.ask_leader(Target::FirstPage(span), &mut attempts, &request).await {
                 Ok((_, range_response::Body::Deleted(page))) => Ok(page),
                 Ok(_) => Err(unexpected_response()),
-                // An older node takes the unknown request for an invalid one, or for one that needs all rights.
-                Err(error) if matches!(error.kind, ErrorKind::Invalid | ErrorKind::Condition) => {
-                    self.list(span).await
-                }
                 Err(error) => Err(error),
             };
         let page = match page {
@@ -171,22 +167,6 @@ impl Delete<'_> {
             counted.unknown = 0;
         }
         Ok(others.map(|span| Part { span, ..part }))
-    }
-
-    /// The page of a node that leaves all keys to the client.
-    async fn list(&self, span: &KeyRange) -> Result<pb::DeletedPage, ClientError> {
-        let mut scan = self.client.scan(ScanOptions {
-            span: span.clone(),
-            at: Some(self.at),
-            keys_only: true,
-            page_bytes_max: DELETE_PAGE_BYTES,
-            ..ScanOptions::default()
-        });
-        let rows = scan.next_page().await?.into_iter().flat_map(|page| page.rows);
-        let left = rows.map(|(key, row)| pb::KeyVersion { key, ts: row.ts.get() }).collect();
-        let end = scan.left().map_or(span.end(), KeyRange::start).clone();
-        let covered = Some(pb::KeyRange { start: span.start().clone(), end });
-        Ok(pb::DeletedPage { covered, removed: 0, absent: 0, left })
     }
 
     /// Returns how many had a row. Both calls divide a batch whose values are too large for one entry, or for the free disk space.

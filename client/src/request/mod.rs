@@ -34,9 +34,7 @@ mod write;
 pub(crate) use leader::Target;
 pub(crate) use read::unexpected_response;
 pub(crate) use scan::{entry_of, rest};
-pub(crate) use sql::{
-    COLLECTED_BYTES_MAX, SILENCE_MAX, error_of, is_unknown_method, silent, summary_of, values_of,
-};
+pub(crate) use sql::{COLLECTED_BYTES_MAX, SILENCE_MAX, error_of, silent, summary_of, values_of};
 
 pub use action::Action;
 pub use aggregate::{AggregateOptions, Aggregated, AggregatedGroups};

@@ -13,8 +13,7 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use isotherm_memory::{ByteBudget, BytesHeld};
-use isotherm_proto::internal::error::Code;
-use isotherm_proto::internal::{PointResult, ReadPoint, ReadPoints, range_request, range_response};
+use isotherm_proto::internal::{PointResult, ReadPoints, range_request, range_response};
 use isotherm_types::limits::{READ_KEYS_MAX, VALUE_BYTES_MAX};
 use isotherm_types::{Key, Timestamp};
 use std::collections::VecDeque;
@@ -65,7 +64,6 @@ impl Client {
             found_bytes: 0,
             memory: ahead.map(ByteBudget::none),
             requests_max: REQUESTS_MAX,
-            keys_per_request: READ_KEYS_MAX,
         }
     }
 }
@@ -84,8 +82,6 @@ pub struct RowReader {
     memory: Option<BytesHeld>,
     /// 1 once such rows were dropped for lack of memory.
     requests_max: usize,
-    /// 1 once a node has not understood a request for several.
-    keys_per_request: usize,
 }
 
 /// The keys of one request, by their positions.
@@ -137,14 +133,6 @@ impl RowReader {
                 let (error, next) = match self.ask(route.clone(), at, &attempts).await {
                     None if self.has_next() => return Ok(()),
                     None => return Err(unexpected_response()),
-                    // An older node takes the unknown request for an invalid one, or for one that needs all rights.
-                    Some(Failed::Definite { error, .. })
-                        if self.keys_per_request > 1
-                            && matches!(error.code(), Code::Invalid | Code::Condition) =>
-                    {
-                        self.keys_per_request = 1;
-                        continue;
-                    }
                     Some(failed) => retry_read(failed)?,
                 };
                 if !attempts.again(next).await {
@@ -179,7 +167,6 @@ impl RowReader {
                 until = Some(began + AHEAD_PATIENCE.max(2 * began.elapsed()));
             }
             let rows = match response {
-                Ok(range_response::Body::Read(row)) => vec![row],
                 Ok(range_response::Body::ReadMany(results)) => results.rows,
                 Err(failed) if is_first => {
                     failure = Some(failed);
@@ -216,10 +203,7 @@ impl RowReader {
             if self.found[position].is_some() || check_key(key).is_err() {
                 continue;
             }
-            let takes = |part: &&mut Part| {
-                part.positions.len() < self.keys_per_request
-                    && part.route.descriptor.span.contains(key)
-            };
+            let takes = |part: &&mut Part| part.route.descriptor.span.contains(key);
             if let Some(part) = parts.iter_mut().find(takes) {
                 part.positions.push(position);
             } else if parts.len() < self.requests_max
@@ -232,11 +216,7 @@ impl RowReader {
     }
 
     fn request(&self, part: &Part, at: Timestamp) -> range_request::Body {
-        let mut keys: Vec<Key> = part.positions.iter().map(|at| self.keys[*at].clone()).collect();
-        if self.keys_per_request > 1 {
-            return range_request::Body::ReadMany(ReadPoints { keys, at: at.get() });
-        }
-        let (key, at) = (keys.swap_remove(0), Some(at.get()));
-        range_request::Body::Read(ReadPoint { key, at, ..ReadPoint::default() })
+        let keys = part.positions.iter().map(|at| self.keys[*at].clone()).collect();
+        range_request::Body::ReadMany(ReadPoints { keys, at: at.get() })
     }
 }

@@ -11,7 +11,6 @@ use crate::client::Client;
 use crate::retry::Next;
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
-use isotherm_plan::PlanError;
 use isotherm_proto::internal::QueryTag;
 use isotherm_proto::v1::query_response::Part;
 use isotherm_proto::v1::{self, Reason};
@@ -26,8 +25,6 @@ use tonic_types::StatusExt;
 
 /// Time limit for the next message. A node sends one more often than that while it works.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(3);
-/// How a node with certificates refuses a method that it does not know.
-const UNKNOWN_METHOD: &str = "is not a method of this cluster";
 /// Most memory of the rows of [`Client::query`].
 pub(crate) const COLLECTED_BYTES_MAX: usize = 256 << 20;
 
@@ -115,8 +112,6 @@ pub struct QueryStream {
     header: Option<v1::QueryHeader>,
     progress: Progress,
     summary: Option<QuerySummary>,
-    /// Nodes that do not know SQL.
-    older: Vec<NodeId>,
 }
 
 impl Client {
@@ -165,7 +160,6 @@ impl Client {
             header: None,
             progress: Progress::default(),
             summary: None,
-            older: Vec::new(),
         };
         Box::pin(async move {
             check_at(stream.request.at.map(Timestamp))?;
@@ -280,16 +274,10 @@ impl QueryStream {
         }
     }
 
-    /// Sends the request to a node, or notes that this one is too old.
+    /// Sends the request to a node.
     async fn open(&mut self) -> Result<(), ClientError> {
         let connection = &self.client.connection;
-        if !self.older.is_empty()
-            && connection.router.nodes().iter().all(|node| self.older.contains(node))
-        {
-            return Err(ClientError::from_source(ErrorKind::Invalid, PlanError::TooNew));
-        }
-        let (node, mut rpc) =
-            connection.attempts().within(connection.any_gateway(&self.older)).await?;
+        let (node, mut rpc) = connection.attempts().within(connection.any_gateway()).await?;
         self.tag.age_ms = self.began.elapsed().as_millis() as u64;
         let mut request = tonic::Request::new(self.request.clone());
         request
@@ -306,7 +294,6 @@ impl QueryStream {
                 self.responses = Some((node, responses.into_inner()));
                 self.progress.restart();
             }
-            Err(status) if is_unknown_method(&status) => self.older.push(node),
             Err(status) => return Err(error_of(status)),
         }
         Ok(())
@@ -322,11 +309,6 @@ pub(crate) fn summary_of(
 ) -> QuerySummary {
     let warning = |v1::QueryWarning { code, message, count }| QueryWarning { code, message, count };
     QuerySummary { warnings: warnings.into_iter().map(warning).collect(), rows_read, ranges }
-}
-
-/// Whether an older process has refused a method that it does not have.
-pub(crate) fn is_unknown_method(status: &Status) -> bool {
-    status.code() == Code::Unimplemented || status.message().ends_with(UNKNOWN_METHOD)
 }
 
 pub(crate) fn silent(node: NodeId) -> ClientError {

@@ -24,11 +24,11 @@ use crate::{ClientError, ErrorKind};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use isotherm_proto::Retry;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{
     NumberedBatch, Transact, WriteBatch, range_request, range_response,
 };
-use isotherm_proto::{Retry, UNSUPPORTED};
 use isotherm_types::request::Write;
 use isotherm_types::{Key, TRANSACTION_SEQ, Timestamp, WriteId};
 use std::sync::Arc;
@@ -395,7 +395,7 @@ impl RangeWrites<'_> {
             Retry::AsNewWrite if !self.unknown => Err(expired(error.into())),
             _ => {
                 let unknown = self.unknown || is_outcome_unknown(error.code());
-                Err(mark_indeterminate(with_upgrade_advice(error.into()), unknown))
+                Err(mark_indeterminate(error.into(), unknown))
             }
         }
     }
@@ -418,16 +418,4 @@ fn is_outcome_unknown(code: Code) -> bool {
 /// refusal of another attempt does not reveal the outcome of the first.
 fn mark_indeterminate(error: ClientError, unknown: bool) -> ClientError {
     if unknown { ClientError { kind: ErrorKind::Indeterminate, ..error } } else { error }
-}
-
-/// Adds what to do if a node does not know the request. Older nodes have no error code for that, only this text.
-fn with_upgrade_advice(mut error: ClientError) -> ClientError {
-    if error.kind == ErrorKind::Invalid && error.message.contains(UNSUPPORTED) {
-        error.message = format!(
-            "a node is too old for transactions and expiry ({}): upgrade all nodes, then run \
-             `isotherm upgrade finalize`",
-            error.message
-        );
-    }
-    error
 }

@@ -4,20 +4,15 @@
 //! the changes of a range that the watch has not met yet are returned only after a look at that beginning.
 
 use crate::connection::Connection;
-use crate::request::is_unknown_method;
 use crate::retry::Next;
 use crate::{ClientError, ErrorKind};
-use isotherm_proto::WireError;
+use isotherm_proto::internal::GetHistoryRequest;
 use isotherm_proto::internal::error::Code;
-use isotherm_proto::internal::{GetHistoryRequest, GetHistoryResponse};
 use isotherm_transport::MetaClient;
 use isotherm_types::Timestamp;
 use std::time::Duration;
-use tonic::Response;
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
-
-pub(super) const NEEDS_UPGRADE: &str = "watches need a newer cluster version: upgrade all processes, and run `isotherm upgrade finalize`";
 
 /// Fails unless the cluster serves watches, and knows every change above `after`.
 pub(super) async fn check_history(
@@ -42,15 +37,8 @@ pub(super) async fn check_history(
 async fn beginning(connection: &Connection) -> Result<Timestamp, ClientError> {
     let mut attempts = connection.attempts();
     loop {
-        let call = |mut leader: MetaClient| async move {
-            match leader.get_history(GetHistoryRequest {}).await {
-                Err(status) if is_unknown_method(&status) => {
-                    let error = Some(WireError::new(Code::Condition, NEEDS_UPGRADE).into());
-                    Ok(Response::new(GetHistoryResponse { error, begins: 0 }))
-                }
-                response => response,
-            }
-        };
+        let call =
+            |mut leader: MetaClient| async move { leader.get_history(GetHistoryRequest {}).await };
         let response = connection.meta.ask(attempts.left().min(ATTEMPT_TIMEOUT), call).await;
         let error = match response
             .and_then(|found| connection.meta.check(found.error).map(|()| found.begins))

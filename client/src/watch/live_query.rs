@@ -1,10 +1,8 @@
 //! Statements whose results follow their rows. A node runs them, because the client has no parser.
 
-use super::history::NEEDS_UPGRADE;
 use crate::client::Client;
 use crate::request::{
-    COLLECTED_BYTES_MAX, SILENCE_MAX, error_of, is_unknown_method, silent, summary_of,
-    unexpected_response, values_of,
+    COLLECTED_BYTES_MAX, SILENCE_MAX, error_of, silent, summary_of, unexpected_response, values_of,
 };
 use crate::retry::Next;
 use crate::{ClientError, ErrorKind, QueryResult, QuerySummary, Sql};
@@ -98,14 +96,11 @@ impl LiveQuery {
 impl Stream {
     async fn open(client: &Client, request: QueryRequest) -> Result<Self, ClientError> {
         let connection = &client.connection;
-        let (node, mut rpc) = connection.attempts().within(connection.any_gateway(&[])).await?;
+        let (node, mut rpc) = connection.attempts().within(connection.any_gateway()).await?;
         // The node plans the statement before it responds, and may wait for a range to do so.
         let opened = timeout(connection.timeout() + SILENCE_MAX, rpc.watch_query(request)).await;
         match opened.map_err(|_| silent(node))? {
             Ok(responses) => Ok(Self { node, responses: responses.into_inner(), begun: None }),
-            Err(status) if is_unknown_method(&status) => {
-                Err(ClientError::new(ErrorKind::Condition, NEEDS_UPGRADE))
-            }
             Err(status) => Err(error_of(status)),
         }
     }

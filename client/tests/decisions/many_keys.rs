@@ -1,8 +1,6 @@
 //! Reads of several keys: one request for each range, and all at one timestamp.
 
-use crate::scripted::{
-    PATIENCE, Received, Reply, Scripted, epoch_mismatch, error, found, point, range,
-};
+use crate::scripted::{PATIENCE, Received, Reply, Scripted, epoch_mismatch, error, found, range};
 use futures::future::join;
 use isotherm_client::{ErrorKind, Key, Timestamp};
 use isotherm_proto::internal::error::Code;
@@ -63,19 +61,6 @@ async fn keys_of_a_range_share_a_request_and_are_divided_again_after_a_split() {
 #[tokio::test]
 async fn keys_that_did_not_fit_into_a_response_are_requested_again() {
     read_all(&Scripted::start(two_ranges(), |_, request| rows(request, 1)).await).await;
-}
-
-#[tokio::test]
-async fn older_node_is_asked_for_one_key_at_a_time() {
-    // With certificates, it refuses the unknown request for lack of rights.
-    for code in [Code::Invalid, Code::Condition] {
-        let cluster = Scripted::start(two_ranges(), move |_, request| match &request.body {
-            range_request::Body::Read(read) => point(row(read.key.clone())),
-            _ => error(code),
-        })
-        .await;
-        read_all(&cluster).await;
-    }
 }
 
 #[tokio::test]

@@ -110,22 +110,6 @@ async fn invalid_or_oversized_actions_are_not_sent() {
 }
 
 #[tokio::test]
-async fn refusal_of_an_older_node_says_to_upgrade() {
-    let cluster = start(|n, _| {
-        let what = if n == 0 { "request" } else { "kind of an operation" };
-        let message = format!("this version does not support the {what}");
-        Reply::Error(pb::Error { code: Code::Invalid.into(), message, ..Default::default() })
-    })
-    .await;
-    let transaction = cluster.client.transact(transfer()).await.unwrap_err();
-    let put = cluster.client.put_with_ttl("k", "v", Duration::from_secs(1)).await.unwrap_err();
-    for error in [transaction, put] {
-        assert_eq!(error.kind, ErrorKind::Invalid, "{error}");
-        assert!(error.message.contains("upgrade finalize"), "{error}");
-    }
-}
-
-#[tokio::test]
 async fn interactive_transaction_checks_its_reads_first_and_runs_again_after_a_conflict() {
     let cluster = start(|n, received| match n {
         0 => found("10", 5),

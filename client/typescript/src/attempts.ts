@@ -112,10 +112,6 @@ export class Attempts {
     return Math.max(this.#deadline - performance.now(), 1);
   }
 
-  hasTime(): boolean {
-    return this.#timeToRetryMs() > 0;
-  }
-
   /** One attempt. Throws a `Failure`. */
   async send<I extends DescMessage, O extends DescMessage>(
     method: Method<I, O>,

@@ -55,11 +55,6 @@ export class Failure extends Error {
     return this.isTimeout || OVERLOAD.has(this.reason);
   }
 
-  /** A node with certificates denies a method that it does not know. */
-  get suggestsOlderNode(): boolean {
-    return this.reason === 'UNIMPLEMENTED' || this.reason === 'PERMISSION_DENIED';
-  }
-
   copy(): Failure {
     return new Failure(this.reason, this.message, this.mayBeApplied, this.pauseMs, this.isTimeout);
   }

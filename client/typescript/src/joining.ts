@@ -13,8 +13,6 @@ type Reply = TransactResponse | TimestampResponse | Failure | undefined;
 // Far below the limits of a request, so that a busy node can admit a part of a burst.
 const CALLS_MAX = 250;
 const BYTES_MAX = 256 << 10;
-// A node that has refused a joined request is asked again after this time, because it may have been upgraded.
-const REFUSAL_MS = 60_000;
 const TIMEOUT_FIELD = Kv.method.transact.input.field.timeoutMs.number;
 const TRANSACTIONS_FIELD = Kv.method.transactEach.input.field.transactions.number;
 
@@ -51,15 +49,13 @@ class Group implements Target {
 export class Joiner {
   /** By the address and the method. */
   readonly #open = new Map<string, Group>();
-  readonly #refusedUntil = new Map<string, number>();
 
   constructor(readonly transport: Transport) {}
 
   /** One attempt, with its own time limit and signal. */
   call(target: Target, method: Joinable, request: Buffer, limitMs: number): Promise<Reply> {
     const [{ address, signal }, now, { transport }] = [target, performance.now(), this];
-    const isRefused = method === Kv.method.transact && now < (this.#refusedUntil.get(address) ?? 0);
-    if (request.length > BYTES_MAX || isRefused || transport.stopped(signal)) return Promise.resolve(undefined);
+    if (request.length > BYTES_MAX || transport.stopped(signal)) return Promise.resolve(undefined);
     const group = this.#groupFor(address, method, request.length);
     return new Promise((resolve) => {
       const settle = (reply: Reply, isLeaving = false) => {
@@ -128,7 +124,6 @@ export class Joiner {
     } catch (error) {
       const failure = caught(error);
       if (failure.mayBeApplied || failure.isTemporary) throw failure;
-      if (failure.suggestsOlderNode) this.#refusedUntil.set(group.address, performance.now() + REFUSAL_MS);
       group.answer(undefined);
     } finally {
       stream.cancel();

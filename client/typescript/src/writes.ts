@@ -4,13 +4,10 @@ import { isMessage } from '@bufbuild/protobuf';
 import type { Attempts } from './attempts.js';
 import { deliver, type Identity } from './delivery.js';
 import { FORGOTTEN, GuardFailedError, IncompleteBatchError, IsothermError, NotAppliedError } from './errors.js';
-import { caught, Failure, ofOutcome, ofWrite } from './failure.js';
+import { caught, ofOutcome, ofWrite } from './failure.js';
 import type { Operation } from './op.js';
 import * as pb from './stubs/isotherm/v1/kv_pb.js';
 import { buffer } from './values.js';
-
-// So many transactions go at a time to a node that takes them only one by one.
-const CONCURRENT_MAX = 64;
 
 type ResultOf<O> = O extends Operation<infer T> ? T : never;
 
@@ -99,7 +96,6 @@ export async function transactMany(
     } catch (error) {
       const failure = caught(error);
       if (failure.reason === 'TOO_LARGE' && !attempts.isRetry) throw failure.error();
-      if (failure.suggestsOlderNode) return oneByOne(attempts, transactions);
       throw failure;
     }
   };
@@ -108,20 +104,6 @@ export async function transactMany(
   const newest = delivered.reduce((ts, one) => (one instanceof IsothermError || one.ts < ts ? ts : one.ts), 0n);
   if (newest) attempts.session.noteTimestamp(newest, askedAt);
   return delivered.map((one, at) => (one instanceof IsothermError ? one : outcomeOf(all[at]?.operations ?? [], one)));
-}
-
-async function oneByOne(attempts: Attempts, requests: Request[]): Promise<(pb.TransactResponse | Failure)[]> {
-  const late = 'the time limit has passed, because this node takes transactions only one by one';
-  const [waiting, outcomes] = [requests.entries(), new Array<pb.TransactResponse | Failure>(requests.length)];
-  const work = async () => {
-    for (const [at, request] of waiting) {
-      outcomes[at] = attempts.hasTime()
-        ? await attempts.send(pb.Kv.method.transact, request).catch(caught)
-        : new Failure('BUSY', late);
-    }
-  };
-  await Promise.all(Array.from({ length: CONCURRENT_MAX }, work));
-  return outcomes;
 }
 
 function outcomeOf(

@@ -16,7 +16,7 @@ pub struct WireError(pub Box<pb::Error>);
 /// them.
 const DETAILS_BYTES_MAX: usize = 3 << 10;
 
-/// How a node begins its refusal of a request from a newer version. There is no code for that, so clients look for this text.
+/// How a node begins its refusal of a request from a newer version.
 pub const UNSUPPORTED: &str = "this version does not support the";
 
 /// How a caller may retry after an error.

@@ -165,15 +165,10 @@ impl Target for RedisTarget {
         span: &KeyRange,
         group_bytes: Option<usize>,
     ) -> Result<Totals, OpError> {
-        const OLDER_NODE: [&str; 2] = ["unknown command", "a node is too old"];
         let prefix = table(span, group_bytes)?;
         let sql = format!("SELECT count(*), coalesce(sum(_value), 0) FROM \"{prefix}\"");
-        match self.begin(&[vec!["ISO.QUERY", sql.as_str()]]).await.remove(0) {
-            Err(OpError::Unknown(why)) if OLDER_NODE.iter().any(|text| why.contains(text)) => {
-                self.totals(span, None).await
-            }
-            reply => self.parse("ISO.QUERY", reply, sql_totals),
-        }
+        let reply = self.begin(&[vec!["ISO.QUERY", sql.as_str()]]).await.remove(0);
+        self.parse("ISO.QUERY", reply, sql_totals)
     }
 
     async fn pipeline(

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::client::{Completion, WorkloadClient, found};
 use crate::history::Function;
-use crate::sql_joins::{JoinForm, is_of_older_node};
+use crate::sql_joins::JoinForm;
 use crate::target::Target;
 
 /// Joins in either form.
@@ -22,7 +22,7 @@ pub(super) async fn finish<T: Target>(
     deadline: Instant,
 ) -> Result<(), String> {
     for form in [JoinForm::Lookup, JoinForm::Grouped] {
-        while let Some(error) = join(client, branch, form).await.filter(|e| !is_of_older_node(e)) {
+        while let Some(error) = join(client, branch, form).await {
             if Instant::now() >= deadline {
                 return Err(format!("the final join ({form:?}) does not succeed: {error}"));
             }

@@ -8,12 +8,12 @@
 
 use crate::member::Meta;
 use crate::oracle::Oracle;
-use crate::request_error::{Reason, RequestError};
+use crate::request_error::RequestError;
 use crate::state::{Command, MetaState};
+use isotherm_types::Timestamp;
 use isotherm_types::settings::{HISTORY_BEGINS, HISTORY_BEGINS_ACKNOWLEDGED};
-use isotherm_types::{ClusterVersion, Timestamp};
 
-/// Lets the history begin now. Below the version of watches there are none to end.
+/// Lets the history begin now.
 pub(crate) async fn begin_history(meta: &Meta, oracle: &Oracle) -> Result<(), RequestError> {
     set_to_now(meta, oracle, HISTORY_BEGINS.name).await
 }
@@ -30,9 +30,6 @@ pub(super) fn last_recovery(state: &MetaState) -> Option<Timestamp> {
 }
 
 async fn set_to_now(meta: &Meta, oracle: &Oracle, name: &str) -> Result<(), RequestError> {
-    if meta.state().version() < ClusterVersion::WATCHES {
-        return Ok(());
-    }
     // In turn and under one leadership, so that an earlier timestamp cannot replace a later one.
     let _in_turn = meta.lock_settings().await;
     let term = meta.leading()?;
@@ -47,10 +44,6 @@ pub(crate) async fn history_beginning(
     oracle: &Oracle,
 ) -> Result<Timestamp, RequestError> {
     meta.ensure_leading().await?;
-    if meta.state().version() < ClusterVersion::WATCHES {
-        let why = "watches need a newer cluster version: run `isotherm upgrade finalize`";
-        return Err(RequestError::new(Reason::Condition, why));
-    }
     let begins = || Timestamp(HISTORY_BEGINS.get(meta.state().settings()));
     if begins() == Timestamp::ZERO && meta.state().recoveries().plan != 0 {
         // A recovery before the upgrade has noted no time.

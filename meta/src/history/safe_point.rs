@@ -6,8 +6,7 @@
 //! Long reads register their timestamps with the leader, and renew the registrations. An interrupted backup cannot do
 //! that, so its timestamp is a replicated setting ([`isotherm_types::HistoryProtection`]), which the leader removes
 //! when it has expired. Only leaders observe these settings. The state machine does not, so that all versions apply the
-//! same entries with the same result. The settings need a cluster version only because an older leader would ignore
-//! them.
+//! same entries with the same result.
 //!
 //! The safe point cannot pass a timestamp while its setting is proposed, because the timestamp is registered first, as
 //! for a read. The registration is refused if the leader may have proposed a higher safe point. It lasts for a minute,

@@ -24,7 +24,7 @@ const HAND_OVER_PAUSE: Backoff = Backoff::new(Duration::from_secs(2), Duration::
 
 /// Pings members over lasting connections.
 pub(crate) trait MemberPings: Send {
-    /// Has no time limit. The answer of older software has no report, and an error means that there is no connection.
+    /// Has no time limit. An error means that there is no connection.
     fn ping(
         &mut self,
         member: Recipient,

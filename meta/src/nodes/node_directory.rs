@@ -10,6 +10,7 @@ use crate::oracle::Oracle;
 use crate::registry::{NodeReport, Registry};
 use crate::request_error::{Reason, RequestError};
 use crate::state::{Command, LogPosition, NodeDetails, NodeIntent, NodeRecord, Reply};
+use crate::upgrade::too_old;
 use isotherm_types::limits::NODES_MAX;
 use isotherm_types::{ClusterId, ClusterVersion, Incarnation, NodeId, RaftTiming, Timestamp};
 use std::ops::RangeInclusive;
@@ -25,7 +26,7 @@ pub(crate) struct NodeStart {
     pub details: NodeDetails,
     /// The cluster versions that its software supports.
     pub supports: RangeInclusive<ClusterVersion>,
-    /// Where its log ended when it was opened; zeros if the log is empty or the software does not report it.
+    /// Where its log ended when it was opened; zeros if the log is empty.
     pub log: LogPosition,
 }
 
@@ -75,7 +76,11 @@ fn check_supported(
     version: ClusterVersion,
     supports: &RangeInclusive<ClusterVersion>,
 ) -> Result<(), RequestError> {
-    let why = if version > *supports.end() {
+    // An older cluster is about to be raised, and needs the report of this node for that.
+    let version = version.max(ClusterVersion::OLDEST);
+    let why = if let Some(why) = too_old("this node", *supports.end()) {
+        why
+    } else if version > *supports.end() {
         format!(
             "the cluster is at version {version}, and this node supports {} at most: its software is \
              too old, an upgrade that is finalized cannot be taken back. Start it with the newer one",
@@ -111,8 +116,7 @@ impl NodeDirectory {
     ) -> Result<Option<Registration>, RequestError> {
         let NodeStart { node, cluster, details, supports, log } = start;
         let (cluster, timing) = self.check_start(node, cluster, &supports)?;
-        let reports_log = *supports.end() >= ClusterVersion::NODE_LOGS;
-        let log_check = match node.filter(|_| reports_log) {
+        let log_check = match node {
             Some(node) => match self.log_positions.check(node, log) {
                 Ok(checked) => checked,
                 Err(refused) => {

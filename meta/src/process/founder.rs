@@ -9,7 +9,7 @@ use crate::request_error::RequestError;
 use crate::state::{Command, Founding, Reply, SEED_NUMBER};
 use crate::upgrade::Upgrader;
 use isotherm_types::settings::REDIS_SCRIPTS;
-use isotherm_types::{ClusterId, KeyRange, NodeId, ScriptAccess};
+use isotherm_types::{ClusterId, ClusterVersion, KeyRange, NodeId, ScriptAccess};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -78,6 +78,20 @@ impl Founder {
                 }
             }
         }
+        // Without a survey: the cluster has no rows yet, so no process can need an older version.
+        while let Some(starts) = self.starts_if_new_and_too_old() {
+            if let Err(error) = self.upgrader.raise(term, ClusterVersion::OLDEST, starts).await {
+                tracing::debug!(%error, "the new cluster did not get its version, trying again");
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    /// The number of node starts, if the cluster has neither ranges nor a version that takes writes.
+    fn starts_if_new_and_too_old(&self) -> Option<u64> {
+        let state = self.meta.state();
+        (!state.is_bootstrapped() && state.version() < ClusterVersion::OLDEST)
+            .then(|| state.starts())
     }
 
     /// Creates the initial ranges once enough nodes are up, and clears the seeds once every node has created
@@ -121,7 +135,7 @@ impl Founder {
         let blockers = survey.blockers();
         if blockers.is_empty() {
             if survey.supported_by_all() > survey.version {
-                self.upgrader.raise(term, &survey).await?;
+                self.upgrader.raise(term, survey.supported_by_all(), survey.starts).await?;
             }
         } else if since.elapsed() < BOOTSTRAP_DELAY_MAX {
             return Ok(());

@@ -10,7 +10,7 @@ use crate::state::{MemberTable, NodeIntent};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use isotherm_transport::is_superseded;
-use isotherm_types::{ClusterId, ClusterVersion, NodeId, Timestamp};
+use isotherm_types::{ClusterId, NodeId, Timestamp};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -61,8 +61,7 @@ pub(super) async fn watch(parts: &Parts) -> Result<(), MetaError> {
 /// Cluster and generation of this member, and the addresses of the nodes that have sent no heartbeat for `silence`.
 fn silent_nodes(parts: &Parts, silence: Duration) -> Option<(ClusterId, u64, Vec<String>)> {
     let view = parts.registry.view();
-    let cluster =
-        view.state.cluster().filter(|_| view.state.version() >= ClusterVersion::META_COPIES)?;
+    let cluster = view.state.cluster()?;
     let is_silent = |id: NodeId| {
         let heartbeat = view.reports.nodes.heartbeat(id);
         view.state.intent(id) != NodeIntent::Decommissioned

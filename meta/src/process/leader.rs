@@ -88,6 +88,7 @@ impl Leader {
         let (operations, dispatcher) = (operations.clone(), dispatcher.clone());
         tokio::join!(
             working,
+            self.parts.upgrader.raise_to_oldest(term),
             operations.drive(term),
             dispatcher.run(term),
             Backups::new(&self.parts).run(),

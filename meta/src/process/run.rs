@@ -3,7 +3,7 @@
 use super::follow_members::follow_members;
 use super::generation_watch;
 use super::health::MemberHealth;
-use super::join::{check_members, join_group};
+use super::join::{check_members, check_releases, join_group};
 use super::leader::Leader;
 use super::own_members::OwnMembers;
 use super::policy::follow_rights;
@@ -225,6 +225,7 @@ impl Member {
             error = removed => Err(error),
             Err(error) = generation_watch::watch(&self.parts) => Err(error),
             error = generation_watch::check_after_pauses(&self.parts) => Err(error),
+            Err(error) = check_releases(&self.parts.meta, &*self.parts.members) => Err(error),
             Err(error) = self.remember_cluster() => Err(error),
             Some(Ok(Err(error))) = OptionFuture::from(joining) => Err(error),
         };

@@ -30,7 +30,7 @@ impl View<'_> {
     pub fn outdated_state(&self) -> Option<String> {
         let (node, _) = self.reports.ahead.first_key_value()?;
         let otherwise = match self.state.is_bootstrapped() {
-            true => ", or continue from this one with `isotherm upgrade finalize`",
+            true => ", or start all members, so that it continues from this one",
             false => ", or rebuild it with `isotherm recover meta`",
         };
         Some(format!(

@@ -160,10 +160,7 @@ impl Dispatcher {
     /// Runs the scheduler, notes its decisions in the journal, and returns the actions.
     fn decide(&self, view: &ClusterView) -> Vec<Action> {
         let started = Instant::now();
-        let mut settings = self.meta.settings().scheduler.clone();
-        // Older nodes cannot move large ranges beside writes.
-        settings.splits_grow &=
-            self.meta.state().version() >= isotherm_types::ClusterVersion::LARGE_RANGES;
+        let settings = self.meta.settings().scheduler.clone();
         let decisions = {
             let mut scheduler = self.scheduler.lock();
             scheduler.set(settings);

@@ -102,15 +102,13 @@ impl Service {
             let current = self.parts.meta.state().catalog().text(&name);
             settings::check_revocations(&current, &value)?;
             // The proposal of a caller that has disconnected can still be on its way.
-            expected = self.parts.meta.state().has_catalog().then_some(current);
+            expected = Some(current);
         }
-        // In this order: if there is no catalog yet, these settings still have the users.
-        let settings = self.parts.meta.settings();
-        let kind = Kind::of(&name).filter(|_| self.parts.meta.state().has_catalog());
+        let kind = Kind::of(&name);
         let command = if kind.is_some() {
             Command::Catalog(CatalogCommand::set(name.clone(), &value, expected))
         } else {
-            settings.check_change(&name, &value, expected.as_deref())?;
+            self.parts.meta.settings().check_change(&name, &value, expected.as_deref())?;
             Command::SetSetting { name: name.clone(), value: value.clone() }
         };
         // The state machine checks these, so many can be proposed at once.

@@ -37,15 +37,6 @@ impl MemberPings for GrpcPings {
                 .await
             {
                 Ok(response) => Ok(response.into_inner().health.map(Into::into)),
-                // With certificates, older software denies the methods that it does not know.
-                Err(status)
-                    if matches!(
-                        status.code(),
-                        tonic::Code::Unimplemented | tonic::Code::PermissionDenied
-                    ) =>
-                {
-                    Ok(None)
-                }
                 Err(status) => Err(status.message().to_owned()),
             }
         }

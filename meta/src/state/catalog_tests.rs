@@ -42,7 +42,7 @@ fn raise(state: &mut MetaState, to: ClusterVersion) {
 
 fn before_migration() -> MetaState {
     let mut state = bootstrapped();
-    raise(&mut state, ClusterVersion::PROTECTED_HISTORY);
+    raise(&mut state, ClusterVersion(ClusterVersion::CATALOG.0 - 1));
     set(&mut state, "read.confirm", "quorum");
     for (name, value) in samples() {
         set(&mut state, &name, &value);
@@ -98,12 +98,6 @@ fn declared_tables_and_their_indexes_need_a_version_of_their_own() {
         ("index.t", INDEX, ClusterVersion::CATALOG),
     ] {
         assert_eq!(Command::Catalog(setting(name, value)).since(), since, "{value}");
-        let older = Command::SetSetting { name: name.into(), value: value.into() }.since();
-        assert_eq!(
-            older == ClusterVersion::DECLARED_TABLES,
-            since != ClusterVersion::CATALOG,
-            "{value}"
-        );
     }
 }
 

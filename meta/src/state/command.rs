@@ -1,6 +1,6 @@
 //! Changes of the replicated state.
 
-use super::catalog::{CatalogCommand, Entry};
+use super::catalog::CatalogCommand;
 use super::clock_leads::ClockLeads;
 use super::members::MemberTable;
 use super::merges::MergeCommand;
@@ -9,10 +9,9 @@ use super::nodes::{LogPosition, NodeDetails, NodeIntent, NodeRecord};
 use super::recovery::RecoveryCommand;
 use isotherm_codec as codec;
 use isotherm_schema::Table;
-use isotherm_types::settings::{EXPIRY_IN_USE, REDIS_PREFIXES, REDIS_SCRIPTS, REPLICA_COUNT};
 use isotherm_types::{
-    ClusterId, ClusterVersion, HighWater, HistoryProtection, KeyRange, NodeId, RaftTiming,
-    RangeDescriptor, RangeId, ScriptAccess, Timestamp,
+    ClusterId, ClusterVersion, HighWater, KeyRange, NodeId, RaftTiming, RangeDescriptor, RangeId,
+    Timestamp,
 };
 use serde::{Deserialize, Serialize};
 
@@ -123,9 +122,7 @@ impl Command {
             Self::Recovery(_) => ClusterVersion::RANGE_RECOVERY,
             Self::NoteClockLeads(_) => ClusterVersion::CONTAINMENT,
             Self::NoteLogPositions { .. } => ClusterVersion::NODE_LOGS,
-            Self::Catalog(CatalogCommand::Set { name, .. }) | Self::SetSetting { name, .. }
-                if name.starts_with(Table::SETTING) =>
-            {
+            Self::Catalog(CatalogCommand::Set { name, .. }) if name.starts_with(Table::SETTING) => {
                 ClusterVersion::DECLARED_TABLES
             }
             Self::Catalog(CatalogCommand::Set { entry: Some(entry), .. })
@@ -133,32 +130,8 @@ impl Command {
             {
                 ClusterVersion::DECLARED_TABLES
             }
-            Self::SetSetting { name, value, .. }
-                if Entry::parse(name, value).is_some_and(|entry| entry.is_index_of_table()) =>
-            {
-                ClusterVersion::DECLARED_TABLES
-            }
             Self::Catalog(_) | Self::MarkAutomatic { .. } => ClusterVersion::CATALOG,
             Self::SkipTo(_) | Self::AdoptNode { .. } => ClusterVersion::OLDER_COPIES,
-            // An older member can apply it, but would not observe it as the leader.
-            Self::SetSetting { name, .. } if name.starts_with(HistoryProtection::SETTING) => {
-                ClusterVersion::PROTECTED_HISTORY
-            }
-            Self::SetSetting { name, .. } if name == REPLICA_COUNT.name => {
-                ClusterVersion::REPLICA_COUNT
-            }
-            Self::SetSetting { name, .. } if name == EXPIRY_IN_USE.name => ClusterVersion::EXPIRY,
-            // A new cluster stores it also if it has to start at an old version. Older nodes then refuse scripts.
-            Self::SetSetting { name, value }
-                if name == REDIS_SCRIPTS.name && value == ScriptAccess::FullRights.as_str() =>
-            {
-                ClusterVersion::FIRST
-            }
-            Self::SetSetting { name, .. }
-                if name == REDIS_PREFIXES.name || name == REDIS_SCRIPTS.name =>
-            {
-                ClusterVersion::VALUE_OPS
-            }
             Self::Found { .. }
             | Self::Bootstrap { .. }
             | Self::SeedingDone

@@ -1,4 +1,4 @@
-//! Users before and after the upgrade that brings the catalog.
+//! Users in the catalog.
 #![allow(clippy::unwrap_used)]
 
 use super::fixtures::{beat, member};
@@ -7,7 +7,6 @@ use bytes::Bytes;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_types::ClusterVersion;
-use isotherm_types::limits::USERS_MAX;
 
 async fn set(member: &TestMember, name: &str, value: &str) -> Result<(), WireError> {
     let request = pb::SetSettingRequest { name: name.into(), value: value.into(), expected: None };
@@ -19,26 +18,11 @@ async fn create_user(member: &TestMember, n: usize) -> Result<(), WireError> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn limits_of_settings_apply_to_users_until_the_upgrade_is_finalized() {
+async fn rights_change_only_from_the_expected_ones_and_outlast_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let first = member(dir.path()).await;
-    for n in 0..USERS_MAX {
-        create_user(&first, n).await.unwrap();
-    }
-    set(&first, "certificate.revoked", "lost").await.unwrap();
-    let long = format!("lost,{}", "x".repeat(252));
-    for refused in
-        [create_user(&first, USERS_MAX).await, set(&first, "certificate.revoked", &long).await]
-    {
-        assert!(refused.unwrap_err().0.message.contains("upgrade finalize"));
-    }
-    let all = |of: &TestMember| of.service.get_settings(Default::default()).unwrap().settings;
-    let before = all(&first);
-    first.service.finalize_upgrade().await.unwrap();
-    assert_eq!(all(&first), before);
-    create_user(&first, USERS_MAX).await.unwrap();
-    set(&first, "certificate.revoked", &long).await.unwrap();
-    // This is how older clients change rights.
+    create_user(&first, 0).await.unwrap();
+    set(&first, "certificate.revoked", &"x".repeat(257)).await.unwrap();
     let change = pb::SetSettingRequest {
         name: "user.0".into(),
         value: "isotherm:admin/0".into(),
@@ -46,6 +30,7 @@ async fn limits_of_settings_apply_to_users_until_the_upgrade_is_finalized() {
     };
     first.service.set_setting(change.clone()).await.unwrap();
     assert!(first.service.set_setting(change).await.is_err());
+    let all = |of: &TestMember| of.service.get_settings(Default::default()).unwrap().settings;
     let after = all(&first);
     first.close().await;
     let second = member(dir.path()).await;
@@ -59,7 +44,6 @@ async fn node_gets_only_the_users_that_have_changed() {
     let member = member(dir.path()).await;
     create_user(&member, 1).await.unwrap();
     create_user(&member, 2).await.unwrap();
-    member.service.finalize_upgrade().await.unwrap();
     let supports_version = ClusterVersion::newest().to_wire();
     let request = pb::RegisterNodeRequest {
         address: "node:1".into(),

@@ -5,7 +5,7 @@ use super::test_member::{TestMember, eventually};
 use crate::state::Founding;
 use isotherm_local_net::Net;
 use isotherm_proto::internal as pb;
-use isotherm_types::{HistoryProtection, RangeDescriptor, Timestamp};
+use isotherm_types::{ClusterVersion, HistoryProtection, RangeDescriptor, Timestamp};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -24,6 +24,13 @@ pub(super) fn protection(at: Timestamp, until: Timestamp) -> pb::SetSettingReque
     pb::SetSettingRequest { name: "protected.backup-1".into(), value, ..Default::default() }
 }
 
+/// The registration of a new node, without its address.
+pub(super) fn start() -> pb::RegisterNodeRequest {
+    let [supports_from, supports_version] =
+        [ClusterVersion::OLDEST, ClusterVersion::CURRENT].map(ClusterVersion::to_wire);
+    pb::RegisterNodeRequest { supports_from, supports_version, ..Default::default() }
+}
+
 pub(super) async fn register(
     member: &TestMember,
     node: u64,
@@ -34,14 +41,15 @@ pub(super) async fn register(
         node_id: node,
         cluster_id: if node == 0 { 0 } else { cluster.get() },
         address: address.into(),
-        ..Default::default()
+        ..start()
     };
     member.service.register_node(request).await.unwrap()
 }
 
 pub(super) fn beat(of: &pb::RegisterNodeResponse) -> pb::HeartbeatRequest {
     let (node_id, incarnation) = (of.node_id, of.incarnation);
-    pb::HeartbeatRequest { node_id, incarnation, ..Default::default() }
+    let supports_version = ClusterVersion::CURRENT.to_wire();
+    pb::HeartbeatRequest { node_id, incarnation, supports_version, ..Default::default() }
 }
 
 pub(super) fn leader_report(d: &RangeDescriptor, term: u64) -> pb::RangeReport {

@@ -62,7 +62,6 @@ async fn member_that_wakes_asks_a_node_whose_heartbeat_looks_recent() {
     let dir = tempfile::tempdir().unwrap();
     let leader = member(dir.path()).await;
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    leader.service.finalize_upgrade().await.unwrap();
     let (address, supports_version) =
         (listener.local_addr().unwrap().to_string(), ClusterVersion::newest().to_wire());
     let request = pb::RegisterNodeRequest { address, supports_version, ..Default::default() };

@@ -25,7 +25,6 @@ async fn assert_warns(member: &TestMember, text: &str, setting: &str) {
 async fn followers_and_then_all_old_protections_give_way_before_a_disk_is_full() {
     let dir = tempfile::tempdir().unwrap();
     let member = member(dir.path()).await;
-    member.service.finalize_upgrade().await.unwrap();
     let (supports_version, mut nodes) = (ClusterVersion::newest().to_wire(), Vec::new());
     for number in 1..=3 {
         let address = format!("node:{number}");

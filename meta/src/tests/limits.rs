@@ -1,6 +1,6 @@
 //! Limits of requests: the largest is accepted, one byte or item more is refused or cut.
 
-use super::fixtures::{beat, bootstrapped, leader_report, member, register};
+use super::fixtures::{beat, bootstrapped, leader_report, member, register, start};
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_transport::Principal;
@@ -25,7 +25,7 @@ fn labels(count: usize, bytes: usize) -> HashMap<String, String> {
 async fn details_of_a_node_are_accepted_up_to_their_limits() {
     let dir = tempfile::tempdir().expect("a directory");
     let member = member(dir.path()).await;
-    let request = || pb::RegisterNodeRequest { address: address(20), ..Default::default() };
+    let request = || pb::RegisterNodeRequest { address: address(20), ..start() };
     type Change = Box<dyn Fn(&mut pb::RegisterNodeRequest, usize)>;
     let each: [(&str, Change); 7] = [
         ("address", Box::new(|r, more| r.address = address(ADDRESS_BYTES_MAX + more))),

@@ -130,14 +130,10 @@ async fn node_whose_log_is_behind_is_refused_unless_its_votes_are_needed() {
     };
     let second = registered(&member, second, (second.incarnation, 1), meanwhile).await.unwrap();
     assert_eq!(second.log_check(), pb::LogCheck::Needed);
-    // A log without any entry is behind, unless the software of the node does not report its position.
+    // A log without any entry is behind.
     send_heartbeat(&member, &second, 9);
     let empty = member.service.register_node(request(&second)).await.unwrap();
     assert_eq!(empty.log_check(), pb::LogCheck::Pending);
-    let older = ClusterVersion::NODE_LOGS.to_wire() - 1;
-    let older = pb::RegisterNodeRequest { supports_version: older, ..request(&second) };
-    let silent = member.service.register_node(older).await.unwrap();
-    assert_eq!(silent.log_check(), pb::LogCheck::Complete);
     member.close().await;
 }
 

@@ -116,7 +116,7 @@ async fn three_members_elect_serve_fail_over_and_stop_cleanly() {
         (1..=3).map(|id| Some(Running::start(config(id, &ports, dir.path())))).collect();
     let (first_id, mut first, issued) = timestamps(&ports, 100).await;
     assert!(issued.is_sorted_by(|a, b| a + 1 < *b));
-    let request = pb::RegisterNodeRequest { address: "node:1".into(), ..Default::default() };
+    let request = pb::RegisterNodeRequest { address: "node:1".into(), ..super::fixtures::start() };
     let node = first.register_node(request).await.unwrap().into_inner();
     assert_eq!(node.error, None);
     members[first_id as usize - 1].take().unwrap().stop().await;
@@ -188,7 +188,7 @@ async fn member_that_lost_its_directory_does_not_vote_before_it_caught_up() {
     timestamps(&ports, 1).await;
     members[0].take().unwrap().stop().await;
     let (_, mut leading, before) = timestamps(&ports[1..], 10).await;
-    let request = pb::RegisterNodeRequest { address: "node:1".into(), ..Default::default() };
+    let request = pb::RegisterNodeRequest { address: "node:1".into(), ..super::fixtures::start() };
     assert_eq!(leading.register_node(request).await.unwrap().into_inner().error, None);
     for member in &mut members[1..] {
         member.take().unwrap().stop().await;

@@ -7,7 +7,6 @@ use isotherm_local_net::Net;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_transport::Principal;
-use isotherm_types::ClusterVersion;
 use std::sync::Arc;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -93,53 +92,4 @@ async fn isolated_leader_does_not_refuse_incarnations_that_it_does_not_know() {
     for member in members {
         member.close().await;
     }
-}
-
-/// The version is not raised above what every node supports, nor while a node has not reported that.
-/// Afterwards older software is refused.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cluster_version_is_raised_to_what_all_processes_support() {
-    let dir = tempfile::tempdir().unwrap();
-    let member = member(dir.path()).await;
-    // Nodes that do not report what they support count as supporting only the first version.
-    let mut nodes = bootstrapped(&member).await;
-    let version = || member.state().version();
-    let (first, newest) = (ClusterVersion::FIRST, ClusterVersion::CURRENT);
-    let report = |node: &pb::RegisterNodeResponse, supports: ClusterVersion| {
-        let supports_version = supports.to_wire();
-        member.service.heartbeat(pb::HeartbeatRequest { seeded: 1, supports_version, ..beat(node) })
-    };
-    report(&nodes[0], newest).unwrap();
-    report(&nodes[1], newest).unwrap();
-    assert_eq!(member.service.finalize_upgrade().await.unwrap().cluster_version, first.to_wire());
-    assert_eq!(version(), first, "the third node supports no more");
-    nodes[2] = register(&member, nodes[2].node_id, "node:3").await;
-    let refused = member.service.finalize_upgrade().await.unwrap_err();
-    assert_eq!(refused.code(), Code::Condition);
-    assert!(refused.0.message.contains("node 3"), "{refused}");
-    assert_eq!(version(), first, "the restarted node has not reported what it supports");
-    nodes.iter().for_each(|node| drop(report(node, newest).unwrap()));
-    assert_eq!(member.service.finalize_upgrade().await.unwrap().cluster_version, newest.to_wire());
-    assert_eq!(version(), newest);
-
-    assert_eq!(report(&nodes[0], first).unwrap_err().code(), Code::Incompatible);
-    assert!(report(&nodes[0], newest).is_ok());
-    let start = |from: u32, to: u32| {
-        let address = "node:4".to_owned();
-        let (supports_from, supports_version) = (from, to);
-        let default = pb::RegisterNodeRequest::default();
-        member.service.register_node(pb::RegisterNodeRequest {
-            address,
-            supports_from,
-            supports_version,
-            ..default
-        })
-    };
-    let current = newest.to_wire();
-    for (from, to) in [(0, 0), (0, current - 1), (current + 1, current + 2)] {
-        let refused = start(from, to).await.unwrap_err();
-        assert_eq!(refused.code(), Code::Incompatible, "{from} to {to}");
-    }
-    assert!(start(0, current).await.is_ok() && start(current, current + 1).await.is_ok());
-    member.close().await;
 }

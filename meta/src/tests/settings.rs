@@ -87,9 +87,6 @@ async fn safe_point_does_not_pass_a_timestamp_of_a_setting_until_that_expires() 
     first.service.set_setting(set).await.unwrap();
     let at = first.parts.oracle.timestamps(1).await.unwrap();
     let request = || protection(at, Timestamp::MAX);
-    let refused = first.service.set_setting(request()).await.unwrap_err();
-    assert_eq!(refused.code(), Code::Condition, "an older leader would not observe it");
-    first.service.finalize_upgrade().await.unwrap();
     // Of registrations, which protect the timestamp only while the setting is proposed.
     let lifetime = Duration::from_millis(500);
     first.parts.safe_point.set_lifetime(lifetime);

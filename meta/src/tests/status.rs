@@ -89,7 +89,6 @@ async fn node_that_gets_no_replicas_because_its_disk_is_full_is_a_problem() {
 async fn protected_timestamp_is_a_problem_after_a_day() {
     let dir = tempfile::tempdir().unwrap();
     let member = member(dir.path()).await;
-    member.service.finalize_upgrade().await.unwrap();
     let now = member.parts.oracle.timestamps(1).await.unwrap();
     for (hours, is_problem) in [(23, false), (26, true)] {
         let at = now.minus_ms(hours * 60 * 60 * 1000);

@@ -6,7 +6,7 @@ use crate::oracle::Oracle;
 use crate::parts::{Connections, Parts};
 use crate::process::{Leader, close_log};
 use crate::service::{GrpcMembers, GrpcNodes, Service};
-use crate::state::{Founding, MetaState};
+use crate::state::{Command, Founding, MetaState};
 use isotherm_local_net::Net;
 use isotherm_raft::{Group, GroupOptions, MemberRole};
 use isotherm_storage::{LogEngine, LogOptions, RocksLog};
@@ -49,6 +49,18 @@ impl TestMember {
         dir: &Path,
         configured: Founding,
     ) -> Self {
+        Self::open_after(net, me, members, dir, configured, Vec::new()).await
+    }
+
+    /// The same, but appends `earlier` to the log first, as another release has left it. Needs a single member.
+    pub(super) async fn open_after(
+        net: &Arc<Net>,
+        me: u64,
+        members: u64,
+        dir: &Path,
+        configured: Founding,
+        earlier: Vec<Command>,
+    ) -> Self {
         let me = NodeId(me);
         let log: Arc<dyn LogEngine> = Arc::new(RocksLog::open(dir, LogOptions::default()).unwrap());
         let sender = net.sender(me);
@@ -60,6 +72,10 @@ impl TestMember {
         let members: Vec<_> = (1..=members).map(NodeId).collect();
         if me == NodeId(1) {
             group.initialize(&members).await.unwrap();
+        }
+        for command in earlier {
+            eventually("the member leads", || group.leadership().borrow().is_leader).await;
+            group.propose(command.encode().into(), None).await.unwrap();
         }
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let oracle = Oracle::start(me, group.clone(), &tasks, stop.clone());

@@ -2,6 +2,17 @@
 
 use isotherm_types::ClusterVersion;
 
+/// The reason why `process`, which `supports` this version at most, cannot run beside this release, if it cannot.
+pub(crate) fn too_old(process: &str, supports: ClusterVersion) -> Option<String> {
+    let (oldest, release) = (ClusterVersion::OLDEST, ClusterVersion::OLDEST_RELEASE);
+    (supports < oldest).then(|| {
+        format!(
+            "{process} supports cluster version {supports} at most, and newer releases need {oldest}: first upgrade all \
+             processes to {release}, and run `isotherm upgrade finalize`"
+        )
+    })
+}
+
 /// One process of the cluster and what it supports.
 #[derive(Debug)]
 pub(crate) struct Process {
@@ -38,20 +49,27 @@ impl Survey {
         supports.min().unwrap_or(self.version).max(self.version)
     }
 
+    /// Describes the processes that do not respond, or that are too old to run beside this one.
+    pub fn unfit_processes(&self) -> Vec<String> {
+        let fault = |Process { kind, id, address, supports, .. }: &Process| {
+            let name = match kind {
+                ProcessKind::Node => format!("node {id} ({address})"),
+                ProcessKind::Meta => format!("meta member {id} ({address})"),
+            };
+            match (supports, kind) {
+                (Some(supports), _) => too_old(&name, *supports),
+                (None, ProcessKind::Node) => Some(format!(
+                    "{name} has not said which version it supports: start it, or decommission it"
+                )),
+                (None, ProcessKind::Meta) => Some(format!("{name} does not answer: start it")),
+            }
+        };
+        self.processes.iter().filter_map(fault).collect()
+    }
+
     /// Reasons why the version must not be raised now.
     pub fn blockers(&self) -> Vec<String> {
-        let silent = self.processes.iter().filter(|process| process.supports.is_none());
-        let mut blockers: Vec<_> = silent
-            .map(|Process { kind, id, address, .. }| match kind {
-                ProcessKind::Node => format!(
-                    "node {id} ({address}) has not said which version it supports: start it, or \
-                     decommission it"
-                ),
-                ProcessKind::Meta => {
-                    format!("meta member {id} ({address}) does not answer: start it")
-                }
-            })
-            .collect();
+        let mut blockers = self.unfit_processes();
         if self.replicas_behind > 0 {
             blockers.push(format!(
                 "{} replicas are still being raised to version {}: wait a moment",

@@ -12,6 +12,8 @@ use std::time::Duration;
 
 /// Time limit of another member to report what it supports.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Pause between two surveys of a cluster that has yet to raise itself.
+const SURVEY_PAUSE: Duration = Duration::from_millis(250);
 
 /// Finds out what the processes of the cluster support, and raises the version.
 pub(crate) struct Upgrader {
@@ -82,10 +84,39 @@ impl Upgrader {
         Survey { version, processes, replicas_behind, starts }
     }
 
-    /// Raises the version to the newest one that every process of `survey` supports. Refused if a node has
-    /// started since the survey.
-    pub(crate) async fn raise(&self, term: u64, survey: &Survey) -> Result<(), RequestError> {
-        let (from, to, starts) = (survey.version, survey.supported_by_all(), survey.starts);
+    /// Raises an older cluster to [`ClusterVersion::OLDEST`] as soon as every process has reported that it supports that
+    /// version. Returns once the cluster has it.
+    pub(crate) async fn raise_to_oldest(&self, term: u64) {
+        let (to, mut logged) = (ClusterVersion::OLDEST, Vec::new());
+        while self.meta.state().version() < to {
+            let survey = self.survey().await;
+            // Replicas that are behind do not count: one entry raises a range by any number of versions.
+            let unfit = survey.unfit_processes();
+            if unfit.is_empty() {
+                if let Err(error) = self.raise(term, to, survey.starts).await {
+                    tracing::debug!(%error, "the cluster version was not raised, trying again");
+                }
+            } else if unfit != logged {
+                tracing::warn!(
+                    cluster_version = survey.version.0,
+                    blockers = unfit.join("; "),
+                    "writes wait until the cluster can be raised to version {to}"
+                );
+                logged = unfit;
+            }
+            tokio::time::sleep(SURVEY_PAUSE).await;
+        }
+    }
+
+    /// Raises the version. `starts`: the number of node starts when the caller chose `to`. Refused if a node has started
+    /// since.
+    pub(crate) async fn raise(
+        &self,
+        term: u64,
+        to: ClusterVersion,
+        starts: u64,
+    ) -> Result<(), RequestError> {
+        let from = self.meta.state().version();
         match self.meta.propose(Command::RaiseVersion { to, starts }, Some(term)).await? {
             Reply::Done => {
                 tracing::info!(from = from.0, to = to.0, "the cluster version was raised");
@@ -107,7 +138,7 @@ impl Upgrader {
         }
         let to = survey.supported_by_all();
         if to > survey.version {
-            self.raise(term, &survey).await?;
+            self.raise(term, to, survey.starts).await?;
         }
         Ok(to)
     }

@@ -1,6 +1,6 @@
 //! The Redis server of this node, which exists only once the settings of the cluster are known.
 
-use super::host::{Learned, NodeHost};
+use super::host::NodeHost;
 use super::tallies::OwnTallies;
 use crate::high_water::HighWaterRecord;
 use bytes::Bytes;
@@ -11,8 +11,8 @@ use isotherm_rangestore::Store;
 use isotherm_redis::{RedisServer, Topic};
 use isotherm_storage::Identity;
 use isotherm_transport::Peers;
+use isotherm_types::RedisSettings;
 use isotherm_types::settings::{REDIS_PREFIXES, REDIS_SCRIPTS};
-use isotherm_types::{ClusterVersion, RedisSettings};
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -26,7 +26,7 @@ pub struct FrontEnd {
     high_water: HighWaterRecord,
     gateway: Gateway,
     /// Not stored on disk: the prefixes may change while the node is down, and old ones lead to the wrong rows.
-    learned: SetOnce<Arc<RwLock<Learned>>>,
+    learned: SetOnce<Arc<RwLock<Arc<RedisSettings>>>>,
     /// Created at its first use, so that a cluster without Redis clients does not pay for it.
     server: OnceLock<RedisServer>,
     tallies: Arc<OwnTallies>,
@@ -60,11 +60,10 @@ impl FrontEnd {
     }
 
     /// Applies the response to a heartbeat. Prefixes that this version cannot parse are ignored.
-    pub fn learn(&self, settings: &HashMap<String, String>, version: ClusterVersion) {
-        // A meta service that lacks these settings is of a cluster version that allows no commands on data.
+    pub fn learn(&self, settings: &HashMap<String, String>) {
         let Ok(prefixes) = REDIS_PREFIXES.try_get(settings) else { return };
         let settings = RedisSettings { prefixes, scripts: REDIS_SCRIPTS.get(settings) };
-        let learned = Learned { settings: Arc::new(settings), version };
+        let learned = Arc::new(settings);
         match self.learned.get() {
             Some(known) => *known.write() = learned,
             None => {
@@ -85,7 +84,7 @@ impl FrontEnd {
 
     /// The keys in the ranges that this node leads. `None`: this node is starting or stopping.
     pub(super) async fn tallies(&self) -> Option<KeyTallies> {
-        let settings = self.learned.get()?.read().settings.clone();
+        let settings = self.learned.get()?.read().clone();
         self.tallies.get(settings).await
     }
 
@@ -99,7 +98,7 @@ impl FrontEnd {
         self.server_with(self.learned.wait().await)
     }
 
-    fn server_with(&self, learned: &Arc<RwLock<Learned>>) -> &RedisServer {
+    fn server_with(&self, learned: &Arc<RwLock<Arc<RedisSettings>>>) -> &RedisServer {
         self.server.get_or_init(|| {
             let host = NodeHost::new(
                 self.identity,

@@ -14,7 +14,7 @@ use isotherm_proto::sizes::REDIS_BODY_BYTES_MAX;
 use isotherm_redis::{CallError, Host, Topic};
 use isotherm_storage::Identity;
 use isotherm_transport::{Channel, Peers, status_text};
-use isotherm_types::{ClusterVersion, NodeId, RedisSettings, limits};
+use isotherm_types::{NodeId, RedisSettings, limits};
 use parking_lot::{Mutex, RwLock};
 use std::error::Error;
 use std::sync::Arc;
@@ -25,19 +25,13 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 /// Shortest interval between two reads that only check who leads a range.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What the response to the last heartbeat has said.
-pub struct Learned {
-    pub settings: Arc<RedisSettings>,
-    pub version: ClusterVersion,
-}
-
 /// This node as its Redis front end sees it.
 pub struct NodeHost {
     identity: Identity,
     client: Client,
     peers: Peers,
     high_water: HighWaterRecord,
-    learned: Arc<RwLock<Learned>>,
+    learned: Arc<RwLock<Arc<RedisSettings>>>,
     tallies: Arc<OwnTallies>,
     channels: Channels,
     probed_at: Mutex<Instant>,
@@ -49,7 +43,7 @@ impl NodeHost {
         client: Client,
         peers: Peers,
         high_water: HighWaterRecord,
-        learned: Arc<RwLock<Learned>>,
+        learned: Arc<RwLock<Arc<RedisSettings>>>,
         tallies: Arc<OwnTallies>,
     ) -> Self {
         Self {
@@ -73,17 +67,14 @@ impl NodeHost {
         let mut calls: Vec<BoxFuture<'static, Option<KeyTallies>>> = Vec::new();
         let (own, settings) = (self.tallies.clone(), self.settings());
         calls.push(Box::pin(async move { own.get(settings).await }));
-        // Older nodes do not know the method, and with certificates they would audit each call as a refusal.
-        if self.cluster_version() >= ClusterVersion::CONTAINMENT {
-            let (known, cluster_id) = (self.peers.addresses(), self.identity.cluster.get());
-            for (node, _) in known.iter().filter(|(node, _)| *node != self.identity.node) {
-                let Ok(channel) = self.channels.to(*node, &known) else { continue };
-                let call = RedisCall { cluster_id, node_id: node.get(), body: Bytes::new() };
-                calls.push(Box::pin(async move {
-                    let mut peer = RedisServiceClient::new(channel);
-                    peer.tally_keys(call).await.ok().map(tonic::Response::into_inner)
-                }));
-            }
+        let (known, cluster_id) = (self.peers.addresses(), self.identity.cluster.get());
+        for (node, _) in known.iter().filter(|(node, _)| *node != self.identity.node) {
+            let Ok(channel) = self.channels.to(*node, &known) else { continue };
+            let call = RedisCall { cluster_id, node_id: node.get(), body: Bytes::new() };
+            calls.push(Box::pin(async move {
+                let mut peer = RedisServiceClient::new(channel);
+                peer.tally_keys(call).await.ok().map(tonic::Response::into_inner)
+            }));
         }
         calls.into_iter().collect()
     }
@@ -106,16 +97,12 @@ impl Host for NodeHost {
         self.identity.node
     }
 
-    fn cluster_version(&self) -> ClusterVersion {
-        self.learned.read().version
-    }
-
     fn cluster_time_ms(&self) -> u64 {
         self.high_water.reached_ms()
     }
 
     fn settings(&self) -> Arc<RedisSettings> {
-        self.learned.read().settings.clone()
+        self.learned.read().clone()
     }
 
     fn unloaded_round(&self) -> Duration {
@@ -159,8 +146,7 @@ impl Host for NodeHost {
                     "the request is too large to be forwarded".to_owned(),
                 ));
             }
-            if topic == Topic::Script && self.cluster_version() >= ClusterVersion::STREAMED_SCRIPTS
-            {
+            if topic == Topic::Script {
                 return self.client.send_scripts(node, body, timeout).await.map_err(|error| {
                     let kind =
                         if error.is_definite() { CallError::NotSent } else { CallError::Unknown };
@@ -172,11 +158,7 @@ impl Host for NodeHost {
                 .max_decoding_message_size(limits::MESSAGE_BYTES_MAX);
             let call =
                 RedisCall { cluster_id: self.identity.cluster.get(), node_id: node.get(), body };
-            let answered = match topic {
-                Topic::Cursor => tokio::time::timeout(timeout, peer.find_cursor(call)).await,
-                Topic::Script => tokio::time::timeout(timeout, peer.run_script(call)).await,
-            };
-            match answered {
+            match tokio::time::timeout(timeout, peer.find_cursor(call)).await {
                 Ok(Ok(answer)) => Ok(answer.into_inner().body),
                 Ok(Err(status)) if was_not_run(&status) => {
                     Err(CallError::NotSent(status_text(&status)))
@@ -191,8 +173,7 @@ impl Host for NodeHost {
 /// Whether a call has certainly had no effect. `Unavailable` alone does not prove it: a broken connection has this code, too.
 fn was_not_run(status: &Status) -> bool {
     let mut causes = std::iter::successors(status.source(), |&cause| cause.source());
-    matches!(status.code(), Code::FailedPrecondition | Code::Unimplemented)
-        || causes.any(|cause| cause.is::<ConnectError>())
+    status.code() == Code::FailedPrecondition || causes.any(|cause| cause.is::<ConnectError>())
 }
 
 #[cfg(test)]
@@ -208,7 +189,7 @@ mod tests {
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let closed = channel(&socket.local_addr().unwrap().to_string()).unwrap();
         let status =
-            RedisServiceClient::new(closed).run_script(RedisCall::default()).await.unwrap_err();
+            RedisServiceClient::new(closed).find_cursor(RedisCall::default()).await.unwrap_err();
         assert!(was_not_run(&status), "{status:?}");
         assert!(was_not_run(&Status::failed_precondition("starting")));
         assert!(!was_not_run(&Status::unavailable("connection reset")));

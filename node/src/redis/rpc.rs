@@ -25,27 +25,20 @@ impl RedisRpc {
         }
         Ok(())
     }
-
-    async fn answer(&self, topic: Topic, call: RedisCall) -> Result<Response<RedisAnswer>, Status> {
-        self.check_receiver(&call)?;
-        let server =
-            self.0.server().ok_or_else(|| Status::failed_precondition("this node is starting"))?;
-        let body = server.answer(topic, call.body).await;
-        if body.len() > REDIS_BODY_BYTES_MAX {
-            return Err(Status::out_of_range("the reply is too large to be forwarded"));
-        }
-        Ok(Response::new(RedisAnswer { body }))
-    }
 }
 
 #[tonic::async_trait]
 impl RedisService for RedisRpc {
     async fn find_cursor(&self, call: Request<RedisCall>) -> Result<Response<RedisAnswer>, Status> {
-        self.answer(Topic::Cursor, call.into_inner()).await
-    }
-
-    async fn run_script(&self, call: Request<RedisCall>) -> Result<Response<RedisAnswer>, Status> {
-        self.answer(Topic::Script, call.into_inner()).await
+        let call = call.into_inner();
+        self.check_receiver(&call)?;
+        let server =
+            self.0.server().ok_or_else(|| Status::failed_precondition("this node is starting"))?;
+        let body = server.answer(Topic::Cursor, call.body).await;
+        if body.len() > REDIS_BODY_BYTES_MAX {
+            return Err(Status::out_of_range("the reply is too large to be forwarded"));
+        }
+        Ok(Response::new(RedisAnswer { body }))
     }
 
     async fn tally_keys(&self, call: Request<RedisCall>) -> Result<Response<KeyTallies>, Status> {

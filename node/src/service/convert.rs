@@ -92,7 +92,7 @@ pub(super) fn transaction(request: pb::Transact) -> Result<Transaction, RangeErr
     Ok(Transaction { request: id, ops, wants_results: !request.skip_results })
 }
 
-pub(super) fn transaction_size(ops: &[Op]) -> TransactionSize {
+fn transaction_size(ops: &[Op]) -> TransactionSize {
     TransactionSize::new(ops.iter().map(Op::key), ops.iter().map(Op::size_bytes).sum())
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Steps have a memory budget of their own, because requests that wait for them can fill the common one.
 
-use super::convert::{step_request, transact_result, transaction_size, wire_error};
+use super::convert::{step_request, transact_result, wire_error};
 use crate::metrics as names;
 use crate::step_sender::StepSender;
 use isotherm_gateway::BUSY_PAUSE;
@@ -15,7 +15,7 @@ use isotherm_rangestore::{
 };
 use isotherm_transport::Principal;
 use isotherm_txn::{Abandoned, Coordinator, Finished, Transaction};
-use isotherm_types::{ClusterVersion, Key, RangeId};
+use isotherm_types::{Key, RangeId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -64,8 +64,6 @@ impl Transactions {
         let held = HeldRequests { count: 1, bytes, are_writes: true };
         let timeout = store.hold(range, held, timeout).await;
         let checked = store.check_coordinator((range, version), &transaction.ops, timeout).await;
-        let checked = checked
-            .and_then(|left| check_bulk(&transaction.ops, store.cluster_version()).map(|()| left));
         let finished = match checked {
             Ok(timeout) => self.coordinator.transact(transaction, timeout).await,
             Err(error) => Err(wire_error(error)),
@@ -130,19 +128,6 @@ fn body(finished: Result<Finished, WireError>) -> range_response::Body {
         Ok(finished) => range_response::Body::Transact(transact_result(finished)),
         Err(error) => range_response::Body::Error(error.into()),
     }
-}
-
-/// Refuses a bulk transaction while the cluster may have older nodes. One of them could accept its Prepare, and then
-/// refuse the Resolve for too many keys.
-fn check_bulk(ops: &[Op], version: ClusterVersion) -> Result<(), RangeError> {
-    if version >= ClusterVersion::CONTAINMENT {
-        return Ok(());
-    }
-    transaction_size(ops).check(false).map_err(|why| {
-        RangeError::NeedsUpgrade(format!(
-            "{why} until the upgrade is finished with `isotherm upgrade finalize`"
-        ))
-    })
 }
 
 pub(super) fn is_step(request: &RangeRequest) -> bool {

@@ -102,16 +102,10 @@ impl From<RestoreError> for Failure {
             RestoreError::NoLongerRevoked(_) => {
                 Self::new(CONDITION, format!("{error}: revoke it again, or add --no-revocations"))
             }
-            RestoreError::SettingsTooLarge { has_catalog, .. } => {
-                let upgrade = if has_catalog { "" } else { "run `isotherm upgrade finalize`, " };
+            RestoreError::SettingsTooLarge { .. } => {
                 let why = format!(
-                    "{error}: {upgrade}remove entries from the cluster, or restore with --no-revocations and without --settings"
+                    "{error}: remove entries from the cluster, or restore with --no-revocations and without --settings"
                 );
-                Self::new(CONDITION, why)
-            }
-            RestoreError::NeedsExpiry | RestoreError::NeedsHashes => {
-                let why =
-                    format!("{error}: upgrade the cluster, and run `isotherm upgrade finalize`");
                 Self::new(CONDITION, why)
             }
             RestoreError::PolicyRefused => Self::new(CONDITION, error),

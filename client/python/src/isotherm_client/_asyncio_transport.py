@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, TypeVar
 from weakref import WeakSet
@@ -14,11 +14,9 @@ from . import _failure as failure
 from ._credentials import Credentials
 from ._joining import JOINED, Joiner
 from ._process import check_fork
-from ._transport import CONCURRENT_MAX, SERVICE, Channels, Transport, Work, options, silence
+from ._transport import SERVICE, Channels, Transport, Work, options, silence
 
-C = TypeVar("C")
 M = TypeVar("M", bound=Message)
-T = TypeVar("T")
 
 
 class AsyncTransport(Transport):
@@ -98,15 +96,6 @@ class AsyncTransport(Transport):
         stream = AsyncStream(self, address, call, release)
         self._streams.add(stream)
         return stream
-
-    async def each(self, work: Callable[[C], Coroutine[Any, Any, T]], items: Sequence[C]) -> list[T]:
-        slots = asyncio.Semaphore(CONCURRENT_MAX)
-
-        async def one(item: C) -> T:
-            async with slots:
-                return await work(item)
-
-        return await asyncio.gather(*map(one, items))
 
     def _new_wakeup(self) -> "TaskWakeup":
         return TaskWakeup()

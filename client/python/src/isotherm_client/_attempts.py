@@ -100,9 +100,6 @@ class Attempts:
     def left(self) -> float:
         return max(self._deadline - time.monotonic(), 0.001)
 
-    def has_time(self) -> bool:
-        return self._time_to_retry() > 0
-
     async def send(self, method: str, request: Message, response: type[M]) -> M:
         """One attempt. Raises `Failure`."""
         limit, since = min(self.left(), self.session.attempt_timeout), time.monotonic()

@@ -2,8 +2,7 @@
 
 import os
 import threading
-from collections.abc import Callable, Coroutine, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import grpc
@@ -12,12 +11,11 @@ from google.protobuf.message import Message
 from . import _failure as failure
 from ._credentials import Credentials
 from ._process import RunningCall, adapt_to_gevent, check_fork
-from ._transport import CONCURRENT_MAX, SERVICE, Channels, Transport, Work, options, silence
+from ._transport import SERVICE, Channels, Transport, Work, options, silence
 
 if TYPE_CHECKING:
     from grpc import _CallIterator
 
-C = TypeVar("C")
 T = TypeVar("T")
 
 
@@ -87,10 +85,6 @@ class BlockingTransport(Transport):
             if self.is_closed:
                 raise failure.closed() from None
             raise
-
-    async def each(self, work: Callable[[C], Coroutine[Any, Any, T]], items: Sequence[C]) -> list[T]:
-        with ThreadPoolExecutor(CONCURRENT_MAX, "isotherm") as pool:
-            return list(pool.map(lambda item: complete(work(item)), items))
 
     def _new_wakeup(self) -> "ThreadWakeup":
         return ThreadWakeup()

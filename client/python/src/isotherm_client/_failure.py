@@ -65,11 +65,6 @@ class Failure(Exception):
         """Only then does a retry need a token, so that a dead node or range does not drain the budget."""
         return self.is_timeout or self.reason in OVERLOAD
 
-    @property
-    def suggests_older_node(self) -> bool:
-        """A node with certificates denies a method that it does not know."""
-        return self.reason in ("UNIMPLEMENTED", "PERMISSION_DENIED")
-
     def error(self, *, unknown: bool = False) -> IsothermError:
         """The error for the program. `unknown`: this attempt of a write, or an earlier one, may have been applied."""
         if unknown:

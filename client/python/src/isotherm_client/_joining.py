@@ -21,8 +21,6 @@ Start: TypeAlias = Callable[[Coroutine[Any, Any, None]], "asyncio.Task[None]"]
 JOINED = ("Transact", "Timestamp")
 # Far below the limits of a request, so that a busy node can admit a part of a burst.
 CALLS_MAX, BYTES_MAX = 250, 256 << 10
-# A node that has refused a joined request is asked again after this time, because it may have been upgraded.
-REFUSAL_S = 60
 
 
 class Group:
@@ -67,12 +65,11 @@ class Joiner:
     def __init__(self, transport: Transport, start: Start) -> None:
         self._transport, self._start = transport, start
         self._open: dict[tuple[str, str], Group] = {}
-        self._refused_until: dict[str, float] = {}
 
     async def call(self, address: str, method: str, request: Message, seconds: float) -> Message | None:
         """One attempt, with its own time limit and cancellation. None: it has to go alone. Raises `Failure`."""
         size, now, loop = request.ByteSize(), time.monotonic(), asyncio.get_running_loop()
-        if size > BYTES_MAX or (method == "Transact" and now < self._refused_until.get(address, 0)):
+        if size > BYTES_MAX:
             return None
         group = self._open.get((address, method))
         if group is None or (size and (len(group.calls) >= CALLS_MAX or group.bytes + size > BYTES_MAX)):
@@ -128,8 +125,6 @@ class Joiner:
         except Failure as failure:
             if failure.may_be_applied or failure.is_temporary:
                 raise
-            if failure.suggests_older_node:
-                self._refused_until[group.address] = time.monotonic() + REFUSAL_S
             group.answer(None)
         finally:
             stream.cancel()

@@ -7,7 +7,7 @@ transport never suspend, so `Client` runs that logic without an event loop.
 import os
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from typing import Any, Generic, Protocol, TypeAlias, TypeVar
 
@@ -19,9 +19,7 @@ from ._credentials import Credentials
 
 C = TypeVar("C")
 M = TypeVar("M", bound=Message)
-T = TypeVar("T")
 
-CONCURRENT_MAX = 64
 
 OPTIONS = (
     # The API keeps its responses far below this.
@@ -138,10 +136,6 @@ class Transport(ABC):
     @abstractmethod
     def open(self, address: str, method: str, request: Message, seconds: float | None = None) -> Stream:
         """Begins a call with many responses. Raises `Failure`."""
-
-    @abstractmethod
-    async def each(self, work: Callable[[C], Coroutine[Any, Any, T]], items: Sequence[C]) -> list[T]:
-        """The results of `work` for all items, of which it does up to `CONCURRENT_MAX` at a time."""
 
     @abstractmethod
     def retire(self, address: str) -> None:

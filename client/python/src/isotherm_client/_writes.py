@@ -111,14 +111,6 @@ async def transact_many(
     def name(at: int, request_id: bytes, since: int) -> None:
         requests[at].request_id, requests[at].request_since = request_id, since
 
-    async def alone(request: pb.TransactRequest) -> pb.TransactResponse | Failure:
-        if not attempts.has_time():
-            return Failure("BUSY", "the time limit has passed, because this node takes transactions only one by one")
-        try:
-            return await attempts.send("Transact", request, pb.TransactResponse)
-        except Failure as failure:
-            return failure
-
     async def send(positions: list[int], *_: object) -> list[pb.TransactResponse | Failure]:
         sent = [requests[at] for at in positions]
         try:
@@ -126,8 +118,6 @@ async def transact_many(
         except Failure as failure:
             if failure.reason == "TOO_LARGE" and not attempts.is_retry:
                 raise failure.error() from None
-            if failure.suggests_older_node:
-                return await attempts.session.transport.each(alone, sent)
             raise
         return [of_outcome(one) for one in many.outcomes]
 
@@ -152,7 +142,6 @@ def _outcome(request: pb.TransactRequest, response: pb.TransactResponse) -> Comm
     reason, why = GUARDS.get(guard.reason, ("UNSPECIFIED", "this client does not know the reason"))
     # A large response leaves the key out.
     key = guard.key.decode(errors="backslashreplace") or f"operation {guard.position}"
-    # Pickles of earlier releases look for this class in this module.
     seen: bytes | Forgotten | None = guard.value if guard.HasField("value") else None if guard.absent else FORGOTTEN
     message = f"the guard on {key} has failed, so nothing was written: {why}"
     return GuardFailedError(message, reason, guard.position, seen)

@@ -154,10 +154,7 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
         &[("ListCopies", Role::Admin), ("ListAttempts", Role::Admin), ("ForceRanges", Role::Admin)],
     ),
     ("isotherm.internal.v1.RaftService", &[("Link", Role::Node), ("Snapshot", Role::Node)]),
-    (
-        "isotherm.internal.v1.RedisService",
-        &[("FindCursor", Role::Node), ("RunScript", Role::Node), ("TallyKeys", Role::Node)],
-    ),
+    ("isotherm.internal.v1.RedisService", &[("FindCursor", Role::Node), ("TallyKeys", Role::Node)]),
     ("isotherm.internal.v1.PostgresService", &[("Signal", Role::Node)]),
     ("grpc.health.v1.Health", &[("Check", Role::Client), ("Watch", Role::Client)]),
     ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", Role::Client)]),

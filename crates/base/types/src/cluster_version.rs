@@ -3,10 +3,10 @@
 //!
 //! Processes of two software versions run side by side during an upgrade. Each of them *supports* all
 //! versions from [`ClusterVersion::OLDEST`] to [`ClusterVersion::newest`]; the cluster *uses* one of
-//! them, the cluster version, which only `isotherm upgrade finalize` raises, and never above what every
-//! process supports. Until then nothing newer is written to a disk or into a log, so that every process
+//! them, the cluster version, which only `isotherm upgrade finalize` raises beyond the oldest, and never above what
+//! every process supports. Until then nothing newer is written to a disk or into a log, so that every process
 //! can go back to the older software. Rules and formats that came with a version are in force where the
-//! version is at least the constant that names them below.
+//! version is at least the constant that names them below. Those below the oldest serve stored logs and states.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -31,12 +31,6 @@ impl ClusterVersion {
     pub const NUMBERED_WRITES: Self = Self(5);
     /// The meta service records how far the log of every node was synced.
     pub const NODE_LOGS: Self = Self(6);
-    /// Requests between the stores of nodes contain protobuf messages; see
-    /// `rangestore/src/context/payload.rs`.
-    pub const STORE_MESSAGES: Self = Self(7);
-    /// Settings can protect timestamps, and every leader of the meta service observes them; see
-    /// `meta/src/history/safe_point.rs`.
-    pub const PROTECTED_HISTORY: Self = Self(8);
     /// Users, tokens, revoked certificates, indexes and protected timestamps are typed state of the meta service, and
     /// nodes get them when they change; see `meta/src/state/catalog`.
     pub const CATALOG: Self = Self(9);
@@ -48,10 +42,6 @@ impl ClusterVersion {
     pub const OLDER_COPIES: Self = Self::CATALOG;
     /// Nodes keep copies from which the meta service can be recovered; see `meta/src/recovery`.
     pub const META_COPIES: Self = Self::CATALOG;
-    /// No leader relies on a lease longer than that of [`RaftTiming::shortened`](crate::RaftTiming::shortened).
-    pub const SHORT_LEASES: Self = Self::CATALOG;
-    /// `replica.count` can be set, and leaders of ranges remove voters by order of the meta service.
-    pub const REPLICA_COUNT: Self = Self::CATALOG;
     /// Ranges apply the steps of transactions, and store intents and records; see `rangestate/src/locks`.
     pub const TRANSACTIONS: Self = Self::CATALOG;
     /// Rows can have a deadline.
@@ -62,10 +52,6 @@ impl ClusterVersion {
     pub const CONTAINMENT: Self = Self(10);
     /// The increments of Redis commands can have bounds, and share the queue of their key with the adds of transactions.
     pub const BOUNDED_INCREMENTS: Self = Self::CONTAINMENT;
-    /// Nodes send each other scripts in their request streams, several at a time.
-    pub const STREAMED_SCRIPTS: Self = Self::CONTAINMENT;
-    /// Nodes serve watches, and every leader of the meta service keeps `history.begins`.
-    pub const WATCHES: Self = Self::CONTAINMENT;
     /// Ranges grow with the data, replicas store their surveys, and leaders delete the keys of a span themselves.
     pub const LARGE_RANGES: Self = Self::CONTAINMENT;
     /// Replicas store columns. Older software would change their rows without writing patches.
@@ -83,8 +69,11 @@ impl ClusterVersion {
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(14);
-    /// The oldest version that this software can run at.
-    pub const OLDEST: Self = Self::FIRST;
+    /// The oldest version at which this software takes writes, and which every process beside it must support. It opens
+    /// the data of all older versions, and raises their clusters to this one (ADR 0070).
+    pub const OLDEST: Self = Self::DECLARED_TABLES;
+    /// The first release that supports [`Self::OLDEST`], for messages.
+    pub const OLDEST_RELEASE: &str = "release 5 (commit c3300c34)";
     /// The newest version that a release can run at.
     pub const CURRENT: Self = Self::WRITE_DIGESTS;
 
@@ -106,7 +95,7 @@ impl ClusterVersion {
         u32::from(self.0)
     }
 
-    /// Whether this process can run at this version.
+    /// Whether this process takes writes at this version.
     pub fn is_supported(self) -> bool {
         (Self::OLDEST..=Self::newest()).contains(&self)
     }

@@ -1,6 +1,6 @@
 //! The writes that callers request, in one vocabulary for clients, gateways and ranges.
 
-use crate::{ClusterVersion, Key, Timestamp};
+use crate::{Key, Timestamp};
 use bytes::Bytes;
 
 /// One write.
@@ -112,17 +112,5 @@ impl Write {
             Self::CasRemove { expected, .. } => expected.as_ref().map_or(0, Bytes::len),
         };
         self.key().len() + values
-    }
-
-    /// The oldest cluster version that supports the write.
-    pub fn since(&self) -> ClusterVersion {
-        match self {
-            Self::Put { .. } | Self::Delete { .. } | Self::Cas { .. } | Self::Incr { .. } => {
-                ClusterVersion(1)
-            }
-            Self::CasRemove { .. } | Self::RemoveVersion { .. } => {
-                ClusterVersion::CONDITIONAL_REMOVALS
-            }
-        }
     }
 }

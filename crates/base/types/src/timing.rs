@@ -31,9 +31,8 @@ impl RaftTiming {
         RaftTiming { heartbeat_ms: 100, election_min_ms: 300, election_max_ms: 500 };
 
     /// The timing that replicas run with, if this is the stored one: 1 s without a leader for [`Self::FAST`], and
-    /// 2 s for [`Self::RELAXED`]. Leaders always rely on its lease only. Followers respect the stored one until
-    /// their range has [`ClusterVersion::SHORT_LEASES`](crate::ClusterVersion::SHORT_LEASES), so a change of
-    /// these numbers needs another cluster version.
+    /// 2 s for [`Self::RELAXED`]. All processes must agree on the lease, so a change of these numbers needs
+    /// another cluster version.
     pub fn shortened(self) -> Self {
         let lease_ms = (self.election_max_ms / 7 * 4).max(1000);
         if self.election_max_ms <= lease_ms {

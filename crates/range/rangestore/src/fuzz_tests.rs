@@ -1,6 +1,6 @@
 //! Damaged records and payloads of requests between stores.
 
-use crate::context::{Payload, PayloadForm, Ping, decode_payload};
+use crate::context::{Payload, Ping, decode_payload, encode_payload};
 use crate::replica::{
     DedupRecord, DestroyPhase, InstallMarker, Preamble, SnapshotHeader, StagedSnapshot, Tombstone,
 };
@@ -82,7 +82,11 @@ where
     P: Payload + Record<Of> + Serialize + DeserializeOwned,
 {
     let Ok(payload) = decode_payload::<P, Of>(input) else { return };
-    let encoded = PayloadForm::of(input).encode(&payload);
+    let encoded = if codec::is_record(input) {
+        codec::encode(&payload).into()
+    } else {
+        encode_payload(&payload)
+    };
     let again: P = decode_payload(&encoded).expect("just encoded");
     assert_eq!(codec::encode(&again), codec::encode(&payload));
 }
@@ -92,10 +96,20 @@ fn damaged_payload_is_refused_or_read_the_same_again() {
     let creation = CreationRecord { descriptor: descriptor() };
     let orders: SleepOrders = codec::decode(&[1, 1, 1, 2, 3, 4, 5]).expect("one order");
     let refused: Refused = vec![0, 3];
-    let samples = [PayloadForm::Record, PayloadForm::Message].map(|form| {
-        let ping = form.encode(&Ping { boot: 7, lag_us: 0 });
-        [ping, form.encode(&creation), form.encode(&orders), form.encode(&refused)]
-    });
+    let ping = Ping { boot: 7, lag_us: 0 };
+    let records = [
+        codec::encode(&ping),
+        codec::encode(&creation),
+        codec::encode(&orders),
+        codec::encode(&refused),
+    ];
+    let messages = [
+        encode_payload(&ping),
+        encode_payload(&creation),
+        encode_payload(&orders),
+        encode_payload(&refused),
+    ];
+    let samples = [records.map(bytes::Bytes::from), messages];
     fuzz("store_payload", samples.into_iter().flatten(), |input| {
         check_payload::<_, Ping>(input);
         check_payload::<_, CreationRecord>(input);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use isotherm_types::{ClusterVersion, NodeId, RedisSettings};
+use isotherm_types::{NodeId, RedisSettings};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,9 +10,6 @@ use std::time::Duration;
 pub trait Host: Send + Sync + 'static {
     /// This node.
     fn id(&self) -> NodeId;
-
-    /// The version that the cluster uses, as far as this node knows.
-    fn cluster_version(&self) -> ClusterVersion;
 
     /// A Unix time in milliseconds that the timestamps of the cluster have reached; usually a few seconds old.
     fn cluster_time_ms(&self) -> u64;

@@ -4,7 +4,6 @@
 //! software before cluster version 6: 40 imported rows, an overwritten and a deleted key, a counter, a
 //! split, a changed setting, and a write that was not flushed before the processes were stopped.
 
-mod gates;
 mod release;
 
 use crate::common::{client, eventually, ranges, replicas_are_equal};
@@ -17,7 +16,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// Unpacks `names`, or everything, from the archive of a cluster `version`.
-fn unpack(version: u16, names: &[&str]) -> TempDir {
+pub(crate) fn unpack(version: u16, names: &[&str]) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let package = std::env::var("CARGO_MANIFEST_DIR").unwrap();
     let archive = format!("{package}/tests/golden/cluster-version-{version}.tar.gz");
@@ -27,7 +26,7 @@ fn unpack(version: u16, names: &[&str]) -> TempDir {
     dir
 }
 
-async fn assert_data_is_there(client: &Client) {
+pub(crate) async fn assert_data_is_there(client: &Client) {
     let span = KeyRange::prefix(b"golden/");
     let mut scan = client.scan(ScanOptions { span, ..Default::default() });
     let mut rows = BTreeMap::new();
@@ -69,8 +68,9 @@ async fn directories_of_an_earlier_release_are_served_and_upgraded() {
     assert_data_is_there(&client).await;
     assert_eq!(ranges(&client).await.len(), 4, "three ranges, of which one was split");
 
+    client.put("written-before", "finalize").await.unwrap();
     let status = client.admin().upgrade_status().await.unwrap();
-    assert_eq!(status.cluster_version, ClusterVersion::NUMBERED_WRITES);
+    assert_eq!(status.cluster_version, ClusterVersion::OLDEST, "the cluster raises itself");
     eventually(Duration::from_secs(30), async || {
         client.admin().finalize_upgrade().await.map(drop).map_err(|e| e.to_string())
     })
@@ -82,7 +82,7 @@ async fn directories_of_an_earlier_release_are_served_and_upgraded() {
     assert_data_is_there(&client).await;
     assert_eq!(client.get("written-after").await.unwrap().unwrap().value, "the upgrade");
     let status = client.admin().upgrade_status().await.unwrap();
-    assert!(status.cluster_version > ClusterVersion::NUMBERED_WRITES);
+    assert_eq!(status.cluster_version, ClusterVersion::CURRENT);
     // Every row is read and summed up.
     replicas_are_equal(&client).await;
 }

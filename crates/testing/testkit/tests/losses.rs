@@ -45,7 +45,7 @@ rows! {
     "two members, but not their disks" => one_of_two_members_returns("Read without the meta service"),
     "the disks of most or all members" => meta_is_recovered("Recover the meta service"),
     "the same, in a cluster of `up`" => local_meta_is_recovered("In a local cluster"),
-    "the same, below cluster version 9" => meta_continues_from_copies(),
+    "the same, with copies of their directories" => meta_continues_from_copies(),
     "the disks of most replicas of a range" => ranges_are_recovered("Recover ranges"),
     "the disks of all replicas of a range" => span_is_restored("Restore a span without a copy"),
     "all disks" => backup_is_restored_into_a_new_cluster("Restore into a new cluster"),

@@ -81,7 +81,7 @@ faults! {
     KillAtAbsorbStep = KILL_AT_ABSORB_STEP;
     /// Votes are granted at once after a restart.
     NoVoteWithholding = NO_VOTE_WITHHOLDING;
-    /// Leaders rely on the long lease, as those of older software do.
+    /// Leaders rely on the lease of the stored timing, which is longer than followers grant.
     LongLeases = LONG_LEASES;
     /// A replica is destroyed on account of any map that lacks it, even an old one.
     TrustAnyMap = TRUST_ANY_MAP;

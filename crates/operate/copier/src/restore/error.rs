@@ -4,8 +4,8 @@ use crate::CopyError;
 use crate::bulk::DeleteError;
 use isotherm_backup::BackupError;
 use isotherm_client::ClientError;
+use isotherm_types::Timestamp;
 use isotherm_types::limits::{KEY_BYTES_MAX, TABLES_MAX};
-use isotherm_types::{ClusterVersion, Timestamp};
 use thiserror::Error;
 use tokio::task::JoinError;
 
@@ -101,21 +101,7 @@ pub enum RestoreError {
     SettingsTooLarge {
         /// The limit that they exceed.
         why: String,
-        /// Whether the cluster has the higher limits of a finalized upgrade.
-        has_catalog: bool,
     },
-    /// The backup has deadlines, and the version of the cluster has none.
-    #[error(
-        "nothing was restored, because the backup has rows that expire, which need cluster version {}",
-        ClusterVersion::EXPIRY
-    )]
-    NeedsExpiry,
-    /// The backup has hashes, and the version of the cluster has none.
-    #[error(
-        "nothing was restored, because the backup has hashes, which need cluster version {}",
-        ClusterVersion::VALUE_OPS
-    )]
-    NeedsHashes,
     /// The cluster has refused a part of the policy, or a table.
     #[error("users, audited prefixes or declared tables are missing")]
     PolicyRefused,

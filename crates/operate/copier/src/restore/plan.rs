@@ -13,11 +13,10 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use isotherm_backup::{BackupError, Manifest, Place, Rows};
 use isotherm_client::aggregate::Digest;
-use isotherm_client::values::ValueOp;
-use isotherm_client::{Action, Client, ErrorKind, ScanOptions, Write};
+use isotherm_client::{Client, ErrorKind, ScanOptions, Write};
 use isotherm_task::blocking;
 use isotherm_types::settings::REDIS_PREFIXES;
-use isotherm_types::{ClusterVersion, Key, KeyRange, Timestamp, ValueKind, limits};
+use isotherm_types::{Key, KeyRange, Timestamp, limits};
 use tokio_util::sync::CancellationToken;
 
 /// Trial writes that are in flight at once. The response to each can contain a value.
@@ -69,8 +68,6 @@ pub struct Content {
     pub digest: Digest,
     /// The earliest of their deadlines.
     pub first_deadline: Option<Timestamp>,
-    /// Whether one of them is a hash.
-    pub has_hashes: bool,
 }
 
 /// A restore whose preconditions hold. They held at the time of the check, so it should be run soon.
@@ -127,12 +124,6 @@ impl RestorePlan {
         let (settings, additions) = additions::choose(client, saved.clone(), choice).await?;
         // Trial writes prove a right only for a whole prefix, not for the keys between two bounds.
         check_writes(client, if is_admin { &target } else { &whole }, is_admin).await?;
-        if content.first_deadline.is_some() {
-            check_expiry(client, &target, is_admin).await?;
-        }
-        if content.has_hashes {
-            check_hashes(client, &target, is_admin).await?;
-        }
         let mut bounds = backup.range_bounds();
         bounds.retain(|key| options.span.contains(key) && key != options.span.start());
         // A bound need not be the key of a row, so it can become too long although all rows fit.
@@ -253,49 +244,6 @@ async fn check_writes(
     Ok(())
 }
 
-/// Fails if the cluster would refuse rows with deadlines.
-async fn check_expiry(
-    client: &Client,
-    target: &Target,
-    is_admin: bool,
-) -> Result<(), RestoreError> {
-    if is_admin {
-        let version = client.admin().upgrade_status().await?.cluster_version;
-        return (version >= ClusterVersion::EXPIRY).then_some(()).ok_or(RestoreError::NeedsExpiry);
-    }
-    // Other clients may not ask for the version. This write needs the same one, and finds no row to change.
-    client.persist(absent_key(target)).await.map_err(|mut error| {
-error.message = format!("no row was changed, because the backup has rows that expire, and a trial of that failed: {error}");
-error
-})?;
-    Ok(())
-}
-
-/// The same for hashes.
-async fn check_hashes(
-    client: &Client,
-    target: &Target,
-    is_admin: bool,
-) -> Result<(), RestoreError> {
-    if is_admin {
-        let version = client.admin().upgrade_status().await?.cluster_version;
-        return (version >= ClusterVersion::VALUE_OPS)
-            .then_some(())
-            .ok_or(RestoreError::NeedsHashes);
-    }
-    let trial = Action::value_op(absent_key(target), ValueOp::Persist);
-    client.execute(trial, None).await.map_err(|mut error| {
-        let why = "the backup has hashes, and a trial of that failed";
-        error.message = format!("no row was changed, because {why}: {error}");
-        error
-    })?;
-    Ok(())
-}
-
-fn absent_key(target: &Target) -> Key {
-    Key::from([&target.new[..], &rand::random::<u128>().to_be_bytes()[..]].concat())
-}
-
 /// The thread ends if the future is dropped.
 async fn check_rows_on_thread(
     backup: ChosenBackup,
@@ -334,7 +282,6 @@ fn check_rows(
         if target.span.contains(&key) {
             tables.note(&row.key);
             content.rows += 1;
-            content.has_hashes |= row.kind == ValueKind::Hash;
             content.bytes += (row.key.len() + row.value.len()) as u64;
             content.first_deadline = content.first_deadline.into_iter().chain(row.expires_at).min();
             content.digest.add_typed(

@@ -6,7 +6,7 @@ use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_net::{Policy, Token, User};
 use isotherm_schema::Table;
 use isotherm_types::settings::{REDIS_PREFIXES, REDIS_SCRIPTS, REPLICA_COUNT};
-use isotherm_types::{ClusterVersion, KeyRange, RedisSettings, ScriptAccess, limits};
+use isotherm_types::{KeyRange, RedisSettings, ScriptAccess, limits};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub type Settings = BTreeMap<String, String>;
@@ -15,10 +15,8 @@ pub type Settings = BTreeMap<String, String>;
 /// cluster.
 pub async fn check(client: &Client, saved: &Settings) -> Result<(), RestoreError> {
     let current = current(client).await?;
-    let version = client.admin().upgrade_status().await?.cluster_version;
-    let has_catalog = version >= ClusterVersion::CATALOG;
-    check_limits(&current, &changes(&current, saved), has_catalog)
-        .map_err(|why| RestoreError::SettingsTooLarge { why, has_catalog })
+    check_limits(&current, &changes(&current, saved))
+        .map_err(|why| RestoreError::SettingsTooLarge { why })
 }
 
 /// Adds the revoked certificates of the backup to those of the cluster.
@@ -121,9 +119,9 @@ fn changes(current: &Settings, saved: &Settings) -> Settings {
     changes
 }
 
-fn check_limits(current: &Settings, changes: &Settings, has_catalog: bool) -> Result<(), String> {
+fn check_limits(current: &Settings, changes: &Settings) -> Result<(), String> {
     for (name, value) in changes.iter().filter(|(name, _)| Policy::has_setting(name)) {
-        let max = match has_catalog && name != Policy::AUDITED {
+        let max = match name != Policy::AUDITED {
             true => limits::CATALOG_VALUE_BYTES_MAX,
             false => limits::SETTING_BYTES_MAX,
         };
@@ -131,20 +129,17 @@ fn check_limits(current: &Settings, changes: &Settings, has_catalog: bool) -> Re
             return Err(format!("{name} would have {} bytes, and the limit is {max}", value.len()));
         }
     }
-    let (mut users, mut bytes) = (0, 0);
+    let mut bytes = 0;
     for (name, value) in current.iter().chain(changes) {
-        let is_user = name.starts_with(User::SETTING);
-        users += usize::from(is_user);
-        if is_user || name.starts_with(Token::SETTING) {
+        if name.starts_with(User::SETTING) || name.starts_with(Token::SETTING) {
             bytes += name.len() + value.len();
         }
     }
-    let (count, max, what) = match has_catalog {
-        true => (bytes, limits::CATALOG_USERS_BYTES_MAX, "bytes of users and tokens"),
-        false => (users, limits::USERS_MAX, "users"),
-    };
-    if count > max {
-        return Err(format!("the cluster would have {count} {what}, and the limit is {max}"));
+    let max = limits::CATALOG_USERS_BYTES_MAX;
+    if bytes > max {
+        return Err(format!(
+            "the cluster would have {bytes} bytes of users and tokens, and the limit is {max}"
+        ));
     }
     Ok(())
 }
@@ -154,16 +149,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn many_users_and_long_rights_fit_only_into_a_catalog() {
+    fn many_users_and_long_rights_fit_up_to_the_size_of_the_catalog() {
         let fits = |users: usize, bytes: usize| {
             let saved: Settings =
                 (0..users).map(|n| (format!("user.u{n}"), "r".repeat(bytes))).collect();
-            [false, true]
-                .map(|has_catalog| check_limits(&Settings::new(), &saved, has_catalog).is_ok())
+            check_limits(&Settings::new(), &saved).is_ok()
         };
-        assert_eq!(fits(limits::USERS_MAX, limits::SETTING_BYTES_MAX), [true, true]);
-        assert_eq!(fits(10_000, 100), [false, true]);
-        assert_eq!(fits(1, limits::CATALOG_VALUE_BYTES_MAX), [false, true]);
-        assert_eq!(fits(100, limits::CATALOG_VALUE_BYTES_MAX), [false, false]);
+        assert!(fits(10_000, 100));
+        assert!(fits(1, limits::CATALOG_VALUE_BYTES_MAX));
+        assert!(!fits(100, limits::CATALOG_VALUE_BYTES_MAX));
     }
 }

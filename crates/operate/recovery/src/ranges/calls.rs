@@ -119,20 +119,8 @@ pub async fn exclusions_of(link: &MetaLink, plan: u64) -> Result<Vec<NodeId>, Wi
 /// The timestamp of the last recovery that may have lost writes, or of the founding. `None`: the cluster version is too old
 /// to have it.
 pub async fn history_beginning(link: &MetaLink) -> Result<Option<Timestamp>, WireError> {
-    let call = |mut meta: MetaClient| async move {
-        match meta.get_history(pb::GetHistoryRequest {}).await {
-            // Older software denies the methods that it does not know, if it has certificates.
-            Err(status)
-                if matches!(
-                    status.code(),
-                    tonic::Code::Unimplemented | tonic::Code::PermissionDenied
-                ) =>
-            {
-                Ok(Response::new(pb::GetHistoryResponse::default()))
-            }
-            response => response,
-        }
-    };
+    let call =
+        |mut meta: MetaClient| async move { meta.get_history(pb::GetHistoryRequest {}).await };
     let response = link.ask(META_TIMEOUT, call).await?;
     match link.check(response.error) {
         Err(error) if error.code() == Code::Condition => Ok(None),

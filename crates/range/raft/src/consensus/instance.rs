@@ -6,7 +6,7 @@ use super::error::NotLeader;
 use super::state_machine::ReplicaStateMachine;
 use super::timer::{Switches, Timer};
 use crate::log_store::{LogStore, LogView};
-use crate::network::{Factory, IgnoredLeader, LongLease, Pacing, VoteGate};
+use crate::network::{Factory, IgnoredLeader, Pacing, VoteGate};
 use crate::types::{CommittedLeaderId, MetricsReceiver, Raft};
 use futures::future::BoxFuture;
 use isotherm_task::AbortOnDropHandle;
@@ -31,7 +31,6 @@ pub struct Instance {
     pub built: Instant,
     pub(super) raft: Raft<Adapter>,
     pub(super) metrics: MetricsReceiver,
-    pub(super) long_lease: Arc<LongLease>,
     pub(super) ignored: Arc<IgnoredLeader>,
     pub(super) vote_requests: Arc<AtomicU64>,
     pub(super) outranks: Arc<Notify>,
@@ -39,7 +38,7 @@ pub struct Instance {
     switches: watch::Sender<Switches>,
     timer: AbortOnDropHandle<()>,
     /// Until this time the replica neither grants nor requests votes. The lease that its last vote granted is
-    /// not persisted, so the replica waits until it must have expired. openraft does that only for the short lease.
+    /// not persisted, so the replica waits until it must have expired.
     votes_withheld_until: Option<Instant>,
 }
 
@@ -70,7 +69,7 @@ impl Instance {
         Box::pin(async move {
             let view = log.view();
             let InstanceConfig { raft: config, schedule, switches, detector } = config;
-            let (long_lease, pacing) = (network.long_lease(), network.pacing());
+            let pacing = network.pacing();
             let raft =
                 Raft::new(replica.get(), Arc::new(config), network, log, state_machine).await;
             let raft = raft.map_err(|fatal| fatal.to_string())?;
@@ -89,7 +88,6 @@ impl Instance {
                 me: replica.get(),
                 raft: raft.clone(),
                 metrics: metrics.clone(),
-                long_lease: long_lease.clone(),
                 vote_requests: vote_requests.clone(),
                 outranks: outranks.clone(),
                 pacing: pacing.clone(),
@@ -105,7 +103,6 @@ impl Instance {
                 built,
                 raft,
                 metrics,
-                long_lease,
                 ignored,
                 vote_requests,
                 outranks,
@@ -168,12 +165,6 @@ impl Instance {
     /// Starts or stops the Raft clock: without it the replica neither sends heartbeats nor campaigns.
     pub fn set_clock(&self, runs: bool) {
         self.switches.send_if_modified(|s| mem::replace(&mut s.runs, runs) != runs);
-    }
-
-    /// Lets the replica vote as soon as the short lease has ended (`RaftTiming::shortened`). The caller knows that no
-    /// leader of this group relies on a longer one, now or later.
-    pub fn shorten_lease(&self) {
-        self.long_lease.retire();
     }
 
     /// Starts an election, beginning with a pre-vote: leases are respected. The error is the reason of a

@@ -32,16 +32,8 @@ impl Instance {
             if matches!(method, Method::PreVote) && self.has_more_than_candidate(&payload) {
                 self.outranks.notify_waiters();
             }
-            network::serve_call(
-                &self.raft,
-                &self.long_lease,
-                &self.ignored,
-                method,
-                payload,
-                gate,
-                has_disk_space,
-            )
-            .await
+            network::serve_call(&self.raft, &self.ignored, method, payload, gate, has_disk_space)
+                .await
         })
     }
 
@@ -71,7 +63,6 @@ impl Instance {
         Box::pin(async move {
             network::serve_stream(
                 &self.raft,
-                self.long_lease.clone(),
                 self.ignored.clone(),
                 source,
                 sink,
@@ -98,7 +89,6 @@ impl Instance {
         snapshot: Snapshot<BoxedSnapshot>,
     ) -> BoxFuture<'_, Result<SnapshotResponse, String>> {
         Box::pin(async move {
-            self.long_lease.renew(&vote);
             self.raft.install_full_snapshot(vote, snapshot).await.map_err(|fatal| fatal.to_string())
         })
     }

@@ -182,7 +182,7 @@ async fn start_leader(log: LogStore) -> (Instance, UnboundedReceiver<Received>) 
         InstanceConfig::new("test", timing, SnapshotPolicy::OnRequest, TIMEOUT).unwrap();
     config.set_clock(false);
     let follower = Arc::new(Follower(follower));
-    let network = Factory::new(follower, KEY.range, KEY.replica, timing, Echo, Box::new(|_| {}));
+    let network = Factory::new(follower, KEY.range, KEY.replica, Echo, Box::new(|_| {}));
     let leader = Instance::start(KEY.replica, 0, config, network, log, Echo).await.unwrap();
     leader.initialize([(1, Host(1)), (2, Host(2))].into()).await.unwrap();
     request_up_to(&mut requests, 1).await.acknowledge();

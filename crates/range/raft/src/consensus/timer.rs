@@ -13,7 +13,7 @@
 use super::adapter::Adapter;
 use crate::failure_detector::FailureDetector;
 use crate::metrics as names;
-use crate::network::{IgnoredLeader, LongLease, Pacing};
+use crate::network::{IgnoredLeader, Pacing};
 use crate::types::{LeaderId, MetricsReceiver, Raft, TypeConfig};
 use isotherm_types::{Backoff, RaftTiming, fault};
 use openraft::RaftState;
@@ -115,7 +115,6 @@ pub(super) struct Timer {
     pub me: u64,
     pub raft: Raft<Adapter>,
     pub metrics: MetricsReceiver,
-    pub long_lease: Arc<LongLease>,
     /// Counts the requests for a vote that the instance has received.
     pub vote_requests: Arc<AtomicU64>,
     /// Notified by the pre-vote of a candidate that lacks entries of this replica, as a lazy follower usually does.
@@ -241,9 +240,7 @@ impl Timer {
             let is_next = outranked_at.is_some_and(|at| at + schedule.stagger() >= leaderless_at);
             let head_start =
                 if is_next { head_start.saturating_sub(schedule.stagger()) } else { head_start };
-            let lease_end =
-                self.long_lease.end().map_or(leaderless_at, |end| end.max(leaderless_at));
-            let (now, due) = (Instant::now(), lease_end + LEASE_SKEW + head_start);
+            let (now, due) = (Instant::now(), leaderless_at + LEASE_SKEW + head_start);
             let until = if now < due {
                 (campaigns, has_delayed) = (0, false);
                 // A leader that is elected meanwhile has a lease that can end before an election timeout does.

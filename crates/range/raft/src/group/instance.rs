@@ -44,7 +44,6 @@ impl<M: StateMachine> Group<M> {
             self.sender.clone(),
             self.key.range,
             replica,
-            self.timing,
             WholeSnapshots,
             on_log_regression,
         );

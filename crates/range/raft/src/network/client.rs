@@ -4,14 +4,13 @@ use super::ack_tracker::AckTracker;
 use super::append_stream::{AppendStream, Peer};
 use super::error::{malformed, network_error, rpc_error};
 use super::lazy_requests::paced;
-use super::long_lease::LongLease;
 use super::method::Method;
 use super::pacing::Pacing;
 use super::snapshot::DynSnapshotSender;
 use crate::entry_codec::{decode_message, encode_append, encode_message};
 use crate::messages::{AppendEntriesResponse, VoteRequest};
 use crate::metrics as names;
-use crate::sender::{FrameHeader, PeerSender, SendError};
+use crate::sender::{FrameHeader, PeerSender};
 use crate::types::{
     AppendEntriesRequest, AppendResult, BoxedSnapshot, Command, RaftVoteRequest, RpcError,
     Snapshot, SnapshotResponse, StreamingError, TransferLeaderRequest, TransferLeaderResponse,
@@ -53,7 +52,6 @@ pub struct Network {
     pub(super) appends: Appends,
     pub(super) snapshots: Arc<dyn DynSnapshotSender>,
     pub(super) acks: Arc<AckTracker>,
-    pub(super) long_lease: Arc<LongLease>,
     pub(super) is_urgent: fn(&Command) -> bool,
     pub(super) pacing: Arc<Pacing>,
     /// Cancelled when the instance has ended. openraft would wait for the last responses of a stream, and so keep the
@@ -101,7 +99,6 @@ impl Network {
         request: &VoteRequest,
         option: &RPCOption,
     ) -> Result<VoteResponse, RpcError> {
-        self.long_lease.check(request).map_err(|why| rpc_error(SendError::Refused(why)))?;
         self.call(method, encode_message(request).into(), option.hard_ttl()).await
     }
 }

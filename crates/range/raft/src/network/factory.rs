@@ -2,12 +2,11 @@
 
 use super::ack_tracker::{AckTracker, OnLogRegression};
 use super::client::{Appends, Network};
-use super::long_lease::LongLease;
 use super::pacing::{Pacing, PeerTimes};
 use super::snapshot::{DynSnapshotSender, SnapshotSender};
 use crate::sender::PeerSender;
 use crate::types::{Command, Host, TypeConfig};
-use isotherm_types::{RaftTiming, RangeId, ReplicaId};
+use isotherm_types::{RangeId, ReplicaId};
 use openraft::network::RaftNetworkFactory;
 use std::sync::Arc;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -20,7 +19,6 @@ pub struct Factory {
     replica: ReplicaId,
     snapshots: Arc<dyn DynSnapshotSender>,
     acks: Arc<AckTracker>,
-    long_lease: Arc<LongLease>,
     is_urgent: fn(&Command) -> bool,
     pacing: Arc<Pacing>,
     ended: CancellationToken,
@@ -35,12 +33,11 @@ impl Factory {
         sender: Arc<dyn PeerSender>,
         range: RangeId,
         replica: ReplicaId,
-        timing: RaftTiming,
         snapshots: impl SnapshotSender,
         on_log_regression: OnLogRegression,
     ) -> Self {
         let acks = Arc::new(AckTracker::new(on_log_regression));
-        let (snapshots, long_lease) = (Arc::new(snapshots), Arc::new(LongLease::new(timing)));
+        let snapshots = Arc::new(snapshots);
         let ended = CancellationToken::new();
         let _running = ended.clone().drop_guard();
         Self {
@@ -49,7 +46,6 @@ impl Factory {
             replica,
             snapshots,
             acks,
-            long_lease,
             is_urgent: |_| true,
             pacing: Pacing::new(Arc::default()),
             ended,
@@ -71,10 +67,6 @@ impl Factory {
         self.pacing.clone()
     }
 
-    pub(crate) fn long_lease(&self) -> Arc<LongLease> {
-        self.long_lease.clone()
-    }
-
     fn network(&self, target: u64, host: &Host, appends: Appends) -> Network {
         Network {
             sender: self.sender.clone(),
@@ -85,7 +77,6 @@ impl Factory {
             appends,
             snapshots: self.snapshots.clone(),
             acks: self.acks.clone(),
-            long_lease: self.long_lease(),
             is_urgent: self.is_urgent,
             pacing: self.pacing(),
             ended: self.ended.clone(),

@@ -1,7 +1,6 @@
 //! Server side of the network: passes requests to openraft and returns its responses.
 
 use super::ignored_leader::IgnoredLeader;
-use super::long_lease::LongLease;
 use super::method::Method;
 use crate::entry_codec::{RaftRecords, decode_append, decode_message, encode_message};
 use crate::messages::{AppendEntriesResponse, VoteRequest};
@@ -53,7 +52,6 @@ const DISK_FULL: &str = "the disk of this process is full";
 /// without them.
 pub async fn serve_call<S>(
     raft: &Raft<S>,
-    long_lease: &LongLease,
     ignored: &IgnoredLeader,
     method: Method,
     payload: Bytes,
@@ -70,7 +68,6 @@ where
                 return Err(DISK_FULL.into());
             }
             ignored.check(&request.vote)?;
-            long_lease.renew(&request.vote);
             encode_response(raft.append_entries(request).await.map(AppendEntriesResponse::from))
         }
         Method::Vote => {
@@ -78,16 +75,11 @@ where
             let request: VoteRequest = decode_message(&payload).map_err(|e| e.to_string())?;
             let resigned = resigned_leader(raft, request).await?;
             let request = VoteRequest { leadership_transfer: resigned.is_some(), ..request };
-            // The first check keeps the leader undisturbed, and the second one protects its reads.
-            long_lease.check(&request)?;
-            let response = raft.vote(request.into_raft(resigned)).await;
-            long_lease.check(&request)?;
-            encode_response(response)
+            encode_response(raft.vote(request.into_raft(resigned)).await)
         }
         Method::PreVote => {
             gate.check()?;
             let request: VoteRequest = decode_message(&payload).map_err(|e| e.to_string())?;
-            long_lease.check(&request)?;
             encode_response(raft.pre_vote(request.into_raft(None)).await)
         }
         Method::TransferLeader => {
@@ -129,7 +121,6 @@ fn needs_disk_space(entries: &[Entry]) -> bool {
 /// entries arrive for which `has_disk_space` is false. Calls `taken` after each response of openraft.
 pub async fn serve_stream<S>(
     raft: &Raft<S>,
-    long_lease: Arc<LongLease>,
     ignored: Arc<IgnoredLeader>,
     source: FrameSource,
     mut sink: FrameSink,
@@ -163,7 +154,6 @@ pub async fn serve_stream<S>(
         });
     let requests = requests
         .take_while(move |request| std::future::ready(ignored.check(&request.vote).is_ok()));
-    let requests = requests.inspect(move |request| long_lease.renew(&request.vote));
     let responses = raft.stream_append(requests);
     pin_mut!(responses);
     while let Some(Ok(response)) = responses.next().await {

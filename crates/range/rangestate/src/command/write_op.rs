@@ -98,11 +98,10 @@ mod tests {
 
     /// Otherwise a range could refuse a batch that the client has cut to the limit.
     #[test]
-    fn clients_and_ranges_agree_on_the_size_and_version_of_each_write() {
+    fn clients_and_ranges_agree_on_the_size_of_each_write() {
         for write in crate::fuzz_tests::writes() {
             let op = Op::from(write.clone());
             assert_eq!(op.size_bytes(), write.size_bytes(), "{op:?}");
-            assert_eq!(op.since(), write.since(), "{op:?}");
             assert_eq!(op.may_return_value(), write.may_return_value(), "{op:?}");
         }
     }

@@ -40,7 +40,7 @@ pub struct ReplicaState {
 
 impl ReplicaState {
     /// The state of a new range. Its rules have the first version, so that all of its replicas start alike
-    /// whatever software they run; an entry of its log raises the version.
+    /// whatever software they run; an entry of its log raises the version before the first write.
     pub fn seed(descriptor: RangeDescriptor, last_ts: Timestamp, memory: SessionMemory) -> Self {
         let membership = StoredMembership::new(Some(seed_log_id()), membership_of(&descriptor));
         let state = Self::first(descriptor, membership, last_ts, memory);

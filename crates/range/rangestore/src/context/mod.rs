@@ -64,7 +64,7 @@ pub use events::{Events, StoreEvent};
 pub use liveness::{Liveness, LivenessChange, Ping};
 pub use options::{DiskRoom, StoreOptions, StoreTuning};
 pub use oracle_client::{OracleClient, OracleError, TimestampSource};
-pub use payload::{Payload, PayloadForm, decode_message, decode_payload};
+pub use payload::{Payload, decode_message, decode_payload, encode_payload};
 pub use peer_rooms::PeerRooms;
 pub use progress::Progress;
 pub use rate_limiter::RateLimiter;

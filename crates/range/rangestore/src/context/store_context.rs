@@ -2,8 +2,8 @@
 
 use super::{
     Claims, Clock, DataFlushes, DiskBudget, DiskRoom, ErasureWatches, Events, Liveness,
-    OracleClient, PayloadForm, PeerRooms, RateLimiter, Rounds, SafePoint, SharedTotals, SpanTable,
-    StoreOptions, StoreTuning, TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
+    OracleClient, PeerRooms, RateLimiter, Rounds, SafePoint, SharedTotals, SpanTable, StoreOptions,
+    StoreTuning, TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
 };
 use crate::faults::Faults;
 use isotherm_memory::{ByteBudget, Pool};
@@ -222,11 +222,6 @@ impl StoreContext {
     /// The last cluster version that the meta service reported.
     pub fn cluster_version(&self) -> ClusterVersion {
         ClusterVersion(self.cluster_version.load(Ordering::Acquire))
-    }
-
-    /// The form in which this store sends payloads to other stores.
-    pub fn payload_form(&self) -> PayloadForm {
-        PayloadForm::at(self.cluster_version())
     }
 
     /// How much disk space is left.

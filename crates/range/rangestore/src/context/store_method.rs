@@ -1,10 +1,7 @@
 //! Requests between stores, in addition to those of openraft.
 
-use isotherm_raft::{FrameHeader, SendError};
+use isotherm_raft::FrameHeader;
 use isotherm_types::{RangeId, ReplicaId};
-
-/// Part of the error of a node that does not know the number of a request.
-const UNKNOWN_METHOD: &str = "is not known here";
 
 /// A request of one store to another. The number of the variant is its method number on the wire: it never
 /// changes, because nodes of different versions call each other. Numbers below 100 belong to openraft's
@@ -32,14 +29,14 @@ pub enum StoreMethod {
     SnapshotSlot = 107,
     /// Whether the replica leads the range.
     Leads = 108,
-    /// Whether the replica could take over the leadership now. The response is a byte, 0 or 1: nodes that do not know
-    /// this request refuse it, which does not mean no. With a payload, it also has to be warm; older nodes ignore that.
+    /// Whether the replica could take over the leadership now. The response is a byte, 0 or 1. With a payload, it also has
+    /// to be warm.
     MayLead = 109,
-    /// Whether followers recognize their leaders (`vote_checks.rs`). Nodes that do not know this request refuse it.
+    /// Whether followers recognize their leaders (`vote_checks.rs`).
     CheckVotes = 110,
-    /// Whether the node has free disk space and gets timestamps. Nodes that do not know this request refuse it.
+    /// Whether the node has free disk space and gets timestamps.
     AcceptsWrites = 111,
-    /// Reports that the sender has started, accepts entries and votes. Nodes that do not know this request refuse it.
+    /// Reports that the sender has started, accepts entries and votes.
     Started = 112,
     /// Orders a lossy replica to disable voting.
     DisableVoting = 131,
@@ -49,14 +46,13 @@ pub enum StoreMethod {
     EnableVoting = 133,
     /// Whether the disk of the node responds.
     Probe = 141,
-    /// Whether the node has clients to which bulk writes yield. Sent from cluster version 9 on.
+    /// Whether the node has clients to which bulk writes yield.
     Contention = 161,
-    /// Up to which entry all members of some ranges have the log (`store/purge.rs`). From cluster version 9 on.
+    /// Up to which entry all members of some ranges have the log (`store/purge.rs`).
     Replicated = 151,
-    /// Announces the sender's [`DiskRoom`](super::DiskRoom), as one byte. Nodes that do not know this request refuse it.
+    /// Announces the sender's [`DiskRoom`](super::DiskRoom), as one byte.
     DiskRoom = 171,
-    /// Asks the leader for a snapshot of at most so many bytes, a big-endian `u64`. Nodes that do not know this request
-    /// refuse it.
+    /// Asks the leader for a snapshot of at most so many bytes, a big-endian `u64`.
     SmallerSnapshot = 172,
     /// Tells followers which columns to store (`store/columns/announce.rs`). From cluster version 11 on.
     WantedColumns = 181,
@@ -90,11 +86,6 @@ impl StoreMethod {
     /// The method with this number on the wire; `None` if it is not one of these.
     pub fn from_number(number: u32) -> Option<Self> {
         Self::ALL.into_iter().find(|method| *method as u32 == number)
-    }
-
-    /// Whether a request failed because the other node is of an older version that does not know it.
-    pub fn is_unknown_to_peer(error: &SendError) -> bool {
-        matches!(error, SendError::Refused(why) if why.contains(UNKNOWN_METHOD))
     }
 
     /// Header of a request from one replica of `range` to another.

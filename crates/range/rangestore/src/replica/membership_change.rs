@@ -178,10 +178,7 @@ impl MembershipChange {
 
     /// Whether `other` responds to a request now.
     pub async fn responds(&self, other: &ReplicaDescriptor) -> bool {
-        match self.replica.request(other, StoreMethod::MayLead, Bytes::new()).await {
-            Ok(_) => true,
-            Err(error) => StoreMethod::is_unknown_to_peer(&error),
-        }
+        self.replica.request(other, StoreMethod::MayLead, Bytes::new()).await.is_ok()
     }
 
     /// The voters that are intact and follow closely. Each is asked, because in an idle range the lag does not show

@@ -33,10 +33,8 @@ impl Replica {
     }
 
     async fn may_other_lead(&self, other: &ReplicaDescriptor, payload: Bytes) -> bool {
-        match self.request(other, StoreMethod::MayLead, payload).await {
-            Ok(may_lead) => may_lead[..] != [0],
-            Err(error) => StoreMethod::is_unknown_to_peer(&error),
-        }
+        let response = self.request(other, StoreMethod::MayLead, payload).await;
+        response.is_ok_and(|may_lead| may_lead[..] != [0])
     }
 
     /// Tells the other voters that this replica runs. A leader that did not find it tries again only once per second. A

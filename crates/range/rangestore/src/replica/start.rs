@@ -142,7 +142,7 @@ impl Replica {
         });
         let sender = self.ctx.sender.clone();
         // Splits, merges and checksums wait until followers have applied them. Writes do not.
-        Factory::new(sender, self.range, self.id, self.ctx.timing, source, on_log_regression)
+        Factory::new(sender, self.range, self.id, source, on_log_regression)
             .with_urgent_commands(|command| !has_writes(&command.0), self.ctx.peer_times.clone())
     }
 

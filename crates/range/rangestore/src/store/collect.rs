@@ -29,7 +29,7 @@ use isotherm_rangestate::state::StoredSurvey;
 use isotherm_storage::{
     COMPACTION_BYTES_MAX, CompactionSizer, DataEngine, Family, Garbage, StorageError,
 };
-use isotherm_types::{ClusterVersion, KeyRange, RangeDescriptor, RangeId, Timestamp};
+use isotherm_types::{KeyRange, RangeDescriptor, RangeId, Timestamp};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -487,9 +487,6 @@ impl Collector {
 
 /// Stores the garbage of a range if it has changed. Returns whether it did.
 async fn store(replica: &Arc<Replica>, known: &mut RangeGarbage) -> bool {
-    if replica.version() < ClusterVersion::LARGE_RANGES {
-        return false;
-    }
     let (replica, before) = (replica.clone(), *known);
     let store = move || {
         let now = before.to_stored(replica.value_sizes().are_small());

@@ -5,7 +5,7 @@ use crate::context::{RangeError, Wait};
 use crate::replica::{PointRead, Replica};
 use isotherm_rangestate::ops::Op;
 use isotherm_rangestate::txn::TxnStep;
-use isotherm_types::{ClusterVersion, Fault, Key, RangeDescriptor, RangeId, Timestamp};
+use isotherm_types::{Fault, Key, RangeDescriptor, RangeId, Timestamp};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -30,14 +30,6 @@ impl Store {
         if descriptor.epoch.version != version {
             return Err(self.with_neighbours(replica.epoch_mismatch()));
         }
-        let needed = ClusterVersion::TRANSACTIONS;
-        let current = self.cluster_version().max(replica.version());
-        if current < needed {
-            return Err(RangeError::NeedsUpgrade(format!(
-                "a transaction needs cluster version {needed}, and the cluster is at {current}: finish the \
-                 upgrade with `isotherm upgrade finalize`"
-            )));
-        }
         let is_within_home = ops.iter().all(|op| descriptor.span.contains(op.key()));
         if is_within_home || self.ctx.faults.is_on(Fault::IntentsNeedHome) {
             return Ok(timeout);
@@ -60,12 +52,11 @@ impl Store {
         self.replica(range).map(|replica| replica.descriptor())
     }
 
-    /// Whether `range` at `version` has the keys of all `ops`, and the rules for every transaction.
+    /// Whether `range` at `version` has the keys of all `ops`.
     pub fn is_within_home(&self, (range, version): (RangeId, u64), ops: &[Op]) -> bool {
         let Some(replica) = self.replica(range) else { return false };
         let descriptor = replica.descriptor();
         descriptor.epoch.version == version
-            && replica.version() >= ClusterVersion::CONTAINMENT
             && ops.iter().all(|op| descriptor.span.contains(op.key()))
     }
 

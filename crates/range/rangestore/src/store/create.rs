@@ -6,7 +6,7 @@
 //! empty replica, which then receives a snapshot.
 
 use super::Store;
-use crate::context::{DiskRoom, Payload, StoreContext, StoreMethod, decode_payload};
+use crate::context::{DiskRoom, Payload, StoreMethod, decode_payload, encode_payload};
 use crate::replica::{Replica, has_tombstone};
 use isotherm_codec as codec;
 use isotherm_proto::{ConvertError, internal as pb};
@@ -38,11 +38,11 @@ impl Payload for CreationRecord {
 }
 
 /// Has the node of `follower` create this replica, if the descriptor contains it.
-pub async fn request_creation(ctx: &StoreContext, replica: &Replica, follower: ReplicaId) {
+pub async fn request_creation(replica: &Replica, follower: ReplicaId) {
     let descriptor = replica.descriptor();
     let Some(follower) = descriptor.replica(follower) else { return };
     let creation = CreationRecord { descriptor: (*descriptor).clone() };
-    let payload = ctx.payload_form().encode(&creation);
+    let payload = encode_payload(&creation);
     let response = replica.request(follower, StoreMethod::Create, payload);
     if let Err(error) = response.await {
         tracing::debug!(range_id = %replica.range, node_id = %follower.node, error = %error, "cannot create a missing replica");

@@ -10,7 +10,7 @@ use crate::replica::{Page, PageRead};
 use isotherm_rangestate::command::{OpResult, WriteRequest};
 use isotherm_rangestate::txn::{REMOVE_KEYS_MAX, StepReply, TxnStep};
 use isotherm_types::limits::DELETE_PAGE_BYTES;
-use isotherm_types::{ClusterVersion, Key, KeyRange, RangeId, Timestamp};
+use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
 use std::time::{Duration, Instant};
 
 /// Most keys of a page beside other clients, whose writes wait behind its entry.
@@ -66,7 +66,7 @@ impl Store {
         let left: Vec<_> = rows.into_iter().map(|(key, row)| (key, row.ts)).collect();
         let page = DeletedPage { covered, removed: 0, absent: 0, left };
         let has_room = self.ctx.disk_room().max(replica.quorum_room()) == DiskRoom::Enough;
-        if page.left.is_empty() || !has_room || replica.version() < ClusterVersion::LARGE_RANGES {
+        if page.left.is_empty() || !has_room {
             return Ok(page);
         }
         let keys = page.left.iter().map(|(key, _)| key.clone()).collect();
@@ -118,12 +118,6 @@ mod tests {
                 page.left.into_iter().map(|(key, _)| key).collect::<Vec<_>>(),
             )
         };
-        assert_eq!(
-            delete().await,
-            (0, 0, ["b1", "b2", "b3", "b4"].map(Key::from).into()),
-            "an older range"
-        );
-        cluster.raise_version(ClusterVersion::LARGE_RANGES).await;
         assert_eq!(delete().await, (2, 1, vec![Key::from("b2")]));
         cluster.write(vec![put("b1", "new")]).await;
         assert_eq!(delete().await, (0, 2, ["b1", "b2"].map(Key::from).into()));

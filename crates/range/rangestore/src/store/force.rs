@@ -277,7 +277,8 @@ fn replace(
         let mut state =
             ReplicaState::seed(descriptor.clone(), Timestamp::ZERO, SessionMemory::default());
         let new = &mut state.applied;
-        new.apply_version = ClusterVersion::RANGE_RECOVERY;
+        // Only this node computes the first state, so it need not be that of a seeded range.
+        new.apply_version = ClusterVersion::OLDEST;
         for (of, applied) in before.iter().filter(|(of, _)| of.span.overlaps(&descriptor.span)) {
             new.last_ts = new.last_ts.max(applied.last_ts);
             new.apply_version = new.apply_version.max(applied.apply_version);
@@ -288,12 +289,8 @@ fn replace(
             }
         }
         // A retry whose result is lost must not be applied again: its transaction can have changed intact ranges.
-        match new.apply_version.max(ctx.cluster_version()) {
-            _ if ctx.faults.is_on(Fault::RetryAfterLoss) => {}
-            version if version >= ClusterVersion::CONTAINMENT => new.memory.note_loss(now),
-            _ if source.is_none() => new.memory.raise_floor(now),
-            // A floor would discard the survivor's results, which protect the retries that name no time.
-            _ => {}
+        if !ctx.faults.is_on(Fault::RetryAfterLoss) {
+            new.memory.note_loss(now);
         }
         state.persist_into(&mut batch);
     }

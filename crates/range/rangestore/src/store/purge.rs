@@ -13,7 +13,7 @@ use crate::replica::Replica;
 use bytes::Bytes;
 use isotherm_proto::{ConvertError, internal as pb};
 use isotherm_types::limits::REPLICATED_RANGES_MAX;
-use isotherm_types::{ClusterVersion, NodeId, RangeId};
+use isotherm_types::{NodeId, RangeId};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,11 +59,9 @@ async fn purge_all(ctx: &StoreContext, replicas: &ReplicaTable) {
             replica.purge_replicated(index).await;
         }
     }
-    if ctx.cluster_version() >= ClusterVersion::CATALOG {
-        let purges =
-            by_leader.into_iter().map(|(node, followers)| purge_followers(ctx, node, followers));
-        futures::future::join_all(purges).await;
-    }
+    let purges =
+        by_leader.into_iter().map(|(node, followers)| purge_followers(ctx, node, followers));
+    futures::future::join_all(purges).await;
 }
 
 /// Purges the logs of `followers`, whose leaders are on `node`. After a failure the next round asks again.

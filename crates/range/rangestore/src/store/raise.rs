@@ -2,7 +2,8 @@
 //!
 //! The meta service reports the cluster version to every node. The leader of a range with an older version
 //! proposes an entry (`Body::Raise`), so that all replicas change their rules at the same position of the
-//! log. A seeded range starts at the first version, a child of a split at the version of its parent.
+//! log. A seeded range starts at the first version, a child of a split at the version of its parent. The proposer also
+//! raises a range whose version is too old for a write that has arrived.
 
 use super::replica_table::ReplicaTable;
 use crate::context::StoreContext;
@@ -23,7 +24,6 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn raise_ranges(ctx: Arc<StoreContext>, replicas: Arc<ReplicaTable>) {
     let stop = ctx.stop.clone();
     while stop.run_until_cancelled(tokio::time::sleep(CHECK_INTERVAL)).await.is_some() {
-        replicas.read().values().for_each(|replica| shorten_lease(replica));
         let to = ctx.cluster_version();
         if to == ClusterVersion::FIRST {
             continue;
@@ -41,16 +41,6 @@ pub async fn raise_ranges(ctx: Arc<StoreContext>, replicas: Arc<ReplicaTable>) {
         if count > 0 {
             tracing::info!(ranges = count, version = to.0, "ranges raised to the cluster version");
         }
-    }
-}
-
-/// Older software neither proposes nor applies the entry that raises a range to this version. So it serves no read as
-/// a later leader, and earlier leaders were replaced while all voters respected the long lease.
-fn shorten_lease(replica: &Replica) {
-    if replica.version() >= ClusterVersion::SHORT_LEASES
-        && let Some(instance) = replica.instance()
-    {
-        instance.shorten_lease();
     }
 }
 
@@ -73,15 +63,13 @@ async fn raise(replica: Arc<Replica>, to: ClusterVersion) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::context::StoreTuning;
     use crate::testing::Cluster;
 
     #[tokio::test]
     async fn engine_uses_zstd_only_from_its_version_on() {
-        let cluster = Cluster::start(1, StoreTuning::default()).await;
+        let cluster = Cluster::start_at(1, ClusterVersion::STORED_COLUMNS).await;
         cluster.seed(&[("", "")]).await;
         let uses_zstd = || cluster.store(1).ctx.data.uses_zstd();
-        cluster.raise_version(ClusterVersion(ClusterVersion::ZSTANDARD.0 - 1)).await;
         assert!(!uses_zstd());
         cluster.raise_version(ClusterVersion::ZSTANDARD).await;
         cluster.wait_for("the engine uses zstd", uses_zstd).await;

@@ -3,7 +3,6 @@
 
 use super::admin::{RangeAdmin, spawn_lossy_reconciliation};
 use super::create::request_creation;
-use crate::context::StoreContext;
 use crate::replica::Replica;
 use std::time::Duration;
 
@@ -19,16 +18,16 @@ pub async fn reconcile_ranges(admin: RangeAdmin) {
             if !replica.hibernation().is_awake() {
                 continue;
             }
-            create_missing_replicas(ctx, &replica).await;
+            create_missing_replicas(&replica).await;
             admin.finish_joint_config(&replica).await;
         }
     }
 }
 
 /// Has the followers created that never responded to this leader.
-async fn create_missing_replicas(ctx: &StoreContext, replica: &Replica) {
+async fn create_missing_replicas(replica: &Replica) {
     let Some(instance) = replica.instance() else { return };
     for follower in instance.silent_followers().into_iter().filter(|id| *id != replica.id) {
-        request_creation(ctx, replica, follower).await;
+        request_creation(replica, follower).await;
     }
 }

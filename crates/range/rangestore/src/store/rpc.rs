@@ -213,7 +213,6 @@ mod tests {
     use crate::testing::Cluster;
     use isotherm_types::{RangeId, ReplicaId};
 
-    /// Older nodes recognize the refusal by its text, and so does this version (`replica/snapshot/send.rs`).
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn unknown_method_is_refused_with_the_known_text() {
         let cluster = Cluster::start(1, StoreTuning::default()).await;

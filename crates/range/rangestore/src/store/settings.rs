@@ -67,7 +67,7 @@ impl Store {
     /// software does not support is ignored; the meta service does not admit such a process in the first
     /// place.
     pub fn set_cluster_version(&self, version: ClusterVersion) {
-        if !version.is_supported() {
+        if version > ClusterVersion::newest() {
             tracing::error!(
                 cluster_version = version.0,
                 supports = ClusterVersion::newest().0,

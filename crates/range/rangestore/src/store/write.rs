@@ -130,7 +130,6 @@ mod tests {
     use crate::context::StoreTuning;
     use crate::testing::{Cluster, put};
     use isotherm_rangestate::ops::{Op, Value};
-    use isotherm_types::ClusterVersion;
     use isotherm_types::request::Write;
     use isotherm_values::ValueOp;
     use std::collections::BTreeSet;
@@ -183,7 +182,6 @@ mod tests {
     async fn entry_takes_hundreds_of_puts_but_fewer_removals() {
         let cluster = Cluster::start(1, StoreTuning::default()).await;
         let range = cluster.seed(&[("", "")]).await.remove(0);
-        cluster.raise_version(ClusterVersion::VALUE_OPS).await;
         let small = 128 << 10;
         let value = |key: &'static str, op| Op::Value(Value { key: key.into(), op: Box::new(op) });
         let cases = [

@@ -18,6 +18,7 @@ use isotherm_types::{
     ClusterId, ClusterVersion, Key, KeyRange, NodeId, RaftTiming, RangeDescriptor, RangeEpoch,
     RangeId, SessionId, Timestamp, WriteId,
 };
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -86,6 +87,8 @@ pub struct Cluster {
     pub net: Arc<Net>,
     pub oracle: Arc<Oracle>,
     timing: RaftTiming,
+    /// The cluster version that a store learns at its start.
+    version: Mutex<ClusterVersion>,
     pub tuning: StoreTuning,
     root: tempfile::TempDir,
     nodes: BTreeMap<u64, Node>,
@@ -124,6 +127,20 @@ impl Cluster {
 
     /// Like [`Cluster::start`], for a cluster that was founded with `timing`.
     pub async fn with_timing(nodes: u64, tuning: StoreTuning, timing: RaftTiming) -> Self {
+        Self::found(nodes, tuning, timing, ClusterVersion::CURRENT).await
+    }
+
+    /// Like [`Cluster::start`], for a cluster that is at `version`.
+    pub async fn start_at(nodes: u64, version: ClusterVersion) -> Self {
+        Self::found(nodes, StoreTuning::default(), timing(), version).await
+    }
+
+    async fn found(
+        nodes: u64,
+        tuning: StoreTuning,
+        timing: RaftTiming,
+        version: ClusterVersion,
+    ) -> Self {
         let mut cluster = Self {
             net: Arc::default(),
             oracle: Arc::new(Oracle {
@@ -133,6 +150,7 @@ impl Cluster {
                 is_down: AtomicBool::new(false),
             }),
             timing,
+            version: Mutex::new(version),
             tuning,
             root: tempfile::tempdir().unwrap(),
             nodes: BTreeMap::new(),
@@ -175,6 +193,7 @@ impl Cluster {
         let engine: Arc<dyn LogEngine> = log.clone();
         let sender = self.net.sender(NodeId(node));
         let store = Store::open(options, &dir, engine, data, sender, self.oracle.clone()).await?;
+        store.set_cluster_version(*self.version.lock());
         self.net.attach(NodeId(node), store.clone());
         self.nodes.insert(node, Node { store, log, _dir: dir });
         Ok(())
@@ -266,7 +285,7 @@ impl Cluster {
         self.nodes.iter().map(|(id, node)| (*id, &node.store))
     }
 
-    /// Seeds one range per span on all nodes and waits until each has a leader.
+    /// Seeds one range per span on all nodes and waits until each has a leader and the cluster version.
     pub async fn seed(&self, spans: &[(&str, &str)]) -> Vec<RangeDescriptor> {
         let nodes: Vec<u64> = self.nodes.keys().copied().collect();
         self.seed_on(&nodes, spans, 1).await
@@ -289,9 +308,20 @@ impl Cluster {
             self.store(node.get()).seed(&descriptors).await.unwrap();
         }
         for descriptor in &descriptors {
-            self.leader(descriptor.id).await;
+            self.raise_seeded(descriptor.id).await;
         }
         descriptors
+    }
+
+    /// Raises `range` at once, so that the entry does not come in the middle of a test.
+    async fn raise_seeded(&self, range: RangeId) {
+        let (to, deadline) = (*self.version.lock(), Instant::now() + Duration::from_secs(20));
+        loop {
+            let leader = self.store(self.leader(range).await).replica(range).unwrap();
+            let Err(error) = leader.raise(to).await else { return };
+            assert!(Instant::now() < deadline, "{range} was not raised: {error}");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     }
 
     /// Waits until `range` has a leader and returns its node.
@@ -394,6 +424,7 @@ impl Cluster {
 
     /// Reports the cluster version `version` to all running stores, and waits until every replica has it.
     pub async fn raise_version(&self, version: ClusterVersion) {
+        *self.version.lock() = version;
         self.stores().for_each(|(_, store)| store.set_cluster_version(version));
         let all =
             || self.stores().all(|(_, store)| store.all().iter().all(|r| r.version() >= version));

@@ -11,13 +11,11 @@ use bytes::Bytes;
 use isotherm_gateway::Authorized;
 use isotherm_gateway::request::{Access, KeyUse};
 use isotherm_memory::BytesHeld;
-use isotherm_types::{ClusterVersion, Expiry, Key};
+use isotherm_types::{Expiry, Key};
 use isotherm_values::ValueOp;
 
 /// Up to this many keys, the memory of a command is not reserved separately from that of its request.
 const FEW_KEYS: usize = 64;
-const ADD_NEEDS_UPGRADE: &str =
-    "ERR ISO.ADD needs a newer cluster version: run `isotherm upgrade finalize`";
 
 /// An authorized command.
 pub enum Plan {
@@ -86,15 +84,11 @@ impl Ops {
         mut ops: Vec<(Bytes, ValueOp)>,
         shape: Shape,
     ) -> Result<Self, Reply> {
-        if let [(_, op @ (ValueOp::Incr(_) | ValueOp::Add { .. }))] = &mut ops[..] {
-            match (&*op, database.host.cluster_version() >= ClusterVersion::BOUNDED_INCREMENTS) {
-                // It has the same results, and does not wait for the transactions that add to its key.
-                (&ValueOp::Incr(by), true) => {
-                    *op = ValueOp::Add { by, min: None, max: None, expiry: None }
-                }
-                (ValueOp::Add { .. }, false) => return Err(Reply::error(ADD_NEEDS_UPGRADE)),
-                _ => {}
-            }
+        if let [(_, op)] = &mut ops[..]
+            && let ValueOp::Incr(by) = *op
+        {
+            // It has the same results, and does not wait for the transactions that add to its key.
+            *op = ValueOp::Add { by, min: None, max: None, expiry: None };
         }
         let permits = database.permits(uses_of_ops(database, &ops)?)?;
         ops.iter().try_for_each(|(_, op)| check_deadline(&*database.host, op))?;

@@ -2,7 +2,7 @@
 
 use super::bulk::Bulk;
 use super::database::Permit;
-use super::error::{error_reply, failure, is_too_large, kind_of};
+use super::error::{error_reply, failure, is_too_large};
 use super::limits::check_time;
 use super::plan::Ops;
 use super::watch::Watched;
@@ -146,16 +146,7 @@ async fn apply(
     rows: &[(Permit, ValueOp)],
 ) -> Result<Vec<ActionResult>, GatewayError> {
     if let [row] = rows {
-        let result = match (gateway.execute(action(row)?).await, row) {
-            // The leader may learn of a new cluster version a heartbeat later than this node.
-            (Err(error), (permit, ValueOp::Add { by, min: None, max: None, expiry: None }))
-                if kind_of(&error) == Some(ErrorKind::Condition) =>
-            {
-                Box::pin(gateway.execute(action(&(permit.clone(), ValueOp::Incr(*by)))?)).await
-            }
-            (result, _) => result,
-        };
-        return Ok(vec![result?]);
+        return Ok(vec![gateway.execute(action(row)?).await?]);
     }
     let actions = rows.iter().map(action).collect::<Result<Vec<_>, _>>()?;
     Box::pin(transact(gateway, actions, false)).await?.ok_or_else(unexpected_outcome)

@@ -7,7 +7,6 @@ use crate::resp::Reply;
 use bytes::Bytes;
 use isotherm_net::{Grant, Peer, Role};
 use isotherm_transport::Principal;
-use isotherm_types::ClusterVersion;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
@@ -25,7 +24,7 @@ isotherm_codec::records! {
 pub(super) enum Request {
     /// Has the source and the prefix, so that the cache and the settings of the other node do not matter.
     Run { sender: Option<Sender>, number: u8, prefix: Bytes, call: Call },
-    /// The same for scripts that are to run in this order, as far as they can share a commit. From cluster version 10.
+    /// The same for scripts that are to run in this order, as far as they can share a commit.
     RunAll { sender: Option<Sender>, number: u8, prefix: Bytes, calls: Vec<Call> },
 }
 
@@ -39,20 +38,19 @@ pub(super) enum Response {
 }
 
 impl Request {
-    /// For `calls`, or only for the first if the other node may be older. `None` if it would be too large.
+    /// For `calls`. `None` if it would be too large.
     pub(super) fn new(database: &Database, calls: &[Call]) -> Option<Self> {
         let (sender, number, prefix) =
             (Sender::of(&database.sender), database.number, database.prefix.clone());
         let bytes = calls.iter().map(Call::size_bytes).sum::<usize>()
             + prefix.len()
             + sender.as_ref().map_or(0, Sender::size_bytes);
-        if bytes > FORWARDED_BYTES_MAX {
-            None
-        } else if database.host.cluster_version() < ClusterVersion::STREAMED_SCRIPTS {
-            Some(Self::Run { sender, number, prefix, call: calls.first()?.clone() })
-        } else {
-            Some(Self::RunAll { sender, number, prefix, calls: calls.to_vec() })
-        }
+        (bytes <= FORWARDED_BYTES_MAX).then(|| Self::RunAll {
+            sender,
+            number,
+            prefix,
+            calls: calls.to_vec(),
+        })
     }
 }
 

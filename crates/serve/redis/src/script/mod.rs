@@ -38,7 +38,6 @@ use group::{Groups, outcome_unknown};
 use isotherm_codec::{decode, encode};
 use isotherm_gateway::Gateway;
 use isotherm_memory::Pool;
-use isotherm_types::ClusterVersion;
 use message::{Messages, Request, Response, Sender};
 use parking_lot::Mutex;
 use refusals::Refusals;
@@ -190,9 +189,7 @@ impl Scripts {
         calls: Vec<Call>,
     ) -> Option<Vec<Reply>> {
         let sender = sender.map(Sender::into_principal).unwrap_or_default();
-        self.check_version()
-            .and_then(|()| check_setting(self.host.settings().scripts, &sender))
-            .ok()?;
+        check_setting(self.host.settings().scripts, &sender).ok()?;
         if !(1..=CHAIN_MAX).contains(&calls.len()) {
             return None;
         }
@@ -214,15 +211,6 @@ impl Scripts {
         )
     }
 
-    fn check_version(&self) -> Result<(), Reply> {
-        if self.host.cluster_version() < ClusterVersion::VALUE_OPS {
-            return Err(Reply::error(
-                "ERR scripts need a newer cluster version: run `isotherm upgrade finalize`",
-            ));
-        }
-        Ok(())
-    }
-
     /// Checks a command, and returns the call that it makes. A command that makes none has run then, and the result is its reply.
     /// `Err`: it was refused.
     async fn prepare(
@@ -230,7 +218,6 @@ impl Scripts {
         database: &Database,
         script: &Script,
     ) -> Result<Result<Call, Reply>, Reply> {
-        self.check_version()?;
         let (setting, user) = (self.host.settings().scripts, &user_of(database));
         check_setting(setting, &database.sender).inspect_err(|_| {
             self.refusals.lock().note(setting, &database.sender, Instant::now())

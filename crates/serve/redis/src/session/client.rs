@@ -8,7 +8,6 @@ use crate::data::{Database, error_reply};
 use crate::resp::{Reply, Version};
 use bytes::Bytes;
 use isotherm_net::Caller;
-use isotherm_types::ClusterVersion;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::Instant;
@@ -51,12 +50,6 @@ impl Client {
     /// The only way to data.
     pub fn database(&self, number: u8) -> Result<Database, Reply> {
         let sender = self.login.sender().cloned().ok_or_else(|| Reply::error(NOT_AUTHENTICATED))?;
-        if self.shared.host.cluster_version() < ClusterVersion::VALUE_OPS {
-            return Err(Reply::error(
-                "ERR the cluster version is too old for Redis commands: upgrade all nodes, then run \
-                 `isotherm upgrade finalize`",
-            ));
-        }
         let prefix = self.shared.host.settings().prefix(number);
         let (gateway, host) = (self.shared.gateway.clone(), self.shared.host.clone());
         Ok(Database {

@@ -6,12 +6,10 @@ use super::unit::{Element, Unit, Work, aborted};
 use crate::command::Command;
 use crate::data::{
     Bulk, Contention, Database, Draft, Ops, Plan, TIMEOUT, Watched, Written, check_read_bytes,
-    error_reply, is_too_large, kind_of, read_all, read_one, write_block, write_bulk, write_one,
+    error_reply, is_too_large, read_all, read_one, write_block, write_bulk, write_one,
 };
 use crate::resp::Reply;
-use isotherm_client::ErrorKind;
 use isotherm_gateway::{GatewayError, ReadMemory};
-use isotherm_types::ClusterVersion;
 use tokio::time::Instant;
 
 /// A transaction makes all replies at once and after its commit, so a block with more costly ones runs as a draft.
@@ -101,7 +99,7 @@ async fn run(
             && let Some(bulk) = Bulk::of(&commands)
         {
             let refusal = match write_bulk(&database.gateway, &commands, bulk).await {
-                Err(error) if may_fit_as_draft(client, &error) => error_reply(error, true),
+                Err(error) if is_too_large(&error) => error_reply(error, true),
                 replies => return replies.map(Some).map_err(|error| error_reply(error, true)),
             };
             // A draft takes more keys if it changes none, but its own limit would be the wrong one to report.
@@ -116,21 +114,12 @@ async fn run(
                 Ok(Written::Changed) => return Ok(None),
                 Ok(Written::Cancelled(_, error)) => return Err(aborted(&error)),
                 // A draft may still fit: it sends one write for each row, and needs no results.
-                Err(error) if may_fit_as_draft(client, &error) => {}
+                Err(error) if is_too_large(&error) => {}
                 Err(error) => return Err(error_reply(error, true)),
             }
         }
     }
     run_drafts(client, &database, work, watched).await
-}
-
-/// Whether a transaction was refused for its size, or for an operation that a range does not know yet. Until an upgrade is
-/// finished, its coordinator refuses a bulk transaction, with an error that depends on its software.
-fn may_fit_as_draft(client: &Client, error: &GatewayError) -> bool {
-    let is_upgraded = client.shared.host.cluster_version() >= ClusterVersion::CONTAINMENT;
-    is_too_large(error)
-        || kind_of(error) == Some(ErrorKind::Condition)
-        || (kind_of(error) == Some(ErrorKind::Invalid) && !is_upgraded)
 }
 
 async fn read(

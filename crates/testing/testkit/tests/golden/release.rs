@@ -141,6 +141,9 @@ async fn upgrade_and_restart(released: u16) {
     let dir = unpack(released, &[]);
     let options = ClusterOptions { redis: true, ..with_members(3) };
     let (root, mut cluster, expected) = start(dir.path(), options);
+    root.until("upgrade status", |status| {
+        status.code == 0 && status.json()["cluster_version"] == ClusterVersion::OLDEST.0
+    });
     for name in ["trusted", "stolen"] {
         root.ok(&format!("cert create-client {name} --all --ca ca --out {name}"));
     }
@@ -153,7 +156,7 @@ async fn upgrade_and_restart(released: u16) {
     if ClusterVersion(released) >= ClusterVersion::STORED_COLUMNS {
         assert_columns_are_read(&root, &cluster).await;
     }
-    check(&cluster, ClusterVersion(released)).await;
+    check(&cluster, ClusterVersion::OLDEST).await;
     root.finalize();
     check(&cluster, ClusterVersion::CURRENT).await;
 
@@ -169,7 +172,7 @@ async fn upgrade_and_restart(released: u16) {
     root.ok("backup create backups/next --base backups/incremental");
     root.ok("backup prune backups --keep 1 --yes");
     root.ok("backup verify backups/next --deep");
-    if ClusterVersion(released) >= ClusterVersion::WATCHES {
+    if released >= 10 {
         continue_segments(&root, dir.path());
     }
 }
@@ -255,26 +258,6 @@ async fn restore(released: u16) {
         root.ok(&format!("restore backups/{name} --settings --yes"));
         assert_answers(&root, &cluster, &expected[name]).await;
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn bulk_writes_are_refused_until_the_upgrade_is_finalized() {
-    let dir = unpack(9, &[]);
-    let (root, cluster, _) = start(dir.path(), ClusterOptions { redis: true, ..with_members(3) });
-    let replies = async |line: &str, part: &str| {
-        eventually(PATIENCE, async || {
-            let found = root.redis(&cluster).await.run(line).await.text();
-            if found.contains(part) { Ok(()) } else { Err(found) }
-        })
-        .await;
-    };
-    // Few enough for the Prepare of an older node, but not for its Resolve.
-    let pairs: String = (0..1500).map(|n| format!(" bulk{n} new")).collect();
-    replies(&format!("MSET{pairs}"), "the limit is 1000 until the upgrade is finished").await;
-    replies("GET bulk0", "nil").await;
-    root.finalize();
-    replies(&format!("MSET{pairs}"), "OK").await;
-    replies("GET bulk1499", "new").await;
 }
 
 #[test]

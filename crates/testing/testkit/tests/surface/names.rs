@@ -101,13 +101,3 @@ fn keys_of_json_objects_are_only_added() {
     let lines: Lines = keys.filter_map(|t| string(&t[0])).map(str::to_owned).collect();
     Snapshot::open("json-keys").check(&lines);
 }
-
-#[test]
-fn make_targets_are_only_added() {
-    let text = fs::read_to_string(root().join("Makefile")).unwrap();
-    let rules = text.lines().filter_map(|line| Some(line.split_once(':')?.0));
-    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "- ".contains(c);
-    let targets = rules.filter(|names| names.chars().all(is_plain)).flat_map(str::split_whitespace);
-    let lines: Lines = targets.map(str::to_owned).collect();
-    Snapshot::open("make-targets").check(&lines);
-}

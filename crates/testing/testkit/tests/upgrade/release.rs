@@ -3,14 +3,16 @@
 //! Both binaries may have the same cluster version. To try a higher one, let `ISOTHERM_BIN` name the program with fault switches.
 
 use crate::columns;
-use crate::common::eventually;
 use crate::common::operated::{Operated, with_redis};
 use crate::common::operator::{DENIED, DISCONNECTED, Operator};
 use crate::common::sql_answer::{answer, shown};
+use crate::common::{client, eventually, replicas_are_equal};
+use crate::golden::{assert_data_is_there, unpack};
 use crate::redis_spans::field;
 use crate::stored_columns::wait_until_stored;
 use crate::watch::{next, of_prefix};
 use isotherm_testkit::{ClusterOptions, LogAlarmKind, Member, ProcessCluster, isotherm_binary};
+use isotherm_types::ClusterVersion;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -233,10 +235,7 @@ async fn try_to_downgrade_a_node(cluster: &mut ProcessCluster, version: u64) {
     let ended = cluster.process_mut(node).wait_ended(TIMEOUT).await.unwrap();
     assert!(ended.is_some_and(|status| !status.success()), "{ended:?}");
     let log = std::fs::read_to_string(cluster.process(node).log()).unwrap();
-    // The format of the directory is checked before the version.
-    let reasons = [&*format!("supports {version} at most"), "has format 3, this software knows"]
-        .map(|reason| log.contains(reason));
-    assert!(reasons.contains(&true), "{:?}", log.lines().next_back());
+    assert!(log.contains(&format!("supports {version} at most")), "{:?}", log.lines().next_back());
 }
 
 /// Lists, changes and drops what was created before the upgrade.
@@ -366,4 +365,55 @@ async fn release_restores_deadlines_and_hashes_from_a_newer_backup() {
     let mut redis = old.redis(&cluster).await;
     assert_eq!(redis.run("HGET cart pears").await.text(), "2");
     assert_eq!(redis.run("EXPIRETIME cart").await.text(), "32503680000");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binary: make test-upgrade"]
+async fn cluster_of_an_older_version_is_raised_by_a_new_member_and_can_still_step_back() {
+    let (released, current) = (released_binary(), isotherm_binary().unwrap());
+    let (meta, node, parent) = (Member::Meta(0), Member::Node(0), unpack(5, &[]));
+    let data_parents = [meta, node].map(|member| (member, parent.path().to_owned())).into();
+    let options = ClusterOptions {
+        binary: Some(released.clone()),
+        nodes: 1,
+        replicas: 1,
+        ranges: 3,
+        data_parents,
+        ..ClusterOptions::default()
+    };
+    let mut cluster = ProcessCluster::start(&options).unwrap();
+    cluster.wait_ready(TIMEOUT).await.unwrap();
+    let restart = |cluster: &mut ProcessCluster, member, program: &PathBuf| {
+        cluster.kill(&[member]).unwrap();
+        cluster.process_mut(member).spec_mut().program.clone_from(program);
+        cluster.start_member(member).unwrap();
+    };
+
+    // The released member would never raise the cluster, so the new node could take no write.
+    restart(&mut cluster, node, &current);
+    let ended = cluster.process_mut(node).wait_ended(TIMEOUT).await.unwrap();
+    let log = std::fs::read_to_string(cluster.process(node).log()).unwrap();
+    assert!(ended.is_some() && log.contains("c3300c34"), "{:?}", log.lines().next_back());
+    restart(&mut cluster, node, &released);
+
+    let client = client(&cluster);
+    for (member, program) in
+        [(meta, &current), (node, &current), (node, &released), (meta, &released)]
+    {
+        restart(&mut cluster, member, program);
+        cluster.wait_ready(TIMEOUT).await.unwrap();
+        eventually(TIMEOUT, async || match client.admin().upgrade_status().await {
+            Ok(status)
+                if status.cluster_version == ClusterVersion::OLDEST
+                    && status.blockers.is_empty() =>
+            {
+                Ok(())
+            }
+            other => Err(format!("{other:?}")),
+        })
+        .await;
+        client.put("written-beside", "both releases").await.unwrap();
+        assert_data_is_there(&client).await;
+    }
+    replicas_are_equal(&client).await;
 }

@@ -243,7 +243,7 @@ mod tests {
     use crate::testing::{Cluster, put};
     use futures::FutureExt;
     use isotherm_rangestate::ops::{Op, Put};
-    use isotherm_types::{ClusterVersion, Expiry};
+    use isotherm_types::Expiry;
     use tokio::sync::RwLock;
 
     #[tokio::test]
@@ -252,7 +252,6 @@ mod tests {
         let tuning = StoreTuning { change_page_keys: 3, ..StoreTuning::default() };
         let cluster = Cluster::start(1, tuning).await;
         let range = cluster.seed(&[("", "")]).await.remove(0);
-        cluster.raise_version(ClusterVersion::EXPIRY).await;
         let replica = cluster.store(1).replica(range.id).unwrap();
         let expiry = Some(Expiry::AfterMs(HOUR_MS));
         let expiring =

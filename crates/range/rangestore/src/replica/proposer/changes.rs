@@ -90,6 +90,15 @@ impl Proposer {
         });
     }
 
+    /// Raises a range that is too old for writes, so that the first ones of a new cluster need no retry. After a
+    /// failure, [`Self::propose_writes`] refuses them.
+    pub(super) async fn raise_for_writes(&mut self) {
+        let to = self.replica.ctx.cluster_version();
+        if to >= ClusterVersion::OLDEST && !self.replica.is_frozen() {
+            let _ = self.propose_and_wait(Body::Raise(to)).await;
+        }
+    }
+
     /// Orders a checksum and waits until its entry is applied here. Returns the index of the entry.
     pub(super) async fn propose_checksum(&mut self) -> Result<u64, RangeError> {
         match self.propose_and_wait(checksum_order(self.replica.version())).await {

@@ -48,7 +48,7 @@ mod tests {
     use futures::FutureExt;
     use isotherm_rangestate::command::WriteRequest;
     use isotherm_rangestate::txn::{Position, TxnStep};
-    use isotherm_types::{ClusterVersion, RangeId};
+    use isotherm_types::RangeId;
     use tokio::sync::{mpsc, oneshot};
 
     #[tokio::test]
@@ -56,7 +56,6 @@ mod tests {
         let tuning = StoreTuning { hibernate_after: Duration::ZERO, ..StoreTuning::default() };
         let cluster = Cluster::start(1, tuning).await;
         cluster.seed_on(&[1], &[("", "")], 1).await;
-        cluster.raise_version(ClusterVersion::TRANSACTIONS).await;
         let step = prepare(1, put("k", "new"));
         let ts = cluster.write_as(step.id, step.ops).await.ts;
         let replica = cluster.store(1).replica(RangeId(1)).unwrap();

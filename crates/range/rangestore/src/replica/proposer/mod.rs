@@ -137,7 +137,12 @@ impl Proposer {
         let replica = self.replica.clone();
         while let Some(Some(first)) = replica.until_end(self.next()).await {
             match first {
-                Proposal::Write(_) => self.propose_writes(first, &completions).await,
+                Proposal::Write(_) => {
+                    if replica.version() < ClusterVersion::OLDEST {
+                        Box::pin(self.raise_for_writes()).await;
+                    }
+                    self.propose_writes(first, &completions).await;
+                }
                 abandoned if abandoned.is_abandoned() => {}
                 Proposal::Split { split, response } => {
                     let _ = response.send(self.propose_split(split).await);
@@ -351,8 +356,22 @@ impl Proposer {
     /// The error for a request that the range's version does not support. If the cluster's version does, the
     /// range will follow in a moment.
     fn unsupported(&self, since: ClusterVersion, rules: ClusterVersion) -> RangeError {
+        // The version of a follower may only lag, and the client needs the way to the leader.
+        match self.replica.instance() {
+            None => return RangeError::NotLeader { leader: None },
+            Some(instance) if instance.leadership().is_none() => {
+                return self.replica.not_leader(&instance);
+            }
+            Some(_) => {}
+        }
         if since <= self.replica.ctx.cluster_version() {
             return RangeError::Busy { retry_after: RAISE_RETRY_AFTER };
+        }
+        if since == ClusterVersion::OLDEST {
+            return RangeError::Unavailable(format!(
+                "writes wait until the cluster has raised itself to version {since}, for which all of its processes must \
+                 run: see `isotherm upgrade status`"
+            ));
         }
         RangeError::NeedsUpgrade(format!(
             "this needs cluster version {since}, and the range is at {rules}: finish the upgrade with \

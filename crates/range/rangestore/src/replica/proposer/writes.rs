@@ -14,7 +14,7 @@ use isotherm_rangestate::command::{
     Body, RangeReply, WriteEntry, WriteOutcome, WriteReply, WriteRequest,
 };
 use isotherm_rangestate::txn::{Conflict, TxnStep};
-use isotherm_types::{Key, RangeDescriptor, Timestamp};
+use isotherm_types::{ClusterVersion, Key, RangeDescriptor, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -226,15 +226,15 @@ impl Proposer {
         request: &WriteRequest,
         descriptor: &RangeDescriptor,
     ) -> Result<(), RangeError> {
-        let rules = self.replica.version();
+        let (since, rules) = (request.since().max(ClusterVersion::OLDEST), self.replica.version());
         if !request.is_well_formed() {
             let why =
                 "guards and gets need a transaction, and a transaction must be within its limits";
             Err(RangeError::Invalid(why.into()))
         } else if !request.keys().all(|key| descriptor.span.contains(key)) {
             Err(self.replica.epoch_mismatch())
-        } else if request.since() > rules {
-            Err(self.unsupported(request.since(), rules))
+        } else if since > rules {
+            Err(self.unsupported(since, rules))
         } else if adds_many_results(request) && self.remembers_too_much() {
             // The newest results are always kept, so writes that add many of them have to wait.
             Err(RangeError::Busy { retry_after: REMEMBERED_PAUSE })

@@ -124,12 +124,8 @@ async fn reserve_slots(
     let slot = slot.map_err(|_| SendError::Refused("other snapshots are being sent".into()))?;
     let FrameHeader { range, from_replica, to_replica, .. } = header;
     let header = StoreMethod::SnapshotSlot.between(range, from_replica, to_replica);
-    match ctx.sender.call(to, header, Bytes::new(), CALL_TIMEOUT).await {
-        Ok(_) => Ok(slot),
-        // A node of an older version accepts or refuses the snapshot itself.
-        Err(error) if StoreMethod::is_unknown_to_peer(&error) => Ok(slot),
-        Err(error) => Err(error),
-    }
+    ctx.sender.call(to, header, Bytes::new(), CALL_TIMEOUT).await?;
+    Ok(slot)
 }
 
 /// Exports one snapshot into chunks. Blocking.

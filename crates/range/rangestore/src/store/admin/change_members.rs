@@ -94,7 +94,7 @@ impl RangeAdmin {
         check_replicas(range, descriptor.replicas.len() + 1)?;
         let descriptor = change.add_learner(&current, id, node).await?;
         // If this request is lost, the next round of reconciliation repeats it.
-        request_creation(&self.ctx, &change.replica, id).await;
+        request_creation(&change.replica, id).await;
         Ok((*descriptor).clone())
     }
 

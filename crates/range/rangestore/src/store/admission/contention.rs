@@ -7,7 +7,7 @@ use crate::store::replica_table::ReplicaTable;
 use bytes::Bytes;
 use futures::future::join_all;
 use isotherm_proto::internal::StoreContention;
-use isotherm_types::{ClusterVersion, NodeId};
+use isotherm_types::NodeId;
 use prost::Message;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -87,7 +87,7 @@ impl Contention {
     /// Asks the other nodes if that is due. Waits for them only if nothing recent is known.
     pub async fn refresh(self: &Arc<Self>) {
         let now = self.ctx.clock.now_ms();
-        if self.asked.holds(now) || self.ctx.cluster_version() < ClusterVersion::CATALOG {
+        if self.asked.holds(now) {
             return;
         }
         let is_informed = self.informed.holds(now);

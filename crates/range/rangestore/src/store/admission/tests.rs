@@ -4,7 +4,6 @@
 use crate::context::StoreTuning;
 use crate::testing::{Cluster, put, value};
 use futures::FutureExt;
-use isotherm_types::ClusterVersion;
 use isotherm_types::request::Write;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -36,7 +35,6 @@ async fn bulk_writes_wait_only_beside_other_clients_and_not_for_ever() {
 async fn clients_and_stalls_of_another_node_count_while_they_last() {
     let cluster = Cluster::start(2, StoreTuning::default()).await;
     cluster.seed(&[("", "")]).await;
-    cluster.raise_version(ClusterVersion::CURRENT).await;
     let (here, other) = (&cluster.store(1).admission.contention, cluster.store(2));
     for is_busy in [true, false] {
         let learn = async {

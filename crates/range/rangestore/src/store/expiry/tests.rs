@@ -28,7 +28,6 @@ const HOUR_MS: u64 = 3_600_000;
 async fn start(nodes: u64, tuning: StoreTuning) -> Cluster {
     let cluster = Cluster::start(nodes, tuning).await;
     cluster.seed_on(&[1], &[("", "")], 1).await;
-    cluster.raise_version(ClusterVersion::EXPIRY).await;
     cluster
 }
 
@@ -210,7 +209,6 @@ async fn deadlines_survive_a_split_a_merge_and_a_crash() {
     assert_eq!(stored(&cluster, 1, R), Some(right));
     cluster.crash_node(1).await;
     cluster.start_node(1).await;
-    cluster.raise_version(ClusterVersion::EXPIRY).await;
     skip_hour(&cluster).await;
     cluster.wait_for("the sweep", || stored(&cluster, 1, R) == Some(left)).await;
     cluster.wait_for("the count", || replica(&cluster).rows().is_counted()).await;
@@ -222,7 +220,6 @@ async fn deadlines_survive_a_split_a_merge_and_a_crash() {
 async fn restarted_follower_is_cold_until_it_has_found_its_deadlines() {
     let mut cluster = Cluster::start(3, awake()).await;
     cluster.seed(&[("", "")]).await;
-    cluster.raise_version(ClusterVersion::EXPIRY).await;
     cluster.lead(R, 1).await;
     let deadline = fill(&cluster, "k", 5, b"1", 1).await;
     cluster.wait_for("the follower's bound", || stored(&cluster, 2, R) == Some(deadline)).await;
@@ -270,7 +267,6 @@ async fn deadlines_are_found_after_a_snapshot() {
 async fn deadlines_are_found_after_a_forced_recovery() {
     let mut cluster = Cluster::start(2, awake()).await;
     cluster.seed(&[("", "")]).await;
-    cluster.raise_version(ClusterVersion::EXPIRY).await;
     cluster.lead(R, 2).await;
     let deadline = fill(&cluster, "k", 5, b"1", 1).await;
     cluster.assert_replicas_agree("k").await;
@@ -287,12 +283,11 @@ async fn deadlines_are_found_after_a_forced_recovery() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_of_older_versions_need_no_scan_for_deadlines() {
-    let cluster = Cluster::start(1, awake()).await;
+    let cluster = Cluster::start_at(1, ClusterVersion(ClusterVersion::EXPIRY.0 - 1)).await;
     cluster.seed(&[("", "")]).await;
-    cluster.write(vec![put("k", "1")]).await;
     assert_eq!(stored(&cluster, 1, R), Some(Timestamp::MAX));
     assert_eq!(cluster.store(1).ctx.data.local(&LocalKey::EarliestDeadline(R)).unwrap(), None);
-    cluster.raise_version(ClusterVersion::EXPIRY).await;
+    cluster.raise_version(ClusterVersion::OLDEST).await;
     assert_eq!(stored(&cluster, 1, R), Some(Timestamp::MAX));
     cluster.stop().await;
 }

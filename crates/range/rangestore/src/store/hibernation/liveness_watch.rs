@@ -6,7 +6,7 @@
 //! followers wake when they are asked for a vote, or after one more election timeout.
 
 use crate::context::{
-    LivenessChange, PayloadForm, Ping, StoreContext, StoreMethod, decode_payload,
+    LivenessChange, Ping, StoreContext, StoreMethod, decode_payload, encode_payload,
 };
 use crate::replica::{Replica, WakeReason};
 use crate::store::replica_table::ReplicaTable;
@@ -55,7 +55,7 @@ impl LivenessWatch {
         if !(detector.suspects(from) && detector.trusts_most()) {
             liveness.record_ping(from, ping, Instant::now());
         }
-        Ok(PayloadForm::of(payload).encode(&self.own_ping()))
+        Ok(encode_payload(&self.own_ping()))
     }
 
     /// Pings other nodes and handles changes of their liveness, until the store stops.
@@ -119,7 +119,7 @@ impl LivenessWatch {
 
     async fn ping(&self, node: NodeId) {
         let StoreContext { liveness, detector, sender, stop, .. } = &*self.ctx;
-        let payload = self.ctx.payload_form().encode(&self.own_ping());
+        let payload = encode_payload(&self.own_ping());
         let (sent, timeout) = (Instant::now(), liveness.silence() / 2);
         let call = sender.call(node, StoreMethod::Ping.to_node(), payload, timeout);
         let Some(response) = stop.run_until_cancelled(call).await else { return };

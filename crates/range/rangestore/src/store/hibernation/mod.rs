@@ -18,7 +18,7 @@ pub use liveness_watch::LivenessWatch;
 pub use sleep_orders::{Refused, SleepOrders};
 
 use super::replica_table::ReplicaTable;
-use crate::context::{PayloadForm, StoreContext, StoreMethod, decode_payload};
+use crate::context::{StoreContext, StoreMethod, decode_payload, encode_payload};
 use crate::metrics as names;
 use crate::replica::{Replica, WakeReason};
 use bytes::Bytes;
@@ -157,7 +157,7 @@ impl Hibernator {
     /// Sends `orders` to `node`. Returns the ranges whose followers there stay awake.
     async fn send_orders_to(&self, node: NodeId, orders: SleepOrders) -> Vec<u64> {
         let header = StoreMethod::Sleep.to_node();
-        let payload = self.ctx.payload_form().encode(&orders);
+        let payload = encode_payload(&orders);
         let response = self.ctx.sender.call(node, header, payload, CALL_TIMEOUT).await;
         let all = || orders.iter().map(|order| order.range).collect();
         match response.map(|response| decode_payload::<Refused, _>(&response)) {
@@ -183,7 +183,7 @@ impl Hibernator {
                 refused.push(i);
             }
         }
-        Ok(PayloadForm::of(payload).encode(&refused))
+        Ok(encode_payload(&refused))
     }
 
     fn take_sleep_order(&self, from: NodeId, order: &SleepOrder) -> Result<(), &'static str> {

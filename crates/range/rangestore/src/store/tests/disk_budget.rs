@@ -7,7 +7,7 @@ use isotherm_rangestate::ops::{Op, Put};
 use isotherm_rangestate::txn::TxnStep;
 use isotherm_task::JoinHandle;
 use isotherm_types::request::Write;
-use isotherm_types::{ClusterVersion, Expiry, KeyRange, RangeId, Timestamp};
+use isotherm_types::{Expiry, KeyRange, RangeId, Timestamp};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -26,7 +26,6 @@ async fn start() -> Cluster {
     };
     let cluster = Cluster::start(3, tuning).await;
     cluster.seed(&[("", "")]).await;
-    cluster.raise_version(ClusterVersion::VALUE_OPS).await;
     cluster.lead(R, 1).await;
     let mut large = vec![0; 1_000_000];
     fastrand::fill(&mut large);

@@ -6,7 +6,7 @@ use crate::store::ForcedRange;
 use crate::testing::{Cluster, put};
 use isotherm_rangestate::command::WriteRequest;
 use isotherm_storage::{LogOp, ReplicaKey};
-use isotherm_types::{ClusterVersion, Fault, KeyRange, NodeId, RangeDescriptor, RangeId, WriteId};
+use isotherm_types::{Fault, KeyRange, NodeId, RangeDescriptor, RangeId, WriteId};
 use std::time::Duration;
 
 const OLD: RangeId = RangeId(1);
@@ -22,7 +22,6 @@ fn forced(id: u64, start: &'static str, end: &'static str, source: Option<RangeI
 async fn with_stopped_follower(spans: &[(&str, &str)]) -> Cluster {
     let cluster = Cluster::start(3, StoreTuning::default()).await;
     cluster.seed(spans).await;
-    cluster.raise_version(ClusterVersion::CURRENT).await;
     cluster.lead(OLD, 1).await;
     cluster.write(vec![put("a", "old")]).await;
     cluster.write(vec![put("x", "old")]).await;
@@ -171,14 +170,11 @@ async fn left_half_of_a_merge_in_the_tail_continues_without_a_damaged_right_half
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retry_whose_result_may_be_lost_is_refused_also_after_a_split() {
-    for (version, source) in
-        [(ClusterVersion::RANGE_RECOVERY, None), (ClusterVersion::CONTAINMENT, Some(OLD))]
-    {
+    for source in [None, Some(OLD)] {
         let cluster = Cluster::start(3, StoreTuning::default()).await;
         if source.is_some() {
             cluster.seed_on(&[3], &[("", "")], 1).await;
         }
-        cluster.raise_version(version).await;
         let new_id = async || WriteId {
             issued_at: cluster.oracle.timestamp().await.unwrap(),
             ..cluster.write_id()
@@ -190,7 +186,7 @@ async fn retry_whose_result_may_be_lost_is_refused_also_after_a_split() {
         cluster.write_as(new_id().await, vec![put("x", "new")]).await;
         let (range, timeout) = (cluster.locate(b"x"), Duration::from_secs(20));
         let retried = cluster.store(3).write(range.id, range.epoch.version, retry, timeout).await;
-        assert_eq!(retried, Err(RangeError::Expired), "version {version}");
+        assert_eq!(retried, Err(RangeError::Expired), "{source:?}");
         cluster.stop().await;
     }
 }

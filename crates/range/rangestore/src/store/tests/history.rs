@@ -7,7 +7,7 @@ use crate::testing::{Cluster, put, value};
 use isotherm_rangestate::state::StoredSurvey;
 use isotherm_storage::Garbage;
 use isotherm_types::request::Write;
-use isotherm_types::{ClusterVersion, Key, KeyRange, NodeId, RangeId, Timestamp};
+use isotherm_types::{Key, KeyRange, NodeId, RangeId, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -286,16 +286,6 @@ async fn snapshot_includes_safe_point_of_its_sender() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn garbage_is_collected_also_after_a_restart() {
-    collect_before_and_after_a_restart(None).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn garbage_is_collected_by_the_stored_survey() {
-    collect_before_and_after_a_restart(Some(ClusterVersion::LARGE_RANGES)).await;
-}
-
 /// The stored survey of the only range of `store`.
 fn stored(cluster: &Cluster, store: &Store) -> Option<StoredSurvey> {
     StoredSurvey::load(&store.ctx.data, &cluster.locate(b"k")).unwrap()
@@ -306,7 +296,6 @@ async fn stored_survey_never_calls_values_small_beside_a_large_one() {
     let tuning = StoreTuning { collect_interval: Duration::from_millis(20), ..tuning() };
     let mut cluster = Cluster::start(1, tuning).await;
     cluster.seed(&[("", "")]).await;
-    cluster.raise_version(ClusterVersion::LARGE_RANGES).await;
     let is_small = |cluster: &Cluster| {
         stored(cluster, cluster.store(1)).is_some_and(|stored| stored.has_small_values)
     };
@@ -322,7 +311,8 @@ async fn stored_survey_never_calls_values_small_beside_a_large_one() {
     cluster.stop().await;
 }
 
-async fn collect_before_and_after_a_restart(version: Option<ClusterVersion>) {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn garbage_is_collected_also_after_a_restart() {
     let tuning = StoreTuning {
         collect_interval: Duration::from_millis(50),
         collect_bytes: 16 << 10,
@@ -330,9 +320,6 @@ async fn collect_before_and_after_a_restart(version: Option<ClusterVersion>) {
     };
     let mut cluster = Cluster::start(3, tuning).await;
     cluster.seed(&[("", "")]).await;
-    if let Some(version) = version {
-        cluster.raise_version(version).await;
-    }
     for restarted in [false, true] {
         for _ in 0..100 {
             // Random data does not compress: the test compares sizes on disk.
@@ -348,7 +335,7 @@ async fn collect_before_and_after_a_restart(version: Option<ClusterVersion>) {
                     stored(&cluster, cluster.store(node))
                         .is_some_and(|stored| stored.tombstone_bytes > 16_000)
                 };
-                cluster.wait_for("a stored survey", || version.is_none() || is_stored()).await;
+                cluster.wait_for("a stored survey", is_stored).await;
                 cluster.store(node).write_rows();
                 cluster.store(node).ctx.data.flush().unwrap();
                 cluster.crash_node(node).await;

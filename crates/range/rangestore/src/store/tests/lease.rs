@@ -1,9 +1,9 @@
-//! Leaders shorten their leases before followers do.
+//! A leader reads only during the lease that its followers grant.
 
 use crate::PointRead;
 use crate::context::StoreTuning;
 use crate::testing::{Cluster, put};
-use isotherm_types::{ClusterVersion, Fault, Key, NodeId, RaftTiming, RangeId};
+use isotherm_types::{Fault, Key, NodeId, RaftTiming, RangeId};
 use std::time::Duration;
 
 const R: RangeId = RangeId(1);
@@ -12,13 +12,12 @@ const R: RangeId = RangeId(1);
 const TIMING: RaftTiming =
     RaftTiming { heartbeat_ms: 500, election_min_ms: 1000, election_max_ms: 7000 };
 
-/// Isolates the leader of a range at `version`, has its successor overwrite a key, and returns whether the old leader
+/// Isolates the leader of a range, has its successor overwrite a key, and returns whether the old leader
 /// still returns the old value.
-async fn reads_stale_value(version: ClusterVersion, has_long_lease: bool) -> bool {
+async fn reads_stale_value(has_long_lease: bool) -> bool {
     let tuning = StoreTuning { hibernate_after: Duration::ZERO, ..StoreTuning::default() };
     let cluster = Cluster::with_timing(3, tuning, TIMING).await;
     cluster.seed(&[("", "")]).await;
-    cluster.raise_version(version).await;
     let old = cluster.leader(R).await;
     cluster.store(old).ctx.faults.set(Fault::LongLeases, has_long_lease.into());
     cluster.write(vec![put("k", "old")]).await;
@@ -54,13 +53,8 @@ async fn reads_stale_value(version: ClusterVersion, has_long_lease: bool) -> boo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_a_long_lease_in_a_range_with_short_ones_allows_a_stale_read() {
-    let (older_software, upgraded, control) = tokio::join!(
-        reads_stale_value(ClusterVersion::PROTECTED_HISTORY, true),
-        reads_stale_value(ClusterVersion::SHORT_LEASES, false),
-        reads_stale_value(ClusterVersion::SHORT_LEASES, true),
-    );
-    assert!(!older_software, "followers voted during the long lease");
-    assert!(!upgraded, "the leader read after the short lease");
+async fn only_a_lease_that_is_longer_than_followers_grant_allows_a_stale_read() {
+    let (is_stale, control) = tokio::join!(reads_stale_value(false), reads_stale_value(true));
+    assert!(!is_stale, "the leader read after the short lease");
     assert!(control, "followers did not vote at the end of the short lease");
 }

@@ -6,7 +6,7 @@ use crate::testing::{Cluster, put, value};
 use bytes::Bytes;
 use isotherm_rangestate::command::{OpResult, TooLarge, WriteOp, WriteRequest};
 use isotherm_types::request::Write;
-use isotherm_types::{ClusterVersion, REQUEST_SEQ, RangeId, SessionId, Timestamp, WriteId};
+use isotherm_types::{REQUEST_SEQ, RangeId, SessionId, Timestamp, WriteId};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,6 @@ const RETENTION_MS: u64 = 62_000;
 async fn cluster() -> Cluster {
     let cluster = Cluster::start(3, StoreTuning::default()).await;
     cluster.seed(&[("", "")]).await;
-    cluster.raise_version(ClusterVersion::CURRENT).await;
     cluster
 }
 
@@ -93,7 +92,6 @@ async fn numbered_writes_apply_once_across_splits() {
 async fn merged_range_remembers_numbered_writes_of_both() {
     let cluster = Cluster::start(3, StoreTuning::default()).await;
     cluster.seed(&[("", "m"), ("m", "")]).await;
-    cluster.raise_version(ClusterVersion::CURRENT).await;
     let keys = ["a", "n", "b", "o"];
     let id = batch_id(&cluster, 1).await;
     let right = cluster.write_as(id, part(&keys, &[1])).await;
@@ -176,27 +174,11 @@ async fn retry_of_expired_batch_is_refused() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn numbered_writes_are_refused_by_older_range_version() {
-    let cluster = Cluster::start(3, StoreTuning::default()).await;
-    cluster.seed(&[("", "")]).await;
-    cluster.raise_version(ClusterVersion::CONDITIONAL_REMOVALS).await;
-    let leader = cluster.leader(R).await;
-    let id = batch_id(&cluster, 1).await;
-    let request = WriteRequest::new(id, part(&["a"], &[0]));
-    let refused = cluster.store(leader).write(R, 1, request, Duration::from_secs(20)).await;
-    let why = refused.unwrap_err();
-    assert!(matches!(&why, RangeError::NeedsUpgrade(why) if why.contains("finalize")), "{why}");
-    assert_eq!(cluster.get("a").await, None);
-    cluster.stop().await;
-}
-
 /// Some replicas still hold expired results. These must not hide valid ones, whichever layer they are in.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expired_result_hides_no_valid_one() {
     let mut cluster = Cluster::start(3, StoreTuning::default()).await;
     cluster.seed(&[("", "m"), ("m", "")]).await;
-    cluster.raise_version(ClusterVersion::CURRENT).await;
     let keys = ["a"];
     // Each attempt has a new `issued_at`, so that it does not carry the time of the first one.
     let attempt = async |cluster: &Cluster| {

@@ -6,7 +6,7 @@ use futures::future::join;
 use isotherm_rangestate::command::{WriteOutcome, WriteRequest};
 use isotherm_rangestate::ops::{Check, Expected, Op};
 use isotherm_rangestate::txn::{Outcome, StepReply, TxnOp, TxnStep};
-use isotherm_types::{ClusterVersion, RangeId, Timestamp};
+use isotherm_types::{RangeId, Timestamp};
 use std::time::{Duration, Instant};
 
 const R: RangeId = RangeId(1);
@@ -18,7 +18,6 @@ const HOLD_MAX: Duration = Duration::from_millis(500);
 async fn start() -> Cluster {
     let cluster = Cluster::start(1, StoreTuning::default()).await;
     cluster.seed(&[("", "")]).await;
-    cluster.raise_version(ClusterVersion::TRANSACTIONS).await;
     cluster.write(vec![put("k", "first")]).await;
     cluster
 }

@@ -4,7 +4,7 @@ use crate::context::StoreTuning;
 use crate::testing::Cluster;
 use isotherm_storage::Garbage;
 use isotherm_types::request::Write;
-use isotherm_types::{ClusterVersion, KeyRange, RangeId};
+use isotherm_types::{KeyRange, RangeId};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -49,7 +49,6 @@ fn last_index(cluster: &Cluster) -> u64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn logs_are_kept_until_every_follower_has_them() {
     let mut cluster = start(3).await;
-    cluster.raise_version(ClusterVersion::CATALOG).await;
     fill(&cluster).await;
     wait_for_purge(&cluster, last_index(&cluster)).await;
     let absent = cluster.leader(R).await % 3 + 1;
@@ -63,7 +62,6 @@ async fn logs_are_kept_until_every_follower_has_them() {
         cluster.wait_for("the rows are flushed", flushed).await;
     }
     cluster.start_node(absent).await;
-    cluster.raise_version(ClusterVersion::CATALOG).await;
     wait_for_purge(&cluster, last_index(&cluster)).await;
     assert_eq!(cluster.net.snapshots.load(Ordering::Relaxed), snapshots);
     cluster.assert_replicas_agree("k").await;
@@ -141,7 +139,6 @@ async fn values_that_were_deleted_after_the_last_survey_free_their_space_after_a
     let collect_interval = Duration::from_secs(3600);
     let mut cluster = Cluster::start(1, StoreTuning { collect_interval, ..tuning() }).await;
     let version = cluster.seed(&[("", "")]).await[0].epoch.version;
-    cluster.raise_version(ClusterVersion::LARGE_RANGES).await;
     let size = |cluster: &Cluster| cluster.store(1).ctx.data.live_size(&KeyRange::all());
     fill(&cluster).await;
     cluster.wait_for("the rows are flushed", || size(&cluster) > 150_000).await;

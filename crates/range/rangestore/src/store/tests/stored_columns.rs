@@ -11,7 +11,7 @@ use isotherm_proto::internal::ColumnState;
 use isotherm_query::Part;
 use isotherm_storage::StoredChunk;
 use isotherm_types::request::Write;
-use isotherm_types::{ClusterVersion, KeyRange, NodeId, RangeId};
+use isotherm_types::{KeyRange, NodeId, RangeId};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,15 +29,9 @@ fn tuning() -> StoreTuning {
 }
 
 /// Node 1 leads a range of 400 rows on the `members`, and has answered one total.
-async fn queried(
-    nodes: u64,
-    members: &[u64],
-    tuning: StoreTuning,
-    version: ClusterVersion,
-) -> (Cluster, Rows) {
+async fn queried(nodes: u64, members: &[u64], tuning: StoreTuning) -> (Cluster, Rows) {
     let (cluster, mut rows) = (Cluster::start(nodes, tuning).await, Rows::new());
     cluster.seed_on(members, &[("", "")], 1).await;
-    cluster.raise_version(version).await;
     cluster.lead(R, 1).await;
     write(&cluster, &mut rows, 0..400, 1).await;
     settle(&cluster).await;
@@ -46,7 +40,7 @@ async fn queried(
 }
 
 async fn stored(nodes: u64, members: &[u64], tuning: StoreTuning) -> (Cluster, Rows) {
-    let (cluster, rows) = queried(nodes, members, tuning, ClusterVersion::STORED_COLUMNS).await;
+    let (cluster, rows) = queried(nodes, members, tuning).await;
     wait_for_answers(&cluster, R, ColumnState::Stored, members).await;
     (cluster, rows)
 }
@@ -132,14 +126,14 @@ async fn only_replica_moves_once_its_learner_has_stored_columns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_stored_below_the_version_and_then_a_dead_node_delays_no_other() {
-    let before = ClusterVersion(ClusterVersion::STORED_COLUMNS.0 - 1);
-    let (mut cluster, _) = queried(3, ALL, tuning(), before).await;
-    tokio::time::sleep(cluster.tuning.round_interval() * 6).await;
-    assert!((1..=3).all(|node| chunks(&cluster, node).is_empty()));
-    assert!(cluster.store(3).replica(R).unwrap().wanted_columns().is_empty());
+async fn dead_node_delays_the_columns_of_no_other() {
+    let (mut cluster, mut rows) = (Cluster::start(3, tuning()).await, Rows::new());
+    cluster.seed(&[("", "")]).await;
+    cluster.lead(R, 1).await;
+    write(&cluster, &mut rows, 0..400, 1).await;
+    settle(&cluster).await;
     cluster.stop_node(2).await;
-    cluster.raise_version(ClusterVersion::STORED_COLUMNS).await;
+    assert_eq!(disk_rows(&cluster, "", &rows).await, 0);
     wait_for_answers(&cluster, R, ColumnState::Stored, &[1, 3]).await;
     cluster.stop().await;
 }

@@ -10,7 +10,7 @@ use isotherm_rangestate::ops::{Add, Get, Op, Put, Value};
 use isotherm_rangestate::txn::{Outcome, Position, StepReply, TxnOp, TxnStep};
 use isotherm_storage::Row;
 use isotherm_types::request::Write;
-use isotherm_types::{ClusterVersion, Expiry, Fault, KeyRange, RangeId, ReplicaId};
+use isotherm_types::{Expiry, Fault, KeyRange, RangeId, ReplicaId};
 use isotherm_values::{ValueOp, ValueResult};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -28,7 +28,6 @@ async fn start(nodes: u64) -> Cluster {
     };
     let cluster = Cluster::start(nodes, tuning).await;
     cluster.seed_on(&[1], &[("", "")], 1).await;
-    cluster.raise_version(ClusterVersion::TRANSACTIONS).await;
     cluster.write(vec![put("k", "10")]).await;
     cluster
 }
@@ -271,7 +270,6 @@ async fn intent_survives_a_split_a_merge_a_restart_a_snapshot_and_a_change_of_le
     assert_locked(&cluster, "a merge").await;
     cluster.stop_node(1).await;
     cluster.start_node(1).await;
-    cluster.raise_version(ClusterVersion::TRANSACTIONS).await;
     assert_locked(&cluster, "a restart").await;
     let learner = cluster.add_learner(R, 2).await;
     cluster.promote(R, learner, ReplicaId(0)).await;
@@ -324,7 +322,6 @@ async fn range_that_remembers_too_much_accepts_transactions_again_without_a_plai
     let tuning = StoreTuning { session_results_max: 1, ..StoreTuning::default() };
     let cluster = Cluster::start(1, tuning).await;
     cluster.seed_on(&[1], &[("", "")], 1).await;
-    cluster.raise_version(ClusterVersion::TRANSACTIONS).await;
     let commit = TxnStep::Commit {
         attempt: attempt(1),
         request: cluster.write_id(),
@@ -346,7 +343,6 @@ async fn ranges_with_the_most_intents_get_no_more_while_the_node_is_over_its_bud
     let tuning = StoreTuning { intent_memory_bytes: 2 << 20, ..StoreTuning::default() };
     let cluster = Cluster::start(1, tuning).await;
     cluster.seed_on(&[1], &[("", "m"), ("m", "x"), ("x", "")], 1).await;
-    cluster.raise_version(ClusterVersion::TRANSACTIONS).await;
     let admits = async |number, key: &str, bytes| {
         let reply = send(&cluster, prepare(number, put(key, &"v".repeat(bytes)))).await;
         cluster.store(1).unfinished_transactions();
@@ -373,7 +369,6 @@ async fn ranges_with_the_most_intents_get_no_more_while_the_node_is_over_its_bud
 async fn repetition_gets_the_value_that_it_deleted_after_a_split_and_from_a_new_leader() {
     let cluster = Cluster::start(3, StoreTuning::default()).await;
     cluster.seed(&[("", "")]).await;
-    cluster.raise_version(ClusterVersion::TRANSACTIONS).await;
     let large = "v".repeat(100_000);
     cluster.write(vec![put("k", &large), put("l", &large)]).await;
     let take =

@@ -1,17 +1,14 @@
-//! Tests of range versions. The limits of newer versions are also tested with the older version, which must
-//! show the problem that the limit prevents.
+//! Tests of range versions, and of the limits that they have brought.
 
-use crate::context::{RangeError, StoreTuning, TimestampSource};
+use crate::context::{RangeError, TimestampSource};
 use crate::replica::elect;
 use crate::testing::{Cluster, put, value};
 use bytes::Bytes;
 use isotherm_rangestate::command::{OpResult, TooLarge, WriteRequest};
-use isotherm_rangestate::ops::{Op, Value};
 use isotherm_types::request::Write;
 use isotherm_types::{
     ClusterVersion, Fault, Key, KeyRange, NodeId, REQUEST_SEQ, RangeId, SessionId, WriteId,
 };
-use isotherm_values::{ValueOp, ValueResult};
 use std::time::{Duration, Instant};
 
 const R: RangeId = RangeId(1);
@@ -20,11 +17,8 @@ const FIRST: ClusterVersion = ClusterVersion::FIRST;
 const CURRENT: ClusterVersion = ClusterVersion::CURRENT;
 
 async fn cluster_at(version: ClusterVersion) -> Cluster {
-    let cluster = Cluster::start(3, StoreTuning::default()).await;
+    let cluster = Cluster::start_at(3, version).await;
     cluster.seed(&[("", "")]).await;
-    if version > FIRST {
-        cluster.raise_version(version).await;
-    }
     cluster
 }
 
@@ -93,18 +87,6 @@ async fn failed_cas_with_too_large_response_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn first_version_returns_oversized_responses_to_failed_cas() {
-    let cluster = cluster_at(FIRST).await;
-    cluster.write(vec![put_bytes("k", MIB)]).await;
-    let id = cluster.write_id();
-    let results = attempt(&cluster, id, vec![failed_cas("k"); 17]).await.unwrap();
-    assert_eq!(response_bytes(&results), 17 * MIB);
-    let again = attempt(&cluster, id, vec![failed_cas("k"); 17]).await.unwrap();
-    assert_eq!(response_bytes(&again), 17 * MIB, "the remembered response is as large");
-    cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retry_of_failed_cas_returns_no_large_value() {
     let cluster = cluster_at(CURRENT).await;
     cluster.write(vec![put_bytes("k", MIB)]).await;
@@ -163,51 +145,39 @@ async fn conditional_removal_deletes_only_the_matching_value() {
     cluster.stop().await;
 }
 
-/// An operation that replicas of the older version do not know is not proposed, and other writes that are
-/// queued with it are not affected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn conditional_removal_is_refused_by_older_range_version() {
-    let cluster = cluster_at(ClusterVersion::BOUNDED_WRITES).await;
-    cluster.write(vec![put("k", "v")]).await;
-    for i in 0..50 {
-        let refused = attempt(&cluster, cluster.write_id(), vec![cas_remove("k", Some("v"))]);
-        let taken = attempt(&cluster, cluster.write_id(), vec![put(&format!("n{i:02}"), "v")]);
-        let (refused, taken) = tokio::join!(refused, taken);
-        let why = refused.unwrap_err();
-        assert!(matches!(&why, RangeError::NeedsUpgrade(why) if why.contains("finalize")), "{why}");
-        assert_eq!(taken.unwrap(), [OpResult::Put]);
+async fn old_range_takes_no_write_until_the_cluster_version_lets_its_first_one_raise_it() {
+    for version in [FIRST, ClusterVersion(ClusterVersion::OLDEST.0 - 1)] {
+        let cluster = cluster_at(version).await;
+        let refused = attempt(&cluster, cluster.write_id(), vec![put("k", "old")]).await;
+        let says_why =
+            matches!(&refused, Err(RangeError::Unavailable(why)) if why.contains("upgrade status"));
+        assert!(says_why, "{refused:?}");
+        assert_eq!(cluster.get("k").await, None);
+        let follower = cluster.leader(R).await % 3 + 1;
+        let redirected =
+            cluster.write_to(follower, cluster.write_id(), vec![put("k", "old")]).await;
+        assert!(matches!(redirected, Err(RangeError::NotLeader { .. })), "{redirected:?}");
+
+        cluster.stores().for_each(|(_, store)| store.set_cluster_version(ClusterVersion::OLDEST));
+        let taken = attempt(&cluster, cluster.write_id(), vec![put("k", "new")]).await;
+        assert_eq!(taken, Ok(vec![OpResult::Put]));
+        let leader = cluster.store(cluster.leader(R).await).replica(R).unwrap().version();
+        assert_eq!(leader, ClusterVersion::OLDEST);
+        cluster.assert_replicas_agree("k").await;
+        cluster.stop().await;
     }
-    // The cluster version supports the operation, but the range was not raised yet: the error says to try
-    // again.
-    let leader = cluster.leader(R).await;
-    cluster.store(leader).set_cluster_version(CURRENT);
-    let until = Instant::now() + Duration::from_secs(20);
-    loop {
-        match attempt(&cluster, cluster.write_id(), vec![cas_remove("k", Some("v"))]).await {
-            Ok(_) => break,
-            Err(error) => assert!(matches!(error, RangeError::Busy { .. }), "{error}"),
-        }
-        assert!(Instant::now() < until, "the range was not raised in time");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    assert_eq!(cluster.get("k").await, None);
-    cluster.stop().await;
 }
 
-#[tokio::test]
-async fn bounded_increment_is_refused_by_older_range_version() {
-    let cluster = Cluster::start(1, StoreTuning::default()).await;
-    cluster.seed(&[("", "")]).await;
-    cluster.raise_version(ClusterVersion::VALUE_OPS).await;
-    let on_n = |op: ValueOp| vec![Op::Value(Value { key: "n".into(), op: Box::new(op) })];
-    let add = on_n(ValueOp::Add { by: 2, min: None, max: Some(3), expiry: None });
-    cluster.write_as(cluster.write_id(), on_n(ValueOp::Incr(1))).await;
-    let request = WriteRequest::new(cluster.write_id(), add.clone());
-    let why = cluster.store(1).write(R, 1, request, Duration::from_secs(20)).await.unwrap_err();
-    assert!(matches!(&why, RangeError::NeedsUpgrade(why) if why.contains("finalize")), "{why}");
-    cluster.raise_version(ClusterVersion::BOUNDED_INCREMENTS).await;
-    let results = cluster.write_as(cluster.write_id(), add).await.results;
-    assert_eq!(results, [OpResult::Value(Box::new(ValueResult::Integer(3)))]);
+/// A frozen range refuses the entry that raises it, so its merge must be able to end without a write.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn old_ranges_are_merged_and_then_raised() {
+    let cluster = Cluster::start_at(3, FIRST).await;
+    cluster.seed(&[("", "m"), ("m", "")]).await;
+    cluster.merge("a").await;
+    cluster.raise_version(ClusterVersion::OLDEST).await;
+    cluster.write(vec![put("a", "1"), put("z", "2")]).await;
+    cluster.assert_replicas_agree("z").await;
     cluster.stop().await;
 }
 
@@ -354,11 +324,8 @@ async fn unsupported_cluster_version_is_ignored() {
 /// A new leader has not applied a split yet that its predecessor committed. It accepts a write for a key of
 /// the child, gets its timestamp, applies the split, and continues with the write. Returns the response to
 /// the write.
-async fn write_across_an_inherited_split(
-    version: ClusterVersion,
-    without_check: bool,
-) -> Result<Vec<OpResult>, RangeError> {
-    let cluster = cluster_at(version).await;
+async fn write_across_an_inherited_split(without_check: bool) -> Result<Vec<OpResult>, RangeError> {
+    let cluster = cluster_at(CURRENT).await;
     cluster.write(vec![put("z", "old")]).await;
     let first = cluster.leader(R).await;
     let next = (1..=3).find(|node| *node != first).unwrap();
@@ -398,15 +365,9 @@ async fn write_across_an_inherited_split(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_checked_before_inherited_split_is_refused() {
-    let checked = write_across_an_inherited_split(FIRST, false).await;
+    let checked = write_across_an_inherited_split(false).await;
     assert!(matches!(checked, Err(RangeError::EpochMismatch { .. })), "{checked:?}");
     // Without that check, a second one at apply refuses keys outside of the range.
-    let applied = write_across_an_inherited_split(CURRENT, true).await;
+    let applied = write_across_an_inherited_split(true).await;
     assert!(matches!(applied, Err(RangeError::EpochMismatch { .. })), "{applied:?}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_version_checks_parent_accepts_write_of_child() {
-    let response = write_across_an_inherited_split(FIRST, true).await;
-    assert_eq!(response, Ok(vec![OpResult::Put]));
 }
