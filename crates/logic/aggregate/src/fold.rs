@@ -13,10 +13,12 @@ use isotherm_types::{Timestamp, ValueKind};
 /// Neighbours of one group are added at once if there are so many on average.
 const RUN_MIN: usize = 8;
 
-/// Whether a cell has a value, but no `number` that can be added.
+/// Whether a cell has a value, but no `number` that can be added. As in SQL, empty text stands for a missing number.
 #[inline]
 pub(crate) fn is_unusable(cell: Cell<'_>, number: Option<&Number>) -> bool {
-    !number.is_some_and(Number::is_summable) && !matches!(cell, Cell::Missing | Cell::Json(b"null"))
+    !number.is_some_and(Number::is_summable)
+        && !matches!(cell, Cell::Missing | Cell::Json(b"null"))
+        && !cell.is_empty_text()
 }
 
 /// Folds rows into a [`Partial`], one after the other. After an error it is of no use.
@@ -160,11 +162,9 @@ impl<'q> Fold<'q> {
         let (source, Needs { distinct, squares, quantiles, .. }) = (&self.query.source, self.needs);
         let is_plain = !(distinct || squares || quantiles || self.query.needs_integers);
         let (column, is_direct) = (&*batch.columns[reader.column], reader.is_direct(batch));
-        // The loop takes empty text for null.
-        let suits_loop =
-            is_plain && is_direct && (reader.input.is_tried || !column.has_empty_text());
         if let Column::Integers(column) | Column::Quoted(column) = column
-            && suits_loop
+            && is_plain
+            && is_direct
             && let Some(places) = decimal_places(column, source)
         {
             self.add_integers(&groups, &Integers::of(column, rows.selection()), places);

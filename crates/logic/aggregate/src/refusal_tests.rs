@@ -33,7 +33,15 @@ fn total(value: &str, filter: &str, group_by: &str, rows: &[&str]) -> String {
 
 #[test]
 fn number_in_quotes_is_added_and_only_a_missing_one_is_skipped() {
-    let rows = [r#"{"a":100}"#, r#"{"a":"12.50"}"#, r#"{"a":50}"#, r#"{"a":null}"#, "{}", "note"];
+    let rows = [
+        r#"{"a":100}"#,
+        r#"{"a":"12.50"}"#,
+        r#"{"a":50}"#,
+        r#"{"a":null}"#,
+        r#"{"a":""}"#,
+        "{}",
+        "note",
+    ];
     for value in ["json:a", "json-f64:a", "try:json:a"] {
         assert_eq!(total(value, "", "", &rows), "162.5", "{value}");
     }
@@ -59,7 +67,6 @@ fn value_that_cannot_be_added_is_an_error_that_names_its_key_and_the_way_out() {
     let json = r#"{"a":1}"#;
     for (value, good, odd, expected) in [
         ("json:a", json, r#"{"a":"1,300"}"#, r#"has "1,300" in json:a, which is not a number"#),
-        ("json:a", json, r#"{"a":""}"#, r#"has "" in json:a"#),
         ("json:a", json, r#"{"a":true}"#, "has true in json:a"),
         ("json:a", json, r#"{"a":[1]}"#, "has [1] in json:a"),
         ("json:a", json, r#"{"a":1e400}"#, "not within the range"),
@@ -70,7 +77,6 @@ fn value_that_cannot_be_added_is_an_error_that_names_its_key_and_the_way_out() {
         ("field:a", "a=1", "a=x", r#"has "x" in field:a"#),
         ("field:a", "a=1", json, "reads only hashes"),
         ("text", "1", "n/a", r#"has the value "n/a""#),
-        ("text", "1", "", r#"has the value """#),
         ("text", "1", "a=1", "is a hash"),
         ("i64", "1", "1.5", "not a whole number"),
         ("f64", "1", "NaN", "not a number"),
@@ -83,6 +89,7 @@ fn value_that_cannot_be_added_is_an_error_that_names_its_key_and_the_way_out() {
         assert_eq!(total(&tried, "", "", &rows), "2", "{value} of {odd}");
         assert_eq!(total(value, "key != 'k1'", "", &rows), "2", "{value} of {odd}");
     }
+    assert_eq!(total("text", "value != 2", "", &["1", "", "1"]), "2");
     assert!(total("", "", "json:a", &[json, "{"]).contains("\"k1\" has no valid JSON"));
 }
 
@@ -96,7 +103,8 @@ fn condition_converts_its_sides_or_fails() {
         ("json:year != 2025", "2"),
         ("2025 < json:year", "2"),
         ("json:year = '2026'", "2"),
-        ("json:zip = '01067'", "1"),
+        ("json:zip = '01067'", r#"the key "k1" has 1067"#),
+        ("json:zip != '02000'", "2"),
         ("json:late = true", "2"),
         ("json:a < json:b", "1"),
         ("json:to != null", "1"),

@@ -96,7 +96,11 @@ impl<'a> Scalar<'a> {
         }
     }
 
-    /// Returns the order. `None`: a field is null, so the comparison is false.
+    fn is_empty_text(&self) -> bool {
+        self.text().is_some_and(<[u8]>::is_empty)
+    }
+
+    /// Returns the order. `None`: a field is null, or is empty beside a number or a boolean, so the comparison is false.
     pub fn compare(
         &self,
         other: &Scalar<'_>,
@@ -106,10 +110,17 @@ impl<'a> Scalar<'a> {
             (Self::Null, Scalar::Null) => Some(Ordering::Equal),
             (_, Scalar::Null) if manner.has_literal => Some(Ordering::Greater),
             (Self::Null, _) | (_, Scalar::Null) => return Ok(None),
+            (_, Scalar::Number(..) | Scalar::Bool(_)) if self.is_empty_text() => return Ok(None),
+            (Self::Number(..) | Self::Bool(_), _)
+                if other.is_empty_text() && !manner.has_literal =>
+            {
+                return Ok(None);
+            }
             (Self::Number(..), Scalar::Text(text)) if manner.has_literal && manner.is_equality => {
-                // Neither `007` nor `N/A` is the spelling of any number.
+                // `N/A` is unequal to every number, but `007` may or may not mean 7.
                 let is_number = matches!(Cell::Plain(text).value(), Value::Number(_));
-                if is_number { self.converted(other) } else { Some(Ordering::Less) }
+                let order = self.converted(other).unwrap_or(Ordering::Less);
+                (is_number || order.is_ne()).then_some(order)
             }
             _ => match self.text().zip(other.text()) {
                 Some((own, text)) if manner.has_literal => Some(own.cmp(text)),

@@ -133,11 +133,6 @@ impl Column {
         }
     }
 
-    /// Whether any cell is text without a character.
-    pub fn has_empty_text(&self) -> bool {
-        self.traits().has_empty_text
-    }
-
     /// How many of its rows have the field, beside the `hidden` ones.
     pub(crate) fn rows_with_field(&self, hidden: &[u16]) -> u64 {
         let count = |lacks: &dyn Fn(usize) -> bool| {
