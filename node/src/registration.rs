@@ -172,7 +172,7 @@ impl Registrar {
                 Err(error) if is_final(&error) && error.0.message.contains("is too new") => {
                     let (why, release) = (&error.0.message, ClusterVersion::OLDEST_RELEASE);
                     return Err(NodeError::Refused(format!(
-                        "{why}. The step before this software is {release}"
+                        "{why}. Finalize with {release} before you start this software"
                     )));
                 }
                 Err(error) if is_final(&error) || error.code() == Code::Invalid => {

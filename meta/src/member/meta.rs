@@ -304,8 +304,8 @@ impl Meta {
         let (since, version) = (command.since(), self.state().version());
         if since > version && !matches!(command, Command::RaiseVersion { .. }) {
             let why = format!(
-                "this needs cluster version {since}, and the cluster is at {version}: finish the \
-                 upgrade with `isotherm upgrade finalize`"
+                "this needs cluster version {since}, and the cluster is at {version}: `isotherm upgrade status` shows what \
+                 is missing for `isotherm upgrade finalize`"
             );
             return Err(RequestError::new(Reason::Condition, why));
         }

@@ -3,7 +3,7 @@
 
 use super::fixtures::{FOUNDING, beat, bootstrapped, member, register, start};
 use super::test_member::{TestMember, eventually};
-use crate::state::{Command, NodeDetails};
+use crate::state::{Command, NodeDetails, NodeIntent, Reply};
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_types::{ClusterId, ClusterVersion, KeyRange, NodeId, RaftTiming};
@@ -80,6 +80,28 @@ async fn older_cluster_raises_itself_once_all_have_reported_and_only_to_the_olde
     assert_eq!(member.state().version(), OLDEST);
     assert_eq!(settings(), before);
     assert_eq!(member.state().catalog().text("user.shop"), "isotherm:limited/shop?");
+    member.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_cluster_does_not_wait_for_a_lost_node_that_is_being_decommissioned() {
+    let dir = tempfile::tempdir().unwrap();
+    let (member, mut nodes) = old_cluster(dir.path()).await;
+    let meta = &member.parts.meta;
+    let details = NodeDetails { address: "node:4".into(), ..NodeDetails::default() };
+    let joined = meta.propose(Command::RegisterNode { node: None, details }, None).await.unwrap();
+    let Reply::Node { id, incarnation } = joined else { panic!("{joined:?}") };
+    let (node, intent) = (NodeId(nodes[2].node_id), NodeIntent::Decommissioning);
+    (nodes[2].node_id, nodes[2].incarnation) = (id.get(), incarnation.get());
+    assert_eq!(meta.propose(Command::SetIntent { node, intent }, None).await.unwrap(), Reply::Done);
+    eventually("the raise", || {
+        for node in &nodes {
+            member.service.heartbeat(beat_of(node, OLDEST.0)).unwrap();
+        }
+        member.state().version() == OLDEST
+    })
+    .await;
+    assert_eq!(member.state().intent(node), intent, "it still has its replica");
     member.close().await;
 }
 

@@ -5,8 +5,8 @@ use crate::member::{MemberClient, Meta, unexpected};
 use crate::registry::{DOWN_AFTER, Registry};
 use crate::request_error::{Reason, RequestError};
 use crate::state::{Command, NodeIntent, Reply};
-use isotherm_types::ClusterVersion;
 use isotherm_types::limits::{self, LABEL_BYTES_MAX};
+use isotherm_types::{ClusterVersion, NodeId};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -89,7 +89,8 @@ impl Upgrader {
     pub(crate) async fn raise_to_oldest(&self, term: u64) {
         let (to, mut logged) = (ClusterVersion::OLDEST, Vec::new());
         while self.meta.state().version() < to {
-            let survey = self.survey().await;
+            let mut survey = self.survey().await;
+            survey.processes.retain(|process| !self.is_given_up(process));
             // Replicas that are behind do not count: one entry raises a range by any number of versions.
             let unfit = survey.unfit_processes();
             if unfit.is_empty() {
@@ -106,6 +107,13 @@ impl Upgrader {
             }
             tokio::time::sleep(SURVEY_PAUSE).await;
         }
+    }
+
+    /// Whether `process` is a node that the operator is decommissioning. If it had the quorum of a range, that ends only
+    /// with a recovery, which needs the raise.
+    fn is_given_up(&self, process: &Process) -> bool {
+        process.kind == ProcessKind::Node
+            && self.meta.state().intent(NodeId(process.id)) == NodeIntent::Decommissioning
     }
 
     /// Raises the version. `starts`: the number of node starts when the caller chose `to`. Refused if a node has started
