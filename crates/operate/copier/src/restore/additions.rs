@@ -137,7 +137,7 @@ pub async fn choose(
         // A table that is altered while the rows are written stays so.
         saved.retain(|name, _| !is_table(name) || !current.contains_key(name));
     }
-    settings::check(client, &saved).await?;
+    settings::check(&current, &saved)?;
     Ok((saved, Additions { tables, revoked }))
 }
 

@@ -11,11 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub type Settings = BTreeMap<String, String>;
 
-/// Fails if this client may not change settings, or if the users, revocations or audited prefixes do not fit into the
-/// cluster.
-pub async fn check(client: &Client, saved: &Settings) -> Result<(), RestoreError> {
-    let current = current(client).await?;
-    check_limits(&current, &changes(&current, saved))
+/// Fails if the users, revocations or audited prefixes do not fit beside the `current` ones.
+pub fn check(current: &Settings, saved: &Settings) -> Result<(), RestoreError> {
+    check_limits(current, &changes(current, saved))
         .map_err(|why| RestoreError::SettingsTooLarge { why })
 }
 
