@@ -99,9 +99,10 @@ impl From<RestoreError> for Failure {
                 CONDITION,
                 format!("{error}: use a certificate with another name, or add --no-revocations"),
             ),
-            RestoreError::NoLongerRevoked(_) => {
-                Self::new(CONDITION, format!("{error}: revoke it again, or add --no-revocations"))
-            }
+            RestoreError::RevokesInUse(_) => with_note(
+                Self::new(CONDITION, error),
+                "`isotherm backup show` lists them. Revoke them with `isotherm cert revoke`, or add --no-revocations.",
+            ),
             RestoreError::SettingsTooLarge { .. } => {
                 let why = format!(
                     "{error}: remove entries from the cluster, or restore with --no-revocations and without --settings"

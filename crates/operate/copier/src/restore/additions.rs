@@ -1,6 +1,7 @@
 //! What a restore adds to the cluster even without the other settings: the declared tables of its rows, and the revoked
 //! certificates. Without the first, statements do not find the rows. Without the second, a lost certificate reads them.
 
+use super::empty::is_empty;
 use super::error::RestoreError;
 use super::options::RestoreOptions;
 use super::settings::{self, Settings};
@@ -130,9 +131,11 @@ pub async fn choose(
         return Err(RestoreError::RevokesItself(own.name.to_string()));
     }
     if !options.settings {
-        // To revoke such a name again could lock out a running service.
-        if let Some(first) = revoked.first().filter(|_| is_origin) {
-            return Err(RestoreError::NoLongerRevoked(first.clone()));
+        // In a cluster that is in use, the name can be that of a running service.
+        if let Some(first) = revoked.first()
+            && (is_origin || !is_empty(client, &KeyRange::all()).await?)
+        {
+            return Err(RestoreError::RevokesInUse(first.clone()));
         }
         // A table that is altered while the rows are written stays so.
         saved.retain(|name, _| !is_table(name) || !current.contains_key(name));

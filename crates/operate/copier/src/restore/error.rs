@@ -91,11 +91,11 @@ pub enum RestoreError {
         "nothing was restored, because the backup has revoked the name {0}, which your certificate has"
     )]
     RevokesItself(String),
-    /// The cluster that the backup was made of has since let this name back in, and perhaps others.
+    /// The backup has revoked this name, and perhaps others, which a cluster in use accepts.
     #[error(
-        "nothing was restored, because the backup has revoked the certificate {0}, which this cluster accepts again"
+        "nothing was restored, because the backup has revoked certificates such as {0}, which clients of this cluster may use"
     )]
-    NoLongerRevoked(String),
+    RevokesInUse(String),
     /// The users, revocations or audited prefixes do not fit into the cluster.
     #[error("nothing was restored, because {why}")]
     SettingsTooLarge {

@@ -10,6 +10,7 @@
 mod additions;
 mod chosen;
 mod contents;
+mod empty;
 mod error;
 mod event;
 mod expired;

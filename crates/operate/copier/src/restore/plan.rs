@@ -3,6 +3,7 @@
 
 use super::additions::{self, Additions, Choice, TablesOfRows};
 use super::chosen::ChosenBackup;
+use super::empty::is_empty;
 use super::error::RestoreError;
 use super::event::Warning;
 use super::options::{ExistingRows, RestoreOptions};
@@ -13,7 +14,7 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use isotherm_backup::{BackupError, Manifest, Place, Rows};
 use isotherm_client::aggregate::Digest;
-use isotherm_client::{Client, ErrorKind, ScanOptions, Write};
+use isotherm_client::{Client, ErrorKind, Write};
 use isotherm_task::blocking;
 use isotherm_types::settings::REDIS_PREFIXES;
 use isotherm_types::{Key, KeyRange, Timestamp, limits};
@@ -302,20 +303,4 @@ fn check_rows(
         return Err(BackupError::Damaged { name: place.to_string(), why }.into());
     }
     Ok(content)
-}
-
-async fn is_empty(client: &Client, span: &KeyRange) -> Result<bool, RestoreError> {
-    let options = ScanOptions {
-        span: span.clone(),
-        limit: Some(1),
-        keys_only: true,
-        ..ScanOptions::default()
-    };
-    let mut scan = client.scan(options);
-    while let Some(page) = scan.next_page().await? {
-        if !page.rows.is_empty() {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }

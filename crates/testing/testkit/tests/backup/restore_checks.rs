@@ -182,7 +182,7 @@ async fn restore_revokes_the_certificates_of_its_backup_or_is_refused() {
         f.edit_manifest("b", |manifest| manifest["settings"]["certificate.revoked"] = names.into());
     };
     revoke_in_backup("part");
-    assert_refused(&f, "b --overwrite", 5, "accepts again");
+    assert_refused(&f, "b --overwrite", 5, "such as part");
     f.ok("restore b --overwrite --yes --certs shop");
 
     // From here on, the backup is one of another cluster.
@@ -193,6 +193,8 @@ async fn restore_revokes_the_certificates_of_its_backup_or_is_refused() {
     f.ok("restore b --overwrite --yes --certs shop --no-tables --no-revocations");
     f.ok("restore b --overwrite --yes --no-revocations");
     revoke_in_backup("part");
+    assert_refused(&f, "b --into copy/ --no-tables", 5, "such as part");
+    f.ok("delete --all --yes");
     f.ends("restore b --overwrite --dry-run", 0, "revokes the certificates part.");
     assert_eq!(revoked(), "late");
     f.ok("restore b --overwrite --yes");
