@@ -27,6 +27,11 @@ pub fn restrict_data_dir(dir: &Path) {
     if group_bits(dir) != 0 {
         return;
     }
+    if group_bits(&dir.join("audit")) != 0 {
+        output::stderr_line(
+            "warning: a group cannot reach audit logs within a data directory: name another directory with --audit-dir",
+        );
+    }
     // The root of a volume can have another owner, and a subdirectory can be a link to another disk.
     let _ = restrict_dir(dir);
     let inner = entries.flatten().map(|entry| entry.path());

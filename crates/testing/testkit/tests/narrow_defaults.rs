@@ -100,6 +100,8 @@ async fn delete_erase_and_bench_look_at_the_rows_of_their_prefix_first() {
             ("erase --prefix org/acme/ --keep-rows --dry-run", 0, r#""has_rows":true"#),
             ("bench put --prefix org/", 5, "--overwrite"),
             ("bench sweep get --steps 2 --prefix ids/", 5, "ids/0123456789abcdef"),
+            ("table create events --key events/{id} --column units:bigint", 0, ""),
+            ("bench put --prefix events/test/", 5, "the table events"),
             ("bench put --prefix=", 2, "--overwrite"),
             ("bench aggregate --no-load --fn count --prefix org/", 0, ""),
             ("bench incr", 0, ""),
