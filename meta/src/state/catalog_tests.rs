@@ -94,6 +94,7 @@ fn declared_tables_and_their_indexes_need_a_version_of_their_own() {
     let of_table = r#"{"fn":"sum","value":"keys:\"t/{id}\" json:n"}"#;
     for (name, value, since) in [
         ("table.t", "any", ClusterVersion::DECLARED_TABLES),
+        ("table.t", r#"{"key":"t/{id}","columns":["at:timestamp"]}"#, ClusterVersion::LOCAL_TIMES),
         ("index.t", of_table, ClusterVersion::DECLARED_TABLES),
         ("index.t", INDEX, ClusterVersion::CATALOG),
     ] {

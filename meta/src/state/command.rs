@@ -122,6 +122,11 @@ impl Command {
             Self::Recovery(_) => ClusterVersion::RANGE_RECOVERY,
             Self::NoteClockLeads(_) => ClusterVersion::CONTAINMENT,
             Self::NoteLogPositions { .. } => ClusterVersion::NODE_LOGS,
+            Self::Catalog(CatalogCommand::Set { entry: Some(entry), .. })
+                if entry.has_local_times() =>
+            {
+                ClusterVersion::LOCAL_TIMES
+            }
             Self::Catalog(CatalogCommand::Set { name, .. }) if name.starts_with(Table::SETTING) => {
                 ClusterVersion::DECLARED_TABLES
             }

@@ -13,13 +13,13 @@ use isotherm_types::ValueKind;
 
 const SHOWN_CHARS_MAX: usize = 60;
 
-/// The types of `--type`. A number is never a `bigint`, because the next file can have 0.5.
+/// The types of `--type`. A number is never a `bigint`, because the next file can have 0.5. A time with an offset makes its column a `timestamptz`.
 const KINDS: [(Kind, ColumnType, &str); 6] = [
     (Kind::Text, ColumnType::Text, "text"),
     (Kind::Number, ColumnType::Numeric, "number"),
     (Kind::Boolean, ColumnType::Boolean, "boolean"),
     (Kind::Date, ColumnType::Date, "date"),
-    (Kind::Timestamp, ColumnType::Timestamptz, "timestamp"),
+    (Kind::Timestamp, ColumnType::Timestamp, "timestamp"),
     (Kind::Json, ColumnType::Json, "json"),
 ];
 
@@ -147,7 +147,11 @@ impl Declaration {
     pub fn survey(&self) -> Survey {
         let mut survey = Survey::default();
         for (column, _) in self.known.iter().flat_map(Table::columns) {
-            let kind = KINDS.iter().find(|own| own.1 == widened(column.kind));
+            let read_as = match column.kind {
+                ColumnType::Timestamptz => ColumnType::Timestamp,
+                other => widened(other),
+            };
+            let kind = KINDS.iter().find(|own| own.1 == read_as);
             kind.into_iter().for_each(|own| survey.declare(&column.name, own.0));
         }
         survey

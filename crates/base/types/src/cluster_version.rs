@@ -66,6 +66,8 @@ impl ClusterVersion {
     pub const ZSTANDARD: Self = Self::DECLARED_TABLES;
     /// Ranges remember a digest of each write with a request id, and refuse another write with that id.
     pub const WRITE_DIGESTS: Self = Self(13);
+    /// A declared column can have the type `timestamp`. Older nodes would ignore its table.
+    pub const LOCAL_TIMES: Self = Self::WRITE_DIGESTS;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(14);

@@ -17,6 +17,8 @@ pub enum ColumnType {
     Numeric,
     Boolean,
     Date,
+    /// What a clock showed, in a zone that the rows do not name.
+    Timestamp,
     Timestamptz,
     /// Objects and arrays.
     Json,
@@ -24,9 +26,9 @@ pub enum ColumnType {
 
 impl ColumnType {
     /// All types.
-    pub const ALL: [Self; 7] = {
-        use ColumnType::{Bigint, Boolean, Date, Json, Numeric, Text, Timestamptz};
-        [Text, Bigint, Numeric, Boolean, Date, Timestamptz, Json]
+    pub const ALL: [Self; 8] = {
+        use ColumnType::{Bigint, Boolean, Date, Json, Numeric, Text, Timestamp, Timestamptz};
+        [Text, Bigint, Numeric, Boolean, Date, Timestamp, Timestamptz, Json]
     };
 
     /// How a declaration spells it.
@@ -37,6 +39,7 @@ impl ColumnType {
             Self::Numeric => "numeric",
             Self::Boolean => "boolean",
             Self::Date => "date",
+            Self::Timestamp => "timestamp",
             Self::Timestamptz => "timestamptz",
             Self::Json => "json",
         }
@@ -51,7 +54,7 @@ impl ColumnType {
             // Unlike a cast, it does not take 5 for true.
             Self::Boolean => Op::And,
             Self::Date => Op::OnlyDate,
-            Self::Timestamptz => Op::CastTimestamp,
+            Self::Timestamp | Self::Timestamptz => Op::CastTimestamp,
             Self::Json => Op::OnlyJson,
         })
     }
@@ -62,7 +65,7 @@ impl ColumnType {
             (_, Value::Null) => true,
             (Self::Json, _) => cell.json() != Value::Invalid,
             // A comparison takes fewer spellings than the conversion does.
-            (Self::Timestamptz, value) => value.to_time().is_some(),
+            (Self::Timestamp | Self::Timestamptz, value) => value.to_time().is_some(),
             (_, value) => self.conversion().is_none_or(|op| op.apply(&[value]) != Value::Invalid),
         }
     }

@@ -21,6 +21,8 @@ enum Form {
     Json,
     BooleanInQuotes,
     Date,
+    /// Without an offset.
+    LocalTime,
     Time,
     NumberInQuotes,
     /// Such as `$1,200` or `13.03.2026`, which sort wrongly as text and fit no other type.
@@ -62,6 +64,11 @@ impl Form {
         match TextKind::of(text) {
             TextKind::Number(_) => Self::NumberInQuotes,
             TextKind::Time(time) if time.is_date() => Self::Date,
+            TextKind::Time(_)
+                if text.iter().skip(11).all(|byte| matches!(byte, b'0'..=b':' | b'.')) =>
+            {
+                Self::LocalTime
+            }
             TextKind::Time(_) => Self::Time,
             TextKind::FormattedDate | TextKind::FormattedNumber => Self::Formatted,
             // `+1.5` and `.5` are amounts rather than ids.
@@ -99,6 +106,10 @@ impl Seen {
         self.rows += 1;
         match self.named {
             Some(ColumnType::Text) => {}
+            // An offset proves that the times are instants.
+            Some(ColumnType::Timestamp) if Form::of(cell) == Some(Form::Time) => {
+                self.named = Some(ColumnType::Timestamptz);
+            }
             Some(kind) if self.misfit.is_none() && !kind.fits(cell) => {
                 self.misfit = Some(example(cell, place()));
             }
@@ -120,12 +131,13 @@ impl Seen {
 
     /// The values of an id only tell rows apart, so its numbers in quotes are text.
     fn proven(&self, is_id: bool) -> Result<ColumnType, Choice> {
-        use ColumnType::{Bigint, Boolean, Date, Json, Numeric, Text, Timestamptz};
-        let families: [(&[Form], ColumnType); 6] = [
+        use ColumnType::{Bigint, Boolean, Date, Json, Numeric, Text, Timestamp, Timestamptz};
+        let families: [(&[Form], ColumnType); 7] = [
             (&[Form::Integer], Bigint),
             (&[Form::Integer, Form::Fraction], Numeric),
             (&[Form::Date], Date),
-            (&[Form::Date, Form::Time], Timestamptz),
+            (&[Form::Date, Form::LocalTime], Timestamp),
+            (&[Form::Date, Form::LocalTime, Form::Time], Timestamptz),
             (&[Form::Boolean, Form::BooleanInQuotes], Boolean),
             (&[Form::Json], Json),
         ];

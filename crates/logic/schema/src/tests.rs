@@ -166,3 +166,26 @@ proptest! {
         prop_assert!(spans.iter().any(|span| span.contains(whole.as_bytes())));
     }
 }
+
+#[test]
+fn only_an_offset_proves_that_times_are_instants() {
+    use crate::{ColumnType, Fields};
+    for (times, named, expected) in [
+        (["2026-03-31 23:30:00", "2026-04-01"], None, ColumnType::Timestamp),
+        (["2026-03-31T23:30:00.5", "2026-04-01T10:00:00Z"], None, ColumnType::Timestamptz),
+        (
+            ["2026-03-31", "2026-04-01 10:00:00-05:00"],
+            Some("at:timestamp"),
+            ColumnType::Timestamptz,
+        ),
+        (["2026-03-31", "2026-04-01 10:00:00"], Some("at:timestamptz"), ColumnType::Timestamptz),
+    ] {
+        let mut fields = Fields::new(Vec::from_iter(named.map(|own| own.parse().expect(own))));
+        for time in times {
+            let row = format!(r#"{{"at":"{time}"}}"#);
+            fields.add(row.as_bytes(), ValueKind::String, String::new, |_, _| {});
+        }
+        let (columns, _) = fields.columns(None, |_, _| String::new()).expect("a type");
+        assert_eq!(columns[0].kind, expected, "{times:?}");
+    }
+}

@@ -221,7 +221,9 @@ impl<'g> Emitter<'g> {
             let is_declared = self.graph.declared_type(self.graph.node(*id)).is_some();
             let is_strict = match scalar {
                 // An equality would take a value of another type for unequal.
-                Some(Scalar::TimestampTz) => !op.comparison().is_some_and(Comparison::is_equality),
+                Some(Scalar::Timestamp | Scalar::TimestampTz) => {
+                    !op.comparison().is_some_and(Comparison::is_equality)
+                }
                 Some(Scalar::Int8 | Scalar::Json) => op == Op::IsNull,
                 Some(Scalar::Text) if is_declared => false,
                 // The others take a time of day for a date, or any number for a flag.

@@ -233,6 +233,7 @@ pub(crate) fn scalar_of(kind: ColumnType) -> Scalar {
         ColumnType::Numeric => Scalar::Numeric,
         ColumnType::Boolean => Scalar::Bool,
         ColumnType::Date => Scalar::Date,
+        ColumnType::Timestamp => Scalar::Timestamp,
         ColumnType::Timestamptz => Scalar::TimestampTz,
         ColumnType::Json => Scalar::Json,
     }

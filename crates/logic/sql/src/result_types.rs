@@ -2,6 +2,7 @@
 //!
 //! There every value has a type of its own. So a column has one only if declarations, casts and functions leave no choice.
 
+use crate::clock::Clock;
 use crate::graph::{Graph, Node, NodeId};
 use crate::kinds::scalar_of;
 use crate::stages::{Source, Stage, Work};
@@ -26,7 +27,13 @@ pub(crate) fn result_types(
         known.types.push(known.of_node(node));
     }
     let Some(Stage { work: Work::Select(block), .. }) = stages.last() else { return Vec::new() };
-    block.outputs.iter().map(|id| known.of(*id)).collect()
+    let of_output = |id: &NodeId| match known.of(*id)? {
+        own if own.scalar == Scalar::TimestampTz && graph.clock(*id) == Some(Clock::Plain) => {
+            Some(Type::from(Scalar::Timestamp))
+        }
+        own => Some(own),
+    };
+    block.outputs.iter().map(of_output).collect()
 }
 
 struct Known<'a> {
@@ -112,7 +119,11 @@ impl Known<'_> {
         use WindowFunction as W;
         Some(Type::from(match node {
             Node::Constant(value) => of_constant(value)?,
-            Node::Field(..) => scalar_of(self.graph.declared_type(node)?),
+            Node::Field(..) => match scalar_of(self.graph.declared_type(node)?) {
+                // The clock of a result tells the two apart.
+                Scalar::Timestamp => Scalar::TimestampTz,
+                other => other,
+            },
             Node::Key(_) | Node::Spelling(_) => Scalar::Text,
             Node::In(..) | Node::Among(..) => Scalar::Bool,
             Node::Clocked(inner, _) => return self.of(*inner),

@@ -2,7 +2,7 @@
 
 use isotherm_index::IndexDefinition;
 use isotherm_net::{Grant, Peer, Policy, Role, Token, TokenDigest, User};
-use isotherm_schema::Table;
+use isotherm_schema::{ColumnType, Table};
 use isotherm_types::{HistoryProtection, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, UNIX_EPOCH};
@@ -119,6 +119,13 @@ impl Entry {
     /// Whether it is an index that only has the rows of a declared table, which older nodes cannot build.
     pub fn is_index_of_table(&self) -> bool {
         matches!(self, Self::Index { value, .. } if isotherm_index::is_value_for_keys(value))
+    }
+
+    /// Whether it declares a column of type `timestamp`, which older nodes cannot parse.
+    pub fn has_local_times(&self) -> bool {
+        let Self::Table { declaration } = self else { return false };
+        let table = declaration.parse::<Table>();
+        table.is_ok_and(|table| table.columns().any(|(own, _)| own.kind == ColumnType::Timestamp))
     }
 
     /// This entry as the value of the setting `name`.

@@ -184,6 +184,7 @@ fn fits(value: &Value, kind: Type) -> bool {
         (Value::Time(time), Scalar::Date) => time.is_date(),
         // A local time is sent as text.
         (Value::Text(_), Scalar::Date) => value.to_time().is_some_and(|time| time.is_date()),
+        (Value::Time(_), Scalar::Timestamp) => true,
         (_, Scalar::Text | Scalar::Json | Scalar::Timestamp) => has_type(value, 'T'),
         (_, Scalar::Int8) => has_type(value, 'I'),
         (_, Scalar::Bool) => has_type(value, 'B'),

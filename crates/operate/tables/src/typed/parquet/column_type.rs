@@ -84,8 +84,11 @@ impl ColumnType {
             }
             (Self::Decimal { precision, scale }, Cell::Number(text)) => in_units(text, scale)
                 .is_some_and(|units| units.unsigned_abs() < 10_u128.pow(precision.unsigned_abs())),
-            (Self::Date | Self::Time { .. }, Cell::Text(text)) => parse_time(text)
-                .is_some_and(|(ns, own)| (own == self || own == Self::Date) && ns % 1000 == 0),
+            (Self::Date | Self::Time { .. }, Cell::Text(text)) => {
+                parse_time(text).is_some_and(|(ns, own)| {
+                    (self != Self::Date || own == Self::Date) && ns % 1000 == 0
+                })
+            }
             _ => false,
         }
     }
