@@ -111,6 +111,10 @@ impl<'t> Spelling<'t> {
         self.parts.iter().any(|part| is_name(part.0))
     }
 
+    pub fn has_zone(&self) -> bool {
+        self.format.iter().any(|byte| matches!(byte, b'z' | b'Z'))
+    }
+
     pub fn has_short_year(&self) -> bool {
         self.parts.iter().all(|part| is_name(part.0) || part.0.len() < 4)
     }

@@ -80,7 +80,8 @@ pub enum Stored<'t> {
     Text(&'t str),
     /// Valid JSON.
     Json(Cow<'t, [u8]>),
-    Time(Time),
+    /// ISO 8601.
+    Time(String),
 }
 
 pub struct TypedColumn {
@@ -320,11 +321,11 @@ impl TypedColumn {
         let mut spelling = Spelling::of(text).ok_or_else(|| self.no_date(text))?;
         let order = spelling.evident_order().or(order).ok_or_else(|| self.no_date(text))?;
         let time = spelling.read(order).ok_or_else(|| self.no_date(text))?;
-        let label = &self.label;
+        let (label, stored) = (&self.label, iso(time, spelling.has_zone()));
         if self.date_format.is_none() {
             self.date_format = spelling.format(order);
             let what = format!(
-                "dates such as {text:?}, which is stored as {time} (--type '{label}=text')"
+                "dates such as {text:?}, which is stored as {stored} (--type '{label}=text')"
             );
             sink.recognized_in(("dates", self.at), &what);
         }
@@ -336,7 +337,7 @@ impl TypedColumn {
             sink.warn(("century", self.at), line, text.as_bytes(), &why);
         }
         self.has_clock |= !time.is_date();
-        Ok(Stored::Time(time))
+        Ok(Stored::Time(stored))
     }
 
     fn formatted<'t>(
@@ -355,7 +356,7 @@ impl TypedColumn {
         };
         self.date_format.get_or_insert_with(|| format.text.clone());
         self.has_clock |= !time.is_date();
-        Ok(Stored::Time(time))
+        Ok(Stored::Time(iso(time, format.text.contains(['z', 'Z']))))
     }
 
     fn is_iso(&mut self, text: &str) -> bool {
@@ -380,6 +381,15 @@ impl TypedColumn {
             formats.iter().map(|it| format!("--date-format '{label}={it}'")).collect();
         format!("convert it with {}, {}", flags.join(" or "), self.as_text())
     }
+}
+
+/// A time keeps its `Z` only if the cell has named a zone. Otherwise a table would take it for an instant.
+fn iso(time: Time, has_zone: bool) -> String {
+    let mut text = time.to_string();
+    if !has_zone && text.ends_with('Z') {
+        text.pop();
+    }
+    text
 }
 
 fn null_flag(text: &str) -> String {

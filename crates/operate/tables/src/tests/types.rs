@@ -161,12 +161,11 @@ fn dates_in_a_proven_order_become_iso() {
     ] {
         expect_cells(&[], cell, "'2024-09-25'", "recognized");
     }
-    for cell in [
-        "9/25/2024 1:05 PM",
-        "25/Sep/2024:15:05:00 +0200",
-        "Wed Sep 25 13:05:00 UTC 2024",
-        "25-09-2024 13:05:00.000",
-    ] {
+    for cell in ["9/25/2024 1:05 PM", "25-09-2024 13:05:00.000"] {
+        expect_cells(&[], cell, "'2024-09-25T13:05:00'", "recognized");
+    }
+    expect_cells(&["a=%d/%m/%Y %H:%M"], "1/2/2024 13:05", "'2024-02-01T13:05:00'", "");
+    for cell in ["25/Sep/2024:15:05:00 +0200", "Wed Sep 25 13:05:00 UTC 2024"] {
         expect_cells(&[], cell, "'2024-09-25T13:05:00Z'", "recognized");
     }
 }
