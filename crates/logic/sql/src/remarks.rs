@@ -424,10 +424,18 @@ impl<'a> Reviewed<'a> {
                 if let Some(other) = remarks.example(subject, Topic::LastLayout)
                     && other != example =>
             {
-                format!(
-                    "{name} would be ordered by its bytes, which can be wrong for texts such as {value} and {}: {CASTS}",
+                // A word makes a field go by bytes, so its row is the odd one.
+                let (cause, beside) = match remarks.example(subject, Topic::Word) {
+                    Some(word) if word != example && word != other => {
+                        (Topic::Word, format!(" beside {}", quoted(word)))
+                    }
+                    _ => (topic, String::new()),
+                };
+                let why = format!(
+                    "{name} would be ordered by its bytes, which can be wrong for texts such as {value} and {}{beside}: {CASTS}",
                     quoted(other)
-                )
+                );
+                return Err(self.error(SqlState::DATATYPE_MISMATCH, why, subject, cause));
             }
             Topic::Word
                 if remarks.example(subject, Topic::Typed).is_some()
