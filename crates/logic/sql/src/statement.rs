@@ -127,7 +127,8 @@ impl Statement {
         }
         let keys = self.tables.iter().find(|keys| keys.declared.is_none())?;
         let (prefix, whole) = (keys.table.as_deref()?, keys.whole.clone()?);
-        let name = prefix.strip_suffix('/').unwrap_or(prefix);
+        let is_free = |name: &&str| self.context.tables.get(name).is_none();
+        let name = prefix.strip_suffix('/').filter(is_free).unwrap_or(prefix);
         let refusal = declared::missing_declaration(name, whole.start());
         Some((whole, refusal))
     }

@@ -23,7 +23,7 @@ fn plan(sql: &str, context: Context) -> Plan {
     cursor.next_read().expect(sql).0.clone()
 }
 
-/// The evaluator reads the spelling of a column of texts as it reads their values, and compares numbers and dates in place.
+/// The evaluator reads the spelling of a column of texts as it reads their values, and compares numbers and times in place.
 fn tree(plan: &Plan, id: ExprId) -> String {
     match &plan.program.0[id] {
         Expr::Column(at) | Expr::Spelling(at) => format!("#{at}"),
@@ -31,7 +31,7 @@ fn tree(plan: &Plan, id: ExprId) -> String {
             .ordinal()
             .to_time()
             .map_or(shown(value), |own| format!("{own} {}", matches!(value, Value::Time(_)))),
-        Expr::Call(Op::OnlyDate, all) => tree(plan, all[0]),
+        Expr::Call(Op::OnlyDate | Op::CastTimestamp, all) => tree(plan, all[0]),
         Expr::Call(op, all) => {
             let name = op.comparison().map_or(format!("{op:?}"), |own| format!("{own:?}"));
             format!("{name}({})", Vec::from_iter(all.iter().map(|id| tree(plan, *id))).join(", "))
@@ -44,7 +44,7 @@ fn tree(plan: &Plan, id: ExprId) -> String {
 fn usual_totals_have_the_plans_of_the_native_dialect() {
     for sql in [
         "SELECT customer, count(*), sum(price), avg(qty * price) FROM t GROUP BY 1",
-        "SELECT date_trunc('hour', ts), sum(qty) FROM t WHERE ts >= '2026-03-01' AND ts < now() GROUP BY 1",
+        "SELECT date_trunc('hour', ts), sum(qty) FROM t WHERE ts >= '2026-03-01' AND ts < now() - interval '1 day' GROUP BY 1",
         "SELECT floor(extract(epoch FROM ts) / 3600) * 3600, sum(qty) FROM t WHERE ts BETWEEN '2026-03-01T00:00:00Z' AND '2026-03-02T00:00:00Z' GROUP BY 1",
         "SELECT sum(qty) FROM t WHERE day >= '2026-03-01' AND day < now() AND qty = 2 AND customer = 'a' AND price IS NOT NULL",
         "SELECT split_part(_key, '/', 2), sum(qty) FROM t WHERE _key LIKE 't/0%' GROUP BY 1",

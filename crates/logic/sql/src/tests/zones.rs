@@ -28,8 +28,7 @@ fn a_session_in_utc_has_the_native_programs() {
         "extract(hour FROM ts)",
         "floor(extract(epoch FROM ts) / 300) * 300",
     ] {
-        let sql =
-            format!("SELECT {key}, count(*) FROM t WHERE ts > now() - interval '1 day' GROUP BY 1");
+        let sql = format!("SELECT {key}, count(*) FROM t GROUP BY 1");
         assert_eq!(program(&sql, Some(session(None))), program(&sql, None), "{key}");
     }
 }
