@@ -162,8 +162,7 @@ pub async fn cas(
         Format::Table => {
             if kind == ValueKind::Hash {
                 hash::warn(encoding, &bytes);
-            }
-            if let Some(current) = &outcome.current {
+            } else if let Some(current) = &outcome.current {
                 output::value(encoding, current)?;
             }
         }
