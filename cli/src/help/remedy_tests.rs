@@ -11,7 +11,6 @@ const SOURCES: &[&str] = &[
     "cli/src/command/local/without_meta.rs",
     "cli/src/command/recover/meta.rs",
     "cli/src/command/recover/ranges.rs",
-    "client/src/admin/members.rs",
     "client/src/connection.rs",
     "crates/operate/recovery/src/ranges/error.rs",
     "crates/operate/recovery/src/ranges/planner.rs",

@@ -25,27 +25,22 @@ fn without_background_work() -> StoreTuning {
     }
 }
 
-/// Flips one bit in every occurrence of `text` in the files in `dir` with the extension `kind`. Returns the
-/// number of occurrences.
-fn flip_bits(dir: &Path, kind: &str, text: &str) -> usize {
+/// Flips one bit in the first block of each table file in `dir` that has current rows. Returns the number of such files.
+fn flip_bits(dir: &Path) -> usize {
+    // Compression hides the rows, but not the property `rocksdb.column.family.name` and its value.
+    const OF_LIVE_ROWS: &[u8] = b"namelive";
     let mut flipped = 0;
     for entry in std::fs::read_dir(dir).unwrap().flatten() {
         let path = entry.path();
-        if path.extension().is_none_or(|e| e != kind) {
+        if path.extension().is_none_or(|e| e != "sst") {
             continue;
         }
         let mut bytes = std::fs::read(&path).unwrap();
-        let text = text.as_bytes();
-        let places: Vec<_> = (0..bytes.len().saturating_sub(text.len()))
-            .filter(|at| bytes[*at..].starts_with(text))
-            .collect();
-        for at in &places {
-            bytes[*at] ^= 1;
-        }
-        if !places.is_empty() {
+        if bytes.windows(OF_LIVE_ROWS.len()).any(|window| window == OF_LIVE_ROWS) {
+            bytes[20] ^= 1;
             std::fs::write(&path, bytes).unwrap();
+            flipped += 1;
         }
-        flipped += places.len();
     }
     flipped
 }
@@ -88,11 +83,7 @@ async fn with_intact_rows(of_leader: bool, below: bool) -> (Cluster, u64) {
 /// Restarts `node` with a flipped bit in its rows.
 async fn damage_rows(cluster: &mut Cluster, node: u64, of_leader: bool) {
     cluster.stop_node(node).await;
-    // Compression leaves only the first value of the block as it is.
-    assert!(
-        flip_bits(&cluster.path(node).join("data"), "sst", "value-00") > 0,
-        "the value is not in the files"
-    );
+    assert!(flip_bits(&cluster.path(node).join("data")) > 0, "the rows are not in the files");
     cluster.start_node(node).await;
     if of_leader {
         // Makes the damaged replica the leader again.
