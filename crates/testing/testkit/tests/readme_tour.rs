@@ -99,7 +99,8 @@ impl Sandbox {
 
     /// Runs a live command, and interrupts it after so many lines. The command `beside` runs once it has printed something.
     fn run_live(&self, command: &str, beside: &str, lines: usize) -> Output {
-        let mut shell = self.shell(&format!("exec timeout 60 {command}"));
+        // Without `--foreground`, timeout passes a signal on twice, and a second one ends a command at once.
+        let mut shell = self.shell(&format!("exec timeout --foreground 60 {command}"));
         let mut live = shell.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let (mut printed, mut text) = (BufReader::new(live.stdout.take().unwrap()), String::new());
         printed.read_line(&mut text).unwrap();
