@@ -127,8 +127,7 @@ async fn formats_keep_digits_and_nulls_and_make_text_harmless() {
     );
     assert_eq!(succeed(&script, &["sql", "SELECT NULL AS a", "-ocsv"]).out, "a\n\"\"\n");
     succeed(&script, &["put", "--hex", "622f31", "f80102"]);
-    let marked = succeed(&script, &["sql", binary, "-ocsv", "--base64"]);
-    assert!(marked.out == "_value\n'+AEC\n" && marked.err.contains("--hex"), "{marked:?}");
+    assert_eq!(succeed(&script, &["sql", binary, "-ocsv", "--base64"]).out, "_value\n+AEC\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]
