@@ -210,6 +210,15 @@ impl Lowering {
         }
         let rest = &steps[1..];
         if let Some(table) = table.filter(|_| is_named(&steps[0], "_value")) {
+            let is_field =
+                |id: &NodeId| matches!(self.graph.node(*id), Node::Field(_, Field::Path(..)));
+            // Otherwise a declared field would be text here, and sort by its bytes.
+            if let [only] = rest
+                && self.is_postgres()
+                && relation.columns_named(only).iter().any(is_field)
+            {
+                return self.read(relation, rest, written);
+            }
             // This spelling says that all rows may lack the field.
             self.scan(table).described.insert(field(rest));
         }
