@@ -163,7 +163,7 @@ impl Declaration {
             let own = KINDS.iter().find(|own| own.0 == kind)?;
             Some(Column { name: name.to_owned(), kind: own.1 })
         };
-        self.named = options.survey.named_types(options).filter_map(column).collect();
+        self.named = options.survey.named_types(&options.types).filter_map(column).collect();
         self.fields =
             Fields::new(self.known.as_ref().map_or(&self.named[..], Table::fields).to_vec());
     }

@@ -1,14 +1,14 @@
 //! The files of an import, which are read as one.
 
-use super::{folder, source};
+use super::folder::{self, shown};
+use super::source;
 use crate::args::Import;
 use crate::failure::Failure;
-use crate::text::{Encoding, escape_chars, is_control};
+use crate::text::Encoding;
 use isotherm_tables::{ColumnType, Line, Options, Sequence, Summary, Survey};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{self, Read, Seek};
-use std::path::Path;
 use std::sync::Arc;
 
 /// Most different warnings of several files that are shown.
@@ -56,10 +56,6 @@ pub struct Files {
     all: Vec<File>,
     /// What the keys of numbered rows begin with if they have no template.
     numbered_start: Vec<u8>,
-}
-
-pub fn shown(path: &Path) -> String {
-    escape_chars(&path.to_string_lossy(), is_control).into_owned()
 }
 
 /// Adds the columns of a further file. The survey has given each the same type in all files.

@@ -1,8 +1,8 @@
 //! Finds the files of the table that a folder has.
 
-use super::files::shown;
 use crate::failure::Failure;
 use crate::output;
+use crate::text::{escape_chars, is_control};
 use isotherm_tables::{Format, Partition};
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,6 +15,11 @@ const FILES_MAX: usize = 100_000;
 const DEPTH_MAX: usize = 16;
 /// The folders in which formats of tables log which of their files count.
 const LOGS: [(&str, &str); 2] = [("_delta_log", "Delta"), (".hoodie", "Hudi")];
+
+/// A path in a message.
+pub fn shown(path: &Path) -> String {
+    escape_chars(&path.to_string_lossy(), is_control).into_owned()
+}
 
 /// Refuses a folder of a table, or of one of its partitions, that keeps the files of removed rows.
 pub fn check_has_no_log(folder: &Path) -> io::Result<()> {

@@ -1,5 +1,6 @@
 //! Builds a key and a value from the cells of a row of CSV or TSV.
 
+use crate::cell::{Cell, Origin};
 use crate::evidence::Choice;
 use crate::fields::Fields;
 use crate::header::Layout;
@@ -8,7 +9,6 @@ use crate::numbers::Numbers;
 use crate::options::CellEncoding;
 use crate::record::Records;
 use crate::sink::{Parsed, Sink};
-use crate::typing::{Cell, Origin};
 
 /// The name in a survey of the column that has the whole value.
 const VALUE: &str = "";
@@ -121,10 +121,10 @@ impl<'a> Cells<'a> {
         }
         if let Some(survey) = &mut sink.survey {
             let id = survey.find_or_add(VALUE, false)?;
-            survey.add(id, cell, numbers, options);
+            options.add_to(survey, id, cell, numbers);
             return Ok(Vec::new());
         }
-        let number = cell.trimmed(options);
+        let number = options.trimmed(cell);
         let plain = numbers.read(number);
         if let Some(ways) = numbers.doubt(number, plain.is_some()) {
             let ways = format!("{ways}; `--thousands none` keeps it");

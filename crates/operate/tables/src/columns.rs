@@ -2,6 +2,7 @@
 
 use crate::message::{listed, quoted};
 use crate::options::Options;
+use crate::survey::folded;
 
 /// The end of an advice, for formats whose header can be a row.
 pub const NO_HEADER: &str = ", or use --no-header if this line is data";
@@ -23,11 +24,6 @@ pub struct Columns {
 /// Parses a column number, from 1, to a position, from 0.
 pub fn position_of(number: &str) -> Option<usize> {
     number.parse::<usize>().ok()?.checked_sub(1)
-}
-
-/// A name without letter case and without the marks between its words.
-pub fn folded(name: &str) -> String {
-    name.to_lowercase().replace(|c: char| c.is_whitespace() || matches!(c, '_' | '-'), "")
 }
 
 /// The columns that the user has selected for the key; none if the default applies.

@@ -1,12 +1,11 @@
 //! Counts what the cells of one column look like, and chooses its type from that.
 
+use crate::cell::{Cell, Origin};
 use crate::dates::{ORDERS, Order, Spelling, resembles_date};
 use crate::missing::is_placeholder;
 use crate::numbers::{Marks, Numbers, resembles_number};
-use crate::options::Options;
-use crate::trailer::total_in;
+use crate::total_names::total_in;
 use crate::type_flags::{DateFormat, Kind};
-use crate::typing::{Cell, Origin};
 use isotherm_plan::value::Time;
 use serde::de::IgnoredAny;
 use std::net::Ipv4Addr;
@@ -118,9 +117,9 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    pub fn add(&mut self, cell: Cell<'_>, numbers: &Numbers, options: &Options) {
+    pub fn add(&mut self, cell: Cell<'_>, numbers: &Numbers, formats: &[DateFormat]) {
         self.has_bare_cells |= cell.origin == Origin::Bare;
-        let text = cell.trimmed(options);
+        let text = cell.text;
         if self.is_text_for_good() || (cell.origin.is_text() && is_placeholder(text)) {
             return;
         }
@@ -129,16 +128,16 @@ impl Evidence {
             Origin::Number => {
                 self.numbers += 1;
                 self.add_digits(text);
-                self.add_format(text, true, &options.date_formats);
+                self.add_format(text, true, formats);
             }
             Origin::Boolean => self.booleans += 1,
             Origin::Time => self.iso_dates += 1,
             Origin::Json => self.json += 1,
             Origin::Binary | Origin::Null => self.add_word(text),
-            Origin::Bare | Origin::Quoted => self.add_text(text, numbers, &options.date_formats),
+            Origin::Bare | Origin::Quoted => self.add_text(text, numbers, formats),
             Origin::Text | Origin::Exact => {
                 self.texts += 1;
-                self.add_text(text, numbers, &options.date_formats);
+                self.add_text(text, numbers, formats);
             }
         }
     }

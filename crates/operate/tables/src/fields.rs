@@ -10,7 +10,7 @@ use std::io;
 
 /// Size limit of a row of several lines: a quote without a closing quote within this size is an error.
 const ROW_BYTES_MAX: usize = 4 << 20;
-pub const COLUMNS_MAX: usize = 200_000;
+const COLUMNS_MAX: usize = 200_000;
 
 /// The separators that are recognized.
 pub const SEPARATORS: [u8; 4] = *b",;\t|";

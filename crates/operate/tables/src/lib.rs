@@ -11,6 +11,7 @@
 //! A first reading of all files makes a [`Survey`]. From its `evidence`, later readings choose the type of each
 //! column, which `typing` applies to the cells of a `record`.
 
+mod cell;
 mod cells;
 mod charset;
 mod column_type;
@@ -46,6 +47,7 @@ mod survey;
 mod template;
 #[cfg(test)]
 mod tests;
+mod total_names;
 mod trailer;
 mod type_flags;
 mod typed;

@@ -6,6 +6,7 @@ use crate::input::{buffered, peek};
 use crate::message::problem;
 use crate::options::{Format, LineEnds, Options};
 use crate::sink::{Line, Sink, Summary};
+use crate::survey::Survey;
 use crate::{charset, compression, json_stream, jsonl, separated, typed};
 use std::io::{self, Read};
 
@@ -46,7 +47,17 @@ impl Sequence {
     }
 }
 
-pub(crate) fn read_into(input: impl Read, sink: &mut Sink<'_>) -> io::Result<Summary> {
+impl Survey {
+    /// Reads a file to its end, if its cells need types. Fails as [`read`] does.
+    pub fn add_file(&mut self, input: impl Read, options: &Options) -> io::Result<()> {
+        let (mut send, mut note) = (|_| true, |_: &str| {});
+        let mut sink = Sink::new(options, &mut send, &mut note);
+        sink.survey = Some(self);
+        read_into(input, &mut sink).map(drop)
+    }
+}
+
+fn read_into(input: impl Read, sink: &mut Sink<'_>) -> io::Result<Summary> {
     let options = sink.options;
     let (head, input) = peek(compression::unpack(buffered(input), sink)?, |_| true)?;
     if typed::begins(&head) {

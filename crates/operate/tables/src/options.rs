@@ -1,5 +1,6 @@
 //! What the user has said about a file.
 
+use crate::cell::{Cell, Origin};
 use crate::message::quoted;
 use crate::numbers::{Numbers, Thousands};
 use crate::partition::Partition;
@@ -108,9 +109,26 @@ impl Options {
         copy.or_else(|| self.path.as_ref().map(File::open))
     }
 
-    /// Whether the user has said that this cell stands for null.
-    pub(crate) fn is_null(&self, text: &str) -> bool {
-        self.nulls.iter().any(|null| null == text)
+    /// Whether the file or `--null` says that a cell has no value.
+    pub(crate) fn is_null(&self, cell: Cell<'_>) -> bool {
+        cell.origin == Origin::Null
+            || (cell.origin.is_text() && self.nulls.iter().any(|null| null == cell.text))
+    }
+
+    /// The text of a cell as a number or a date, around which spaces mean nothing.
+    pub(crate) fn trimmed<'t>(&self, cell: Cell<'t>) -> &'t str {
+        if self.trim == Some(false) { cell.text } else { cell.text.trim_ascii() }
+    }
+
+    /// Adds a cell to the column `id` of a survey, as these options read it.
+    pub(crate) fn add_to(&self, survey: &mut Survey, id: usize, cell: Cell<'_>, numbers: &Numbers) {
+        if self.is_null(cell) {
+            return;
+        }
+        survey.add(id, Cell { text: self.trimmed(cell), ..cell }, numbers, &self.date_formats);
+        if self.trim.is_none() && cell.has_odd_spaces() {
+            survey.add_odd(id, cell);
+        }
     }
 
     /// All columns that the user has selected.

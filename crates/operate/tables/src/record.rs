@@ -1,13 +1,14 @@
 //! Builds the JSON object of a row of CSV, TSV, Parquet or xlsx. In a survey, it gathers the evidence instead.
 
-use crate::columns::{Columns, find_column, folded, position_of};
+use crate::cell::Cell;
+use crate::columns::{Columns, find_column, position_of};
 use crate::evidence::{Choice, Wanted};
 use crate::message::{listed, quoted, utf8};
 use crate::numbers::{Decimals, Numbers};
 use crate::sink::Sink;
-use crate::survey::Surveyed;
+use crate::survey::{Surveyed, folded};
 use crate::type_flags::Kind;
-use crate::typing::{Cell, Stored, TypedColumn};
+use crate::typing::{Stored, TypedColumn};
 use isotherm_types::limits::VALUE_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -179,7 +180,7 @@ impl Records {
                     let (name, may_differ) = self.name(at);
                     self.ids.push(survey.find_or_add(&name, may_differ)?);
                 }
-                survey.add(self.ids[at], cell?, &self.numbers, sink.options);
+                sink.options.add_to(survey, self.ids[at], cell?, &self.numbers);
             }
             return Ok(Vec::new());
         }

@@ -9,7 +9,8 @@ use crate::numbers::resembles_number;
 use crate::options::{Format, Options};
 use crate::repeated_header::is_repeated_header;
 use crate::sink::Sink;
-use crate::trailer::{Role, Trailer, total_in};
+use crate::total_names::total_in;
+use crate::trailer::{Role, Trailer};
 use std::io;
 
 const NOTE_BYTES_MAX: usize = 1 << 10;

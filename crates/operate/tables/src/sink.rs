@@ -1,10 +1,10 @@
 //! Checks the rows of all formats, and passes them and the messages to the caller.
 
+use crate::cell::{Cell, NO_BREAK_SPACE};
 use crate::column_type::ColumnType;
 use crate::message::{NOT_UTF8, problem, quoted};
 use crate::options::{CellEncoding, Charset, Options};
 use crate::survey::Survey;
-use crate::typing::{Cell, NO_BREAK_SPACE};
 use bytes::Bytes;
 use isotherm_types::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use isotherm_types::{Key, Timestamp, ValueKind};

@@ -1,18 +1,14 @@
 //! The evidence for the type of each column, from all rows of all files of an import.
 
-use crate::columns::folded;
+use crate::cell::Cell;
 use crate::evidence::{Choice, Evidence, Wanted};
-use crate::fields::COLUMNS_MAX;
-use crate::lines::read_into;
 use crate::numbers::{Decimals, Numbers};
-use crate::options::Options;
-use crate::sink::Sink;
-use crate::type_flags::Kind;
-use crate::typing::Cell;
+use crate::type_flags::{DateFormat, Kind, NamedType};
 use std::collections::{HashMap, HashSet};
-use std::io::{self, Read};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+/// As many as one row may have.
+const COLUMNS_MAX: usize = 200_000;
 /// Number of different cells with odd spaces that are remembered, in about 2 MiB.
 const ODD_CELLS_MAX: usize = 100_000;
 
@@ -28,7 +24,7 @@ pub struct Surveyed {
     pub has_odd_spaces: bool,
 }
 
-/// What a first reading of all files has found. It belongs into [`Options::survey`] for all further readings.
+/// What a first reading of all files has found. It belongs into [`Options::survey`](crate::Options::survey) for all further readings.
 #[derive(Debug, Clone, Default)]
 pub struct Survey {
     columns: Vec<Surveyed>,
@@ -48,21 +44,13 @@ impl Survey {
         }
     }
 
-    /// Reads a file to its end, if its cells need types. Fails as [`read`](crate::read) does.
-    pub fn add_file(&mut self, input: impl Read, options: &Options) -> io::Result<()> {
-        let (mut send, mut note) = (|_| true, |_: &str| {});
-        let mut sink = Sink::new(options, &mut send, &mut note);
-        sink.survey = Some(self);
-        read_into(input, &mut sink).map(drop)
-    }
-
     /// The name in the records and the type of each column that `--type` names.
     pub fn named_types<'a>(
         &'a self,
-        options: &'a Options,
+        types: &'a [NamedType],
     ) -> impl Iterator<Item = (&'a str, Kind)> {
         let name = |typed: &'a String| self.flagged.get(typed).unwrap_or(typed).as_str();
-        options.types.iter().map(move |named| (name(&named.column), named.kind))
+        types.iter().map(move |named| (name(&named.column), named.kind))
     }
 
     /// The position of the column with this name. With `may_differ`, also in another letter case or with spaces for `_`.
@@ -94,17 +82,21 @@ impl Survey {
         self.columns[id].wanted = Some(wanted);
     }
 
-    pub(crate) fn add(&mut self, id: usize, cell: Cell<'_>, numbers: &Numbers, options: &Options) {
-        if cell.is_null(options) {
-            return;
-        }
-        let column = &mut self.columns[id];
-        column.evidence.add(cell, numbers, options);
-        if options.trim.is_none() && cell.has_odd_spaces() {
-            column.has_odd_spaces = true;
-            if self.odd_cells.len() < ODD_CELLS_MAX {
-                self.odd_cells.insert(hash(id, &cell.with_ordinary_spaces()));
-            }
+    pub(crate) fn add(
+        &mut self,
+        id: usize,
+        cell: Cell<'_>,
+        numbers: &Numbers,
+        formats: &[DateFormat],
+    ) {
+        self.columns[id].evidence.add(cell, numbers, formats);
+    }
+
+    /// Remembers a cell that has odd spaces.
+    pub(crate) fn add_odd(&mut self, id: usize, cell: Cell<'_>) {
+        self.columns[id].has_odd_spaces = true;
+        if self.odd_cells.len() < ODD_CELLS_MAX {
+            self.odd_cells.insert(hash(id, &cell.with_ordinary_spaces()));
         }
     }
 
@@ -119,6 +111,11 @@ impl Survey {
             |own: &&Surveyed| own.evidence.choice(own.wanted, numbers) == Choice::Number;
         self.columns.iter().filter(is_number).map(|own| own.evidence.marks(numbers)).collect()
     }
+}
+
+/// A name without letter case and without the marks between its words.
+pub fn folded(name: &str) -> String {
+    name.to_lowercase().replace(|c: char| c.is_whitespace() || matches!(c, '_' | '-'), "")
 }
 
 fn hash(id: usize, text: &str) -> u64 {

@@ -1,22 +1,11 @@
 //! Finds the totals and the notes of a table, which are no rows unless `--total-row` says so.
 
 use crate::sink::Sink;
+use crate::total_names::SUBTOTAL;
 
-/// Names of a row that adds up the others.
-const TOTALS: [&str; 7] = ["Total", "Totals", "Grand total", SUBTOTAL, "Sum", "Summe", "Gesamt"];
-const SUBTOTAL: &str = "Subtotal";
 /// Number of rows that wait with a total for the end of the table.
 const HELD_MAX: usize = 10;
 const ADVICE: &str = "`--total-row skip` leaves it out, `--total-row keep` imports it";
-
-pub fn total_in(cell: &[u8]) -> Option<&'static str> {
-    let cell = match cell.trim_ascii() {
-        [name @ .., b':'] => name,
-        name @ [.., b'a'..=b'z' | b'A'..=b'Z'] => name,
-        _ => return None,
-    };
-    TOTALS.into_iter().find(|name| cell.eq_ignore_ascii_case(name.as_bytes()))
-}
 
 /// What a line looks like.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,5 +1,6 @@
 //! Stores each cell as the type of its column says. A cell that does not fit the type ends the import.
 
+use crate::cell::{Cell, Origin};
 use crate::column_type::ColumnType;
 use crate::dates::{ORDERS, Order, Spelling};
 use crate::evidence::{Choice, Wanted, is_code, is_json, without_plus};
@@ -15,65 +16,6 @@ use std::borrow::Cow;
 
 /// Longer names and cells are not repeated in a flag.
 const LABEL_BYTES_MAX: usize = 60;
-pub const NO_BREAK_SPACE: &str = "\u{a0}";
-
-/// What the file says about a cell, beside its text.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Origin {
-    /// A cell of CSV or TSV without quotes, or the name of a folder.
-    Bare,
-    Quoted,
-    /// Text in a workbook.
-    Text,
-    /// Text in Parquet, which has a null of its own.
-    Exact,
-    Null,
-    Number,
-    Boolean,
-    Time,
-    Json,
-    /// Its text is Base64.
-    Binary,
-}
-
-impl Origin {
-    pub fn is_text(self) -> bool {
-        matches!(self, Self::Bare | Self::Quoted | Self::Text | Self::Exact)
-    }
-}
-
-#[derive(Debug, Clone, Copy)]
-pub struct Cell<'t> {
-    pub text: &'t str,
-    pub origin: Origin,
-}
-
-impl<'t> Cell<'t> {
-    /// Whether the file or `--null` says that it has no value.
-    pub fn is_null(self, options: &Options) -> bool {
-        self.origin == Origin::Null || (self.origin.is_text() && options.is_null(self.text))
-    }
-
-    /// Spaces around a number or a date mean nothing.
-    pub fn trimmed(self, options: &Options) -> &'t str {
-        if options.trim == Some(false) { self.text } else { self.text.trim_ascii() }
-    }
-
-    /// Whether it has spaces at its ends that no quotes enclose.
-    pub fn is_padded(self) -> bool {
-        matches!(self.origin, Origin::Bare | Origin::Text)
-            && matches!(self.text.as_bytes(), [b' ', ..] | [.., b' '])
-    }
-
-    /// Whether it has spaces that a reader would overlook, and SQL would not.
-    pub fn has_odd_spaces(self) -> bool {
-        self.is_padded() || (!self.text.is_ascii() && self.text.contains(NO_BREAK_SPACE))
-    }
-
-    pub fn with_ordinary_spaces(self) -> String {
-        self.text.replace(NO_BREAK_SPACE, " ").trim_matches(' ').to_owned()
-    }
-}
 
 pub enum Stored<'t> {
     Null,
@@ -164,10 +106,10 @@ impl TypedColumn {
 
     /// After a refusal, the result has no meaning.
     pub fn store<'t>(&mut self, line: u64, cell: Cell<'t>, sink: &mut Sink<'_>) -> Stored<'t> {
-        if cell.is_null(sink.options) {
+        if sink.options.is_null(cell) {
             return Stored::Null;
         }
-        let text = cell.trimmed(sink.options);
+        let text = sink.options.trimmed(cell);
         let stored = match (self.choice, cell.origin) {
             (Choice::Open | Choice::Text, _) => self.text(line, cell, sink),
             (Choice::Number, Origin::Number)
@@ -210,7 +152,7 @@ impl TypedColumn {
             Origin::Quoted => !self.heeds_quotes,
             _ => false,
         };
-        if may_be_missing && !options.keeps_missing && is_null_among_words(cell.trimmed(options)) {
+        if may_be_missing && !options.keeps_missing && is_null_among_words(options.trimmed(cell)) {
             return Ok(self.null(text, sink));
         }
         if cell.origin == Origin::Binary && !std::mem::replace(&mut self.is_binary, true) {

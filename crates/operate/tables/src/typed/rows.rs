@@ -1,13 +1,13 @@
 //! Builds a key and a value from cells that have types.
 
 use super::value::Value;
+use crate::cell::{Cell, Origin};
 use crate::columns::{Columns, find_column};
 use crate::message::quoted;
 use crate::options::Options;
 use crate::record::{Records, unnamed};
 use crate::sink::{Parsed, Sink};
 use crate::type_flags::Kind;
-use crate::typing::{Cell, Origin};
 
 pub struct Rows {
     selected: Columns,

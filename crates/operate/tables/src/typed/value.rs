@@ -1,6 +1,6 @@
 //! A cell with a type, and its spelling in a record.
 
-use crate::typing::Origin;
+use crate::cell::Origin;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, Datelike};

@@ -3,6 +3,7 @@
 use super::column::Column;
 use super::nesting::Field;
 use super::{bounds, export, pandas};
+use crate::cell::Origin;
 use crate::columns::NO_HEADER;
 use crate::message::problem;
 use crate::options::Options;
@@ -11,7 +12,6 @@ use crate::sink::Sink;
 use crate::typed::damage::{damaged, guarded};
 use crate::typed::rows::Rows;
 use crate::typed::value::{ROW_BYTES_MAX, Value};
-use crate::typing::Origin;
 use std::fs::File;
 use std::io;
 use std::sync::Arc;

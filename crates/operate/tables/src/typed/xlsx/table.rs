@@ -1,16 +1,17 @@
 //! Tells the rows of a sheet from its title, its header and its total.
 
 use super::sheet::{Row, Sheet};
+use crate::cell::Origin;
 use crate::columns::position_of;
 use crate::header::DOUBTFUL_HEADER;
 use crate::message::problem;
 use crate::options::Options;
 use crate::repeated_header::is_repeated_header;
 use crate::sink::Sink;
-use crate::trailer::{Role, Trailer, total_in};
+use crate::total_names::total_in;
+use crate::trailer::{Role, Trailer};
 use crate::typed::rows::{Rows, columns_of};
 use crate::typed::value::{ROW_BYTES_MAX, Value};
-use crate::typing::Origin;
 use std::collections::BTreeSet;
 use std::io;
 
