@@ -425,14 +425,13 @@ impl<'a> Reviewed<'a> {
                     && other != example =>
             {
                 // A word makes a field go by bytes, so its row is the odd one.
-                let (cause, beside) = match remarks.example(subject, Topic::Word) {
-                    Some(word) if word != example && word != other => {
-                        (Topic::Word, format!(" beside {}", quoted(word)))
-                    }
-                    _ => (topic, String::new()),
-                };
+                let word = remarks.example(subject, Topic::Word);
+                let word = word.filter(|word| *word != example && *word != other);
+                let cause = if word.is_some() { Topic::Word } else { topic };
+                let beside = word.map(|own| format!(" beside {}", quoted(own))).unwrap_or_default();
+                let advice = if word.is_some_and(<[u8]>::is_empty) { EMPTY_ADVICE } else { CASTS };
                 let why = format!(
-                    "{name} would be ordered by its bytes, which can be wrong for texts such as {value} and {}{beside}: {CASTS}",
+                    "{name} would be ordered by its bytes, which can be wrong for texts such as {value} and {}{beside}: {advice}",
                     quoted(other)
                 );
                 return Err(self.error(SqlState::DATATYPE_MISMATCH, why, subject, cause));

@@ -8,7 +8,7 @@ from random import Random
 
 from events import DAMAGED, EVENT_HASHES, EVENT_TABLES, EVENTS, TYPES
 from harness import resp
-from harness.cluster import Cluster
+from harness.cluster import Cluster, result
 from harness.process import require, wait_until
 from local import spread_leaders
 from tables import (
@@ -34,7 +34,7 @@ def spelling(cell: Cell, random: Random) -> str:
         return cell.astimezone(zone).isoformat(random.choice("T ")).replace("+00:00", random.choice(["", "Z", "+00"]))
     if isinstance(cell, bool):
         return json.dumps(cell)
-    return "" if cell is None else str(cell)
+    return str(cell)
 
 
 def record(row: Mapping[str, Cell], random: Random, is_irregular: bool) -> str:
@@ -43,7 +43,7 @@ def record(row: Mapping[str, Cell], random: Random, is_irregular: bool) -> str:
     for name in dict.fromkeys(path.split(".")[0] for path in row):
         inner = {path.partition(".")[2]: cell for path, cell in row.items() if path.split(".")[0] == name}
         if all(cell is None for cell in inner.values()):
-            members[name] = random.choice(["", "null", '""'])
+            members[name] = random.choice(["", "null"])
         elif name not in row:
             members[name] = record(inner, random, is_irregular)
         elif isinstance(row[name], Decimal | bool):
@@ -61,8 +61,7 @@ def record(row: Mapping[str, Cell], random: Random, is_irregular: bool) -> str:
 
 
 def hash_of(row: Mapping[str, Cell], random: Random) -> dict[str, str]:
-    names = [name for name, cell in row.items() if cell is not None or random.random() < 0.5]
-    return {name: spelling(row[name], random) for name in names}
+    return {name: spelling(cell, random) for name, cell in row.items() if cell is not None}
 
 
 def store_hashes(cluster: Cluster, hashes: Mapping[str, Mapping[str, str]]) -> None:
@@ -104,7 +103,8 @@ def with_columns(cluster: Cluster) -> None:
         fields[one.name] = [f'"{column.name}"' if " " in column.name else column.name for column in one.columns]
     for table, names in fields.items():
         counts = listed(*(f"count({name})" for name in names))
-        cluster.run("sql", f'SELECT {counts} FROM "{table}"')
+        # The broken rows fail the statement only after the leaders have read all.
+        result(cluster.start("sql", f'SELECT {counts} FROM "{table}"'), 2 if table == DAMAGED.name else 0)
 
 
 def in_many_ranges(cluster: Cluster) -> None:

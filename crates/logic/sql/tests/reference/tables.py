@@ -140,7 +140,8 @@ DENSE = Table("dense", "json", RECORD, 200, [])
 # A batch has 4,096 rows: in one range the first is regular, and the second is not.
 LARGE = Table("large", "json", RECORD, 5200, FOLDERS[-1:])
 HASHES = Table("redis/0/cart", "hash", FLAT, 60, FOLDERS[-2:])
-SCORES = Table("scores", "plain", [Column("_value", Kind.NUMBER, any_scale, 4, 5)], 200, FOLDERS[:1])
+# A plain value cannot be null.
+SCORES = Table("scores", "plain", [Column("_value", Kind.NUMBER, any_scale, 4, 5)], 200, [])
 TABLES = [ORDERS, DENSE, LARGE, HASHES, SCORES]
 
 # For joins. `qty` and `region` are the keys: each has duplicates, nulls, and values that other tables lack.
