@@ -161,8 +161,6 @@ impl Evidence {
             }
             self.numbers += 1;
             self.has_plus |= unsigned.len() < text.len();
-            let days = text.split('.').next().unwrap_or_default().as_bytes();
-            self.serial_days += u64::from(days.len() == 5 && SERIAL_DAYS.contains(&days));
             self.add_digits(unsigned);
         } else if Time::parse(text.as_bytes()).is_some() {
             self.iso_dates += 1;
@@ -197,6 +195,8 @@ impl Evidence {
     }
 
     fn add_digits(&mut self, text: &str) {
+        let days = text.split('.').next().unwrap_or_default().as_bytes();
+        self.serial_days += u64::from(days.len() == 5 && SERIAL_DAYS.contains(&days));
         self.has_quantity = self.has_quantity
             || !text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b' ');
         self.add_width(text);

@@ -126,8 +126,8 @@ impl Options {
             return;
         }
         survey.add(id, Cell { text: self.trimmed(cell), ..cell }, numbers, &self.date_formats);
-        if self.trim.is_none() && cell.has_odd_spaces() {
-            survey.add_odd(id, cell);
+        if self.trim.is_none() && cell.origin.is_text() {
+            survey.add_spelling(id, cell);
         }
     }
 

@@ -11,7 +11,6 @@ use crate::type_flags::Kind;
 use crate::typing::{Stored, TypedColumn};
 use isotherm_types::limits::VALUE_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write;
 
 pub struct Records {
     /// As the file spells them; empty for a column without one.
@@ -20,6 +19,8 @@ pub struct Records {
     similar: BTreeSet<String>,
     /// The types that flags have set, by position.
     named: BTreeMap<usize, Wanted>,
+    /// The positions of the columns of the key.
+    key: Vec<usize>,
     numbers: Numbers,
     decimals: Decimals,
     /// In a survey, the position there of each column.
@@ -111,7 +112,8 @@ impl Records {
         let similar = all.filter(|name| !seen.insert(name.clone())).collect();
         let decimals = options.survey.decimals(&numbers);
         let (named, ids, columns) = (BTreeMap::new(), Vec::new(), Vec::new());
-        let mut this = Self { names, similar, named, numbers, decimals, ids, columns };
+        let key = selected.key.clone();
+        let mut this = Self { names, similar, named, key, numbers, decimals, ids, columns };
         let types = options.types.iter().map(|it| (&it.column, Wanted::Named(it.kind)));
         let formats = options.date_formats.iter().enumerate();
         let formats =
@@ -163,7 +165,9 @@ impl Records {
         }
         let mut json = Vec::new();
         push_string(&mut json, &surveyed.name)?;
-        self.columns.push((TypedColumn::new(at, id, surveyed, &self.numbers, self.decimals), json));
+        let mut column = TypedColumn::new(at, id, surveyed, &self.numbers, self.decimals);
+        column.is_in_key = self.key.contains(&at);
+        self.columns.push((column, json));
         Ok(())
     }
 
@@ -204,7 +208,7 @@ impl Records {
                 Stored::Null => json.extend_from_slice(b"null"),
                 Stored::Text(text) => push_string(&mut json, text)?,
                 Stored::Json(plain) => json.extend_from_slice(&plain),
-                Stored::Time(time) => write!(json, "\"{time}\"").map_err(|e| e.to_string())?,
+                Stored::Converted(text) => push_string(&mut json, &text)?,
             }
         }
         json.push(b'}');

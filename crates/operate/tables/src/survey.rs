@@ -9,8 +9,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// As many as one row may have.
 const COLUMNS_MAX: usize = 200_000;
-/// Number of different cells with odd spaces that are remembered, in about 2 MiB.
-const ODD_CELLS_MAX: usize = 100_000;
+/// Number of texts with odd spaces that are remembered, and of first texts without. Each kind needs about 2 MiB.
+const REMEMBERED_MAX: usize = 100_000;
 
 /// A column of one or more files.
 #[derive(Debug, Clone, Default)]
@@ -32,6 +32,10 @@ pub struct Survey {
     by_folded_name: HashMap<String, usize>,
     /// Hashes of the cells with odd spaces, as they would be with ordinary ones.
     odd_cells: HashSet<u64>,
+    /// Hashes of the first other texts, and of later ones that are among `odd_cells`.
+    ordinary_cells: HashSet<u64>,
+    /// Number of all texts.
+    texts: usize,
     /// The name in the records for each column as `--type` spells it.
     pub(crate) flagged: HashMap<String, String>,
 }
@@ -92,12 +96,24 @@ impl Survey {
         self.columns[id].evidence.add(cell, numbers, formats);
     }
 
-    /// Remembers a cell that has odd spaces.
-    pub(crate) fn add_odd(&mut self, id: usize, cell: Cell<'_>) {
-        self.columns[id].has_odd_spaces = true;
-        if self.odd_cells.len() < ODD_CELLS_MAX {
-            self.odd_cells.insert(hash(id, &cell.with_ordinary_spaces()));
+    /// Remembers a text if it has odd spaces, or may be the ordinary spelling of one that has.
+    pub(crate) fn add_spelling(&mut self, id: usize, cell: Cell<'_>) {
+        self.texts += 1;
+        if cell.has_odd_spaces() {
+            self.columns[id].has_odd_spaces = true;
+            if self.odd_cells.len() < REMEMBERED_MAX {
+                self.odd_cells.insert(hash(id, &cell.with_ordinary_spaces()));
+            }
+        } else if self.texts <= REMEMBERED_MAX
+            || (self.columns[id].has_odd_spaces && self.has_odd_twin(id, cell))
+        {
+            self.ordinary_cells.insert(hash(id, cell.text));
         }
+    }
+
+    /// Whether the column is known to have this text, which has no odd spaces.
+    pub(crate) fn has_ordinary(&self, id: usize, text: &str) -> bool {
+        self.ordinary_cells.contains(&hash(id, text))
     }
 
     /// Whether the column has a cell that differs from this one only in its odd spaces.

@@ -22,8 +22,8 @@ pub enum Stored<'t> {
     Text(&'t str),
     /// Valid JSON.
     Json(Cow<'t, [u8]>),
-    /// ISO 8601.
-    Time(String),
+    /// Text in another spelling, such as a date in ISO 8601.
+    Converted(String),
 }
 
 pub struct TypedColumn {
@@ -41,6 +41,7 @@ pub struct TypedColumn {
     /// Whether quotes mark a cell as text, as in the files of PostgreSQL and R.
     heeds_quotes: bool,
     has_odd_spaces: bool,
+    pub is_in_key: bool,
     /// Until it has got its warning.
     resemblance: Option<Kind>,
     has_clock: bool,
@@ -77,6 +78,7 @@ impl TypedColumn {
             may_count_days: wanted.is_none() && evidence.may_count_days() && names_date(name),
             heeds_quotes: evidence.has_bare_cells,
             has_odd_spaces: *has_odd_spaces,
+            is_in_key: false,
             resemblance: evidence.resemblance().filter(|_| wanted.is_none()),
             has_clock: false,
             is_binary: false,
@@ -112,6 +114,7 @@ impl TypedColumn {
         let text = sink.options.trimmed(cell);
         let stored = match (self.choice, cell.origin) {
             (Choice::Open | Choice::Text, _) => self.text(line, cell, sink),
+            (Choice::Number, Origin::Number) if self.may_count_days => self.number(text, sink),
             (Choice::Number, Origin::Number)
             | (Choice::Boolean, Origin::Boolean)
             | (Choice::Json, Origin::Json) => Ok(Stored::Json(text.as_bytes().into())),
@@ -161,15 +164,26 @@ impl TypedColumn {
             );
             sink.recognized_in(("binary", self.at), &what);
         }
-        if self.has_odd_spaces {
-            if self.id.is_some_and(|id| options.survey.has_odd_twin(id, cell)) {
+        if let Some(id) = self.id.filter(|_| self.has_odd_spaces) {
+            // A key keeps its bytes, and its field must agree with it.
+            let is_merged = |text: &str| !self.is_in_key && options.survey.has_ordinary(id, text);
+            if cell.has_odd_spaces() {
+                let ordinary = cell.with_ordinary_spaces();
+                if is_merged(&ordinary) {
+                    let what = format!(
+                        "odd spaces in the column {label}, whose other cells show the spelling (--no-trim)"
+                    );
+                    sink.recognized_in(("odd spaces", self.at), &what);
+                    return Ok(Stored::Converted(ordinary));
+                }
+                sink.check_padding(line, cell);
+            } else if options.survey.has_odd_twin(id, cell) && !is_merged(text) {
                 return Err(
                     "differs from another cell only in spaces at its ends or in a no-break space: --trim removes \
                      spaces at the ends, and --no-trim keeps both spellings"
                         .to_owned(),
                 );
             }
-            sink.check_padding(line, cell);
         }
         if let Some(kind) = self.resemblance.take_if(|_| !is_placeholder(text)) {
             let why = match kind {
@@ -279,7 +293,7 @@ impl TypedColumn {
             sink.warn(("century", self.at), line, text.as_bytes(), &why);
         }
         self.has_clock |= !time.is_date();
-        Ok(Stored::Time(stored))
+        Ok(Stored::Converted(stored))
     }
 
     fn formatted<'t>(
@@ -298,7 +312,7 @@ impl TypedColumn {
         };
         self.date_format.get_or_insert_with(|| format.text.clone());
         self.has_clock |= !time.is_date();
-        Ok(Stored::Time(iso(time, format.text.contains(['z', 'Z']))))
+        Ok(Stored::Converted(iso(time, format.text.contains(['z', 'Z']))))
     }
 
     fn is_iso(&mut self, text: &str) -> bool {

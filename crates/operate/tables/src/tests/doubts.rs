@@ -107,12 +107,14 @@ fn subtotals_and_notes_are_no_records_unless_a_flag_says_so() {
 }
 
 #[test]
-fn texts_that_differ_only_in_odd_spaces_need_a_flag() {
+fn odd_spaces_give_way_to_the_spelling_of_other_cells() {
+    let ordinary = [r#"1={"id":1,"a":"Acme GmbH"}"#, r#"2={"id":2,"a":"Acme GmbH"}"#];
     for odd in ["Acme GmbH ", "Acme\u{a0}GmbH"] {
         let (alone, row) = (format!("id,a\n1,{odd}\n"), format!(r#"1={{"id":1,"a":"{odd}"}}"#));
         expect(record_by("id"), &alone, &[&row], "space");
         let file = alone + "2,Acme GmbH\n";
-        expect_refusal(record_by("id"), &file, "line 3: \"Acme GmbH\" in the column a differs");
+        expect(record_by("id"), &file, &ordinary, "--no-trim");
+        expect_refusal(record_by("a"), &file, "line 3: \"Acme GmbH\" in the column a differs");
         let kept = Options { trim: Some(false), ..record_by("id") };
         assert_eq!(outcome_of(&kept, file.as_bytes()).0[0], row);
     }
