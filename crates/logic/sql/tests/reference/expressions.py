@@ -121,8 +121,8 @@ class Expressions(ABC):
                 subject, first, second = self.comparable(0)
                 text = f"CASE {subject} WHEN {first} THEN {b} WHEN {second} THEN {c} ELSE {a} END"
             case _:
-                second = self.predicate(0)
-                rest = self.pick("", f" ELSE {b}", f" ELSE {b}", f" WHEN {second} THEN {b} ELSE {c}")
+                condition = self.predicate(0)
+                rest = self.pick("", f" ELSE {b}", f" ELSE {b}", f" WHEN {condition} THEN {b} ELSE {c}")
                 text = f"CASE WHEN {self.predicate(depth)} THEN {a}{rest} END"
         return Term(text, kind, max(term.whole for term in terms), max(term.scale for term in terms), a.width)
 
