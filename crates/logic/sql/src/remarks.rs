@@ -46,7 +46,9 @@ fn depends_on_column(topic: Topic, example: &[u8]) -> bool {
     match topic {
         Topic::IdAsNumber | Topic::UnequalWord(_) => true,
         // Only a join has this: it has found a number or a time, and its table has only words.
-        Topic::Mismatch(Need::Number | Need::Time) => TextKind::of(example) == TextKind::Word,
+        Topic::Mismatch(Need::Number | Need::Time) => {
+            TextKind::of(example) == TextKind::Word && !matches!(example, b"true" | b"false")
+        }
         _ => false,
     }
 }
@@ -336,6 +338,14 @@ impl<'a> Reviewed<'a> {
         self.error(state, why, id, topic)
     }
 
+    /// Whether it is a field that is ordered by its bytes, although it has times. Ids spell numbers by chance, but no times.
+    fn has_times(&self, id: ExprId) -> bool {
+        let example = self.findings.remarks.example(id, Topic::FirstLayout);
+        !self.fields.is_empty()
+            && self.program.0.get(id).is_some_and(|expr| expr.field().is_some())
+            && example.is_some_and(|text| matches!(TextKind::of(text), TextKind::Time(_)))
+    }
+
     /// Whether the first side of an equality also has values of the type of the second. `None` stands for words.
     fn has_fitting(&self, equality: ExprId, kind: Option<Need>, samples: &[Arc<Sample>]) -> bool {
         let seen = self.compared_field(equality).and_then(|field| self.seen(field, samples));
@@ -394,8 +404,10 @@ impl<'a> Reviewed<'a> {
             {
                 return Ok(None);
             }
-            Topic::Placeholder
-                if remarks.example(subject, Topic::Spelled).is_some()
+            Topic::Placeholder | Topic::Word
+                if (topic == Topic::Placeholder
+                    || (self.has_times(subject) && !example.is_empty()))
+                    && remarks.example(subject, Topic::Spelled).is_some()
                     && remarks.example(subject, Topic::FirstLayout)
                         == remarks.example(subject, Topic::LastLayout)
                     && remarks.example(subject, Topic::Typed).is_none() =>
