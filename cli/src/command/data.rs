@@ -161,7 +161,7 @@ pub async fn cas(
         }
         Format::Table => {
             if kind == ValueKind::Hash {
-                hash::warn(encoding, &bytes);
+                output::stderr_line(&format!("{key} is a hash: -o json shows its fields"));
             } else if let Some(current) = &outcome.current {
                 output::value(encoding, current)?;
             }

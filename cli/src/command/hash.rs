@@ -1,7 +1,8 @@
 //! Shows the hashes that Redis clients have written, in the JSON form that `import` reads.
 
+use crate::failure::Failure;
 use crate::output;
-use crate::text::Encoding;
+use crate::text::{Encoding, escape_high_controls};
 use isotherm_client::values::hash;
 use isotherm_client::{Bytes, Client, Timestamp, ValueKind};
 use isotherm_tables::HASH_FIELDS;
@@ -50,8 +51,22 @@ pub fn fields(encoding: Encoding, encoded: &[u8]) -> Value {
     fields.collect()
 }
 
-/// For output that has only the bytes of the hash under `key`.
-pub fn warn(encoding: Encoding, key: &[u8]) {
-    let key = encoding.show(key);
-    output::stderr_line(&format!("warning: {key} is a hash: -o json shows its fields"));
+/// A hash on a line of text, in the place of a value.
+pub fn shown(encoding: Encoding, encoded: &[u8]) -> String {
+    format!("hash {}", escape_high_controls(&fields(encoding, encoded).to_string()))
+}
+
+/// Prints a key and its value, or the fields of its hash, on one line.
+pub fn print_row(
+    encoding: Encoding,
+    key: &[u8],
+    kind: ValueKind,
+    value: &[u8],
+) -> Result<(), Failure> {
+    match kind {
+        ValueKind::String => output::values(encoding, &[key, value]),
+        ValueKind::Hash => {
+            output::line(&format!("{}\t{}", encoding.show(key), shown(encoding, value)))
+        }
+    }
 }

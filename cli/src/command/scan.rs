@@ -6,7 +6,7 @@ use crate::args::{Global, Scan};
 use crate::failure::Failure;
 use crate::output::{self, Format};
 use crate::text::Encoding;
-use isotherm_client::{Entry, ScanOptions, ValueKind};
+use isotherm_client::{Entry, ScanOptions};
 use serde_json::{Map, Value};
 use std::time::Instant;
 
@@ -24,7 +24,6 @@ pub async fn run(global: &Global, args: Scan) -> Result<(), Failure> {
         ..ScanOptions::default()
     };
     let mut scan = client.scan(options);
-    let mut may_warn = !args.keys_only && global.plain() == Format::Table;
     loop {
         limit_step(global, &client, started);
         let page = match scan.next_entries().await {
@@ -33,9 +32,6 @@ pub async fn run(global: &Global, args: Scan) -> Result<(), Failure> {
             Err(error) => return Err(read_time.failure(&client, error).await),
         };
         for (key, row) in page.entries {
-            if row.kind == ValueKind::Hash && std::mem::take(&mut may_warn) {
-                hash::warn(global.encoding(), &key);
-            }
             print(global, &key, &row, args.keys_only)?;
         }
     }
@@ -50,7 +46,7 @@ fn print(global: &Global, key: &[u8], row: &Entry, keys_only: bool) -> Result<()
             output::json(&Value::from(object))
         }
         Format::Table if keys_only => output::values(encoding, &[key]),
-        Format::Table => output::values(encoding, &[key, &row.value]),
+        Format::Table => hash::print_row(encoding, key, row.kind, &row.value),
     }
 }
 

@@ -30,8 +30,7 @@ pub async fn run(global: &Global, args: Watch) -> Result<(), Failure> {
     options.with_previous = args.previous;
     options.keys_only = args.keys_only;
 
-    let mut printer =
-        Printer { global, args: &args, may_warn: !args.keys_only, after, resolved: None };
+    let mut printer = Printer { global, args: &args, after, resolved: None };
     let stop = stop_signal()?;
     let ended = stop.run_until_cancelled(follow(&client, options, &mut printer)).await;
     let advice = printer.resolved.map(|resolved| format!("To continue, use --after {resolved}"));
@@ -83,8 +82,6 @@ fn explained(error: ClientError, advice: Option<String>) -> Failure {
 struct Printer<'a> {
     global: &'a Global,
     args: &'a Watch,
-    /// Whether the next hash in plain text gets a warning.
-    may_warn: bool,
     /// Where the watch begins, if that was given.
     after: Option<Timestamp>,
     /// All changes up to this timestamp were printed.
@@ -112,16 +109,15 @@ impl Printer<'_> {
     }
 
     /// Timestamp, kind, key, value and previous value, separated by tabs. Line breaks and tabs in them are escaped.
-    fn text(&mut self, change: &Change) -> String {
+    fn text(&self, change: &Change) -> String {
         let encoding = self.global.encoding();
-        let mut rows = change.entry.iter().chain(&change.previous);
-        if rows.any(|row| row.kind == ValueKind::Hash) && std::mem::take(&mut self.may_warn) {
-            hash::warn(encoding, &change.key);
-        }
         let mut cells =
             vec![change.ts.to_string(), name(change.kind).to_owned(), encoding.show(&change.key)];
         if !self.args.keys_only {
-            let show = |row: &Entry| encoding.show(&row.value);
+            let show = |row: &Entry| match row.kind {
+                ValueKind::String => encoding.show(&row.value),
+                ValueKind::Hash => hash::shown(encoding, &row.value),
+            };
             let (value, previous) =
                 (change.entry.as_ref().map(show), change.previous.as_ref().map(show));
             // An empty cell keeps the previous value of a delete in its column.

@@ -7,6 +7,11 @@ import { buffer, keyText, parseJson } from './values.js';
 
 const KEYS_PER_REQUEST = 1000;
 
+function refuseHash(key: Uint8Array): never {
+  const why = 'is a hash: read its fields with sql, or with HGETALL on the Redis port';
+  throw new NotAppliedError(`the key ${JSON.stringify(buffer(key).toString())} ${why}`, 'CONDITION');
+}
+
 /** A key with its value. */
 export class Entry {
   readonly keyBytes: Buffer;
@@ -20,6 +25,10 @@ export class Entry {
     this.value = buffer(row.value);
     this.writtenAt = row.ts;
     this.expiresAt = row.expiresAt;
+    // A scan or a watch goes on past a hash, which has no value to read.
+    if (row.valueType === ValueType.HASH) {
+      Object.defineProperty(this, 'value', { get: () => refuseHash(key), enumerable: false });
+    }
   }
 
   get key(): string {
@@ -34,10 +43,7 @@ export class Entry {
 
 /** The entry of a key that was asked for. A hash has no value, only an encoded form. */
 export function requestedEntry(key: Uint8Array, row: GetResponse): Entry | undefined {
-  if (row.valueType === ValueType.HASH) {
-    const why = 'is a hash: read its fields with sql, or with HGETALL on the Redis port';
-    throw new NotAppliedError(`the key ${JSON.stringify(buffer(key).toString())} ${why}`, 'CONDITION');
-  }
+  if (row.valueType === ValueType.HASH) refuseHash(key);
   return row.found ? new Entry(key, row) : undefined;
 }
 

@@ -6,7 +6,6 @@ use crate::args::Global;
 use crate::command::hash;
 use crate::failure::Failure;
 use crate::output::{self, Format};
-use crate::text::escape_high_controls;
 use isotherm_tables::Line;
 use isotherm_types::ValueKind;
 use serde_json::{Map, Value};
@@ -36,10 +35,7 @@ pub fn report(
 fn show(global: &Global, key: &[u8], value: &[u8], kind: ValueKind) -> Result<(), Failure> {
     let encoding = global.encoding();
     match global.format() {
-        Format::Table if kind == ValueKind::Hash => {
-            let fields = hash::fields(encoding, value).to_string();
-            output::line(&format!("{}\thash {}", encoding.show(key), escape_high_controls(&fields)))
-        }
+        Format::Table if kind == ValueKind::Hash => hash::print_row(encoding, key, kind, value),
         Format::Table => output::line(&format!("{}\t{}", encoding.show(key), encoding.show(value))),
         Format::Json => {
             let mut object = Map::new();

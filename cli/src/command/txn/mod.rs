@@ -82,11 +82,8 @@ fn print(
     encoding: Encoding,
 ) -> Result<(), Failure> {
     let key = &operation.action.key()[..];
-    if kind == ValueKind::Hash {
-        hash::warn(encoding, key);
-    }
     match result {
-        ActionResult::Got(Some(value)) => output::values(encoding, &[key, &value[..]]),
+        ActionResult::Got(Some(value)) => hash::print_row(encoding, key, kind, value),
         ActionResult::Got(None) => output::values(encoding, &[key]),
         ActionResult::Written(WriteResult::Incremented(sum)) => {
             output::line(&format!("{}\t{}", encoding.show(key), sum.value))

@@ -29,15 +29,34 @@ class Entry:
         return parse_json(self.key_bytes, self.value)
 
 
+def hash_error(key: bytes) -> NotAppliedError:
+    why = "is a hash: read its fields with sql, or with HGETALL on the Redis port"
+    return NotAppliedError(f"the key {key.decode(errors='backslashreplace')!r} {why}", "CONDITION")
+
+
+class HashEntry(Entry):
+    """A hash in a scan or a watch, which go on past it. It has no value to read."""
+
+    __slots__ = ()
+
+    def __getattribute__(self, name: str) -> Any:
+        if name == "value":
+            raise hash_error(self.key_bytes)
+        return super().__getattribute__(name)
+
+    def __repr__(self) -> str:
+        return f"HashEntry(key_bytes={self.key_bytes!r}, written_at={self.written_at}, expires_at={self.expires_at})"
+
+
 def entry(key: bytes, row: pb.GetResponse | pb.KeyValue) -> Entry:
-    return Entry(key, row.value, row.ts, row.expires_at if row.HasField("expires_at") else None)
+    kind = HashEntry if row.value_type == pb.VALUE_TYPE_HASH else Entry
+    return kind(key, row.value, row.ts, row.expires_at if row.HasField("expires_at") else None)
 
 
 def requested_entry(key: bytes, row: pb.GetResponse) -> Entry | None:
     """The entry of a key that was asked for. A hash has no value, only an encoded form."""
     if row.value_type == pb.VALUE_TYPE_HASH:
-        why = "is a hash: read its fields with sql, or with HGETALL on the Redis port"
-        raise NotAppliedError(f"the key {key.decode(errors='backslashreplace')!r} {why}", "CONDITION")
+        raise hash_error(key)
     return entry(key, row) if row.found else None
 
 

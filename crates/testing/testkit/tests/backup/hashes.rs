@@ -77,7 +77,8 @@ async fn txn_and_failed_cas_tell_a_hash_from_a_string_with_the_same_bytes() {
     assert_eq!(f.ends("cas a/h 1 2 -o json", 5, "").json()["hash_fields"], fields);
     assert!(!f.ends("cas a/s 1 2", 5, "").err.contains("hash"));
     std::fs::write(f.path("read"), "get a/h\n").unwrap();
-    f.ends("txn read", 0, "a/h is a hash");
+    let line = format!("a/h\thash {fields}\n");
+    assert_eq!([f.ok("txn read").out, f.ok("scan --prefix a/h").out], [line.as_str(); 2]);
     std::fs::write(f.path("take"), "get a/h\nget a/s\ndelete a/h\n").unwrap();
     let results = &f.ok("txn take -o json").json()["results"];
     assert!(results[0]["hash_fields"] == fields && results[1]["type"].is_null(), "{results}");
