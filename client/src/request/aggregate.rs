@@ -141,10 +141,11 @@ impl Client {
         Box::pin(async move {
             let (sum, query) = self.coordinate(options, &mut Memory::Unlimited, progress).await?;
             let partial = sum.partial.into_totals();
-            let response = match partial.is_small() {
-                true => partial.finish(&query),
-                false => off_thread(move || partial.finish(&query)).await?,
-            };
+            let is_small = partial.is_small();
+            let finish = move || partial.check_groups(&query).map(|()| partial.finish(&query));
+            let response = if is_small { finish() } else { off_thread(finish).await? };
+            let response =
+                response.map_err(|error| ClientError::of_rows(error.to_string(), sum.at))?;
             self.mark(TracePart::Result);
             Ok((
                 Aggregated { at: sum.at, response, work: sum.work, repeated: sum.repeated },
@@ -187,7 +188,10 @@ impl Client {
             let (ranges, rows_read) =
                 (ranges(&sum.work), sum.work.iter().map(|work| work.rows).sum());
             let partial = sum.partial.into_totals();
-            let groups = off_thread(move || partial.finish_by_group(&query)).await?;
+            let finish =
+                move || partial.check_groups(&query).map(|()| partial.finish_by_group(&query));
+            let groups = off_thread(finish).await?;
+            let groups = groups.map_err(|error| ClientError::of_rows(error.to_string(), sum.at))?;
             let (rows, skipped) = (groups.rows, groups.skipped);
             Ok(AggregatedGroups { at: sum.at, ranges, rows, skipped, rows_read, groups, memory })
         })

@@ -63,6 +63,7 @@ mod refusal_tests;
 mod result;
 mod scalar;
 mod similar_names;
+mod spellings;
 #[cfg(test)]
 mod tests;
 mod value;

@@ -193,3 +193,23 @@ fn partial_of_release_5_counts_only_if_it_proves_that_no_row_was_left_out() {
         assert!(!partial.lacks_a_field(&query));
     }
 }
+
+#[test]
+fn two_spellings_of_one_group_are_an_error() {
+    for (first, second, fails) in [
+        ("5", r#""5""#, true),
+        ("5", r#""5.0""#, true),
+        ("2.5", "2.50", true),
+        ("true", r#""true""#, true),
+        ("5", r#""6""#, false),
+        ("7", r#""007""#, false),
+        (r#""1.1""#, r#""1.10""#, false),
+    ] {
+        let rows = [first, second].map(|cell| format!(r#"{{"g":{cell}}}"#));
+        for (group_by, fails) in [("json:g", fails), ("try:json:g", false)] {
+            let query = query("count", "", "", group_by);
+            let partial = fold(&query, rows.iter().map(|row| ("k", row.as_str())));
+            assert_eq!(partial.check_groups(&query).is_err(), fails, "{first} {second} {group_by}");
+        }
+    }
+}

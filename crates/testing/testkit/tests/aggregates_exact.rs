@@ -193,7 +193,10 @@ fn similar_values(script: &Script) {
     script.prints("path/", &["--fn", "count", "--where", "json:[\"a]b\"] = 3"], &["\"rows\":1"]);
     script.prints("same/", &["--fn", "distinct"], &["\"distinct\":2"]);
     script.prints("type/", &["--fn", "distinct", "--value", "json:n"], &["\"distinct\":4"]);
-    let groups = script.json("type/", &["--fn", "count", "--group-by", "json:n"]);
+    let refused = script.run(&["aggregate", "--prefix", "type/", "--group-by", "json:n"]);
+    let names_both = refused.err.contains(r#"json:n is "5" in some rows and 5 in others"#);
+    script.check(refused.code == 2 && names_both, format!("{refused:?}"));
+    let groups = script.json("type/", &["--fn", "count", "--group-by", "try:json:n"]);
     script.check(groups["groups"].as_array().is_some_and(|g| g.len() == 4), groups.to_string());
 }
 
