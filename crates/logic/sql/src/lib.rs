@@ -22,6 +22,7 @@ mod execute;
 #[cfg(test)]
 mod fuzz_tests;
 mod graph;
+mod identities;
 mod kinds;
 mod layout;
 mod lower;

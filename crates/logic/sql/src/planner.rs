@@ -39,6 +39,8 @@ pub(crate) struct Planned {
     pub namespace_bytes: Option<usize>,
     /// The fields of its [operands](Block::operands).
     pub operands: BTreeSet<usize>,
+    /// Those of its fields that are among the [identities](Stages::identities).
+    pub identities: BTreeSet<usize>,
     /// Whether its values have PostgreSQL's types.
     pub has_types: bool,
 }
@@ -132,7 +134,7 @@ pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Re
     let mut passes = Vec::from_iter(scans.into_iter().map(|scan| pass(scan, &mut rows)));
     passes.resize_with(passes.len().max(1), Pass::default);
     rows.fields.extend(reads_records.then_some((Field::Broken, None)));
-    let (fields, field_names) = match &layout.probed {
+    let (fields, field_names): (Vec<Field>, _) = match &layout.probed {
         Probed::Kept(columns) => {
             (vec![Field::Value; columns.values().max().map_or(0, |last| last + 1)], Vec::new())
         }
@@ -140,6 +142,8 @@ pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Re
     };
     note_bounds(&mut rows.program, &mut rows.checks);
     let checks = Checks { is_empty_text_a_value: !stages.empty_is_null, ..rows.checks };
+    let identities =
+        (0..fields.len()).filter(|at| stages.identities.contains(&fields[*at])).collect();
     let mut planned = Planned {
         aliases: block.aliases.clone(),
         plan: Plan { fields, program: rows.program, condition, sink, checks, joins },
@@ -153,6 +157,7 @@ pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Re
         has_types: stages.graph.typing.is_some(),
         namespace_bytes: stored.map(|_| stages.namespace.len()),
         operands,
+        identities,
     };
     if stored.is_some() {
         zones::attach(&mut planned.plan, &planned.branches);

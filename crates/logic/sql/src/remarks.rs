@@ -28,6 +28,8 @@ pub(crate) struct Reviewed<'a> {
     findings: &'a Findings,
     /// The fields whose values are only calculated with, so that their spellings do not matter.
     operands: Option<&'a BTreeSet<usize>>,
+    /// The fields in which two spellings of a number would be taken for one value.
+    identities: Option<&'a BTreeSet<usize>>,
     /// The length of the namespace with which each key starts.
     namespace_bytes: usize,
     /// With PostgreSQL's types it is settled what a text stands for.
@@ -153,6 +155,7 @@ impl<'a> Reviewed<'a> {
             field_names,
             findings,
             operands: Some(&planned.operands),
+            identities: Some(&planned.identities),
             namespace_bytes: planned.namespace_bytes.unwrap_or(0),
             has_types: planned.has_types,
         }
@@ -173,6 +176,7 @@ impl<'a> Reviewed<'a> {
             field_names: &[],
             findings,
             operands: None,
+            identities: None,
             namespace_bytes: 0,
             has_types: false,
         }
@@ -376,15 +380,18 @@ impl<'a> Reviewed<'a> {
                 );
                 return Err(SqlState::INVALID_TEXT_REPRESENTATION.error(why).into());
             }
-            // Prices have the same places in all rows, and a column of ids has other text.
+            // A column of ids has other text. Varying places can be those of amounts, which are right as long as they are only shown.
             Topic::IdAsNumber
                 if self.fields.get(subject) != Some(&Field::Value)
                     && self.operands.is_none_or(|all| !all.contains(&subject))
                     && self.seen(subject, samples).is_some_and(|seen| {
-                        match is_hexadecimal(example) {
-                            true => seen.readings.contains(&None),
-                            false => seen.places.iter().any(|own| Some(*own) != places(example)),
+                        let has_text = seen.readings.contains(&None);
+                        if is_hexadecimal(example) {
+                            return has_text;
                         }
+                        seen.places.iter().any(|own| Some(*own) != places(example))
+                            && (has_text
+                                || self.identities.is_none_or(|all| all.contains(&subject)))
                     }) =>
             {
                 format!(

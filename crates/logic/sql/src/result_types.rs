@@ -5,7 +5,7 @@
 use crate::clock::Clock;
 use crate::graph::{Graph, Node, NodeId};
 use crate::kinds::scalar_of;
-use crate::stages::{Source, Stage, Work};
+use crate::stages::{Source, Stage, Work, origins};
 use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::expr::{Op, TimeOp};
 use isotherm_plan::sink::window::WindowFunction;
@@ -92,26 +92,13 @@ impl Known<'_> {
         not_null.map(|id| self.of(*id)).reduce(|a, b| covering(a?, b?))?
     }
 
-    /// The nodes that give a column of a stage.
-    fn origins(&self, stage: usize, at: usize) -> Vec<NodeId> {
-        match &self.stages[stage].work {
-            Work::Select(block) => Vec::from_iter(block.outputs.get(at).copied()),
-            Work::UnionAll(all) => all.iter().flat_map(|one| self.origins(*one, at)).collect(),
-            Work::Values(rows) => rows.iter().map(|row| row[at]).collect(),
-            Work::Windows { columns, calls, .. } => {
-                Vec::from_iter(columns.iter().chain(calls).nth(at).copied())
-            }
-            Work::Series { .. } => Vec::new(),
-        }
-    }
-
     fn of_column(&self, stage: usize, at: usize) -> Option<Type> {
         match &self.stages[stage].work {
             Work::Series { arguments, steps } => {
                 let first_and_step = [&arguments[..1], &arguments[2..]].concat();
                 self.of_call(*steps.last()?, &first_and_step)
             }
-            _ => self.of_any(&self.origins(stage, at)),
+            _ => self.of_any(&origins(self.stages, stage, at)),
         }
     }
 

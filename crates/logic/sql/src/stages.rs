@@ -28,6 +28,8 @@ pub(crate) struct Stages {
     pub tables: Arc<Tables>,
     /// Set by `SETTINGS empty_text = 'null'`.
     pub empty_is_null: bool,
+    /// The stored fields in which two spellings of a number would be taken for one value.
+    pub identities: IndexSet<Field>,
     /// About the statement itself, whatever the rows are.
     pub warnings: Vec<Warning>,
 }
@@ -76,6 +78,19 @@ pub(crate) enum Work {
         columns: IndexSet<NodeId>,
         calls: Vec<NodeId>,
     },
+}
+
+/// The nodes that give a column of a stage.
+pub(crate) fn origins(list: &[Stage], stage: StageId, at: usize) -> Vec<NodeId> {
+    match &list[stage].work {
+        Work::Select(block) => Vec::from_iter(block.outputs.get(at).copied()),
+        Work::UnionAll(all) => all.iter().flat_map(|one| origins(list, *one, at)).collect(),
+        Work::Values(rows) => rows.iter().filter_map(|row| row.get(at).copied()).collect(),
+        Work::Windows { columns, calls, .. } => {
+            Vec::from_iter(columns.iter().chain(calls).nth(at).copied())
+        }
+        Work::Series { .. } => Vec::new(),
+    }
 }
 
 /// The clauses of a `SELECT`, and of the subqueries that were merged into it.

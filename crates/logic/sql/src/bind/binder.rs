@@ -4,6 +4,7 @@ use super::output_names::SubqueryNames;
 use crate::depth::{DEPTH_MAX, TOKENS_MAX, TOO_DEEP};
 use crate::error::{Result, excerpt, refuse, refuse_as};
 use crate::graph::{Node, NodeId, SourceId, Sources, StageId};
+use crate::identities::identities;
 use crate::kinds;
 use crate::lower::Lowering;
 use crate::result_types::result_types;
@@ -74,8 +75,10 @@ impl<'a> Binder<'a> {
             namespace: context.namespace.clone(),
             tables: context.tables.clone(),
             empty_is_null: *empty_is_null,
+            identities: Default::default(),
             warnings: take(warnings),
         };
+        stages.identities = identities(&stages);
         stages.filter_before_windows();
         Ok(stages)
     }

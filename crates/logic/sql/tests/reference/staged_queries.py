@@ -21,8 +21,8 @@ from windows import DIRECTIONS, Windows
 WHOLE_MAX, SCALE_MAX = 14, 6
 # Longer statements and results take more time, and are hard to read when they fail.
 LETTERS_MAX, ROWS_MAX = 2000, 300
-# Text that is made of a time can resemble a date or an amount, and the amounts of the hashes have varying places.
-REASONS = {Doubt.ORDER: r"strftime|to_char|AS TEXT|AS VARCHAR", Doubt.SPELLINGS: r'\* FROM "redis/'}
+# Text that is made of a time can resemble a date or an amount.
+REASONS = {Doubt.ORDER: r"strftime|to_char|AS TEXT|AS VARCHAR"}
 
 
 def staged_query(seed: int) -> Query:
