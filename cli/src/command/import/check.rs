@@ -7,17 +7,23 @@ use super::presplit::Sample;
 use super::source;
 use super::stored_rows::{Row, StoredRows};
 use crate::args::Import;
-use crate::failure::{CONDITION, Failure};
+use crate::failure::{CONDITION, Failure, UNEXPECTED};
 use crate::output;
 use crate::text::Encoding;
 use isotherm_client::Client;
 use isotherm_tables::{Line, Repeated, SeenKeys, Summary};
+use std::io;
+use std::sync::mpsc::{SyncSender, sync_channel};
 use tokio::runtime::Handle;
 
 /// Number of rows that a dry run shows.
 const SHOWN_MAX: usize = 20;
 /// The progress is shown after this many rows.
 const PROGRESS_ROWS: u64 = 4096;
+/// Limits of the rows that go from the reading thread to the checking one at a time, and the number of such batches that wait.
+const BATCH_ROWS_MAX: usize = 1024;
+const BATCH_BYTES_MAX: usize = 1 << 20;
+const BATCHES_MAX: usize = 2;
 const OTHER_KEYS: &str = "--overwrite replaces it, and --key-template builds keys from more columns, or from {} for the \
                           number of the row";
 
@@ -33,6 +39,33 @@ pub struct Findings {
     /// With `--presplit`.
     pub sample: Option<Sample>,
     pub table: Option<Declaration>,
+}
+
+/// Sends all rows, until the receiver is dropped. Also returns the bad lines.
+fn read_in_batches(
+    files: &Files,
+    sender: &SyncSender<Vec<(Line, Place)>>,
+    note: impl Fn(&str),
+) -> (io::Result<Summary>, BadLines) {
+    let (mut batch, mut bytes, mut bad) =
+        (Vec::<(Line, Place)>::new(), 0_usize, BadLines::default());
+    let send = |line: Line, place: Place| {
+        if let Line::Bad(number, why) = &line {
+            bad.add(*number, why, &note);
+            return true;
+        }
+        bytes += line.bytes();
+        batch.push((line, place));
+        if batch.len() < BATCH_ROWS_MAX && bytes < BATCH_BYTES_MAX {
+            return true;
+        }
+        bytes = 0;
+        sender.send(std::mem::take(&mut batch)).is_ok()
+    };
+    let summary = files.read(send, &note);
+    // It fails only if the check has ended with an error of its own.
+    let _ = sender.send(batch);
+    (summary, bad)
 }
 
 pub struct Check {
@@ -91,28 +124,36 @@ impl Check {
         &mut self,
         files: &mut Files,
         progress: impl Fn(u64),
-        note: impl Fn(&str),
+        note: impl Fn(&str) + Sync,
     ) -> Result<(), Failure> {
         files.survey().map_err(|error| source::failure(&error))?;
         self.found.table.iter_mut().for_each(|table| table.begin(files.options()));
-        let (mut seen, mut added) = (SeenKeys::new(self.keeps_rows), Ok(()));
-        let send = |line: Line, place: Place| {
-            match &line {
-                Line::Bad(number, why) => self.found.bad.add(*number, why, &note),
-                Line::Row(_, key, ..) => {
-                    added = self.add(&line, place, files.is_numbered(key), &mut seen);
+        let (files, mut seen) = (&*files, SeenKeys::new(self.keeps_rows));
+        // One thread builds the rows while this one checks them.
+        let (added, read) = std::thread::scope(|scope| {
+            let (sender, batches) = sync_channel(BATCHES_MAX);
+            let note = &note;
+            let reader = scope.spawn(move || read_in_batches(files, &sender, note));
+            let added =
+                batches.into_iter().flatten().try_for_each(|(line, place): (Line, Place)| {
+                    let is_numbered =
+                        matches!(&line, Line::Row(_, key, ..) if files.is_numbered(key));
+                    self.add(&line, place, is_numbered, &mut seen)?;
                     if self.found.rows.is_multiple_of(PROGRESS_ROWS) {
                         progress(self.found.rows);
                     }
                     if self.is_dry_run && self.found.first_rows.len() < SHOWN_MAX {
                         self.found.first_rows.push(line);
                     }
-                }
-            }
-            added.is_ok()
-        };
-        self.found.summary = files.read(send, &note).map_err(|error| source::failure(&error))?;
+                    Ok::<(), Failure>(())
+                });
+            (added, reader.join())
+        });
+        let (summary, bad) =
+            read.map_err(|_| Failure::new(UNEXPECTED, "reading the file failed"))?;
+        self.found.bad = bad;
         added?;
+        self.found.summary = summary.map_err(|error| source::failure(&error))?;
         if self.stops_at_bad_lines {
             self.found.bad.refusal()?;
         }
