@@ -33,6 +33,7 @@ const COMMAND_LINE_ONLY: &[(&str, &str)] = &[
     ("import", "ttl"),
     ("import", "resume"),
     ("import", "overwrite"),
+    ("import", "partial"),
     // With one id for all transactions, only the first would be applied.
     ("txn", "request-id"),
     ("txn", "request-since"),

@@ -82,6 +82,9 @@ pub struct Import {
     /// Import the other records if some lines cannot be stored. The exit code is 1 all the same
     #[arg(long)]
     pub skip_bad_lines: bool,
+    /// From Redis: accept one server of a cluster, a replica without its primary, or the loss of the expiry times of fields
+    #[arg(long)]
+    pub partial: bool,
     /// Show the first rows as they would be stored, check the others, and write nothing
     #[arg(long)]
     pub dry_run: bool,

@@ -69,6 +69,9 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
     if let Some(url) = redis::url(&args.file) {
         return redis::run(global, &args, url).await;
     }
+    if args.partial {
+        return Err(Failure::usage("--partial is for an import from Redis: leave it out"));
+    }
     let (started, stop) = (Instant::now(), stop_signal()?);
     let prepared = stop.run_until_cancelled(prepare(global, args)).await;
     let interrupted = || Failure::new(INTERRUPTED, "interrupted; nothing was written");

@@ -68,9 +68,10 @@ async fn parameters_of_the_url_are_used_or_named() {
     assert_eq!(operator.ok("scan -o json").json()["key"], "redis/3/three");
 
     run_all(&server, &["CONFIG SET requirepass other"]).await;
-    let imported = import("/3?db=3&username=app&password=secret&socket_timeout=5");
-    assert!(imported.code == 0 && imported.err.contains("socket_timeout"), "{imported:?}");
-    assert!(!imported.err.contains("secret"), "{imported:?}");
+    assert_eq!(import("/3?db=3&username=app&password=secret").code, 0);
+    let refused = import("/3?username=app&password=secret&socket_timeout=5");
+    assert!(refused.code == 2 && refused.err.contains("socket_timeout"), "{refused:?}");
+    assert!(!refused.err.contains("secret"), "{refused:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -129,7 +130,11 @@ async fn primary_without_slot_zero_and_its_replica_give_exact_expiry_times() {
     await_reply(&replica, "CLUSTER INFO", "cluster_state:ok").await;
 
     let mut ours = operator.cluster.redis(Member::Node(0)).await;
-    let import = |server: &Reference| format!("import redis://app:secret@{}", server.address);
+    let part = operator.run(&format!("import redis://app:secret@{}", primary.address));
+    assert!(part.code == 5 && part.err.contains("--partial"), "{part:?}");
+    assert_eq!(ours.run("EXISTS lease").await, Reply::Integer(0));
+    let import =
+        |server: &Reference| format!("import redis://app:secret@{} --partial", server.address);
     for server in [&primary, &replica] {
         operator.ok(&import(server));
         assert_eq!(ours.run("PEXPIRETIME lease").await, Reply::Integer(LATER_MS));

@@ -20,7 +20,7 @@ use std::path::Path;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use tally::Tally;
 
-/// A larger difference between the clocks of Redis and of the cluster causes a warning.
+/// A larger difference between the clocks of Redis and of the cluster is corrected. A smaller one can be the time of a request.
 const CLOCKS_APART_MS: u64 = 5000;
 
 /// The argument of the command, if it names a server.
@@ -42,22 +42,24 @@ pub async fn run(global: &Global, args: &Import, url: &str) -> Result<(), Failur
         Some(prefix) => prefix,
         None => prefix_of(client.as_ref(), server.database).await?,
     };
+    for warning in server.warnings(args.partial).await? {
+        output::stderr_line(&format!("warning: {warning}"));
+    }
     let now_ms = match &client {
         Some(client) => client.timestamp().await?.physical_ms(),
         None => SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64,
     };
-    for warning in server.warnings().await? {
-        output::stderr_line(&format!("warning: {warning}"));
-    }
-    if let Some(apart) = server
+    let apart = server
         .now_ms()
         .await?
-        .map(|own| own.abs_diff(now_ms))
-        .filter(|apart| *apart > CLOCKS_APART_MS)
-    {
-        let seconds = apart / 1000;
+        .and_then(|own| i64::try_from(i128::from(now_ms) - i128::from(own)).ok());
+    // An older server tells the time that is left, in which its clock plays no part.
+    let is_off = |apart: &i64| server.has_expiry_times && apart.unsigned_abs() > CLOCKS_APART_MS;
+    let shift_ms = apart.filter(is_off).unwrap_or(0);
+    if shift_ms != 0 {
         output::stderr_line(&format!(
-            "warning: the clock of Redis is {seconds} s off, and expiry times are copied as they are"
+            "recognized: the clock of Redis is {} s off, so each key keeps the time that it has left",
+            shift_ms.unsigned_abs() / 1000
         ));
     }
     let mut copy = Copy {
@@ -66,6 +68,7 @@ pub async fn run(global: &Global, args: &Import, url: &str) -> Result<(), Failur
         tally: Tally::new(global.encoding()),
         prefix,
         now_ms,
+        shift_ms,
     };
     let copied = stop_signal()?.run_until_cancelled(copy.all(&mut server)).await;
     let mut ended = copied.unwrap_or_else(|| Err(Failure::new(INTERRUPTED, "interrupted")));
@@ -107,6 +110,8 @@ struct Copy {
     tally: Tally,
     prefix: Bytes,
     now_ms: u64,
+    /// What makes an expiry time of Redis one of the cluster.
+    shift_ms: i64,
 }
 
 impl Copy {
@@ -120,7 +125,10 @@ impl Copy {
         Ok(())
     }
 
-    async fn one(&mut self, key: &[u8], content: Content) -> Result<(), Failure> {
+    async fn one(&mut self, key: &[u8], mut content: Content) -> Result<(), Failure> {
+        if let Content::Row { expires_ms: Some(ms), .. } = &mut content {
+            *ms = ms.saturating_add_signed(self.shift_ms);
+        }
         let content = match content {
             Content::Row { .. } if self.prefix.len() + key.len() > KEY_BYTES_MAX => {
                 Content::LeftOut("key above 4 KiB".into())

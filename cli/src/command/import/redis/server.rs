@@ -51,7 +51,7 @@ pub struct Server {
     /// Whether the URL has chosen it.
     names_database: bool,
     /// `PEXPIRETIME` exists since Redis 7.
-    has_expiry_times: bool,
+    pub has_expiry_times: bool,
     /// `None` after the last `SCAN`.
     cursor: Option<u64>,
     /// The keys that are still to be fetched, with their sizes.
@@ -178,8 +178,8 @@ impl Server {
         Ok(time.map(|(seconds, micros)| seconds.saturating_mul(1000).saturating_add(micros / 1000)))
     }
 
-    /// What the import will miss. Fails if that is a database of which the user may not know.
-    pub async fn warnings(&mut self) -> Result<Vec<String>, Failure> {
+    /// What the import will miss. Fails if the user has not accepted that, by naming the database or with `is_partial`.
+    pub async fn warnings(&mut self, is_partial: bool) -> Result<Vec<String>, Failure> {
         let info = self.optional::<String>(&cmd("INFO")).await?;
         if let Some((number, _)) = databases(info.as_deref().unwrap_or_default())
             .find(|(number, _)| !self.names_database && *number != self.database)
@@ -190,7 +190,17 @@ impl Server {
             )));
         }
         let unknown = "this user may not run INFO, so other databases, other servers of a Redis Cluster and expiring fields go unnoticed";
-        Ok(info.map_or_else(|| vec![unknown.to_owned()], |info| warnings(&info, self.database)))
+        let Some(info) = info else { return Ok(vec![unknown.to_owned()]) };
+        let mut all = gaps(&info, self.database);
+        if !all.is_empty() && !is_partial {
+            let why =
+                format!("{}; --partial copies what this server has all the same", all.join("; "));
+            return Err(Failure::new(CONDITION, why));
+        }
+        all.extend(databases(&info).filter(|own| own.0 != self.database).map(|(number, _)| {
+            format!("database {number} has keys too: to import them, name it in the URL, as in redis://HOST/{number}")
+        }));
+        Ok(all)
     }
 
     /// Some further keys; `None` after the last. A key that exists all the time comes at least once.
@@ -325,33 +335,24 @@ fn databases(info: &str) -> impl Iterator<Item = (i64, &str)> {
     named.filter_map(|(name, counts)| Some((name.parse().ok()?, counts)))
 }
 
-/// What an import of `database` misses, by the reply to `INFO`.
-fn warnings(info: &str, database: i64) -> Vec<String> {
-    let mut warnings = Vec::new();
+/// Why a copy of `database` would be partial or wrong, by the reply to `INFO`.
+fn gaps(info: &str, database: i64) -> Vec<String> {
+    let mut gaps = Vec::new();
     if info.lines().any(|line| line == "cluster_enabled:1") {
-        warnings.push("this is one server of a Redis Cluster, with a part of the keys: import from every primary, or from one replica of each".to_owned());
+        gaps.push("this is one server of a Redis Cluster, with a part of the keys: import from every primary, or from one replica of each".to_owned());
     }
     if info.lines().any(|line| line == "master_link_status:down") {
-        warnings.push(
-            "this replica has no connection to its primary: its keys can be old or missing"
-                .to_owned(),
-        );
+        gaps.push("this replica has no connection to its primary, so its keys can be old or missing: import from the primary".to_owned());
     }
-    for (number, counts) in databases(info) {
+    if let Some((_, counts)) = databases(info).find(|own| own.0 == database) {
         let count = |name: &str| {
             counts.split(',').find_map(|count| count.strip_prefix(name)?.parse::<u64>().ok())
         };
-        if number != database {
-            warnings.push(format!(
-                "database {number} has keys too: to import them, name it in the URL, as in redis://HOST/{number}"
-            ));
-        } else if let Some(hashes @ 1..) =
-            count("subexpiry=").or(count("keys_with_volatile_items="))
-        {
-            warnings.push(format!("{hashes} hashes have fields that expire on their own: here those last as long as their hash"));
+        if let Some(hashes @ 1..) = count("subexpiry=").or(count("keys_with_volatile_items=")) {
+            gaps.push(format!("{hashes} hashes have fields that expire on their own, and here would last as long as their hash"));
         }
     }
-    warnings
+    gaps
 }
 
 #[cfg(test)]
@@ -360,17 +361,16 @@ mod tests {
 
     #[test]
     fn what_an_import_misses_is_named() {
-        let info = "cluster_enabled:1\r\ndbfilename:x\r\ndb0:keys=9,expires=1,subexpiry=2\r\ndb3:keys=1,expires=0,subexpiry=0\r\n";
-        let found = warnings(info, 0);
+        let info = "cluster_enabled:1\r\nmaster_link_status:down\r\ndbfilename:x\r\ndb0:keys=9,expires=1,subexpiry=2\r\n";
+        let found = gaps(info, 0);
         assert!(
             found[0].contains("every primary")
-                && found[1].starts_with("2 hashes")
-                && found[2].ends_with("/3"),
+                && found[1].contains("no connection")
+                && found[2].starts_with("2 hashes"),
             "{found:?}"
         );
-        assert_eq!(
-            warnings("cluster_enabled:0\r\ndb3:keys=1,expires=0,subexpiry=0\r\n", 3),
-            [""; 0]
-        );
+        let others =
+            "cluster_enabled:0\r\ndb0:keys=9,subexpiry=2\r\ndb3:keys=1,expires=0,subexpiry=0\r\n";
+        assert_eq!(gaps(others, 3), [""; 0]);
     }
 }

@@ -3,7 +3,6 @@
 //! No message repeats the URL, which may have a password.
 
 use crate::failure::Failure;
-use crate::output;
 use redis::{
     Client, ClientTlsConfig, ConnectionAddr, ConnectionInfo, IntoConnectionInfo, ProtocolVersion,
     RedisError, TlsCertificates,
@@ -25,7 +24,7 @@ fn invalid(error: RedisError) -> Failure {
     ))
 }
 
-/// A client that is not connected yet, and whether the URL names a database. Warns of parameters that have no effect.
+/// A client that is not connected yet, and whether the URL names a database. Refuses parameters that would have no effect.
 pub fn client_of(text: &str) -> Result<(Client, bool), Failure> {
     let info = text.into_connection_info().map_err(invalid)?;
     let url = redis::parse_redis_url(text).ok_or_else(|| Failure::usage("not a URL of Redis"))?;
@@ -58,11 +57,11 @@ pub fn client_of(text: &str) -> Result<(Client, bool), Failure> {
         settings = settings.set_password(password);
     }
     let client = with_certificates(info.set_redis_settings(settings), &mut parameters)?;
-    for name in parameters.keys() {
+    if let Some(name) = parameters.keys().next() {
         // Anything else can be the rest of a password with a question mark.
         let is_name = name.chars().all(|c| c.is_ascii_alphabetic() || c == '_');
         let what = if is_name { format!("the parameter {name}") } else { "a parameter".to_owned() };
-        output::stderr_line(&format!("warning: {what} of the URL is ignored"));
+        return Err(Failure::usage(format!("{what} of the URL has no effect here: leave it out")));
     }
     Ok((client, has_database))
 }
