@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use super::table::{Table, WHOLE};
+use super::table::{Table, WHOLE, shown};
 use crate::{Allowance, Context, Statement};
 use isotherm_plan::Plan;
 use isotherm_plan::expr::{Comparison, Dictionary, Expr, Op};
@@ -82,8 +82,13 @@ fn join_in_parts_gives_the_answers_of_the_leaders() {
         // The rows of a join in parts have lost their keys.
         let [in_parts, whole] = [&long, &short].map(|table| ask(table, sql));
         assert_eq!(Some(&in_parts[..]), whole.split("; it fails at the key").next(), "{sql}");
-        assert_says(&short, &format!("EXPLAIN ANALYZE {sql}"), r#"the leaders read "t/""#);
-        assert_says(&long, &format!("EXPLAIN ANALYZE {sql}"), r#"read "t/" in parts"#);
+        for (table, part) in
+            [(&short, r#"the leaders read "t/""#), (&long, r#"read "t/" in parts"#)]
+        {
+            let ran = table.answer(&format!("EXPLAIN ANALYZE {sql}"), Context::default(), WHOLE);
+            let ran = String::from_iter(ran.unwrap().rows.iter().flatten().map(shown));
+            assert!(ran.contains(part), "{sql}: {ran}");
+        }
     }
 }
 

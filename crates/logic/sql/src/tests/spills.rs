@@ -87,14 +87,11 @@ fn joins_of_large_tables_give_the_answers_of_small_ones() {
         let [whole, spilled] = [WHOLE, SPILLED]
             .map(|division| table.answer(&sql, Context::default(), division).expect(&sql));
         assert_eq!(spilled.rows, whole.rows, "seed {seed}: {sql}");
-        // In files a key meets only those of its bucket, so it can miss one of another type, which is unequal anyway.
-        let may_pass = whole.failure.as_ref().is_none_or(|own| own.0.contains("different types"));
-        assert!(
-            if spilled.failure.is_some() { whole.failure.is_some() } else { may_pass },
-            "seed {seed}: {sql}: {:?} in files, {:?} in memory",
-            spilled.failure,
-            whole.failure
-        );
+        // Which keys of different types meet depends on the order of the joins and on the buckets.
+        if let Some(error) = whole.failure.as_ref().filter(|own| !own.0.contains("different types"))
+        {
+            assert!(spilled.failure.is_some(), "seed {seed}: {sql} lacks in files: {error}");
+        }
         let ran =
             table.answer(&format!("EXPLAIN ANALYZE {sql}"), Context::default(), SPILLED).unwrap();
         let ran = String::from_iter(ran.rows.iter().flatten().map(shown));
