@@ -1,8 +1,8 @@
 //! One comparison of a condition, for the rows of a batch.
 
 use crate::input::{Flaw, Place};
-use crate::lowered::{Reader, decimal_places};
 use crate::number::Number;
+use crate::reader::{Reader, decimal_places};
 use crate::scalar::{Incomparable, Manner, Scalar};
 use crate::{AggregateError, ValueSource};
 use isotherm_plan::batch::{Batch, Cell, Column, Meaning};

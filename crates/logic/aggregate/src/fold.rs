@@ -1,9 +1,9 @@
 //! Folding rows into a partial.
 
 use crate::input::Flaw;
-use crate::lowered::{Reader, decimal_places};
 use crate::number::Number;
 use crate::numbers::Needs;
+use crate::reader::{Reader, decimal_places};
 use crate::{AggregateError, Decimal, Digest, Partial, Query, Result, distinct};
 use isotherm_plan::batch::{Batch, BatchBuilder, Cell, Column};
 use isotherm_plan::expr::{Evaluation, Input, Integers};

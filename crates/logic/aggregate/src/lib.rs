@@ -15,7 +15,7 @@
 //!
 //! `field:NAME` reads only hashes, and the other kinds read only strings. A row without the field, or with `null`, is
 //! counted as skipped. A value that is present and cannot be used is an error, unless the query has `try:` (`input.rs`),
-//! and so is a field that no row has (`found.rs`).
+//! and so is a field that no row has (`missing_fields.rs`).
 //!
 //! `avg` and `stddev` (of the sample, as in PostgreSQL) are computed from exact sums of values and squares.
 //! `digest` identifies a set of rows ([`Digest`]).
@@ -45,12 +45,14 @@ mod index_match;
 #[cfg(test)]
 mod index_match_tests;
 mod input;
+mod item_reader;
 mod job;
 mod json_path;
 mod key_shape;
 mod lexer;
 mod live;
 mod lowered;
+mod missing_fields;
 mod number;
 mod numbers;
 #[cfg(test)]
@@ -58,6 +60,7 @@ mod oracle_tests;
 mod partial;
 mod query;
 mod ratio;
+mod reader;
 #[cfg(test)]
 mod refusal_tests;
 mod result;

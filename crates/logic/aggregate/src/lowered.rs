@@ -3,11 +3,12 @@
 //! Its rules differ from those of SQL: a comparison is never null, and groups go by spelling. So comparisons (`compare.rs`) and
 //! the names of groups are functions of this crate.
 
+use crate::ValueSource;
 use crate::compare::{Compare, Side};
-use crate::filter::{Node, Operand};
-use crate::input::{Flaw, Input, Place};
-use crate::{AggregateError, Function, Query, ValueSource};
-use isotherm_plan::batch::{Batch, Cell, Field, IntegerColumn, Meaning};
+use crate::filter::{Filter, Node, Operand};
+use crate::input::{Input, Place};
+use crate::reader::Reader;
+use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Expr, ExprId, External, Op, Program};
 use isotherm_plan::value::Value;
 use std::sync::Arc;
@@ -27,75 +28,20 @@ pub(crate) struct Lowered {
     pub required: Vec<(Input, usize)>,
 }
 
-/// Reads an input from batches.
-#[derive(Debug, Clone)]
-pub(crate) struct Reader {
-    pub input: Input,
-    pub column: usize,
-    /// The column of [`Field::Broken`], if such a row is an error.
-    broken: Option<usize>,
-    /// The column of keys, if a row can be an error.
-    keys: Option<usize>,
-}
-
-impl Reader {
-    /// Whether it is certain that [`Self::cell`] is the stored cell in every row, so that loops may read the column.
-    pub fn is_direct(&self, batch: &Batch) -> bool {
-        let has_flaw = |like: Cell<'_>| {
-            self.input.place.flaw(like, false).is_some()
-                && batch.columns[self.column].has_variant(like)
-        };
-        let has_broken = |at: usize| batch.columns[at].has_variant(Cell::Plain(b""));
-        ![Cell::Missing, Cell::Json(b""), Cell::Plain(b"")].into_iter().any(has_flaw)
-            && !self.broken.is_some_and(has_broken)
-    }
-
-    /// The cell of a row. With `try:`, one that has a flaw is missing.
-    #[inline]
-    pub fn cell<'a>(
-        &self,
-        batch: &'a Batch,
-        row: usize,
-        buffer: &'a mut Vec<u8>,
-    ) -> Result<Cell<'a>, Flaw> {
-        let cell = batch.columns[self.column].cell(row, buffer);
-        let is_broken = |at: usize| batch.columns[at].cell(row, &mut Vec::new()) != Cell::Missing;
-        let is_broken = matches!(cell, Cell::Missing) && self.broken.is_some_and(is_broken);
-        match self.input.place.flaw(cell, is_broken) {
-            None => Ok(cell),
-            Some(_) if self.input.is_tried => Ok(Cell::Missing),
-            Some(flaw) => Err(flaw),
-        }
-    }
-
-    /// The error for a row with a flaw.
-    #[cold]
-    pub fn error(&self, batch: &Batch, row: usize, flaw: Flaw) -> AggregateError {
-        let (mut key, mut cell) = (Vec::new(), Vec::new());
-        let key = self.keys.and_then(|at| batch.columns[at].cell(row, &mut key).bytes());
-        let cell = batch.columns[self.column].cell(row, &mut cell);
-        self.input.error(key.unwrap_or_default(), cell, flaw)
-    }
-}
-
-/// The places of a column's numbers, if `source` reads each as the decimal that it spells.
-pub(crate) fn decimal_places(column: &IntegerColumn, source: &ValueSource) -> Option<u32> {
-    match (column.meaning(), source) {
-        (Meaning::Scaled(scale), ValueSource::Text | ValueSource::Json(..))
-        | (Meaning::Scaled(scale @ 0), ValueSource::I64) => Some(scale),
-        _ => None,
-    }
-}
-
 impl Lowered {
-    pub fn of(query: &Query) -> Self {
+    /// `keys` is their shape. `value` is also what a condition means by that word.
+    pub fn new(
+        filter: Option<&Filter>,
+        keys: Option<&[u8]>,
+        group: Option<&Input>,
+        value: (&Input, &ValueSource),
+        reads_values: bool,
+    ) -> Self {
         let mut lowered = Self::default();
-        lowered.condition =
-            query.filter.as_ref().map(|filter| lowered.add_condition(&filter.0, query));
-        lowered.shape = query.keys.as_ref().map(|shape| lowered.add_shape(shape));
-        lowered.group = query.is_grouped().then(|| lowered.reader(&query.group));
-        let reads_values = query.functions.any(|f| f.is_numeric() || f == Function::Distinct);
-        lowered.value = reads_values.then(|| lowered.reader(&query.value));
+        lowered.condition = filter.map(|filter| lowered.add_condition(&filter.0, value));
+        lowered.shape = keys.map(|shape| lowered.add_shape(shape));
+        lowered.group = group.map(|group| lowered.reader(group));
+        lowered.value = reads_values.then(|| lowered.reader(value.0));
         lowered
     }
 
@@ -121,19 +67,19 @@ impl Lowered {
         }
     }
 
-    fn add_condition(&mut self, node: &Node, query: &Query) -> ExprId {
+    fn add_condition(&mut self, node: &Node, value: (&Input, &ValueSource)) -> ExprId {
         let (op, operands) = match node {
             Node::Or(any) => (Op::Or, &any[..]),
             Node::And(all) => (Op::And, &all[..]),
             Node::Not(inner) => (Op::Not, std::slice::from_ref(&**inner)),
             Node::Compare(left, comparison, right) => {
-                let sides = [left, right].map(|operand| self.side(operand, query));
+                let sides = [left, right].map(|operand| self.side(operand, value));
                 let compare = Arc::new(Compare::new(*comparison, sides));
                 self.comparisons.push(compare.clone());
                 return self.program.push(Expr::External(External(compare)));
             }
         };
-        let arguments = operands.iter().map(|operand| self.add_condition(operand, query)).collect();
+        let arguments = operands.iter().map(|operand| self.add_condition(operand, value)).collect();
         self.program.push(Expr::Call(op, arguments))
     }
 
@@ -146,11 +92,11 @@ impl Lowered {
         self.program.push(Expr::Call(Op::KeyMatches, sides))
     }
 
-    fn side(&mut self, operand: &Operand, query: &Query) -> Side {
+    fn side(&mut self, operand: &Operand, value: (&Input, &ValueSource)) -> Side {
         match operand {
             Operand::Literal(literal) => Side::Literal(literal.clone()),
             Operand::Input(input) => Side::Column(self.reader(input), ValueSource::Text),
-            Operand::Value => Side::Column(self.reader(&query.value), query.source.clone()),
+            Operand::Value => Side::Column(self.reader(value.0), value.1.clone()),
         }
     }
 }

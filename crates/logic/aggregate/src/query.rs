@@ -1,8 +1,8 @@
 //! Queries.
 
 use crate::input::{Input, Place, split_try};
+use crate::item_reader::ItemReader;
 use crate::key_shape;
-use crate::live::ItemReader;
 use crate::lowered::Lowered;
 use crate::{AggregateError, Filter, Functions, GroupBy, Result, ValueSource};
 use isotherm_plan::batch::Cell;
@@ -105,7 +105,14 @@ impl Query {
     }
 
     pub(crate) fn lower(self) -> Self {
-        Self { lowered: Lowered::of(&self), ..self }
+        let lowered = Lowered::new(
+            self.filter.as_ref(),
+            self.keys.as_deref(),
+            self.is_grouped().then_some(&self.group),
+            (&self.value, &self.source),
+            self.functions.any(|f| f.is_numeric() || f == crate::Function::Distinct),
+        );
+        Self { lowered, ..self }
     }
 
     /// The name of the group of a row that has this `cell` in [`Self::group`]; `None` is the group `null`.

@@ -2,10 +2,9 @@
 
 use super::marks::{Mark, Marks};
 use crate::fold::is_unusable;
-use crate::input::Place;
 use crate::number::Number;
-use crate::{Function, Functions, GroupBy, Query};
-use isotherm_plan::batch::{Cell, Extractor, Field, Places, begins_like_object};
+use crate::{Function, GroupBy, Query};
+use isotherm_plan::batch::{Cell, Places, begins_like_object};
 use isotherm_plan::expr::key_shape;
 use isotherm_types::ValueKind;
 
@@ -17,28 +16,6 @@ pub struct Item {
     /// `None`: the value is not a number, or the query needs none.
     pub(super) number: Option<Number>,
     pub(super) marks: Marks,
-}
-
-/// Finds the value and the group of a single row in one pass. Scans read batches instead.
-#[derive(Debug, Clone)]
-pub(crate) struct ItemReader {
-    extractor: Extractor,
-    /// Slots of the extractor, for those that are fields.
-    value: Option<usize>,
-    group: Option<usize>,
-}
-
-impl ItemReader {
-    pub fn new(functions: &Functions, value: &Place, group: &Place) -> Self {
-        let mut extractor = Extractor::default();
-        let mut slot = |place: &Place| match place.field() {
-            Field::Path(steps, records) => Some(extractor.add(&steps, records)),
-            _ => None,
-        };
-        let value = if functions.any(Function::is_numeric) { slot(value) } else { None };
-        let group = slot(group);
-        Self { extractor, value, group }
-    }
 }
 
 impl Item {

@@ -12,7 +12,6 @@ mod tests;
 mod undone;
 
 pub use item::Item;
-pub(crate) use item::ItemReader;
 pub use kept::LiveResults;
 pub use live_aggregate::LiveAggregate;
 pub use undone::Undone;

@@ -75,7 +75,8 @@ async fn txn_and_failed_cas_tell_a_hash_from_a_string_with_the_same_bytes() {
     let fields = f.ok("get a/h -o json").json()["hash_fields"].clone();
     f.ends("cas a/h 1 2", 5, "a/h is a hash");
     assert_eq!(f.ends("cas a/h 1 2 -o json", 5, "").json()["hash_fields"], fields);
-    assert!(!f.ends("cas a/s 1 2", 5, "").err.contains("hash"));
+    // In hexadecimal, because the value of a/s is no text.
+    assert!(!f.ends("cas 612f73 31 32 --hex", 5, "").err.contains("hash"));
     std::fs::write(f.path("read"), "get a/h\n").unwrap();
     let line = format!("a/h\thash {fields}\n");
     assert_eq!([f.ok("txn read").out, f.ok("scan --prefix a/h").out], [line.as_str(); 2]);
