@@ -1,4 +1,4 @@
-//! Turns the writes of a transaction that can fail into guards, so that their failure cancels all others (ADR 0074).
+//! Turns the writes of a transaction that can fail into guards, so that their failure cancels all others (ADR 0067).
 //!
 //! The operations of Redis commands stay as they are, because `MULTI` goes on after a failed command.
 

@@ -72,7 +72,7 @@ impl ClusterVersion {
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(14);
     /// The oldest version at which this software takes writes, and which every process beside it must support. It opens
-    /// the data of all older versions, and raises their clusters to this one (ADR 0070).
+    /// the data of all older versions, and raises their clusters to this one (ADR 0064).
     pub const OLDEST: Self = Self::DECLARED_TABLES;
     /// The first release that supports [`Self::OLDEST`], for messages.
     pub const OLDEST_RELEASE: &str = "release 5 (commit c3300c34)";

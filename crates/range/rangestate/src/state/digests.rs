@@ -1,4 +1,4 @@
-//! Tells the retry of a write from another write with the same request id (ADR 0074).
+//! Tells the retry of a write from another write with the same request id (ADR 0067).
 //!
 //! A client never reuses the sequence numbers of its session, so only writes whose caller chose the id pay for a digest.
 
