@@ -6,7 +6,6 @@ use crate::error::{Result, refuse};
 use crate::graph::{Graph, Node, NodeId};
 use crate::span_set::SpanSet;
 use crate::table_name::prefix_of;
-use crate::unknown::table_of;
 use isotherm_plan::expr::{Comparison, Op, Pattern};
 use isotherm_plan::value::Value;
 use isotherm_schema::{Table, Tables};
@@ -141,4 +140,11 @@ fn accepted(
         },
     };
     Some((span.ok()?, true))
+}
+
+/// The table that a prefix is a part of. A last part that begins with a digit is a value, such as a month, and not a name.
+fn table_of(prefix: &[u8]) -> &[u8] {
+    let parts = Vec::from_iter(prefix.split_inclusive(|byte| matches!(byte, b'/' | b':')));
+    let values = parts.iter().skip(1).rev().take_while(|part| part[0].is_ascii_digit());
+    &prefix[..prefix.len() - values.map(|part| part.len()).sum::<usize>()]
 }

@@ -18,13 +18,6 @@ pub struct Undeclared {
     pub error: SqlError,
 }
 
-/// The table that a prefix is a part of. A last part that begins with a digit is a value, such as a month, and not a name.
-pub(crate) fn table_of(prefix: &[u8]) -> &[u8] {
-    let parts = Vec::from_iter(prefix.split_inclusive(|byte| matches!(byte, b'/' | b':')));
-    let values = parts.iter().skip(1).rev().take_while(|part| part[0].is_ascii_digit());
-    &prefix[..prefix.len() - values.map(|part| part.len()).sum::<usize>()]
-}
-
 impl Undeclared {
     /// `None` if the keys are those of a declared table, or all keys.
     pub(crate) fn of(keys: &Keys, namespace: &[u8], tables: &Tables) -> Option<Self> {
