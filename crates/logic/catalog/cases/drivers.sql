@@ -26,6 +26,12 @@ $1 text, attname name, format_type text, attnotnull boolean, attstorage "char", 
 |paid|boolean|f|p|1|c|0|NULL|NULL|NULL|
 |note|text|f|x|-1|i|950|NULL|NULL|NULL|
 
+SELECT json_build_object('name', collname, 'schema', CASE WHEN pg_collation_is_visible(c.oid) THEN NULL ELSE nspname END, 'a"b', '')
+FROM pg_attribute JOIN pg_collation c ON c.oid = attcollation JOIN pg_namespace n ON n.oid = collnamespace WHERE attrelid = 'events'::regclass AND attnum > 0
+----
+json_build_object json
+|{"name" : "C", "schema" : null, "a\"b" : ""}|
+
 -- bind events
 -- bind customers
 -- bind r

@@ -37,7 +37,7 @@ impl Machine<'_> {
             }
             "concat" => self.concat(args, &node.args, "")?,
             "pg_typeof" => node.args[0].kind.announced().oid().cell(),
-            "json_build_object" => return Err(unsupported(name)),
+            "json_build_object" => self.json_object(args, &node.args)?,
             _ if args.first().is_some_and(Datum::is_null) => Datum::NULL,
             "concat_ws" => self.concat(&args[1..], &node.args[1..], text(0))?,
             "format" => self.format(text(0), &args[1..], &node.args[1..])?,
@@ -135,6 +135,21 @@ impl Machine<'_> {
             .filter(|(arg, _)| !arg.is_null())
             .map(|(arg, node)| self.spell(arg, node.kind));
         Ok(parts.collect::<Result<Vec<_>>>()?.join(separator).cell())
+    }
+
+    fn json_object(&mut self, args: &[Datum], nodes: &[Node]) -> Result<Datum> {
+        if nodes.iter().any(|node| !node.kind.is_text()) {
+            return Err(unsupported("json_build_object() of other values than texts"));
+        }
+        let (pairs, rest) = args.as_chunks::<2>();
+        if !rest.is_empty() || pairs.iter().any(|[name, _]| name.is_null()) {
+            fail!(INVALID_PARAMETER_VALUE, "json_build_object() takes pairs of a name and a value");
+        }
+        // An escape has up to six bytes, and the members are copied twice.
+        self.budget.hold(18 * args.iter().map(|arg| arg.text().len() + 1).sum::<usize>())?;
+        let json = |arg: &Datum| serde_json::Value::from((!arg.is_null()).then(|| arg.text()));
+        let members = pairs.iter().map(|[name, value]| format!("{} : {}", json(name), json(value)));
+        Ok(format!("{{{}}}", Vec::from_iter(members).join(", ")).cell())
     }
 
     fn format(&mut self, mut rest: &str, args: &[Datum], nodes: &[Node]) -> Result<Datum> {

@@ -76,7 +76,7 @@ const GENERAL: &[Entry] = &[
     ("array_to_string", "array text", "text"),
     ("array_lower array_upper array_length", "array int4", "int4"),
     ("cardinality", "array", "int4"),
-    // Only its type is known. SQLAlchemy calls it for sequences.
+    // Only of texts. SQLAlchemy calls it for collations, and for sequences, of which there are none.
     ("json_build_object", "any*", "json"),
 ];
 

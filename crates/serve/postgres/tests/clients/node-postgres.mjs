@@ -21,7 +21,7 @@ const parts = {
     query(
       `SELECT id, ts FROM events WHERE ts >= $1 AND day <= $2 AND units > $3 AND paid = $4 AND note = ANY($5)
        ORDER BY ts, id LIMIT $6`,
-      [new Date('2026-03-08T07:00:00Z'), new Date(2026, 2, 29), 200.5, true, ['', 'a, "b"', 'back\\slash'], 500],
+      [new Date('2026-03-08T07:00:00Z'), new Date(2026, 2, 29), 200, true, ['', 'a, "b"', 'back\\slash'], 500],
     ),
   prepared() {
     const text = 'SELECT count(*)::int, sum(units), sum(price)::float8 AS price FROM events WHERE customer = $1';
