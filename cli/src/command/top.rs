@@ -56,7 +56,13 @@ async fn show(global: &Global, client: &Client, top: &Top, is_live: bool) -> Res
     };
     let started = Instant::now();
     let options = AggregateOptions { span: index.span, query, at: None, no_index: false };
-    let mut done = match client.aggregate(options).await {
+    let computed = client.aggregate(options).await.map_err(|mut error| {
+        if error.unusable_rows_at().is_some() {
+            isotherm_client::aggregate::advise_for_index(&mut error.message, name);
+        }
+        error
+    });
+    let mut done = match computed {
         Err(error) if is_live && let Some(at) = error.unusable_rows_at() => {
             return live::show_error(global.format(), at, &error.message, true);
         }

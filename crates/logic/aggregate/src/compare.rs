@@ -55,7 +55,7 @@ impl Side {
 
 fn scalar<'c>(cell: Cell<'c>, reader: &Reader, source: &ValueSource) -> Option<Scalar<'c>> {
     match reader.input.place {
-        Place::Key => Some(Scalar::Text(cell.bytes()?.into())),
+        Place::Key => Some(Scalar::Bytes(cell.bytes()?.into())),
         _ => Scalar::of_cell(cell, source),
     }
 }

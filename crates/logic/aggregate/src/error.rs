@@ -78,3 +78,13 @@ fn beginning(text: &str, chars_max: usize) -> Cow<'_, str> {
         None => text.into(),
     }
 }
+
+/// Adds to the `message` of an aggregate where its `try:` goes if the query is that of an `index`. Not a stable API.
+#[doc(hidden)]
+pub fn advise_for_index(message: &mut String, index: &str) {
+    if message.contains("try:") {
+        message.push_str(&format!(
+            "; try: belongs in the definition of the index {index}, so drop that and create it again"
+        ));
+    }
+}

@@ -88,6 +88,39 @@ fn comparison(left: Operand, operator: &str, right: Operand) -> Result<Node> {
     }
 }
 
+/// Of a comparison with digits in quotes: the place that it reads, the count of the digits, and their number.
+fn digit_bound(node: &Node, wanted: Comparison) -> Option<(&Place, usize, u64)> {
+    let Node::Compare(left, comparison, Operand::Literal(literal)) = node else { return None };
+    let place = match left {
+        Operand::Input(input) => &input.place,
+        Operand::Value | Operand::Literal(_) => &Place::Value,
+    };
+    let digits = literal.text().filter(|text| text.iter().all(u8::is_ascii_digit))?;
+    let number = std::str::from_utf8(digits).ok()?.parse().ok()?;
+    (*comparison == wanted).then_some((place, digits.len(), number))
+}
+
+/// As in SQL, `x >= '49' and x < '50'` asks for the texts that begin with 49, and not for numbers.
+fn mark_prefix_ranges(all: &mut [Node]) {
+    let bounds = |wanted: Comparison| -> Vec<_> {
+        let nodes = all.iter().enumerate();
+        nodes.filter_map(|(at, node)| Some((at, digit_bound(node, wanted)?))).collect()
+    };
+    let (ends, mut marked) = (bounds(Comparison::Less), Vec::new());
+    for (first, (place, digits, start)) in bounds(Comparison::GreaterOrEqual) {
+        let next = (place, digits, start.saturating_add(1));
+        if let Some((second, _)) = ends.iter().find(|(_, end)| *end == next) {
+            marked.extend([first, *second]);
+        }
+    }
+    for at in marked {
+        if let Node::Compare(_, _, Operand::Literal(literal)) = &mut all[at] {
+            let digits = literal.text().unwrap_or_default().to_vec();
+            *literal = Scalar::Bytes(digits.into());
+        }
+    }
+}
+
 fn bad(why: impl std::fmt::Display) -> AggregateError {
     AggregateError::query(format!(
         "{why}; a condition looks like: value >= 10 and not (json:country = 'CH' or key < 'm')"
@@ -142,6 +175,7 @@ impl Parser {
         while self.take_word("and") {
             all.push(self.not()?);
         }
+        mark_prefix_ranges(&mut all);
         Ok(if all.len() == 1 { all.remove(0) } else { Node::And(all) })
     }
 

@@ -2,7 +2,7 @@
 
 use crate::error::{excerpt, quoted_key};
 use crate::{AggregateError, JsonPath, Result, ValueSource};
-use isotherm_plan::batch::{Cell, Field, Records, Step};
+use isotherm_plan::batch::{Cell, Field, Records, Step, begins_like_object};
 
 const TRY: &str = "try:";
 
@@ -125,6 +125,10 @@ impl Input {
         };
         let way_out = match self.place {
             Place::Key => "compare it with text in quotes".to_owned(),
+            Place::Value if cell.bytes().is_some_and(begins_like_object) => {
+                "give the field of these records as the kind of value, as in --value json:FIELD"
+                    .to_owned()
+            }
             Place::Value => {
                 format!(
                     "correct that row, or give {TRY}{name} as the kind of value to skip such rows"

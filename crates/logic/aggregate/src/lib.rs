@@ -75,6 +75,8 @@ mod wide_sum;
 pub use decimal::Decimal;
 pub use decimal_sum::DecimalSum;
 pub use digest::Digest;
+#[doc(hidden)]
+pub use error::advise_for_index;
 pub use error::{AggregateError, Result};
 pub use filter::Filter;
 pub use float_sum::FloatSum;

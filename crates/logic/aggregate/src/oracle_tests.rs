@@ -54,7 +54,7 @@ impl<'r> Row<'r> {
         let (input, source) = match operand {
             Operand::Literal(literal) => return Some((Some(literal.clone()), false)),
             Operand::Input(Input { place: Place::Key, .. }) => {
-                return Some((Some(Scalar::Text(self.key.into())), false));
+                return Some((Some(Scalar::Bytes(self.key.into())), false));
             }
             Operand::Input(input) => (input, &ValueSource::Text),
             Operand::Value => (&query.value, &query.source),

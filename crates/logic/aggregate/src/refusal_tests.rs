@@ -213,3 +213,32 @@ fn two_spellings_of_one_group_are_an_error() {
         }
     }
 }
+
+#[test]
+fn texts_are_compared_as_the_times_or_numbers_that_they_spell() {
+    let times = ["2026-02-05 10:00:00+00", "2026-02-05T00:30:00+01:00", "2026-02-06", ""];
+    let zips = ["49123", "7", "100"];
+    for (texts, filter, expected) in [
+        (&times[..], "json:x >= '2026-02-05T00:00:00Z'", "2"),
+        (&times[..2], "json:x >= '2026-02-05T00:00:00Z'", "1"),
+        (&times[..], "json:x < '2026-02-05'", "1"),
+        (&times[..], "json:x = '2026-02-05T11:00:00+01:00'", "1"),
+        (&times[..], "json:x >= '2026-02'", "3"),
+        (&["9/20/2026"][..], "json:x = '2026-09-20'", "the key \"k0\""),
+        (&["soon"][..], "json:x > '2026-09-20'", "the key \"k0\""),
+        (&zips[..], "json:x > '9.5'", "2"),
+        (&zips[..], "json:x >= '49' and json:x < '50'", "1"),
+        (&zips[..], "json:x = '7.0'", "0"),
+        (&["1,300"][..], "json:x > '9'", "the key \"k0\""),
+    ] {
+        let rows = Vec::from_iter(texts.iter().map(|text| format!(r#"{{"x":"{text}"}}"#)));
+        let said = total("", filter, "", &Vec::from_iter(rows.iter().map(String::as_str)));
+        assert!(said.starts_with(expected), "{filter}: {said}");
+    }
+}
+
+#[test]
+fn sum_of_whole_records_advises_to_name_a_field() {
+    let said = total("text", "", "", &[r#"{"a":1}"#]);
+    assert!(said.contains("json:FIELD") && !said.contains("try:"), "{said}");
+}

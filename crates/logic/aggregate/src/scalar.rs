@@ -4,7 +4,8 @@ use crate::ValueSource;
 use crate::number::Number;
 use crate::value::json_text;
 use isotherm_plan::batch::Cell;
-use isotherm_plan::value::Value;
+use isotherm_plan::expr::is_placeholder;
+use isotherm_plan::value::{TextKind, Time, Value};
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::sync::OnceLock;
@@ -15,6 +16,8 @@ pub(crate) enum Scalar<'a> {
     /// A number, and the nearest double once it was needed.
     Number(Number, OnceLock<f64>),
     Text(Cow<'a, [u8]>),
+    /// A key, or a bound of a range of one prefix. It compares with text by its bytes, whatever they spell.
+    Bytes(Cow<'a, [u8]>),
     Bool(bool),
     Null,
     /// A JSON object or array.
@@ -58,7 +61,7 @@ impl<'a> Scalar<'a> {
     pub fn described(&self) -> &'static str {
         match self {
             Self::Number(..) | Self::Plain(Some(_), _) => "a number",
-            Self::Text(_) | Self::Plain(None, _) => "text",
+            Self::Text(_) | Self::Bytes(_) | Self::Plain(None, _) => "text",
             Self::Bool(_) => "true or false",
             Self::Null => "null",
             Self::Nested => "an object or array",
@@ -68,7 +71,7 @@ impl<'a> Scalar<'a> {
     fn number(&self) -> Option<Cow<'_, Number>> {
         match self {
             Self::Number(number, _) | Self::Plain(Some(number), _) => Some(Cow::Borrowed(number)),
-            Self::Text(text) => Number::decimal(text).map(Cow::Owned),
+            Self::Text(text) | Self::Bytes(text) => Number::decimal(text).map(Cow::Owned),
             _ => None,
         }
     }
@@ -90,7 +93,7 @@ impl<'a> Scalar<'a> {
 
     pub fn text(&self) -> Option<&[u8]> {
         match self {
-            Self::Text(text) => Some(text),
+            Self::Text(text) | Self::Bytes(text) => Some(text),
             Self::Plain(_, text) => Some(text),
             _ => None,
         }
@@ -100,7 +103,7 @@ impl<'a> Scalar<'a> {
         self.text().is_some_and(<[u8]>::is_empty)
     }
 
-    /// Returns the order. `None`: a field is null, or is empty beside a number or a boolean, so the comparison is false.
+    /// Returns the order. `None`: a field is null, or is empty beside a number, a time or a boolean, so the comparison is false.
     pub fn compare(
         &self,
         other: &Scalar<'_>,
@@ -122,8 +125,21 @@ impl<'a> Scalar<'a> {
                 let order = self.converted(other).unwrap_or(Ordering::Less);
                 (is_number || order.is_ne()).then_some(order)
             }
+            (_, Scalar::Text(text))
+                if self.is_empty_text()
+                    && !manner.is_equality
+                    && matches!(TextKind::of(text), TextKind::Number(_) | TextKind::Time(_)) =>
+            {
+                return Ok(None);
+            }
             _ => match self.text().zip(other.text()) {
-                Some((own, text)) if manner.has_literal => Some(own.cmp(text)),
+                Some((own, text))
+                    if matches!((self, other), (Self::Bytes(_), _) | (_, Scalar::Bytes(_))) =>
+                {
+                    Some(own.cmp(text))
+                }
+                Some((own, text)) if let Some(order) = order_of_times(own, text) => Some(order),
+                Some((own, text)) if manner.has_literal => order_with_literal(own, text, manner),
                 Some((own, text)) => self.of_two_texts(other, own.cmp(text), manner),
                 None => self.converted(other),
             },
@@ -157,5 +173,40 @@ impl<'a> Scalar<'a> {
             }
             (a, b) => a.compare(b),
         }
+    }
+}
+
+/// The order of two texts that both spell a time.
+fn order_of_times(left: &[u8], right: &[u8]) -> Option<Ordering> {
+    let (second, first) = (Time::parse(right)?, Time::parse(left)?);
+    let nanos = |text: &[u8]| Value::text(text).dropped_nanos();
+    Some(first.micros().cmp(&second.micros()).then_with(|| nanos(left).cmp(&nanos(right))))
+}
+
+/// The order of a text and a literal that are not both times. `None` where their bytes may give another order than is meant.
+fn order_with_literal(own: &[u8], literal: &[u8], manner: Manner) -> Option<Ordering> {
+    use TextKind::{Code, FormattedDate, FormattedNumber, Word};
+    let by_bytes = own.cmp(literal);
+    // The versions 1.10 and 1.1 differ.
+    if manner.is_equality {
+        let is_other_date = Time::parse(literal).is_some() && TextKind::of(own) == FormattedDate;
+        return (!is_other_date).then_some(by_bytes);
+    }
+    let wanted = TextKind::of(literal);
+    if wanted == Word {
+        return Some(by_bytes);
+    }
+    match (TextKind::of(own), wanted) {
+        (TextKind::Number(a), TextKind::Number(b)) => Some(a.cmp(&b)),
+        (TextKind::Number(a) | Code(a), TextKind::Number(b) | Code(b)) => {
+            (a.cmp(&b) == by_bytes).then_some(by_bytes)
+        }
+        (FormattedDate | FormattedNumber, _)
+        | (TextKind::Number(_), FormattedNumber)
+        | (TextKind::Time(_), FormattedDate)
+        | (Word, TextKind::Time(_)) => None,
+        // Among ids of one length, some have only digits.
+        (Word, TextKind::Number(_)) if own.len() != literal.len() || is_placeholder(own) => None,
+        _ => Some(by_bytes),
     }
 }

@@ -317,7 +317,9 @@ async fn largest_groups(console: &Console, name: &str, position: Option<usize>) 
         let options = AggregateOptions { span: index.span, query, ..AggregateOptions::default() };
         let done = console.client.aggregate(options).await.map_err(|mut error| {
             // The query of an index is valid, so unless a row is at fault, its result is too large.
-            if error.kind == ErrorKind::Invalid && error.unusable_rows_at().is_none() {
+            if error.unusable_rows_at().is_some() {
+                isotherm_client::aggregate::advise_for_index(&mut error.message, name);
+            } else if error.kind == ErrorKind::Invalid {
                 error.message = format!("too many groups for this page: use `isotherm top {name}`");
             }
             error

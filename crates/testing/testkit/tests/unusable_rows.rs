@@ -61,6 +61,7 @@ async fn unusable_row_fails_every_kind_of_total_until_it_is_corrected() {
         let done = operator.run(line);
         assert!(done.code == 2 && done.out.is_empty() && done.err.contains(ERROR), "{done:?}");
     }
+    assert!(operator.run("top sums").err.contains("the definition of the index sums"));
     let tried = operator.ok(&grouped.replace("json:amount", "try:json:amount"));
     assert!(tried.json()["skipped"] == 1 && is_indexed(&tried.out), "{tried:?}");
     let node = operator.cluster.process(Member::Node(0));
