@@ -171,7 +171,7 @@ struct FileForm {
     /// Names in records: as in the header, or in lower case with _ for spaces
     #[arg(long, help_heading = FORM)]
     field_names: Option<FieldNames>,
-    /// Type of a column of records, such as zip=text: text, number, boolean, date, timestamp or json. Can be repeated
+    /// Type of a column of records, such as zip=text: text, number, boolean, date, timestamp, timestamptz or json. Can be repeated
     #[arg(long, help_heading = FORM, value_name = "COLUMN=TYPE")]
     r#type: Vec<tables::NamedType>,
     /// Format of dates in records, such as '%d/%m/%Y', or 'paid=%d/%m/%Y' for one column. Can be repeated

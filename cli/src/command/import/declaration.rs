@@ -1,25 +1,26 @@
 //! `--table`: checks the rows against their table, or finds the one that they prove.
 
-use super::files::Place;
+use super::files::{Place, has_row_number};
 use super::first_query;
 use crate::args::{Global, Import};
 use crate::command::table::{check_hides_nothing, create, declared};
 use crate::failure::{Failure, UNEXPECTED};
 use crate::text::{Encoding, shell_word};
-use isotherm_client::Client;
+use isotherm_client::{Client, SqlValue};
 use isotherm_schema::{Column, ColumnType, Fields, Misfit, Table, with_doubled_braces};
 use isotherm_tables::{KeyTemplate, Kind, Options, Survey};
 use isotherm_types::ValueKind;
 
 const SHOWN_CHARS_MAX: usize = 60;
 
-/// The types of `--type`. A number is never a `bigint`, because the next file can have 0.5. A time with an offset makes its column a `timestamptz`.
-const KINDS: [(Kind, ColumnType, &str); 6] = [
+/// The types of `--type`. A number is never a `bigint`, because the next file can have 0.5.
+const KINDS: [(Kind, ColumnType, &str); 7] = [
     (Kind::Text, ColumnType::Text, "text"),
     (Kind::Number, ColumnType::Numeric, "number"),
     (Kind::Boolean, ColumnType::Boolean, "boolean"),
     (Kind::Date, ColumnType::Date, "date"),
     (Kind::Timestamp, ColumnType::Timestamp, "timestamp"),
+    (Kind::Timestamptz, ColumnType::Timestamptz, "timestamptz"),
     (Kind::Json, ColumnType::Json, "json"),
 ];
 
@@ -42,6 +43,10 @@ fn type_flag(column: &str, kind: Option<ColumnType>) -> String {
     }
 }
 
+fn has_key(args: &Import) -> bool {
+    args.key.is_some() || args.key_template.is_some()
+}
+
 /// Whether [`Declaration::pattern`] can have made up the name of this part.
 fn is_made_up(part: &str) -> bool {
     let rest = part.trim_start_matches("row_").strip_prefix("key");
@@ -58,13 +63,27 @@ fn template_of(table: &Table) -> String {
     }
 }
 
+/// A made-up part also stands for a column that is no text, such as a numeric id. Numbering the rows of such a table would
+/// store a repeated file twice.
+async fn check_is_numbered(client: &Client, name: &str) -> Result<(), Failure> {
+    let first = client.query(format!("SELECT _key FROM \"{name}\" LIMIT 1").as_str()).await?;
+    match first.rows.iter().flatten().find_map(SqlValue::as_bytes) {
+        Some(key) if !has_row_number(key) => Err(Failure::usage(format!(
+            "the table {name} has keys such as {}, and its pattern does not say which columns they come from: give the --key or \
+             --key-template of its first import, with {{}} to number the rows; for a file of `export`, leave out --table",
+            Encoding::Text.show(key)
+        ))),
+        _ => Ok(()),
+    }
+}
+
 /// Sets the flags that `--table` implies.
 fn complete(args: &mut Import, name: &str, known: Option<&Table>) -> Result<(), Failure> {
     let start = known.map(|table| String::from_utf8_lossy(&table.key().prefix()).into_owned());
-    let has_key = args.key.is_some() || args.key_template.is_some();
     let text = match known {
         Some(table)
-            if !has_key && (args.prefix.is_empty() || start.as_ref() == Some(&args.prefix)) =>
+            if !has_key(args)
+                && (args.prefix.is_empty() || start.as_ref() == Some(&args.prefix)) =>
         {
             args.prefix.clear();
             template_of(table)
@@ -120,7 +139,10 @@ impl Declaration {
             Some(client) => declared(client).await?.get(&name).cloned(),
             None => None,
         };
+        let is_key_implied = !has_key(args);
         complete(args, &name, known.as_ref())?;
+        let numbers_rows =
+            args.key_template.as_ref().is_some_and(|own| own.parsed.has_row_number());
         let start = first_query::prefix(global, args);
         match (&known, client) {
             (Some(table), _) if start.iter().zip(table.key().prefix()).any(|(a, b)| *a != b) => {
@@ -128,6 +150,9 @@ impl Declaration {
                     "the table {name} has the keys {:?}: give --prefix or --key-template for those, or use another name",
                     table.key().to_string()
                 )));
+            }
+            (Some(_), Some(client)) if is_key_implied && numbers_rows => {
+                check_is_numbered(client, &name).await?;
             }
             (None, Some(client)) => check_hides_nothing(client, &name, &start).await?,
             _ => {}
@@ -147,11 +172,7 @@ impl Declaration {
     pub fn survey(&self) -> Survey {
         let mut survey = Survey::default();
         for (column, _) in self.known.iter().flat_map(Table::columns) {
-            let read_as = match column.kind {
-                ColumnType::Timestamptz => ColumnType::Timestamp,
-                other => widened(other),
-            };
-            let kind = KINDS.iter().find(|own| own.1 == read_as);
+            let kind = KINDS.iter().find(|own| own.1 == widened(column.kind));
             kind.into_iter().for_each(|own| survey.declare(&column.name, own.0));
         }
         survey

@@ -15,6 +15,14 @@ use std::sync::Arc;
 const NOTES_MAX: usize = 200;
 /// Of the number of a row in its key.
 const ROW_DIGITS: usize = 10;
+/// The id of an import is a timestamp.
+const IMPORT_ID_DIGITS: usize = 17;
+
+/// Whether the key has the id of any import, and after it the number of a row.
+pub fn has_row_number(key: &[u8]) -> bool {
+    let numbers = Vec::from_iter(key.split(|byte| !byte.is_ascii_digit()));
+    numbers.windows(2).any(|pair| pair[0].len() >= IMPORT_ID_DIGITS && pair[1].len() >= ROW_DIGITS)
+}
 
 struct File {
     options: Options,

@@ -57,8 +57,10 @@ impl Form {
 
     fn of_text(text: &[u8]) -> Self {
         if !text.iter().any(u8::is_ascii_digit) {
-            let is_boolean =
-                text.eq_ignore_ascii_case(b"true") || text.eq_ignore_ascii_case(b"false");
+            // PostgreSQL writes `t` and `f`.
+            let is_boolean = matches!(text, b"t" | b"f")
+                || text.eq_ignore_ascii_case(b"true")
+                || text.eq_ignore_ascii_case(b"false");
             return if is_boolean { Self::BooleanInQuotes } else { Self::Word };
         }
         match TextKind::of(text) {
@@ -76,6 +78,11 @@ impl Form {
             _ => Self::Code,
         }
     }
+}
+
+/// A `timestamp` can read a time with an offset, but would lose that it is an instant.
+fn holds(kind: ColumnType, cell: Cell<'_>) -> bool {
+    kind.fits(cell) && !(kind == ColumnType::Timestamp && Form::of(cell) == Some(Form::Time))
 }
 
 /// A value and its place, for a message.
@@ -106,11 +113,7 @@ impl Seen {
         self.rows += 1;
         match self.named {
             Some(ColumnType::Text) => {}
-            // An offset proves that the times are instants.
-            Some(ColumnType::Timestamp) if Form::of(cell) == Some(Form::Time) => {
-                self.named = Some(ColumnType::Timestamptz);
-            }
-            Some(kind) if self.misfit.is_none() && !kind.fits(cell) => {
+            Some(kind) if self.misfit.is_none() && !holds(kind, cell) => {
                 self.misfit = Some(example(cell, place()));
             }
             Some(_) => {}

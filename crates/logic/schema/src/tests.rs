@@ -119,6 +119,9 @@ fn type_is_proven_by_all_values_or_left_to_the_user() {
         (r#""10"|"010""#, None, Ok("a:text")),
         (r#""Emma"|"Dune"|"1984""#, None, Ok("a:text")),
         (r#"true|"false""#, None, Ok("a:boolean")),
+        (r#""t"|"f""#, None, Ok("a:boolean")),
+        (r#""m"|"f""#, None, Ok("a:text")),
+        (r#""2026-04-01 10:00:00+00""#, Some("a:timestamp"), Err("does not fit the timestamp")),
         (
             r#""9"|"120""#,
             None,
@@ -173,11 +176,6 @@ fn only_an_offset_proves_that_times_are_instants() {
     for (times, named, expected) in [
         (["2026-03-31 23:30:00", "2026-04-01"], None, ColumnType::Timestamp),
         (["2026-03-31T23:30:00.5", "2026-04-01T10:00:00Z"], None, ColumnType::Timestamptz),
-        (
-            ["2026-03-31", "2026-04-01 10:00:00-05:00"],
-            Some("at:timestamp"),
-            ColumnType::Timestamptz,
-        ),
         (["2026-03-31", "2026-04-01 10:00:00"], Some("at:timestamptz"), ColumnType::Timestamptz),
     ] {
         let mut fields = Fields::new(Vec::from_iter(named.map(|own| own.parse().expect(own))));

@@ -271,7 +271,9 @@ impl Evidence {
                 Kind::Number => Choice::Number,
                 Kind::Boolean => Choice::Boolean,
                 Kind::Json => Choice::Json,
-                Kind::Date | Kind::Timestamp => formatted.unwrap_or_else(|| self.choice_of_dates()),
+                Kind::Date | Kind::Timestamp | Kind::Timestamptz => {
+                    formatted.unwrap_or_else(|| self.choice_of_dates())
+                }
             },
             None => formatted.unwrap_or_else(|| self.choice_by_cells(numbers)),
         }

@@ -15,6 +15,7 @@ pub enum Kind {
     Boolean,
     Date,
     Timestamp,
+    Timestamptz,
     /// Objects and arrays.
     Json,
 }
@@ -30,7 +31,7 @@ impl FromStr for NamedType {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        const FORM: &str = "write COLUMN=TYPE, with one of the types text, number, boolean, date, timestamp and json";
+        const FORM: &str = "write COLUMN=TYPE, with one of the types text, number, boolean, date, timestamp, timestamptz and json";
         let (column, name) = text.rsplit_once('=').filter(|own| !own.0.is_empty()).ok_or(FORM)?;
         let kind = match name {
             "text" => Kind::Text,
@@ -38,6 +39,7 @@ impl FromStr for NamedType {
             "boolean" => Kind::Boolean,
             "date" => Kind::Date,
             "timestamp" => Kind::Timestamp,
+            "timestamptz" => Kind::Timestamptz,
             "json" => Kind::Json,
             _ => return Err(FORM),
         };

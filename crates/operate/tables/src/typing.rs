@@ -80,7 +80,7 @@ impl TypedColumn {
             has_odd_spaces: *has_odd_spaces,
             is_in_key: false,
             resemblance: evidence.resemblance().filter(|_| wanted.is_none()),
-            has_clock: false,
+            has_clock: matches!(wanted, Some(Wanted::Named(Kind::Timestamp | Kind::Timestamptz))),
             is_binary: false,
             date_format: None,
             other_cells: 0,

@@ -153,6 +153,21 @@ fn known_table_gives_its_types_and_its_pattern(it: &Importer) {
     );
 }
 
+fn later_files_of_postgresql_go_into_the_table_of_the_first(it: &Importer) {
+    let file = |row: &str| format!("id,billable,refunded\n{row}\n");
+    let (january, february) = (file("1,t,"), file("2,f,2026-02-05 10:00:00+00"));
+    it.import("- --table local --key id --type refunded=timestamp", &january);
+    it.refuses("- --table local --key id", &february, 1, "does not fit the timestamp column");
+    it.import("- --table refunds --key id --type refunded=timestamptz", &january);
+    it.refuses("- --table refunds", &january, 2, "give the --key or --key-template");
+    it.import("- --table refunds --key id", &february);
+    assert_eq!(it.rows("SELECT id FROM refunds WHERE billable = 'true'"), "[[1]]");
+
+    it.import("- --table numbered", &february);
+    it.import("- --table numbered", &february);
+    assert_eq!(it.rows("SELECT count(*) FROM numbered"), "[[2]]");
+}
+
 fn folder_is_one_table(it: &Importer) {
     it.write("parts/month=9/a.csv", "id,units\na,1\n");
     it.write("parts/month=9/a.csv~", "id,units\nx,1\n");
@@ -171,6 +186,7 @@ async fn import_checks_its_rows_against_each_other_the_cluster_and_their_table()
     let importer = Importer::start().await;
     records_replace_no_different_row(&importer);
     known_table_gives_its_types_and_its_pattern(&importer);
+    later_files_of_postgresql_go_into_the_table_of_the_first(&importer);
     folder_is_one_table(&importer);
     table_is_declared_as_its_rows_prove(&importer);
 }
