@@ -82,7 +82,7 @@ pub struct Import {
     /// Import the other records if some lines cannot be stored. The exit code is 1 all the same
     #[arg(long)]
     pub skip_bad_lines: bool,
-    /// From Redis: accept one server of a cluster, a replica without its primary, or the loss of the expiry times of fields
+    /// From Redis: accept one server of a cluster, a replica without its primary, the loss of the expiry times of fields, or a user who may not run INFO
     #[arg(long)]
     pub partial: bool,
     /// Show the first rows as they would be stored, check the others, and write nothing

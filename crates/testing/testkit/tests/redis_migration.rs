@@ -182,7 +182,9 @@ async fn import_reports_what_it_leaves_out_and_keeps_databases_apart() {
         "--prefix",
         "copy/",
     ]);
-    let limited = CommandOutput::from(limited.env("REDISCLI_AUTH", "secret").output().unwrap());
+    let refused = CommandOutput::from(limited.env("REDISCLI_AUTH", "secret").output().unwrap());
+    assert!(refused.code == 5 && refused.err.contains("may not run INFO"), "{refused:?}");
+    let limited = CommandOutput::from(limited.arg("--partial").output().unwrap());
     assert_eq!((&limited.json()["left_out"], &limited.json()["expiring"]), (&left_out, &json!(1)));
     assert!(limited.err.contains("may not run INFO"), "{limited:?}");
     let left_ms = operator.ok("ttl copy/kept -o json").json()["ttl_ms"].as_u64().unwrap();

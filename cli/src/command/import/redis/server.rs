@@ -190,13 +190,16 @@ impl Server {
             )));
         }
         let unknown = "this user may not run INFO, so other databases, other servers of a Redis Cluster and expiring fields go unnoticed";
-        let Some(info) = info else { return Ok(vec![unknown.to_owned()]) };
-        let mut all = gaps(&info, self.database);
+        let mut all = match &info {
+            Some(info) => gaps(info, self.database),
+            None => vec![unknown.to_owned()],
+        };
         if !all.is_empty() && !is_partial {
             let why =
                 format!("{}; --partial copies what this server has all the same", all.join("; "));
             return Err(Failure::new(CONDITION, why));
         }
+        let info = info.unwrap_or_default();
         all.extend(databases(&info).filter(|own| own.0 != self.database).map(|(number, _)| {
             format!("database {number} has keys too: to import them, name it in the URL, as in redis://HOST/{number}")
         }));
