@@ -92,6 +92,10 @@ impl From<RestoreError> for Failure {
                 Self::new(CONDITION, error),
                 "Leave out --into, or add --no-tables and declare the new keys with `isotherm table create`.",
             ),
+            RestoreError::NewerTables(_) => with_note(
+                Self::new(CONDITION, error),
+                "Upgrade the cluster and this command, and run `isotherm upgrade finalize`, or add --no-tables.",
+            ),
             RestoreError::TooManyTables => {
                 Self::new(CONDITION, format!("{error}: drop some, or add --no-tables"))
             }

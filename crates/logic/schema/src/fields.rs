@@ -81,7 +81,7 @@ impl Form {
 }
 
 /// A `timestamp` can read a time with an offset, but would lose that it is an instant.
-fn holds(kind: ColumnType, cell: Cell<'_>) -> bool {
+pub(crate) fn holds(kind: ColumnType, cell: Cell<'_>) -> bool {
     kind.fits(cell) && !(kind == ColumnType::Timestamp && Form::of(cell) == Some(Form::Time))
 }
 

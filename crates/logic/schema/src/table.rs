@@ -1,6 +1,7 @@
 //! A declaration, and all those of a cluster.
 
 use crate::column::{Column, ColumnType, nested_path};
+use crate::fields::holds;
 use crate::pattern::KeyPattern;
 use bytes::Bytes;
 use isotherm_plan::batch::{Cell, Extractor, Places, Records, members};
@@ -55,7 +56,7 @@ pub struct Part<'t> {
 impl Part<'_> {
     /// Whether it has the type of its column.
     pub fn fits(&self) -> bool {
-        self.column.kind.fits(Cell::Plain(&self.text))
+        holds(self.column.kind, Cell::Plain(&self.text))
     }
 
     /// Whether this field has its name and another value, which the table would hide.
@@ -163,6 +164,11 @@ impl Table {
         parts.map(|(column, op)| Some(Part { column, text: op.apply(&key).to_text()? })).collect()
     }
 
+    /// Whether it has a column of type `timestamp`, which nodes of cluster version 12 cannot parse.
+    pub fn has_local_times(&self) -> bool {
+        self.columns().any(|(column, _)| column.kind == ColumnType::Timestamp)
+    }
+
     /// What is wrong with one of its rows.
     pub fn misfits(&self, key: &[u8], value: &[u8], kind: ValueKind) -> Vec<Misfit<'_>> {
         let mut cells = BTreeMap::new();
@@ -183,7 +189,7 @@ impl Table {
                     _ => nested_cell(name, value, kind),
                 },
             };
-            if !column.kind.fits(cell) {
+            if !holds(column.kind, cell) {
                 misfits.push(Misfit::Value(column, cell.bytes().unwrap_or_default().to_vec()));
             }
         }

@@ -2,7 +2,7 @@
 
 use isotherm_index::IndexDefinition;
 use isotherm_net::{Grant, Peer, Policy, Role, Token, TokenDigest, User};
-use isotherm_schema::{ColumnType, Table};
+use isotherm_schema::Table;
 use isotherm_types::{HistoryProtection, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, UNIX_EPOCH};
@@ -124,8 +124,7 @@ impl Entry {
     /// Whether it declares a column of type `timestamp`, which older nodes cannot parse.
     pub fn has_local_times(&self) -> bool {
         let Self::Table { declaration } = self else { return false };
-        let table = declaration.parse::<Table>();
-        table.is_ok_and(|table| table.columns().any(|(own, _)| own.kind == ColumnType::Timestamp))
+        declaration.parse::<Table>().is_ok_and(|table| table.has_local_times())
     }
 
     /// This entry as the value of the setting `name`.

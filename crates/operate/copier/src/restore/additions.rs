@@ -9,8 +9,8 @@ use isotherm_backup::Manifest;
 use isotherm_client::Client;
 use isotherm_net::{Policy, Role};
 use isotherm_schema::Table;
-use isotherm_types::KeyRange;
 use isotherm_types::limits::TABLES_MAX;
+use isotherm_types::{ClusterVersion, KeyRange};
 use std::collections::BTreeSet;
 
 /// Finds the tables of a backup that belong to the restored rows. An empty declaration would turn an error into a total of zero,
@@ -27,7 +27,7 @@ impl TablesOfRows {
     pub fn new(saved: &Settings, span: &KeyRange) -> Self {
         let (mut found, mut open) = (Vec::new(), Vec::new());
         for (name, text) in saved.iter().filter(|(name, _)| is_table(name)) {
-            // The cluster decides about a declaration of a newer version.
+            // `choose` refuses a declaration of a newer release, whose keys are unknown.
             let Ok(table) = text.parse::<Table>() else {
                 found.push(name.clone());
                 continue;
@@ -111,6 +111,11 @@ pub async fn choose(
         refuse(lacking, RestoreError::MovedTables)?;
     }
     let declared = saved.iter().filter(|(name, _)| is_table(name));
+    let version = client.admin().upgrade_status().await?.cluster_version;
+    let is_storable =
+        |table: Table| version >= ClusterVersion::LOCAL_TIMES || !table.has_local_times();
+    let too_new = declared.clone().filter(|(_, text)| !text.parse().is_ok_and(is_storable));
+    refuse(too_new.map(|(name, _)| name), RestoreError::NewerTables)?;
     let (known, new): (Vec<_>, Vec<_>) =
         declared.partition(|(name, _)| current.contains_key(*name));
     if !options.settings {

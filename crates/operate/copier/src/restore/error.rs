@@ -81,6 +81,9 @@ pub enum RestoreError {
     /// The cluster lacks the tables with these names, and their rows get another prefix.
     #[error("nothing was restored, because the declarations of these tables do not fit the new prefix: {}", .0.join(", "))]
     MovedTables(Vec<String>),
+    /// The cluster version or this software is too old for the tables with these names.
+    #[error("nothing was restored, because these tables need a newer version: {}", .0.join(", "))]
+    NewerTables(Vec<String>),
     /// The tables do not fit into the cluster.
     #[error(
         "nothing was restored, because the cluster would have more than {TABLES_MAX} declared tables"

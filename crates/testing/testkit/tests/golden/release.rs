@@ -260,6 +260,24 @@ async fn restore(released: u16) {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn table_that_needs_the_newest_version_stops_a_restore_before_it_removes_a_row() {
+    let source = tempfile::tempdir().unwrap();
+    let backup = source.path().join("backup");
+    let (newer, cluster) =
+        Operator::start(isotherm_binary().unwrap(), source.path().to_owned(), with_redis(1));
+    newer.until_ok("upgrade finalize");
+    newer.ok("table create shifts --key shift/{id} --column begins:timestamp");
+    newer.ok(&format!("backup create {}", backup.display()));
+    drop(cluster);
+
+    let dir = unpack(12, &[]);
+    let (root, _cluster, _) = start(dir.path(), ClusterOptions { redis: true, ..with_members(3) });
+    let refused = root.run(&format!("restore {} --overwrite --yes", backup.display()));
+    assert!(refused.code == 5 && refused.err.contains("newer version: shifts"), "{refused:?}");
+    assert_eq!(root.ok("get counter").out, "42\n");
+}
+
 #[test]
 fn answer_may_gain_fields_and_nothing_else() {
     let expected = json!([{"key": "a"}]);
