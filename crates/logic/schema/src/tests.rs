@@ -77,6 +77,17 @@ fn rows_that_do_not_fit_are_named_with_their_values() {
     assert_eq!(shown("u/1", r#"{"j":"[]","a":{"n":0.5}}"#), r#"j=\"[]\" a.n=0.5"#);
 }
 
+#[test]
+fn time_with_an_offset_fits_no_local_time_in_a_key_or_a_member() {
+    let table = table("u/{at}", &["at:timestamp", "a.at:timestamp"]).expect("valid");
+    for (time, fits) in [("2026-03-31T23:30:00", true), ("2026-03-31T23:30:00-05:00", false)] {
+        let (key, value) = (format!("u/{time}"), format!(r#"{{"a":{{"at":"{time}"}}}}"#));
+        let misfits = table.misfits(key.as_bytes(), value.as_bytes(), ValueKind::String);
+        assert_eq!(misfits.len(), if fits { 0 } else { 2 }, "{time}");
+        assert_eq!(table.parts_of(key.as_bytes()).expect("its key")[0].fits(), fits, "{time}");
+    }
+}
+
 fn suggested(rows: &[(&str, &str)], named: &[&str]) -> Result<Vec<String>, String> {
     let named = named.iter().map(|own| own.parse()).collect::<Result<_, _>>()?;
     let mut suggester = Suggester::new("usage/", named);
