@@ -164,7 +164,13 @@ impl Server {
         command: &Cmd,
     ) -> Result<Option<T>, Failure> {
         let mut replies = self.replies(redis::pipe().add_command(command.clone())).await?;
-        Ok(replies.pop().and_then(|reply| self.parsed(reply).ok()))
+        match replies.pop() {
+            // Without a password, every command fails.
+            Some(Value::ServerError(error)) if error.code() == "NOAUTH" => {
+                self.parsed(Value::ServerError(error))
+            }
+            reply => Ok(reply.and_then(|reply| self.parsed(reply).ok())),
+        }
     }
 
     /// The number of keys.
