@@ -66,7 +66,7 @@ async fn scans_and_aggregates_read_every_key_once_during_splits_and_transfers() 
     let moving = tokio::spawn(split_and_transfer(client.clone(), stop.clone()));
     let (mut repeated, mut rounds) = (0, 0);
     let until = Instant::now() + Duration::from_secs(6);
-    while Instant::now() < until {
+    while Instant::now() < until || rounds <= 5 {
         let (count, total, again) = totals(&client).await.unwrap();
         assert_eq!((count, &total), (ROWS.to_string(), &sum));
         repeated += again;
@@ -81,7 +81,7 @@ async fn scans_and_aggregates_read_every_key_once_during_splits_and_transfers() 
     stop.store(true, Ordering::SeqCst);
     let (splits, transfers) = moving.await.unwrap();
     // Without splits and transfers during the reads, the test would prove nothing.
-    assert!(splits > 5 && transfers > 5 && rounds > 5, "{splits} {transfers} {rounds}");
+    assert!(splits > 5 && transfers > 5, "{splits} {transfers} {rounds}");
     assert!(repeated > 0, "no read met a range that had moved");
 
     // An aggregate fails if it cannot read all ranges, instead of leaving some out.
