@@ -1,6 +1,6 @@
 //! `--table`: checks the rows against their table, or finds the one that they prove.
 
-use super::files::{Place, has_row_number};
+use super::files::Place;
 use super::first_query;
 use crate::args::{Global, Import};
 use crate::command::table::{check_hides_nothing, create, declared};
@@ -8,7 +8,7 @@ use crate::failure::{Failure, UNEXPECTED};
 use crate::text::{Encoding, shell_word};
 use isotherm_client::{Client, SqlValue};
 use isotherm_schema::{Column, ColumnType, Fields, Misfit, Table, with_doubled_braces};
-use isotherm_tables::{KeyTemplate, Kind, Options, Survey};
+use isotherm_tables::{KeyTemplate, Kind, Options, RowNumber, Survey};
 use isotherm_types::ValueKind;
 
 const SHOWN_CHARS_MAX: usize = 60;
@@ -65,10 +65,16 @@ fn template_of(table: &Table) -> String {
 
 /// A made-up part also stands for a column that is no text, such as a numeric id. Numbering the rows of such a table would
 /// store a repeated file twice.
-async fn check_is_numbered(client: &Client, name: &str) -> Result<(), Failure> {
-    let first = client.query(format!("SELECT _key FROM \"{name}\" LIMIT 1").as_str()).await?;
-    match first.rows.iter().flatten().find_map(SqlValue::as_bytes) {
-        Some(key) if !has_row_number(key) => Err(Failure::usage(format!(
+async fn check_is_numbered(client: &Client, name: &str, table: &Table) -> Result<(), Failure> {
+    let Some((part, _)) = table.key().parts().last() else { return Ok(()) };
+    let statement = format!("SELECT _key, \"{part}\"::text FROM \"{name}\" ORDER BY _key LIMIT 1");
+    let first = client.query(statement.as_str()).await?;
+    // The lowest key has a small number, unlike an id that ends with a time in seconds.
+    let is_numbered =
+        |part: &[u8]| RowNumber::parse(part).is_some_and(|own| own.row < 1_000_000_000);
+    let cells = Vec::from_iter(first.rows.iter().flatten().filter_map(SqlValue::as_bytes));
+    match cells[..] {
+        [key, part] if !is_numbered(part) => Err(Failure::usage(format!(
             "the table {name} has keys such as {}, and its pattern does not say which columns they come from: give the --key or \
              --key-template of its first import, with {{}} to number the rows; for a file of `export`, leave out --table",
             Encoding::Text.show(key)
@@ -151,8 +157,8 @@ impl Declaration {
                     table.key().to_string()
                 )));
             }
-            (Some(_), Some(client)) if is_key_implied && numbers_rows => {
-                check_is_numbered(client, &name).await?;
+            (Some(table), Some(client)) if is_key_implied && numbers_rows => {
+                check_is_numbered(client, &name, table).await?;
             }
             (None, Some(client)) => check_hides_nothing(client, &name, &start).await?,
             _ => {}

@@ -5,7 +5,7 @@ use super::source;
 use crate::args::Import;
 use crate::failure::Failure;
 use crate::text::Encoding;
-use isotherm_tables::{ColumnType, Line, Options, Sequence, Summary, Survey};
+use isotherm_tables::{ColumnType, Line, Options, RowNumber, Sequence, Summary, Survey};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{self, Read, Seek};
@@ -13,16 +13,6 @@ use std::sync::Arc;
 
 /// Most different warnings of several files that are shown.
 const NOTES_MAX: usize = 200;
-/// Of the number of a row in its key.
-const ROW_DIGITS: usize = 10;
-/// The id of an import is a timestamp.
-const IMPORT_ID_DIGITS: usize = 17;
-
-/// Whether the key has the id of any import, and after it the number of a row.
-pub fn has_row_number(key: &[u8]) -> bool {
-    let numbers = Vec::from_iter(key.split(|byte| !byte.is_ascii_digit()));
-    numbers.windows(2).any(|pair| pair[0].len() >= IMPORT_ID_DIGITS && pair[1].len() >= ROW_DIGITS)
-}
 
 struct File {
     options: Options,
@@ -62,8 +52,6 @@ impl fmt::Display for Place {
 pub struct Files {
     /// Never empty.
     all: Vec<File>,
-    /// What the keys of numbered rows begin with if they have no template.
-    numbered_start: Vec<u8>,
 }
 
 /// Adds the columns of a further file. The survey has given each the same type in all files.
@@ -119,9 +107,7 @@ impl Files {
             let suffix = are_several.then(|| format!(" (in {})", shown(&path)).into());
             all.push(File { options, bytes, suffix });
         }
-        let mut this = Self { all, numbered_start: Vec::new() };
-        this.set_import_id(this.options().import_id);
-        Ok(this)
+        Ok(Self { all })
     }
 
     pub fn are_several(&self) -> bool {
@@ -135,17 +121,15 @@ impl Files {
 
     pub fn set_import_id(&mut self, id: u64) {
         self.all.iter_mut().for_each(|file| file.options.import_id = id);
-        self.numbered_start = [&self.options().prefix[..], format!("{id}-").as_bytes()].concat();
     }
 
     /// Whether the key has the number of its row.
     pub fn is_numbered(&self, key: &[u8]) -> bool {
         let options = self.options();
-        let has_number =
-            |rest: &[u8]| rest.len() >= ROW_DIGITS && rest.iter().all(u8::is_ascii_digit);
+        let number = || RowNumber::parse(key.strip_prefix(&options.prefix[..])?);
         options.may_number_rows()
             && (options.key_template.is_some()
-                || key.strip_prefix(&self.numbered_start[..]).is_some_and(has_number))
+                || number().is_some_and(|own| own.import_id == options.import_id))
     }
 
     /// Finds the types of the columns, for all later readings.

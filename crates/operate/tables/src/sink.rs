@@ -4,6 +4,7 @@ use crate::cell::{Cell, NO_BREAK_SPACE};
 use crate::column_type::ColumnType;
 use crate::message::{NOT_UTF8, problem, quoted};
 use crate::options::{CellEncoding, Charset, Options};
+use crate::row_number::RowNumber;
 use crate::survey::Survey;
 use bytes::Bytes;
 use isotherm_types::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
@@ -106,10 +107,11 @@ impl<'a> Sink<'a> {
         }
     }
 
-    /// What identifies the current row among those of all imports. It sorts in the order of the rows.
+    /// The [`RowNumber`] of the current row.
     pub fn row_number(&mut self) -> String {
         self.summary.is_numbered = true;
-        format!("{}-{:010}", self.options.import_id, self.rows_before + self.row)
+        RowNumber { import_id: self.options.import_id, row: self.rows_before + self.row }
+            .to_string()
     }
 
     /// Says once how the file differs from the plain form of its format.

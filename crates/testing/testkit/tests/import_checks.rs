@@ -156,12 +156,18 @@ fn known_table_gives_its_types_and_its_pattern(it: &Importer) {
 fn later_files_of_postgresql_go_into_the_table_of_the_first(it: &Importer) {
     let file = |row: &str| format!("id,billable,refunded\n{row}\n");
     let (january, february) = (file("1,t,"), file("2,f,2026-02-05 10:00:00+00"));
-    it.import("- --table local --key id --type refunded=timestamp", &january);
+    let first = it.run("import - --table local --key id --type refunded=timestamp", &january);
+    assert_eq!(first.json()["columns"][2]["type"], "timestamp", "{first:?}");
     it.refuses("- --table local --key id", &february, 1, "does not fit the timestamp column");
     it.import("- --table refunds --key id --type refunded=timestamptz", &january);
     it.refuses("- --table refunds", &january, 2, "give the --key or --key-template");
     it.import("- --table refunds --key id", &february);
     assert_eq!(it.rows("SELECT id FROM refunds WHERE billable = 'true'"), "[[1]]");
+
+    // These keys resemble numbered ones.
+    let calls = "account,second,units\n471716649119252480,1767225600,5\n";
+    it.import("- --table seconds --key-template {account}-{second}", calls);
+    it.refuses("- --table seconds", calls, 2, "give the --key or --key-template");
 
     it.import("- --table numbered", &february);
     it.import("- --table numbered", &february);
