@@ -104,6 +104,9 @@ pub struct FollowBackup {
     /// Exit when all changes up to now are copied, or at the first failure
     #[arg(long)]
     pub once: bool,
+    /// Accept an object store that ignores If-None-Match. No other follower may then use the directory, also not briefly
+    #[arg(long)]
+    pub single_follower: bool,
 }
 
 #[derive(Debug, ClapArgs)]

@@ -14,7 +14,7 @@ use isotherm_copier::follow::{Compactor, Follower, Inspector, Step};
 use isotherm_types::{Backoff, Timestamp};
 use serde_json::json;
 use std::convert::Infallible;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, sleep, timeout};
@@ -50,6 +50,7 @@ pub async fn run(global: &Global, args: FollowBackup) -> Result<(), Failure> {
     let mut follower = Follower::new(client.clone(), place.clone(), &prefix, args.keep_history);
     let job = Job {
         inspector: Inspector::new(client.clone(), place.clone(), &prefix),
+        is_store_accepted: AtomicBool::new(args.single_follower),
         global,
         args,
         client,
@@ -77,6 +78,8 @@ struct Job<'a> {
     client: Client,
     place: Place,
     inspector: Inspector,
+    /// Whether the store has passed its test, or needs none.
+    is_store_accepted: AtomicBool,
     /// Whether the unfinished backup cannot be continued. It is locked while a backup is made.
     must_restart: Mutex<bool>,
     /// Notified when the follower has found that the directory is its own.
@@ -92,7 +95,7 @@ impl Job<'_> {
         let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
         let (mut is_reported, mut lag_due) = (false, Instant::now());
         loop {
-            let step = follower.step(interval).await.map_err(step_failure);
+            let step = self.step(follower, interval).await;
             follower.set_damaged(self.is_damaged());
             if step.is_ok()
                 && let Err(error) = follower.announce().await
@@ -101,7 +104,6 @@ impl Job<'_> {
             }
             let failure = match step {
                 Ok(Step::Reached(at)) if once => {
-                    self.test_store();
                     self.mend(INSPECTED_BYTES).await?;
                     self.renew_backup().await?;
                     if self.args.compact {
@@ -164,6 +166,22 @@ impl Job<'_> {
         }
     }
 
+    /// Takes no step until the store has shown that it keeps the segments of another follower.
+    async fn step(&self, follower: &mut Follower, interval: Duration) -> Result<Step, Failure> {
+        if !self.is_store_accepted.load(Ordering::Relaxed) {
+            if self.inspector.ignores_conditions().await.map_err(step_failure)? {
+                let why = format!(
+                    "the store of {} ignores If-None-Match, so two followers would replace each other's segments: choose \
+                     another store, or add --single-follower if no other follower ever runs at the same time",
+                    self.place
+                );
+                return Err(Failure::new(CONDITION, why));
+            }
+            self.is_store_accepted.store(true, Ordering::Relaxed);
+        }
+        follower.step(interval).await.map_err(step_failure)
+    }
+
     /// Returns whether it has warned. If the cluster does not respond, the next step says so.
     async fn warn_if_behind(&self, follower: &Follower) -> bool {
         let (Some(end), Ok(now)) = (follower.reached(), self.client.timestamp().await) else {
@@ -186,7 +204,7 @@ impl Job<'_> {
         let last_segment = async {
             let now = self.client.timestamp().await?;
             loop {
-                match follower.step(Duration::ZERO).await.map_err(step_failure)? {
+                match self.step(follower, Duration::ZERO).await? {
                     Step::Reached(at) if at >= now && self.is_damaged() => break,
                     Step::Reached(at) if at >= now => return Ok(at),
                     Step::Reached(_) | Step::Behind => {}
@@ -224,23 +242,9 @@ impl Job<'_> {
         with_note(failure, &format!("The changes in {} end at {}.", self.place, instant(end)))
     }
 
-    /// One follower works with such a store, so it is not refused.
-    fn test_store(&self) {
-        match self.place.ignores_conditions() {
-            Ok(false) => {}
-            Ok(true) => warn(&format!(
-                "the store of {} ignores If-None-Match: never run two followers there, because they would replace each \
-                 other's segments",
-                self.place
-            )),
-            Err(error) => warn(&format!("conditional writes were not tested: {error}")),
-        }
-    }
-
     /// Everything that can take long, and so runs beside the segments.
     async fn maintain(&self) -> Infallible {
         self.has_position.notified().await;
-        self.test_store();
         tokio::select! {
             never = self.renew_backups() => match never {},
             never = self.keep_compact(), if self.args.compact => match never {},

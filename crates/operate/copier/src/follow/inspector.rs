@@ -28,6 +28,12 @@ impl Inspector {
         Self { client, place, prefix: prefix.to_vec() }
     }
 
+    /// Whether the store would let two followers replace each other's segments. The test can leave a small file.
+    pub async fn ignores_conditions(&self) -> Result<bool> {
+        let place = self.place.clone();
+        Ok(blocking(move || place.ignores_conditions()).await??)
+    }
+
     /// The newest backup whose manifest is intact.
     pub async fn newest_backup(&self) -> Result<Option<(Place, Manifest)>> {
         let cluster = self.client.admin().status().await?.cluster_id.get().to_string();

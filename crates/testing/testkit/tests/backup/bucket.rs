@@ -195,12 +195,20 @@ async fn segments_in_a_bucket_are_read_in_parallel_and_not_for_a_time_after_them
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn follower_warns_of_a_store_that_ignores_conditions() {
+async fn only_a_single_follower_writes_to_a_store_that_ignores_conditions() {
     let (s3, f) = start().await;
     let follow = "backup follow s3://bucket/b --once";
     assert_eq!([f.ok(follow).err, f.ok(follow).err], ["", ""]);
     s3.state().ignores_conditions = true;
-    f.ends(follow, 0, "ignores If-None-Match");
+    f.ok("put b 2");
+    let names = || Vec::from_iter(s3.state().objects.keys().cloned());
+    let before = names();
+    f.ends(follow, 5, "add --single-follower");
+    let endless = ended(spawn(&f, "backup follow s3://bucket/b")).await;
+    assert!(endless.code == 5 && endless.err.contains("ignores If-None-Match"), "{endless:?}");
+    assert_eq!(names(), before);
+    assert_eq!(f.ok(&format!("{follow} --single-follower")).err, "");
+    assert_eq!(f.ok("restore s3://bucket/b --latest --into copy/").json()["rows"], 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
