@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 import pytest
-from isotherm_client import Client, NotAppliedError
+from isotherm_client import FORGOTTEN, Client, GuardFailedError, NotAppliedError, op
 
 from harness.cluster import Cluster
 from remote import Driver, raises
@@ -37,3 +37,12 @@ def test_read_of_a_hash_is_refused(driver: Driver, addresses: list[str], key: st
         for read, argument in (("get", key), ("get_json", key), ("get_entry", key), ("get_many", [key])):
             with raises("NotAppliedError", "is a hash", reason="CONDITION"):
                 client.start(read, argument).result()
+
+
+def test_transaction_returns_no_hash_but_a_string_with_the_same_bytes(direct: Client, prefix: str, key: str) -> None:
+    text, encoded = f"{prefix}text", b"\0\0\0\x01a\0\0\0\x011"
+    assert direct.transact([op.put(text, encoded), op.get(text), op.get(key)]).results == [None, encoded, FORGOTTEN]
+    with pytest.raises(GuardFailedError) as failed:
+        direct.transact([op.check_absent(key)])
+    assert failed.value.seen is FORGOTTEN
+    assert direct.transact([op.get(key), op.delete(key), op.get(text)]).results == [FORGOTTEN, True, encoded]

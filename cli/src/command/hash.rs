@@ -9,20 +9,17 @@ use isotherm_tables::HASH_FIELDS;
 use serde_json::{Map, Value};
 use tokio::time::{Instant, timeout_at};
 
-/// The type of a `value` that a write has returned without one, and that `key` had at the timestamp `at`. Only bytes
-/// that encode a hash cost a read. If that fails or lasts beyond `deadline`, they are taken for one.
+/// The type of a `value` of `key` that a write at `ts` has returned. If the read for that fails or lasts beyond `deadline`, bytes
+/// that encode a hash are taken for one.
 pub async fn kind_of(
     client: &Client,
     key: &Bytes,
     value: &[u8],
-    at: Timestamp,
+    ts: Timestamp,
     deadline: Instant,
 ) -> ValueKind {
-    if !hash::is_valid(value) {
-        return ValueKind::String;
-    }
-    match timeout_at(deadline, client.get_entry(key.clone(), Some(at))).await {
-        Ok(Ok(row)) => row.map_or(ValueKind::String, |row| row.kind),
+    match timeout_at(deadline, client.returned_kind(key, value, ts)).await {
+        Ok(Ok(kind)) => kind.unwrap_or(ValueKind::String),
         _ => ValueKind::Hash,
     }
 }

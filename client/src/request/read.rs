@@ -14,6 +14,7 @@ use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
 use isotherm_proto::internal::{PointResult, ReadPoint, range_request, range_response};
 use isotherm_types::{Key, NodeId, Timestamp, ValueKind};
+use isotherm_values::hash;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::timeout_at;
@@ -40,6 +41,29 @@ impl Client {
         at: Option<Timestamp>,
     ) -> Result<Option<Entry>, ClientError> {
         self.read(key.into(), at).await
+    }
+
+    /// The type of a `value` of `key` that a write or a transaction at `ts` has returned without one. Only bytes that encode a
+    /// hash cost a read. `None`: the key had them only between two writes with that timestamp.
+    #[doc(hidden)]
+    pub async fn returned_kind(
+        &self,
+        key: &Key,
+        value: &[u8],
+        ts: Timestamp,
+    ) -> Result<Option<ValueKind>, ClientError> {
+        if !hash::is_valid(value) {
+            return Ok(Some(ValueKind::String));
+        }
+        // The writes of one log entry share their timestamp, and can be before or after the read.
+        for at in [Timestamp(ts.get().saturating_sub(1)), ts] {
+            if let Some(row) = self.read(key.clone(), Some(at)).await?
+                && row.value[..] == *value
+            {
+                return Ok(Some(row.kind));
+            }
+        }
+        Ok(None)
     }
 
     fn read(

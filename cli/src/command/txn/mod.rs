@@ -14,7 +14,7 @@ use crate::text::Encoding;
 use isotherm_client::{
     ActionResult, GuardReason, RequestId, TransactOptions, TransactOutcome, WriteResult,
 };
-use isotherm_types::{Timestamp, ValueKind};
+use isotherm_types::ValueKind;
 use parse::Operation;
 use serde_json::{Map, Value, json};
 use std::fs::File;
@@ -32,13 +32,11 @@ pub async fn run(global: &Global, args: Txn) -> Result<(), Failure> {
     let (client, deadline) = (client(global)?, tokio::time::Instant::now() + global.timeout());
     match client.transact_with(actions, options).await.map_err(write_failure)? {
         TransactOutcome::Committed { ts, results, .. } => {
-            // No operation creates a hash, so a `get` can only have found one from before the transaction.
-            let before = Timestamp(ts.get().saturating_sub(1));
             let mut typed = Vec::new();
             for (of, result) in operations.iter().zip(&results) {
                 let kind = match result {
                     ActionResult::Got(Some(value)) => {
-                        hash::kind_of(&client, of.action.key(), value, before, deadline).await
+                        hash::kind_of(&client, of.action.key(), value, ts, deadline).await
                     }
                     _ => ValueKind::String,
                 };

@@ -7,6 +7,7 @@
 use crate::authorize::Authorized;
 use crate::declarations::Declarations;
 use crate::error::GatewayError;
+use crate::hashes;
 use crate::memory::RequestMemory;
 use crate::pools::{Pools, exhausted};
 use crate::request::{
@@ -224,14 +225,19 @@ impl Gateway {
     pub async fn write(&self, request: Authorized<WriteOne>) -> Result<WriteResult, GatewayError> {
         self.pacer.note_foreground();
         let WriteOne { write, ttl, id } = request.into_inner();
-        let kind = Kind::of(&write);
+        let (kind, compared) = (Kind::of(&write), hashes::compared_key(&write));
         let outcome = match ttl {
             None => self.client.write_as(write, id).await,
             Some(_) => self.client.execute(with_ttl(write, ttl), id).await.and_then(written),
         };
         match kind.checked(outcome)? {
             WriteResult::Refused { reason } => Err(GatewayError::new(ErrorKind::Condition, reason)),
-            result => Ok(result),
+            mut result => {
+                if let Some(key) = compared {
+                    hashes::forget_in_write(&self.client, key, &mut result).await;
+                }
+                Ok(result)
+            }
         }
     }
 
@@ -249,10 +255,14 @@ impl Gateway {
         self.pacer.note_foreground();
         let Batch { writes, id } = request.into_inner();
         let kinds: Vec<_> = writes.iter().map(|(write, _)| Kind::of(write)).collect();
+        let keys: Vec<_> = writes.iter().map(|(write, _)| hashes::compared_key(write)).collect();
         let actions = writes.into_iter().map(|(write, ttl)| with_ttl(write, ttl)).collect();
         let outcomes = self.client.execute_batch(actions, id).await?;
         let outcomes = outcomes.into_iter().map(|outcome| outcome.and_then(written));
-        Ok(kinds.into_iter().zip(outcomes).map(|(kind, outcome)| kind.checked(outcome)).collect())
+        let mut checked: Vec<_> =
+            kinds.into_iter().zip(outcomes).map(|(kind, outcome)| kind.checked(outcome)).collect();
+        hashes::forget_in_batch(&self.client, keys, &mut checked).await;
+        Ok(checked)
     }
 
     /// A failed guard is an outcome, not an error.
@@ -263,10 +273,17 @@ impl Gateway {
         self.pacer.note_foreground();
         let Transact { actions, id, skip_results } = request.into_inner();
         let mut options = TransactOptions::default().with_request(id);
+        let mut keys = Vec::new();
         if skip_results {
             options = options.without_results();
+        } else {
+            keys.extend(actions.iter().map(hashes::read_key));
         }
-        Ok(self.client.transact_with(actions, options).await?)
+        let mut outcome = self.client.transact_with(actions, options).await?;
+        if let TransactOutcome::Committed { ts, results, .. } = &mut outcome {
+            hashes::forget_in_transaction(&self.client, keys, *ts, results).await;
+        }
+        Ok(outcome)
     }
 
     /// As [`Self::transact`] with results and without an id, but writes within one range travel as an ordinary batch.

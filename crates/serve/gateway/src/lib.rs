@@ -14,6 +14,7 @@ mod error;
 mod execute;
 mod explain;
 pub mod grpc;
+mod hashes;
 mod live;
 mod memory;
 mod pools;

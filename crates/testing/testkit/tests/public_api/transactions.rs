@@ -3,6 +3,8 @@
 use super::{error_info, start};
 use crate::common::{client, ranges};
 use bytes::Bytes;
+use isotherm_client::Action;
+use isotherm_client::values::ValueOp;
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::check_operation::Expected;
 use isotherm_proto::v1::kv_client::KvClient;
@@ -43,6 +45,39 @@ fn remove_version(key: &'static str, ts: u64) -> Kind {
 async fn both(kv: &mut KvClient<Channel>, at: Option<u64>) -> Vec<Bytes> {
     let read = kv.get_many(pb::GetManyRequest { keys: vec!["!".into(), "~".into()], at }).await;
     read.unwrap().into_inner().values.into_iter().map(|row| row.value).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn result_without_a_type_is_never_an_encoded_hash() {
+    let (cluster, mut nodes) = start().await;
+    let (direct, kv) = (client(&cluster), &mut nodes[0]);
+    let set = ValueOp::HashSet { fields: vec![("a".into(), "1".into())], only_new: false };
+    direct.execute(Action::value_op("hash", set), None).await.unwrap();
+    let encoded = direct.get("hash").await.unwrap().unwrap().value;
+    direct.put("text", encoded.clone()).await.unwrap();
+    for (key, shown) in [("hash", None), ("text", Some(encoded))] {
+        let is_right = |met: &pb::CompareAndSetResponse| {
+            !met.applied && met.current == shown && met.current_forgotten == shown.is_none()
+        };
+        let one = pb::CompareAndSetRequest { key: key.into(), ..Default::default() };
+        let met = kv.compare_and_set(one).await.unwrap().into_inner();
+        assert!(is_right(&met), "{key}: {met:?}");
+
+        let write = pb::CompareAndSetWrite { key: key.into(), ..Default::default() };
+        let writes =
+            vec![pb::BatchWrite { kind: Some(pb::batch_write::Kind::CompareAndSet(write)) }];
+        let batch = kv.batch(pb::BatchRequest { writes, ..Default::default() }).await;
+        let outcome = batch.unwrap().into_inner().outcomes.remove(0).kind;
+        assert!(
+            matches!(&outcome, Some(pb::write_outcome::Kind::CompareAndSet(met)) if is_right(met)),
+            "{key}: {outcome:?}"
+        );
+
+        let get = Kind::Get(pb::GetOperation { key: key.into() });
+        let replaced = kv.transact(request(vec![get, put(key, "new")])).await.unwrap().into_inner();
+        let found = |value| Done::Get(pb::GetResult { found: true, value });
+        assert_eq!(replaced.results[0].kind, Some(shown.map_or(Done::Forgotten(true), found)));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
