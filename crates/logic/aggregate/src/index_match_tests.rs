@@ -104,6 +104,7 @@ fn index_answers_a_field_with_a_type_as_a_scan_does() {
         (converted(Op::OnlyNumber), "7"),
         (converted(Op::And), "true"),
         (converted(Op::OnlyDate), "2026-03-01"),
+        (converted(Op::OnlyLocalTime), "2026-03-01T00:00:00"),
         (converted(Op::CastTimestamp), "2026-03-01T00:00:00Z"),
         (plan(Expr::Call(Op::CastTimestamp, vec![0]), text(false)), "2026-03-01"),
     ] {

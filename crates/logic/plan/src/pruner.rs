@@ -5,7 +5,7 @@ use crate::expr::doubts::is_only_text;
 use crate::expr::{Comparison, Expr, ExprId, Op};
 use crate::partial::Findings;
 use crate::plan::Plan;
-use crate::value::{Exact, Value};
+use crate::value::{DAY, Exact, Value};
 use std::cmp::Ordering;
 
 /// Most parts of a condition that are tested for each chunk. An expression counts each time that it is used.
@@ -155,6 +155,16 @@ impl Operand {
                 Value::Time(constant),
             )
             | (Converted(Op::OnlyDate, _), Extent::Times(ends, true), Value::Time(constant)) => {
+                Some(ends.map(|end| end.cmp(&constant.micros())))
+            }
+            // Bounds are in UTC, and do not show offsets. An offset is below a day, so a time that is further away compares alike
+            // with and without it.
+            (
+                Converted(Op::OnlyLocalTime, _),
+                Extent::Times([least, greatest], _),
+                Value::Time(constant),
+            ) => {
+                let ends = [least.saturating_sub(DAY), greatest.saturating_add(DAY)];
                 Some(ends.map(|end| end.cmp(&constant.micros())))
             }
             (Plain(_) | Spelling(_), Extent::Texts(ends), Value::Text(constant)) => {

@@ -33,6 +33,8 @@ pub enum Need {
     Integer,
     /// An object or an array.
     Json,
+    /// It has an offset.
+    LocalTime,
 }
 
 /// What a remark says. Partials contain the position of a variant, so new ones go to the end.

@@ -54,7 +54,8 @@ impl ColumnType {
             // Unlike a cast, it does not take 5 for true.
             Self::Boolean => Op::And,
             Self::Date => Op::OnlyDate,
-            Self::Timestamp | Self::Timestamptz => Op::CastTimestamp,
+            Self::Timestamp => Op::OnlyLocalTime,
+            Self::Timestamptz => Op::CastTimestamp,
             Self::Json => Op::OnlyJson,
         })
     }
@@ -65,7 +66,7 @@ impl ColumnType {
             (_, Value::Null) => true,
             (Self::Json, _) => cell.json() != Value::Invalid,
             // A comparison takes fewer spellings than the conversion does.
-            (Self::Timestamp | Self::Timestamptz, value) => value.to_time().is_some(),
+            (Self::Timestamptz, value) => value.to_time().is_some(),
             (_, value) => self.conversion().is_none_or(|op| op.apply(&[value]) != Value::Invalid),
         }
     }

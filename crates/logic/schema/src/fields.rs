@@ -3,7 +3,7 @@
 use crate::column::{Column, ColumnType};
 use indexmap::IndexMap;
 use isotherm_plan::batch::{Cell, members};
-use isotherm_plan::value::{TextKind, Value};
+use isotherm_plan::value::{TextKind, Time, Value};
 use isotherm_types::ValueKind;
 
 /// More would rarely fit into a declaration.
@@ -66,23 +66,14 @@ impl Form {
         match TextKind::of(text) {
             TextKind::Number(_) => Self::NumberInQuotes,
             TextKind::Time(time) if time.is_date() => Self::Date,
-            TextKind::Time(_)
-                if text.iter().skip(11).all(|byte| matches!(byte, b'0'..=b':' | b'.')) =>
-            {
-                Self::LocalTime
-            }
-            TextKind::Time(_) => Self::Time,
+            TextKind::Time(_) if Time::has_offset(text) => Self::Time,
+            TextKind::Time(_) => Self::LocalTime,
             TextKind::FormattedDate | TextKind::FormattedNumber => Self::Formatted,
             // `+1.5` and `.5` are amounts rather than ids.
             TextKind::Code(_) if text.contains(&b'.') => Self::NumberInQuotes,
             _ => Self::Code,
         }
     }
-}
-
-/// A `timestamp` can read a time with an offset, but would lose that it is an instant.
-pub(crate) fn holds(kind: ColumnType, cell: Cell<'_>) -> bool {
-    kind.fits(cell) && !(kind == ColumnType::Timestamp && Form::of(cell) == Some(Form::Time))
 }
 
 /// A value and its place, for a message.
@@ -113,7 +104,7 @@ impl Seen {
         self.rows += 1;
         match self.named {
             Some(ColumnType::Text) => {}
-            Some(kind) if self.misfit.is_none() && !holds(kind, cell) => {
+            Some(kind) if self.misfit.is_none() && !kind.fits(cell) => {
                 self.misfit = Some(example(cell, place()));
             }
             Some(_) => {}

@@ -1,7 +1,6 @@
 //! A declaration, and all those of a cluster.
 
 use crate::column::{Column, ColumnType, nested_path};
-use crate::fields::holds;
 use crate::pattern::KeyPattern;
 use bytes::Bytes;
 use isotherm_plan::batch::{Cell, Extractor, Places, Records, members};
@@ -56,7 +55,7 @@ pub struct Part<'t> {
 impl Part<'_> {
     /// Whether it has the type of its column.
     pub fn fits(&self) -> bool {
-        holds(self.column.kind, Cell::Plain(&self.text))
+        self.column.kind.fits(Cell::Plain(&self.text))
     }
 
     /// Whether this field has its name and another value, which the table would hide.
@@ -189,7 +188,7 @@ impl Table {
                     _ => nested_cell(name, value, kind),
                 },
             };
-            if !holds(column.kind, cell) {
+            if !column.kind.fits(cell) {
                 misfits.push(Misfit::Value(column, cell.bytes().unwrap_or_default().to_vec()));
             }
         }

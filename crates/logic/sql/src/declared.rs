@@ -126,6 +126,10 @@ impl Graph {
         let scalar = self.stored_type(id)?;
         match self.declared_type(self.node(id)) {
             Some(declared) if scalar_of(declared) == scalar => declared.conversion(),
+            // In UTC, a conversion to an instant changes only the type of the field.
+            Some(declared @ ColumnType::Timestamp) if scalar == Scalar::TimestampTz => {
+                declared.conversion()
+            }
             _ => kinds::conversion(scalar),
         }
     }

@@ -220,6 +220,8 @@ impl<'g> Emitter<'g> {
             let scalar = self.graph.stored_type(*id);
             let is_declared = self.graph.declared_type(self.graph.node(*id)).is_some();
             let is_strict = match scalar {
+                // The others convert a time with an offset to UTC.
+                _ if self.graph.conversion_of(*id) == Some(Op::OnlyLocalTime) => op == Op::IsNull,
                 // An equality would take a value of another type for unequal.
                 Some(Scalar::Timestamp | Scalar::TimestampTz) => {
                     !op.comparison().is_some_and(Comparison::is_equality)

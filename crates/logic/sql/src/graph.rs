@@ -150,7 +150,7 @@ impl Graph {
             {
                 Clock::Local
             }
-            Op::CastDate | Op::OnlyDate | Op::ParseTime => Clock::Plain,
+            Op::CastDate | Op::OnlyDate | Op::OnlyLocalTime | Op::ParseTime => Clock::Plain,
             Op::CastTimestamp => match own() {
                 Some(Clock::Instant) if self.is_time(first) => Clock::Plain,
                 None if self.origin(first) == Origin::Other => Clock::Plain,

@@ -211,7 +211,7 @@ pub(crate) fn of_call(op: Op, first: Option<Type>, last: Option<Type>) -> Option
         Op::CastUuid => Scalar::Uuid,
         Op::Extract(_) | Op::Time(TimeOp::EpochOfDifference) => Scalar::Numeric,
         Op::CastDate | Op::OnlyDate => Scalar::Date,
-        Op::CastTimestamp | Op::ParseTime => Scalar::Timestamp,
+        Op::CastTimestamp | Op::OnlyLocalTime | Op::ParseTime => Scalar::Timestamp,
         Op::Time(TimeOp::Zoned(Conversion::ToLocal)) => Scalar::Timestamp,
         Op::Truncate(_) | Op::Time(TimeOp::Bucket(_)) if own == Some(Scalar::Timestamp) => {
             Scalar::Timestamp

@@ -74,6 +74,9 @@ fn advice(need: Need, example: &[u8]) -> &'static str {
         Need::Time => {
             "is no ISO time: read text as in strptime(…, '%m/%d/%Y'), and seconds with to_timestamp(…)"
         }
+        Need::LocalTime => {
+            "has an offset, which a timestamp would lose: store it without one, or declare the column as timestamptz"
+        }
         Need::Zone if value.to_time().is_some() => {
             "is no time zone: cast an origin of buckets to TIMESTAMP"
         }
@@ -330,7 +333,7 @@ impl<'a> Reviewed<'a> {
         let state = match need {
             Need::Divisor => SqlState::DIVISION_BY_ZERO,
             Need::Range => SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
-            Need::Time | Need::Format => SqlState::INVALID_DATETIME_FORMAT,
+            Need::Time | Need::LocalTime | Need::Format => SqlState::INVALID_DATETIME_FORMAT,
             Need::Zone | Need::Array => SqlState::INVALID_PARAMETER_VALUE,
             Need::Number | Need::Integer | Need::Bool | Need::Uuid | Need::Json => {
                 SqlState::INVALID_TEXT_REPRESENTATION

@@ -221,9 +221,12 @@ impl Known<'_> {
             }
             Op::Time(TimeOp::LocalText) if self.is_date(first)? => Scalar::Date,
             Op::Time(TimeOp::LocalText) => Scalar::Timestamp,
-            Op::CastTimestamp | Op::ParseTime | Op::FromEpoch | Op::Shift(_) | Op::Time(_) => {
-                Scalar::TimestampTz
-            }
+            Op::CastTimestamp
+            | Op::OnlyLocalTime
+            | Op::ParseTime
+            | Op::FromEpoch
+            | Op::Shift(_)
+            | Op::Time(_) => Scalar::TimestampTz,
             Op::Ordinal => return None,
         }))
     }

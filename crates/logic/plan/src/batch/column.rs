@@ -107,6 +107,11 @@ impl Column {
         }
     }
 
+    /// Whether its [integers](Self::integers) may stand for times that name an offset.
+    pub(crate) fn has_offsets(&self) -> bool {
+        matches!(self, Self::Times(times) if times.has_offsets())
+    }
+
     /// `None` unless it is packed.
     pub(crate) fn spellings(&self) -> Option<&Spellings> {
         match self {

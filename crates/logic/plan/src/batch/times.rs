@@ -130,6 +130,11 @@ impl TimeColumn {
         self.layouts.iter().any(is_like) || self.instants.spellings.have_null_like(like)
     }
 
+    /// Whether a time may name its offset, also that of UTC.
+    pub(crate) fn has_offsets(&self) -> bool {
+        self.layouts.iter().any(|(layout, _)| layout.zone[0] != 0)
+    }
+
     pub(crate) fn has_nanos(&self) -> bool {
         self.nanos.heap_bytes() > 0
     }

@@ -154,7 +154,8 @@ pub(super) fn culprit(op: Op, arguments: &[Value]) -> (Need, &Value) {
         Op::OnlyNumber => Some((Need::Number, first)),
         Op::OnlyInteger => Some((Need::Integer, first)),
         Op::OnlyJson => Some((Need::Json, first)),
-        Op::OnlyDate => Some((Need::Time, first)),
+        Op::OnlyLocalTime if first.to_time().is_some() => Some((Need::LocalTime, first)),
+        Op::OnlyDate | Op::OnlyLocalTime => Some((Need::Time, first)),
         Op::CastUuid => Some((Need::Uuid, first)),
         Op::Extreme(_) => model(arguments).and_then(|model| {
             let differs = |value: &&Value| !value.is_null() && model.compare(value).is_none();

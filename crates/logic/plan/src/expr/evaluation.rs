@@ -328,12 +328,14 @@ impl<'a> Evaluation<'a> {
         if let Expr::Call(op, arguments) = &self.program.0[id]
             && let [argument] = arguments[..]
         {
-            let column = self.column(argument)?.integers()?;
+            let stored = self.column(argument)?;
+            let column = stored.integers()?;
             let own = column.meaning();
             let meaning = match (op, own.time()) {
                 (Op::Ordinal, _)
                 | (Op::CastTimestamp, Some(_))
                 | (Op::ToNumber | Op::OnlyNumber, None) => own.ordinal(),
+                (Op::OnlyLocalTime, Some(_)) if !stored.has_offsets() => own.ordinal(),
                 (Op::OnlyInteger, None) if own == Meaning::Scaled(0) => own,
                 (Op::OnlyDate, Some((step, is_date @ true))) => Meaning::Time { step, is_date },
                 _ => return None,
@@ -436,7 +438,7 @@ impl<'a> Evaluation<'a> {
         let comparison = op.comparison().filter(|_| self.selection.is_none())?;
         let Expr::Constant(constant) = &self.program.0[arguments[1]] else { return None };
         if let (Expr::Call(Op::ToNumber | Op::OnlyNumber | Op::OnlyInteger, _), Value::Number(_))
-        | (Expr::Call(Op::OnlyDate, _), Value::Time(_)) =
+        | (Expr::Call(Op::OnlyDate | Op::OnlyLocalTime, _), Value::Time(_)) =
             (&self.program.0[arguments[0]], constant)
         {
             let (column, _) = self.sorted_column(arguments[0])?;

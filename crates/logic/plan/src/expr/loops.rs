@@ -53,9 +53,11 @@ pub(super) fn apply(op: Op, arguments: &[&Vector], rows: usize) -> Option<Vector
             comparisons::apply(op, a, b, rows)
         }
         (Op::Ordinal, [Vector::Stored(stored)]) => stored.converted(),
+        (Op::OnlyLocalTime, [Vector::Stored(stored)]) if stored.column.has_offsets() => None,
         (
             Op::Ordinal
             | Op::OnlyDate
+            | Op::OnlyLocalTime
             | Op::CastDate
             | Op::CastTimestamp
             | Op::Shift(_)

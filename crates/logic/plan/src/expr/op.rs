@@ -145,13 +145,19 @@ pub enum Op {
         segment: u16,
         skipped: u16,
     },
+    /// Converts only an ISO time or date without an offset. It needs no format of plans, because only columns of cluster
+    /// version 13 use it.
+    OnlyLocalTime,
 }
 
 impl Op {
     /// Whether, with one argument, it is what gives a stored value the type of its column.
     pub fn gives_type(self) -> bool {
-        use Op::{And, CastTimestamp, OnlyDate, OnlyInteger, OnlyNumber, ToNumber};
-        matches!(self, OnlyNumber | OnlyInteger | ToNumber | OnlyDate | CastTimestamp | And)
+        use Op::{And, CastTimestamp, OnlyDate, OnlyInteger, OnlyLocalTime, OnlyNumber, ToNumber};
+        matches!(
+            self,
+            OnlyNumber | OnlyInteger | ToNumber | OnlyDate | OnlyLocalTime | CastTimestamp | And
+        )
     }
 
     pub(crate) fn needs_third_format(self) -> bool {
@@ -328,6 +334,10 @@ impl Op {
                 Some(arguments[0].ordinal()).filter(|own| matches!(own, Value::Number(_)))
             }
             Self::OnlyDate => time().filter(|own| own.is_date()).map(Value::Time),
+            Self::OnlyLocalTime => match &arguments[0] {
+                Value::Text(text) if Time::has_offset(text) => None,
+                _ => Some(Value::Time(time()?.instant())),
+            },
             Self::OnlyInteger => number(0).filter(|own| own.to_i64().is_some()).map(Value::Number),
             Self::OnlyJson => text(0)
                 .filter(|own| matches!(own.trim_ascii(), [b'{', .., b'}'] | [b'[', .., b']']))

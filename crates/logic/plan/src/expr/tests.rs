@@ -97,6 +97,7 @@ fn ops() -> Vec<Op> {
         Op::Extract(Epoch),
     ]);
     ops.extend([Op::Nanoseconds, Op::CastUuid, Op::OnlyNumber, Op::OnlyDate, Op::Root]);
+    ops.push(Op::OnlyLocalTime);
     ops.extend([Op::OnlyInteger, Op::OnlyJson, Op::KeyPart { segment: 0, skipped: 1 }]);
     for texts in [Texts::Checked, Texts::Typed] {
         ops.extend([false, true].map(|is_least| Op::Extreme(Extreme { is_least, texts })));

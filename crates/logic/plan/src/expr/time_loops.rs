@@ -27,7 +27,7 @@ pub(super) fn apply(op: Op, all: &Integers) -> Option<Vector> {
     let counted =
         |length| Some(Integers { meaning: Meaning::Scaled(0), ..in_steps(all, length, false)? });
     Some(Vector::Integers(match op {
-        Op::Ordinal | Op::CastTimestamp => meant_as(all.meaning.ordinal()),
+        Op::Ordinal | Op::CastTimestamp | Op::OnlyLocalTime => meant_as(all.meaning.ordinal()),
         Op::OnlyDate if is_date => meant_as(Meaning::Time { step, is_date }),
         Op::CastDate | Op::Truncate(TimeUnit::Day) => in_steps(all, DAY, true)?,
         Op::Truncate(TimeUnit::Hour) => in_steps(all, HOUR, false)?,

@@ -142,6 +142,11 @@ impl Time {
         )
     }
 
+    /// Whether the text of a time goes on after its clock, as with `Z` or `+02:00`.
+    pub fn has_offset(text: &[u8]) -> bool {
+        !text.iter().skip(11).all(|byte| matches!(byte, b'0'..=b':' | b'.'))
+    }
+
     /// The nanoseconds that [`Self::parse`] drops of the text of a time.
     #[inline]
     pub(crate) fn dropped_nanos(text: &[u8]) -> u16 {

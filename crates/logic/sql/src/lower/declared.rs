@@ -18,10 +18,8 @@ impl Lowering {
         for (column, part) in table.columns().filter_map(|(own, part)| Some((own, part?))) {
             let text = graph.call(part, &[key]);
             let mut id = column.kind.conversion().map_or(text, |op| graph.call(op, &[text]));
-            match column.kind {
-                ColumnType::Timestamp => id = graph.with_clock(id, Clock::Plain),
-                ColumnType::Timestamptz => id = graph.with_clock(id, Clock::Instant),
-                _ => {}
+            if column.kind == ColumnType::Timestamptz {
+                id = graph.with_clock(id, Clock::Instant);
             }
             columns.push((column.name.clone(), graph.with_type(id, scalar_of(column.kind))));
         }

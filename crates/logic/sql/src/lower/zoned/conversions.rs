@@ -82,7 +82,7 @@ impl Lowering {
     /// A timestamp whose values are never dates, which would not be grouped with their midnights. Other nodes stay as they are.
     pub fn without_dates(&mut self, id: NodeId) -> NodeId {
         match (self.graph.scalar(id), self.graph.node(id)) {
-            (_, Node::Field(..) | Node::Call(Op::CastTimestamp, _)) => id,
+            (_, Node::Field(..) | Node::Call(Op::CastTimestamp | Op::OnlyLocalTime, _)) => id,
             (Some(kind @ (Scalar::Timestamp | Scalar::TimestampTz)), _) => {
                 let new = self.graph.call(Op::CastTimestamp, &[id]);
                 let new = self.graph.with_type(new, kind);
