@@ -11,8 +11,9 @@ use isotherm_proto::internal::ColumnState;
 use isotherm_query::Part;
 use isotherm_storage::StoredChunk;
 use isotherm_types::request::Write;
-use isotherm_types::{KeyRange, NodeId, RangeId};
+use isotherm_types::{ClusterVersion, KeyRange, NodeId, RangeId};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const R: RangeId = RangeId(1);
@@ -126,14 +127,23 @@ async fn only_replica_moves_once_its_learner_has_stored_columns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn dead_node_delays_the_columns_of_no_other() {
+async fn nothing_is_stored_below_the_version_and_then_a_dead_node_delays_no_other() {
     let (mut cluster, mut rows) = (Cluster::start(3, tuning()).await, Rows::new());
     cluster.seed(&[("", "")]).await;
     cluster.lead(R, 1).await;
     write(&cluster, &mut rows, 0..400, 1).await;
     settle(&cluster).await;
-    cluster.stop_node(2).await;
+    // An older cluster takes no writes until it is raised, but answers totals over the rows that it has.
+    let before = ClusterVersion::STORED_COLUMNS.0 - 1;
+    for (_, store) in cluster.stores() {
+        store.ctx.cluster_version.store(before, Ordering::Release);
+    }
     assert_eq!(disk_rows(&cluster, "", &rows).await, 0);
+    tokio::time::sleep(cluster.tuning.round_interval() * 6).await;
+    assert!((1..=3).all(|node| chunks(&cluster, node).is_empty()));
+    assert!(cluster.store(3).replica(R).unwrap().wanted_columns().is_empty());
+    cluster.stop_node(2).await;
+    cluster.raise_version(ClusterVersion::CURRENT).await;
     wait_for_answers(&cluster, R, ColumnState::Stored, &[1, 3]).await;
     cluster.stop().await;
 }
