@@ -4,10 +4,10 @@ use super::described::postgres_with;
 use super::table::{Table, WHOLE, shown};
 use crate::{Allowance, Context, Statement};
 use isotherm_pgtypes::{Datum, PgError};
-use isotherm_plan::batch::Cell;
+use isotherm_plan::batch::{Bounds, Cell, Outline};
 use isotherm_plan::expr::{Evaluation, Expr, ExprId, Input, Op, Vector};
 use isotherm_plan::value::Value;
-use isotherm_plan::{Partial, Plan, Sink};
+use isotherm_plan::{Fold, Partial, Plan, Sink};
 use isotherm_types::ValueKind;
 
 const ROW: &str = r#"{"customer":"a","qty":2,"price":"1.50","paid":true,"day":"2026-03-01","ts":"2026-03-01T10:00:00Z"}"#;
@@ -82,6 +82,26 @@ fn bounds_of_a_chunk_decide_a_condition_on_a_field_with_a_type() {
         let mut rows = Evaluation::new(&plan.program, Input::Batch(&batch), 0..100);
         let found = rows.vector(plan.condition.expect(condition)).expect(condition);
         assert!(matches!(*found, Vector::Constant(Value::Bool(false))), "{condition}");
+    }
+}
+
+#[test]
+fn bounds_skip_local_times_only_where_no_offset_could_matter() {
+    let row = br#"{"ts":"2026-03-01 10:00:00"}"#;
+    for (condition, is_skipped) in [
+        ("ts >= '2026-03-03'", true),
+        ("ts >= '2026-03-02'", false),
+        ("ts < '2026-03-01'", false),
+        ("ts < '2026-02-28'", true),
+    ] {
+        let sql = format!("SELECT count(*) FROM t WHERE {condition}");
+        let plan = plan(&sql, postgres_with("ts:timestamp"));
+        let mut builder = plan.builder();
+        builder.push(b"t/0", row, ValueKind::String).expect("a small row");
+        let batch = builder.take();
+        let all = Vec::from_iter(batch.columns.iter().map(|column| Bounds::of(column)));
+        let outline = Outline { rows: 1, hidden: 0, bounds: &|field| &all[field] };
+        assert_eq!(Fold::default().skip(&plan, &[outline]), is_skipped, "{condition}");
     }
 }
 
