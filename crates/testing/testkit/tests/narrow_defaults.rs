@@ -1,10 +1,12 @@
-//! The wide choice needs a flag, and the narrow one none: rights, revocations, spans that a command changes, and file modes.
+//! The wide choice needs a flag, and the narrow one none: rights, revocations, spans that a command changes, file modes and hosts.
 
 use crate::common::operated::Operated;
 use crate::common::operator::{DENIED, DISCONNECTED, Operator};
 use crate::common::script::CommandOutput;
+use isotherm_testkit::Member::Node;
 use isotherm_testkit::{ClusterOptions, ProcessCluster, isotherm_binary};
 use std::fs;
+use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -155,4 +157,31 @@ fn only_their_owner_can_read_data_audit_logs_and_backups() {
         Vec::from_iter(folders.chain(data).filter(|path| is_open(path))),
         [] as [PathBuf; 0]
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_on_one_host_move_apart_when_other_hosts_can_take_them() {
+    let options = ClusterOptions { nodes: 4, ranges: 4, ..ClusterOptions::default() };
+    let mut operator = Operated::start(options).await;
+    let neighbours = [Node(0), Node(1)].map(|node| operator.id(node));
+    let crowded = |ranges: &CommandOutput| {
+        let are_both = |range: &&serde_json::Value| {
+            let replicas = range["replicas"].as_array().unwrap();
+            neighbours.iter().all(|id| replicas.iter().any(|replica| replica["node"] == *id))
+        };
+        ranges.json().as_array().unwrap().iter().filter(are_both).count()
+    };
+    assert!(crowded(&operator.ok("range list")) > 0);
+
+    let moved = [Node(2), Node(3)];
+    operator.kill(&moved);
+    for (node, host) in moved.into_iter().zip(2..) {
+        let listen = &mut operator.cluster.process_mut(node).spec_mut().listen;
+        listen.set_ip(Ipv4Addr::new(127, 0, 0, host).into());
+        let address = listen.to_string();
+        operator.set_flag(node, "--listen", Some(&address));
+    }
+    operator.launch(&moved);
+    operator.until("range list", |ranges| ranges.code == 0 && crowded(ranges) == 0);
+    operator.assert_serves();
 }

@@ -39,7 +39,14 @@ async fn write_with_a_request_id_is_applied_once_through_any_node() {
     for node in &mut nodes {
         assert_eq!(node.increment(once("plain", 5)).await.unwrap().into_inner(), first);
     }
-    // The range no longer remembers results of that time, so this may be a late repetition.
+    let got = nodes[0].get(GetRequest { key: "plain".into(), ..Default::default() }).await.unwrap();
+    assert_eq!(got.into_inner().value, "5", "a refused write was applied");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn write_with_a_request_id_is_refused_if_it_could_be_a_late_retry() {
+    let (_cluster, mut nodes) = start().await;
+    let now = nodes[0].timestamp(TimestampRequest {}).await.unwrap().into_inner().ts;
     let late = |id: &[u8], since| IncrementRequest {
         key: "plain".into(),
         amount: 1,
@@ -47,6 +54,7 @@ async fn write_with_a_request_id_is_applied_once_through_any_node() {
         request_since: since,
         ttl_ms: None,
     };
+    // The range no longer remembers results of that time, so this may be a late repetition.
     let expired = nodes[0].increment(late(&[1; 16], Some(1))).await.unwrap_err();
     assert_eq!(expired.code(), Code::Aborted);
     assert_eq!(error_info(&expired), ("REQUEST_EXPIRED".to_owned(), "unknown".to_owned()));
@@ -57,7 +65,7 @@ async fn write_with_a_request_id_is_applied_once_through_any_node() {
         assert_eq!(error_info(&refused).0, "INVALID", "{refused}");
     }
     let got = nodes[0].get(GetRequest { key: "plain".into(), ..Default::default() }).await.unwrap();
-    assert_eq!(got.into_inner().value, "5", "a refused write was applied");
+    assert!(!got.into_inner().found, "a refused write was applied");
 }
 
 /// The attempts of each batch go through different nodes while its ranges are split and merged.
