@@ -162,7 +162,7 @@ impl Check {
         if let Some(rows) = self.found.repeated.differing.filter(|_| self.keeps_rows) {
             return Err(self.repetition(files, rows));
         }
-        self.compare()?;
+        self.compare(true)?;
         let is_unknown = self.stored.as_ref().is_some_and(|stored| stored.found == 0);
         match self.resumed.filter(|_| is_unknown && self.found.summary.is_numbered) {
             Some(id) => Err(Failure::new(
@@ -194,18 +194,18 @@ impl Check {
         if stored.is_some_and(|own| {
             own.add(Row { key: key.clone(), value: value.clone(), kind: *kind, place })
         }) {
-            self.compare()?;
+            self.compare(false)?;
         }
         Ok(())
     }
 
-    fn compare(&mut self) -> Result<(), Failure> {
+    fn compare(&mut self, is_last: bool) -> Result<(), Failure> {
         let Some(stored) = &mut self.stored else { return Ok(()) };
         let advice = match self.resumed {
             Some(_) => "--resume needs the same file and flags, and --overwrite replaces the row",
             None => OTHER_KEYS,
         };
-        self.runtime.block_on(stored.compare()).map_err(|failure| match failure.code {
+        self.runtime.block_on(stored.compare(is_last)).map_err(|failure| match failure.code {
             CONDITION => Failure::new(CONDITION, format!("{}: {advice}", failure.message)),
             _ => failure,
         })

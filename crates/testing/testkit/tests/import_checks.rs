@@ -94,6 +94,9 @@ fn records_replace_no_different_row(it: &Importer) {
         it.run(&format!("import {flags} --skip-bad-lines"), "id,amount\n8,1\n9\n").json()["rows"],
         1
     );
+    // The differing row is in the first of several batches, whose comparison ends after the next ones have begun.
+    let many = String::from_iter((10..50_000).map(|id| format!("{id},1\n")));
+    it.refuses(flags, &format!("id,amount\n1,11\n{many}"), 5, "line 2 differs from the row");
     let selected = "- --key id --value amount --prefix sums/";
     it.import(selected, january);
     it.refuses(selected, february, 5, "at the key sums/2");
