@@ -54,7 +54,8 @@ async fn write_with_a_request_id_is_refused_if_it_could_be_a_late_retry() {
         request_since: since,
         ttl_ms: None,
     };
-    // The range no longer remembers results of that time, so this may be a late repetition.
+    nodes[0].increment(late(&[4; 16], Some(now))).await.unwrap();
+    // Since that write, the range no longer remembers much older results, so this may be a late repetition.
     let expired = nodes[0].increment(late(&[1; 16], Some(1))).await.unwrap_err();
     assert_eq!(expired.code(), Code::Aborted);
     assert_eq!(error_info(&expired), ("REQUEST_EXPIRED".to_owned(), "unknown".to_owned()));
@@ -65,7 +66,7 @@ async fn write_with_a_request_id_is_refused_if_it_could_be_a_late_retry() {
         assert_eq!(error_info(&refused).0, "INVALID", "{refused}");
     }
     let got = nodes[0].get(GetRequest { key: "plain".into(), ..Default::default() }).await.unwrap();
-    assert!(!got.into_inner().found, "a refused write was applied");
+    assert_eq!(got.into_inner().value, "1", "a refused write was applied");
 }
 
 /// The attempts of each batch go through different nodes while its ranges are split and merged.
