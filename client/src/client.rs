@@ -11,6 +11,7 @@ use isotherm_proto::internal::QueryTag;
 use isotherm_types::limits::{QUERY_TAG_BYTES_MAX, cut_to};
 use isotherm_types::{ClusterId, NodeId, Timestamp};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// A connection to a cluster. Cheap to clone; all clones share everything.
@@ -124,6 +125,13 @@ impl Client {
     #[doc(hidden)]
     pub fn embed_in(&self, node: Arc<dyn LocalNode>) {
         let _ = self.connection.local.set(node);
+    }
+
+    /// Tells the nodes that all requests of this client and its clones belong to an import or a restore, whose writes would
+    /// otherwise yield to its own reads. Call it before the first operation. Not a stable API.
+    #[doc(hidden)]
+    pub fn dedicate_to_bulk_work(&self) {
+        self.connection.for_bulk_work.store(true, Ordering::Relaxed);
     }
 
     /// Time limit of each operation, including retries.

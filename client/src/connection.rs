@@ -32,7 +32,7 @@ use isotherm_transport::{Channel, DOUBTFUL_CLOCK, MetaLink};
 use isotherm_types::{Key, NodeId, Timestamp, limits};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -56,6 +56,8 @@ pub(crate) struct Connection {
     pub step_budget: Budget,
     /// The node in whose process this client runs, if any.
     pub local: OnceLock<Arc<dyn LocalNode>>,
+    /// See [`crate::Client::dedicate_to_bulk_work`].
+    pub for_bulk_work: AtomicBool,
     pub shared_reads: Arc<SharedReads>,
     pub relays: Relays,
     pub recent_rows: RecentRows,
@@ -104,6 +106,7 @@ impl Connection {
             budget: Budget::new(),
             step_budget: Budget::new(),
             local: OnceLock::new(),
+            for_bulk_work: AtomicBool::new(false),
             shared_reads: Arc::default(),
             relays: Relays::default(),
             recent_rows: RecentRows::default(),
@@ -261,7 +264,9 @@ impl Connection {
             Some(_) => Via::GatewaySocket(credentials),
             None => Via::Socket(credentials),
         };
-        let link = Arc::new(NodeLink::start(node, address, self.router.cluster(), via));
+        let mut link = NodeLink::start(node, address, self.router.cluster(), via);
+        link.for_bulk_work = self.for_bulk_work.load(Ordering::Relaxed);
+        let link = Arc::new(link);
         // Drop the links of removed nodes.
         links.retain(|(node, _), _| self.router.address(*node).is_some());
         links.insert((node, traffic), link.clone());

@@ -104,6 +104,8 @@ impl Waiting {
 pub(crate) struct NodeLink {
     pub address: String,
     pub throttle: Arc<Throttle>,
+    /// See [`crate::Client::dedicate_to_bulk_work`].
+    pub for_bulk_work: bool,
     requests: QueueSender<RangeRequest>,
     waiting: Arc<Waiting>,
     next: Arc<AtomicU64>,
@@ -137,7 +139,7 @@ impl NodeLink {
             down.store(true, Ordering::SeqCst);
             table.fail_all(&why);
         });
-        Self { address, throttle, requests, waiting, next, is_down }
+        Self { address, throttle, for_bulk_work: false, requests, waiting, next, is_down }
     }
 
     /// Whether the link is broken; it does not reconnect.
@@ -177,6 +179,7 @@ impl NodeLink {
                 connection,
                 age_ms,
                 holds_keys: caller_deadline::holds_keys(),
+                for_bulk_work: self.for_bulk_work,
             }
         };
         let down = || NoResponse::new("the connection is down").of(&self.address);

@@ -305,6 +305,11 @@ pub fn client(global: &Global) -> Result<Client, Failure> {
     Ok(CLIENT.get_or_init(|| client).clone())
 }
 
+/// The same client for a command that writes in bulk: its writes do not yield to its own reads.
+fn bulk_client(global: &Global) -> Result<Client, Failure> {
+    client(global).inspect(Client::dedicate_to_bulk_work)
+}
+
 /// A client of the cluster of `--meta` that shares no connections, routes or reads with any other.
 fn separate_client(global: &Global) -> Result<Client, Failure> {
     let timeout = global.timeout();

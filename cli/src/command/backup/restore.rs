@@ -4,7 +4,7 @@ use super::segments::instant;
 use super::{FOLLOWS_LOSS, restore_failure, warn, with_note};
 use crate::args::{Global, Restore};
 use crate::command::at::ReadTime;
-use crate::command::client;
+use crate::command::bulk_client;
 use crate::command::data::confirm;
 use crate::command::import::bar;
 use crate::command::signals::stop_signal;
@@ -27,7 +27,7 @@ use std::time::Instant;
 const NAMES_SHOWN: usize = 10;
 
 pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
-    let (client, started) = (client(global)?, Instant::now());
+    let (client, started) = (bulk_client(global)?, Instant::now());
     let checked = check(&client, global.encoding(), &args).await;
     let (backup, plan) = checked.map_err(|failure| match failure.code {
         UNREACHABLE => with_note(

@@ -21,7 +21,7 @@ mod warm_up;
 
 pub use presplit::presplit;
 
-use super::client;
+use super::bulk_client;
 use super::signals::stop_signal;
 use crate::args::{Global, Import};
 use crate::failure::{CONDITION, Failure, INTERRUPTED, UNEXPECTED, UNREACHABLE};
@@ -80,7 +80,7 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
     else {
         return Ok(());
     };
-    let client = client(global)?;
+    let client = bulk_client(global)?;
     let import_id = import_id.filter(|_| found.summary.is_numbered);
     // Said before the first row is written: a killed import prints no summary.
     if let Some(id) = import_id {
@@ -126,7 +126,7 @@ async fn dry_run_client(global: &Global, compares: bool) -> Result<Option<Client
     if !compares {
         return Ok(None);
     }
-    let client = client(global)?;
+    let client = bulk_client(global)?;
     match client.timestamp().await.map_err(Failure::from) {
         Ok(_) => Ok(Some(client)),
         Err(failure) if failure.code == UNREACHABLE => Ok(None),
@@ -141,7 +141,7 @@ async fn prepare(global: &Global, mut args: Import) -> Result<Option<Prepared>, 
     let compares = args.table.is_some() || args.resume.is_some() || !(is_list || args.overwrite);
     let client = match args.dry_run {
         true => dry_run_client(global, compares).await?,
-        false => Some(client(global)?),
+        false => Some(bulk_client(global)?),
     };
     let table = Declaration::new(global, client.as_ref(), &mut args).await?;
     let (encoding, declared) = (global.encoding(), table.as_ref().map(Declaration::survey));

@@ -443,6 +443,6 @@ fn is_background(request: &RangeRequest) -> bool {
             | range_request::Body::AwaitChanges(_)
             | range_request::Body::ListWakes(_),
         ) => true,
-        _ => false,
+        _ => request.for_bulk_work,
     }
 }
