@@ -2,7 +2,7 @@
 //!
 //! The client of the console has the rights of its process. So a statement is first authorized and audited as one of the viewer.
 //! Then a node runs it, within its memory: this process may be a member of the meta service. Only `SHOW TABLES` runs here,
-//! because its result depends on the rights.
+//! because its result depends on the rights. In the `isotherm console` of a limited user the node knows those, and runs it too.
 //!
 //! The request is `{"sql": "…", "live": true}`. The response has a line of JSON for each result, and ends after an error.
 //! Only an error of a live statement that has a timestamp takes the place of a result.
@@ -151,10 +151,9 @@ impl Shown {
     }
 
     fn says_the_same(&self, other: &Self) -> bool {
-        let [codes, others] = [self, other].map(|of| of.warnings.iter().map(|(code, _)| code));
         (&self.columns, &self.rows, self.is_cut) == (&other.columns, &other.rows, other.is_cut)
             && (self.is_unchecked, &self.error) == (other.is_unchecked, &other.error)
-            && codes.eq(others)
+            && self.warnings == other.warnings
     }
 
     fn line(&self) -> String {
@@ -204,8 +203,9 @@ impl Statement {
         let (began, at) = (Instant::now(), self.client.timestamp().await?);
         let (mut parsed, declared) =
             authorize_statement(&self.client, self.sql.clone(), at, &self.viewer).await?;
-        let (spans, tables) =
-            (parsed.spans(), parsed.table_search().map(|all| Shown::of_tables(all, at)));
+        let search = parsed.table_search().filter(|_| declared.is_some());
+        let tables = search.map(|all| Shown::of_tables(all, at));
+        let spans = parsed.spans();
         // All grants might not fit into a request, and none would mean all keys.
         let readable = self.viewer.grants().map(|all| {
             let needed = all.iter().filter(|own| parsed.touches(&KeyRange::prefix(&own.prefix)));
@@ -295,4 +295,19 @@ fn lines(statement: Statement) -> impl Stream<Item = String> {
         let line = timeout(KEEP_ALIVE_EVERY, results.next()).await;
         Some((line.unwrap_or_else(|_| Some("\n".to_owned()))?, results))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn result_with_another_message_in_its_warning_is_sent() {
+        let warned = |message: &str| Shown {
+            warnings: vec![("omitted_tables".to_owned(), message.to_owned())],
+            ..Shown::default()
+        };
+        assert!(warned("the first 7").says_the_same(&warned("the first 7")));
+        assert!(!warned("the first 7").says_the_same(&warned("the first 8")));
+    }
 }

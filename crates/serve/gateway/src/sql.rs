@@ -119,7 +119,8 @@ fn read_failed(error: ClientError) -> GatewayError {
 
 /// Authorizes a statement without parameters that another process will run for `sender`. It must run at `at`, because its keys can
 /// depend on the time. That process would list tables by its own rights, so the search of `SHOW TABLES` is completed here.
-/// Also returns the digest of the declared tables, which decide about its keys too.
+/// Also returns the digest of the declared tables, which decide about its keys too. There is none if `client` has the limited rights
+/// of a user: then the search is left to the other process, which knows them.
 pub async fn authorize_statement(
     client: &Client,
     sql: String,
@@ -139,6 +140,7 @@ pub async fn authorize_statement(
     let mut statement = off_thread(move || Statement::parse(&sql, context)).await?;
     check_visible(&statement, sender)?;
     match statement.table_search() {
+        Some(_) if digest.is_none() => {}
         Some(search) => find_tables(client, search, at, sender).await?,
         None => statement = Authorized::new(statement, sender)?.into_inner(),
     }

@@ -213,6 +213,8 @@ async fn tenant_reads_its_part_of_a_table_and_others_do_not_learn_of_it() {
         "SELECT count(*) + 7 FROM events WHERE customer = 'acme'",
     );
     assert!(shown.contains("rows") && !shown.contains("error"), "{shown}");
+    let listed = ask_console(&root.acting_as("acme"), "SHOW TABLES");
+    assert!(listed.contains(r#"{"text":"events"}"#) && !listed.contains("bolt"), "{listed}");
     assert_ne!(root.acting_as("acme").run("table drop events").code, 0);
     acme.refuses(r#"SELECT coalesce(sum(units), 0) FROM "usage/acme""#, "42P01").await;
     for name in ["other", "namesake"] {
