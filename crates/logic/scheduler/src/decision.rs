@@ -1,5 +1,6 @@
 //! Actions, and decisions with their reasons.
 
+use crate::format::KeyText;
 use isotherm_types::{Key, NodeId, RangeId};
 use std::fmt;
 
@@ -99,7 +100,7 @@ impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Split { range, keys } => {
-                let keys: Vec<_> = keys.iter().map(|key| key.escape_ascii().to_string()).collect();
+                let keys: Vec<_> = keys.iter().map(|key| KeyText(key).to_string()).collect();
                 write!(f, "split {range} at {}", keys.join(", "))
             }
             Self::Merge { left, right } => write!(f, "merge {right} into {left}"),

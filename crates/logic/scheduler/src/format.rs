@@ -1,4 +1,4 @@
-//! Formats numbers for reasons.
+//! Formats numbers and keys for reasons.
 
 use std::fmt;
 
@@ -43,5 +43,51 @@ pub(crate) struct Gain(pub f64);
 impl fmt::Display for Gain {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:+} %", (self.0 * 100.0).round() as i64)
+    }
+}
+
+/// A key as text. Bytes that are no UTF-8, and characters that control a terminal or reorder text, are escaped.
+pub(crate) struct KeyText<'a>(pub &'a [u8]);
+
+impl fmt::Display for KeyText<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for chunk in self.0.utf8_chunks() {
+            for c in chunk.valid().chars() {
+                if c.is_ascii() || c.is_control() || is_invisible(c) {
+                    write!(f, "{}", c.encode_utf8(&mut [0; 4]).as_bytes().escape_ascii())?;
+                } else {
+                    write!(f, "{c}")?;
+                }
+            }
+            write!(f, "{}", chunk.invalid().escape_ascii())?;
+        }
+        Ok(())
+    }
+}
+
+/// The joiners U+200C and U+200D are left out, because emoji and several scripts need them.
+fn is_invisible(c: char) -> bool {
+    matches!(
+        u32::from(c),
+        0xad | 0x61c | 0x200b | 0x200e | 0x200f | 0x2028..=0x202e | 0x2060..=0x206f | 0xfeff
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Action;
+    use isotherm_types::{Key, RangeId};
+
+    #[test]
+    fn split_shows_the_text_of_its_keys() {
+        let family = "😀Müller/👩\u{200d}👧";
+        for (key, shown) in [
+            (family.as_bytes(), family),
+            (b"M\xc3\xbc\xc3".as_slice(), r"Mü\xc3"),
+            ("a\u{1b}\u{9b}\u{202e}".as_bytes(), r"a\x1b\xc2\x9b\xe2\x80\xae"),
+        ] {
+            let split = Action::Split { range: RangeId(1), keys: vec![Key::copy_from_slice(key)] };
+            assert_eq!(split.to_string(), format!("split r1 at {shown}"));
+        }
     }
 }

@@ -17,7 +17,7 @@
 //! need no scheduler: the leader marks the key, and clients share them through all nodes.
 
 use crate::cost_model::{CostModel, Placed};
-use crate::format::{Bytes, Gain, Percent, Seconds};
+use crate::format::{Bytes, Gain, KeyText, Percent, Seconds};
 use crate::memory::{Piece, threshold};
 use crate::round::{SchedulingRound, describe_move};
 use crate::rules::split_keys::{self, Cut};
@@ -399,5 +399,5 @@ pub(crate) fn shared_reads(range: &RangeView) -> String {
 /// Formats a key for a reason.
 fn show(key: &Key) -> String {
     let dots = if key.len() > KEY_SHOWN { "…" } else { "" };
-    format!("\"{}\"{dots}", key[..key.len().min(KEY_SHOWN)].escape_ascii())
+    format!("\"{}\"{dots}", KeyText(&key[..key.len().min(KEY_SHOWN)]))
 }
