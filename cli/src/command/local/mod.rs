@@ -112,9 +112,8 @@ fn print_ready(
     certs: Option<&Path>,
 ) -> Result<(), Failure> {
     let meta = cluster.meta_addresses();
-    // With certificates `isotherm console` shows it.
-    let http = cluster.wanted().next().map(|member| format!("http://{}", member.http));
-    let console = http.filter(|_| certs.is_none());
+    let scheme = if certs.is_some() { "https" } else { "http" };
+    let console = cluster.wanted().next().map(|member| format!("{scheme}://{}", member.http));
     let nodes: Vec<_> = cluster.nodes.iter().map(|node| node.address.as_str()).collect();
     let redis: Vec<_> = cluster.nodes.iter().filter_map(|node| node.redis.as_deref()).collect();
     let postgres: Vec<_> =

@@ -86,6 +86,7 @@ impl Secured {
         let up: CommandOutput =
             self.script.command(&up).env("ISOTHERM_CONNECTION_AGE", "2s").output().unwrap().into();
         assert!(up.code == 0 && up.out.contains("--certs"), "{up:?}");
+        assert!(up.out.contains("; console https://127.0.0.1:"), "{up:?}");
     }
 
     fn path(&self, name: &str) -> PathBuf {
