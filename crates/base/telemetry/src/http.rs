@@ -1,13 +1,13 @@
 //! HTTP server for `/health`, `/ready`, `/can-stop`, `/metrics` and the console.
 
-use crate::http_access::{Caller, only_known, only_role};
+use crate::http_access::{Caller, only_known, only_role, sign_out};
 use crate::incoming::Incoming;
 use crate::{MetricsHandle, build_info};
 use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::middleware::{from_fn, from_fn_with_state};
-use axum::routing::get;
+use axum::routing::{delete, get};
 use futures::future::BoxFuture;
 use isotherm_net::{Listener, Role};
 use isotherm_types::metrics as names;
@@ -112,6 +112,8 @@ async fn serve(
             get(|State(s): State<Arc<Shared>>| async move { response(s.health.ready()) }),
         )
         .route("/can-stop", get(can_stop))
+        // A page of another site can send `DELETE` only with a permission, which it never gets.
+        .route("/sign-out", delete(sign_out))
         .route(
             "/metrics",
             get(|State(s): State<Arc<Shared>>| async move { render(&s.metrics) })

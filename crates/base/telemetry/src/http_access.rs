@@ -3,7 +3,7 @@
 use crate::incoming::Incoming;
 use axum::extract::connect_info::{ConnectInfo, Connected};
 use axum::extract::{Request, State};
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::serve::IncomingStream;
@@ -12,6 +12,9 @@ use std::net::IpAddr;
 
 /// Browsers ask their user for a name and a password then. The password is a token, and the name does not matter.
 const ASK: (header::HeaderName, &str) = (header::WWW_AUTHENTICATE, "Basic realm=\"Isotherm\"");
+
+/// The name and the password `signed-out`, which no token equals.
+const SIGNED_OUT: &str = "Basic c2lnbmVkLW91dDpzaWduZWQtb3V0";
 
 /// The client of a connection.
 #[derive(Debug, Clone)]
@@ -46,6 +49,15 @@ fn identify(Caller(caller): &Caller, request: &Request) -> Result<Option<Peer>, 
         true => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
         false => (StatusCode::UNAUTHORIZED, [ASK], format!("{why}\n")).into_response(),
     })
+}
+
+/// Makes a browser forget its token. A page cannot delete a password, but the browser replaces it with one that the page
+/// offers and the server accepts. This route accepts only [`SIGNED_OUT`], and gives no rights.
+pub async fn sign_out(headers: HeaderMap) -> Response {
+    match headers.get(header::AUTHORIZATION) {
+        Some(offered) if offered == SIGNED_OUT => StatusCode::NO_CONTENT.into_response(),
+        _ => (StatusCode::UNAUTHORIZED, [ASK]).into_response(),
+    }
 }
 
 /// Lets a request pass if its sender has a certificate or a token of this cluster.

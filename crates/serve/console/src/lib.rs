@@ -6,6 +6,7 @@
 //! | path | what |
 //! |---|---|
 //! | `/` | the page; its scripts and styles are below `/console/` |
+//! | `/api/viewer` | the name of the viewer, and what that viewer may use |
 //! | `/api/live` | the state of the cluster and its diagnosis, every two seconds (server-sent events) |
 //! | `/api/load/MS` | the load of all keys since a time, in milliseconds since 1970 |
 //! | `/api/activity/MS` | latencies, failures, resources, hot prefixes and events since such a time |

@@ -5,9 +5,9 @@ use crate::query::{self, Queries};
 use crate::{activity_json, json};
 use axum::Router;
 use axum::extract::{Path, Request, State};
-use axum::http::{Extensions, HeaderName, HeaderValue, StatusCode, header};
+use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn, map_response};
-use axum::response::sse::{Event, Sse};
+use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post};
 use futures::{Stream, StreamExt, stream};
@@ -16,7 +16,7 @@ use isotherm_client::{
     AggregateOptions, Client, ClientError, ClientOptions, ErrorKind, HotKey, HotRange, KeyRange,
     QueryId, RangeLocation,
 };
-use isotherm_net::{Peer, Role};
+use isotherm_net::{Peer, Role, is_secured, own_identity, own_token};
 use isotherm_types::RangeId;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
@@ -29,6 +29,8 @@ use tokio::sync::Semaphore;
 
 /// Interval at which an open page gets the state of the cluster.
 const LIVE_INTERVAL: Duration = Duration::from_secs(2);
+/// While a state is late, a comment at this interval tells the page that its connection still works.
+const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(1);
 /// Most open pages. Each takes one of the connections that health checks need, too.
 const PAGES_MAX: usize = 64;
 /// Most load histories that are read at the same time.
@@ -46,7 +48,8 @@ const TOTALS_MAX: usize = 2;
 const STATEMENTS_LISTED_MAX: usize = 200;
 /// Most lists of running queries or of costs that are gathered at the same time.
 const LISTS_MAX: usize = 4;
-/// Headers of every response: the page uses nothing but its own files, and no other site may show it.
+/// Headers of every response: the page uses nothing but its own files, and no other site may show it. The browser keeps no
+/// copy, which its button Back would show as current, also after a sign-out.
 const HEADERS: [(HeaderName, &str); 4] = [
     (
         header::CONTENT_SECURITY_POLICY,
@@ -54,7 +57,7 @@ const HEADERS: [(HeaderName, &str); 4] = [
     ),
     (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     (header::REFERRER_POLICY, "no-referrer"),
-    (header::CACHE_CONTROL, "no-cache"),
+    (header::CACHE_CONTROL, "no-store"),
 ];
 
 struct Console {
@@ -113,6 +116,7 @@ pub fn routes(meta: Vec<String>, base: &str) -> Result<(Router, Router), ClientE
     let for_users = Router::new()
         .route(&path("/"), get(|| async { INDEX }))
         .route(&path("/console/{*name}"), get(find))
+        .route(&path("/api/viewer"), get(viewer))
         .route(&path("/api/query"), post(query::run).with_state(queries))
         .route(&path("/api/running"), get(running))
         .route(&path("/api/running/{id}"), delete(cancel))
@@ -191,7 +195,7 @@ async fn live(State(console): Shared) -> Response {
         let _counted = &page;
         state
     });
-    Sse::new(states).into_response()
+    Sse::new(states).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_EVERY)).into_response()
 }
 
 async fn load(State(console): Shared, Path(after_ms): Path<u64>) -> Answer {
@@ -347,6 +351,36 @@ fn by_result(groups: Vec<GroupResult>, position: usize) -> Result<Vec<GroupResul
     let mut groups = groups.into_iter().map(with_result).collect::<Result<Vec<_>, _>>()?;
     groups.sort_by(|(a, _), (b, _)| b.total_cmp(a));
     Ok(groups.into_iter().map(|(_, group)| group).collect())
+}
+
+/// Who looks at the page, so that it offers only what that viewer may use. Each route still checks the rights itself.
+async fn viewer(State(console): Shared, headers: HeaderMap, request: Extensions) -> Answer {
+    let sender = request.get::<(Peer, SocketAddr)>().map(|(sender, _)| sender.clone());
+    let authorization = headers.get(header::AUTHORIZATION).map(HeaderValue::as_bytes);
+    let can_sign_out =
+        sender.is_some() && authorization.is_some_and(|value| value.starts_with(b"Basic "));
+    // `isotherm console` has the rights of its own certificate or token.
+    let known = sender.or_else(|| own_identity().filter(|_| own_token().is_none()));
+    let is_administrator = match &known {
+        Some(peer) => peer.role >= Role::Admin,
+        None if !is_secured() => true,
+        // Only the cluster knows the user of a token.
+        None => match console.client.admin().settings_without_users().await {
+            Ok(_) => true,
+            Err(error) if error.kind == ErrorKind::Condition => false,
+            Err(error) => return Answer(Err(error)),
+        },
+    };
+    let grants = known.as_ref().and_then(|peer| peer.grants.as_deref());
+    let prefixes: Option<Vec<String>> =
+        grants.map(|all| all.iter().map(|grant| json::key(&grant.prefix)).collect());
+    let name: Option<String> = known.as_ref().map(|peer| peer.name.to_string());
+    Answer(Ok(json!({
+        "name": name,
+        "is_administrator": is_administrator,
+        "prefixes": prefixes,
+        "can_sign_out": can_sign_out,
+    })))
 }
 
 /// The name of a viewer who is no administrator. The nodes cannot restrict that viewer, because they see only this process.

@@ -21,9 +21,32 @@ async fn query(port: u16, authorization: &str, sql: &str, is_live: bool) -> Stri
     response
 }
 
+/// The password that replaces a token in the browser opens nothing.
+async fn assert_signs_out(secured: &Secured, bearer: &str) {
+    let signed_out = "authorization: Basic c2lnbmVkLW91dDpzaWduZWQtb3V0\r\n";
+    for (authorization, status) in [("", 401), (bearer, 401), (signed_out, 204)] {
+        let address = format!("127.0.0.1:{}", secured.port + 1010);
+        let mut socket = connect(&address, Protocol::Http).await.unwrap();
+        let request = format!("DELETE /sign-out HTTP/1.0\r\n{authorization}\r\n");
+        socket.write_all(request.as_bytes()).await.unwrap();
+        let mut response = String::new();
+        socket.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with(&format!("HTTP/1.0 {status}")), "{response}");
+    }
+    for path in ["/", "/api/viewer", "/api/running", "/api/settings", "/metrics"] {
+        let refused = page(secured, path, signed_out).await;
+        assert!(refused.starts_with("HTTP/1.0 401"), "{path}: {refused}");
+    }
+}
+
 /// The user of the header `bearer` may use only keys that begin with `cart/`, and has written `cart/1`.
 pub async fn assert_shows_only_the_cart(secured: &Secured, bearer: &str) {
     assert!(page(secured, "/", bearer).await.starts_with("HTTP/1.0 200"));
+    let viewer = page(secured, "/api/viewer", bearer).await;
+    for part in [r#""name":"shop""#, r#""is_administrator":false"#, r#""636172742f""#] {
+        assert!(viewer.contains(part), "{viewer}");
+    }
+    assert_signs_out(secured, bearer).await;
     for path in [
         "live",
         "load/0",
