@@ -45,19 +45,18 @@ pub(crate) fn description(table: &Table) -> Vec<Vec<Value>> {
 
 /// The texts of which a condition demands one of a `part` of the key.
 fn demanded(graph: &Graph, condition: NodeId, part: Op) -> Option<Vec<Key>> {
-    match graph.node(condition) {
-        Node::Call(Op::Or, any) => {
-            let each: Option<Vec<_>> = any.iter().map(|id| demanded(graph, *id, part)).collect();
-            Some(each?.concat())
-        }
+    let alternatives =
+        graph.find(&[condition], |id| !matches!(graph.node(id), Node::Call(Op::Or, _)));
+    let text_of = |id: NodeId| match graph.node(id) {
         Node::Call(Op::Compare(Comparison::Equal), sides)
             if matches!(graph.node(sides[0]), Node::Call(op, _) if *op == part)
                 && let Some(Value::Text(text)) = graph.constant(sides[1]) =>
         {
-            Some(vec![text.clone()])
+            Some(text.clone())
         }
         _ => None,
-    }
+    };
+    alternatives.into_iter().map(text_of).collect()
 }
 
 /// Spans with all rows that meet the `conditions` on the table.

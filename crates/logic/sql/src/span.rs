@@ -12,6 +12,7 @@ use isotherm_schema::{Table, Tables};
 use isotherm_types::KeyRange;
 use isotherm_types::limits::KEY_BYTES_MAX;
 use sqlparser::ast::Ident;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 /// So many levels of `AND` within `OR` are searched for keys.
@@ -72,8 +73,9 @@ impl Keys {
             let hull = keys.hull().unwrap_or_default();
             conditions.retain(|own| !declared::is_true_in(&hull, graph, own.id, namespace));
         }
+        let mut search = KeySearch { graph, namespace, table, known: HashMap::new() };
         conditions.retain(|condition| {
-            if let Some(keys) = possible(graph, condition.id, (namespace, table), AND_LEVELS_MAX) {
+            if let Some(keys) = search.possible(condition.id, AND_LEVELS_MAX) {
                 parts = parts.intersect(&keys);
             }
             !accepted(graph, condition.id, namespace, table).is_some_and(|(_, is_exact)| is_exact)
@@ -84,23 +86,35 @@ impl Keys {
     }
 }
 
-/// The keys outside of which a condition is false, if it tells. It looks through so many `levels` of `AND`.
-fn possible(
-    graph: &Graph,
-    condition: NodeId,
-    (namespace, table): (&[u8], &str),
-    levels: usize,
-) -> Option<SpanSet> {
-    let Node::Call(op @ (Op::And | Op::Or), parts) = graph.node(condition) else {
-        return Some(SpanSet::of([accepted(graph, condition, namespace, table)?.0]));
-    };
-    let levels = levels.checked_sub((*op == Op::And).into())?;
-    let each = parts.iter().map(|id| possible(graph, *id, (namespace, table), levels));
-    if *op == Op::And {
-        return each.flatten().reduce(|a, b| a.intersect(&b));
+/// Looks for the keys that conditions on one table leave.
+struct KeySearch<'a> {
+    graph: &'a Graph,
+    namespace: &'a [u8],
+    table: &'a str,
+    /// The result for each `AND` and `OR`, by the levels that were left. Aliases and `WITH` can lead to one node on many paths.
+    known: HashMap<(NodeId, usize), Option<SpanSet>>,
+}
+
+impl KeySearch<'_> {
+    /// The keys outside of which a condition is false, if it tells. It looks through so many `levels` of `AND`.
+    fn possible(&mut self, condition: NodeId, levels: usize) -> Option<SpanSet> {
+        let graph = self.graph;
+        let Node::Call(op @ (Op::And | Op::Or), parts) = graph.node(condition) else {
+            return Some(SpanSet::of([accepted(graph, condition, self.namespace, self.table)?.0]));
+        };
+        let levels = levels.checked_sub((*op == Op::And).into())?;
+        if !self.known.contains_key(&(condition, levels)) {
+            let each = parts.iter().map(|id| self.possible(*id, levels));
+            let keys = if *op == Op::And {
+                each.flatten().reduce(|a, b| a.intersect(&b))
+            } else {
+                let each: Option<Vec<SpanSet>> = each.collect();
+                each.map(|each| SpanSet::of(each.into_iter().flat_map(SpanSet::into_spans)))
+            };
+            self.known.insert((condition, levels), keys);
+        }
+        self.known[&(condition, levels)].clone()
     }
-    let each: Vec<SpanSet> = each.collect::<Option<_>>()?;
-    Some(SpanSet::of(each.into_iter().flat_map(SpanSet::into_spans)))
 }
 
 /// A span outside of which a comparison is false, and whether it is true everywhere inside.

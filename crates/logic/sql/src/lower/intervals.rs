@@ -80,7 +80,8 @@ impl Lowering {
     fn is_plain_interval(&self, expr: &Expr) -> bool {
         match expr {
             Expr::Value(literal) if let ast::Value::Placeholder(name) = &literal.value => {
-                parameter(name).is_ok_and(|at| self.given(at).0 == Some(Scalar::Interval.into()))
+                parameter(name)
+                    .is_ok_and(|at| self.parameter_type(at) == Some(Scalar::Interval.into()))
             }
             _ => matches!(
                 expr,
@@ -110,7 +111,19 @@ impl Lowering {
         if self.is_postgres() {
             return self.shift_in_zone(time, by, sign);
         }
-        let (interval, count) = self.multiple(by)?;
+        let multiple = self.multiple(by)?;
+        self.shift_by(time, multiple, by, sign)
+    }
+
+    /// [`Self::shift`] with an interval that was lowered already, and whose days have 24 hours.
+    pub(super) fn shift_by(
+        &mut self,
+        time: NodeId,
+        (interval, count): Multiple,
+        by: &Expr,
+        sign: i64,
+    ) -> Result<NodeId> {
+        let time = if self.is_postgres() { self.any_time(time)? } else { time };
         let interval = interval.times(&sign.into()).ok_or_else(|| malformed(by))?;
         self.check_calendar(time, interval, by);
         Ok(self.shifted(time, interval, count))

@@ -20,12 +20,18 @@ fn no_array<T>(expr: &Expr) -> Result<T> {
 }
 
 impl Lowering {
+    /// The declared or inferred type of a parameter.
+    pub(super) fn parameter_type(&self, position: usize) -> Option<Type> {
+        let declared = self.context.postgres.as_ref().and_then(|own| *own.types.get(position)?);
+        declared.or(self.graph.inferred(position))
+    }
+
     /// What is known of the type and the value of a parameter.
-    pub(super) fn given(&self, position: usize) -> (Option<Type>, Option<Datum>) {
+    fn given(&self, position: usize) -> (Option<Type>, Option<Datum>) {
         let postgres = self.context.postgres.as_ref();
 
         (
-            postgres.and_then(|own| *own.types.get(position)?).or(self.graph.inferred(position)),
+            self.parameter_type(position),
             postgres.and_then(|own| own.values.as_ref()?.get(position).cloned()),
         )
     }
@@ -61,6 +67,17 @@ impl Lowering {
         stand_in: &str,
     ) -> Result<Value> {
         let id = self.expr_as(expr, target)?;
+        self.constant_of(id, expr, what, stand_in)
+    }
+
+    /// [`Self::constant_as`] for an `expr` that was lowered to `id` already.
+    pub(super) fn constant_of(
+        &self,
+        id: NodeId,
+        expr: &Expr,
+        what: &str,
+        stand_in: &str,
+    ) -> Result<Value> {
         let value = self.graph.constant(id).cloned();
         value.or_else(|| self.awaits_values(id).then(|| Value::text(stand_in))).ok_or_else(|| {
             SqlError::new(format!("{what} must be a constant, but is {}", excerpt(expr)))

@@ -2,7 +2,7 @@
 
 use super::state::Lowering;
 use crate::error::{Result, excerpt, refuse_as, refuse_present, unsupported};
-use crate::graph::NodeId;
+use crate::graph::{Node, NodeId};
 use crate::kinds::{self, is_number, is_text};
 use isotherm_pgtypes::{Scalar, SqlState};
 use isotherm_plan::expr::Comparison::{self, Equal, Greater, Less};
@@ -115,7 +115,9 @@ impl Lowering {
     /// Other exponents than whole ones would have no exact result.
     fn power(&mut self, base: &Expr, written: &Expr) -> Result<NodeId> {
         let base = self.expr_as(base, Scalar::Float8)?;
-        let exponent = self.constant_as(written, "the exponent", Scalar::Float8, "1")?.to_number();
+        let uncoerced = self.expr(written)?;
+        let coerced = self.coerce(uncoerced, Scalar::Float8)?;
+        let exponent = self.constant_of(coerced, written, "the exponent", "1")?.to_number();
         let exponent = exponent.and_then(|own| own.to_i64());
         let Some(exponent) = exponent.filter(|own| own.unsigned_abs() <= EXPONENT_MAX) else {
             return unsupported(format_args!(
@@ -123,7 +125,10 @@ impl Lowering {
                 excerpt(written)
             ));
         };
-        let kinds = [Some(base), self.expr(written).ok()].map(|id| self.graph.scalar(id?));
+        // A parameter keeps the type that it gets here, but a quoted number leaves the choice to the base.
+        let is_parameter = matches!(self.graph.node(uncoerced), Node::Parameter(_));
+        let kinds =
+            [base, if is_parameter { coerced } else { uncoerced }].map(|id| self.graph.scalar(id));
         let is_exact = kinds.contains(&Some(Scalar::Numeric))
             && !kinds.into_iter().flatten().any(kinds::is_float);
         let graph = &mut self.graph;

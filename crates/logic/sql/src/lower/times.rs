@@ -289,9 +289,11 @@ impl Lowering {
             return Ok(self.graph.call(op, &[time, usual]));
         };
         if self.spells_interval(third) {
-            let moved = self.shift(time, third, -1)?;
+            // PostgreSQL's dialect gets here only in UTC, where all days have 24 hours.
+            let offset = self.multiple(third)?;
+            let moved = self.shift_by(time, offset, third, -1)?;
             let start = self.graph.call(op, &[moved, usual]);
-            return self.shift(start, third, 1);
+            return self.shift_by(start, offset, third, 1);
         }
         let third = self.expr(third)?;
         match self.graph.constant(third).filter(|own| own.to_time().is_some()) {
