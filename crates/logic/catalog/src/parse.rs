@@ -2,9 +2,10 @@
 
 use crate::error::{Result, error, too_complex, unsupported};
 use isotherm_pgtypes::{PgError, SqlState};
+use isotherm_sql::Checkpoint;
 use isotherm_sql::depth::{Attempts, PARSER_DEPTH_MAX, has_deep_brackets, on_stack_for};
 use isotherm_types::limits::SQL_BYTES_MAX;
-use sqlparser::ast::{Expr, Query};
+use sqlparser::ast::{DataType, Expr, Query};
 use sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -23,7 +24,7 @@ pub(crate) fn on_own_stack<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// PostgreSQL's dialect, which counts the attempts of the parser.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Bounded {
     attempts: Attempts,
 }
@@ -58,6 +59,7 @@ impl Dialect for Bounded {
     }
 
     fn get_next_precedence(&self, parser: &Parser<'_>) -> Option<Parsed<u8>> {
+        self.attempts.steps.take(1);
         match parser.peek_token_ref().token {
             // The library ranks these with `=`.
             Token::Tilde
@@ -66,6 +68,10 @@ impl Dialect for Bounded {
             | Token::ExclamationMarkTildeAsterisk => Some(Ok(self.prec_value(Precedence::PgOther))),
             _ => PostgreSqlDialect {}.get_next_precedence(parser),
         }
+    }
+
+    fn parse_data_type(&self, _parser: &mut Parser<'_>) -> Option<Parsed<DataType>> {
+        self.attempts.parse_data_type()
     }
 
     fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Parsed<Expr>> {
@@ -91,7 +97,7 @@ pub(crate) fn tokens(sql: &str) -> Result<Vec<TokenWithSpan>> {
     Ok(tokens)
 }
 
-pub(crate) fn parse(sql: &str) -> Result<Box<Query>> {
+pub(crate) fn parse(sql: &str, checkpoint: Checkpoint) -> Result<Box<Query>> {
     let tokens = tokens(sql)?;
     let count = |name: &str| {
         tokens.iter().filter(|one| matches!(&one.token, Token::Word(word) if word.quote_style.is_none() && word.value == name)).count()
@@ -103,7 +109,7 @@ pub(crate) fn parse(sql: &str) -> Result<Box<Query>> {
     if count("isnull") > 0 {
         return Err(unsupported("ISNULL: write IS NULL"));
     }
-    let dialect = Bounded::default();
+    let dialect = Bounded { attempts: Attempts::new(checkpoint) };
     let mut parser = Parser::new(&dialect)
         .with_recursion_limit(PARSER_DEPTH_MAX)
         .with_tokens_with_locations(tokens);
@@ -111,6 +117,7 @@ pub(crate) fn parse(sql: &str) -> Result<Box<Query>> {
         return Err(unsupported("EXPLAIN"));
     }
     let query = parser.parse_query();
+    dialect.attempts.steps.check()?;
     if dialect.attempts.are_exhausted() || dialect.attempts.were_too_deep() {
         return Err(too_complex());
     }

@@ -5,7 +5,8 @@
 //! counted before it runs, and it runs on a stack that has room for one level per token. The catalog has another dialect,
 //! and the same guards.
 
-use sqlparser::ast::Expr;
+use crate::steps::{Checkpoint, Steps};
+use sqlparser::ast::{DataType, Expr};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::cell::Cell;
@@ -47,6 +48,8 @@ pub(crate) fn on_own_stack<T>(work: impl FnOnce() -> T) -> T {
 /// Counts the expressions that the parser begins, and sees their errors.
 #[derive(Debug, Default)]
 pub struct Attempts {
+    /// Also counts the operators and the types that the parser looks for.
+    pub steps: Steps,
     count: Cell<usize>,
     /// The next call of `parse_prefix` comes from that function itself.
     is_delegating: Cell<bool>,
@@ -54,12 +57,24 @@ pub struct Attempts {
 }
 
 impl Attempts {
+    /// For one statement.
+    pub fn new(checkpoint: Checkpoint) -> Self {
+        Self { steps: Steps::new(checkpoint), ..Self::default() }
+    }
+
+    /// For the method of this name in a dialect. It only stops a parser that has run out of steps.
+    pub fn parse_data_type(&self) -> Option<Result<DataType, ParserError>> {
+        self.steps.take(1);
+        self.are_exhausted().then_some(Err(ParserError::RecursionLimitExceeded))
+    }
+
     /// For the method of this name in a dialect. It lets the library do the work.
     pub fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
         if self.is_delegating.take() {
             return None;
         }
         self.count.update(|count| count + 1);
+        self.steps.take(1);
         if self.are_exhausted() {
             return Some(Err(ParserError::RecursionLimitExceeded));
         }
@@ -73,7 +88,7 @@ impl Attempts {
 
     /// If so, the result of the parser means nothing.
     pub fn are_exhausted(&self) -> bool {
-        self.count.get() > ATTEMPTS_MAX
+        self.count.get() > ATTEMPTS_MAX || self.steps.check().is_err()
     }
 
     /// At its limit the parser takes `CASE` or `NOT` for a column, and then blames the syntax.

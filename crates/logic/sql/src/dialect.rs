@@ -2,7 +2,7 @@
 
 use crate::depth::Attempts;
 use crate::table_name::is_hexadecimal;
-use sqlparser::ast::Expr;
+use sqlparser::ast::{DataType, Expr};
 use sqlparser::dialect::{Dialect, DuckDbDialect, Precedence};
 use sqlparser::keywords::{Keyword, RESERVED_FOR_COLUMN_ALIAS, RESERVED_FOR_TABLE_ALIAS};
 use sqlparser::parser::{Parser, ParserError};
@@ -132,6 +132,7 @@ impl Dialect for Bounded {
         &self,
         parser: &Parser<'_>,
     ) -> Option<std::result::Result<u8, ParserError>> {
+        self.attempts.steps.take(1);
         let above = match &parser.peek_token_ref().token {
             Token::Word(word) if self.is_postgres && word.keyword == Keyword::COLLATE => {
                 Precedence::DoubleColon
@@ -150,6 +151,13 @@ impl Dialect for Bounded {
             _ => return None,
         };
         Some(Ok(self.prec_value(above) - 1))
+    }
+
+    fn parse_data_type(
+        &self,
+        _parser: &mut Parser<'_>,
+    ) -> Option<std::result::Result<DataType, ParserError>> {
+        self.attempts.parse_data_type()
     }
 
     fn parse_prefix(

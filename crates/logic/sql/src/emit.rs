@@ -92,6 +92,8 @@ impl<'g> Emitter<'g> {
     }
 
     pub fn emit(&mut self, id: NodeId) -> Result<ExprId> {
+        self.graph.steps.take(1);
+        self.graph.steps.check()?;
         if let Some(known) = self.emitted.get(&id) {
             return Ok(*known);
         }

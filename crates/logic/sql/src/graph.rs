@@ -3,6 +3,7 @@
 use crate::clock::Clock;
 use crate::kinds::scalar_of;
 pub(crate) use crate::node::{Node, NodeId, Origin, SourceId, Sources, StageId};
+use crate::steps::{Checkpoint, Steps};
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::batch::{Field, Step};
@@ -13,6 +14,10 @@ use std::collections::{HashMap, HashSet};
 
 /// Most [cost](Op::cost) of computing constants. The rest is left to the evaluator, which has a limit and can be cancelled.
 const FOLDING_MAX: usize = 256 << 10;
+/// A new node counts as this many steps, so that their limit also bounds the memory of the graph.
+const NEW_NODE_STEPS: usize = 16;
+/// Hashing this many bytes of a constant counts as a step, and so does passing this many entries of a list.
+const ITEMS_PER_STEP: usize = 128;
 
 /// Whether `CASE` or `coalesce` can return its argument at this position.
 pub(crate) fn is_result(op: Op, arguments: &[NodeId], at: usize) -> bool {
@@ -51,11 +56,17 @@ pub(crate) struct Graph {
     folding_cost: usize,
     /// How the statement spells the nodes that errors can name.
     pub labels: HashMap<NodeId, String>,
+    /// Counts all work of planning.
+    pub steps: Steps,
 }
 
 impl Graph {
-    pub fn new(has_types: bool) -> Self {
-        Self { typing: has_types.then(Typing::default), ..Self::default() }
+    pub fn new(has_types: bool, checkpoint: Checkpoint) -> Self {
+        Self {
+            typing: has_types.then(Typing::default),
+            steps: Steps::new(checkpoint),
+            ..Self::default()
+        }
     }
 
     /// `None` for a text, a null or a parameter that takes the type of its place, and in the native dialect.
@@ -69,10 +80,13 @@ impl Graph {
     }
 
     pub fn intern(&mut self, node: Node, kind: Option<Type>) -> NodeId {
+        let bytes = if let Node::Constant(value) = &node { value.heap_bytes() } else { 0 };
+        self.steps.take(1 + node.arguments().len() + bytes / ITEMS_PER_STEP);
         let key = (node, kind);
         if let Some(known) = self.nodes.get_index_of(&key) {
             return known;
         }
+        self.steps.take(NEW_NODE_STEPS);
         let node = &key.0;
         let folded = |step: &Step| match step {
             Step::AnyCase(name) => Step::Exact(name.to_ascii_lowercase()),
@@ -257,6 +271,7 @@ impl Graph {
 
     /// An expression in which some nodes are `replaced`. All that it visits are added to those.
     pub fn rewrite(&mut self, id: NodeId, replaced: &mut HashMap<NodeId, NodeId>) -> NodeId {
+        self.steps.take(1);
         if let Some(known) = replaced.get(&id) {
             return *known;
         }
@@ -278,6 +293,7 @@ impl Graph {
         let (mut open, mut seen, mut found) =
             (Vec::from_iter(roots.iter().rev()), HashSet::new(), Vec::new());
         while let Some(&id) = open.pop() {
+            self.steps.take(1);
             match seen.insert(id) {
                 true if is_wanted(id) => found.push(id),
                 true => open.extend(self.node(id).arguments().iter().rev()),
@@ -424,6 +440,7 @@ impl Graph {
 
     /// The position of `id` in `list`, or else of an expression that differs only in the case of names.
     pub fn position(&self, list: &[NodeId], id: NodeId) -> Option<usize> {
+        self.steps.take(1 + list.len() / ITEMS_PER_STEP);
         list.iter()
             .position(|other| *other == id)
             .or_else(|| list.iter().position(|other| self.shape(*other) == self.shape(id)))

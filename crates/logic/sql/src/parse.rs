@@ -1,9 +1,10 @@
 //! From text to a syntax tree, within limits.
 
-use crate::depth::{PARSER_DEPTH_MAX, TOKENS_MAX, TOO_DEEP, has_deep_brackets};
+use crate::depth::{Attempts, PARSER_DEPTH_MAX, TOKENS_MAX, TOO_DEEP, has_deep_brackets};
 use crate::dialect::{Bounded, NO_ALIASES};
 use crate::error::{Result, SqlError, excerpt, refuse, refuse_as, refuse_feature, unsupported};
 use crate::respell::respell;
+use crate::steps::Checkpoint;
 use crate::table_name::admit_hexadecimal;
 use isotherm_pgtypes::SqlState;
 use isotherm_types::limits::SQL_BYTES_MAX;
@@ -37,6 +38,7 @@ pub(crate) fn parse(
     text: &str,
     parameters: Option<usize>,
     is_postgres: bool,
+    checkpoint: Checkpoint,
 ) -> Result<(Parsed, usize)> {
     if text.len() > SQL_BYTES_MAX {
         return refuse_as(
@@ -44,7 +46,7 @@ pub(crate) fn parse(
             format!("the statement has more than {SQL_BYTES_MAX} bytes: shorten it"),
         );
     }
-    let dialect = Bounded { is_postgres, ..Bounded::default() };
+    let dialect = Bounded { is_postgres, attempts: Attempts::new(checkpoint) };
     let syntax = |error| match dialect.attempts.were_too_deep() {
         true => SqlError::new(TOO_DEEP.to_owned()),
         false => syntax_error(text, error),
@@ -115,6 +117,7 @@ pub(crate) fn parse(
         }
         parser.parse_query().map(|query| Parsed::Query(mode, query))
     };
+    dialect.attempts.steps.check()?;
     if dialect.attempts.are_exhausted() {
         return refuse(TOO_DEEP);
     }

@@ -93,6 +93,7 @@ pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Re
     if block.outputs.len() > SQL_COLUMNS_MAX {
         return refuse("a join or a subquery has too many columns: select fewer");
     }
+    stages.graph.steps.begin_pass();
     let stored = if let Probed::Stored(source) = layout.probed { Some(source) } else { None };
     let scans = stored.into_iter().flat_map(|source| stages.scans(source));
     let mut scans = Vec::from_iter(scans.map(|(table, scan)| (table, scan.clone())));

@@ -17,6 +17,8 @@ use std::sync::Arc;
 
 /// So many levels of `AND` within `OR` are searched for keys.
 const AND_LEVELS_MAX: usize = 2;
+/// A span that is copied and sorted counts as this many steps.
+const SPAN_STEPS: usize = 8;
 
 /// The keys of a table that its condition can accept.
 #[derive(Debug, Clone, Default)]
@@ -99,9 +101,12 @@ impl KeySearch<'_> {
     /// The keys outside of which a condition is false, if it tells. It looks through so many `levels` of `AND`.
     fn possible(&mut self, condition: NodeId, levels: usize) -> Option<SpanSet> {
         let graph = self.graph;
+        graph.steps.take(1);
         let Node::Call(op @ (Op::And | Op::Or), parts) = graph.node(condition) else {
             return Some(SpanSet::of([accepted(graph, condition, self.namespace, self.table)?.0]));
         };
+        // Only `AND` and `OR` may be given up: a comparison that the span implies is removed from the conditions.
+        graph.steps.check().ok()?;
         let levels = levels.checked_sub((*op == Op::And).into())?;
         if !self.known.contains_key(&(condition, levels)) {
             let each = parts.iter().map(|id| self.possible(*id, levels));
@@ -113,7 +118,9 @@ impl KeySearch<'_> {
             };
             self.known.insert((condition, levels), keys);
         }
-        self.known[&(condition, levels)].clone()
+        let keys = self.known[&(condition, levels)].clone()?;
+        graph.steps.take(keys.count() * SPAN_STEPS);
+        Some(keys)
     }
 }
 

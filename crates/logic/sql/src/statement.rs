@@ -48,7 +48,8 @@ impl Statement {
         let parameters = &context.parameters;
         check_parameters(parameters.len(), parameters.iter().map(Value::heap_bytes).sum())?;
         let is_postgres = context.postgres.is_some();
-        let (parsed, used) = parse(text, (!is_postgres).then_some(parameters.len()), is_postgres)?;
+        let given = (!is_postgres).then_some(parameters.len());
+        let (parsed, used) = parse(text, given, is_postgres, context.checkpoint)?;
         if let Some(Postgres { types, values, .. }) = &mut context.postgres {
             let count = used.max(types.len());
             check_parameters(count, values.iter().flatten().map(value_bytes).sum())?;
@@ -193,6 +194,7 @@ impl Statement {
         );
         let stages = binder.statement(&select);
         let graph = stages.as_ref().map_or(&binder.lowering.graph, |stages| &stages.graph);
+        graph.steps.check()?;
         for (at, kind) in types.iter_mut().enumerate() {
             *kind = kind.or(graph.inferred(at));
         }

@@ -49,5 +49,6 @@ pub use running::{Running, RunningQueries};
 pub use spans::{DeletePrefixes, DeleteProgress};
 pub use sql::{SqlRequest, SqlRun, SqlSummary, authorize_statement};
 pub use statement_costs::StatementCost;
+pub use statement_text::PACER_CHECKPOINT;
 pub use streams::{AggregateMessage, ScanMessage, StreamMessage};
 pub use typed::{TypedPage, TypedResult};

@@ -14,7 +14,8 @@ use crate::spill::SpillSpace;
 use crate::sql_check::{confirm, readable};
 use crate::sql_step::{Execution, Step};
 use crate::statement_text::{
-    PLAN_BYTES_PER_CHARACTER, TREE_BYTES_PER_CHARACTER, Text, TextMemory, off_thread,
+    PACER_CHECKPOINT, PLAN_BYTES_PER_CHARACTER, TREE_BYTES_PER_CHARACTER, Text, TextMemory,
+    off_thread,
 };
 use crate::tables::find_tables;
 use futures::FutureExt;
@@ -174,6 +175,23 @@ impl Gateway {
         }
     }
 
+    /// Lists the `work` on a statement of `sender` among the running queries, and drops it if that query is stopped.
+    pub async fn listed<T, E: From<GatewayError>>(
+        &self,
+        sql: &str,
+        sender: &Principal,
+        work: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        let text = sql.chars().take(QUERY_TAG_BYTES_MAX + 1).collect();
+        let running =
+            self.running().register(QueryTag { text, ..QueryTag::default() }, sender, true);
+        tokio::select! {
+            biased;
+            error = running.stopped() => Err(error.into()),
+            done = work => done,
+        }
+    }
+
     async fn plan_query(
         &self,
         request: SqlRequest,
@@ -185,7 +203,14 @@ impl Gateway {
         Authorized::precheck(&Now, sender)?;
         let reader = PlanReader::new(self.client.clone(), at, no_index, timeout).await?;
         let tables = self.declarations.get(tables).await?;
-        let context = Context { parameters, at: reader.at(), namespace, postgres, tables };
+        let context = Context {
+            parameters,
+            at: reader.at(),
+            namespace,
+            postgres,
+            tables,
+            checkpoint: PACER_CHECKPOINT,
+        };
         let text = Arc::new(Text { sql, context });
         let memory = self.tree_memory(&text.sql, text.parameter_bytes()).await?;
         let (mut statement, mut memory) = text.clone().parse(memory).await?;

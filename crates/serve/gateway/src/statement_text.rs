@@ -7,7 +7,7 @@ use isotherm_client::ErrorKind;
 use isotherm_memory::{ByteBudget, BytesHeld, Pool};
 use isotherm_pgtypes::Datum;
 use isotherm_plan::value::Value;
-use isotherm_sql::{Context, SqlError, Statement};
+use isotherm_sql::{Checkpoint, Context, SqlError, Statement};
 use isotherm_types::limits::SQL_BYTES_MAX;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +21,12 @@ pub(crate) const PLAN_BYTES_PER_CHARACTER: usize = 32;
 const SHORT_BYTES: usize = 1 << 10;
 /// Where all ranges answer, memory usually becomes free within this time, and a probe would only add work.
 const PROBE_AFTER: Duration = Duration::from_millis(20);
+
+/// Lets parsing and planning take turns on the pacer, and ends them when their caller has stopped waiting.
+pub const PACER_CHECKPOINT: Checkpoint = Checkpoint(|| {
+    isotherm_pacer::checkpoint();
+    !isotherm_pacer::is_abandoned()
+});
 
 /// What a statement is parsed from, again after it has given way. Keeping its syntax tree would take far more memory.
 pub(crate) struct Text {

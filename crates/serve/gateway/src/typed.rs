@@ -7,7 +7,7 @@ use crate::execute::Gateway;
 use crate::request::Now;
 use crate::responses::{ResponseSender, ResponseStream, StreamLimits, response_channel};
 use crate::sql::{EXPLAIN_COLUMNS, SqlRequest, SqlRun};
-use crate::statement_text::{Text, off_thread};
+use crate::statement_text::{PACER_CHECKPOINT, Text, off_thread};
 use isotherm_pgtypes::{Column, Description, PgError, Scalar};
 use isotherm_plan::value::Value;
 use isotherm_sql::{Context, Cursor, Mode, Planning, Samples};
@@ -59,7 +59,13 @@ impl Gateway {
         Authorized::precheck(&Now, sender)?;
         let tables = self.declarations.get(None).await?;
         let memory = self.tree_memory(&sql, 0).await?;
-        let context = Context { namespace, postgres, tables, ..Context::default() };
+        let context = Context {
+            namespace,
+            postgres,
+            tables,
+            checkpoint: PACER_CHECKPOINT,
+            ..Context::default()
+        };
         let (statement, memory) = Arc::new(Text { sql, context }).parse(memory).await?;
         check_visible(&statement, sender)?;
         let plan = move || {

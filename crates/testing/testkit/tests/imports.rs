@@ -149,18 +149,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // The same. It plans no statement itself.
     (
         "isotherm-postgres",
-        &[
-            "catalog",
-            "client",
-            "gateway",
-            "net",
-            "pgtypes",
-            "pacer",
-            "task",
-            "transport",
-            "memory",
-            "types",
-        ],
+        &["catalog", "gateway", "net", "pgtypes", "pacer", "task", "transport", "memory", "types"],
     ),
     (
         "isotherm-node",

@@ -6,11 +6,17 @@ use crate::error::{Result, fail, unsupported};
 use crate::kind::Kind;
 use crate::tree::{Body, Node, QueryId, Tree, uses};
 use isotherm_pgtypes::{Scalar, Type};
+use isotherm_sql::{Checkpoint, Steps};
 use sqlparser::ast::{self, Cte, SetExpr, SetOperator, SetQuantifier};
 
-pub(crate) fn bind(query: &ast::Query, parameters: Vec<Option<Type>>) -> Result<Tree> {
+pub(crate) fn bind(
+    query: &ast::Query,
+    parameters: Vec<Option<Type>>,
+    checkpoint: Checkpoint,
+) -> Result<Tree> {
     let mut binder = Binder::default();
     binder.parameters = parameters;
+    binder.steps = Steps::new(checkpoint);
     let root = binder.query(query)?;
     let parameters =
         binder.parameters.iter().map(|one| one.unwrap_or(Scalar::Text.into())).collect();

@@ -6,6 +6,7 @@ use crate::kind::{BOOL, Kind};
 use crate::schema::functions::Class;
 use crate::tree::{Body, EFFECT, Node, Op, Query, QueryId, Select, Slot, Slots};
 use isotherm_pgtypes::{Format, Type, Zone, decode};
+use isotherm_sql::Steps;
 use sqlparser::ast::{ObjectName, TableAlias};
 use std::rc::Rc;
 
@@ -52,6 +53,8 @@ pub(super) struct Binder {
     /// The columns that a subquery has read from a query around it.
     pub correlated: Vec<(QueryId, Node)>,
     pub depth: usize,
+    /// Lets the caller pause or end the work, whose own limit is lower than that of the steps.
+    pub steps: Steps,
     slots: usize,
     work: usize,
 }
@@ -59,7 +62,11 @@ pub(super) struct Binder {
 impl Binder {
     pub fn spend(&mut self, work: usize) -> Result<()> {
         self.work = self.work.saturating_add(work);
-        if self.work > WORK_MAX { Err(too_complex()) } else { Ok(()) }
+        if self.work > WORK_MAX {
+            return Err(too_complex());
+        }
+        self.steps.take(work);
+        Ok(self.steps.check()?)
     }
 
     /// For a column that is copied, which keeps `*` and long names within a few MiB.

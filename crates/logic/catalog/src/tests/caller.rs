@@ -5,6 +5,7 @@ use crate::error::Result;
 use crate::kind::Kind;
 use crate::{Backend, Effect, Facts, Outcome, describe, run};
 use isotherm_pgtypes::{Column, Description, Format, decode, encode};
+use isotherm_sql::Checkpoint;
 use std::collections::BTreeMap;
 
 pub(crate) type Tables = BTreeMap<String, Vec<Column>>;
@@ -58,14 +59,14 @@ pub(crate) fn ask_about(
         tables: tables.clone(),
         ..Facts::default()
     };
-    let description = describe(sql, &[])?;
+    let description = describe(sql, &[], Checkpoint::default())?;
     let texts = sql.lines().filter_map(|line| line.strip_prefix("-- bind "));
     let values = texts
         .zip(&description.parameters)
         .map(|(text, kind)| decode(*kind, Format::Text, text.as_bytes(), &facts.zone));
     let values = values.collect::<Result<Vec<_>>>()?;
     let Outcome { rows: cells, effects } =
-        run(sql, &description.parameters, &values, &facts, admits)?;
+        run(sql, &description.parameters, &values, &facts, Checkpoint::default(), admits)?;
     let mut rows = Vec::new();
     for row in cells {
         assert_eq!(row.len(), description.columns.len());

@@ -1,7 +1,9 @@
 //! Large catalogs, and statements that would take too much.
 
 use super::caller::{ask, ask_about, tables, usual_tables};
+use crate::describe;
 use isotherm_fuzz::{nested, on_node_stack};
+use isotherm_sql::Checkpoint;
 use std::cell::Cell;
 
 #[test]
@@ -114,4 +116,13 @@ fn the_text_of_a_statement_is_not_counted_but_spellings_are() {
     run(format!("SELECT version() -- {}", "x".repeat(60_000))).unwrap();
     let sql = format!("SELECT concat(r{})::bool FROM to_regclass('{name}') r", ", r".repeat(1000));
     assert_eq!(run(sql).unwrap_err().state.0, "53200");
+}
+
+#[test]
+fn parser_and_binder_end_at_a_checkpoint_that_refuses() {
+    // The first keeps only the parser busy, and the second only the binder.
+    for sql in [nested("", "SELECT 1", ", 1", 1000) + " +", "SELECT * FROM pg_class".to_owned()] {
+        let error = describe(&sql, &[], Checkpoint(|| false)).unwrap_err();
+        assert_eq!(error.message, "the query was cancelled", "{sql:.40}");
+    }
 }

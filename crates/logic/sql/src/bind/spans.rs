@@ -34,8 +34,10 @@ pub(crate) fn spans(syntax: &Syntax<'_>, context: &Context) -> Result<Vec<Keys>>
                 if let Ok(id) = lowering.labelled(expr) {
                     parts.extend(Condition::parts(&lowering.graph, id, ""));
                 }
+                lowering.graph.steps.check()?;
             }
             all[table].narrow(&lowering.graph, &mut parts, &context.namespace);
+            lowering.graph.steps.check()?;
         }
     }
     Ok(all)

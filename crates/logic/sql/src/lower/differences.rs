@@ -136,6 +136,7 @@ impl Lowering {
     /// date less a field with days.
     pub(super) fn in_seconds(&mut self, id: NodeId, may_be_date: bool) -> Option<NodeId> {
         use Function::{ApproxQuantile, Count, Max, Median, Min, Statistic, Stddev, Sum};
+        self.graph.steps.take(1);
         let node = (self.graph.size(id) <= SIZE_MAX).then(|| self.graph.node(id).clone())?;
         let mut all = node.arguments().to_vec();
         match node {

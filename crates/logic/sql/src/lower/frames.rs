@@ -4,6 +4,7 @@ use super::scope::is_called;
 use super::state::Lowering;
 use crate::error::{Result, excerpt, refuse};
 use crate::graph::NodeId;
+use crate::steps::Steps;
 use crate::syntax::sort_key;
 use isotherm_pgtypes::Scalar;
 use isotherm_plan::expr::Op;
@@ -31,13 +32,14 @@ struct Written<'a> {
 
 impl<'a> Written<'a> {
     /// A definition only sees those before it, so there is no cycle.
-    fn named(name: &Ident, known: &'a [NamedWindowDefinition]) -> Result<Self> {
+    fn named(name: &Ident, known: &'a [NamedWindowDefinition], steps: &Steps) -> Result<Self> {
+        steps.take(known.len());
         let shown = excerpt(name);
         match Vec::from_iter((0..known.len()).filter(|at| is_called(name, &known[*at].0.value)))[..]
         {
             [at] => match &known[at].1 {
-                NamedWindowExpr::NamedWindow(other) => Self::named(other, &known[..at]),
-                NamedWindowExpr::WindowSpec(spec) => Self::of(spec, &known[..at]),
+                NamedWindowExpr::NamedWindow(other) => Self::named(other, &known[..at], steps),
+                NamedWindowExpr::WindowSpec(spec) => Self::of(spec, &known[..at], steps),
             },
             [] => refuse(format!(
                 "the window {shown} is not defined: write WINDOW {shown} AS (…), before any window that extends it"
@@ -46,11 +48,11 @@ impl<'a> Written<'a> {
         }
     }
 
-    fn of(spec: &'a WindowSpec, known: &'a [NamedWindowDefinition]) -> Result<Self> {
+    fn of(spec: &'a WindowSpec, known: &'a [NamedWindowDefinition], steps: &Steps) -> Result<Self> {
         let WindowSpec { window_name, partition_by, order_by, window_frame } = spec;
         let own = Self { partition: partition_by, order: order_by, frame: window_frame.as_ref() };
         let Some(name) = window_name else { return Ok(own) };
-        match (Self::named(name, known)?, own) {
+        match (Self::named(name, known, steps)?, own) {
             (base, Self { partition: [], order: [], frame: None }) => Ok(base),
             (Self { partition, order: [], frame: None }, Self { partition: [], order, frame })
             | (Self { partition, order, frame: None }, Self { partition: [], order: [], frame }) => {
@@ -77,8 +79,8 @@ impl Lowering {
     pub(super) fn over(&mut self, over: &WindowType) -> Result<Over> {
         let known = self.names.windows.clone();
         let Written { partition, order, frame } = match over {
-            WindowType::NamedWindow(name) => Written::named(name, &known),
-            WindowType::WindowSpec(spec) => Written::of(spec, &known),
+            WindowType::NamedWindow(name) => Written::named(name, &known, &self.graph.steps),
+            WindowType::WindowSpec(spec) => Written::of(spec, &known, &self.graph.steps),
         }?;
         let (order, directions): (Vec<_>, Vec<_>) =
             order.iter().map(|key| sort_key(key, self.is_postgres())).collect::<Result<_>>()?;
@@ -92,6 +94,7 @@ impl Lowering {
             over.frame = self.frame(frame, &over)?;
             self.convert_key(&mut over)?;
         }
+        self.graph.steps.check()?;
         // Each use of a named window counts as written out.
         self.expand(0).map(|()| over)
     }

@@ -59,6 +59,7 @@ impl Lowering {
     pub(super) fn is_interval(&self, expr: &Expr) -> bool {
         let mut open = vec![expr];
         while let Some(expr) = open.pop() {
+            self.graph.steps.take(1);
             match expr {
                 _ if self.is_plain_interval(expr) => return true,
                 Expr::Nested(inner) | Expr::UnaryOp { op: UnaryOperator::Minus, expr: inner } => {

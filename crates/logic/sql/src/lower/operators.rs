@@ -80,6 +80,8 @@ impl Lowering {
         if self.depth == DEPTH_MAX {
             return refuse(TOO_DEEP);
         }
+        self.graph.steps.take(1);
+        self.graph.steps.check()?;
         check_chain(expr)?;
         self.names.expanded += 1;
         self.depth += 1;

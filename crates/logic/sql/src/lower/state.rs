@@ -4,6 +4,7 @@ use crate::error::SqlError;
 use crate::graph::{Graph, NodeId, SourceId, StageId};
 use crate::sample::Samples;
 use crate::stages::Source;
+use crate::steps::Checkpoint;
 use crate::warning::Warning;
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Datum, Type};
@@ -29,6 +30,8 @@ pub struct Context {
     pub postgres: Option<Postgres>,
     /// Their names come before the prefixes of keys.
     pub tables: Arc<Tables>,
+    /// Lets the caller pause or end parsing and planning.
+    pub checkpoint: Checkpoint,
 }
 
 /// What a statement in PostgreSQL's dialect depends on.
@@ -143,7 +146,8 @@ pub(crate) struct Lowering {
 
 impl Lowering {
     pub fn new(context: Context) -> Self {
-        Self { graph: Graph::new(context.postgres.is_some()), context, ..Self::default() }
+        let graph = Graph::new(context.postgres.is_some(), context.checkpoint);
+        Self { graph, context, ..Self::default() }
     }
 
     pub fn is_postgres(&self) -> bool {

@@ -15,6 +15,7 @@ mod results;
 mod show_tables;
 mod sizes;
 mod spills;
+mod steps;
 pub(crate) mod table;
 mod typed_plans;
 mod windows;

@@ -3,7 +3,7 @@
 use super::rows::Rows;
 use super::state::Session;
 use isotherm_catalog::{Effect, Facts, Outcome};
-use isotherm_gateway::Gateway;
+use isotherm_gateway::{Gateway, PACER_CHECKPOINT};
 use isotherm_memory::Pool;
 use isotherm_pgtypes::{Column, Datum, Description, PgError, SqlState, Type};
 use isotherm_transport::Principal;
@@ -30,7 +30,8 @@ pub(super) async fn describe(
     sql: &str,
     types: Vec<Option<Type>>,
 ) -> Result<Description, PgError> {
-    off_thread(gateway, sender, sql, move |sql| isotherm_catalog::describe(sql, &types)).await
+    let describe = move |sql: &str| isotherm_catalog::describe(sql, &types, PACER_CHECKPOINT);
+    gateway.listed(sql, sender, Box::pin(off_thread(gateway, sender, sql, describe))).await
 }
 
 impl Session {
@@ -74,7 +75,7 @@ impl Session {
                     caller.strong_count() > 0
                 }
             };
-            isotherm_catalog::run(sql, &types, &values, &facts, &admits)
+            isotherm_catalog::run(sql, &types, &values, &facts, PACER_CHECKPOINT, &admits)
         };
         let Outcome { rows, effects } = off_thread(gateway, sender, sql, run).await?;
         let rows = Rows::of_list(gateway, description.columns, rows)?;

@@ -6,7 +6,6 @@ use super::rows::Rows;
 use super::state::Session;
 use crate::command::Command;
 use crate::socket::STALE_STATEMENT;
-use isotherm_client::QueryTag;
 use isotherm_gateway::request::Now;
 use isotherm_gateway::{Authorized, Postgres, SqlRequest, SqlValue};
 use isotherm_pgtypes::{Column, Datum, Description, PgError, Scalar, SqlState, Type};
@@ -65,10 +64,9 @@ impl Session {
                 true => catalog::describe(&self.gateway, &self.login.sender, sql, types).await?,
                 false => {
                     let (gateway, sender) = (&self.gateway, &self.login.sender);
-                    gateway
-                        .account(sender)
-                        .scope(gateway.describe(self.request(sql, types, None), sender))
-                        .await?
+                    let describing = gateway.describe(self.request(sql, types, None), sender);
+                    let describing = Box::pin(gateway.account(sender).scope(describing));
+                    gateway.listed(sql, sender, describing).await?
                 }
             }
         } else {
@@ -137,12 +135,9 @@ impl Session {
             if description.parameters.len() > values.len() {
                 return Err(SqlState::UNDEFINED_PARAMETER.error("a simple query has no parameters"));
             }
-            let tag = QueryTag { text: sql.to_owned(), ..QueryTag::default() };
-            let running = self.gateway.running().register(tag, &self.login.sender, true);
-            return tokio::select! {
-                error = running.stopped() => Err(error.into()),
-                rows = Box::pin(self.ask_catalog(sql, description, values)) => rows,
-            };
+            let (gateway, sender) = (self.gateway.clone(), self.login.sender.clone());
+            let asking = Box::pin(self.ask_catalog(sql, description, values));
+            return gateway.listed(sql, &sender, asking).await;
         }
         let types = description.parameters.iter().copied().map(Some).collect();
         let request = self.request(sql, types, Some(values));
