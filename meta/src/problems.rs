@@ -150,6 +150,24 @@ fn wait_problem(Nodes { view, states }: &Nodes<'_>) -> Option<String> {
 }
 
 /// The oldest timestamp that a setting protects, if that keeps much history.
+/// Names the oldest job that reaches no checkpoint, among the live nodes on which such jobs hold all threads, or among the others.
+pub(crate) fn stuck_job(view: &View<'_>, blocks_all: bool) -> Option<String> {
+    let jobs = view.reports.stuck_jobs.iter().filter(|(id, job)| {
+        job.blocks_all == blocks_all && view.reports.nodes.state(**id, view.now).counts_as_alive()
+    });
+    let (id, job) = jobs.max_by_key(|(_, job)| job.seconds)?;
+    let user = if job.user.is_empty() { String::new() } else { format!(" for {:?}", job.user) };
+    let effect = match blocks_all {
+        true => ", and such jobs hold all threads, so the node runs no statement, total or scan",
+        false => "",
+    };
+    Some(format!(
+        "a job of the class {}{user} has held a thread of node {id} for {} s without reaching a checkpoint{effect}: \
+         check the node's disk, and restart the node if this lasts",
+        job.class, job.seconds
+    ))
+}
+
 fn history_problem(state: &MetaState, now: Timestamp) -> Option<String> {
     let (name, protection) =
         state.effective_protections().into_iter().min_by_key(|(_, protection)| protection.at)?;
@@ -362,6 +380,7 @@ impl Problems {
         problems.extend(nodes.unmendable_ranges());
         problems.extend(nodes.damaged_ranges());
         problems.extend(nodes.waiting_repairs());
+        problems.extend(stuck_job(view, true));
         problems.extend(nodes.read_only());
         problems.extend(nodes.full(settings.scheduler.disk_full));
         problems.extend(self.disk_problem());

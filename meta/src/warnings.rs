@@ -8,6 +8,7 @@ use crate::history::holder_warnings;
 use crate::member::{LinkWatch, Roster};
 use crate::oracle::wall_us;
 use crate::outlook::outlook;
+use crate::problems::stuck_job;
 use crate::registry::View;
 use isotherm_types::limits::CLOCK_SKEW_MAX;
 use isotherm_types::{NodeId, Timestamp};
@@ -28,6 +29,7 @@ pub(crate) fn warnings(
         .chain(slow_members)
         .chain(outlook(view, &roster.certificates_until(), wall_us() / 1_000_000))
         .chain(overload(view))
+        .chain(stuck_job(view, false))
         .chain(refused_scripts(view))
         .chain(holder_warnings(view, oldest_read))
         .collect()

@@ -3,14 +3,28 @@
 use crate::request_meter::RequestMeter;
 use isotherm_admission::Door;
 use isotherm_gateway::RunningQueries;
-use isotherm_pacer::Class;
+use isotherm_pacer::{Class, Pacer};
+use isotherm_proto::internal::StuckJob;
 use isotherm_rangestore::{RangeWaits, Store};
 use isotherm_storage::RocksLog;
 use isotherm_telemetry::ThrottlingMeter;
-use isotherm_types::activity::Activity;
+use isotherm_types::activity::{Activity, Tallies};
+use isotherm_types::limits::cut_to;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+/// A job should reach a checkpoint several times per millisecond, but it can wait for a busy disk in between.
+const STUCK_AFTER: Duration = Duration::from_secs(10);
+
+/// The job that `status` should name, if there is one.
+pub fn stuck_job(pacer: &Pacer) -> Option<StuckJob> {
+    let job = pacer.stuck_job(STUCK_AFTER)?;
+    let mut user = job.user.to_string();
+    cut_to(&mut user, Tallies::NAME_BYTES_MAX);
+    let class = job.class.name().to_owned();
+    Some(StuckJob { class, user, seconds: job.held.as_secs(), blocks_all: job.blocks_all })
+}
 
 /// Gathers the counts of all parts of the node.
 pub struct ActivityMeter {

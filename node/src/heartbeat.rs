@@ -3,7 +3,7 @@
 //! A change of a range triggers a heartbeat at once; `reports` and `loads` decide what it reports.
 
 use crate::NodeError;
-use crate::activity::ActivityMeter;
+use crate::activity::{ActivityMeter, stuck_job};
 use crate::catalog::CatalogCopy;
 use crate::disk::Disk;
 use crate::high_water::HighWaterRecord;
@@ -212,6 +212,7 @@ impl Heartbeat {
             copy_revision: Some(catalog.revision),
             damaged_ranges: self.damaged_ranges(),
             activity: Some((&activity.take(&self.store, &self.log, &waits)).into()),
+            stuck_job: stuck_job(self.store.pacer()),
             memory_bytes: memory_bytes.unwrap_or(0),
             log_waiting_ms: self.log.waiting().as_millis() as u64,
             health: Some((&self.store.health()).into()),

@@ -29,6 +29,18 @@ pub struct NodeReport {
     pub activity: Option<Activity>,
     /// `None`: not reported.
     pub health: Option<HealthReport>,
+    pub stuck_job: Option<StuckJob>,
+}
+
+/// The job that has held a thread of a node's pacer longest without reaching a checkpoint.
+#[derive(Debug)]
+pub struct StuckJob {
+    pub class: String,
+    /// Empty for the node's own work, and without certificates.
+    pub user: String,
+    pub seconds: u64,
+    /// Whether such jobs hold all threads.
+    pub blocks_all: bool,
 }
 
 /// The intents of a range, and the requests that wait for them.

@@ -27,7 +27,7 @@ mod view;
 pub use activities::{NodeActivity, RECENT};
 pub(crate) use handle::Registry;
 pub use health::{RangeCounts, RangeHealth, is_quorum};
-pub use heartbeat::{Heartbeat, NodeReport, ReplicaReport, Waits};
+pub use heartbeat::{Heartbeat, NodeReport, ReplicaReport, StuckJob, Waits};
 pub use leaders::LeaderReport;
 pub use loads::Load;
 pub use node_state::NodeState;

@@ -1,7 +1,7 @@
 //! Everything that nodes have reported to one leader.
 
 use super::activities::Activities;
-use super::heartbeat::{Hosted, NodeReport, Waits};
+use super::heartbeat::{Hosted, NodeReport, StuckJob, Waits};
 use super::leaders::Leaders;
 use super::loads::{Load, Loads};
 use super::nodes::Nodes;
@@ -25,6 +25,8 @@ pub struct Reports {
     pub damaged_ranges: BTreeMap<NodeId, Vec<RangeId>>,
     /// From the last heartbeat of each node.
     pub waits: BTreeMap<NodeId, Vec<Waits>>,
+    /// From the last heartbeat of each node.
+    pub stuck_jobs: BTreeMap<NodeId, StuckJob>,
     /// Nodes that wait because they know a newer state than the agreed one, with the version that each supports.
     pub ahead: BTreeMap<NodeId, ClusterVersion>,
 }
@@ -41,6 +43,7 @@ impl Reports {
             damaged_nodes: BTreeMap::new(),
             damaged_ranges: BTreeMap::new(),
             waits: BTreeMap::new(),
+            stuck_jobs: BTreeMap::new(),
             ahead: BTreeMap::new(),
         }
     }
@@ -50,6 +53,7 @@ impl Reports {
         self.nodes.register(node, incarnation, now);
         self.leaders.forget_node(node);
         self.waits.remove(&node);
+        self.stuck_jobs.remove(&node);
     }
 
     /// Notes a heartbeat, except for its descriptors. The caller has checked that it is from the last
@@ -61,6 +65,10 @@ impl Reports {
         }
         self.nodes.note_heartbeat(node, report.heartbeat, now);
         self.waits.insert(node, std::mem::take(&mut report.waits));
+        match report.stuck_job.take() {
+            Some(job) => self.stuck_jobs.insert(node, job),
+            None => self.stuck_jobs.remove(&node),
+        };
         if let Some(activity) = report.activity.take() {
             self.activities.note(node, activity, now);
         }
@@ -163,6 +171,7 @@ mod tests {
             waits: Vec::new(),
             activity: None,
             health: None,
+            stuck_job: None,
         }
     }
 

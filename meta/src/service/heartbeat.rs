@@ -7,11 +7,14 @@ use super::first_within::first_within;
 use super::grpc::Service;
 use super::loads;
 use super::waits::received_waits;
-use crate::registry::{HEARTBEAT, Heartbeat, LeaderReport, NodeReport, ReplicaReport};
+use crate::registry::{HEARTBEAT, Heartbeat, LeaderReport, NodeReport, ReplicaReport, StuckJob};
 use crate::state::{MetaState, Revision, SEED_NUMBER};
 use isotherm_proto::internal as pb;
 use isotherm_proto::{ConvertError, WireError};
-use isotherm_types::limits::{DAMAGED_RANGES_MAX, REMOVED_BYTES_MAX, REPLICAS_MAX, SPLIT_KEYS_MAX};
+use isotherm_types::activity::Tallies;
+use isotherm_types::limits::{
+    DAMAGED_RANGES_MAX, REMOVED_BYTES_MAX, REPLICAS_MAX, SPLIT_KEYS_MAX, cut_to,
+};
 use isotherm_types::{ClusterVersion, Incarnation, NodeId, RangeDescriptor, RangeId, ReplicaId};
 
 /// Maximum characters of a damage description. The rest is cut off.
@@ -55,6 +58,13 @@ fn replica_report(node: NodeId, report: pb::RangeReport) -> Result<ReplicaReport
     Ok(ReplicaReport { replica, term: report.term, led, descriptor, children })
 }
 
+fn stuck_job(job: pb::StuckJob) -> StuckJob {
+    let pb::StuckJob { mut class, mut user, seconds, blocks_all } = job;
+    cut_to(&mut class, Tallies::NAME_BYTES_MAX);
+    cut_to(&mut user, Tallies::NAME_BYTES_MAX);
+    StuckJob { class, user, seconds, blocks_all }
+}
+
 fn node_report(request: pb::HeartbeatRequest) -> Result<NodeReport, WireError> {
     let node = NodeId(request.node_id);
     let heartbeat = Heartbeat {
@@ -95,6 +105,7 @@ fn node_report(request: pb::HeartbeatRequest) -> Result<NodeReport, WireError> {
         waits: received_waits(&request.waits),
         activity: request.activity.map(Into::into),
         health: request.health.map(Into::into),
+        stuck_job: request.stuck_job.map(stuck_job),
     })
 }
 

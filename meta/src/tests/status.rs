@@ -101,3 +101,31 @@ async fn protected_timestamp_is_a_problem_after_a_day() {
     }
     member.close().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stuck_job_is_a_warning_and_a_problem_once_it_blocks_all_others() {
+    let dir = tempfile::tempdir().unwrap();
+    let member = member(dir.path()).await;
+    let nodes = bootstrapped(&member).await;
+    let named = format!(
+        r#"class queries for "ada" has held a thread of node n{} for 12 s"#,
+        nodes[0].node_id
+    );
+    for (blocks_all, expected) in
+        [(Some(false), [true, false]), (Some(true), [false, true]), (None, [false, false])]
+    {
+        let stuck_job = blocks_all.map(|blocks_all| pb::StuckJob {
+            class: "queries".to_owned(),
+            user: "ada".to_owned(),
+            seconds: 12,
+            blocks_all,
+        });
+        let request = pb::HeartbeatRequest { seeded: 1, stuck_job, ..beat(&nodes[0]) };
+        member.service.heartbeat(request).unwrap();
+        let status = member.service.status().await.unwrap();
+        let lists = [&status.warnings, &status.problems];
+        let found = lists.map(|all| all.iter().any(|line| line.contains(&named)));
+        assert_eq!(found, expected, "{lists:?}");
+    }
+    member.close().await;
+}

@@ -31,4 +31,5 @@ mod turn;
 pub use class::Class;
 pub use cpu_time::thread_time;
 pub use pacer::{Account, Failed, Pacer, inherit, run, run_blocking};
+pub use pool::StuckJob;
 pub use turn::{checkpoint, is_abandoned, is_slice_over, paused_time};

@@ -4,7 +4,7 @@ use crate::class::{Class, PerClass};
 use crate::cpu_time::thread_time;
 use crate::fair_queue::{Path, level_of};
 use crate::places::Places;
-use crate::pool::Pool;
+use crate::pool::{Pool, StuckJob};
 use crate::signals::Load;
 use crate::turn::Job;
 use isotherm_task::{blocking, is_simulated};
@@ -87,6 +87,11 @@ impl Pacer {
     /// The CPU time of each class since the start, by its name.
     pub fn cpu_times(&self) -> Vec<(&'static str, Duration)> {
         Class::ALL.map(Class::name).into_iter().zip(self.0.pool.totals()).collect()
+    }
+
+    /// The job that has run longest without a checkpoint, if that is at least `after`.
+    pub fn stuck_job(&self, after: Duration) -> Option<StuckJob> {
+        self.0.pool.stuck_job(after)
     }
 
     /// A new account for the node's own work.

@@ -47,6 +47,19 @@ pub struct Usage {
     pub used: Duration,
 }
 
+/// A job that keeps its turn, because it reaches no checkpoint.
+#[derive(Debug)]
+pub struct StuckJob {
+    /// The class of its account.
+    pub class: Class,
+    /// The user of its account; empty for the node's own work, and without certificates.
+    pub user: Arc<str>,
+    /// How long it has had its turn.
+    pub held: Duration,
+    /// Whether stuck jobs hold all turns, so that no other job runs.
+    pub blocks_all: bool,
+}
+
 /// A whole job, which returns the usage of its last turn.
 pub type Work = Box<dyn FnOnce(u64, Grant) -> Usage + Send>;
 type Order = (Work, u64, Grant);
@@ -62,8 +75,8 @@ struct State {
     advanced: (Instant, Duration),
     queue: FairQueue,
     waiting: BTreeMap<u64, (Path, Waiter)>,
-    /// When each running job got its turn.
-    running: BTreeMap<u64, Instant>,
+    /// When each running job got its turn, and whose it is.
+    running: BTreeMap<u64, (Instant, Path)>,
     submitted: u64,
     totals: PerClass<Duration>,
     /// The last one has the warmest caches.
@@ -79,9 +92,13 @@ impl State {
         self.budget.cores.ceil() as usize
     }
 
+    fn running_max(&self) -> usize {
+        self.turns() * 2
+    }
+
     fn has_free_turn(&self, now: Instant) -> bool {
-        let on_time = self.running.values().filter(|since| now < **since + OVERDUE);
-        self.running.len() < self.turns() * 2 && on_time.count() < self.turns()
+        let on_time = self.running.values().filter(|(since, _)| now < *since + OVERDUE);
+        self.running.len() < self.running_max() && on_time.count() < self.turns()
     }
 
     fn charge(&mut self, class: Class, used: Duration) {
@@ -137,6 +154,18 @@ impl Pool {
 
     pub fn turns(&self) -> usize {
         self.state.lock().turns()
+    }
+
+    pub fn stuck_job(&self, after: Duration) -> Option<StuckJob> {
+        let state = self.state.lock();
+        let stuck = Vec::from_iter(state.running.values().filter(|own| own.0.elapsed() >= after));
+        let (since, path) = stuck.iter().min_by_key(|own| own.0)?;
+        Some(StuckJob {
+            class: path.class,
+            user: path.user.clone(),
+            held: since.elapsed(),
+            blocks_all: stuck.len() >= state.running_max(),
+        })
     }
 
     pub fn totals(&self) -> PerClass<Duration> {
@@ -256,8 +285,8 @@ impl Pool {
             && let Some(job) = state.queue.pop(|class| state.budget.closed_for(*class).is_zero())
             && let Some((path, waiter)) = state.waiting.remove(&job)
         {
-            state.running.insert(job, now);
             let must_yield = state.budget.must_yield(path.class);
+            state.running.insert(job, (now, path));
             let grant = Grant { length, must_yield, others_wait: !state.waiting.is_empty() };
             let thread = state.idle_threads.pop_if(|_| matches!(waiter, Waiter::New(_)));
             granted.push((job, waiter, grant, thread));

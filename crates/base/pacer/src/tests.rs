@@ -89,3 +89,29 @@ async fn foreign_thread_pays_its_debt_while_all_turns_are_blocked() {
     account.pause_after(used, 0.0);
     assert!(pacer.cpu_times().contains(&("compactions", used * 2)));
 }
+
+#[tokio::test]
+async fn oldest_job_without_a_checkpoint_is_named_until_it_ends() {
+    let (pacer, (note, mut begun)) = (Pacer::new(1.0), unbounded_channel());
+    let accounts = [pacer.account_of(Class::Queries, "ada"), pacer.account(Class::Scans)];
+    let mut blocked = Vec::new();
+    for (account, blocks_all) in accounts.iter().zip([false, true]) {
+        let (note, (release, gate)) = (note.clone(), channel::<()>());
+        let mut job = account.run(move || (note.send(()), gate.recv())).boxed();
+        assert!(job.as_mut().now_or_never().is_none());
+        begun.recv().await.unwrap();
+        // Its caller gives up, as after a timeout.
+        drop(job);
+        blocked.push(release);
+        let stuck = pacer.stuck_job(Duration::ZERO).unwrap();
+        assert_eq!(
+            (stuck.class, &*stuck.user, stuck.blocks_all),
+            (Class::Queries, "ada", blocks_all)
+        );
+    }
+    assert!(pacer.stuck_job(Duration::from_secs(3600)).is_none());
+    drop(blocked);
+    while pacer.stuck_job(Duration::ZERO).is_some() {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}

@@ -35,6 +35,8 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ("isotherm.internal.v1.Overload.kinds", Items(Tallies::NAMES_MAX), TALLIES),
     ("isotherm.internal.v1.Overload.paced", Items(Tallies::NAMES_MAX), TALLIES),
     ("isotherm.internal.v1.NamedCount.name", Bytes(Tallies::NAME_BYTES_MAX), TALLIES),
+    ("isotherm.internal.v1.StuckJob.class", Bytes(WORD), "one of a few words"),
+    ("isotherm.internal.v1.StuckJob.user", Bytes(Tallies::NAME_BYTES_MAX), "node/src/activity.rs"),
     ("isotherm.internal.v1.ActivityColumn.nodes", Items(ACTIVITY_NODES_MAX), COLUMN),
     ("isotherm.internal.v1.ActivityColumn.hot", Items(HOT_PREFIXES_MAX), COLUMN),
     ("isotherm.internal.v1.HotPrefix.prefix", Bytes(SHOWN_KEY_BYTES_MAX), COLUMN),

@@ -356,7 +356,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ),
     (
         "isotherm.internal.v1.StatusResponse.warnings",
-        Within(17 * SENTENCE + 3 * (TEXT_BYTES_MAX + 8)),
+        Within(18 * SENTENCE + 3 * (TEXT_BYTES_MAX + 8)),
         "meta/src/warnings.rs",
     ),
     ("isotherm.internal.v1.StatusResponse.member_zones", Items(MEMBERS_MAX), "meta/src/config.rs"),
