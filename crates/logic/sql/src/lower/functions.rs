@@ -16,7 +16,7 @@ use sqlparser::ast::{
 };
 
 /// How each function is called, for error messages.
-const USAGE: &[&str] = &[
+pub(crate) const USAGE: &[&str] = &[
     "count(* | x | DISTINCT x)",
     "sum(x)",
     "avg(x)",

@@ -32,3 +32,5 @@ pub(crate) use casts::named;
 pub(crate) use scope::is_called;
 pub(crate) use state::{Alias, Lowering, Relation};
 pub use state::{Context, Postgres};
+#[cfg(test)]
+pub(crate) use {functions::USAGE, windows::USAGE as WINDOW_USAGE};

@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use std::num::NonZeroU64;
 
 /// How the functions that need `OVER` are called.
-const USAGE: &[&str] = &[
+pub(crate) const USAGE: &[&str] = &[
     "row_number()",
     "rank()",
     "dense_rank()",

@@ -4,6 +4,7 @@ mod cases;
 mod cursors;
 pub(crate) mod described;
 mod files;
+mod growth;
 mod join_keys;
 mod misfits;
 mod names;

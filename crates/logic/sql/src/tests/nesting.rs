@@ -13,13 +13,13 @@ use sqlparser::keywords::ALL_KEYWORDS;
 use sqlparser::tokenizer::{Token, Tokenizer};
 
 /// The forms of one part of the grammar. In each, `#` stands for what is inside.
-struct Grammar {
-    places: &'static [&'static str],
-    forms: &'static [&'static str],
-    leaf: &'static str,
+pub(super) struct Grammar {
+    pub places: &'static [&'static str],
+    pub forms: &'static [&'static str],
+    pub leaf: &'static str,
 }
 
-const GRAMMARS: [Grammar; 6] = [
+pub(super) const GRAMMARS: [Grammar; 6] = [
     Grammar {
         places: &["SELECT # FROM t", "SELECT 1 FROM t WHERE #", "SELECT 1 FROM t ORDER BY (1,#)"],
         forms: &[
@@ -110,7 +110,7 @@ const GRAMMARS: [Grammar; 6] = [
     },
 ];
 
-fn repeated(form: &str, inner: &str, depth: usize) -> String {
+pub(super) fn repeated(form: &str, inner: &str, depth: usize) -> String {
     let (open, close) = form.split_once('#').expect("a form");
     nested(open, inner, close, depth)
 }
