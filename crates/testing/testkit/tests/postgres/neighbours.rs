@@ -11,7 +11,7 @@ use futures::future::join_all;
 use isotherm_client::Write;
 use isotherm_testkit::ClusterOptions;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 async fn start(nodes: usize, mib: usize) -> Operated {
     let env = [("ISOTHERM_MEMORY_BYTES".to_owned(), (mib << 20).to_string())].into();
@@ -62,6 +62,33 @@ async fn cancelled_join_stops_within_its_batch() {
     let used = cpu_time(&operator) - before;
     assert!(used < Duration::from_millis(500), "{used:?} after the cancel");
     wait_for_gauge(&operator.cluster, "isotherm_aggregates_active", false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn planning_is_listed_cancelled_and_limited() {
+    let operator = start(1, 512).await;
+    load(&operator, "t", 1, |_| String::new()).await;
+    let (wire, client) = (&mut connect(&operator.cluster, FIRST).await, client(&operator.cluster));
+    // The keys of each table are searched in each condition.
+    let costly =
+        format!("SELECT 1 FROM t{} WHERE TRUE{}", ",t".repeat(900), " AND n=1".repeat(500));
+    // A Parse can reach its limit before the list or the cancellation arrives.
+    let deadline = Instant::now() + Duration::from_secs(30);
+    loop {
+        wire.send(&[parse("costly", &costly), sync()]).await;
+        for query in client.admin().queries(None).await.unwrap().queries {
+            assert!(query.text.starts_with("SELECT 1 FROM t,t"), "{}", query.text);
+            client.admin().cancel_query(query.id, None).await.ok();
+        }
+        let answer = wire.rest().await.join(", ");
+        if answer == "error 57014, ready I" {
+            break;
+        }
+        assert!(Instant::now() < deadline, "no Parse was listed and cancelled: {answer}");
+    }
+    wire.refuses(&costly, "54001").await;
+    let powers = format!("SELECT {}1{} = 1", "power(1, ".repeat(40), ")".repeat(40));
+    assert_eq!(wire.rows(&powers).await, "t");
 }
 
 #[tokio::test(flavor = "multi_thread")]
