@@ -89,6 +89,10 @@ faults! {
     ForgetPendingSplits = FORGET_PENDING_SPLITS;
     /// Milliseconds that a change of members waits in the joint configuration.
     StallJointMs = STALL_JOINT_MS;
+    /// The voters change without a fresh answer of those that the new quorum needs.
+    TrustOldAnswers = TRUST_OLD_ANSWERS;
+    /// A damaged replica never campaigns, even if every intact one lacks entries of its log.
+    NoInterimLeader = NO_INTERIM_LEADER;
     /// Generation of the consensus instance whose worker waits before it applies entries.
     StallApplyOf = STALL_APPLY_OF;
     /// The work of a replaced consensus instance is accepted.

@@ -6,8 +6,7 @@
 //! apply while the members change.
 
 use super::{Instance, Replica};
-use crate::context::{RangeError, StoreMethod};
-use bytes::Bytes;
+use crate::context::RangeError;
 use futures::future::join_all;
 use isotherm_raft::consensus::ChangeMembersError;
 use isotherm_raft::types::{CommittedLeaderId, Host, LogId, Membership};
@@ -16,6 +15,7 @@ use isotherm_types::{NodeId, RangeDescriptor, ReplicaDescriptor, ReplicaId, Repl
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 /// The exclusive right to change the members of a range, or to keep them as they are. Released on drop.
 pub struct MembersLock(Arc<Replica>);
@@ -154,7 +154,8 @@ impl MembershipChange {
         current: &CurrentMembers,
         next: Membership,
     ) -> Result<Arc<RangeDescriptor>, RangeError> {
-        match self.instance.change_members(next, current.log_id, self.leadership).await {
+        let patience = Duration::from_millis(self.replica.ctx.timing.election_max_ms);
+        match self.instance.change_members(next, current.log_id, self.leadership, patience).await {
             Ok(()) => Ok(self.replica.descriptor()),
             Err(ChangeMembersError::NotLeader(_)) => Err(self.replica.not_leader(&self.instance)),
             Err(ChangeMembersError::Outdated) => Err(self.replica.epoch_mismatch()),
@@ -174,11 +175,6 @@ impl MembershipChange {
     pub fn successor(&self, leaving: &[ReplicaId]) -> Option<NodeId> {
         let stays = |voter: &ReplicaDescriptor| !leaving.contains(&voter.id);
         self.replica.successor(&self.instance, stays).map(|voter| voter.node)
-    }
-
-    /// Whether `other` responds to a request now.
-    pub async fn responds(&self, other: &ReplicaDescriptor) -> bool {
-        self.replica.request(other, StoreMethod::MayLead, Bytes::new()).await.is_ok()
     }
 
     /// The voters that are intact and follow closely. Each is asked, because in an idle range the lag does not show

@@ -57,10 +57,9 @@ impl<M: StateMachine> Group<M> {
         let next = Membership::new(voters, hosts)
             .map_err(|e| ChangeMembersError::Refused(e.to_string()))?;
         let leadership = CommittedLeaderId { term, node_id: self.member.get() };
-        let limit = Duration::from_millis(self.timing.election_max_ms * 4);
-        let changed =
-            tokio::time::timeout(limit, instance.change_members(next, Some(last), leadership))
-                .await;
+        let patience = Duration::from_millis(self.timing.election_max_ms);
+        let change = instance.change_members(next, Some(last), leadership, patience);
+        let changed = tokio::time::timeout(patience * 5, change).await;
         changed.unwrap_or(Err(ChangeMembersError::Indeterminate))
     }
 }

@@ -161,13 +161,6 @@ impl RangeAdmin {
             }
             return Err(self.transfer_to_staying_voter(&change, &[drop]).await);
         }
-        // The only voter has no quorum without a second one, which may have ended since it caught up.
-        if descriptor.voters().count() == 1
-            && let Some(learner) = descriptor.replica(promote)
-            && !change.responds(learner).await
-        {
-            return Err(RangeError::condition(format!("the learner {promote} does not respond")));
-        }
         change.enter_joint(&current, Some(promote), drop).await?;
         self.ctx.faults.joint_entered().await;
         change.leave_joint().await

@@ -202,10 +202,6 @@ async fn repair_of_a_file_waits_for_the_range_and_continues_after_a_crash() {
     let leader = cluster.leader(R).await;
     let third = 6 - leader - node;
     cluster.stop_node(third).await;
-    // Until then the leader would begin the removal, which needs the third replica.
-    let third_id = cluster.locate(b"k").replica_on(NodeId(third)).unwrap().id;
-    let live = || cluster.store(leader).replica(R).unwrap().status().live_replicas;
-    cluster.wait_for("the leader misses the third replica", || !live().contains(&third_id)).await;
     // Only now, because the node may find the damage as soon as it starts.
     damage_rows(&mut cluster, node, false).await;
     cluster.crash_node(node).await;
@@ -264,6 +260,26 @@ async fn replica_that_cannot_apply_keeps_the_quorum_after_a_restart() {
     cluster.write(vec![put("z", "needs it again")]).await;
     cluster.start_node(third).await;
     assert_replaced(&cluster, node, old_id).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_replica_keeps_its_vote_beside_a_voter_that_has_just_failed() {
+    let cluster = Cluster::start(3, without_background_work()).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.lead(R, 1).await;
+    cluster.write(vec![put("k", "v")]).await;
+    cluster.assert_replicas_agree("k").await;
+    let [leader, damaged, failed] = [1, 2, 3].map(|node| cluster.store(node).replica(R).unwrap());
+    cluster.net.isolate(NodeId(3), true);
+    damaged.found_damage(&"a bad block");
+    let is_missed = || leader.has_lossy() && !leader.status().live_replicas.contains(&failed.id);
+    cluster.wait_for("the leader misses the third replica", is_missed).await;
+    cluster.write_to(1, cluster.write_id(), vec![put("k", "w")]).await.unwrap();
+    cluster.net.isolate(NodeId(3), false);
+    let is_removed = || cluster.locate(b"k").has_passed(damaged.id);
+    cluster.wait_for("the replica is removed from the range", is_removed).await;
+    drop((leader, damaged, failed));
     cluster.stop().await;
 }
 

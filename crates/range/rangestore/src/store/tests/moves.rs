@@ -284,3 +284,29 @@ async fn voter_is_not_removed_in_place_of_a_dead_one_and_the_last_one_stays() {
     assert_eq!(cluster.get("k").await.as_deref(), Some("v"));
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn move_is_refused_if_its_new_quorum_has_just_failed() {
+    let cluster = Cluster::start(4, StoreTuning::default()).await;
+    cluster.seed_on(&[1, 2, 3], &[("", "")], 1).await;
+    cluster.lead(R, 1).await;
+    let learner = cluster.add_learner(R, 4).await;
+    let leader = cluster.store(1).replica(R).unwrap();
+    let has_all = || leader.instance().unwrap().is_caught_up(learner);
+    cluster.wait_for("the learner has all entries", has_all).await;
+    let before = leader.descriptor();
+    let leaving = before.replica_on(NodeId(3)).unwrap().id;
+    for node in [2, 4] {
+        cluster.net.isolate(NodeId(node), true);
+    }
+    let admin = cluster.store(1).admin();
+    let change = admin.change_replicas(R, before.epoch, learner, leaving);
+    let changed = tokio::time::timeout(Duration::from_secs(10), change).await;
+    let error = changed.expect("the change has begun").unwrap_err();
+    assert!(error.to_string().contains("the new quorum needs"), "{error}");
+    cluster.write(vec![put("k", "needs the leaving replica")]).await;
+    cluster.net.isolate(NodeId(4), false);
+    assert!(cluster.promote(R, learner, leaving).await.has_passed(leaving));
+    drop(leader);
+    cluster.stop().await;
+}
