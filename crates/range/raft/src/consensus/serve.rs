@@ -51,6 +51,12 @@ impl Instance {
         })
     }
 
+    /// Whether the candidate of the pre-vote `request` is behind this replica, and could catch up without a snapshot.
+    pub fn can_complete_log_of(&self, request: &Bytes) -> bool {
+        decode_message::<VoteRequest>(request)
+            .is_ok_and(|request| self.log.can_complete(request.last_log_id))
+    }
+
     /// Serves a replication stream until all requests have a response, or until openraft or the peer ends it,
     /// or entries arrive for which `has_disk_space` is false. Calls `taken` after each response of openraft.
     pub fn serve_stream<'a>(

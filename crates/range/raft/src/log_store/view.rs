@@ -1,7 +1,7 @@
 //! A handle of a log for components that do not write entries.
 
 use super::state::Shared;
-use crate::types::CommittedLeaderId;
+use crate::types::{CommittedLeaderId, LogId};
 use openraft::vote::RaftLeaderId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -40,6 +40,12 @@ impl LogView {
     pub fn has_voted_for(&self, leader: CommittedLeaderId) -> bool {
         let vote = self.shared.state.lock().vote;
         vote.is_some_and(|vote| vote.leader_id.to_committed() == leader)
+    }
+
+    /// Whether a log that ends with `other` is behind this one, and needs none of the purged entries.
+    pub(crate) fn can_complete(&self, other: Option<LogId>) -> bool {
+        let state = self.shared.state.lock();
+        state.purged <= other && other < state.last
     }
 
     /// Index of the first entry, or of the next one if the log is empty.

@@ -38,6 +38,9 @@ impl Replica {
             return Err("this replica is damaged or lost log entries: it cannot lead".into());
         }
         self.wake_for_request(from, method)?;
+        if method == Method::PreVote {
+            self.note_pre_vote(instance, &payload);
+        }
         let gate = instance.vote_gate(self.is_voting_disabled());
         let has_disk_space = |entries: &[Entry]| self.has_space_for(entries);
         let response = instance.serve_call(method, payload, gate, &has_disk_space).await;

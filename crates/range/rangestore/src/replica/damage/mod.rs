@@ -4,7 +4,7 @@
 //! they are stored in other blocks and a range with few replicas may need them; but it serves no clients.
 //!
 //! Steps: a read of the block fails (in a client request, apply, a snapshot export, the scrub or at the start
-//! of the store) → the replica no longer campaigns, also after a restart → it transfers its leadership, or
+//! of the store) → the replica campaigns only as an interim leader (`interim.rs`), also after a restart → it transfers its leadership, or
 //! reports the damage to its leader (`store/admin/remove_lossy_replica.rs`) → the leader removes it from the
 //! range → its node destroys it when the meta service confirms the removal, and drops whole files unread →
 //! the node removes the damage from files that others share (`store/mend`) → the range gets a new replica, on
@@ -12,11 +12,13 @@
 //!
 //! Some errors affect the whole node, for example a failed flush. The store reports them, and the process ends.
 
+mod interim;
 mod lossy;
 
 use super::Replica;
 use crate::context::{RangeError, StoreContext};
 use crate::metrics as names;
+use interim::Interim;
 use isotherm_storage::{ReplicaKey, StateKind, StorageError};
 use isotherm_types::ReplicaId;
 use parking_lot::Mutex;
@@ -46,6 +48,7 @@ pub struct Damage {
     /// Followers that lost entries which they had acknowledged to this leader, or that cannot be read: [`LOG_LOSS`] or
     /// [`DAMAGED`].
     lossy: Mutex<BTreeMap<ReplicaId, u8>>,
+    interim: Interim,
 }
 
 /// Records that a replica lost acknowledged log entries, or may have lost some.
@@ -59,13 +62,13 @@ pub fn is_noted_lossy(ctx: &StoreContext, key: ReplicaKey) -> Result<bool, Stora
 }
 
 impl Replica {
-    /// Whether a block of the replica cannot be read. Such a replica does not lead; it is removed and
+    /// Whether a block of the replica cannot be read. Such a replica gives up its leadership; it is removed and
     /// rebuilt.
     pub(crate) fn is_damaged(&self) -> bool {
         self.damage.damaged.load(Ordering::Acquire)
     }
 
-    /// Marks the replica as damaged, so that it does not campaign any more. Returns whether that is new.
+    /// Marks the replica as damaged, so that its timer starts no election any more. Returns whether that is new.
     pub(super) fn set_damaged(&self) -> bool {
         let is_new = !self.damage.damaged.swap(true, Ordering::AcqRel);
         // A recovery can replace the range from now on, without waking it or excluding this node.

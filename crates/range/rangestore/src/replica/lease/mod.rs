@@ -59,7 +59,7 @@ impl Drop for YieldGuard {
 impl Replica {
     /// Whether this leader serves no requests, because another replica is about to lead.
     pub(crate) fn is_transferring(&self) -> bool {
-        self.lease.transferring.load(Ordering::Acquire) || self.has_yielded()
+        self.lease.transferring.load(Ordering::Acquire) || self.has_yielded() || self.is_interim()
     }
 
     /// Stops serving for a transfer of the leadership. `None` if a transfer is already running.

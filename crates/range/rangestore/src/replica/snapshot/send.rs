@@ -63,7 +63,14 @@ impl SnapshotSender for SnapshotSource {
         header: FrameHeader,
     ) -> BoxFuture<'static, Result<Self::SnapshotSlot, SendError>> {
         let ctx = self.ctx.clone();
-        Box::pin(async move { Ok((reserve_slots(&ctx, to, header).await?, header.to_replica)) })
+        let replica = self.host.upgrade().and_then(|host| host.neighbour(header.range));
+        let is_interim = replica.is_some_and(|replica| replica.is_interim());
+        Box::pin(async move {
+            if is_interim {
+                return Err(SendError::Refused("an interim leader sends only its log".into()));
+            }
+            Ok((reserve_slots(&ctx, to, header).await?, header.to_replica))
+        })
     }
 
     fn extra_time(&self, data: &SnapshotData) -> Duration {

@@ -22,12 +22,14 @@
 use super::RangeAdmin;
 use crate::context::{RangeError, StoreContext, StoreMethod};
 use crate::replica::{DAMAGED, MembershipChange, Replica, note_lossy};
+use crate::store::wait_until::wait_until;
 use bytes::Bytes;
 use isotherm_raft::SendError;
 use isotherm_storage::StateKind;
 use isotherm_task::guarded;
 use isotherm_types::{ReplicaDescriptor, ReplicaId, ReplicaRole};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Handles the report of a lossy or damaged replica `from`. Only a leader acts on it.
 pub fn take_log_loss_report(replica: &Arc<Replica>, from: ReplicaId, report: &[u8]) {
@@ -77,6 +79,10 @@ pub fn spawn_lossy_reconciliation(admin: &RangeAdmin, replica: &Arc<Replica>) {
 }
 
 async fn report_log_loss(admin: &RangeAdmin, replica: &Arc<Replica>) {
+    if replica.campaign_as_interim().await {
+        let election = Duration::from_millis(admin.ctx.timing.election_max_ms);
+        wait_until(election, || replica.status().is_leader).await;
+    }
     let status = replica.status();
     let others = || status.descriptor.voters().filter(|v| v.id != replica.id);
     if status.is_leader {
@@ -88,6 +94,7 @@ async fn report_log_loss(admin: &RangeAdmin, replica: &Arc<Replica>) {
         if !replica.is_damaged() {
             return;
         }
+        replica.resign_if_overdue().await;
     }
     let payload = match replica.is_damaged() {
         true => Bytes::from_static(&[DAMAGED]),

@@ -1,6 +1,6 @@
 //! Tests of damaged replicas: flipped bits in rows, and incomplete logs.
 
-use crate::context::StoreTuning;
+use crate::context::{RangeError, StoreTuning};
 use crate::store::scrub::Scrubber;
 use crate::testing::{Cluster, put};
 use isotherm_raft::entry_codec::encode_message;
@@ -280,6 +280,70 @@ async fn damaged_replica_keeps_its_vote_beside_a_voter_that_has_just_failed() {
     let is_removed = || cluster.locate(b"k").has_passed(damaged.id);
     cluster.wait_for("the replica is removed from the range", is_removed).await;
     drop((leader, damaged, failed));
+    cluster.stop().await;
+}
+
+/// Three replicas of which node 3 has missed the write of `k`. The others have been restarted with damaged rows, and node 3
+/// is still down.
+async fn with_intact_replica_behind() -> Cluster {
+    let mut cluster = Cluster::start(3, without_background_work()).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.lead(R, 1).await;
+    cluster.write(vec![put("k", "old")]).await;
+    cluster.assert_replicas_agree("k").await;
+    cluster.stop_node(3).await;
+    cluster.write(vec![put("k", "missed")]).await;
+    for node in [1, 2] {
+        cluster.store(node).ctx.data.flush().unwrap();
+        cluster.stop_node(node).await;
+        assert!(flip_bits(&cluster.path(node).join("data")) > 0, "the rows are not in the files");
+    }
+    for node in [1, 2] {
+        cluster.start_node(node).await;
+        let store = cluster.store(node);
+        let replica = store.replica(R).unwrap();
+        Scrubber::new(&store.ctx, &store.replicas).scrub(&replica).await;
+        assert!(replica.is_damaged());
+    }
+    cluster
+}
+
+/// Waits until node 3 leads and has removed a damaged replica, and checks that it has the write which it had missed.
+async fn assert_intact_replica_takes_over(cluster: &Cluster) {
+    let has_removed_one = || {
+        let status = cluster.store(3).replica(R).unwrap().status();
+        status.is_leader && status.descriptor.replicas.len() == 2
+    };
+    cluster.wait_for("the intact replica removes a damaged one", has_removed_one).await;
+    assert_eq!(cluster.get("k").await.unwrap(), "missed");
+    cluster.write(vec![put("z", "needs a damaged replica")]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn intact_replica_that_is_behind_takes_over_from_two_damaged_ones() {
+    let mut cluster = with_intact_replica_behind().await;
+    cluster.start_node(3).await;
+    assert_intact_replica_takes_over(&cluster).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn interim_leader_serves_nothing_and_resigns_without_a_successor() {
+    let mut cluster = with_intact_replica_behind().await;
+    // Node 3 asks for votes, but gets no entries.
+    cluster.net.cut_streams(NodeId(3), true);
+    cluster.start_node(3).await;
+    let interim = cluster.leader(R).await;
+    assert_ne!(interim, 3);
+    let refused = cluster.write_to(interim, cluster.write_id(), vec![put("z", "v")]).await;
+    assert!(matches!(refused, Err(RangeError::NotLeader { .. })), "{refused:?}");
+    let has_no_leader =
+        || cluster.stores().all(|(_, store)| !store.replica(R).unwrap().status().is_leader);
+    cluster.net.isolate(NodeId(3), true);
+    cluster.wait_for("the interim leader resigns", has_no_leader).await;
+    cluster.net.cut_streams(NodeId(3), false);
+    cluster.net.isolate(NodeId(3), false);
+    assert_intact_replica_takes_over(&cluster).await;
     cluster.stop().await;
 }
 
