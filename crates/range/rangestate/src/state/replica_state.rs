@@ -134,6 +134,20 @@ impl ReplicaState {
         Ok(Some(state))
     }
 
+    /// Loads only what consensus needs to keep the log and the vote of a damaged replica: its members, and its last applied
+    /// entry. The rest is empty, so no entry may be applied to this state.
+    pub fn load_log_position(
+        data: &DataEngine,
+        range: RangeId,
+    ) -> Result<Option<Self>, StorageError> {
+        let Some(descriptor) = data.local(&LocalKey::Descriptor(range))? else { return Ok(None) };
+        let Some(applied) = data.local(&LocalKey::Applied(range))? else { return Ok(None) };
+        let AppliedState { log_id, membership, .. } = AppliedState::decode(&applied)?;
+        let mut state = Self::empty(codec::decode(&descriptor)?);
+        (state.applied.log_id, state.applied.membership) = (log_id, membership);
+        Ok(Some(state))
+    }
+
     /// Adds the rows of descriptor and applied state to `batch`.
     pub fn persist_into(&self, batch: &mut DataBatch) {
         self.persist_descriptor_into(batch);

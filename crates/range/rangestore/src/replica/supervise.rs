@@ -90,9 +90,16 @@ impl Replica {
         let replica = self.clone();
         let load = move || match finish_install(&replica) {
             Ok(Some(state)) => Ok(Some(state)),
-            Ok(None) => {
-                ReplicaState::load(&replica.ctx.data, replica.range).map_err(StoreError::from)
+            Ok(None) => match ReplicaState::load(&replica.ctx.data, replica.range) {
+                // The range may need its log and its vote.
+                Err(error) if error.is_damage() => {
+                    replica.found_damage(&error);
+                    replica.stop_applying();
+                    ReplicaState::load_log_position(&replica.ctx.data, replica.range)
+                }
+                loaded => loaded,
             }
+            .map_err(StoreError::from),
             // The files of the snapshot are damaged or missing.
             Err(error) if is_install_error(&error) => {
                 Err(StoreError::Damaged { range: replica.range, reason: error.to_string() })

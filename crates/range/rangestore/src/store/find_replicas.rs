@@ -21,7 +21,7 @@ use std::collections::{HashMap, HashSet};
 pub struct Found {
     /// Id of the replica.
     pub id: ReplicaId,
-    /// Its state, or an empty one if that is damaged.
+    /// Its state. If that is damaged, it has at most the position in the log.
     pub state: ReplicaState,
     /// Why its data cannot be read, if it is damaged.
     pub damage: Option<String>,
@@ -66,12 +66,11 @@ impl Search<'_> {
     fn add_damaged(
         &mut self,
         id: ReplicaId,
-        descriptor: RangeDescriptor,
+        state: ReplicaState,
         why: &dyn std::fmt::Display,
     ) -> Result<(), StoreError> {
-        let range = descriptor.id;
-        self.ctx.spans.reserve(range, &descriptor.span)?;
-        let state = ReplicaState::empty(descriptor);
+        let range = state.descriptor.id;
+        self.ctx.spans.reserve(range, &state.descriptor.span)?;
         self.found.insert(range, Found { id, state, damage: Some(why.to_string()) });
         Ok(())
     }
@@ -90,7 +89,8 @@ impl Search<'_> {
             Ok(_) => Ok(()),
             // The data of this replica is incomplete. The node starts without it.
             Err(error) if is_install_error(&error) => {
-                self.add_damaged(key.replica, marker.staged.header.descriptor, &error)
+                let state = ReplicaState::empty(marker.staged.header.descriptor);
+                self.add_damaged(key.replica, state, &error)
             }
             Err(error) => Err(error.into()),
         }
@@ -105,8 +105,11 @@ impl Search<'_> {
                 let row =
                     row.ok_or_else(|| StoreError::Corrupt(format!("{range} has no descriptor")))?;
                 let descriptor: RangeDescriptor = codec::decode(&row)?;
-                return match self.own_id(&descriptor)? {
-                    Some(me) => self.add_damaged(me, descriptor, &error),
+                let position = ReplicaState::load_log_position(&self.ctx.data, range);
+                let state =
+                    position.ok().flatten().unwrap_or_else(|| ReplicaState::empty(descriptor));
+                return match self.own_id(&state.descriptor)? {
+                    Some(me) => self.add_damaged(me, state, &error),
                     None => Ok(()),
                 };
             }
@@ -169,7 +172,7 @@ impl Search<'_> {
             let key = ReplicaKey { range: descriptor.id, replica: id };
             match self.is_marked_damaged(key)? {
                 // Its log may be for rows that it no longer has.
-                true => self.add_damaged(id, descriptor, &"it has no data")?,
+                true => self.add_damaged(id, ReplicaState::empty(descriptor), &"it has no data")?,
                 false => self.add(id, ReplicaState::empty(descriptor))?,
             }
         }

@@ -76,6 +76,13 @@ impl Store {
             for Found { id, state, damage } in found {
                 match damage {
                     None => hosted.push(store.host(id, state)),
+                    // The range may need its log and its vote.
+                    Some(why) if state.applied.log_id.is_some() => {
+                        let (replica, queue) = store.host(id, state);
+                        replica.stop_applying();
+                        damaged.push((replica.clone(), why));
+                        hosted.push((replica, queue));
+                    }
                     Some(why) => damaged.push((store.host_damaged(id, state), why)),
                 }
             }

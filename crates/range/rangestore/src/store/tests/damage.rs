@@ -2,7 +2,7 @@
 
 use crate::context::{RangeError, StoreTuning};
 use crate::store::scrub::Scrubber;
-use crate::testing::{Cluster, put};
+use crate::testing::{Cluster, prepare, put};
 use isotherm_raft::entry_codec::encode_message;
 use isotherm_raft::types::seed_log_id;
 use isotherm_storage::{DataBatch, DataEngine, LogOp, StateKind};
@@ -27,8 +27,13 @@ fn without_background_work() -> StoreTuning {
 
 /// Flips one bit in the first block of each table file in `dir` that has current rows. Returns the number of such files.
 fn flip_bits(dir: &Path) -> usize {
+    flip_bits_of("live", dir)
+}
+
+/// The same for the files of any column family.
+pub(super) fn flip_bits_of(family: &str, dir: &Path) -> usize {
     // Compression hides the rows, but not the property `rocksdb.column.family.name` and its value.
-    const OF_LIVE_ROWS: &[u8] = b"namelive";
+    let property = format!("name{family}");
     let mut flipped = 0;
     for entry in std::fs::read_dir(dir).unwrap().flatten() {
         let path = entry.path();
@@ -36,7 +41,7 @@ fn flip_bits(dir: &Path) -> usize {
             continue;
         }
         let mut bytes = std::fs::read(&path).unwrap();
-        if bytes.windows(OF_LIVE_ROWS.len()).any(|window| window == OF_LIVE_ROWS) {
+        if bytes.windows(property.len()).any(|window| window == property.as_bytes()) {
             bytes[20] ^= 1;
             std::fs::write(&path, bytes).unwrap();
             flipped += 1;
@@ -344,6 +349,35 @@ async fn interim_leader_serves_nothing_and_resigns_without_a_successor() {
     cluster.net.cut_streams(NodeId(3), false);
     cluster.net.isolate(NodeId(3), false);
     assert_intact_replica_takes_over(&cluster).await;
+    cluster.stop().await;
+}
+
+/// Intents are loaded with the state of a replica: at its start, and after a failure of its consensus instance.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_that_cannot_load_their_intents_keep_the_quorum() {
+    let mut cluster = Cluster::start(3, without_background_work()).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.lead(R, 3).await;
+    cluster.write(vec![put("k", "v")]).await;
+    let (version, wait) = (cluster.locate(b"k").epoch.version, Duration::from_secs(6));
+    let intent =
+        prepare(1, put("held", "a value that is long enough to fill the start of a block"));
+    cluster.store(3).write(R, version, intent, wait).await.unwrap();
+    cluster.assert_replicas_agree("k").await;
+    for node in [1, 2] {
+        cluster.store(node).ctx.data.flush().unwrap();
+        assert!(flip_bits_of("lock", &cluster.path(node).join("data")) > 0, "no file has intents");
+    }
+    cluster.stop_node(1).await;
+    let running = cluster.store(2).replica(R).unwrap();
+    running.instance().unwrap().shutdown().await;
+    cluster.wait_for("the state cannot be loaded again", || running.is_damaged()).await;
+    cluster.write(vec![put("y", "needs node 2")]).await;
+    drop(running);
+    cluster.stop_node(2).await;
+    cluster.start_node(1).await;
+    assert!(cluster.store(1).replica(R).unwrap().is_damaged());
+    cluster.write(vec![put("z", "needs node 1")]).await;
     cluster.stop().await;
 }
 
