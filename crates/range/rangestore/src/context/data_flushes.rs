@@ -60,10 +60,15 @@ impl DataFlushes {
     /// Makes all earlier writes to the data engine durable. On a full disk it waits for space until the store stops,
     /// because a split or an install cannot be left half done. Blocking.
     pub fn flush(&self) -> Result<(), StorageError> {
+        self.repeat(|| self.flush_once())
+    }
+
+    /// Repeats `flush` after the errors that a later attempt can avoid.
+    fn repeat(&self, flush: impl Fn() -> Result<(), StorageError>) -> Result<(), StorageError> {
         let may_wait = || !self.stop.is_cancelled() && !isotherm_task::is_simulated();
         let (mut is_reported, mut damaged_files) = (false, 0);
         loop {
-            match self.flush_once() {
+            match flush() {
                 Err(error) if error.is_out_of_space() && may_wait() => {
                     if !std::mem::replace(&mut is_reported, true) {
                         tracing::error!(%error, "a flush waits for disk space");
@@ -75,6 +80,10 @@ impl DataFlushes {
                     if error.is_damage() && damaged_files < DAMAGED_FILES_MAX =>
                 {
                     damaged_files += 1;
+                }
+                // On this error the node reports its damage and rebuilds its data, while another one would abort the process.
+                Err(StorageError::RocksDb(source)) if damaged_files == DAMAGED_FILES_MAX => {
+                    return Err(StorageError::EngineStopped { source });
                 }
                 flushed => return flushed,
             }
@@ -119,7 +128,7 @@ fn number(bytes: Option<Vec<u8>>) -> Result<u64, StorageError> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use isotherm_storage::{DataOptions, LogOptions, RocksLog};
+    use isotherm_storage::{Damage, DataOptions, LogOptions, RocksLog};
     use isotherm_types::{KeyRange, RangeId};
     use std::fs::{self, File};
     use std::os::unix::fs::FileExt;
@@ -195,6 +204,23 @@ mod tests {
         assert_eq!(number(log.node_state(RECORD).unwrap()).unwrap(), 2);
         assert_eq!(number(data.durable_local(&LocalKey::LastFlush).unwrap()).unwrap(), 2);
         true
+    }
+
+    #[test]
+    fn flush_that_meets_only_damaged_files_reports_damage_of_the_engine() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = Arc::new(RocksLog::open(&dir.path().join("log"), LogOptions::default()).unwrap());
+        let data = DataEngine::open(&dir.path().join("data"), &DataOptions::default()).unwrap();
+        let mut batch = DataBatch::new();
+        batch.put_local(&LocalKey::LastFlush, &codec::encode(&1_u64));
+        data.write(batch).unwrap();
+        data.flush().unwrap();
+        assert!(damage_first_block(&dir.path().join("data")));
+        let flushes = DataFlushes::new(log, data.clone(), CancellationToken::new());
+        let read_back = || data.durable_local(&LocalKey::LastFlush).map(drop);
+        let error = flushes.repeat(read_back).unwrap_err();
+        assert!(error.stops_engine() && error.is_damage(), "{error}");
+        assert!(Damage::is_corruption_in(&error.to_string(), &dir.path().join("data")), "{error}");
     }
 
     #[test]
