@@ -108,6 +108,9 @@ impl Job {
             self.stage = Stage::Delete;
             return Err(ErasureWait::Snapshot);
         }
+        let has_patches_left =
+            matches!(self.stage, Stage::Delete | Stage::Release | Stage::Rows(_));
+        require(!has_patches_left || !ctx.data.chunks().is_damaged(), ErasureWait::DamagedColumns)?;
         self.stage = match self.stage.clone() {
             Stage::Delete => {
                 let safe_point = ctx.safe_point.get();

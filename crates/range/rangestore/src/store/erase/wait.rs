@@ -38,6 +38,9 @@ pub enum ErasureWait {
     /// The compactions do not fit.
     #[error("its disk is short of space: free some, or add a node")]
     Disk,
+    /// A file with patches of stored columns cannot be compacted. The next start deletes all of these files.
+    #[error("a file of its stored columns is damaged: restart this node, which deletes the file")]
+    DamagedColumns,
     /// The node keeps the progress of too many.
     #[error("too many other erasures are running")]
     OtherErasures,

@@ -1,9 +1,10 @@
 //! Every replica stores the columns that queries read on the leader.
 
 use super::columns::{Rows, compare_on, write};
+use super::damage::flip_bits_of;
 use crate::context::StoreTuning;
 use crate::replica::Stored;
-use crate::store::LoadMeter;
+use crate::store::{ErasureOrder, ErasureWait, LoadMeter};
 use crate::testing::Cluster;
 use isotherm_columns::{Image, Want};
 use isotherm_plan::batch::{Field, Records, Step};
@@ -11,7 +12,7 @@ use isotherm_proto::internal::ColumnState;
 use isotherm_query::Part;
 use isotherm_storage::StoredChunk;
 use isotherm_types::request::Write;
-use isotherm_types::{ClusterVersion, KeyRange, NodeId, RangeId};
+use isotherm_types::{ClusterVersion, KeyRange, NodeId, RangeId, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -217,5 +218,24 @@ async fn chunks_of_deleted_rows_are_joined() {
     cluster.wait_for("one empty chunk is left", || chunks(&cluster, 2).len() == 2).await;
     cluster.lead(R, 2).await;
     assert_eq!(disk_rows(&cluster, "", &rows).await, 100);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erasure_asks_for_a_restart_if_patches_are_damaged() {
+    let (cluster, mut rows) = stored(1, &[1], tuning()).await;
+    let store = cluster.store(1);
+    // Two files that overlap, so that a compaction has to read them.
+    for value in [2, 3] {
+        write(&cluster, &mut rows, 0..5, value).await;
+        settle(&cluster).await;
+        store.ctx.data.flush().unwrap();
+    }
+    assert!(flip_bits_of("agg", &cluster.path(1).join("data")) > 0, "no file has patches");
+    assert!(store.ctx.data.rewrite_span(&KeyRange::all()).is_err());
+    let (before, settled_at) = (Timestamp::ZERO, Some(Timestamp::ZERO));
+    let order = ErasureOrder { span: KeyRange::all(), before, settled_at };
+    let wait = store.erase(order).await.err();
+    assert_eq!(wait, Some(ErasureWait::DamagedColumns));
     cluster.stop().await;
 }
