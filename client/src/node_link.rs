@@ -91,11 +91,15 @@ impl Waiting {
     }
 
     fn fail_all(&self, why: &NoResponse) {
+        let mut entries = Vec::new();
         for shard in &self.0 {
-            for (_, entry) in shard.lock().drain() {
-                let error = NoResponse { is_indeterminate: entry.is_sent, ..why.clone() };
-                let _ = entry.response.send(Err(error));
-            }
+            entries.extend(shard.lock().drain());
+        }
+        // The callers retry in this order. That of the tables differs between processes, also in a simulation.
+        entries.sort_unstable_by_key(|(id, _)| *id);
+        for (_, entry) in entries {
+            let error = NoResponse { is_indeterminate: entry.is_sent, ..why.clone() };
+            let _ = entry.response.send(Err(error));
         }
     }
 }
@@ -363,6 +367,20 @@ mod tests {
                 .await;
             assert_eq!(sent.unwrap_err().is_indeterminate, reads);
         }
+    }
+
+    #[tokio::test]
+    async fn requests_of_a_broken_link_fail_in_the_order_of_their_ids() {
+        let (waiting, mut callers) = (Waiting::default(), stream::FuturesUnordered::new());
+        for id in 0..100 {
+            let (response, failed) = oneshot::channel();
+            waiting.shard(id).lock().insert(id, Entry { response, is_sent: false });
+            callers.push(futures::FutureExt::map(failed, move |_| id));
+        }
+        assert_eq!(futures::FutureExt::now_or_never(callers.next()), None);
+        waiting.fail_all(&NoResponse { why: String::new(), is_indeterminate: false, source: None });
+        let woken: Vec<u64> = callers.collect().await;
+        assert_eq!(woken, Vec::from_iter(0..100));
     }
 
     /// The node reads nothing: requests fill the queue, and further callers wait.
