@@ -4,11 +4,12 @@
 use crate::{space, system};
 use fastrand::Rng;
 use parking_lot::Mutex;
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
@@ -16,6 +17,8 @@ use std::sync::LazyLock;
 const ATTEMPTS: usize = 1000;
 
 const COLUMNS: &str = "data/columns";
+/// A table file that is several times as long has a block of rows here.
+const DAMAGED_OFFSET: u64 = 6_000;
 
 /// Size of each file when it was synced the last time, by its inode.
 static SYNCED: LazyLock<Mutex<HashMap<u64, u64>>> = LazyLock::new(Default::default);
@@ -82,6 +85,26 @@ pub fn copy(from: &Path, to: &Path, crash: Crash) -> io::Result<()> {
         std::fs::remove_dir_all(to)?;
     }
     last.and(Err(io::Error::other(format!("the files in {} keep changing", from.display()))))
+}
+
+/// Flips a bit in a block of the largest table file with current rows in the node's directory `dir`, if one has enough of them.
+pub fn damage_rows(dir: &Path) -> io::Result<()> {
+    // Compression hides the rows, but not the property `rocksdb.column.family.name` and its value.
+    const OF_LIVE_ROWS: &[u8] = b"namelive";
+    let mut files = files_in(dir)?;
+    files.retain(|(file, bytes)| {
+        let is_table = file.starts_with("data") && file.extension().is_some_and(|e| e == "sst");
+        is_table && *bytes > 3 * DAMAGED_OFFSET
+    });
+    files.sort_by_key(|(_, bytes)| Reverse(*bytes));
+    for (file, _) in files {
+        let bytes = std::fs::read(dir.join(&file))?;
+        if bytes.windows(OF_LIVE_ROWS.len()).any(|window| window == OF_LIVE_ROWS) {
+            let table = File::options().write(true).open(dir.join(file))?;
+            return table.write_all_at(&[bytes[DAMAGED_OFFSET as usize] ^ 1], DAMAGED_OFFSET);
+        }
+    }
+    Ok(())
 }
 
 /// Replaces the directory `copy` by `original`, with the files of the copy. A node recognizes its directory by the inode.

@@ -47,13 +47,14 @@ impl Rule {
         LEASE_RULES.iter().any(|rule| rule.name == self.name)
     }
 
-    /// The loss that every life has while this rule is broken, if the rule matters only after a recovery.
+    /// The loss that every life has while this rule is broken, if the rule matters only after such a loss.
     pub fn loss(&self) -> Option<Loss> {
         match self.name {
             EXCLUSION | RECOVERY_FLOOR | RECOVERY_HISTORY | WATCH_RECOVERY => {
                 Some(Loss::TwoOfThree)
             }
             GENERATION => Some(Loss::AllMembers),
+            FRESH_QUORUM | INTERIM_LEADER => Some(Loss::Blocks),
             _ => None,
         }
     }
@@ -85,6 +86,8 @@ const EXCLUSION: &str = "exclusion";
 const GENERATION: &str = "generation";
 const RECOVERY_FLOOR: &str = "recovery-floor";
 const RECOVERY_HISTORY: &str = "recovery-history";
+const FRESH_QUORUM: &str = "fresh-quorum";
+const INTERIM_LEADER: &str = "interim-leader";
 const HOME_QUORUM: &str = "home-quorum";
 const FAILED_FIRST: &str = "failed-first";
 const ROOM_YIELD: &str = "room-yield";
@@ -134,6 +137,8 @@ const RULES: &[Rule] = &[
     Rule { name: GENERATION, switches: &[(Fault::AdmitOlderGenerations, 1)] },
     Rule { name: RECOVERY_FLOOR, switches: &[(Fault::RetryAfterLoss, 1)] },
     Rule { name: RECOVERY_HISTORY, switches: &[(Fault::ReadBeforeRecovery, 1)] },
+    Rule { name: FRESH_QUORUM, switches: &[(Fault::TrustOldAnswers, 1)] },
+    Rule { name: INTERIM_LEADER, switches: &[(Fault::NoInterimLeader, 1)] },
     Rule { name: HOME_QUORUM, switches: &[(Fault::IntentsNeedHome, 1)] },
     Rule { name: FAILED_FIRST, switches: &[(Fault::PrepareAllAtOnce, 1)] },
     Rule { name: ROOM_YIELD, switches: &[(Fault::WaitForRoom, 1), (Fault::AdmitAll, 1)] },

@@ -91,6 +91,8 @@ pub enum Event {
     Syncs(HostId, Duration),
     /// Shrinks the disk of a host, so that this many bytes are free.
     LimitDisk(HostId, u64),
+    /// Flips a bit among the flushed rows of a node, whether it runs or not.
+    DamageRows(HostId),
     /// Starts a process that may end by itself, because its directory or its arguments are wrong.
     StartWrongly(HostId),
     /// Copies the directory of a process, as a snapshot of its disk would.
@@ -287,6 +289,15 @@ impl World {
         Ok(())
     }
 
+    /// Has all nodes keep flushed entries for followers that are behind, whatever [`Size::keeps_log`] says.
+    pub fn keep_logs(&mut self) {
+        for (_, program) in self.hosts.values_mut() {
+            if let Program::Node(config) = program {
+                config.tuning.log_retain_bytes = NodeTuning::default().log_retain_bytes;
+            }
+        }
+    }
+
     /// Adds a host of clients that runs `main`.
     pub fn add_clients(
         &mut self,
@@ -391,6 +402,7 @@ impl World {
             Event::Disk(id, work_max) => self.host(id)?.work_max = work_max,
             Event::Syncs(id, delay) => self.host(id)?.sync_delay = delay,
             Event::LimitDisk(id, free_bytes) => space::limit(self.program(id)?.dir(), free_bytes),
+            Event::DamageRows(id) => disk::damage_rows(self.program(id)?.dir())?,
             Event::StartWrongly(id) => {
                 self.started_wrongly.insert(id);
                 self.start(id)?;

@@ -77,13 +77,13 @@ fn one_seed_with_a_mistake_always_gives_the_same_messages() {
 
 #[test]
 fn one_cluster_recovers_from_each_kind_of_loss() {
-    assert_green(7, &["--losses", "--keep-going"]);
+    assert_green(8, &["--losses", "--keep-going"]);
 }
 
 #[test]
 fn clusters_grow_shrink_and_recover_from_losses() {
     // Two of each kind.
-    assert_green(14, &["--losses", "--keep-going"]);
+    assert_green(16, &["--losses", "--keep-going"]);
 }
 
 #[test]

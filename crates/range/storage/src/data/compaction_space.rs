@@ -241,8 +241,9 @@ impl DataEngine {
             let pauses = lacks_space || self.suspects.blocks(family);
             let is_change = if pauses { paused.insert(family) } else { paused.remove(family) };
             if is_change {
+                let is_off = pauses || isotherm_task::is_simulated();
                 // The option takes effect even if the disk has no space to record it, so the other calls are made in any case.
-                let option = [("disable_auto_compactions", if pauses { "true" } else { "false" })];
+                let option = [("disable_auto_compactions", if is_off { "true" } else { "false" })];
                 result = result.and(self.db.set_options_cf(self.cf(family), &option));
             }
         }

@@ -19,6 +19,8 @@ pub enum Loss {
     ThreeOfFive,
     /// Two of three machines, each with a member and a node
     TwoMachines,
+    /// Blocks of rows on one or two nodes, beside kills, pauses and replicas that are behind
+    Blocks,
 }
 
 impl Loss {
@@ -37,6 +39,7 @@ impl Loss {
     pub fn processes(self) -> (u8, u8) {
         match self {
             Self::Growth => (1, 1),
+            Self::Blocks => (1, 3),
             Self::AllMembers | Self::TwoMembers => (3, 4),
             Self::TwoOfThree | Self::TwoMachines => (3, 3),
             Self::TwoOfFive | Self::ThreeOfFive => (3, 5),
@@ -45,7 +48,7 @@ impl Loss {
 
     /// Whether ranges lose their quorum, so that their recovery may drop writes.
     pub fn is_of_ranges(self) -> bool {
-        !matches!(self, Self::Growth | Self::AllMembers | Self::TwoMembers)
+        !matches!(self, Self::Growth | Self::AllMembers | Self::TwoMembers | Self::Blocks)
     }
 
     /// Number of replicas at the time of the loss.

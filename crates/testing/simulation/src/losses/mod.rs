@@ -1,9 +1,10 @@
 //! Lives in which processes are lost for good, and an operator recovers the cluster as the manual says.
 //!
 //! A recovery is first tried on the healthy cluster, and must be refused. After the loss it is interrupted again and
-//! again. Then the lost processes return. Errors in the log are expected.
+//! again. Then the lost processes return. Errors in the log are expected. Only [`blocks`] needs no operator.
 
 mod backups;
+mod blocks;
 mod churn;
 mod cluster;
 mod growth;
@@ -41,8 +42,13 @@ pub fn live(seed: u64, loss: Loss) -> anyhow::Result<Summary> {
     let (metas, nodes) = loss.processes();
     let workload = if loss == Loss::Growth { "increments" } else { "inserts" };
     let life = Planned { seed, name: loss.name(), workload, metas, nodes };
-    life.live(move |control, addresses, rng| async move {
-        run(Cluster::new(loss, control, addresses)?, rng).boxed_local().await
+    life.live_in(move |world, rng| {
+        if loss == Loss::Blocks {
+            // A replica that needs a snapshot from a damaged one is no good copy.
+            world.keep_logs();
+        }
+        let (control, addresses) = (world.control(), world.metas());
+        Ok(async move { run(Cluster::new(loss, control, addresses)?, rng).boxed_local().await })
     })
 }
 
@@ -52,10 +58,10 @@ async fn run(mut cluster: Cluster, mut rng: Rng) -> anyhow::Result<usize> {
     cluster.operator.wait_until_healthy().await.context("at the start")?;
     index::create(&client).await?;
     let reader = cluster.new_client()?;
-    let steps = if cluster.loss == Loss::Growth {
-        growth::run(&mut cluster, &mut rng).boxed_local()
-    } else {
-        lose_and_recover(&mut cluster, &mut rng).boxed_local()
+    let steps = match cluster.loss {
+        Loss::Growth => growth::run(&mut cluster, &mut rng).boxed_local(),
+        Loss::Blocks => blocks::run(&mut cluster, &mut rng).boxed_local(),
+        _ => lose_and_recover(&mut cluster, &mut rng).boxed_local(),
     };
     let count = columns::during(Some(&reader), steps).await?;
     columns::compare(&client, KeyRange::all()).await?;
