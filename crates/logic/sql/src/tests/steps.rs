@@ -54,6 +54,6 @@ fn longest_array_is_planned_but_not_for_every_pair_of_many_tables_and_conditions
         planned(&format!("SELECT 1 FROM t{tables} WHERE TRUE{conditions}"), &context).1
     };
     assert_eq!(outcome(1), Ok(()));
-    let error = PgError::from(outcome(100).expect_err("too much work"));
+    let error = PgError::from(outcome(60).expect_err("too much work"));
     assert_eq!(error.state, SqlState::STATEMENT_TOO_COMPLEX, "{error}");
 }

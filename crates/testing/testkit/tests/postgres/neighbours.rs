@@ -69,15 +69,15 @@ async fn planning_is_listed_cancelled_and_limited() {
     let operator = start(1, 512).await;
     load(&operator, "t", 1, |_| String::new()).await;
     let (wire, client) = (&mut connect(&operator.cluster, FIRST).await, client(&operator.cluster));
-    // The keys of each table are searched in each condition.
-    let costly =
-        format!("SELECT 1 FROM t{} WHERE TRUE{}", ",t".repeat(900), " AND n=1".repeat(500));
+    // The condition is lowered for each table, to find the keys that it leaves.
+    let (tables, elements) = (", t".repeat(63), ",1".repeat(30_000));
+    let costly = format!("SELECT 1 FROM t{tables} WHERE n = ANY('{{1{elements}}}')");
     // A Parse can reach its limit before the list or the cancellation arrives.
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
         wire.send(&[parse("costly", &costly), sync()]).await;
         for query in client.admin().queries(None).await.unwrap().queries {
-            assert!(query.text.starts_with("SELECT 1 FROM t,t"), "{}", query.text);
+            assert!(query.text.starts_with("SELECT 1 FROM t, t"), "{}", query.text);
             client.admin().cancel_query(query.id, None).await.ok();
         }
         let answer = wire.rest().await.join(", ");
