@@ -57,7 +57,7 @@ pub use lower::{Context, Postgres};
 pub use parse::Mode;
 pub use redact::without_constants;
 pub use sample::{Sample, Samples};
-pub use statement::{Planning, Statement};
+pub use statement::{Planning, Statement, check_parameters};
 pub use steps::{Checkpoint, Steps};
 pub use table_search::TableSearch;
 pub use unknown::Undeclared;

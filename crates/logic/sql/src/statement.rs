@@ -205,7 +205,8 @@ impl Statement {
     }
 }
 
-fn check_parameters(count: usize, bytes: usize) -> Result<()> {
+/// Checks the limits of `count` parameters that have `bytes` together.
+pub fn check_parameters(count: usize, bytes: usize) -> Result<()> {
     if count > SQL_PARAMETERS_MAX || bytes > SQL_PARAMETERS_BYTES_MAX {
         return refuse_as(
             SqlState::PROGRAM_LIMIT_EXCEEDED,

@@ -1,26 +1,21 @@
 //! Counts gRPC requests toward the memory budget, limits their time, and refuses those of a flood.
 
-use super::deadline;
-use super::refusal::refused;
 use super::throttle::{Ending, Throttle};
+use super::{body, deadline};
 use crate::error::GatewayError;
 use crate::memory::{CallMemory, RequestMemory};
 use crate::metrics as names;
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use futures::future::BoxFuture;
-use http_body::{Body as _, Frame};
 use isotherm_admission::Door;
 use isotherm_client::{has_met_overload, is_deadline_exceeded, with_caller};
 use isotherm_net::Caller;
-use isotherm_proto::v1::Reason;
 use isotherm_transport::Principal;
-use isotherm_types::{Origin, limits};
+use isotherm_types::Origin;
 use parking_lot::Mutex;
 use std::convert::Infallible;
-use std::future::{pending, poll_fn};
-use std::pin::Pin;
 use std::sync::{Arc, LazyLock};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
@@ -35,19 +30,6 @@ const WITH_MANY: [&str; 2] = ["/TransactMany", "/TransactEach"];
 const OVERLOAD_DELAY: Duration = Duration::from_millis(250);
 /// A call waits for memory for a quarter of its time, and at most so long.
 const MEMORY_WAIT_MAX: Duration = Duration::from_secs(5);
-
-/// Whether tonic refused a message above the size limit of the service (tonic, codec/decode.rs). Its code
-/// OUT_OF_RANGE must be replaced, because the public API uses it for timestamps.
-fn is_too_large(response: &http::Response<Body>) -> bool {
-    Status::from_header_map(response.headers()).is_some_and(|status| {
-        status.code() == Code::OutOfRange && status.message().contains("message length too large")
-    })
-}
-
-fn too_large() -> Status {
-    let max = limits::MESSAGE_BYTES_MAX;
-    refused(Reason::TooLarge, format!("the request has more than {max} bytes: send less at a time"))
-}
 
 /// The refusal of a call that is not decoded. It is built once, because a flood gets little else.
 fn overloaded() -> http::Response<Body> {
@@ -155,129 +137,74 @@ where
         if !is_exempt(&request) && self.sheds(&origin, deadline, delay, now) {
             return Box::pin(async { Ok(overloaded()) });
         }
-        if let Some(held) = self.memory.try_call(&origin) {
-            return self.begin(request, Bytes::new(), origin, deadline, held);
-        }
-        let mut this = self.clone();
+        let (held, mut this) = (self.memory.try_call(&origin), self.clone());
         let time = deadline.map_or(MEMORY_WAIT_MAX, |at| at.saturating_duration_since(now) / 4);
+        let time = time.min(MEMORY_WAIT_MAX);
         Box::pin(async move {
-            let (mut request, mut read) = (request, BytesMut::new());
-            let held = tokio::select! {
-                biased;
-                refusal = read_ahead(&this.memory, request.body_mut(), &mut read) => Err(refusal),
-                held = this.memory.wait_for_call(&origin, time.min(MEMORY_WAIT_MAX)) => {
-                    held.map_err(Status::from)
-                }
+            let mut request = request;
+            let held = match admit(&this.memory, &mut request, &origin, held, time).await {
+                Ok(held) => Arc::new(Mutex::new(held)),
+                Err(refusal) => return Ok(refusal.into_http()),
             };
-            match held {
-                Ok(held) => this.begin(request, read.freeze(), origin, deadline, held).await,
-                Err(refusal) => Ok(refusal.into_http()),
+            let connection = origin.connection;
+            let has_many = WITH_MANY.iter().any(|method| request.uri().path().ends_with(method));
+            if has_many {
+                request.extensions_mut().insert(Admission {
+                    memory: held.clone(),
+                    origin: origin.clone(),
+                    deadline,
+                    throttle: this.throttle.clone(),
+                });
             }
+            let throttle = (!has_many && !is_exempt(&request)).then_some(this.throttle);
+            let response = this.service.call(request);
+            with_caller(origin, deadline, async move {
+                let response = response.await?;
+                drop(held);
+                if let Some(throttle) = throttle {
+                    throttle.note(connection, ending(&response), Instant::now());
+                }
+                Ok::<_, Infallible>(response)
+            })
+            .await
         })
     }
 }
 
-impl<S> Admitted<S>
-where
-    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>,
-    S::Future: Send + 'static,
-{
-    /// `read` is the start of the body, as far as it was read ahead.
-    fn begin(
-        &mut self,
-        mut request: http::Request<Body>,
-        read: Bytes,
-        origin: Origin,
-        deadline: Option<Instant>,
-        held: CallMemory,
-    ) -> BoxFuture<'static, Result<http::Response<Body>, Infallible>> {
-        let connection = origin.connection;
-        let held = Arc::new(Mutex::new(held));
-        let has_many = WITH_MANY.iter().any(|method| request.uri().path().ends_with(method));
-        if has_many {
-            request.extensions_mut().insert(Admission {
-                memory: held.clone(),
-                origin: origin.clone(),
-                deadline,
-                throttle: self.throttle.clone(),
-            });
-        }
-        let throttle = (!has_many && !is_exempt(&request)).then(|| self.throttle.clone());
-        let of_body = held.clone();
-        let response =
-            self.service.call(request.map(|body| Body::new(Counted { read, body, held: of_body })));
-        Box::pin(with_caller(origin, deadline, async move {
-            let response = response.await?;
-            drop(held);
-            if let Some(throttle) = throttle {
-                throttle.note(connection, ending(&response), Instant::now());
-            }
-            Ok(if is_too_large(&response) { too_large().into_http() } else { response })
-        }))
-    }
-}
-
-/// Moves the `body` of a waiting call to `read`, and returns only if the call has to end. Unread bytes would count toward no
-/// budget, and take the window of their connection from the calls that have begun.
-async fn read_ahead(memory: &RequestMemory, body: &mut Body, read: &mut BytesMut) -> Status {
-    let reading = async {
-        let mut held = memory.waiting_call()?;
-        while let Some(frame) = poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await {
-            let data = frame?.into_data().unwrap_or_default();
-            memory.grow_waiting(&mut held, data.len())?;
-            read.extend_from_slice(&data);
-        }
-        *body = Body::empty();
-        pending::<Result<Infallible, Status>>().await
+/// Receives `request`, and returns all of its memory. `held` is that of the call itself, if it was free. Waits for memory for at
+/// most `time`.
+async fn admit(
+    memory: &RequestMemory,
+    request: &mut http::Request<Body>,
+    origin: &Origin,
+    held: Option<CallMemory>,
+    time: Duration,
+) -> Result<CallMemory, Status> {
+    let mut read = BytesMut::new();
+    let mut held = match held {
+        Some(held) => held,
+        None => tokio::select! {
+            biased;
+            refusal = body::read_ahead(memory, request.body_mut(), &mut read) => return Err(refusal),
+            held = Box::pin(memory.wait_for_call(origin, time)) => held?,
+        },
     };
-    let Err(refusal) = reading.await;
-    refusal
-}
-
-/// The body of a request; its bytes are taken from the budget as they arrive.
-struct Counted {
-    read: Bytes,
-    body: Body,
-    held: Arc<Mutex<CallMemory>>,
-}
-
-impl http_body::Body for Counted {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let frame = match self.read.is_empty() {
-            true => ready!(Pin::new(&mut self.body).poll_frame(cx)),
-            false => Some(Ok(Frame::data(std::mem::take(&mut self.read)))),
-        };
-        let bytes = match &frame {
-            Some(Ok(frame)) => frame.data_ref().map_or(0, Bytes::len),
-            _ => 0,
-        };
-        if bytes > 0
-            && let Err(error) = self.held.lock().grow(bytes)
-        {
-            return Poll::Ready(Some(Err(error.into())));
-        }
-        Poll::Ready(frame)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.read.is_empty() && self.body.is_end_stream()
-    }
+    body::receive(request, read, &mut held).await?;
+    Ok(held)
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use bytes::Bytes;
     use futures::FutureExt;
+    use http_body::{Body as _, Frame};
+    use std::future::poll_fn;
+    use std::pin::Pin;
 
-    /// A body of `.0` pieces of 1 MiB, which then ends (`.1`) or stays open.
-    struct Pieces(usize, bool);
+    /// A body of these pieces, which then ends (`.1`) or stays open.
+    struct Pieces(std::vec::IntoIter<Bytes>, bool);
 
     impl http_body::Body for Pieces {
         type Data = Bytes;
@@ -287,11 +214,8 @@ mod tests {
             mut self: Pin<&mut Self>,
             _: &mut Context<'_>,
         ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-            match self.0.checked_sub(1) {
-                Some(left) => {
-                    self.0 = left;
-                    Poll::Ready(Some(Ok(Frame::data(Bytes::from(vec![0; 1 << 20])))))
-                }
+            match self.0.next() {
+                Some(piece) => Poll::Ready(Some(Ok(Frame::data(piece)))),
                 None if self.1 => Poll::Ready(None),
                 None => Poll::Pending,
             }
@@ -325,8 +249,12 @@ mod tests {
         }
     }
 
-    fn request(pieces: usize, ends: bool) -> http::Request<Body> {
-        http::Request::new(Body::new(Pieces(pieces, ends)))
+    /// A call with a message of `mib` MiB.
+    fn request(mib: usize, ends: bool) -> http::Request<Body> {
+        let prefix = [&[0_u8][..], &((mib as u32) << 20).to_be_bytes()[..]].concat();
+        let mut pieces = vec![Bytes::from(prefix)];
+        pieces.resize(1 + mib, Bytes::from(vec![0; 1 << 20]));
+        http::Request::new(Body::new(Pieces(pieces.into_iter(), ends)))
     }
 
     fn code(response: Option<Result<http::Response<Body>, Infallible>>) -> Code {

@@ -124,17 +124,25 @@ pub(super) fn scan_options(request: pb::ScanRequest) -> Result<ScanOptions, Stat
     })
 }
 
-pub(super) fn aggregate_options(request: pb::AggregateRequest) -> Result<AggregateOptions, Status> {
-    let span = key_range(request.start_key, request.end_key)?;
-    // The joined text is checked for its length later; this avoids joining a very long list.
-    if request.figures.len() > limits::KEY_BYTES_MAX {
+/// The joined text is checked for its length later; this avoids decoding a very long list.
+pub(super) fn check_figures(count: usize) -> Result<(), Status> {
+    if count > limits::KEY_BYTES_MAX {
         return Err(invalid("too many figures in one pass"));
     }
-    let [group_by] = match request.group_by.len() {
-        0 => [String::new()],
-        1 => <[String; 1]>::try_from(request.group_by).unwrap_or_default(),
-        n => return Err(invalid(format!("{n} groupings: this version takes one at most"))),
-    };
+    Ok(())
+}
+
+pub(super) fn check_groupings(count: usize) -> Result<(), Status> {
+    if count > 1 {
+        return Err(invalid(format!("{count} groupings: this version takes one at most")));
+    }
+    Ok(())
+}
+
+/// The lengths of the lists of `request` were checked before it was decoded.
+pub(super) fn aggregate_options(request: pb::AggregateRequest) -> Result<AggregateOptions, Status> {
+    let span = key_range(request.start_key, request.end_key)?;
+    let group_by = request.group_by.into_iter().next().unwrap_or_default();
     let query = QueryText {
         functions: request.figures.join(","),
         value: request.value,

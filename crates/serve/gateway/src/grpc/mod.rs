@@ -1,6 +1,7 @@
 //! The front end for gRPC: conversion only.
 
 mod admission;
+mod body;
 mod call;
 mod deadline;
 mod groups;
@@ -8,6 +9,7 @@ mod indexes;
 mod internal;
 mod kv;
 mod kv_convert;
+mod lists;
 mod live;
 mod query;
 mod refusal;

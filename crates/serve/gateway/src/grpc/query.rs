@@ -15,7 +15,6 @@ use isotherm_proto::{QUERY_TAG_HEADER, READABLE_HEADER, TABLES_HEADER};
 use isotherm_sql::Warning;
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
-use isotherm_types::limits::SQL_PARAMETERS_MAX;
 use prost::Message;
 use std::time::Duration;
 use tonic::{Request, Status};
@@ -99,9 +98,7 @@ async fn send_all(
 pub(super) fn sql_request(request: pb::QueryRequest) -> Result<SqlRequest, GatewayError> {
     let pb::QueryRequest { sql, parameters, at, no_index, timeout_ms } = request;
     let (at, timeout) = (at.map(Timestamp), timeout_ms.map(Duration::from_millis));
-    // One parameter too many is enough for the statement to be refused.
-    let parameters =
-        (1..=SQL_PARAMETERS_MAX + 1).zip(parameters).map(parameter).collect::<Result<_, _>>()?;
+    let parameters = (1..).zip(parameters).map(parameter).collect::<Result<_, _>>()?;
     Ok(SqlRequest { sql, parameters, at, no_index, timeout, ..SqlRequest::default() })
 }
 

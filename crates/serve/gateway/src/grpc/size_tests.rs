@@ -8,8 +8,7 @@ use isotherm_client::{CasOutcome, ClientError, ErrorKind, WriteResult};
 use isotherm_proto::v1;
 use isotherm_types::Timestamp;
 use isotherm_types::limits::{
-    BOUND_BYTES_MAX, GET_MANY_KEYS_MAX, KEY_BYTES_MAX, OUTCOME_BYTES_MAX, OUTCOMES_BYTES_MAX,
-    TEXT_BYTES_MAX,
+    BOUND_BYTES_MAX, GET_MANY_KEYS_MAX, OUTCOME_BYTES_MAX, OUTCOMES_BYTES_MAX, TEXT_BYTES_MAX,
 };
 
 fn text(bytes: usize) -> Bytes {
@@ -46,9 +45,6 @@ fn oversized_query_is_refused() {
         |count: usize| (0..count).map(|n| format!("p{}.{n}", 1 + n % 90)).collect::<Vec<_>>();
     assert_eq!(parse(&|r| r.figures = functions(64)), Ok(()));
     assert!(parse(&|r| r.figures = functions(65)).is_err());
-    let twice = parse(&|r| r.group_by = vec![path(20), path(20)]).unwrap_err();
-    assert!(twice.contains("takes one at most"), "{twice}");
-    assert!(parse(&|r| r.figures = vec!["count".into(); KEY_BYTES_MAX + 1]).is_err());
 }
 
 #[test]

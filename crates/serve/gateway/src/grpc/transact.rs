@@ -15,13 +15,19 @@ use isotherm_types::{KeyRange, Timestamp};
 use std::time::Duration;
 use tonic::Status;
 
+pub(super) fn check_operations(count: usize) -> Result<(), Status> {
+    let max = TRANSACTION_OPS_MAX;
+    if count > max {
+        let why = format!("the transaction has {count} operations, the limit is {max}");
+        return Err(refused(pb::Reason::TooLarge, why));
+    }
+    Ok(())
+}
+
 /// The client checks the remaining limits.
 pub(super) fn request(r: pb::TransactRequest) -> Result<Transact, Malformed> {
     let (count, max) = (r.operations.len(), TRANSACTION_OPS_MAX);
-    let mut problem = (count > max).then(|| {
-        let why = format!("the transaction has {count} operations, the limit is {max}");
-        refused(pb::Reason::TooLarge, why)
-    });
+    let mut problem = check_operations(count).err();
     let (mut actions, mut uses) = (Vec::with_capacity(count.min(max)), Vec::new());
     for (position, operation) in r.operations.into_iter().take(max).enumerate() {
         match action(position, operation) {

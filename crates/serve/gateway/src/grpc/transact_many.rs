@@ -28,8 +28,8 @@ use std::time::{Duration, Instant};
 use tonic::{Request, Status};
 
 /// Approximate memory of a transaction in progress and of each of its operations, without keys and values.
-const TRANSACTION_BYTES: usize = 2 << 10;
-const OP_BYTES: usize = 256;
+pub(super) const TRANSACTION_BYTES: usize = 2 << 10;
+pub(super) const OP_BYTES: usize = 256;
 /// A message of a stream takes no further outcome from this size on. One outcome has little more than 2 MiB.
 const MESSAGE_BYTES: usize = 256 << 10;
 
@@ -55,10 +55,6 @@ impl Transactions {
         if transactions.is_empty() {
             return Err(invalid("the request is empty: give at least one transaction"));
         }
-        let (count, ops) =
-            (transactions.len(), transactions.iter().map(|one| one.operations.len()).sum());
-        check_transactions(count, ops, 0).map_err(GatewayError::from)?;
-        admission.memory.lock().grow(count * TRANSACTION_BYTES + ops * OP_BYTES)?;
         let converted = Vec::from_iter(transactions.into_iter().map(|one| {
             let limit =
                 one.timeout_ms.map(|ms| deadline::without_margin(Duration::from_millis(ms.into())));
@@ -67,7 +63,8 @@ impl Transactions {
             (transact::request(one), deadline)
         }));
         let actions = converted.iter().flat_map(|(one, _)| one).flat_map(|one| &one.actions);
-        check_transactions(count, ops, actions.map(Action::size_bytes).sum())
+        // The transactions and operations were counted before they were decoded.
+        check_transactions(0, 0, actions.map(Action::size_bytes).sum())
             .map_err(GatewayError::from)?;
         let all = converted
             .into_iter()

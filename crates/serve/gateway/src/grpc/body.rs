@@ -1,0 +1,118 @@
+//! Receives the body of a call, which is one message, and takes its memory before it is decoded.
+
+use super::lists;
+use super::refusal::{invalid, refused};
+use crate::memory::{CallMemory, RequestMemory};
+use bytes::{Bytes, BytesMut};
+use http_body::{Body as _, Frame};
+use isotherm_proto::v1::Reason;
+use isotherm_types::limits::MESSAGE_BYTES_MAX;
+use std::convert::Infallible;
+use std::future::{pending, poll_fn};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::Request;
+
+/// gRPC begins a message with a flag for compression, and its length.
+const PREFIX_BYTES: usize = 5;
+
+async fn next_piece(body: &mut Body) -> Result<Option<Bytes>, Status> {
+    let frame = poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await.transpose()?;
+    Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
+}
+
+/// Moves the `body` of a waiting call to `read`, and returns only if the call has to end. Unread bytes would count toward no
+/// budget, and take the window of their connection from the calls that have begun.
+pub(super) async fn read_ahead(
+    memory: &RequestMemory,
+    body: &mut Body,
+    read: &mut BytesMut,
+) -> Status {
+    let reading = async {
+        let mut held = memory.waiting_call()?;
+        while let Some(piece) = next_piece(body).await? {
+            memory.grow_waiting(&mut held, piece.len())?;
+            read.extend_from_slice(&piece);
+        }
+        *body = Body::empty();
+        pending::<Result<Infallible, Status>>().await
+    };
+    let Err(refusal) = reading.await;
+    refusal
+}
+
+/// Replaces the body of `request` by one that has arrived and is within the limits. `read` is what was read ahead.
+/// `held` grows by the bytes as they arrive, and then by the items of the lists.
+pub(super) async fn receive(
+    request: &mut Request<Body>,
+    mut read: BytesMut,
+    held: &mut CallMemory,
+) -> Result<(), Status> {
+    let mut charged = 0;
+    loop {
+        let to_come = bytes_to_come(&read)?;
+        if read.len() > charged {
+            held.grow(read.len() - charged)?;
+            charged = read.len();
+        }
+        read.reserve(to_come);
+        let Some(piece) = next_piece(request.body_mut()).await? else { break };
+        read.extend_from_slice(&piece);
+    }
+    // tonic refuses a message that is compressed or has no whole prefix.
+    if let [0, _, _, _, _, message @ ..] = &read[..] {
+        let method = request.uri().path().rsplit('/').next().unwrap_or_default();
+        let bytes = lists::check(method, message)?;
+        if bytes > 0 {
+            held.grow(bytes)?;
+        }
+    }
+    *request.body_mut() = Body::new(Received(Some(read.freeze())));
+    Ok(())
+}
+
+/// How many bytes the message that begins with `read` still lacks, as far as its prefix has arrived.
+fn bytes_to_come(read: &[u8]) -> Result<usize, Status> {
+    let Some([_, length @ ..]) = read.first_chunk::<PREFIX_BYTES>().copied() else { return Ok(0) };
+    let (length, max) = (u32::from_be_bytes(length) as usize, MESSAGE_BYTES_MAX);
+    if length > max {
+        let why = format!("the request has more than {max} bytes: send less at a time");
+        return Err(refused(Reason::TooLarge, why));
+    }
+    // tonic would decode further messages too, whose lists are not counted.
+    let lacking = (PREFIX_BYTES + length).checked_sub(read.len());
+    lacking.ok_or_else(|| invalid("the call has several messages: send one request in each call"))
+}
+
+/// A body of one piece.
+struct Received(Option<Bytes>);
+
+impl http_body::Body for Received {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        Poll::Ready(self.0.take().map(|bytes| Ok(Frame::data(bytes))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn body_is_one_message_within_the_limit() {
+        let prefix = |length: usize| [&[0_u8][..], &(length as u32).to_be_bytes()[..]].concat();
+        let refusal = |read: Vec<u8>| bytes_to_come(&read).unwrap_err().message().to_owned();
+        assert_eq!(bytes_to_come(&prefix(9)[..4]).unwrap(), 0);
+        assert_eq!(bytes_to_come(&prefix(MESSAGE_BYTES_MAX)).unwrap(), MESSAGE_BYTES_MAX);
+        assert!(refusal(prefix(MESSAGE_BYTES_MAX + 1)).contains("more than 16777216 bytes"));
+        assert!(refusal(prefix(0).repeat(2)).contains("several messages"));
+    }
+}
