@@ -20,6 +20,8 @@ use tokio::time::Instant;
 /// Approximate memory of a transaction and of each operation, without keys and values.
 const TRANSACTION_BYTES: usize = 6 << 10;
 const OP_BYTES: usize = 1 << 10;
+/// A transaction that needs more memory than this may take the overdraft.
+const LARGE_BYTES: usize = 1 << 20;
 
 /// The coordinator of the transactions of one node.
 pub struct Coordinator<R> {
@@ -27,14 +29,17 @@ pub struct Coordinator<R> {
     memory: ByteBudget,
     /// The half of `memory` that transactions with a failing range may take. They keep it for seconds.
     failing_memory: ByteBudget,
+    /// For one large transaction, which might never fit beside small ones. It has no bytes, so it grants them only to a sole holder.
+    overdraft: ByteBudget,
 }
 
 impl<R: Ranges> Coordinator<R> {
-    /// Transactions in progress get `bytes_max` of memory; a single one may be larger.
+    /// Transactions in progress get `bytes_max` of memory. One large transaction at a time runs beyond that.
     pub fn new(ranges: R, bytes_max: usize) -> Self {
         let memory = Pool::Transactions.budget(bytes_max);
         let failing_memory = memory.share(bytes_max / 2);
-        Self { shared: Arc::new(Shared::new(ranges)), memory, failing_memory }
+        let overdraft = Pool::Transactions.budget(0);
+        Self { shared: Arc::new(Shared::new(ranges)), memory, failing_memory, overdraft }
     }
 
     /// The fault switches of this coordinator.
@@ -86,8 +91,11 @@ impl<R: Ranges> Coordinator<R> {
 
     /// Takes memory for `transaction`.
     fn admit(&self, transaction: &Transaction, bytes: usize) -> Option<BytesHeld> {
-        let is_failing = transaction.ops.iter().any(|op| self.is_failing(op.key()));
-        if is_failing { &self.failing_memory } else { &self.memory }.try_take(bytes)
+        if transaction.ops.iter().any(|op| self.is_failing(op.key())) {
+            return self.failing_memory.try_take(bytes);
+        }
+        let overdraft = if bytes > LARGE_BYTES { self.overdraft.try_take(bytes) } else { None };
+        overdraft.or_else(|| self.memory.try_take(bytes))
     }
 
     /// Finishes what `find` returns, and deletes the records of finished transactions. Calls `find` five times a second,

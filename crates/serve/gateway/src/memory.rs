@@ -4,10 +4,13 @@
 //! |---|---|---|
 //! | a stream of a client that routes (`node/src/service/range_stream/mod.rs`) | half of the budget | a message until its last operation is done, a response until it is sent |
 //! | unary calls ([`CallMemory`]) | half of the budget, all together | from the first byte of the request until the response exists |
+//! | large ones among them | three quarters of that half | the same |
+//! | one large call that finds no room there | none: it *overdraws* the budget | until the rest of the call fits |
 //! | unary calls that wait for that memory | an eighth of the budget | while they wait |
 //!
 //! Unary calls of the public API are executed through streams, on this node or on others. Their limit leaves
-//! memory for those streams, so that unary calls cannot block each other.
+//! memory for those streams, so that unary calls cannot block each other. A call with the overdraft never waits for memory, so
+//! those that hold memory while they wait for the overdraft cannot block each other either.
 
 use crate::error::GatewayError;
 use crate::metrics as names;
@@ -15,9 +18,10 @@ use isotherm_admission::Shares;
 use isotherm_memory::{ByteBudget, BytesHeld, Pool};
 use isotherm_types::Origin;
 use parking_lot::Mutex;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;
 
 /// The suggested pause before a retry when a request does not fit into the budget.
@@ -27,6 +31,11 @@ pub const BUSY_PAUSE: Duration = Duration::from_millis(100);
 const CALL_BYTES: usize = 12 << 10;
 /// The same for a call that waits: its stream, headers and task.
 const WAITING_BYTES: usize = 3 << 10;
+/// A call that needs more memory than this is large.
+const LARGE_BYTES: usize = 64 << 10;
+/// Most calls that wait for the overdraft. Their bodies are not read meanwhile, so each can keep a quarter of the window of its
+/// connection, which the call with the overdraft may need.
+const OVERDRAFT_WAITERS: usize = 2;
 
 /// The memory budget of requests and responses.
 #[derive(Debug, Clone)]
@@ -37,6 +46,9 @@ pub struct RequestMemory {
     shares: Arc<Mutex<Shares>>,
     waiting: ByteBudget,
     queue: Arc<Queue>,
+    /// It has no bytes, so it grants them only to a sole holder.
+    overdraft: ByteBudget,
+    overdraft_waiters: Arc<Semaphore>,
 }
 
 /// The calls that wait for memory. In the queue of `unary` they would also stop those who are below their share.
@@ -58,13 +70,19 @@ impl Drop for Release {
 impl RequestMemory {
     /// An unused budget of `bytes_max`.
     pub fn new(bytes_max: usize) -> Self {
-        let whole = ByteBudget::with_gauges(
-            bytes_max,
-            [Pool::Requests.gauge(), metrics::gauge!(names::REQUEST_BYTES)],
-        );
+        let gauges = [Pool::Requests.gauge(), metrics::gauge!(names::REQUEST_BYTES)];
+        let whole = ByteBudget::with_gauges(bytes_max, gauges.clone());
         metrics::gauge!(names::REQUEST_LIMIT_BYTES).set(bytes_max as f64);
         let (unary, waiting) = (whole.share(bytes_max / 2), whole.share(bytes_max / 8));
-        Self { whole, unary, waiting, shares: Arc::default(), queue: Arc::default() }
+        Self {
+            whole,
+            unary,
+            waiting,
+            shares: Arc::default(),
+            queue: Arc::default(),
+            overdraft: ByteBudget::with_gauges(0, gauges),
+            overdraft_waiters: Arc::new(Semaphore::new(OVERDRAFT_WAITERS)),
+        }
     }
 
     /// The share of one stream.
@@ -86,13 +104,18 @@ impl RequestMemory {
             return None;
         }
         let share = is_scarce.then(|| (self.shares.clone(), origin.clone()));
-        Some(CallMemory { held, share, _release: Some(Release(self.queue.clone())) })
+        Some(CallMemory {
+            held,
+            overdraft: None,
+            share,
+            _release: Some(Release(self.queue.clone())),
+        })
     }
 
     /// Reserves the memory of a call that has to wait.
     pub(crate) fn waiting_call(&self) -> Result<CallMemory, GatewayError> {
         let held = self.waiting.try_take(WAITING_BYTES).ok_or_else(no_memory)?;
-        Ok(CallMemory { held, share: None, _release: None })
+        Ok(CallMemory { held, overdraft: None, share: None, _release: None })
     }
 
     /// Adds `bytes` of the request of a waiting call. A budget lets a sole holder exceed its share, which would keep all others out.
@@ -126,15 +149,54 @@ impl RequestMemory {
         timeout(time, turn).await.or_else(|_| self.call(origin))
     }
 
+    /// Adds `bytes` of the request of `call`, which has announced `to_come` more. A large call that finds no room waits for that
+    /// or for the overdraft, behind those that wait already and for at most `time`.
+    pub(crate) async fn grow(
+        &self,
+        call: &mut CallMemory,
+        bytes: usize,
+        to_come: usize,
+        time: Duration,
+    ) -> Result<(), GatewayError> {
+        if let Some(overdraft) = &mut call.overdraft {
+            overdraft.grow(bytes);
+            return Ok(());
+        }
+        if call.held.bytes() + bytes + to_come <= LARGE_BYTES {
+            return call.grow(bytes);
+        }
+        if call.try_grow_large(bytes) {
+            return Ok(());
+        }
+        let _place = self.overdraft_waiters.try_acquire().map_err(|_| no_memory())?;
+        timeout(time, Box::pin(self.overdraw(call, bytes))).await.map_err(|_| no_memory())
+    }
+
+    /// Moves the request of `call` to the overdraft and adds `bytes`, unless these find room first.
+    async fn overdraw(&self, call: &mut CallMemory, bytes: usize) {
+        let mut turn = pin!(self.overdraft.acquire(call.held.bytes() - CALL_BYTES + bytes));
+        loop {
+            if let Ok(overdraft) = timeout(BUSY_PAUSE, &mut turn).await {
+                call.overdraft = Some(overdraft);
+                call.held.shrink_to(CALL_BYTES);
+                return;
+            }
+            if call.try_grow_large(bytes) {
+                return;
+            }
+        }
+    }
+
     #[cfg(test)]
     pub(crate) fn used(&self) -> usize {
-        self.whole.used()
+        self.whole.used() + self.overdraft.used()
     }
 }
 
 /// The memory of one call, until it is dropped.
 pub struct CallMemory {
     held: BytesHeld,
+    overdraft: Option<BytesHeld>,
     share: Option<(Arc<Mutex<Shares>>, Origin)>,
     /// After `held`, so that the bytes are free when the next call looks.
     _release: Option<Release>,
@@ -149,14 +211,28 @@ impl Drop for CallMemory {
 }
 
 impl CallMemory {
-    /// Adds `bytes` of the request.
-    pub fn grow(&mut self, bytes: usize) -> Result<(), GatewayError> {
+    fn grow(&mut self, bytes: usize) -> Result<(), GatewayError> {
         if self.held.try_grow(bytes) { Ok(()) } else { Err(no_memory()) }
     }
 
-    /// Adds `bytes` of responses if they fit. Unlike a request they have no limit of their own, so not even a lone call may exceed the budget.
-    pub fn try_grow(&mut self, bytes: usize) -> bool {
-        self.held.bytes() + bytes <= self.held.budget().bytes_max() && self.held.try_grow(bytes)
+    /// Adds `bytes` if they leave a quarter of the memory of calls to small ones.
+    pub(crate) fn try_grow_large(&mut self, bytes: usize) -> bool {
+        let budget = self.held.budget();
+        budget.used() + bytes <= budget.bytes_max() / 4 * 3 && self.held.try_grow(bytes)
+    }
+
+    /// Releases `bytes`, and the overdraft if the rest can do without it.
+    pub(crate) fn release(&mut self, bytes: usize) {
+        let Some(mut overdraft) = self.overdraft.take() else {
+            self.held.shrink_to(self.held.bytes().saturating_sub(bytes));
+            return;
+        };
+        let rest = overdraft.bytes().saturating_sub(bytes);
+        self.held.shrink_to(self.held.bytes().saturating_sub(bytes - (overdraft.bytes() - rest)));
+        if rest > 0 && !self.try_grow_large(rest) {
+            overdraft.shrink_to(rest);
+            self.overdraft = Some(overdraft);
+        }
     }
 }
 
@@ -168,7 +244,50 @@ fn no_memory() -> GatewayError {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use super::*;
+    use futures::FutureExt;
+
+    const MIB: usize = 1 << 20;
+    const WAIT: Duration = Duration::from_secs(60);
+
+    async fn call_of(memory: &RequestMemory, bytes: usize) -> Result<CallMemory, GatewayError> {
+        let mut call = memory.call(&Origin::default())?;
+        memory.grow(&mut call, bytes, 0, WAIT).await?;
+        Ok(call)
+    }
+
+    #[tokio::test]
+    async fn calls_larger_than_the_budget_take_turns_beside_small_ones() {
+        let memory = RequestMemory::new(32 * MIB);
+        let small = call_of(&memory, 100).await.unwrap();
+        let mut first = call_of(&memory, 30 * MIB).await.unwrap();
+        let [mut second, mut third] = [30, 20].map(|mib| Box::pin(call_of(&memory, mib * MIB)));
+        assert!((&mut second).now_or_never().is_none() && (&mut third).now_or_never().is_none());
+        assert!(call_of(&memory, 20 * MIB).now_or_never().unwrap().is_err(), "the queue is full");
+        assert!(call_of(&memory, 100).await.is_ok());
+        assert!(memory.stream().try_take(16 * MIB).is_some());
+
+        first.release(10 * MIB);
+        assert!((&mut second).now_or_never().is_none(), "the rest of the first has no room yet");
+        first.release(19 * MIB);
+        let second = second.await.unwrap();
+        assert!((&mut third).now_or_never().is_none());
+        drop(second);
+        drop((third.await.unwrap(), small));
+        assert_eq!(memory.used(), CALL_BYTES + MIB);
+    }
+
+    #[tokio::test]
+    async fn call_that_waits_for_the_overdraft_takes_room_that_others_free() {
+        let memory = RequestMemory::new(32 * MIB);
+        let _stuck = call_of(&memory, 30 * MIB).await.unwrap();
+        let other = call_of(&memory, 11 * MIB).await.unwrap();
+        let mut waiting = Box::pin(call_of(&memory, 2 * MIB));
+        assert!((&mut waiting).now_or_never().is_none());
+        drop(other);
+        assert!(waiting.await.is_ok());
+    }
 
     #[test]
     fn loud_connections_and_users_leave_memory_for_others() {

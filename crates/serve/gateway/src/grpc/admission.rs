@@ -180,7 +180,7 @@ async fn admit(
     held: Option<CallMemory>,
     time: Duration,
 ) -> Result<CallMemory, Status> {
-    let mut read = BytesMut::new();
+    let (mut read, until) = (BytesMut::new(), Instant::now() + time);
     let mut held = match held {
         Some(held) => held,
         None => tokio::select! {
@@ -189,7 +189,7 @@ async fn admit(
             held = Box::pin(memory.wait_for_call(origin, time)) => held?,
         },
     };
-    body::receive(request, read, &mut held).await?;
+    body::receive(memory, request, read, &mut held, until).await?;
     Ok(held)
 }
 
@@ -277,21 +277,21 @@ mod tests {
         assert_eq!([0, 0].map(call), [(false, 0, 0), (true, 1, 0)]);
     }
 
-    #[test]
-    fn incomplete_requests_count_toward_the_memory_budget() {
+    #[tokio::test]
+    async fn incomplete_requests_count_toward_the_memory_budget() {
         let memory = RequestMemory::new(20 << 20);
         let mut service = Admitted::new(Taker, &memory, Door::new(0));
-        // Unary calls have half of it: after four incomplete requests of 2 MiB there is no room for another.
-        let mut arriving: Vec<_> = (0..4).map(|_| service.call(request(2, false))).collect();
+        // Large calls have 7.5 MiB: three of these fit, one overdraws the budget, and two wait for that.
+        let mut arriving: Vec<_> = (0..6).map(|_| service.call(request(2, false))).collect();
         assert!(arriving.iter_mut().all(|call| call.now_or_never().is_none()));
         let refused = service.call(request(2, true)).now_or_never();
         assert_eq!(code(refused), Code::ResourceExhausted);
+        assert_eq!(code(service.call(request(0, true)).now_or_never()), Code::Ok, "a small one");
         assert!(memory.stream().try_take(8 << 20).is_some(), "streams have the other half");
-        drop(arriving.pop());
-        assert_eq!(code(service.call(request(2, true)).now_or_never()), Code::Ok);
+        arriving.truncate(1);
+        assert_eq!(code(service.call(request(16, true)).now_or_never()), Code::Ok);
         drop(arriving);
         assert_eq!(memory.used(), 0);
-        assert_eq!(code(service.call(request(16, true)).now_or_never()), Code::Ok, "alone");
     }
 
     #[tokio::test]
@@ -312,13 +312,13 @@ mod tests {
     async fn bodies_of_waiting_calls_count_toward_the_memory_budget() {
         let memory = RequestMemory::new(32 << 20);
         let mut service = Admitted::new(Taker, &memory, Door::new(0));
-        let mut full = service.call(request(16, false));
-        assert!((&mut full).now_or_never().is_none());
+        let origins = (0..2000).map(|connection| Origin { user: None, connection });
+        let full = Vec::from_iter(origins.filter_map(|origin| memory.try_call(&origin)));
         let too_large = service.call(request(5, true)).now_or_never();
         assert_eq!(code(too_large), Code::ResourceExhausted, "also if no other call waits");
         let mut waiting = service.call(request(3, true));
         assert!((&mut waiting).now_or_never().is_none());
-        assert!(memory.used() > 19 << 20);
+        assert!(memory.used() > 18 << 20);
         assert_eq!(code(service.call(request(3, true)).now_or_never()), Code::ResourceExhausted);
         drop(full);
         assert_eq!(code(Some(waiting.await)), Code::Ok);

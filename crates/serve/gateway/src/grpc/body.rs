@@ -11,6 +11,7 @@ use std::convert::Infallible;
 use std::future::{pending, poll_fn};
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::Request;
@@ -44,17 +45,20 @@ pub(super) async fn read_ahead(
 }
 
 /// Replaces the body of `request` by one that has arrived and is within the limits. `read` is what was read ahead.
-/// `held` grows by the bytes as they arrive, and then by the items of the lists.
+/// `held` grows by the bytes as they arrive, and then by the items of the lists. It waits for memory at most `until`.
 pub(super) async fn receive(
+    memory: &RequestMemory,
     request: &mut Request<Body>,
     mut read: BytesMut,
     held: &mut CallMemory,
+    until: Instant,
 ) -> Result<(), Status> {
+    let time = || until.saturating_duration_since(Instant::now());
     let mut charged = 0;
     loop {
         let to_come = bytes_to_come(&read)?;
         if read.len() > charged {
-            held.grow(read.len() - charged)?;
+            memory.grow(held, read.len() - charged, to_come, time()).await?;
             charged = read.len();
         }
         read.reserve(to_come);
@@ -66,7 +70,7 @@ pub(super) async fn receive(
         let method = request.uri().path().rsplit('/').next().unwrap_or_default();
         let bytes = lists::check(method, message)?;
         if bytes > 0 {
-            held.grow(bytes)?;
+            memory.grow(held, bytes, 0, time()).await?;
         }
     }
     *request.body_mut() = Body::new(Received(Some(read.freeze())));

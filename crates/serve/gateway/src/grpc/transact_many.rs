@@ -12,9 +12,11 @@ use crate::execute::Gateway;
 use crate::memory::CallMemory;
 use crate::request::{Now, Transact};
 use crate::responses::{ResponseSender, StreamLimits, response_channel};
+use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use isotherm_client::{Action, Concurrent, check_transactions, has_met_overload, with_caller};
+use isotherm_memory::Pool;
 use isotherm_proto::v1 as pb;
 use isotherm_proto::v1::transact_outcome::Kind;
 use isotherm_transport::Principal;
@@ -23,8 +25,11 @@ use parking_lot::Mutex;
 use prost::Message;
 use std::collections::VecDeque;
 use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
 use tonic::{Request, Status};
 
 /// Approximate memory of a transaction in progress and of each of its operations, without keys and values.
@@ -32,6 +37,10 @@ pub(super) const TRANSACTION_BYTES: usize = 2 << 10;
 pub(super) const OP_BYTES: usize = 256;
 /// A message of a stream takes no further outcome from this size on. One outcome has little more than 2 MiB.
 const MESSAGE_BYTES: usize = 256 << 10;
+/// The transactions of a request that run at a time have this part of the pool of requests. Their leaders would refuse more.
+const WINDOW_DIVISOR: usize = 8;
+/// A transaction that runs for longer may be waiting for a key or a range, so it leaves the window to others.
+const WINDOW_TIME: Duration = Duration::from_millis(500);
 
 pub(super) type Outcomes = BoxStream<'static, Result<pb::TransactEachResponse, Status>>;
 type Checked = Result<Authorized<Transact>, Status>;
@@ -40,6 +49,8 @@ type Checked = Result<Authorized<Transact>, Status>;
 pub(super) struct Transactions {
     /// Each with its deadline.
     all: Vec<(Checked, Option<Instant>)>,
+    /// The memory that was taken for each.
+    charges: Vec<usize>,
     admission: Admission,
 }
 
@@ -55,7 +66,12 @@ impl Transactions {
         if transactions.is_empty() {
             return Err(invalid("the request is empty: give at least one transaction"));
         }
+        let mut charges = Vec::with_capacity(transactions.len());
         let converted = Vec::from_iter(transactions.into_iter().map(|one| {
+            // Its keys and values are slices of the whole message, which the last transaction would keep alive.
+            let own = Bytes::from(one.encode_to_vec());
+            charges.push(own.len() + TRANSACTION_BYTES + one.operations.len() * OP_BYTES);
+            let one = pb::TransactRequest::decode(own).unwrap_or(one);
             let limit =
                 one.timeout_ms.map(|ms| deadline::without_margin(Duration::from_millis(ms.into())));
             let deadline =
@@ -69,24 +85,35 @@ impl Transactions {
         let all = converted
             .into_iter()
             .map(|(one, deadline)| (authorize_converted(one, &sender), deadline));
-        Ok(Self { all: all.collect(), admission })
+        Ok(Self { all: all.collect(), charges, admission })
     }
 
     fn begin(self, gateway: &Gateway) -> Running<'_> {
-        let Self { all, admission } = self;
-        let count = all.len();
-        let work = Concurrent::from_iter(all.into_iter().map(|(one, deadline)| {
-            with_caller(admission.origin.clone(), deadline, outcome(gateway, one)).boxed()
-        }));
-        Running { work, admission, count, ended: 0, overloaded: 0 }
+        let Self { all, charges, admission } = self;
+        let window_bytes = (gateway.memory_plan().bytes(Pool::Requests) / WINDOW_DIVISOR).max(1);
+        let needs_window = charges.iter().sum::<usize>() > window_bytes;
+        let window = needs_window.then(|| Arc::new(Semaphore::new(window_bytes)));
+        let work =
+            Concurrent::from_iter(all.into_iter().zip(&charges).map(|((one, deadline), bytes)| {
+                let work =
+                    with_caller(admission.origin.clone(), deadline, outcome(gateway, one)).boxed();
+                match window.clone() {
+                    Some(window) => {
+                        in_window(window, window_bytes.min(*bytes), deadline, work).boxed()
+                    }
+                    None => work,
+                }
+            }));
+        Running { work, admission, charges, ended: 0, overloaded: 0 }
     }
 
     pub async fn run(self, gateway: &Gateway) -> pb::TransactManyResponse {
         let mut outcomes = vec![pb::TransactOutcome::default(); self.all.len()];
         let (mut running, mut room) = (self.begin(gateway), Room::default());
-        while let Some((at, mut outcome)) = running.next().await {
+        while let Some(Ended { at, mut outcome, charge }) = running.next().await {
             // At once, so that the values that it cannot return do not add up.
             bound(&mut outcome, &mut room);
+            running.admission.memory.lock().release(charge.saturating_sub(memory_of(&outcome)));
             outcomes[at] = outcome;
         }
         let complete = outcomes.iter().all(|one| matches!(one.kind, Some(Kind::Response(_))));
@@ -106,6 +133,33 @@ impl Transactions {
     }
 }
 
+/// Begins `work` when `window` has room for its `bytes`, or else after half of the time until `deadline`.
+async fn in_window<T>(
+    window: Arc<Semaphore>,
+    bytes: usize,
+    deadline: Option<Instant>,
+    work: impl Future<Output = T>,
+) -> T {
+    let patience =
+        deadline.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()) / 2);
+    let room = timeout(patience, window.acquire_many(bytes as u32)).await;
+    let mut work = pin!(work);
+    if let Ok(done) = timeout(WINDOW_TIME, &mut work).await {
+        return done;
+    }
+    drop(room);
+    work.await
+}
+
+/// Approximate memory of an outcome.
+fn memory_of(outcome: &pb::TransactOutcome) -> usize {
+    let results = match &outcome.kind {
+        Some(Kind::Response(response)) => size_of_val(response.results.as_slice()),
+        _ => 0,
+    };
+    size_of::<pb::TransactOutcome>() + results + outcome.encoded_len()
+}
+
 /// Outcomes are lost with a stream that is ended, so its error must not promise that nothing was written.
 fn outcome_channel(
     limits: StreamLimits,
@@ -120,18 +174,28 @@ struct Running<'a> {
     /// With each outcome, whether overload has caused it.
     work: Concurrent<'a, (pb::TransactOutcome, bool)>,
     admission: Admission,
-    count: usize,
+    charges: Vec<usize>,
     ended: usize,
     overloaded: usize,
 }
 
+/// A transaction whose outcome is known.
+struct Ended {
+    /// Its position in the request.
+    at: usize,
+    outcome: pb::TransactOutcome,
+    /// The memory that the call still holds for it.
+    charge: usize,
+}
+
 impl Running<'_> {
-    /// The next outcome that is known, and its position.
-    async fn next(&mut self) -> Option<(usize, pb::TransactOutcome)> {
+    async fn next(&mut self) -> Option<Ended> {
         let (at, (outcome, is_overloaded)) = self.work.next().await?;
         self.overloaded += usize::from(is_overloaded);
         self.ended += 1;
-        Some((if fault!(OutcomesByArrival) { self.ended - 1 } else { at }, outcome))
+        let charge = self.charges[at];
+        let at = if fault!(OutcomesByArrival) { self.ended - 1 } else { at };
+        Some(Ended { at, outcome, charge })
     }
 
     async fn send_all(mut self, responses: &ResponseSender<pb::TransactEachResponse, Status>) {
@@ -160,6 +224,7 @@ impl Running<'_> {
             if !is_sent {
                 return;
             }
+            unsent.release_sent();
         }
     }
 }
@@ -167,38 +232,43 @@ impl Running<'_> {
 impl Drop for Running<'_> {
     fn drop(&mut self) {
         let Admission { throttle, origin, .. } = &self.admission;
-        let ending =
-            if self.overloaded * 2 > self.count { Ending::Overloaded } else { Ending::Answered };
+        let ending = if self.overloaded * 2 > self.charges.len() {
+            Ending::Overloaded
+        } else {
+            Ending::Answered
+        };
         throttle.note(origin.connection, ending, Instant::now());
     }
 }
 
-/// The outcomes that wait for their stream. The call is charged for the most bytes that they have had.
+/// The outcomes that wait for their stream. The call is charged for them until they are sent.
 struct Unsent {
     outcomes: VecDeque<(u32, pb::TransactOutcome)>,
     memory: Arc<Mutex<CallMemory>>,
-    bytes: usize,
-    charged: usize,
+    /// The memory of those that were taken for a message.
+    sending: usize,
 }
 
 impl Unsent {
     fn new(memory: Arc<Mutex<CallMemory>>) -> Self {
-        Self { outcomes: VecDeque::new(), memory, bytes: 0, charged: 0 }
+        Self { outcomes: VecDeque::new(), memory, sending: 0 }
     }
 
-    fn push(&mut self, (at, mut outcome): (usize, pb::TransactOutcome)) {
+    fn push(&mut self, Ended { at, mut outcome, charge }: Ended) {
+        let mut memory = self.memory.lock();
         // A small one fits into what was taken for its transaction.
-        self.charged += TRANSACTION_BYTES;
-        let lacking = (self.bytes + outcome.encoded_len()).saturating_sub(self.charged);
-        if lacking == 0 || self.memory.lock().try_grow(lacking) {
-            self.charged += lacking;
-        } else {
+        let lacking = memory_of(&outcome).saturating_sub(charge);
+        if lacking > 0 && !memory.try_grow_large(lacking) {
             let why = "the node has no memory for the outcome: repeat the transaction with its request id";
             outcome.kind =
                 Some(Kind::Failure(failure_of(&refused(pb::Reason::OutcomeUnknown, why))));
         }
-        self.bytes += outcome.encoded_len();
+        memory.release(charge.saturating_sub(memory_of(&outcome)));
         self.outcomes.push_back((at as u32, outcome));
+    }
+
+    fn release_sent(&mut self) {
+        self.memory.lock().release(std::mem::take(&mut self.sending));
     }
 
     /// The next message, and its size.
@@ -208,10 +278,10 @@ impl Unsent {
             && let Some((at, outcome)) = self.outcomes.pop_front()
         {
             bytes += outcome.encoded_len();
+            self.sending += memory_of(&outcome);
             message.positions.push(at);
             message.outcomes.push(outcome);
         }
-        self.bytes -= bytes;
         (message, bytes)
     }
 }
@@ -275,7 +345,8 @@ mod tests {
             let ends =
                 (0..10).map(|at| ready((pb::TransactOutcome::default(), at < overloaded)).boxed());
             let (work, throttle) = (ends.collect(), admission.throttle.clone());
-            let mut running = Running { work, admission, count: 10, ended: 0, overloaded: 0 };
+            let mut running =
+                Running { work, admission, charges: vec![0; 10], ended: 0, overloaded: 0 };
             while running.next().await.is_some() {}
             let now = Instant::now();
             drop(running);
@@ -283,20 +354,34 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn transaction_that_is_stuck_leaves_the_window_to_the_next() {
+        let window = Arc::new(Semaphore::new(10));
+        let mut stuck = in_window(window.clone(), 10, None, pending::<()>()).boxed();
+        let mut next = in_window(window, 10, None, ready(())).boxed();
+        assert!((&mut stuck).now_or_never().is_none() && (&mut next).now_or_never().is_none());
+        let both = futures::future::select(stuck, next);
+        assert!(timeout(Duration::from_secs(60), both).await.is_ok());
+    }
+
     #[test]
     fn outcomes_that_wait_take_memory_or_become_unknown() {
-        let memory = RequestMemory::new(32 << 20).call(&Default::default()).expect("memory");
-        let mut unsent = Unsent::new(Arc::new(Mutex::new(memory)));
+        let memory = RequestMemory::new(32 << 20);
+        let call = memory.call(&Default::default()).expect("memory");
+        let (mut unsent, idle) = (Unsent::new(Arc::new(Mutex::new(call))), memory.used());
         let got = pb::GetResult { found: true, value: vec![0; 1 << 20].into() };
         let results = vec![pb::TransactResult { kind: Some(transact_result::Kind::Get(got)) }];
         let kind = Some(Kind::Response(pb::TransactResponse { results, ..Default::default() }));
         let large = pb::TransactOutcome { kind };
+        let ended = |at| Ended { at, outcome: large.clone(), charge: 0 };
         for at in 0..100 {
-            unsent.push((at, large.clone()));
+            unsent.push(ended(at));
             assert!(unsent.take_message().0.outcomes == [large.clone()], "a reader that keeps up");
+            unsent.release_sent();
+            assert_eq!(memory.used(), idle);
         }
-        (0..100).for_each(|at| unsent.push((at, large.clone())));
-        assert!(unsent.bytes < 32 << 20);
+        (0..100).for_each(|at| unsent.push(ended(at)));
+        assert!((8 << 20..12 << 20).contains(&memory.used()));
         let Some(Kind::Failure(last)) = unsent.outcomes.pop_back().expect("an outcome").1.kind
         else {
             panic!("it was kept")

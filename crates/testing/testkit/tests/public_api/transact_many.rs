@@ -271,9 +271,9 @@ async fn node_with_512_mib_takes_the_largest_batch_of_events() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn dead_range_fails_no_other_transaction_and_holds_back_no_outcome() {
-    let (mut cluster, mut kv) = small_cluster(2).await;
+/// A small cluster, its living node, and the prefixes of an available range and of a dead one.
+async fn with_dead_range() -> (ProcessCluster, KvClient<Channel>, &'static str, &'static str) {
+    let (mut cluster, kv) = small_cluster(2).await;
     let admin = client(&cluster);
     admin.admin().set_setting("scheduler.enabled", "false").await.unwrap();
     let (own, first) = (cluster.process(Member::Node(0)).spec().listen, ranges(&admin).await);
@@ -283,7 +283,36 @@ async fn dead_range_fails_no_other_transaction_and_holds_back_no_outcome() {
     assert_ne!(is_own(0), is_own(1));
     let (alive, dead) = if is_own(0) { ("!", "~") } else { ("~", "!") };
     cluster.kill(&[Member::Node(1)]).unwrap();
+    (cluster, kv, alive, dead)
+}
 
+#[tokio::test(flavor = "multi_thread")]
+async fn batch_larger_than_the_memory_for_calls_runs_beside_others_and_frees_what_has_ended() {
+    let (_cluster, mut kv, alive, dead) = with_dead_range().await;
+    // The second batch runs while one transaction of the first still waits for the dead range.
+    let mut streams = Vec::new();
+    for round in 0..2 {
+        let one = |id: usize| {
+            let prefix = if id == 0 { dead } else { alive };
+            request(vec![put(format!("{prefix}{round}/{id}"), vec![b'x'; 1200])])
+        };
+        let batch = pb::TransactManyRequest { transactions: (0..5000).map(one).collect() };
+        let mut stream = kv.transact_each(batch).await.unwrap().into_inner();
+        let mut ended = Vec::new();
+        while ended.len() < 4999 {
+            let message = stream.message().await.unwrap().unwrap();
+            let outcomes = message.positions.into_iter().zip(message.outcomes);
+            ended.extend(outcomes.filter(|(at, _)| *at > 0).map(|(_, one)| one.kind.unwrap()));
+        }
+        assert_eq!(counts(&ended), r#"{"Committed": 4999}"#);
+        assert_eq!(value(&mut kv, &format!("{alive}{round}/1")).await.len(), 1200);
+        streams.push(stream);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dead_range_fails_no_other_transaction_and_holds_back_no_outcome() {
+    let (_cluster, mut kv, alive, dead) = with_dead_range().await;
     let one = |id: usize| {
         let [counter, row] = [[dead, dead], [alive, dead], [alive, alive]][id % 3];
         let event = event(&format!("{counter}n"), &format!("{row}{id}"), 1000);
