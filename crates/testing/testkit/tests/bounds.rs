@@ -21,7 +21,7 @@ pub(crate) fn peak_mib(cluster: &ProcessCluster, node: Member) -> u64 {
     line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() >> 10
 }
 
-fn reset_peak(cluster: &ProcessCluster, node: Member) {
+pub(crate) fn reset_peak(cluster: &ProcessCluster, node: Member) {
     let pid = cluster.process(node).pid().unwrap();
     std::fs::write(format!("/proc/{pid}/clear_refs"), "5").unwrap();
 }

@@ -93,6 +93,7 @@ mod redis_start;
 mod redis_transactions;
 mod refusals;
 mod replica_count;
+mod request_memory;
 mod retention;
 mod returning_follower;
 mod returning_nodes;
