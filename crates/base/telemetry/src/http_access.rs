@@ -13,6 +13,9 @@ use std::net::IpAddr;
 /// Browsers ask their user for a name and a password then. The password is a token, and the name does not matter.
 const ASK: (header::HeaderName, &str) = (header::WWW_AUTHENTICATE, "Basic realm=\"Isotherm\"");
 
+/// For requests of scripts. A browser asks nothing then, so the page can say why its viewer is refused.
+const TELL: (header::HeaderName, &str) = (header::WWW_AUTHENTICATE, "Bearer realm=\"Isotherm\"");
+
 /// The name and the password `signed-out`, which no token equals.
 const SIGNED_OUT: &str = "Basic c2lnbmVkLW91dDpzaWduZWQtb3V0";
 
@@ -45,9 +48,11 @@ fn identify(Caller(caller): &Caller, request: &Request) -> Result<Option<Peer>, 
     if let Err(Unidentified { why, .. }) = sender {
         caller.audit(AuditKind::Refusal, None, &[("path", request.uri().path()), ("why", why)]);
     }
+    let is_of_script = request.headers().get("sec-fetch-dest").is_some_and(|dest| dest == "empty");
+    let challenge = if is_of_script { TELL } else { ASK };
     sender.map_err(|Unidentified { why, is_temporary }| match is_temporary {
         true => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
-        false => (StatusCode::UNAUTHORIZED, [ASK], format!("{why}\n")).into_response(),
+        false => (StatusCode::UNAUTHORIZED, [challenge], format!("{why}\n")).into_response(),
     })
 }
 
