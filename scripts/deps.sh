@@ -17,6 +17,7 @@ network          programs    ip=iproute2 nft=nftables iptables nsenter=util-linu
 disks            programs    strace mkfs.ext4=e2fsprogs
 containers       programs    debootstrap systemd-nspawn=systemd-container
 chromium         programs    chromium
+certutil         programs    certutil=libnss3-tools
 python           programs    python3
 redis            programs    redis-cli=redis-tools redis-benchmark=redis-tools
 redis-server     redis_server

@@ -1,6 +1,6 @@
 // What the settings of the cluster say about its backups. Only the place of complete ones has a list of them.
 
-import { ago, element, read, repeat, table, timeText } from "./elements.js";
+import { ago, element, read, refresh, repeat, table, timeText } from "./elements.js";
 
 /** @typedef {{ name: string, isContinuous: boolean, place: string, atMs: number, untilMs: number }} Backup */
 
@@ -32,11 +32,11 @@ const backupOf = ({ name, value }) => {
 export function backups(root) {
     const [shown, warnings] = [element("div", { id: "backups" }), element("div")];
     root.append(element("h2", {}, "Backups"), warnings, shown);
-    const update = async () => {
+    const update = async (/** @type {AbortSignal} */ signal) => {
         /** @type {{ name: string, value: string }[]} */
-        const settings = await read("api/settings");
+        const settings = await read("api/settings", { signal });
         const last = settings.find(({ name }) => name === "backup.last")?.value;
-        shown.replaceChildren(
+        refresh(shown,
             last
                 ? element("p", {}, `The newest complete backup of all keys has the rows of ${withAge(Date.parse(last))}.`)
                 : element("p", { class: "warning" }, "No complete backup of all keys is known: isotherm backup create PLACE makes one."),
@@ -48,7 +48,7 @@ export function backups(root) {
         /** @param {{ status: { warnings: string[] } }} state */
         update({ status }) {
             const own = status.warnings.filter((warning) => warning.includes("backup"));
-            warnings.replaceChildren(...own.map((warning) => element("p", { class: "warning" }, `Warning: ${warning}`)));
+            refresh(warnings, ...own.map((warning) => element("p", { class: "warning" }, `Warning: ${warning}`)));
         },
         close: repeat(shown, 5, update),
     };

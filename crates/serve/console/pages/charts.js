@@ -1,8 +1,8 @@
 // Latencies, failures and resources over time, of the cluster or of one node, with the events of that time.
 
 import { diagnosisBox } from "./diagnosis.js";
-import { ago, bytes, element, read, repeat, table, timeText } from "./elements.js";
-import { axis, line, plot, rough, roughTime, timeAxis, timeSeries } from "./plot.js";
+import { ago, bytes, element, read, refresh, repeat, table, timeText } from "./elements.js";
+import { GAP_MS, axis, line, plot, rough, roughTime, timeAxis, timeSeries } from "./plot.js";
 
 /**
  * @typedef {{rate: number, p50_ms: number | null, p99_ms: number | null}} Latency
@@ -32,8 +32,6 @@ import { axis, line, plot, rough, roughTime, timeAxis, timeSeries } from "./plot
 const SPANS = { "10 minutes": 10, "30 minutes": 30, "6 hours": 360, "2 days": 2880 };
 /** After this time the history is read anew, because older columns are merged into wider ones. */
 const RELOAD_MS = 20 * 60_000;
-/** Columns that are further apart have a gap between them. */
-const GAP_MS = 5000;
 const EVENTS_LISTED_MAX = 100;
 /** @type {Record<string, {sign: string, color: string} | undefined>} */
 const MARKS = {
@@ -209,16 +207,16 @@ export function charts(root, chosen) {
         period.events = events.filter(({ at_ms }) => at_ms >= period.begin);
         const shown = points(history.columns.filter(({ ends_ms }) => ends_ms >= period.begin), node);
         for (const chart of drawn) chart.show(shown);
-        if (!list.querySelector(":focus-visible")) list.replaceChildren(...eventList(period.events));
+        refresh(list, ...eventList(period.events));
     };
     /** @returns {Promise<void>} */
-    const update = async () => {
+    const update = async (/** @type {AbortSignal} */ signal) => {
         const isOld = history.minutes < minutes || Date.now() - history.begun > RELOAD_MS;
         const next = isOld ? { columns: [], events: new Map(), minutes, begun: Date.now() } : history;
         const after = next.columns.at(-1)?.ends_ms ?? Date.now() - next.minutes * 60_000;
         try {
             /** @type {{columns: Column[], events: ClusterEvent[]}} */
-            const { columns, events } = await read(`api/activity/${after}`);
+            const { columns, events } = await read(`api/activity/${after}`, { signal });
             // If the clock of the cluster was set back, this is all that it has.
             next.columns = columns.length > 0 && columns[0].ends_ms <= after ? columns : [...next.columns, ...columns];
             for (const event of events) next.events.set(JSON.stringify(event), event);

@@ -1,6 +1,6 @@
 // What takes most of the time of requests, in the sentences of `isotherm status --why-slow`.
 
-import { element } from "./elements.js";
+import { element, refresh } from "./elements.js";
 
 /**
  * @typedef {{cause: string, what: string, remedy: string, node: number | null, range: number | null}} Finding
@@ -29,11 +29,7 @@ export function diagnosisBox(root) {
     root.append(box);
     return ({ findings = [], error }) => {
         box.classList.toggle("slow", findings.some(({ cause }) => !CALM.includes(cause)));
-        // New sentences would take away the focus, or a command that is selected to be copied.
-        const selection = getSelection();
-        const isSelected = selection?.isCollapsed === false && sentences.contains(selection.anchorNode);
-        if (isSelected || sentences.querySelector(":focus-visible")) return;
         const failure = error === undefined ? [] : [element("p", { class: "dim" }, `There is no diagnosis: ${error}`)];
-        sentences.replaceChildren(...failure, ...findings.map(paragraph));
+        refresh(sentences, ...failure, ...findings.map(paragraph));
     };
 }

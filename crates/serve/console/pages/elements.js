@@ -1,16 +1,16 @@
 // Elements and texts that several pages use.
 // @ts-nocheck
 
-import { ago, duration, element, keyText, short, timeText } from "./heat-map.js";
+import { ago, duration, element, keyText, refresh, short, timeText } from "./heat-map.js";
+import { PATIENCE_MS, SILENCE_MS, parts, request } from "./lines.js";
 
-export { ago, duration, element, keyText, short, timeText };
+export { ago, duration, element, keyText, refresh, short, timeText };
 
 /** Reads a path of the API. Fails with the text of the error. */
-export async function read(path, options = {}) {
-    const response = await fetch(path, options);
-    const value = await response.json().catch(() => ({ error: `${response.status} ${response.statusText}` }));
-    if (!response.ok) throw new Error(value.error);
-    return value;
+export async function read(path, options = {}, silenceMs = PATIENCE_MS) {
+    let text = "";
+    for await (const part of parts(await request(path, options, silenceMs), silenceMs)) text += part;
+    return JSON.parse(text);
 }
 
 /**
@@ -45,13 +45,46 @@ export function decisionText(decision) {
     return action + decision.reason;
 }
 
-/** Calls `update` now and every `seconds`, and shows errors in `root`. Returns a function that ends it. */
+/**
+ * Calls `update` now and every `seconds` while the tab is seen, and shows errors in `root`. Once an update is overdue, a notice
+ * has the age of the last one. Returns a function that ends it, and aborts the signal that `update` gets.
+ */
 export function repeat(root, seconds, update) {
-    let running;
-    const show = (error) => root.replaceChildren(element("p", { class: "bad", role: "alert" }, error.message));
-    // One at a time, so that requests do not pile up at a slow cluster.
-    const run = () => (running ??= update().catch(show).finally(() => (running = undefined)));
+    const [late, ended] = [document.getElementById("late"), new AbortController()];
+    const { signal } = ended;
+    let [running, updatedMs, seenMs] = [undefined, undefined, Date.now()];
+    const showAge = () => {
+        if (signal.aborted) return;
+        const [now, isFirst] = [Date.now(), updatedMs === undefined];
+        const isOverdue = isFirst ? running && now - running.sinceMs > SILENCE_MS : now - updatedMs > seconds * 1000 + SILENCE_MS;
+        late.hidden = !isOverdue || now - seenMs < 1000;
+        if (late.hidden) return;
+        late.textContent = isFirst
+            ? "This page has had no answer yet. The cluster is slow, or other windows of the console use all connections of the browser."
+            : `This page was last updated at ${timeText(updatedMs)} (${ago(now - updatedMs)}).`;
+    };
+    const run = async () => {
+        // One at a time, so that requests do not pile up at a slow cluster.
+        if (running || document.hidden) return;
+        running = { sinceMs: Date.now() };
+        try {
+            await update(signal);
+            updatedMs = Date.now();
+        } catch (error) {
+            if (!signal.aborted) refresh(root, element("p", { class: "bad", role: "alert" }, error.message));
+        }
+        running = undefined;
+        showAge();
+    };
     run();
-    const timer = setInterval(run, seconds * 1000);
-    return () => clearInterval(timer);
+    const timers = [setInterval(run, seconds * 1000), setInterval(showAge, 1000)];
+    document.addEventListener("visibilitychange", () => {
+        seenMs = Date.now();
+        run();
+    }, { signal });
+    return () => {
+        ended.abort();
+        timers.forEach(clearInterval);
+        late.hidden = true;
+    };
 }

@@ -29,17 +29,53 @@ export function element(name, attributes = {}, ...children) {
     return created;
 }
 
-/** The text of a key in hexadecimal. Bytes that are no text are written as \xNN. */
+/**
+ * Like `replaceChildren`, but keeps the nodes that stay the same, and with them the focus, a selection and a click under way.
+ * A kept element keeps its handlers, so those may depend only on its `id` and `href`.
+ */
+export function refresh(root, ...children) {
+    const names = (node) => [node.nodeName, node.id, node.href].join(" ");
+    const merge = (parent, wanted) => {
+        const present = [...parent.childNodes];
+        wanted.forEach((node, at) => {
+            const old = present[at];
+            if (!old) parent.append(node);
+            else if (names(old) !== names(node)) old.replaceWith(node);
+            else if (old.nodeType === Node.TEXT_NODE) {
+                if (old.data !== node.data) old.data = node.data;
+            } else if (!old.isEqualNode(node)) {
+                for (const name of old.getAttributeNames()) if (!node.hasAttribute(name)) old.removeAttribute(name);
+                for (const { name, value } of node.attributes) old.setAttribute(name, value);
+                merge(old, [...node.childNodes]);
+            }
+        });
+        for (const old of present.slice(wanted.length)) old.remove();
+    };
+    const focused = document.activeElement;
+    merge(root, children);
+    // Its row has moved.
+    if (focused?.isConnected === false) [...root.querySelectorAll("a, button")].find((one) => names(one) === names(focused))?.focus({ preventScroll: true });
+}
+
+/** One character of UTF-8 in hexadecimal, or else one byte. */
+const CHARACTER = /[cd].[89ab].|e.(?:[89ab].){2}|f[0-4](?:[89ab].){3}|../g;
+const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** The text of a key in hexadecimal. Bytes that are no text, or that would be invisible, are written as \xNN. */
 export function keyText(hex) {
-    const bytes = Uint8Array.from(hex.match(/../g) ?? [], (byte) => parseInt(byte, 16));
-    try {
-        const text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-        if (!/\p{C}/u.test(text)) return text;
-    } catch {
-        // It is no UTF-8.
-    }
-    const shown = (byte) => (byte > 31 && byte < 127 ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, "0")}`);
-    return Array.from(bytes, shown).join("");
+    let previous = "";
+    return hex.replace(CHARACTER, (digits) => {
+        let character = "\0";
+        try {
+            character = UTF8.decode(Uint8Array.from(digits.match(/../g), (byte) => parseInt(byte, 16)));
+        } catch {
+            // It is no UTF-8.
+        }
+        // Emoji and several scripts need joiners and tags. Behind ASCII these would only hide a difference between keys.
+        const joins = previous > "\x7f" && /\p{Join_Control}|[\u{e0020}-\u{e007f}]/u.test(character);
+        previous = character;
+        return joins || !/\p{C}/u.test(character) ? character : digits.replace(/../g, "\\x$&");
+    });
 }
 
 /** A number with at most three digits and a unit such as K or M. */
@@ -176,12 +212,12 @@ export class HeatMap {
         this.layOutSpots();
         this.empty.hidden = this.columns.length > 0;
         this.canvas.hidden = this.legend.hidden = this.columns.length === 0;
-        this.spotList.replaceChildren(spotTable(this.spots));
+        refresh(this.spotList, spotTable(this.spots));
         if (this.cursor) {
             this.cursor.column = Math.min(this.cursor.column, Math.max(this.columns.length - 1, 0));
             this.cursor.row = Math.min(this.cursor.row, Math.max(this.rows.length - 1, 0));
         }
-        this.list.replaceChildren(eventTable(this.events.slice(-EVENTS_LISTED_MAX)));
+        refresh(this.list, eventTable(this.events.slice(-EVENTS_LISTED_MAX)));
         this.draw();
     }
 
@@ -210,7 +246,7 @@ export class HeatMap {
         const marks = kinds.map((kind) => `${MARKS[kind] ?? "■"} ${MARK_NAMES[kind] ?? kind}`);
         const unit = this.metric === "cores" ? "cores" : `${METRICS[this.metric]}/s`;
         const most = this.metric === "cores" ? this.most.toFixed(2) : short(this.most);
-        this.legend.textContent = [`brightest: ${most} ${unit} per range`, ...marks].join("   ");
+        this.legend.textContent = [`brightest: ${most} ${unit} per range`, "grey: no data", ...marks].join("   ");
     }
 
     /**
@@ -298,14 +334,19 @@ export class HeatMap {
     drawAxes(context, color) {
         context.fillStyle = color;
         context.textBaseline = "top";
-        let free = 0;
+        let [free, above] = [0, []];
+        const fits = (letters) => context.measureText(letters.join("")).width <= this.left - 10;
         this.rows.forEach((start, row) => {
             const y = this.y(row);
             if (y < free) return;
             free = y + 16;
-            let text = start === "" ? "first key" : keyText(start);
-            while (text.length > 1 && context.measureText(text).width > this.left - 10) text = `${text.slice(0, -2)}…`;
-            context.fillText(text, 0, y + 1);
+            const whole = Array.from(start === "" ? "first key" : keyText(start));
+            const differs = whole.findIndex((letter, at) => letter !== above[at]);
+            // A long key loses the beginning that it shares with the label above, or both would read the same.
+            let letters = differs > 6 && !fits(whole.slice(0, differs + 4)) ? ["…", ...whole.slice(differs - 6)] : whole;
+            while (letters.length > 1 && !fits(letters)) letters = [...letters.slice(0, -2), "…"];
+            context.fillText(letters.join(""), 0, y + 1);
+            above = whole;
         });
         const count = Math.max(Math.floor((this.width - this.left) / 110), 1);
         for (let n = 0; n < count; n += 1) {

@@ -11,11 +11,11 @@ export function load(root) {
     root.append(errors, page);
     const map = new HeatMap(page);
     let [history, begun] = [{ columns: [], events: [] }, Date.now()];
-    const update = async () => {
+    const update = async (signal) => {
         // From the beginning now and then: older load is kept in wider columns.
         if (Date.now() - begun > RELOAD_MS) [history, begun] = [{ columns: [], events: [] }, Date.now()];
         const after = history.columns.at(-1)?.ends_ms ?? Date.now() - KEPT_MS;
-        const { columns, events } = await read(`api/load/${after}`);
+        const { columns, events } = await read(`api/load/${after}`, { signal });
         errors.replaceChildren();
         // The clock of the cluster was set back: this is all that it has.
         if (columns.length > 0 && columns[0].ends_ms <= after) history = { columns: [], events: [] };

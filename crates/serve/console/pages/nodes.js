@@ -1,6 +1,6 @@
 // The nodes, and the members of the meta service.
 
-import { bytes, duration, element, table } from "./elements.js";
+import { bytes, duration, element, refresh, table } from "./elements.js";
 
 /** A column for the zones, if any of the processes has one. */
 function zoneColumn(processes) {
@@ -27,7 +27,13 @@ export function nodes(root) {
         update({ status }) {
             const labels = (node) => Object.entries(node.labels).map(([name, value]) => `${name}=${value}`).join(" ");
             const { leader, members } = status.meta;
-            root.replaceChildren(
+            const role = ({ id, address, votes }) => {
+                // Only the problem tells a member that is gone from one that is behind.
+                const isGone = status.problems.some((problem) => /cannot be reached/.test(problem) && problem.includes(` ${id} (${address})`));
+                if (isGone || votes === false) return element("span", { class: "bad" }, isGone ? "unreachable" : "does not vote");
+                return id === leader ? "leader" : "follower";
+            };
+            refresh(root,
                 element("h2", {}, "Nodes"),
                 nodeTable(status.nodes),
                 element("h2", {}, "Software and labels"),
@@ -41,7 +47,7 @@ export function nodes(root) {
                     ["Member", (member) => String(member.id)],
                     ["Address", (member) => member.address],
                     ...zoneColumn(members),
-                    ["Role", (member) => (member.id === leader ? "leader" : "follower")],
+                    ["Role", role],
                 ], members, ""),
             );
         },

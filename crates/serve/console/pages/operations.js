@@ -1,6 +1,6 @@
 // Moves of replicas and merges of ranges.
 
-import { duration, element, table, timeText } from "./elements.js";
+import { duration, element, refresh, table, timeText } from "./elements.js";
 
 function places({ from, to, right, range }) {
     if (right) return `r${right} → r${range}`;
@@ -12,7 +12,7 @@ export function operations(root) {
         update({ operations }) {
             const took = ({ started_ms, ended_ms }) => duration((ended_ms ?? Date.now()) - started_ms);
             const isBad = (state) => state === "failed" || state === "cancelled";
-            root.replaceChildren(element("h2", {}, "Moves and merges"), table([
+            refresh(root, element("h2", {}, "Moves and merges"), table([
                 ["Operation", (operation) => String(operation.id)],
                 ["Started", (operation) => timeText(operation.started_ms)],
                 ["Kind", (operation) => operation.kind],

@@ -5,6 +5,9 @@ import { timeText } from "./elements.js";
 /** The library, which index.html loads. */
 export const UPlot = /** @type {typeof import("uplot")} */ (Reflect.get(globalThis, "uPlot"));
 
+/** Columns of a history that are further apart have a gap between them. */
+export const GAP_MS = 5000;
+
 export const COLORS = ["#7a6ff0", "#de4968", "#1f9e89", "#d98a1f", "#3d9be0", "#b85fc9", "#8a9a2b", "#8c8799"];
 
 /**

@@ -1,20 +1,16 @@
 // Runs a SQL statement with the rights of the viewer, once or live.
 
-import { ago, element, timeText } from "./elements.js";
-import { lines, pause } from "./lines.js";
-import { isOneRowOfNumbers, resultChart, resultTable } from "./query-result.js";
+import { ago, element, refresh, timeText } from "./elements.js";
+import { PATIENCE_MS, Refusal, SILENCE_MS, lines, pause } from "./lines.js";
+import { isOneRowOfNumbers, resultTable } from "./query-result.js";
+import { resultChart } from "./result-chart.js";
+import { draftOf } from "./viewer.js";
 
 /** @typedef {import("./query-result.js").Result} Result */
 
 const RETRY_MS = 2000;
 /** Most results of a live query that its chart over time keeps. */
 const COURSE_MAX = 1000;
-
-/** The form, which is still filled in when the page is opened again. */
-const draft = { sql: "", isLive: false, view: "table" };
-
-/** The cluster has refused or ended the statement, and another attempt would not help. */
-class Refusal extends Error {}
 
 /**
  * The results of one request. While the rows make a live statement fail, an error takes the place of its result.
@@ -25,12 +21,8 @@ class Refusal extends Error {}
  */
 export async function* results(sql, live, signal) {
     const headers = { "content-type": "application/json" };
-    const response = await fetch("api/query", { method: "POST", headers, body: JSON.stringify({ sql, live }), signal });
-    if (!response.ok) {
-        const { error } = await response.json().catch(() => ({ error: `${response.status} ${response.statusText}` }));
-        throw response.status >= 500 ? new Error(error) : new Refusal(error);
-    }
-    for await (const line of lines(response)) {
+    const options = { method: "POST", headers, body: JSON.stringify({ sql, live }), signal };
+    for await (const line of lines("api/query", options, live ? SILENCE_MS : PATIENCE_MS)) {
         if (line === "") continue;
         const result = JSON.parse(line);
         if (result.error !== undefined && result.at === undefined) throw result.is_temporary ? new Error(result.error) : new Refusal(result.error);
@@ -55,14 +47,19 @@ export function queryLink(label, sql) {
 /**
  * @param {HTMLElement} root
  * @param {string} linked the statement in the address, or empty
+ * @param {import("./viewer.js").Viewer} viewer
  */
-export function query(root, linked) {
-    if (linked) Object.assign(draft, { sql: linked, isLive: false, view: "table" });
+export function query(root, linked, viewer) {
+    const stored = draftOf(viewer);
+    const draft = { sql: linked, isLive: false, view: "table", ...(linked ? {} : stored.load()) };
+    /** @type {{sql: string, isLive: boolean} | undefined} the statement that was run last */
+    let asked;
+    let receivedMs = 0;
     /** @type {AbortController | undefined} */
     let running;
     /** @type {Result | undefined} */
     let result;
-    /** @type {Result[]} */
+    /** @type {import("./result-chart.js").Moment[]} */
     let course = [];
     /** @type {(() => void) | undefined} */
     let closeChart;
@@ -92,24 +89,28 @@ export function query(root, linked) {
         summary.textContent = `${rows}, as of ${timeText(result.at_ms)} (${ago(Date.now() - result.at_ms)}).`;
     };
     const draw = () => {
-        const scrolled = shown.firstElementChild?.scrollLeft ?? 0;
         closeChart?.();
         closeChart = undefined;
-        shown.replaceChildren();
-        warnings.replaceChildren(...(result?.warnings ?? []).map(({ message }) => element("p", { class: "warning" }, `Warning: ${message}`)));
+        const notes = (result?.warnings ?? []).map(({ message }) => `Warning: ${message}`);
+        if (result?.is_unchecked) notes.push("Warning: the statement was not read to its end, so it could still fail. Add LIMIT 1000, or use isotherm sql.");
+        if (result && view.value === "chart" && result.rows.length > 0) {
+            shown.replaceChildren();
+            const chart = resultChart(shown, result, course);
+            closeChart = chart.close;
+            notes.push(...chart.notes);
+        }
+        if (!closeChart) refresh(shown, ...(result ? [resultTable(result)] : []));
+        refresh(warnings, ...notes.map((note) => element("p", { class: "warning" }, note)));
         summarize();
-        if (!result) return;
-        if (result.is_unchecked) {
-            const why = "Warning: the statement was not read to its end, so it could still fail. Add LIMIT 1000, or use isotherm sql.";
-            warnings.append(element("p", { class: "warning" }, why));
+    };
+    /** Notes that a live result is not followed any more. It has held until `unknownMs` ago, and then its chart has a gap. */
+    const lose = (unknownMs = 0) => {
+        const last = course.at(-1);
+        if (last && result && !shown.classList.contains("old")) {
+            const at_ms = last.at_ms + Math.max(Date.now() - receivedMs - unknownMs, 1);
+            course.push({ at_ms, row: last.row }, { at_ms: at_ms + 1, row: last.row.map(() => null) });
         }
-        if (view.value === "chart" && result.rows.length > 0) {
-            closeChart = resultChart(shown, result, course);
-            if (closeChart) return;
-            warnings.append(element("p", { class: "dim" }, "A chart needs a column of numbers after the first column."));
-        }
-        shown.append(resultTable(result));
-        shown.firstElementChild.scrollLeft = scrolled;
+        shown.classList.add("old");
     };
     /** @type {(sentence: string, isBad?: boolean) => void} */
     const say = (sentence, isBad = false) => {
@@ -121,33 +122,39 @@ export function query(root, linked) {
         stopButton.disabled = true;
         say(sentence);
     };
-    const run = async () => {
-        stop("The statement is running…");
-        const { signal } = (running = new AbortController());
-        const [sql, isLive] = [text.value, live.checked];
-        [result, course, stopButton.disabled] = [undefined, [], false];
-        errors.replaceChildren();
+    /** @param {Result & { error?: string }} next */
+    const receive = (next) => {
+        if (next.error === undefined) {
+            const earlier = course.filter(({ at_ms, row }) => at_ms < next.at_ms && row.length === next.columns.length);
+            course = asked?.isLive && isOneRowOfNumbers(next) ? [...earlier, { at_ms: next.at_ms, row: next.rows[0] }].slice(-COURSE_MAX) : [];
+            [result, receivedMs] = [next, Date.now()];
+            shown.classList.remove("old");
+            errors.replaceChildren();
+            say("The query is live.");
+        } else {
+            lose();
+            result = undefined;
+            refresh(errors, element("pre", { class: "bad", role: "alert" }, next.error));
+            say("The query is live, and goes on when the rows are mended.", true);
+        }
         draw();
+    };
+    /** @param {{sql: string, isLive: boolean}} statement */
+    const follow = async ({ sql, isLive }) => {
+        // A browser has six connections per address, so live queries in the background would block all other tabs.
+        if (isLive && document.hidden) return say("The query is paused while its tab is hidden.");
+        const { signal } = (running = new AbortController());
         while (!signal.aborted) {
             try {
                 for await (const next of results(sql, isLive, signal)) {
                     if (signal.aborted) return;
-                    result = next.error === undefined ? next : undefined;
-                    errors.replaceChildren(...(result ? [] : [element("pre", { class: "bad", role: "alert" }, next.error)]));
-                    if (!result) {
-                        say("The query is live, and goes on when the rows are mended.", true);
-                        draw();
-                        continue;
-                    }
-                    const earlier = course.filter(({ at_ms, columns }) => at_ms < next.at_ms && columns.length === next.columns.length);
-                    course = isLive && isOneRowOfNumbers(next) ? [...earlier, next].slice(-COURSE_MAX) : [];
-                    say("The query is live.");
-                    draw();
+                    receive(next);
                 }
                 if (!signal.aborted) stop();
             } catch (error) {
                 if (signal.aborted) return;
                 const why = error instanceof Error ? error.message : String(error);
+                lose(SILENCE_MS);
                 if (isLive && !(error instanceof Refusal)) {
                     say(`The query is interrupted (${why}), and will be resumed.`, true);
                     await pause(RETRY_MS);
@@ -158,25 +165,59 @@ export function query(root, linked) {
             }
         }
     };
+    const run = (/** @type {string} */ sql) => {
+        stop("The statement is running…");
+        asked = { sql, isLive: live.checked };
+        [result, course, stopButton.disabled] = [undefined, [], false];
+        errors.replaceChildren();
+        draw();
+        follow(asked);
+    };
+    const isRunning = () => !stopButton.disabled;
 
     form.addEventListener("submit", (/** @type {Event} */ event) => {
         event.preventDefault();
-        run();
+        run(text.value);
+    });
+    form.addEventListener("input", (/** @type {Event} */ event) => {
+        // The statement of a link replaces the draft only once it is edited.
+        if (linked && event.target !== text) return;
+        if (linked) history.replaceState(null, "", "#query");
+        linked = "";
+        stored.save({ sql: text.value, isLive: live.checked, view: view.value });
     });
     text.addEventListener("keydown", (/** @type {KeyboardEvent} */ event) => {
         if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) form.requestSubmit();
     });
     stopButton.addEventListener("click", () => stop("The query was stopped."));
     view.addEventListener("change", draw);
-    if (linked && linked === clicked) run();
+    live.addEventListener("change", () => {
+        // An edited statement waits for Run.
+        if (live.checked && asked?.sql === text.value) run(text.value);
+        else if (!live.checked && asked?.isLive && isRunning()) stop("The query is no longer live.");
+    });
+    const closed = new AbortController();
+    document.addEventListener("visibilitychange", () => {
+        if (!asked?.isLive || !isRunning()) return;
+        running?.abort();
+        lose();
+        say("The query is being resumed…");
+        follow(asked);
+    }, { signal: closed.signal });
+    addEventListener("beforeunload", (event) => {
+        if (isRunning() && !asked?.isLive) event.preventDefault();
+    }, { signal: closed.signal });
+    if (linked && linked === clicked) run(linked);
     clicked = "";
     const timer = setInterval(summarize, 1000);
     return {
         close() {
-            Object.assign(draft, { sql: text.value, isLive: live.checked, view: view.value });
+            const farewell = isRunning() ? "Your query was stopped, because you left its page." : undefined;
+            closed.abort();
             clearInterval(timer);
             stop();
             closeChart?.();
+            return farewell;
         },
     };
 }

@@ -1,6 +1,6 @@
 // The ranges, the hottest first, and why the scheduler does what with them.
 
-import { ago, bound, bytes, decisionText, element, keyText, read, repeat, short, table } from "./elements.js";
+import { ago, bound, bytes, decisionText, element, keyText, read, refresh, repeat, short, table } from "./elements.js";
 
 /** Most rows of the table. Laying out a longer one blocks the page at each update. */
 const ROWS_MAX = 100;
@@ -35,11 +35,11 @@ function hotKeys(ranges) {
 
 /** The decisions about one range. */
 function explain(root, id) {
-    const update = async () => {
-        const range = await read(`api/ranges/${id}`);
+    const update = async (signal) => {
+        const range = await read(`api/ranges/${id}`, { signal });
         const replicas = range.replicas.map((replica) => `n${replica.node}${replica.live ? "" : " (silent)"}`);
         const keys = range.keys.slice(0, 8).map((sample) => `${keyText(sample.key)} ${Math.round(sample.share * 100)} %`);
-        root.replaceChildren(
+        refresh(root,
             element("p", {}, element("a", { href: "#ranges" }, "All ranges")),
             element("h2", {}, `Range r${range.id}`),
             element("p", {}, `${bound(range.start, "first key")} … ${bound(range.end, "last key")}, on ${replicas.join(", ")}`),
@@ -66,13 +66,13 @@ export function ranges(root, id) {
     };
     const submit = (event) => {
         event.preventDefault();
-        find().catch((error) => found.replaceChildren(element("p", { class: "bad", role: "alert" }, error.message)));
+        find().catch((error) => refresh(found, element("p", { class: "bad", role: "alert" }, error.message)));
     };
     root.append(element("form", { submit }, input, element("button", {}, "Find its range")), found);
-    const update = async () => {
-        const hottest = await read("api/ranges");
+    const update = async (signal) => {
+        const hottest = await read("api/ranges", { signal });
         const more = hottest.length > ROWS_MAX ? `The ${ROWS_MAX} hottest ranges. Find any other by one of its keys.` : "";
-        found.replaceChildren(
+        refresh(found,
             ...hotKeys(hottest),
             table(COLUMNS, hottest.slice(0, ROWS_MAX), "There are no ranges yet."),
             element("p", { class: "dim" }, more),

@@ -1,6 +1,6 @@
 // The running queries of the cluster, each with a button that cancels it.
 
-import { duration, element, read, repeat, table } from "./elements.js";
+import { duration, element, read, refresh, repeat, table } from "./elements.js";
 
 /** @typedef {{ id: string, user: string | null, text: string, age_ms: number, nodes: number[] }} Query */
 
@@ -18,12 +18,11 @@ export function running(root) {
     /** @param {Query} query */
     const button = (query) => element("button",
         { type: "button", id: `cancel-${query.id}`, "aria-label": `Cancel ${query.id}`, click: () => cancel(query) }, "Cancel");
-    const update = async () => {
+    const update = async (/** @type {AbortSignal} */ signal) => {
         /** @type {{ queries: Query[], missing: { node: number, why: string }[] }} */
-        const { queries, missing } = await read("api/running");
-        const focused = list.querySelector(":focus")?.id;
+        const { queries, missing } = await read("api/running", { signal });
         const warnings = missing.map(({ node, why }) => element("p", { class: "bad" }, `Queries of n${node} may be missing: ${why}`));
-        list.replaceChildren(...warnings, table(/** @type {[string, (query: Query) => unknown, string?][]} */ ([
+        refresh(list, ...warnings, table(/** @type {[string, (query: Query) => unknown, string?][]} */ ([
             ["Query", (query) => query.id],
             ["User", (query) => query.user ?? "–"],
             ["Age", (query) => duration(query.age_ms), "number"],
@@ -31,7 +30,6 @@ export function running(root) {
             ["Text", (query) => query.text, "key"],
             ["Action", button],
         ]), queries, "No query is running."));
-        if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
     };
     return { close: repeat(list, 2, update) };
 }

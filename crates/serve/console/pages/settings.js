@@ -1,12 +1,12 @@
 // The settings of the cluster.
 
-import { element, read, repeat, table } from "./elements.js";
+import { element, read, refresh, repeat, table } from "./elements.js";
 
 export function settings(root) {
-    const update = async () => {
-        const settings = await read("api/settings");
+    const update = async (signal) => {
+        const settings = await read("api/settings", { signal });
         const value = (setting) => element(setting.value === setting.default ? "span" : "b", {}, setting.value);
-        root.replaceChildren(
+        refresh(root,
             element("h2", {}, "Settings"),
             element("p", { class: "dim" }, "isotherm config set NAME VALUE changes one."),
             table([

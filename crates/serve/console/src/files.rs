@@ -39,6 +39,8 @@ const FILES: &[PageFile] = files! {
     "query-result.js": SCRIPT,
     "query.js": SCRIPT,
     "ranges.js": SCRIPT,
+    "result-axes.js": SCRIPT,
+    "result-chart.js": SCRIPT,
     "running.js": SCRIPT,
     "settings.js": SCRIPT,
     "statements.js": SCRIPT,
@@ -46,6 +48,7 @@ const FILES: &[PageFile] = files! {
     "totals.js": SCRIPT,
     "vendor/uPlot.iife.min.js": SCRIPT,
     "vendor/uPlot.min.css": STYLE,
+    "viewer.js": SCRIPT,
 };
 
 /// The file with this name.

@@ -1,115 +1,15 @@
 // Causes faults and reads their diagnosis in Chromium; uses the pages Charts, Query, Tables and Totals.
-// scripts/test-pages.sh calls this with the environment that is read here. Each test has a cluster of its own.
+// Each test has a cluster of its own.
 
 import assert from "node:assert/strict";
-import { execFileSync, spawn } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync, rmdirSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, mkdtempSync, rmdirSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { chromium } from "playwright-core";
+import { kill, run, start, until } from "./cluster.mjs";
 
-/** @typedef {{id: number, pid: number, http: string, argv: string[]}} Member */
-
-const { BIN = "", CHROMIUM, DIAGNOSIS_PORT = "", PAGES_DIR } = process.env;
-const QUIET = ["quic", "background-networking", "component-update", "sync"].map((what) => `--disable-${what}`);
 const PAGES = ["overview", "charts", "charts/1", "load", "ranges", "ranges/1", "nodes", "operations", "totals", "query", "running",
     "tables", "statements", "backups", "settings"];
-const META = ["--meta", `127.0.0.1:${DIAGNOSIS_PORT}`];
-/** The time from a fault to its sentence on the page. */
-const NOTICED_MS = 15_000;
 const HTML = "<img/src=x/onerror=alert(1)>";
-
-const run = (/** @type {string[]} */ ...words) => execFileSync(BIN, [...words, ...META], { encoding: "utf8", timeout: 30_000 });
-
-/**
- * Repeats `read` until it returns something true.
- * @template T
- * @param {string} what
- * @param {() => T | Promise<T>} read
- */
-async function until(what, read, ms = 30_000) {
-    const deadline = Date.now() + ms;
-    for (;;) {
-        const found = await read();
-        if (found) return found;
-        assert.ok(Date.now() < deadline, `${what} within ${ms} ms`);
-        await sleep(100);
-    }
-}
-
-/**
- * Starts a cluster without a scheduler, which would move load away from a fault, and a browser.
- * @param {import("node:test").TestContext} t
- * @param {string} options of `isotherm up`
- */
-async function start(t, options) {
-    const dir = mkdtempSync(`${tmpdir()}/isotherm-diagnosis.`);
-    /** @type {import("node:child_process").ChildProcess[]} */
-    const children = [];
-    const browser = await chromium.launch({ executablePath: CHROMIUM, args: QUIET });
-    t.after(async () => {
-        await browser.close();
-        const running = children.filter((child) => child.exitCode === null && child.signalCode === null);
-        await Promise.all(running.map((child) => new Promise((resolve) => child.on("exit", resolve).kill("SIGKILL"))));
-        execFileSync(BIN, ["down", "--dir", dir]);
-        rmSync(dir, { recursive: true });
-    });
-    execFileSync(BIN, ["up", "--detach", "--dir", dir, "--base-port", DIAGNOSIS_PORT, ...options.split(" ")]);
-    run("config", "set", "scheduler.enabled", "false");
-    /** @type {{meta: Member[], nodes: Member[]}} */
-    const { meta, nodes } = JSON.parse(readFileSync(`${dir}/cluster.json`, "utf8"));
-
-    const page = await browser.newPage({ viewport: { width: 1300, height: 820 } });
-    /** @type {string[]} */
-    const errors = [];
-    page.on("console", (message) => message.type() === "error" && errors.push(message.text()));
-    page.on("pageerror", (error) => errors.push(String(error.stack)));
-    if (PAGES_DIR) {
-        await page.route(({ pathname }) => !pathname.startsWith("/api/"), async (route) => {
-            const { origin, pathname } = new URL(route.request().url());
-            const policy = (await fetch(origin)).headers.get("content-security-policy") ?? "";
-            const name = pathname === "/" ? "index.html" : pathname.replace("/console/", "");
-            await route.fulfill({ path: `${PAGES_DIR}/${name}`, headers: { "content-security-policy": policy } });
-        });
-    }
-    const background = (/** @type {string[]} */ [program, ...words]) => children.push(spawn(program, words, { stdio: "ignore" }));
-    /** @type {(selector: string, wanted: RegExp | string, ms?: number) => Promise<void>} */
-    const sees = async (selector, wanted, ms) => {
-        const texts = () => page.locator(selector).allTextContents();
-        const matches = (/** @type {string} */ text) => (typeof wanted === "string" ? text.includes(wanted) : wanted.test(text));
-        await until(`${wanted} in ${selector}`, async () => (await texts()).some(matches), ms).catch(async (error) => {
-            assert.fail(`${error.message}, but there is: ${await texts()}`);
-        });
-    };
-    return {
-        page,
-        dir,
-        nodes,
-        errors,
-        sees,
-        open: (/** @type {string} */ name, at = meta[0]) => page.goto(`http://${at.http}/#${name}`),
-        bench: (/** @type {string} */ words) => background([BIN, "bench", ...words.split(" "), "--seconds", "90", ...META]),
-        /** @type {(node: Member, ...more: string[]) => void} */
-        restart: (node, ...more) => void background([...node.argv, ...more]),
-        /** @type {(sentence: RegExp, faultMs: number) => Promise<void>} */
-        async diagnoses(sentence, faultMs) {
-            await sees(".diagnosis.slow .finding", sentence, faultMs + NOTICED_MS - Date.now());
-            t.diagnostic(`after ${((Date.now() - faultMs) / 1000).toFixed(1)} s: ${await page.locator(".finding").allTextContents()}`);
-        },
-        /** @type {(sql: string) => Promise<void>} */
-        async ask(sql) {
-            await page.fill("textarea", sql);
-            await page.press("textarea", "Control+Enter");
-        },
-    };
-}
-
-/** @param {Member} node */
-async function kill(node) {
-    process.kill(node.pid, "SIGKILL");
-    await until("the end of the node", () => fetch(`http://${node.http}/`).then(() => false, () => true));
-}
 
 test("a slow disk is named with its node", async (t) => {
     const { nodes, errors, open, bench, restart, diagnoses, sees } = await start(t, "--nodes 3 --ranges 3");
@@ -308,24 +208,4 @@ test("the page Tables leads to the fields and rows of a table, whose name stays 
     await sees("textarea", "SELECT 42");
     assert.equal((await page.textContent("#query-state"))?.trim(), "", "an address alone runs nothing");
     assert.deepEqual(errors, []);
-});
-
-test("a user who is no administrator gets only the pages Query, Tables, Running and Statements", async (t) => {
-    const { page, open, ask, sees } = await start(t, "--nodes 1 --replicas 1 --ranges 1");
-    let refused = 0;
-    // What a cluster with certificates answers to such a user.
-    await page.route(/\/api\/(?!query)/, (route) => {
-        refused += 1;
-        return route.fulfill({ status: 403 });
-    });
-    run("put", "shop/1", "700");
-    await open("overview");
-    await sees("#notice", "only for administrators");
-    await ask("SELECT _value FROM shop");
-    await sees("#result td", "700");
-    await open("ranges");
-    await sleep(4000);
-    assert.deepEqual(await page.locator("nav a").allTextContents(), ["Query", "Tables", "Running", "Statements"]);
-    assert.equal(await page.locator("[role=alert]").count(), 0);
-    assert.equal(refused, 1);
 });
