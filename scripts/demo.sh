@@ -59,7 +59,7 @@ measure_key() {
     echo "$1: the clients get $(awk '$1 == "get:" { print $2 }' "$WORK/gets") reads per second, for about $requests requests per second at the leader"
 }
 split_by_threshold() {
-    echo "$1: the demo sets split.hot_cores instead, which splits whatever the gain is"
+    echo "$1: the demo sets split.hot_cores instead, which splits without a predicted gain"
     run config set split.hot_cores 0.05
 }
 

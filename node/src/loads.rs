@@ -277,18 +277,20 @@ impl Fitting {
     }
 }
 
-/// A random subset of `sample` whose keys have at most `bytes_max` bytes together.
-fn within_bytes(mut sample: Vec<KeySample>, bytes_max: usize) -> Vec<KeySample> {
-    let all: usize = sample.iter().map(|taken| taken.key.len()).sum();
-    if all > bytes_max {
-        fastrand::shuffle(&mut sample);
-        let mut bytes = 0;
-        sample.retain(|taken| {
-            bytes += taken.key.len();
-            bytes <= bytes_max
-        });
+/// A random subset of `sample` whose keys have at most `bytes_max` bytes together, in the same order.
+fn within_bytes(sample: Vec<KeySample>, bytes_max: usize) -> Vec<KeySample> {
+    if sample.iter().map(KeySample::size_bytes).sum::<usize>() <= bytes_max {
+        return sample;
     }
-    sample
+    let mut numbered: Vec<_> = sample.into_iter().enumerate().collect();
+    fastrand::shuffle(&mut numbered);
+    let mut bytes = 0;
+    numbered.retain(|(_, taken)| {
+        bytes += taken.size_bytes();
+        bytes <= bytes_max
+    });
+    numbered.sort_by_key(|(position, _)| *position);
+    numbered.into_iter().map(|(_, taken)| taken).collect()
 }
 
 fn report(
@@ -388,13 +390,15 @@ mod tests {
     #[test]
     fn sample_of_long_keys_is_cut_to_a_random_subset() {
         let key = |n: usize| bytes::Bytes::from(format!("{n:04}").repeat(1024));
-        let sample: Vec<_> =
-            (0..256).map(|n| KeySample { key: key(n), weight: 1.0, is_scanned: false }).collect();
+        let sample: Vec<_> = (0..256)
+            .map(|n| KeySample { key: key(n), weight: 1.0, ..KeySample::default() })
+            .collect();
         let mut seen = std::collections::HashSet::new();
         for _ in 0..500 {
             let kept = within_bytes(sample.clone(), SAMPLE_BYTES_MAX);
             let bytes: usize = kept.iter().map(|taken| taken.key.len()).sum();
             assert!(bytes <= SAMPLE_BYTES_MAX && kept.len() == SAMPLE_BYTES_MAX / 4096);
+            assert!(kept.is_sorted_by_key(|taken| taken.key.clone()), "the order is lost");
             seen.extend(kept.into_iter().map(|taken| taken.key));
         }
         assert_eq!(seen.len(), 256);
@@ -406,8 +410,9 @@ mod tests {
     #[test]
     fn range_loads_take_less_than_a_quarter_of_a_message() {
         let key = |n: usize| bytes::Bytes::from(format!("{n:04}").repeat(1024));
-        let sample =
-            (0..256).map(|n| KeySample { key: key(n), weight: 1.0, is_scanned: false }).collect();
+        let sample = (0..256)
+            .map(|n| KeySample { key: key(n), weight: 1.0, ..KeySample::default() })
+            .collect();
         let sample = within_bytes(sample, SAMPLE_BYTES_MAX);
         let load =
             pb::RangeLoad { middle: key(0), ..RangeLoad { sample, ..RangeLoad::default() }.into() };

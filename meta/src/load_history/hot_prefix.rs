@@ -78,8 +78,9 @@ mod tests {
     use super::*;
 
     fn found(keys: impl Iterator<Item = String>) -> Vec<(String, bool, u32)> {
-        let sample =
-            keys.map(|key| KeySample { key: key.into(), weight: 1.0, is_scanned: false }).collect();
+        let sample = keys
+            .map(|key| KeySample { key: key.into(), weight: 1.0, ..KeySample::default() })
+            .collect();
         let hot = hot_prefixes(RangeId(1), &RangeLoad { sample, ..RangeLoad::default() });
         let shown = |hot: HotPrefix| {
             (

@@ -43,12 +43,25 @@ impl Load {
         let fits = |key: &Key| !key.is_empty() && key.len() <= limits::KEY_BYTES_MAX;
         let mut bytes = 0;
         let within = |sampled: &KeySample| {
-            bytes += sampled.key.len();
+            bytes += sampled.size_bytes();
             bytes <= limits::SAMPLE_BYTES_MAX
         };
         let sample = load.sample.into_iter().filter(|s| fits(&s.key) && s.weight > 0.0);
         let sample = sample.take(limits::SAMPLE_KEYS_MAX).take_while(within);
-        let sample = sample.map(|s| KeySample { key: Key::copy_from_slice(&s.key), ..s }).collect();
+        let copy = |sampled: KeySample| KeySample {
+            key: Key::copy_from_slice(&sampled.key),
+            weight: sampled.weight,
+            is_scanned: sampled.is_scanned,
+            transaction: sampled
+                .transaction
+                .filter(|(lowest, highest)| {
+                    lowest.len().max(highest.len()) <= limits::KEY_BYTES_MAX
+                })
+                .map(|(lowest, highest)| {
+                    (Key::copy_from_slice(&lowest), Key::copy_from_slice(&highest))
+                }),
+        };
+        let sample = sample.map(copy).collect();
         let copied = |hot: &HotKey| HotKey {
             key: Key::copy_from_slice(&hot.key),
             reads: finite(hot.reads),
@@ -72,6 +85,8 @@ impl Load {
     fn keys_bytes(&self) -> usize {
         let keys = self.load.sample.iter().map(|s| &s.key).chain(&self.middle);
         let keys = keys.chain(self.load.hot_keys.iter().map(|hot| &hot.key));
+        let transactions = self.load.sample.iter().filter_map(|s| s.transaction.as_ref());
+        let keys = keys.chain(transactions.flat_map(|(lowest, highest)| [lowest, highest]));
         keys.map(|key| key.len() + KEY_BYTES).sum()
     }
 }
@@ -166,14 +181,17 @@ mod tests {
     }
 
     fn sampled(keys: impl IntoIterator<Item = Key>) -> RangeLoad {
-        let sample = |key| KeySample { key, weight: 1.0, is_scanned: false };
+        let sample = |key| KeySample { key, weight: 1.0, ..KeySample::default() };
         RangeLoad { sample: keys.into_iter().map(sample).collect(), ..RangeLoad::default() }
     }
 
     #[test]
     fn load_does_not_keep_the_memory_of_its_message() {
         let buffer = Key::from(vec![7; 1 << 20]);
-        let load = Load::received(sampled([buffer.slice(..8)]), buffer.slice(9..20));
+        let mut load = sampled([buffer.slice(..8)]);
+        load.sample[0].transaction = Some((buffer.slice(..4), buffer.slice(..9)));
+        let load = Load::received(load, buffer.slice(9..20));
+        assert_eq!(load.keys_bytes(), 8 + 4 + 9 + 11 + 4 * KEY_BYTES);
         assert_eq!(load.load.sample[0].key, buffer[..8]);
         assert!(buffer.is_unique(), "the load must not reference the buffer");
     }

@@ -38,7 +38,7 @@ impl Rates {
 }
 
 /// A sampled key that was read or written.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct KeySample {
     /// The key.
     pub key: Key,
@@ -47,6 +47,19 @@ pub struct KeySample {
     /// Whether a scan or an aggregate read the key as one of its rows; otherwise it was read or written by
     /// itself.
     pub is_scanned: bool,
+    /// The lowest and the highest key that its transaction has in this range, if they differ. A boundary above the
+    /// lowest and up to the highest key would cut the transaction.
+    pub transaction: Option<(Key, Key)>,
+}
+
+impl KeySample {
+    /// What it counts towards [`crate::limits::SAMPLE_BYTES_MAX`].
+    pub fn size_bytes(&self) -> usize {
+        /// The tags and lengths of two more keys in a message.
+        const FRAMING: usize = 8;
+        let both = |(lowest, highest): &(Key, Key)| lowest.len() + highest.len() + FRAMING;
+        self.key.len() + self.transaction.as_ref().map_or(0, both)
+    }
 }
 
 /// A key with so many reads that clients share them through all nodes.
@@ -67,7 +80,7 @@ pub struct RangeLoad {
     pub fast: Rates,
     /// Averaged over about ten seconds.
     pub slow: Rates,
-    /// Weighted sample of the keys that were used in the last seconds, unordered and with repetitions. Empty
+    /// Weighted sample of the keys that were used in the last seconds, the oldest first and with repetitions. Empty
     /// if the range has too little load to be sampled.
     pub sample: Vec<KeySample>,
     /// The keys that clients read through all nodes, the one with the highest demand first. The rates and the sample count
@@ -86,6 +99,8 @@ pub struct RangeCost {
     pub write_cores: f64,
     /// Cores for gets, scans and aggregates.
     pub read_cores: f64,
+    /// The part of [`Rates::writes`] that had no effect, because it met a lock or its transaction was aborted.
+    pub futile_writes: f64,
 }
 
 impl RangeCost {
@@ -113,6 +128,7 @@ impl RangeCost {
             entry_cores: combine(self.entry_cores, other.entry_cores),
             write_cores: combine(self.write_cores, other.write_cores),
             read_cores: combine(self.read_cores, other.read_cores),
+            futile_writes: combine(self.futile_writes, other.futile_writes),
         }
     }
 }

@@ -20,8 +20,8 @@ pub struct Settings {
     /// Load in cores on the leader above which a range is hot. If the node's capacity is less than one
     /// core, this share of the capacity. Applies to the one-second and the ten-second average.
     pub hot_cores: f64,
-    /// Whether hot ranges are split whatever the predicted gain is. Then there are no trials, and only cold
-    /// ranges merge.
+    /// Whether hot ranges are split whatever the predicted gain is. Then a split is undone only if the
+    /// throughput falls, and otherwise only cold ranges merge.
     pub splits_by_threshold: bool,
     /// A range whose newest rows are larger is split.
     pub split_bytes: u64,

@@ -22,9 +22,11 @@ pub(crate) struct Target {
 /// How the keys of a trial are served.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct Measurement {
-    /// Keys read and written per second.
+    /// Keys read and written per second, without writes that had no effect.
     pub throughput: f64,
-    /// Utilization of the bottleneck.
+    /// The writes among them.
+    pub writes: f64,
+    /// Utilization of the bottleneck; 1 if there is no model to tell.
     pub utilization: f64,
 }
 
@@ -48,9 +50,15 @@ pub(crate) enum Phase {
 #[derive(Debug, Clone)]
 pub(crate) struct Trial {
     pub span: KeyRange,
+    /// The keys at which the span is split.
+    pub boundaries: Vec<Key>,
+    /// Empty without a prediction: the rules for balance then place the pieces.
     pub targets: Vec<Target>,
     pub before: Measurement,
-    pub predicted: f64,
+    /// Whether writes were a substantial part of the load.
+    pub has_writes: bool,
+    /// `None` if the threshold alone decided.
+    pub predicted: Option<f64>,
     pub measured: Option<f64>,
     pub phase: Phase,
     /// Start of the phase.
@@ -74,7 +82,12 @@ impl Trial {
 
     /// Whether the split created the boundary at `key`.
     pub fn has_boundary(&self, key: &Key) -> bool {
-        self.targets.iter().skip(1).any(|target| target.start == *key)
+        self.boundaries.contains(key)
+    }
+
+    /// Whether it only measures, so that other rules may move and split its pieces meanwhile.
+    pub fn is_passive(&self) -> bool {
+        self.predicted.is_none() && self.is_running() && self.phase != Phase::Undoing
     }
 
     fn backoff_left_ms(&self, now_ms: u64) -> u64 {
@@ -84,10 +97,11 @@ impl Trial {
 
     /// Both gains and the state, for reasons.
     pub fn describe(&self, now_ms: u64) -> String {
+        let predicted = self.predicted.map(|gain| format!(", predicted gain {}", Gain(gain)));
         let measured = self.measured.map(|gain| format!(", measured gain {}", Gain(gain)));
         let state = match self.phase {
-            Phase::Placing => "the pieces go to their nodes",
-            Phase::Settling | Phase::Measuring { .. } => "being measured",
+            Phase::Placing if self.predicted.is_some() => "the pieces go to their nodes",
+            Phase::Placing | Phase::Settling | Phase::Measuring { .. } => "being measured",
             Phase::Undoing => "being undone",
             Phase::Kept => "kept",
             Phase::Failed => "it did not pay",
@@ -96,9 +110,9 @@ impl Trial {
         let left = self.backoff_left_ms(now_ms);
         let pause = (left > 0).then(|| format!(", no further trial for {}", Seconds(left)));
         format!(
-            "trial of {} pieces, predicted gain {}{}: {state}{}",
-            self.targets.len(),
-            Gain(self.predicted),
+            "trial of {} pieces{}{}: {state}{}",
+            self.boundaries.len() + 1,
+            predicted.unwrap_or_default(),
             measured.unwrap_or_default(),
             pause.unwrap_or_default()
         )
@@ -110,6 +124,19 @@ impl Trial {
 pub(crate) struct Trials(pub Vec<Trial>);
 
 impl Trials {
+    /// Adds `trial`. The split of a piece of a passive trial becomes a part of that one instead, so that a series of
+    /// splits is compared with the time before the first, and undone as a whole.
+    pub fn begin(&mut self, trial: Trial) {
+        match self.0.iter_mut().rfind(|outer| outer.is_passive() && outer.span.covers(&trial.span))
+        {
+            Some(outer) => {
+                outer.boundaries.extend(trial.boundaries);
+                outer.enter(Phase::Placing, trial.since_ms);
+            }
+            None => self.0.push(trial),
+        }
+    }
+
     /// The newest trial with keys of `span`.
     pub fn newest(&self, span: &KeyRange) -> Option<&Trial> {
         self.0.iter().rfind(|trial| trial.span.overlaps(span))

@@ -16,16 +16,18 @@ impl From<pb::Rates> for Rates {
 }
 
 impl From<RangeCost> for pb::RangeCost {
-    fn from(RangeCost { entries, entry_cores, write_cores, read_cores }: RangeCost) -> Self {
-        Self { entries, entry_cores, write_cores, read_cores }
+    fn from(
+        RangeCost { entries, entry_cores, write_cores, read_cores, futile_writes }: RangeCost,
+    ) -> Self {
+        Self { entries, entry_cores, write_cores, read_cores, futile_writes }
     }
 }
 
 impl From<pb::RangeCost> for RangeCost {
     fn from(
-        pb::RangeCost { entries, entry_cores, write_cores, read_cores }: pb::RangeCost,
+        pb::RangeCost { entries, entry_cores, write_cores, read_cores, futile_writes }: pb::RangeCost,
     ) -> Self {
-        Self { entries, entry_cores, write_cores, read_cores }
+        Self { entries, entry_cores, write_cores, read_cores, futile_writes }
     }
 }
 
@@ -42,14 +44,21 @@ impl From<pb::CpuPool> for CpuPool {
 }
 
 impl From<KeySample> for pb::KeySample {
-    fn from(KeySample { key, weight, is_scanned }: KeySample) -> Self {
-        Self { key, weight, is_scanned }
+    fn from(KeySample { key, weight, is_scanned, transaction }: KeySample) -> Self {
+        let (transaction_lowest, transaction_highest) = transaction.unwrap_or_default();
+        Self { key, weight, is_scanned, transaction_lowest, transaction_highest }
     }
 }
 
 impl From<pb::KeySample> for KeySample {
-    fn from(pb::KeySample { key, weight, is_scanned }: pb::KeySample) -> Self {
-        Self { key, weight, is_scanned }
+    fn from(sampled: pb::KeySample) -> Self {
+        let (lowest, highest) = (sampled.transaction_lowest, sampled.transaction_highest);
+        Self {
+            key: sampled.key,
+            weight: sampled.weight,
+            is_scanned: sampled.is_scanned,
+            transaction: (lowest < highest).then_some((lowest, highest)),
+        }
     }
 }
 

@@ -43,6 +43,16 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ),
     ("isotherm.internal.v1.KeySample.key", Bytes(KEY_BYTES_MAX), "a key that was used"),
     (
+        "isotherm.internal.v1.KeySample.transaction_lowest",
+        Bytes(KEY_BYTES_MAX),
+        "a key that was used",
+    ),
+    (
+        "isotherm.internal.v1.KeySample.transaction_highest",
+        Bytes(KEY_BYTES_MAX),
+        "a key that was used",
+    ),
+    (
         "isotherm.internal.v1.RangeLoad.sample",
         Within(SAMPLE_BYTES_MAX + SAMPLE_FRAMING),
         "node/src/loads.rs, meta/src/registry/loads.rs",

@@ -174,9 +174,10 @@ settings! {
         parse: |value| (!value.is_empty()).then(|| number(value, 0.001..=64.0)).transpose(),
         help: "A range that costs its leader more than this many cores is hot (more than that share \
                of what the node may use, if that is less than one core); from 0.001 to 64. By default \
-               a hot range is split only for a predicted gain. Once this is set, being hot is enough, \
-               and warm ranges do not merge; an empty value restores the default. A key whose reads \
-               would cost as much is read through all nodes.",
+               a hot range is split only for a predicted gain. Once this is set, being hot is enough \
+               unless the split cuts many transactions or lowers the rate, and warm ranges do not merge; \
+               an empty value restores the default. A key whose reads would cost as much is read through \
+               all nodes.",
     }
     SPLIT_SIZE: Option<u64> {
         name: "split.size",

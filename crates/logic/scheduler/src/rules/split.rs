@@ -6,7 +6,10 @@
 //! average needs seven seconds.
 //!
 //! *Worth it*: a hot range is split only if its bottleneck is saturated and the cost model predicts a gain. The
-//! split is then a trial ([`super::trial`]). Where there is no model, being hot is enough.
+//! split is then a trial ([`super::trial`]). Where there is no model, being hot is enough for a trial.
+//!
+//! *Transactions* that a split cuts need an entry in each piece, and hold their locks meanwhile. So boundaries avoid
+//! them, the model prices those that remain, and a split that cuts too many is not made.
 //!
 //! *Bounded*: a range is split only if its load exceeds the average load of a node divided by
 //! `hot_pieces_per_node` (at most four thresholds): smaller pieces do not balance nodes any better. So at
@@ -23,7 +26,7 @@ use crate::round::{SchedulingRound, describe_move};
 use crate::rules::split_keys::{self, Cut};
 use crate::rules::{split_targets, trial};
 use crate::settings::SATURATED;
-use crate::trials::{Phase, Target, Trial};
+use crate::trials::{Target, Trial};
 use crate::{Action, Intent, RangeView, Rule};
 use isotherm_types::Key;
 
@@ -33,6 +36,10 @@ const WRITE_IN_READS: f64 = 8.0;
 const MIN_LOAD_MAX: f64 = 4.0;
 /// Least predicted gain of a split for load.
 const GAIN_MIN: f64 = 0.15;
+/// Largest share of the load whose transactions a split may cut: with a predicted gain that includes their cost, and
+/// without a prediction.
+const CUT_MAX_PREDICTED: f64 = 0.75;
+const CUT_MAX: f64 = 0.25;
 /// Factor by which a split into more pieces must be better.
 const MORE_PIECES: f64 = 1.03;
 /// Most pieces of one trial.
@@ -147,7 +154,9 @@ fn carry_out(
         });
         return false;
     }
-    round.memory.trials.0.extend(plan.trial);
+    if let Some(trial) = plan.trial {
+        round.memory.trials.begin(trial);
+    }
     let (range, keys) = (round.id(i), plan.keys);
     round.order_with(i, Rule::Split, Action::Split { range, keys }, plan.why, |order| {
         order.pieces = plan.pieces;
@@ -180,7 +189,9 @@ fn plan_for_load(
     let appends = if fast.writes > 0.0 { fast.appends / fast.writes } else { 0.0 };
     if appends > 0.5 && fast.writes * WRITE_IN_READS > fast.reads {
         let plan = growing_end(round, i, &summary, appends)?;
-        let Some(model) = model else { return Ok(plan) };
+        let Some(model) = model else {
+            return threshold_trial(round, i, &summary, plan).map_err(Some);
+        };
         return best_trial(round, model, i, &summary, std::iter::once(Ok(plan))).map_err(Some);
     }
     if let Some(model) = model {
@@ -190,7 +201,43 @@ fn plan_for_load(
     // As many pieces as give each of them the load that a node should have.
     let fair = mean.clamp(hot, MIN_LOAD_MAX * hot);
     let pieces = ((fast.cores / fair).round() as usize).clamp(2, nodes.max(2));
-    plan_by_sample(range, pieces, &summary).map_err(Some)
+    let plan = plan_by_sample(range, pieces, &summary)?;
+    threshold_trial(round, i, &summary, plan).map_err(Some)
+}
+
+/// `plan` as a trial without a prediction. The error explains why it is not tried.
+fn threshold_trial(
+    round: &SchedulingRound<'_>,
+    i: usize,
+    summary: &str,
+    mut plan: Plan,
+) -> Result<Plan, String> {
+    let (span, now) = (&round.range(i).descriptor.span, round.view.now_ms);
+    if let Some(trial) = round.memory.trials.blocking(span, now).filter(|t| !t.is_passive()) {
+        return Err(format!("{summary}; {}", trial.describe(now)));
+    }
+    count_transactions(round.range(i), &mut plan, CUT_MAX)?;
+    let trial = trial::new(round, None, i, &plan.keys);
+    // Without a rate there is nothing to compare.
+    Ok(Plan { trial: (trial.before.throughput > 0.0).then_some(trial), ..plan })
+}
+
+/// The share of the load whose transactions `plan` cuts, which is added to its reason. It is an error above `most`.
+fn count_transactions(range: &RangeView, plan: &mut Plan, most: f64) -> Result<f64, String> {
+    let cut = split_keys::cut_share(&range.descriptor.span, &range.load.sample, &plan.keys);
+    let share = Percent(cut);
+    if cut > most {
+        return Err(format!(
+            "{}, but that would cut the transactions of {share} of the load, and a split may cut {}: \
+             transactions across ranges are slower",
+            plan.why,
+            Percent(most)
+        ));
+    }
+    if cut > 0.0 {
+        plan.why = format!("{}; it cuts the transactions of {share} of the load", plan.why);
+    }
+    Ok(cut)
 }
 
 /// The one of `plans` with the highest predicted gain, as a trial. The error explains why none is tried.
@@ -206,7 +253,7 @@ fn best_trial(
     if let Some(trial) = trials.blocking(span, now) {
         return Err(format!("{summary}; {}", trial.describe(now)));
     }
-    let before = trial::measure(round, model, i..i + 1);
+    let before = trial::measure(round, Some(model), i..i + 1);
     let busy = format!("its bottleneck is {} busy", Percent(before.utilization));
     let since = round.memory.saturated_since.get(&round.id(i));
     if since.is_none_or(|&since| now.saturating_sub(since) < SATURATED_MS) {
@@ -217,15 +264,24 @@ fn best_trial(
     }
     let whole = [model.placed(round, i)];
     let mut best: Option<(f64, Plan, Vec<Placed>)> = None;
+    let mut refusal = None;
     for plan in plans {
-        let plan = plan?;
-        let placed = split_targets::place(round, model, i, &plan.pieces);
+        let mut plan = plan?;
+        let cut = match count_transactions(round.range(i), &mut plan, CUT_MAX_PREDICTED) {
+            Ok(cut) => cut,
+            Err(why) => {
+                refusal.get_or_insert(why);
+                continue;
+            }
+        };
+        let placed = split_targets::place(round, model, i, &plan.pieces, cut);
         let gain = model.gain(&whole, &placed);
         if best.as_ref().is_none_or(|(most, ..)| 1.0 + gain > (1.0 + most) * MORE_PIECES) {
             best = Some((gain, plan, placed));
         }
     }
-    let (predicted, plan, placed) = best.ok_or(summary)?;
+    let (predicted, plan, placed) =
+        best.ok_or_else(|| refusal.unwrap_or_else(|| summary.to_owned()))?;
     let why = format!("{}; {busy}; predicted gain {}", plan.why, Gain(predicted));
     if predicted < GAIN_MIN {
         return Err(format!(
@@ -243,14 +299,9 @@ fn best_trial(
         return Err(format!("{why}, but {} gets a piece of another split first", target.leader));
     }
     let trial = Trial {
-        span: span.clone(),
         targets,
-        before,
-        predicted,
-        measured: None,
-        phase: Phase::Placing,
-        since_ms: now,
-        failures: trials.newest(span).map_or(0, |trial| trial.failures),
+        predicted: Some(predicted),
+        ..trial::new(round, Some(model), i, &plan.keys)
     };
     Ok(Plan { why, trial: Some(trial), ..plan })
 }

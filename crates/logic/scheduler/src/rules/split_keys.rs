@@ -10,6 +10,8 @@ const ONE_KEY: f64 = 0.5;
 const SCANNED_ROWS_MIN: usize = 8;
 /// Minimum share of each side when a range is split in two.
 const SIDE_MIN: f64 = 0.25;
+/// A boundary that cuts the transactions of at most this share of the load is preferred to all others.
+const CUT_SMALL: f64 = 0.02;
 
 /// Split keys that follow from the sample.
 #[derive(Debug, Clone, PartialEq)]
@@ -82,17 +84,53 @@ pub(crate) fn choose(span: &KeyRange, sample: &[KeySample], pieces: usize) -> Cu
     if gaps.is_empty() {
         return Cut::NoSample;
     }
+    let cuts = cut_shares(span, sample, &gaps);
+    let sparing = gaps.iter().zip(cuts).filter(|(_, cut)| *cut <= CUT_SMALL);
+    let sparing: Vec<_> = sparing.map(|(gap, _)| gap.clone()).collect();
+    let (keys, shares) = Some(divide(&sparing, pieces))
+        .filter(|at| is_even(&at.1))
+        .unwrap_or_else(|| divide(&gaps, pieces));
+    Cut::At { keys, shares }
+}
+
+/// The keys among `gaps` that give about equal `pieces`, or else two, and the load shares of the pieces.
+fn divide(gaps: &[Gap], pieces: usize) -> (Vec<Key>, Vec<f64>) {
     let mut chosen: Vec<(Key, f64)> =
-        (1..pieces).filter_map(|n| cut_near(&gaps, n as f64 / pieces as f64, pieces)).collect();
+        (1..pieces).filter_map(|n| cut_near(gaps, n as f64 / pieces as f64, pieces)).collect();
     chosen.dedup_by(|a, b| a.0 == b.0);
     let at = with_shares(&chosen);
-    let largest = at.1.iter().copied().fold(0.0, f64::max);
-    if largest > 1.0 - SIDE_MIN {
-        let middle: Vec<_> = cut_near(&gaps, 0.5, 2).into_iter().collect();
-        let (keys, shares) = with_shares(&middle);
-        return Cut::At { keys, shares };
+    if is_even(&at.1) { at } else { with_shares(cut_near(gaps, 0.5, 2).as_slice()) }
+}
+
+fn is_even(shares: &[f64]) -> bool {
+    shares.iter().all(|&share| share <= 1.0 - SIDE_MIN)
+}
+
+/// The lowest and highest key of each sampled transaction in `span`, with the load share of its sampled key.
+fn transactions<'a>(
+    span: &'a KeyRange,
+    sample: &'a [KeySample],
+) -> impl Iterator<Item = (&'a (Key, Key), f64)> {
+    let inside = sample.iter().filter(move |s| s.weight > 0.0 && span.contains(&s.key));
+    let all: f64 = inside.clone().map(|s| s.weight).sum();
+    inside.filter_map(move |s| Some((s.transaction.as_ref()?, s.weight / all)))
+}
+
+/// The share of the load whose transactions a split at `keys` would cut.
+pub(crate) fn cut_share(span: &KeyRange, sample: &[KeySample], keys: &[Key]) -> f64 {
+    let is_cut =
+        |(lowest, highest): &(Key, Key)| keys.iter().any(|key| lowest < key && key <= highest);
+    transactions(span, sample).filter(|&(ends, _)| is_cut(ends)).map(|(_, share)| share).sum()
+}
+
+/// The [`cut_share`] of each of `gaps` alone.
+fn cut_shares(span: &KeyRange, sample: &[KeySample], gaps: &[Gap]) -> Vec<f64> {
+    let mut cuts = vec![0.0; gaps.len()];
+    let above = |key: &Key| gaps.partition_point(|gap| gap.key <= *key);
+    for ((lowest, highest), share) in transactions(span, sample) {
+        cuts.iter_mut().take(above(highest)).skip(above(lowest)).for_each(|cut| *cut += share);
     }
-    Cut::At { keys: at.0, shares: at.1 }
+    cuts
 }
 
 /// A key with about half of the sampled load on each side, if there is one inside the span.
@@ -102,6 +140,7 @@ pub(crate) fn median(span: &KeyRange, sample: &[KeySample]) -> Option<Key> {
 }
 
 /// A possible boundary between two neighbours of the sample.
+#[derive(Clone)]
 struct Gap {
     key: Key,
     /// Load share below it.

@@ -31,12 +31,14 @@ pub(super) fn may_move(
         && round.diversity(members, from, to) >= round.diversity(members, NO_NODE, NO_NODE)
 }
 
-/// Places the `pieces` of range `i` greedily: first all leaders, which cost most, then the followers.
+/// Places the `pieces` of range `i` greedily: first all leaders, which cost most, then the followers. `cut` is the share of
+/// the load whose transactions the split cuts: across two ranges, these cost about twice as much.
 pub(super) fn place(
     round: &SchedulingRound<'_>,
     model: &CostModel,
     i: usize,
     pieces: &[Piece],
+    cut: f64,
 ) -> Vec<Placed> {
     let whole = model.placed(round, i);
     let mut model = model.clone();
@@ -54,7 +56,7 @@ pub(super) fn place(
     };
     let writes = round.range(i).load.fast.writes;
     let piece = |piece: &Piece| Placed {
-        cost: piece_cost(whole.cost, writes, piece.share),
+        cost: piece_cost(whole.cost, writes, piece.share).map(|figure| figure * (1.0 + cut)),
         ..whole.clone()
     };
     let mut placed: Vec<_> = pieces.iter().map(piece).collect();

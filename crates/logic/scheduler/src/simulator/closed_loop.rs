@@ -32,6 +32,7 @@ impl ClosedLoop {
             entry_cores: writes / width * ENTRY * factor,
             write_cores: writes * WRITE * factor,
             read_cores: (share - writes) * READ * factor,
+            futile_writes: 0.0,
         }
     }
 }
@@ -88,7 +89,8 @@ impl Simulation {
                     256,
                     &mut self.random,
                 );
-                let taken = |number| KeySample { key: key(number), weight: 1.0, is_scanned: false };
+                let taken =
+                    |number| KeySample { key: key(number), weight: 1.0, ..KeySample::default() };
                 range.load.sample = keys.into_iter().map(taken).collect();
             }
         }

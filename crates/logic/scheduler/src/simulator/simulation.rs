@@ -253,7 +253,7 @@ impl Simulation {
                     let taken = keys.into_iter().map(|k| KeySample {
                         key: key(k),
                         weight: 1.0,
-                        is_scanned: false,
+                        ..KeySample::default()
                     });
                     range.load.sample = taken.collect();
                 }

@@ -107,12 +107,17 @@ fn nodes_in_one_control_group_share_its_quota() {
 }
 
 #[test]
-fn explicit_threshold_splits_without_a_gain_and_nothing_undoes_it() {
+fn explicit_threshold_splits_without_a_gain_unless_the_throughput_falls() {
     let settings = Settings { splits_by_threshold: true, ..Settings::default() };
+    let mut run = start_with(shared(1, 1), readers(), settings.clone());
+    run.run(60_000);
+    assert!(run.view.ranges.len() >= 2, "{:?}", run.log);
+    assert_eq!(run.metrics.count("merge"), 0);
+
     let mut run = start_with(shared(1, 1), writers(64), settings);
     run.run(60_000);
-    assert!(run.view.ranges.len() >= 3);
-    assert_eq!(run.metrics.count("merge"), 0);
+    assert!(run.metrics.count("split") > 0 && run.view.ranges.len() == 1, "{:?}", run.log);
+    expect_explained(&run, &["measured gain -", "did not pay, no further trial for"]);
 }
 
 #[test]

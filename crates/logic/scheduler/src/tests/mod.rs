@@ -10,5 +10,6 @@ mod merges;
 mod replica_count;
 mod runs;
 mod splits;
+mod transactions;
 mod views;
 mod world;

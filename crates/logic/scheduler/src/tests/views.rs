@@ -116,6 +116,7 @@ fn range() -> impl Strategy<Value = Part> {
             let sample = sample
                 .map(|(key, weight)| KeySample {
                     is_scanned: key.len() > 1,
+                    transaction: (key.len() == 1).then(|| (Key::from(key.clone()), Key::from("m"))),
                     key: Key::from(key),
                     weight,
                 })
@@ -131,6 +132,7 @@ fn range() -> impl Strategy<Value = Part> {
                     entry_cores: slow.bytes,
                     write_cores: slow.appends,
                     read_cores: fast.cores,
+                    futile_writes: fast.appends,
                 },
                 has_columns: weight.is_multiple_of(5),
                 kept_totals: (weight % 11) as u32,

@@ -21,7 +21,7 @@ pub(super) fn sample(keys: &[(&'static str, f64)]) -> Vec<KeySample> {
     let taken = |&(key, weight): &(&'static str, f64)| KeySample {
         key: key.into(),
         weight,
-        is_scanned: false,
+        ..KeySample::default()
     };
     keys.iter().map(taken).collect()
 }

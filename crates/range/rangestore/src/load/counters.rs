@@ -1,6 +1,8 @@
 //! Counters that the read and write paths update.
 
 use super::{Demand, Sampler, ScannedRows};
+use isotherm_rangestate::command::WriteRequest;
+use isotherm_rangestate::txn::TxnStep;
 use isotherm_types::Key;
 use isotherm_types::load::RangeCost;
 use parking_lot::Mutex;
@@ -36,6 +38,7 @@ pub struct LoadCounters {
     entries: AtomicU64,
     applies: AtomicU64,
     appends: AtomicU64,
+    futile: AtomicU64,
     refused: AtomicU64,
     bytes: AtomicU64,
     /// Highest key written so far. A write above it is an append.
@@ -57,6 +60,7 @@ impl Default for LoadCounters {
             entries: AtomicU64::default(),
             applies: AtomicU64::default(),
             appends: AtomicU64::default(),
+            futile: AtomicU64::default(),
             refused: AtomicU64::default(),
             bytes: AtomicU64::default(),
             highest: Mutex::default(),
@@ -83,6 +87,8 @@ pub struct Counted {
     pub applies: u64,
     /// Writes of keys above all that were written before.
     pub appends: u64,
+    /// Applied write operations that had no effect. Only a leader counts them.
+    pub futile: u64,
     /// Operations that were refused because of overload.
     pub refused: u64,
     /// Bytes in and out.
@@ -110,11 +116,11 @@ impl LoadCounters {
     }
 
     /// Counts one entry with writes of `keys` that the leader is about to propose.
-    pub fn note_proposed<'a>(&self, keys: impl ExactSizeIterator<Item = &'a Key> + Clone) {
+    pub fn note_proposed<'a>(&self, keys: impl Iterator<Item = &'a Key>) {
         let mut appends = 0;
         {
             let mut highest = self.highest.lock();
-            for key in keys.clone().filter(|key| **key > *highest).collect::<Vec<_>>() {
+            for key in keys.filter(|key| **key > *highest).collect::<Vec<_>>() {
                 if *key > *highest {
                     // Copied, because a slice would keep the whole message of the request in memory.
                     *highest = Key::copy_from_slice(key);
@@ -124,7 +130,29 @@ impl LoadCounters {
         }
         self.entries.fetch_add(1, Ordering::Relaxed);
         self.appends.fetch_add(appends, Ordering::Relaxed);
-        self.sampler.offer(keys, cost::WRITE);
+    }
+
+    /// Samples the keys of a request that the leader is about to propose.
+    pub fn sample_write(&self, write: &WriteRequest) {
+        match write.as_step() {
+            Some(TxnStep::Prepare { ops, .. } | TxnStep::Commit { ops, .. }) => {
+                self.sampler.offer_transaction(ops.iter().map(|op| op.op.key()), cost::WRITE);
+            }
+            None | Some(TxnStep::Remove { .. }) => self.sampler.offer(write.keys(), cost::WRITE),
+            Some(_) => {}
+        }
+    }
+
+    /// Counts the operations that `write` shows to be without effect: its own if it `was_blocked`, or those of the
+    /// aborted transaction that it resolves. They are usually tried again, and must not pass for more throughput.
+    pub fn note_futile(&self, write: &WriteRequest, was_blocked: bool) {
+        let ops = match write.as_step() {
+            Some(TxnStep::Resolve { commit: None, keys, .. }) => keys.len(),
+            Some(step) if was_blocked => step.ops().len(),
+            None if was_blocked => write.ops.len(),
+            _ => return,
+        };
+        self.futile.fetch_add(ops as u64, Ordering::Relaxed);
     }
 
     /// Counts applied operations, on the leader and on followers.
@@ -149,6 +177,7 @@ impl LoadCounters {
             entries: self.entries.load(Ordering::Relaxed),
             applies: self.applies.load(Ordering::Relaxed),
             appends: self.appends.load(Ordering::Relaxed),
+            futile: self.futile.load(Ordering::Relaxed),
             refused: self.refused.load(Ordering::Relaxed),
             bytes: self.bytes.load(Ordering::Relaxed),
         }
@@ -166,6 +195,7 @@ impl Counted {
             entries: self.entries.saturating_sub(earlier.entries),
             applies: self.applies.saturating_sub(earlier.applies),
             appends: self.appends.saturating_sub(earlier.appends),
+            futile: self.futile.saturating_sub(earlier.futile),
             refused: self.refused.saturating_sub(earlier.refused),
             bytes: self.bytes.saturating_sub(earlier.bytes),
         }
@@ -196,6 +226,7 @@ impl Counted {
             entry_cores: self.entries as f64 * cost::ENTRY * cores_per_unit,
             write_cores: writes * with_bytes * cores_per_unit,
             read_cores: reads * with_bytes * cores_per_unit,
+            futile_writes: self.futile as f64 / seconds,
         }
     }
 

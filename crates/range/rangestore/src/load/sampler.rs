@@ -3,6 +3,7 @@
 use isotherm_types::Key;
 use isotherm_types::load::KeySample;
 use parking_lot::Mutex;
+use std::cell::LazyCell;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -33,25 +34,41 @@ impl Default for Sampler {
 impl Sampler {
     /// Samples `keys`, each of which was read or written at a cost of `weight`.
     pub fn offer<'a>(&self, keys: impl Iterator<Item = &'a Key>, weight: f64) {
-        self.take(keys, weight, false);
+        self.take(keys, |key| KeySample { key, weight, ..KeySample::default() });
     }
 
     /// Samples rows of a scan, each of which stands for a cost of `weight`.
     pub fn offer_scanned<'a>(&self, keys: impl Iterator<Item = &'a Key>, weight: f64) {
-        self.take(keys, weight, true);
+        self.take(keys, |key| KeySample { key, weight, is_scanned: true, transaction: None });
     }
 
-    fn take<'a>(&self, keys: impl Iterator<Item = &'a Key>, weight: f64, is_scanned: bool) {
+    /// Samples the `keys` that one transaction has in this range, each at a cost of `weight`.
+    pub fn offer_transaction<'a>(&self, keys: impl Iterator<Item = &'a Key> + Clone, weight: f64) {
+        // Lazy, because most transactions of a hot range have no sampled key.
+        let transaction = LazyCell::new(|| {
+            let (lowest, highest) = (keys.clone().min()?, keys.clone().max()?);
+            (lowest < highest)
+                .then(|| (Key::copy_from_slice(lowest), Key::copy_from_slice(highest)))
+        });
+        self.take(keys.clone(), |key| KeySample {
+            key,
+            weight,
+            is_scanned: false,
+            transaction: (*transaction).clone(),
+        });
+    }
+
+    fn take<'a>(&self, keys: impl Iterator<Item = &'a Key>, describe: impl Fn(Key) -> KeySample) {
         let probability = self.probability.load(Ordering::Relaxed);
         for key in keys {
             if probability == u32::MAX || fastrand::u32(..) < probability {
+                // Copied, because a slice would keep the whole message of the request in memory.
+                let sampled = describe(Key::copy_from_slice(key));
                 let mut taken = self.taken.lock();
                 if taken.len() == KEPT_MAX {
                     taken.pop_front();
                 }
-                // Copied, because a slice would keep the whole message of the request in memory.
-                let key = Key::copy_from_slice(key);
-                taken.push_back((Instant::now(), KeySample { key, weight, is_scanned }));
+                taken.push_back((Instant::now(), sampled));
             }
         }
     }
@@ -72,7 +89,7 @@ impl Sampler {
         }
     }
 
-    /// The keys that have not expired.
+    /// The keys that have not expired, the oldest first.
     pub fn sample(&self) -> Vec<KeySample> {
         let taken = self.taken.lock();
         let recent = taken.iter().filter(|(at, _)| at.elapsed() < AGE_MAX);
@@ -90,6 +107,19 @@ mod tests {
         sampler.offer([&request.slice(..8)].into_iter(), 1.0);
         assert_eq!(sampler.sample()[0].key, request[..8]);
         assert!(request.is_unique(), "the key keeps the request in memory");
+    }
+
+    #[test]
+    fn sampled_key_of_a_transaction_has_its_lowest_and_highest_key() {
+        let (request, sampler) = (bytes::Bytes::from(b"mzak".to_vec()), Sampler::default());
+        let keys = |at: &[usize]| Vec::from_iter(at.iter().map(|&at| request.slice(at..=at)));
+        sampler.offer_transaction(keys(&[0, 1, 2]).iter(), 1.0);
+        sampler.offer_transaction(keys(&[3, 3]).iter(), 1.0);
+        sampler.offer(keys(&[1, 2]).iter(), 1.0);
+        let found: Vec<_> = sampler.sample().into_iter().map(|taken| taken.transaction).collect();
+        assert_eq!(found[..3], vec![Some((Key::from("a"), Key::from("z"))); 3]);
+        assert_eq!(found[3..], [None, None, None, None]);
+        assert!(request.is_unique(), "the keys keep the request in memory");
     }
 
     #[test]

@@ -79,6 +79,7 @@ impl Proposer {
         let in_flight = self.replica.proposals.in_flight.begin(writes.len());
         let (mut keys, written) = keys_of(&writes);
         self.replica.load.note_proposed(keys.iter().copied());
+        writes.iter().for_each(|write| self.replica.load.sample_write(write));
         keys.truncate(written);
         let known = writes.iter().map(known_timestamp).max();
         let mut context = match self.prepare(keys.iter().map(|key| &key[..]), known).await {
@@ -353,6 +354,9 @@ fn send_results(
         Ok(_) => return refuse_all(&RangeError::Indeterminate, waiters),
         Err(error) => return refuse_all(&error, waiters),
     };
+    for (reply, write) in replies.iter().zip(&writes) {
+        replica.load.note_futile(write, matches!(reply, WriteReply::Blocked(_) | WriteReply::Busy));
+    }
     let mut replies = replies.into_iter().zip(writes);
     let failed = |error| Progress::Done(Err(error));
     for waiter in waiters {
