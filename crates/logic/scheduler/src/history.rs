@@ -1,12 +1,16 @@
 //! History of one range: its expected load, since when it is hot or cold, and which nodes it left.
 
 use crate::column_use::ColumnUse;
+use crate::moving_end::MovingEnd;
 use crate::{ClusterView, RangeView, Settings};
 use isotherm_types::{Backoff, NodeId};
 use std::time::Duration;
 
 /// Time constant with which the expected load of a range follows its one-second average.
 const SMOOTHING_MS: f64 = 3000.0;
+/// For how long a growing end counts as moving after its sample has shown that. A sample covers about two seconds, in which
+/// ids with a coarse time may not move.
+const MOVING_MS: u64 = 10_000;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RangeHistory {
@@ -35,8 +39,10 @@ pub(crate) struct RangeHistory {
     pub leader_since_ms: Option<u64>,
     /// When it was last split, or created by a split, for whatever reason.
     pub split_ms: Option<u64>,
-    /// Whether it is the growing end that was split off because of appends.
+    /// Whether it is the growing end that was split off because its load moves.
     pub is_growing: bool,
+    /// When the sample of that end last showed the movement.
+    pub moved_ms: Option<u64>,
     /// Nodes that its leader or a replica left for balance, and when.
     pub left: Vec<(NodeId, u64)>,
     /// Last failed action: when, why, and how many failed in a row.
@@ -57,6 +63,11 @@ impl RangeHistory {
     /// Whether the range is in the cooldown after a change.
     pub fn is_cooling_down(&self, now_ms: u64) -> bool {
         now_ms < self.cooldown_until_ms
+    }
+
+    /// Whether it is a growing end whose load has moved lately.
+    pub fn is_moving(&self, now_ms: u64) -> bool {
+        self.is_growing && self.moved_ms.is_some_and(|at| now_ms.saturating_sub(at) < MOVING_MS)
     }
 
     /// Whether its leader changed less than `cooldown_ms` ago. Such a leader is not transferred again.
@@ -121,6 +132,9 @@ impl RangeHistory {
         let is_cold = load.fast.cores.max(load.slow.cores) < settings.cold_cores;
         self.cold_since_ms = if is_cold { self.cold_since_ms.or(Some(now)) } else { None };
         let is_hot = load.fast.cores > 0.0 && load.fast.cores > threshold(range, view, settings);
+        if self.is_growing && MovingEnd::of(range).is_some() {
+            self.moved_ms = Some(now);
+        }
         self.hot_since_ms = if is_hot { self.hot_since_ms.or(Some(now)) } else { None };
     }
 }

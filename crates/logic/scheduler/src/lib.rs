@@ -14,6 +14,7 @@ mod explain;
 mod format;
 mod history;
 mod memory;
+mod moving_end;
 mod node_state;
 mod price;
 mod round;

@@ -20,7 +20,7 @@ pub(crate) struct Piece {
     pub start: Key,
     /// Expected share of the load, from the sample.
     pub share: f64,
-    /// Whether it is the growing end, split off so that the rest gets no appends.
+    /// Whether it is the growing end, split off so that the rest is relieved of the load that moves.
     pub is_growing: bool,
 }
 

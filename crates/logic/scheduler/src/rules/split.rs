@@ -15,13 +15,14 @@
 //! `hot_pieces_per_node` (at most four thresholds): smaller pieces do not balance nodes any better. So at
 //! any time at most that many ranges per node can be split, and load creates a bounded number of ranges.
 //!
-//! *Appends* load the end of a range wherever it is split: the growing end is split off once, which
+//! *Keys that rise or fall with time* load one end wherever a range is split: that growing end is split off once, which
 //! relieves the rest, and is then left alone. *One hot key* gets its own range, which is then left alone. Its reads
 //! need no scheduler: the leader marks the key, and clients share them through all nodes.
 
 use crate::cost_model::{CostModel, Placed};
 use crate::format::{Bytes, Gain, KeyText, Percent, Seconds};
 use crate::memory::{Piece, threshold};
+use crate::moving_end::MovingEnd;
 use crate::round::{SchedulingRound, describe_move};
 use crate::rules::split_keys::{self, Cut};
 use crate::rules::{split_targets, trial};
@@ -186,9 +187,7 @@ fn plan_for_load(
     if let Some(why) = why_not_now(round, i, mean, &summary) {
         return Err(Some(why));
     }
-    let appends = if fast.writes > 0.0 { fast.appends / fast.writes } else { 0.0 };
-    if appends > 0.5 && fast.writes * WRITE_IN_READS > fast.reads {
-        let plan = growing_end(round, i, &summary, appends)?;
+    if let Some(plan) = growing_end(round, i, &summary)? {
         let Some(model) = model else {
             return threshold_trial(round, i, &summary, plan).map_err(Some);
         };
@@ -379,30 +378,42 @@ fn plan(start: &Key, keys: Vec<Key>, shares: &[f64], why: String) -> Plan {
     Plan { keys, pieces, is_for_load: true, trial: None, why }
 }
 
+/// The split that cuts off the growing end of range `i`; `None` if its load does not move. The error explains why the
+/// end is not cut off.
 fn growing_end(
     round: &SchedulingRound<'_>,
     i: usize,
     summary: &str,
-    appends: f64,
-) -> Result<Plan, Option<String>> {
-    let range = round.range(i);
-    let what = format!("{summary}, {} of its writes are appends", Percent(appends));
-    if round.history(i).is_some_and(|history| history.is_growing) {
-        return Err(Some(format!(
-            "{what}: the growing end is its own range already, and wherever it is cut the load goes \
-             on at its end"
-        )));
+) -> Result<Option<Plan>, String> {
+    const STAYS: &str = "the growing end is its own range already, and wherever it is cut the load goes on at its end";
+    let (range, history) = (round.range(i), round.history(i));
+    let (span, fast) = (&range.descriptor.span, range.load.fast);
+    let appends = if fast.writes > 0.0 { fast.appends / fast.writes } else { 0.0 };
+    let (what, end) = if appends > 0.5 && fast.writes * WRITE_IN_READS > fast.reads {
+        let end = |front| MovingEnd { front, is_rising: true, share: appends };
+        let what = format!("{summary}, {} of its writes are appends", Percent(appends));
+        (what, split_keys::highest(span, &range.load.sample).map(end))
+    } else if let Some(end) = MovingEnd::of(range) {
+        let (share, how) = (Percent(end.share), if end.is_rising { "rise" } else { "fall" });
+        (format!("{summary}, {share} of its load is on keys that {how} with time"), Some(end))
+    } else if history.is_some_and(|history| history.is_moving(round.view.now_ms)) {
+        return Err(format!("{summary}, and its keys have moved with time lately: {STAYS}"));
+    } else {
+        return Ok(None);
+    };
+    if history.is_some_and(|history| history.is_growing) {
+        return Err(format!("{what}: {STAYS}"));
     }
-    let span = &range.descriptor.span;
-    match split_keys::highest(span, &range.load.sample) {
-        Some(key) => {
-            let why = format!("{what}: the growing end, above {}, gets its own range", show(&key));
-            let mut plan = plan(span.start(), vec![key], &[1.0 - appends, appends], why);
-            plan.pieces[1].is_growing = true;
-            Ok(plan)
-        }
-        None => Err(Some(format!("{what}, but no key was sampled yet to cut the growing end off"))),
-    }
+    let Some(MovingEnd { front, is_rising, share }) = end.filter(|end| end.front != *span.start())
+    else {
+        return Err(format!("{what}, but no key was sampled yet to cut the growing end off"));
+    };
+    let (side, shares) =
+        if is_rising { ("above", [1.0 - share, share]) } else { ("below", [share, 1.0 - share]) };
+    let why = format!("{what}: the growing end, {side} {}, gets its own range", show(&front));
+    let mut plan = plan(span.start(), vec![front], &shares, why);
+    plan.pieces[usize::from(is_rising)].is_growing = true;
+    Ok(Some(plan))
 }
 
 fn plan_for_size(round: &SchedulingRound<'_>, i: usize) -> Result<Plan, String> {
@@ -431,7 +442,9 @@ fn plan_for_size(round: &SchedulingRound<'_>, i: usize) -> Result<Plan, String> 
     };
     let why = format!("{summary}; {how} {}", show(&key));
     let mut plan = plan(span.start(), vec![key], &[0.5, 0.5], why);
-    plan.pieces[1].is_growing = history.is_some_and(|history| history.is_growing);
+    // Either half can have the growing end. The mark has no effect on a range whose load does not move.
+    let is_growing = history.is_some_and(|history| history.is_growing);
+    plan.pieces.iter_mut().for_each(|piece| piece.is_growing = is_growing);
     plan.is_for_load = false;
     Ok(plan)
 }

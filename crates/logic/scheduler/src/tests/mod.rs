@@ -7,6 +7,7 @@ mod gains;
 mod health;
 mod memory;
 mod merges;
+mod moving_ends;
 mod replica_count;
 mod runs;
 mod splits;
