@@ -123,6 +123,7 @@ impl Heartbeat {
                 Some(Ok((wanted, changes))) => {
                     interval = if measured.is_hot { wanted.min(HOT_INTERVAL) } else { wanted };
                     loads.acknowledge(measured, Instant::now());
+                    loads.note_sizes(&changes.sizes);
                     if !self.state.connected.swap(true, Ordering::AcqRel) {
                         tracing::info!("connected to the meta service");
                     }

@@ -1,7 +1,8 @@
 //! Load of the node and of its ranges for heartbeats: only ranges whose load changed or that have hot keys, and
-//! sampled keys only of warm ranges.
+//! sampled keys only of warm ranges. A large range is also reported without any load, for its middle key.
 
 use crate::message_budget::MessageBudget;
+use crate::reports::ReportedSize;
 use isotherm_proto::internal as pb;
 use isotherm_rangestore::{LoadMeter, RangeLoadRates, Store};
 use isotherm_telemetry::{CpuMeter, PoolMeter, cpu_capacity};
@@ -9,7 +10,7 @@ use isotherm_types::limits::{LOADS_BYTES_MAX, SAMPLE_BYTES_MAX};
 use isotherm_types::load::{CpuPool, KeySample, RangeLoad};
 use isotherm_types::{NodeId, RangeId};
 use prost::Message;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -61,11 +62,23 @@ pub struct Loads {
     meter: LoadMeter,
     capacity: (Instant, f64),
     reported: HashMap<RangeId, Reported>,
-    middles: HashMap<RangeId, (Instant, bytes::Bytes)>,
+    middles: HashMap<RangeId, Middle>,
+    /// The large ranges whose middle key has not been reported since their size was, each with the term of this leader.
+    awaits_middle: BTreeMap<RangeId, u64>,
     /// CPU of the process in cores, averaged over about a second.
     cores: f64,
     last: Instant,
     pruned: Instant,
+}
+
+/// The last lookup of the middle key of a range.
+#[derive(Debug)]
+struct Middle {
+    at: Instant,
+    /// Version of the range's descriptor at that time.
+    version: u64,
+    /// Empty if there was none.
+    key: bytes::Bytes,
 }
 
 /// The last acknowledged report of a range.
@@ -101,6 +114,7 @@ impl Default for Loads {
             capacity: (now, cpu_capacity()),
             reported: HashMap::new(),
             middles: HashMap::new(),
+            awaits_middle: BTreeMap::new(),
             cores: 0.0,
             last: now,
             pruned: now,
@@ -132,7 +146,9 @@ impl Loads {
         let hot = HOT_CORES * capacity_cores.min(1.0);
         self.meter.capacity_cores = capacity_cores;
         let loads = self.meter.measure(store, cores);
-        let idle = self.idle_ranges(&loads, Instant::now());
+        let mut idle = self.idle_ranges(&loads, Instant::now());
+        let middles_until = Instant::now() + MIDDLES_TIMEOUT;
+        let mut with_middle = self.awaited_middles(store, middles_until).await;
         let [machine, quota] = self.pools.measure();
         let mut measured =
             Measured { cores: self.cores, capacity_cores, machine, quota, ..Measured::default() };
@@ -146,7 +162,7 @@ impl Loads {
             }
             measured.is_hot |= load.fast.cores > hot;
             let is_warm = load.fast.cores.max(load.slow.cores) > hot * WARM;
-            if is_warm || self.has_changed(&load) {
+            if with_middle.remove(&load.range).is_some() || is_warm || self.has_changed(&load) {
                 due.push((
                     self.reported.get(&load.range).and_then(|known| known.at),
                     load,
@@ -156,7 +172,11 @@ impl Loads {
         }
         // Ranges that were never reported first, then those with the oldest report.
         due.sort_by_key(|(at, load, _)| (*at, load.range));
-        let middles_until = Instant::now() + MIDDLES_TIMEOUT;
+        for load in &idle {
+            with_middle.remove(&load.range);
+        }
+        let unused = |(range, term)| RangeLoadRates { range, term, ..RangeLoadRates::default() };
+        idle.extend(with_middle.into_iter().map(unused));
         let mut fitting = Fitting::default();
         for (_, load, is_warm) in due {
             let middle = self.middle(store, load.range, middles_until).await;
@@ -166,7 +186,7 @@ impl Loads {
         }
         for load in idle {
             // A lookup can fail, and no later report would bring the key back.
-            let middle = self.middles.get(&load.range).map(|(_, key)| key.clone());
+            let middle = self.middles.get(&load.range).map(|known| known.key.clone());
             if !fitting.take(report(store, &load, false, middle.unwrap_or_default())) {
                 break;
             }
@@ -179,6 +199,37 @@ impl Loads {
             self.middles.retain(|range, _| is_here(range));
         }
         measured
+    }
+
+    /// Notes the sizes in an acknowledged heartbeat. A size is reported after every change of the rows, the span or the
+    /// leader of a range, and to every new meta leader. These are also the times at which a middle key can be missing.
+    pub fn note_sizes(&mut self, sizes: &[ReportedSize]) {
+        for size in sizes {
+            if self.middles.get(&size.range).is_some_and(|known| known.version != size.version) {
+                self.middles.remove(&size.range);
+            }
+            if size.bytes > LARGE_BYTES {
+                self.awaits_middle.insert(size.range, size.term);
+            } else {
+                self.awaits_middle.remove(&size.range);
+            }
+        }
+    }
+
+    /// The part of `awaits_middle` whose key is known by `until`. A range whose rows are still in memory has none yet.
+    async fn awaited_middles(
+        &mut self,
+        store: &Arc<Store>,
+        until: Instant,
+    ) -> BTreeMap<RangeId, u64> {
+        self.awaits_middle.retain(|range, _| store.replica(*range).is_some());
+        let mut found = BTreeMap::new();
+        for (range, term) in self.awaits_middle.clone() {
+            if !self.middle(store, range, until).await.is_empty() {
+                found.insert(range, term);
+            }
+        }
+        found
     }
 
     /// An empty load for each range that has become idle. The meta service keeps a load until it is replaced.
@@ -217,6 +268,9 @@ impl Loads {
     pub fn acknowledge(&mut self, measured: Measured, now: Instant) {
         for load in measured.loads {
             let range = RangeId(load.range_id);
+            if !load.middle.is_empty() {
+                self.awaits_middle.remove(&range);
+            }
             if self.reported.get(&range).is_some_and(|known| known.is_idle(now)) {
                 self.reported.remove(&range);
                 continue;
@@ -240,16 +294,19 @@ impl Loads {
     /// A key that splits a large range into halves; the result of the last lookup if this one takes too long.
     async fn middle(&mut self, store: &Arc<Store>, range: RangeId, until: Instant) -> bytes::Bytes {
         let known = self.middles.get(&range);
-        let last = known.map(|(_, known)| known.clone()).unwrap_or_default();
-        if known.is_some_and(|(at, _)| at.elapsed() < MIDDLE_EVERY) || Instant::now() >= until {
+        let last = known.map(|known| known.key.clone()).unwrap_or_default();
+        if known.is_some_and(|known| known.at.elapsed() < MIDDLE_EVERY) || Instant::now() >= until {
             return last;
         }
         let Some(replica) = store.replica(range) else { return bytes::Bytes::new() };
-        let span = replica.descriptor().span.clone();
+        let (span, version) = {
+            let descriptor = replica.descriptor();
+            (descriptor.span.clone(), descriptor.epoch.version)
+        };
         let looked_up = tokio::time::timeout_at(until.into(), store.middle(span, LARGE_BYTES));
         let Ok(middle) = looked_up.await else { return last };
         let middle = middle.unwrap_or_default();
-        self.middles.insert(range, (Instant::now(), middle.clone()));
+        self.middles.insert(range, Middle { at: Instant::now(), version, key: middle.clone() });
         middle
     }
 }
@@ -385,6 +442,28 @@ mod tests {
         loads.acknowledge(sent(&empty), later);
         assert_eq!(loads.idle_ranges(&[], later + IDLE_AFTER), []);
         assert!(loads.has_changed(&load(0.0)), "its next request is reported");
+    }
+
+    #[test]
+    fn large_range_awaits_its_middle_key_until_that_is_acknowledged() {
+        let (mut loads, range) = (Loads::default(), RangeId(7));
+        let size = |version, bytes| [ReportedSize { range, version, term: 3, bytes }];
+        let sent = |middle: &'static str| Measured {
+            loads: vec![pb::RangeLoad { range_id: 7, middle: middle.into(), ..Default::default() }],
+            ..Measured::default()
+        };
+        loads.note_sizes(&size(1, LARGE_BYTES + 1));
+        loads.acknowledge(sent(""), Instant::now());
+        assert_eq!(loads.awaits_middle.get(&range), Some(&3), "its rows were not flushed yet");
+        loads.middles.insert(range, Middle { at: Instant::now(), version: 1, key: "m".into() });
+        loads.acknowledge(sent("m"), Instant::now());
+        assert!(loads.awaits_middle.is_empty());
+
+        loads.note_sizes(&size(2, LARGE_BYTES + 1));
+        assert!(loads.awaits_middle.contains_key(&range), "a half can still be too large");
+        assert!(loads.middles.is_empty(), "the old middle is its end now");
+        loads.note_sizes(&size(2, 0));
+        assert!(loads.awaits_middle.is_empty(), "another node leads it");
     }
 
     #[test]

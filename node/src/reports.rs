@@ -78,6 +78,19 @@ pub struct ReportedChanges {
     ranges: Vec<(RangeId, Known)>,
     /// Reported ranges that have no replica here any more.
     pub gone: Vec<RangeId>,
+    /// The size of each reported range.
+    pub sizes: Vec<ReportedSize>,
+}
+
+/// The size that a report gave for a range.
+#[derive(Debug, Clone, Copy)]
+pub struct ReportedSize {
+    pub range: RangeId,
+    /// Version of its descriptor.
+    pub version: u64,
+    pub term: u64,
+    /// 0 unless this node leads the range.
+    pub bytes: u64,
 }
 
 impl ReportedChanges {
@@ -204,13 +217,21 @@ impl Reports {
             ranges.push((range, Known { reported: now, status_version, sized, may_shrink: false }));
             spans.push(status.is_leader.then(|| status.descriptor.span.clone()));
         }
+        let mut reported_sizes = Vec::new();
         for ((report, position), size) in
             reports.iter_mut().zip(positions).zip(sizes(store, spans).await)
         {
             (report.size_bytes, report.history_bytes) = size;
-            ranges[position].1.may_shrink = report.history_bytes >= SHRINKING_BYTES_MIN;
+            let (range, known) = &mut ranges[position];
+            known.may_shrink = report.history_bytes >= SHRINKING_BYTES_MIN;
+            reported_sizes.push(ReportedSize {
+                range: *range,
+                version: known.reported.epoch.version,
+                term: report.term,
+                bytes: report.size_bytes,
+            });
         }
-        let changes = ReportedChanges { ranges, gone: self.gone(store) };
+        let changes = ReportedChanges { ranges, gone: self.gone(store), sizes: reported_sizes };
         Collected { replicas, leaders, reports, has_more, changes }
     }
 
