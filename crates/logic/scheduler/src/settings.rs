@@ -35,7 +35,8 @@ pub struct Settings {
     pub merge_after_ms: u64,
     /// Neighbours that together reach this size are not merged.
     pub merge_bytes: u64,
-    /// Merges of cold ranges leave at least this many ranges: as many as the cluster started with.
+    /// Merges of cold ranges leave at least this many ranges: as many as the cluster started with. Only initial
+    /// ranges that nobody asked for and that are empty merge regardless.
     pub ranges_min: usize,
     /// A node that has been down for this long is dead: its replicas are rebuilt on other nodes.
     pub dead_after_ms: u64,

@@ -3,10 +3,16 @@
 //! A range is cold if both load averages were below the limit for `merge_after_ms`. A split restarts that
 //! time, so merges do not undo splits. The replicas must be on the same nodes first: those of the smaller
 //! range move to the nodes of the larger one.
+//!
+//! A new cluster cannot know its keys, so most of its default boundaries enclose no rows. A cold range without rows gives up
+//! such a boundary, however few ranges are left and however large or busy its neighbour is.
 
 use crate::format::{Bytes, Seconds};
 use crate::round::{NO_NODE, SchedulingRound};
-use crate::{Action, Liveness, Rule};
+use crate::{Action, Liveness, RangeView, Rule};
+
+/// A smaller range counts as empty. Sizes are estimates, which can include a block of a neighbour.
+const EMPTY_BYTES: u64 = 256 << 10;
 
 /// Merges cold neighbours, up to the limits.
 pub(crate) fn run(round: &mut SchedulingRound<'_>) {
@@ -19,14 +25,14 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
     while i + 1 < round.view.ranges.len() {
         let (left, right) = (i, i + 1);
         i += 1;
-        if !is_cold(round, left) || !is_cold(round, right) {
-            continue;
-        }
+        let empty = unused_initial(round, left, right);
         let together = round.range(left).size_bytes.saturating_add(round.range(right).size_bytes);
-        if together >= round.settings.merge_bytes {
+        let is_cold_pair =
+            is_cold(round, left) && is_cold(round, right) && together < round.settings.merge_bytes;
+        if !is_cold_pair && empty.is_none() {
             continue;
         }
-        if spare == 0 {
+        if spare == 0 && empty.is_none() {
             decline(round, left, |round| {
                 let ranges = round.view.ranges.len();
                 format!(
@@ -36,8 +42,12 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
             });
             continue;
         }
+        let state = empty.map_or_else(
+            || "cold like its neighbour".to_owned(),
+            |empty| format!("{} is an empty one of the initial ranges", round.id(empty)),
+        );
         if let Some(why) = obstacle(round, left).or_else(|| obstacle(round, right)) {
-            decline(round, left, |_| why);
+            decline(round, left, |_| format!("{state}, but {why}"));
             continue;
         }
         let was_aligning = round.is_aligning(left) || round.is_aligning(right);
@@ -45,13 +55,16 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
         let has_place = aligning_places > 0 && (was_aligning || places > 0);
         if !has_place {
             decline(round, left, |_| {
-                format!(
-                    "cold like its neighbour, but {most} merges are under way, as many as may be"
-                )
+                format!("{state}, but {most} merges are under way, as many as may be")
             });
             continue;
         }
-        let summary = describe_cold(round, left, right);
+        let summary = match empty {
+            Some(_) => {
+                format!("{state}, and was cold for {}", Seconds(round.settings.merge_after_ms))
+            }
+            None => describe_cold(round, left, right),
+        };
         if merge(round, left, right, summary) {
             spare = spare.saturating_sub(1);
             aligning_places = aligning_places.saturating_sub(1);
@@ -59,6 +72,19 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
             i += 1;
         }
     }
+}
+
+/// The one of two neighbours that is empty and cold, if their boundary is one that the cluster got by default. Other
+/// boundaries stay, because they may isolate a hot key, or prepare an import.
+fn unused_initial(round: &SchedulingRound<'_>, left: usize, right: usize) -> Option<usize> {
+    // The initial ranges have the first ids, and a range keeps its first key for life.
+    let is_initial = round.id(right).get() <= round.settings.ranges_min as u64;
+    if !is_initial || !round.range(right).is_automatic {
+        return None;
+    }
+    // The size of a range without a leader is not known.
+    let is_empty = |range: &RangeView| range.leader.is_some() && range.size_bytes < EMPTY_BYTES;
+    [right, left].into_iter().find(|&i| is_empty(round.range(i)) && is_cold(round, i))
 }
 
 fn merges_under_way(round: &SchedulingRound<'_>) -> usize {
@@ -110,31 +136,23 @@ fn is_cold(round: &SchedulingRound<'_>, i: usize) -> bool {
 
 fn obstacle(round: &SchedulingRound<'_>, i: usize) -> Option<String> {
     if !round.is_free[i] {
-        return Some(format!(
-            "cold like its neighbour, but {} is not free: {}",
-            round.id(i),
-            round.why_not_free(i)
-        ));
+        return Some(format!("{} is not free: {}", round.id(i), round.why_not_free(i)));
     }
     let mut hosts = round.members(i).iter().filter_map(|n| round.node(*n));
     if let Some(slow) = hosts.find(|node| !node.view.is_prompt) {
-        return Some(format!(
-            "cold like its neighbour, but {} is slow: a merge waits for all",
-            slow.id()
-        ));
+        return Some(format!("{} is slow: a merge waits for all", slow.id()));
     }
     if !round.is_fully_live(i) {
         let (live, all) = (round.range(i).live.len(), round.range(i).descriptor.replicas.len());
         let id = round.id(i);
         return Some(format!(
-            "cold like its neighbour, but only {live} of {all} replicas of {id} are live: a merge \
-             waits for all"
+            "only {live} of {all} replicas of {id} are live: a merge waits for all"
         ));
     }
     let is_up = |n: &u32| round.node(*n).is_some_and(|s| s.view.liveness == Liveness::Up);
     let gone = round.members(i).iter().copied().find(|n| !is_up(n))?;
     Some(format!(
-        "cold like its neighbour, but a replica of {} is on {}, which is not up: a merge waits for all",
+        "a replica of {} is on {}, which is not up: a merge waits for all",
         round.id(i),
         round.node_id(gone)
     ))

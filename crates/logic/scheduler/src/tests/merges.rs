@@ -68,6 +68,44 @@ fn merges_leave_at_least_ranges_min_ranges() {
     );
 }
 
+/// A new cluster of eight ranges, in which only the seventh has rows and load.
+fn new_cluster(is_automatic: bool) -> World {
+    let mut world = World::new(3);
+    world.scheduler.set(Settings { ranges_min: 8, ..Settings::default() });
+    for start in ["", "+s", "7g", "C[", "OO", "[C", "g7", "s+"] {
+        let range = world.range(start, &[1, 2, 3]);
+        (range.size_bytes, range.is_automatic) = (4 << 10, is_automatic);
+    }
+    world.get(7).size_bytes = 200 << 20;
+    world.cores(7, 0.1);
+    world
+}
+
+#[test]
+fn empty_initial_ranges_merge_also_into_a_large_and_busy_neighbour() {
+    let mut world = new_cluster(true);
+    world.run(COLD);
+    assert_eq!(world.view.ranges.len(), 8);
+    world.run(5_000);
+    assert_eq!(world.view.ranges.len(), 1);
+}
+
+#[test]
+fn empty_ranges_stay_if_an_operator_or_a_split_has_made_them() {
+    let mut world = new_cluster(false);
+    world.run(2 * COLD);
+    assert_eq!(world.view.ranges.len(), 8);
+
+    // A hot key is isolated between two empty ranges.
+    let mut world = World::new(3);
+    for start in ["", "k", "k\0"] {
+        world.range(start, &[1, 2, 3]).size_bytes = 0;
+    }
+    world.cores(2, 0.9);
+    world.run(2 * COLD);
+    assert_eq!(world.view.ranges.len(), 3);
+}
+
 #[test]
 fn replicas_are_aligned_before_a_merge() {
     let mut world = two(&[1, 2, 3], &[2, 3, 4]);
