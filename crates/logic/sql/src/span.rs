@@ -77,7 +77,11 @@ impl Keys {
         }
         let mut search = KeySearch { graph, namespace, table, known: HashMap::new() };
         conditions.retain(|condition| {
+            if graph.steps.check().is_err() {
+                return true;
+            }
             if let Some(keys) = search.possible(condition.id, AND_LEVELS_MAX) {
+                graph.steps.take(parts.count());
                 parts = parts.intersect(&keys);
             }
             !accepted(graph, condition.id, namespace, table).is_some_and(|(_, is_exact)| is_exact)
@@ -111,7 +115,10 @@ impl KeySearch<'_> {
         if !self.known.contains_key(&(condition, levels)) {
             let each = parts.iter().map(|id| self.possible(*id, levels));
             let keys = if *op == Op::And {
-                each.flatten().reduce(|a, b| a.intersect(&b))
+                each.flatten().reduce(|a, b| {
+                    graph.steps.take(a.count());
+                    a.intersect(&b)
+                })
             } else {
                 let each: Option<Vec<SpanSet>> = each.collect();
                 each.map(|each| SpanSet::of(each.into_iter().flat_map(SpanSet::into_spans)))

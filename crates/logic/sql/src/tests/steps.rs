@@ -57,3 +57,18 @@ fn longest_array_is_planned_but_not_for_every_pair_of_many_tables_and_conditions
     let error = PgError::from(outcome(60).expect_err("too much work"));
     assert_eq!(error.state, SqlState::STATEMENT_TOO_COMPLEX, "{error}");
 }
+
+#[test]
+fn copies_of_spans_count_as_steps() {
+    let keys = String::from_iter((0..200).map(|n| format!(", 't/{n}'")));
+    let bounds = String::from_iter((0..100).map(|n| format!(" AND _key > 'a{n}'")));
+    for alternative in ["", " OR _key = 't/b'"] {
+        let steps = |keys: &str, bounds: &str| {
+            let sql = format!("SELECT 1 FROM t WHERE _key IN ('t/a'{keys}){bounds}{alternative}");
+            planned(&sql, &Context::default()).0
+        };
+        // Each bound is intersected with all keys.
+        let (both, apart) = (steps(&keys, &bounds), steps(&keys, "") + steps("", &bounds));
+        assert!(both >= apart + 100 * STEPS_PER_CHECKPOINT, "{both} and {apart}");
+    }
+}
