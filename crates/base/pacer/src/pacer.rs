@@ -6,7 +6,7 @@ use crate::fair_queue::{Path, level_of};
 use crate::places::Places;
 use crate::pool::{Pool, StuckJob};
 use crate::signals::Load;
-use crate::turn::Job;
+use crate::turn::{Job, run_unpaced};
 use isotherm_task::{blocking, is_simulated};
 use isotherm_types::metrics as names;
 use parking_lot::Mutex;
@@ -239,7 +239,11 @@ pub async fn run<T: Send + 'static>(
     let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
     match Account::current() {
         Some(account) => account.run(work).await,
-        None => blocking(work).await.map_err(|_| Failed),
+        None => {
+            let waiting = Arc::new(());
+            let caller = Arc::downgrade(&waiting);
+            blocking(move || run_unpaced(caller, work)).await.map_err(|_| Failed)
+        }
     }
 }
 

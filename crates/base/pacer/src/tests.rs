@@ -115,3 +115,19 @@ async fn oldest_job_without_a_checkpoint_is_named_until_it_ends() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }
+
+#[tokio::test]
+async fn job_without_an_account_notices_that_its_caller_is_gone() {
+    let ((note, mut noted), (release, gate)) = (unbounded_channel(), channel::<()>());
+    let mut job = crate::run(move || {
+        note.send(is_abandoned()).unwrap();
+        gate.recv().ok();
+        note.send(is_abandoned()).unwrap();
+    })
+    .boxed();
+    assert!(job.as_mut().now_or_never().is_none());
+    assert_eq!(noted.recv().await, Some(false));
+    drop(job);
+    drop(release);
+    assert_eq!(noted.recv().await, Some(true));
+}

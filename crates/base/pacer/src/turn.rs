@@ -1,14 +1,14 @@
-//! The job that runs on this thread. On other threads than those of the pacer, these functions do nothing.
+//! The job that runs on this thread. On other threads than those of the pacer, only [`is_abandoned`] has an effect.
 
 use crate::cpu_time::thread_time;
 use crate::fair_queue::{Path, level_of};
 use crate::pool::{Grant, Pool, Usage};
 use parking_lot::Mutex;
 use std::cell::RefCell;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 /// A thread offers its core so often. That takes the place of a low priority, which it could not raise again for its floor.
@@ -20,6 +20,8 @@ const GRACE: Duration = Duration::from_millis(4);
 
 thread_local! {
     static RUNNING: RefCell<Option<Running>> = const { RefCell::new(None) };
+    /// Lives while the caller of work without an account waits.
+    static UNPACED_CALLER: RefCell<Option<Weak<()>>> = const { RefCell::new(None) };
 }
 
 pub struct Job {
@@ -102,6 +104,15 @@ impl Running {
     }
 }
 
+/// Runs `work` without turns. It counts as abandoned once the `caller` is gone.
+pub fn run_unpaced<T>(caller: Weak<()>, work: impl FnOnce() -> T) -> T {
+    UNPACED_CALLER.set(Some(caller));
+    // The thread goes on with other work, also after a panic.
+    let result = catch_unwind(AssertUnwindSafe(work));
+    UNPACED_CALLER.set(None);
+    result.unwrap_or_else(|panic| resume_unwind(panic))
+}
+
 fn with_running<T: Default>(ask: impl FnOnce(&mut Running) -> T) -> T {
     RUNNING.with_borrow_mut(|running| running.as_mut().map(ask).unwrap_or_default())
 }
@@ -114,6 +125,8 @@ pub fn checkpoint() {
 /// Whether the caller has stopped waiting. The job is not paced any more then, and must end soon.
 pub fn is_abandoned() -> bool {
     with_running(|running| running.job.is_abandoned.load(Relaxed))
+        || UNPACED_CALLER
+            .with_borrow(|caller| caller.as_ref().is_some_and(|own| own.strong_count() == 0))
 }
 
 /// Whether work that can be continued by another job should end this one, as of the last [`checkpoint`].

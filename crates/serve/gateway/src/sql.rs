@@ -137,7 +137,7 @@ pub async fn authorize_statement(
     let all = settings.iter().flatten().map(|own| (&own.name, &own.value));
     let tables = Arc::new(Tables::of_settings(all));
     let digest = settings.is_some().then(|| tables.digest());
-    let context = Context { at, tables, ..Context::default() };
+    let context = Context { at, tables, checkpoint: PACER_CHECKPOINT, ..Context::default() };
     let mut statement = off_thread(move || Statement::parse(&sql, context)).await?;
     check_visible(&statement, sender)?;
     match statement.table_search() {
