@@ -2,16 +2,23 @@
 
 use super::error::ChangeMembersError;
 use super::instance::Instance;
-use super::status::InstanceStatus;
 use crate::types::{CommittedLeaderId, EntryPayload, Host, LogId, Membership, TypeConfig};
 use futures::future::BoxFuture;
-use isotherm_types::fault;
+use isotherm_types::{ReplicaId, fault};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{InitializeError, RaftError};
 use openraft::raft::Precondition;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
+
+/// How the voters of a new membership confirm that they can store entries.
+pub struct Confirmation {
+    /// The time that they have for it.
+    pub patience: Duration,
+    /// Followers that do not count, because their disks are full. Those take a blank entry, but no membership.
+    pub unable: BTreeSet<u64>,
+}
 
 impl Instance {
     /// Sets the first members of the group, all of which vote.
@@ -23,14 +30,14 @@ impl Instance {
     }
 
     /// Proposes the membership `next` and waits until it is applied here. It enters the log only if this
-    /// replica leads under `leadership`, and if `last` is still the id of the last membership entry. New voters also need a
-    /// quorum that answers within `patience`.
+    /// replica leads under `leadership`, and if `last` is still the id of the last membership entry. A new set of voters also
+    /// needs its `confirmation`.
     pub fn change_members(
         &self,
         next: Membership,
         last: Option<LogId>,
         leadership: CommittedLeaderId,
-        patience: Duration,
+        confirmation: Confirmation,
     ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
         Box::pin(async move {
             let unchanged: [Precondition<TypeConfig>; 2] = [
@@ -39,7 +46,7 @@ impl Instance {
             ];
             self.hurry_followers();
             if self.changes_quorum(&next) && !fault!(TrustOldAnswers) {
-                self.confirm_quorum(&next, leadership.node_id, patience).await?;
+                self.confirm_quorum(&next, leadership.node_id, &confirmation).await?;
             }
             self.raft.append_membership(next, EntryPayload::Blank, unchanged).await?;
             Ok(())
@@ -53,54 +60,46 @@ impl Instance {
         next.get_joint_config().iter().any(|voters| !current.contains(voters))
     }
 
-    /// Waits until a majority of each set of voters in `next` has answered a request that was sent after this call, and has
-    /// the entries that are applied here now (ADR 0068).
+    /// Appends a blank entry, and waits until every new voter and a majority of each set in `next` have stored it, or any
+    /// other entry that is appended after this call (ADR 0068).
     ///
     /// A membership counts as soon as it is in the log, and only its own quorum can revoke it. So a voter that has failed a
-    /// moment ago would stop a group that could go on without the change.
+    /// moment ago would stop a group that could go on without the change. A heartbeat would not do: a follower also answers
+    /// that while its disk hangs, or while it waits for a snapshot.
     async fn confirm_quorum(
         &self,
         next: &Membership,
         leader: u64,
-        patience: Duration,
+        confirmation: &Confirmation,
     ) -> Result<(), ChangeMembersError> {
-        let decided = Instant::now();
-        let applied = self.status().last_applied_index();
+        let (deadline, before) = (Instant::now() + confirmation.patience, self.log.last_index());
+        let voting: BTreeSet<u64> = self.status().membership().voter_ids().collect();
+        let has_confirmed = |id: u64| {
+            let has_stored = self.matched_index(ReplicaId(id)) > before;
+            id == leader || (has_stored && !confirmation.unable.contains(&id))
+        };
         let mut metrics = self.metrics.clone();
-        self.send_heartbeat().await;
-        loop {
-            drop(metrics.borrow_and_update());
-            let mut confirmed = confirmed_followers(&self.status(), decided, applied);
-            confirmed.insert(leader);
-            let lacks_quorum = |voters: &&BTreeSet<u64>| {
-                voters.intersection(&confirmed).count() <= voters.len() / 2
-            };
-            let Some(voters) = next.get_joint_config().iter().find(lacks_quorum) else {
-                return Ok(());
-            };
-            self.check_leadership()?;
-            let changed = tokio::time::timeout_at(decided + patience, metrics.changed()).await;
-            if !matches!(changed, Ok(Ok(()))) || decided.elapsed() >= patience {
-                let absent = Vec::from_iter(voters.difference(&confirmed));
-                return Err(ChangeMembersError::Refused(format!(
-                    "the new quorum needs some of the voters {absent:?}, which do not answer or are behind"
-                )));
+        let wait = async {
+            loop {
+                drop(metrics.borrow_and_update());
+                let absent = BTreeSet::from_iter(next.voter_ids().filter(|id| !has_confirmed(*id)));
+                let has_quorum =
+                    |set: &BTreeSet<u64>| set.difference(&absent).count() > set.len() / 2;
+                if absent.is_subset(&voting) && next.get_joint_config().iter().all(has_quorum) {
+                    return Ok(());
+                }
+                let changed = tokio::time::timeout_at(deadline, metrics.changed()).await;
+                if !matches!(changed, Ok(Ok(()))) || Instant::now() >= deadline {
+                    return Err(ChangeMembersError::Refused(format!(
+                        "the new quorum needs some of the voters {absent:?}, which do not store new entries now"
+                    )));
+                }
             }
+        };
+        tokio::select! {
+            biased;
+            Err(error) = self.raft.write_blank() => Err(error.into()),
+            confirmed = wait => confirmed,
         }
     }
-}
-
-/// The followers that have answered a request which was sent since `decided`, and have the entries up to `index`. A follower
-/// with a full disk, or one that waits for a snapshot, still answers heartbeats.
-fn confirmed_followers(
-    status: &InstanceStatus<'_>,
-    decided: Instant,
-    index: Option<u64>,
-) -> BTreeSet<u64> {
-    // Read before the silences, so that no earlier request can seem to be a later one.
-    let elapsed = decided.elapsed();
-    let confirmed = status.silences().filter(|(id, silence)| {
-        silence.is_some_and(|silence| silence <= elapsed) && status.matched_index(*id) >= index
-    });
-    confirmed.map(|(id, _)| id.get()).collect()
 }

@@ -32,6 +32,7 @@ mod storage_suite;
 mod tests;
 mod timer;
 
+pub use change_members::Confirmation;
 pub use config::{InstanceConfig, SnapshotPolicy};
 pub use error::{ChangeMembersError, NotLeader, ProposeError, ReadIndexError};
 pub use instance::Instance;

@@ -48,6 +48,11 @@ impl LogView {
         state.purged <= other && other < state.last
     }
 
+    /// Index of the last entry, synced or not; `None` if there never was one.
+    pub(crate) fn last_index(&self) -> Option<u64> {
+        self.shared.state.lock().last.map(|id| id.index)
+    }
+
     /// Index of the first entry, or of the next one if the log is empty.
     pub fn first_index(&self) -> u64 {
         self.shared.state.lock().first_index()

@@ -21,18 +21,27 @@ impl PeerRooms {
         short.retain(|_, (room, at)| *room != DiskRoom::Enough && at.elapsed() < LIFETIME);
     }
 
+    /// The room of another node.
+    pub fn of(&self, node: NodeId) -> DiskRoom {
+        room_of(&self.0.read(), node)
+    }
+
     /// The room of the best quorum of `range`. This node counts as having enough.
     pub fn of_quorum(&self, range: &RangeDescriptor) -> DiskRoom {
         let short = self.0.read();
         if short.is_empty() {
             return DiskRoom::Enough;
         }
-        let room_of = |node| match short.get(&node) {
-            Some((room, at)) if at.elapsed() < LIFETIME => *room,
-            _ => DiskRoom::Enough,
-        };
-        let mut rooms: Vec<DiskRoom> = range.voters().map(|voter| room_of(voter.node)).collect();
+        let mut rooms: Vec<DiskRoom> =
+            range.voters().map(|voter| room_of(&short, voter.node)).collect();
         rooms.sort_unstable();
         rooms.get(rooms.len() / 2).copied().unwrap_or_default()
+    }
+}
+
+fn room_of(short: &BTreeMap<NodeId, (DiskRoom, Instant)>, node: NodeId) -> DiskRoom {
+    match short.get(&node) {
+        Some((room, at)) if at.elapsed() < LIFETIME => *room,
+        _ => DiskRoom::Enough,
     }
 }

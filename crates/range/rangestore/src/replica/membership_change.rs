@@ -6,9 +6,9 @@
 //! apply while the members change.
 
 use super::{Instance, Replica};
-use crate::context::RangeError;
+use crate::context::{DiskRoom, RangeError};
 use futures::future::join_all;
-use isotherm_raft::consensus::ChangeMembersError;
+use isotherm_raft::consensus::{ChangeMembersError, Confirmation};
 use isotherm_raft::types::{CommittedLeaderId, Host, LogId, Membership};
 use isotherm_rangestate::state::{is_joint, uniform};
 use isotherm_types::{NodeId, RangeDescriptor, ReplicaDescriptor, ReplicaId, ReplicaRole};
@@ -154,8 +154,18 @@ impl MembershipChange {
         current: &CurrentMembers,
         next: Membership,
     ) -> Result<Arc<RangeDescriptor>, RangeError> {
-        let patience = Duration::from_millis(self.replica.ctx.timing.election_max_ms);
-        match self.instance.change_members(next, current.log_id, self.leadership, patience).await {
+        let ctx = &self.replica.ctx;
+        let full =
+            next.nodes().filter(|(_, host)| ctx.peer_rooms.of(host.node()) == DiskRoom::None);
+        let confirmation = Confirmation {
+            patience: Duration::from_millis(ctx.timing.election_max_ms),
+            unable: full.map(|(id, _)| *id).collect(),
+        };
+        match self
+            .instance
+            .change_members(next, current.log_id, self.leadership, confirmation)
+            .await
+        {
             Ok(()) => Ok(self.replica.descriptor()),
             Err(ChangeMembersError::NotLeader(_)) => Err(self.replica.not_leader(&self.instance)),
             Err(ChangeMembersError::Outdated) => Err(self.replica.epoch_mismatch()),

@@ -1,6 +1,6 @@
 //! Changes the members of the group, one configuration at a time.
 
-use crate::consensus::ChangeMembersError;
+use crate::consensus::{ChangeMembersError, Confirmation};
 use crate::group::Group;
 use crate::group::applied::StateMachine;
 use crate::types::{CommittedLeaderId, Host, LogId, Membership};
@@ -58,7 +58,8 @@ impl<M: StateMachine> Group<M> {
             .map_err(|e| ChangeMembersError::Refused(e.to_string()))?;
         let leadership = CommittedLeaderId { term, node_id: self.member.get() };
         let patience = Duration::from_millis(self.timing.election_max_ms);
-        let change = instance.change_members(next, Some(last), leadership, patience);
+        let confirmation = Confirmation { patience, unable: BTreeSet::new() };
+        let change = instance.change_members(next, Some(last), leadership, confirmation);
         let changed = tokio::time::timeout(patience * 5, change).await;
         changed.unwrap_or(Err(ChangeMembersError::Indeterminate))
     }

@@ -1,6 +1,7 @@
 //! Tests of damaged replicas: flipped bits in rows, and incomplete logs.
 
-use crate::context::{RangeError, StoreTuning};
+use crate::context::{DiskRoom, RangeError, StoreTuning};
+use crate::replica::MembershipChange;
 use crate::store::scrub::Scrubber;
 use crate::testing::{Cluster, prepare, put};
 use isotherm_raft::entry_codec::encode_message;
@@ -285,6 +286,30 @@ async fn damaged_replica_keeps_its_vote_beside_a_voter_that_has_just_failed() {
     let is_removed = || cluster.locate(b"k").has_passed(damaged.id);
     cluster.wait_for("the replica is removed from the range", is_removed).await;
     drop((leader, damaged, failed));
+    cluster.stop().await;
+}
+
+/// The range is idle, so the third voter has all entries and answers every heartbeat.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn voter_is_not_removed_beside_one_whose_disk_is_full_or_hangs() {
+    let cluster = Cluster::start(3, without_background_work()).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.lead(R, 1).await;
+    cluster.write(vec![put("k", "v")]).await;
+    cluster.assert_replicas_agree("k").await;
+    let (store, range) = (cluster.store(1), cluster.locate(b"k"));
+    let assert_is_refused = async || {
+        let change = MembershipChange::begin(store.replica(R).unwrap()).await.unwrap();
+        let (current, leaving) = (change.current_members().await, range.replica_on(NodeId(2)));
+        let entered = change.enter_joint(&current, None, leaving.unwrap().id).await;
+        assert!(entered.is_err_and(|error| error.to_string().contains("the new quorum needs")));
+    };
+    store.ctx.peer_rooms.note(NodeId(3), DiskRoom::None);
+    assert_is_refused().await;
+    store.ctx.peer_rooms.note(NodeId(3), DiskRoom::Enough);
+    cluster.set_sync_delay(3, Duration::from_secs(3));
+    assert_is_refused().await;
+    cluster.set_sync_delay(3, Duration::ZERO);
     cluster.stop().await;
 }
 

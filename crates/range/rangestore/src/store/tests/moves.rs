@@ -296,14 +296,14 @@ async fn move_is_refused_if_its_new_quorum_has_just_failed() {
     cluster.wait_for("the learner has all entries", has_all).await;
     let before = leader.descriptor();
     let leaving = before.replica_on(NodeId(3)).unwrap().id;
-    for node in [2, 4] {
+    // First only the learner, without which both sets have a majority.
+    for node in [4, 2] {
         cluster.net.isolate(NodeId(node), true);
+        let change = cluster.store(1).admin().change_replicas(R, before.epoch, learner, leaving);
+        let changed = tokio::time::timeout(Duration::from_secs(10), change).await;
+        let error = changed.expect("the change has begun").unwrap_err();
+        assert!(error.to_string().contains("the new quorum needs"), "{error}");
     }
-    let admin = cluster.store(1).admin();
-    let change = admin.change_replicas(R, before.epoch, learner, leaving);
-    let changed = tokio::time::timeout(Duration::from_secs(10), change).await;
-    let error = changed.expect("the change has begun").unwrap_err();
-    assert!(error.to_string().contains("the new quorum needs"), "{error}");
     cluster.write(vec![put("k", "needs the leaving replica")]).await;
     cluster.net.isolate(NodeId(4), false);
     assert!(cluster.promote(R, learner, leaving).await.has_passed(leaving));
