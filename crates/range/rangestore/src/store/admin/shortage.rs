@@ -93,6 +93,10 @@ impl RangeAdmin {
         let bytes_max = bytes_max.map_err(|_| "a size has eight bytes")?;
         let instance = leader.instance().filter(|instance| instance.leadership().is_some());
         let matched = instance.ok_or("this replica does not lead")?.matched_index(follower);
+        if leader.is_damaged() {
+            // The follower may have the only good rows, and needs exactly these entries.
+            return Err("this replica is damaged".into());
+        }
         let durable = leader.durable_index();
         if matched >= Some(durable) {
             return Err("the follower is not behind".into());

@@ -1,10 +1,11 @@
 //! Tests of damaged replicas: flipped bits in rows, and incomplete logs.
 
-use crate::context::{DiskRoom, RangeError, StoreTuning};
-use crate::replica::MembershipChange;
+use crate::context::{DiskRoom, RangeError, StoreMethod, StoreTuning};
+use crate::replica::{MembershipChange, SnapshotSource};
 use crate::store::scrub::Scrubber;
 use crate::testing::{Cluster, prepare, put};
 use isotherm_raft::entry_codec::encode_message;
+use isotherm_raft::network::SnapshotSender;
 use isotherm_raft::types::seed_log_id;
 use isotherm_storage::{DataBatch, DataEngine, LogOp, StateKind};
 use isotherm_types::{Fault, KeyRange, NodeId, RangeId, ReplicaId};
@@ -367,6 +368,16 @@ async fn interim_leader_serves_nothing_and_resigns_without_a_successor() {
     assert_ne!(interim, 3);
     let refused = cluster.write_to(interim, cluster.write_id(), vec![put("z", "v")]).await;
     assert!(matches!(refused, Err(RangeError::NotLeader { .. })), "{refused:?}");
+    let (store, behind) = (cluster.store(interim), cluster.store(3).replica(R).unwrap().id);
+    let replica = store.replica(R).unwrap();
+    let read = replica.ensure_leadership().await;
+    assert!(matches!(read, Err(RangeError::NotLeader { .. })), "{read:?}");
+    let header = StoreMethod::SnapshotSlot.between(R, replica.id, behind);
+    assert!(SnapshotSource::new(&replica).admit(NodeId(3), header).await.is_err());
+    // It would purge the entries that node 3 needs.
+    let any_size = u64::MAX.to_be_bytes();
+    assert!(store.admin().grant_smaller_snapshot(&replica, behind, &any_size).await.is_err());
+    drop(replica);
     let has_no_leader =
         || cluster.stores().all(|(_, store)| !store.replica(R).unwrap().status().is_leader);
     cluster.net.isolate(NodeId(3), true);
