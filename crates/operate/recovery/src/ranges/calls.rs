@@ -208,6 +208,7 @@ async fn replicas_of(
                 is_damaged: copy.is_damaged,
                 voting_disabled: copy.voting_disabled,
                 leads: copy.leads,
+                interim_from: (copy.interim_from != 0).then_some(copy.interim_from),
                 frozen_into: (copy.frozen_into != 0).then_some(RangeId(copy.frozen_into)),
             });
         }

@@ -25,6 +25,7 @@ pub(super) struct Replica {
     pub is_damaged: bool,
     pub voting_disabled: bool,
     pub leads: bool,
+    pub interim_from: Option<u64>,
     pub frozen_into: Option<RangeId>,
 }
 
@@ -35,6 +36,14 @@ impl Replica {
         own.id == other.id
             && own.epoch.version < other.epoch.version
             && !own.span.covers(&other.span)
+    }
+
+    /// Whether it is damaged, and would campaign as an interim leader for `intact`.
+    fn can_complete(&self, intact: &Self) -> bool {
+        let campaigns = intact.has_rows
+            && !intact.voting_disabled
+            && intact.logged.voters().any(|voter| voter.id == intact.id);
+        campaigns && self.interim_from.is_some_and(|first| first - 1 <= intact.last.2)
     }
 
     /// Whether it would vote for `candidate`, or follows it already.
@@ -97,9 +106,12 @@ impl Range<'_> {
         logged.chain(&self.newest.replicas).map(|member| member.node)
     }
 
-    /// Whether a replica can win an election. `will_start`: whether a missing replica is about to start on a node.
+    /// Whether a replica with rows can win an election, if need be after an interim leader. `will_start`: whether a missing replica is about to start on a node.
     fn can_elect(&self, will_start: impl Fn(NodeId) -> bool) -> bool {
-        self.replicas.iter().filter(|candidate| candidate.has_rows).any(|candidate| {
+        let may_campaign = |candidate: &Replica| {
+            candidate.has_rows || self.replicas.iter().any(|other| candidate.can_complete(other))
+        };
+        self.replicas.iter().filter(|candidate| may_campaign(candidate)).any(|candidate| {
             let grants = |voter: &ReplicaDescriptor| match self
                 .replicas
                 .iter()

@@ -24,6 +24,7 @@ fn replica(range: &RangeDescriptor, node: NodeId, time: u64) -> Replica {
         is_damaged: false,
         voting_disabled: false,
         leads: false,
+        interim_from: None,
         frozen_into: None,
     }
 }
@@ -225,6 +226,16 @@ fn damaged_replica_is_part_of_a_quorum_only_if_it_runs_and_is_not_ahead() {
     for (time, survivor) in [(0, Some(NodeId(1))), (9, None), (10, Some(NodeId(1)))] {
         let replicas = vec![replica(&range, NodeId(1), 9), damaged(&range, NodeId(2), time)];
         assert_eq!(survivor_among(range.clone(), replicas), survivor, "{time}");
+    }
+}
+
+#[test]
+fn range_is_not_lost_while_an_interim_leader_can_complete_its_intact_replica() {
+    let range = whole(&[1, 2, 3]);
+    for (first, survivor) in [(10, None), (11, Some(NodeId(1)))] {
+        let ahead = Replica { interim_from: Some(first), ..damaged(&range, NodeId(2), 20) };
+        let replicas = vec![replica(&range, NodeId(1), 9), ahead];
+        assert_eq!(survivor_among(range.clone(), replicas), survivor, "{first}");
     }
 }
 

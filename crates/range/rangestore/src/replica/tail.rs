@@ -146,6 +146,7 @@ impl Replica {
             is_damaged: self.is_damaged(),
             voting_disabled: self.is_voting_disabled(),
             leads: self.leadership().is_some(),
+            interim_from: self.interim_from().unwrap_or(0),
             frozen_into: applied.frozen.map_or(0, |frozen| frozen.into.get()),
         })
     }

@@ -37,6 +37,13 @@ impl Replica {
         self.damage.interim.has_campaigned.load(Ordering::Acquire)
     }
 
+    /// The first entry that this replica could pass on as an interim leader; `None` if it cannot be one.
+    pub(in crate::replica) fn interim_from(&self) -> Option<u64> {
+        let instance =
+            self.instance().filter(|_| self.is_damaged() && !self.is_voting_disabled())?;
+        Some(instance.log.first_index().max(1))
+    }
+
     /// Campaigns if a candidate needs an interim leader, and returns whether it did. The pre-vote protects a leader that
     /// was elected meanwhile.
     pub(crate) async fn campaign_as_interim(&self) -> bool {
