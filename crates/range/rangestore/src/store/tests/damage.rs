@@ -314,20 +314,28 @@ async fn voter_is_not_removed_beside_one_whose_disk_is_full_or_hangs() {
     cluster.stop().await;
 }
 
-/// Three replicas of which node 3 has missed the write of `k`. The others have been restarted with damaged rows, and node 3
+async fn leave_intent(cluster: &Cluster, leader: u64) {
+    let (version, wait) = (cluster.locate(b"k").epoch.version, Duration::from_secs(6));
+    let intent =
+        prepare(1, put("held", "a value that is long enough to fill the start of a block"));
+    cluster.store(leader).write(R, version, intent, wait).await.unwrap();
+}
+
+/// Three replicas of which node 3 has missed the write of `k`. The others have been restarted with damage in `family`, and node 3
 /// is still down.
-async fn with_intact_replica_behind() -> Cluster {
+async fn with_intact_replica_behind(family: &str) -> Cluster {
     let mut cluster = Cluster::start(3, without_background_work()).await;
     cluster.seed(&[("", "")]).await;
     cluster.lead(R, 1).await;
     cluster.write(vec![put("k", "old")]).await;
+    leave_intent(&cluster, 1).await;
     cluster.assert_replicas_agree("k").await;
     cluster.stop_node(3).await;
     cluster.write(vec![put("k", "missed")]).await;
     for node in [1, 2] {
         cluster.store(node).ctx.data.flush().unwrap();
         cluster.stop_node(node).await;
-        assert!(flip_bits(&cluster.path(node).join("data")) > 0, "the rows are not in the files");
+        assert!(flip_bits_of(family, &cluster.path(node).join("data")) > 0, "no file has the rows");
     }
     for node in [1, 2] {
         cluster.start_node(node).await;
@@ -352,7 +360,7 @@ async fn assert_intact_replica_takes_over(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn intact_replica_that_is_behind_takes_over_from_two_damaged_ones() {
-    let mut cluster = with_intact_replica_behind().await;
+    let mut cluster = with_intact_replica_behind("live").await;
     cluster.start_node(3).await;
     assert_intact_replica_takes_over(&cluster).await;
     cluster.stop().await;
@@ -360,7 +368,8 @@ async fn intact_replica_that_is_behind_takes_over_from_two_damaged_ones() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interim_leader_serves_nothing_and_resigns_without_a_successor() {
-    let mut cluster = with_intact_replica_behind().await;
+    // These replicas have no intents in memory, so a read of them could be wrong.
+    let mut cluster = with_intact_replica_behind("lock").await;
     // Node 3 asks for votes, but gets no entries.
     cluster.net.cut_streams(NodeId(3), true);
     cluster.start_node(3).await;
@@ -395,10 +404,7 @@ async fn replicas_that_cannot_load_their_intents_keep_the_quorum() {
     cluster.seed(&[("", "")]).await;
     cluster.lead(R, 3).await;
     cluster.write(vec![put("k", "v")]).await;
-    let (version, wait) = (cluster.locate(b"k").epoch.version, Duration::from_secs(6));
-    let intent =
-        prepare(1, put("held", "a value that is long enough to fill the start of a block"));
-    cluster.store(3).write(R, version, intent, wait).await.unwrap();
+    leave_intent(&cluster, 3).await;
     cluster.assert_replicas_agree("k").await;
     for node in [1, 2] {
         cluster.store(node).ctx.data.flush().unwrap();
