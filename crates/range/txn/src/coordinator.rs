@@ -94,8 +94,12 @@ impl<R: Ranges> Coordinator<R> {
         if transaction.ops.iter().any(|op| self.is_failing(op.key())) {
             return self.failing_memory.try_take(bytes);
         }
-        let overdraft = if bytes > LARGE_BYTES { self.overdraft.try_take(bytes) } else { None };
-        overdraft.or_else(|| self.memory.try_take(bytes))
+        let overdraw = || if bytes > LARGE_BYTES { self.overdraft.try_take(bytes) } else { None };
+        if bytes > self.memory.bytes_max() {
+            // As the sole holder of the memory it would keep all others out.
+            return overdraw().or_else(|| self.memory.try_take(bytes));
+        }
+        self.memory.try_take(bytes).or_else(overdraw)
     }
 
     /// Finishes what `find` returns, and deletes the records of finished transactions. Calls `find` five times a second,

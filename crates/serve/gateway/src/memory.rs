@@ -4,8 +4,8 @@
 //! |---|---|---|
 //! | a stream of a client that routes (`node/src/service/range_stream/mod.rs`) | half of the budget | a message until its last operation is done, a response until it is sent |
 //! | unary calls ([`CallMemory`]) | half of the budget, all together | from the first byte of the request until the response exists |
-//! | large ones among them | three quarters of that half | the same |
-//! | one large call that finds no room there | none: it *overdraws* the budget | until the rest of the call fits |
+//! | those above 1 MiB among them | three quarters of that half | the same |
+//! | one call above 64 KiB that finds no room | none: it *overdraws* the budget | until the rest of the call fits |
 //! | unary calls that wait for that memory | an eighth of the budget | while they wait |
 //!
 //! Unary calls of the public API are executed through streams, on this node or on others. Their limit leaves
@@ -17,12 +17,13 @@ use crate::metrics as names;
 use isotherm_admission::Shares;
 use isotherm_memory::{ByteBudget, BytesHeld, Pool};
 use isotherm_types::Origin;
+use isotherm_types::limits::VALUE_BYTES_MAX;
 use parking_lot::Mutex;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 /// The suggested pause before a retry when a request does not fit into the budget.
 pub const BUSY_PAUSE: Duration = Duration::from_millis(100);
@@ -31,8 +32,12 @@ pub const BUSY_PAUSE: Duration = Duration::from_millis(100);
 const CALL_BYTES: usize = 12 << 10;
 /// The same for a call that waits: its stream, headers and task.
 const WAITING_BYTES: usize = 3 << 10;
-/// A call that needs more memory than this is large.
-const LARGE_BYTES: usize = 64 << 10;
+/// Calls up to this size never take the overdraft, because their number would keep it from the others.
+const SMALL_BYTES: usize = 64 << 10;
+/// Calls above this size leave a quarter of the memory of calls to the others.
+const LARGE_BYTES: usize = VALUE_BYTES_MAX + SMALL_BYTES;
+/// How long a call that is still arriving may keep the overdraft from others.
+const UPLOAD_TIME: Duration = Duration::from_secs(5);
 /// Most calls that wait for the overdraft. Their bodies are not read meanwhile, so each can keep a quarter of the window of its
 /// connection, which the call with the overdraft may need.
 const OVERDRAFT_WAITERS: usize = 2;
@@ -49,6 +54,8 @@ pub struct RequestMemory {
     /// It has no bytes, so it grants them only to a sole holder.
     overdraft: ByteBudget,
     overdraft_waiters: Arc<Semaphore>,
+    /// The last call that has begun to run with the overdraft.
+    overdrawn: Arc<Mutex<Weak<Mutex<CallMemory>>>>,
 }
 
 /// The calls that wait for memory. In the queue of `unary` they would also stop those who are below their share.
@@ -59,6 +66,7 @@ struct Queue {
 }
 
 /// Wakes the first call of the queue when it is dropped.
+#[derive(Debug)]
 struct Release(Arc<Queue>);
 
 impl Drop for Release {
@@ -82,6 +90,7 @@ impl RequestMemory {
             queue: Arc::default(),
             overdraft: ByteBudget::with_gauges(0, gauges),
             overdraft_waiters: Arc::new(Semaphore::new(OVERDRAFT_WAITERS)),
+            overdrawn: Arc::default(),
         }
     }
 
@@ -149,42 +158,69 @@ impl RequestMemory {
         timeout(time, turn).await.or_else(|_| self.call(origin))
     }
 
-    /// Adds `bytes` of the request of `call`, which has announced `to_come` more. A large call that finds no room waits for that
-    /// or for the overdraft, behind those that wait already and for at most `time`.
+    /// Adds `bytes` of the request of `call`, which has announced `to_come` more. Unless it is small, a call that finds no room waits
+    /// for that or for the overdraft, behind those that wait already. The wait is taken from `patience`.
     pub(crate) async fn grow(
         &self,
         call: &mut CallMemory,
         bytes: usize,
         to_come: usize,
-        time: Duration,
+        patience: &mut Duration,
     ) -> Result<(), GatewayError> {
         if let Some(overdraft) = &mut call.overdraft {
             overdraft.grow(bytes);
             return Ok(());
         }
-        if call.held.bytes() + bytes + to_come <= LARGE_BYTES {
-            return call.grow(bytes);
-        }
-        if call.try_grow_large(bytes) {
+        if call.try_grow_request(bytes, to_come) {
             return Ok(());
         }
+        if call.held.bytes() + bytes + to_come <= SMALL_BYTES {
+            return Err(no_memory());
+        }
         let _place = self.overdraft_waiters.try_acquire().map_err(|_| no_memory())?;
-        timeout(time, Box::pin(self.overdraw(call, bytes))).await.map_err(|_| no_memory())
+        let began = Instant::now();
+        let grown = timeout(*patience, Box::pin(self.overdraw(call, bytes, to_come))).await;
+        *patience = patience.saturating_sub(began.elapsed());
+        grown.map_err(|_| no_memory())
     }
 
     /// Moves the request of `call` to the overdraft and adds `bytes`, unless these find room first.
-    async fn overdraw(&self, call: &mut CallMemory, bytes: usize) {
+    async fn overdraw(&self, call: &mut CallMemory, bytes: usize, to_come: usize) {
         let mut turn = pin!(self.overdraft.acquire(call.held.bytes() - CALL_BYTES + bytes));
         loop {
+            // The holder may be waiting for a range, and would not notice that its rest has room by now.
+            let holder = self.overdrawn.lock().upgrade();
+            if let Some(holder) = holder {
+                holder.lock().release(0);
+            }
             if let Ok(overdraft) = timeout(BUSY_PAUSE, &mut turn).await {
                 call.overdraft = Some(overdraft);
                 call.held.shrink_to(CALL_BYTES);
                 return;
             }
-            if call.try_grow_large(bytes) {
+            if call.try_grow_request(bytes, to_come) {
                 return;
             }
         }
+    }
+
+    /// Returns the refusal of a call that has just taken the overdraft, once its request arrives too slowly for the calls that wait.
+    pub(crate) async fn refuse_slow_upload(&self) -> GatewayError {
+        sleep(UPLOAD_TIME).await;
+        self.overdraft.wanted().await;
+        let why = "the request has arrived too slowly while others waited for its memory: try again, or send less at a time";
+        metrics::counter!(names::REQUESTS_REFUSED, "reason" => "memory").increment(1);
+        GatewayError::busy(why)
+    }
+
+    /// The memory of a `call` that has arrived whole. From now on, waiting calls may move it out of the overdraft.
+    pub(crate) fn begin(&self, call: CallMemory) -> Arc<Mutex<CallMemory>> {
+        let is_overdrawn = call.is_overdrawn();
+        let call = Arc::new(Mutex::new(call));
+        if is_overdrawn {
+            *self.overdrawn.lock() = Arc::downgrade(&call);
+        }
+        call
     }
 
     #[cfg(test)]
@@ -194,6 +230,7 @@ impl RequestMemory {
 }
 
 /// The memory of one call, until it is dropped.
+#[derive(Debug)]
 pub struct CallMemory {
     held: BytesHeld,
     overdraft: Option<BytesHeld>,
@@ -215,10 +252,21 @@ impl CallMemory {
         if self.held.try_grow(bytes) { Ok(()) } else { Err(no_memory()) }
     }
 
-    /// Adds `bytes` if they leave a quarter of the memory of calls to small ones.
-    pub(crate) fn try_grow_large(&mut self, bytes: usize) -> bool {
+    pub(crate) fn is_overdrawn(&self) -> bool {
+        self.overdraft.is_some()
+    }
+
+    /// Adds `bytes` of a request that has announced `to_come` more, if they have room.
+    fn try_grow_request(&mut self, bytes: usize, to_come: usize) -> bool {
         let budget = self.held.budget();
-        budget.used() + bytes <= budget.bytes_max() / 4 * 3 && self.held.try_grow(bytes)
+        let is_large = self.held.bytes() + bytes + to_come > LARGE_BYTES;
+        let leaves_room = !is_large || budget.used() + bytes <= budget.bytes_max() / 4 * 3;
+        leaves_room && self.held.try_grow(bytes)
+    }
+
+    /// Adds `bytes` of responses if they fit. Unlike a request they have no limit of their own, so not even a lone call may exceed the budget.
+    pub fn try_grow(&mut self, bytes: usize) -> bool {
+        self.held.bytes() + bytes <= self.held.budget().bytes_max() && self.held.try_grow(bytes)
     }
 
     /// Releases `bytes`, and the overdraft if the rest can do without it.
@@ -229,7 +277,7 @@ impl CallMemory {
         };
         let rest = overdraft.bytes().saturating_sub(bytes);
         self.held.shrink_to(self.held.bytes().saturating_sub(bytes - (overdraft.bytes() - rest)));
-        if rest > 0 && !self.try_grow_large(rest) {
+        if rest > 0 && !self.try_grow_request(rest, 0) {
             overdraft.shrink_to(rest);
             self.overdraft = Some(overdraft);
         }
@@ -252,8 +300,8 @@ mod tests {
     const WAIT: Duration = Duration::from_secs(60);
 
     async fn call_of(memory: &RequestMemory, bytes: usize) -> Result<CallMemory, GatewayError> {
-        let mut call = memory.call(&Origin::default())?;
-        memory.grow(&mut call, bytes, 0, WAIT).await?;
+        let (mut call, mut patience) = (memory.call(&Origin::default())?, WAIT);
+        memory.grow(&mut call, bytes, 0, &mut patience).await?;
         Ok(call)
     }
 
@@ -276,6 +324,24 @@ mod tests {
         drop(second);
         drop((third.await.unwrap(), small));
         assert_eq!(memory.used(), CALL_BYTES + MIB);
+    }
+
+    #[tokio::test]
+    async fn running_call_gives_up_the_overdraft_once_it_has_room() {
+        let memory = RequestMemory::new(32 * MIB);
+        let other = call_of(&memory, 11 * MIB).await.unwrap();
+        let stuck = memory.begin(call_of(&memory, 2 * MIB).await.unwrap());
+        assert!(stuck.lock().is_overdrawn());
+        drop(other);
+        assert!(call_of(&memory, 30 * MIB).now_or_never().unwrap().is_ok());
+    }
+
+    #[tokio::test]
+    async fn medium_calls_use_what_large_ones_leave() {
+        let memory = RequestMemory::new(32 * MIB);
+        let mut calls = vec![call_of(&memory, 12 * MIB - CALL_BYTES).await.unwrap()];
+        calls.extend((0..3).map(|_| call_of(&memory, MIB).now_or_never().unwrap().unwrap()));
+        assert!(!calls.iter().any(CallMemory::is_overdrawn));
     }
 
     #[tokio::test]

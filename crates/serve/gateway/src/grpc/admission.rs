@@ -143,7 +143,7 @@ where
         Box::pin(async move {
             let mut request = request;
             let held = match admit(&this.memory, &mut request, &origin, held, time).await {
-                Ok(held) => Arc::new(Mutex::new(held)),
+                Ok(held) => this.memory.begin(held),
                 Err(refusal) => return Ok(refusal.into_http()),
             };
             let connection = origin.connection;
@@ -171,8 +171,8 @@ where
     }
 }
 
-/// Receives `request`, and returns all of its memory. `held` is that of the call itself, if it was free. Waits for memory for at
-/// most `time`.
+/// Receives `request`, and returns all of its memory. `held` is that of the call itself, if it was free. The call and its request
+/// each wait for memory for at most `time`.
 async fn admit(
     memory: &RequestMemory,
     request: &mut http::Request<Body>,
@@ -180,7 +180,7 @@ async fn admit(
     held: Option<CallMemory>,
     time: Duration,
 ) -> Result<CallMemory, Status> {
-    let (mut read, until) = (BytesMut::new(), Instant::now() + time);
+    let mut read = BytesMut::new();
     let mut held = match held {
         Some(held) => held,
         None => tokio::select! {
@@ -189,7 +189,7 @@ async fn admit(
             held = Box::pin(memory.wait_for_call(origin, time)) => held?,
         },
     };
-    body::receive(memory, request, read, &mut held, until).await?;
+    body::receive(memory, request, read, &mut held, time).await?;
     Ok(held)
 }
 
@@ -292,6 +292,16 @@ mod tests {
         assert_eq!(code(service.call(request(16, true)).now_or_never()), Code::Ok);
         drop(arriving);
         assert_eq!(memory.used(), 0);
+    }
+
+    #[tokio::test]
+    async fn stalled_upload_loses_the_overdraft_only_to_a_call_that_waits() {
+        let memory = RequestMemory::new(32 << 20);
+        let mut service = Admitted::new(Taker, &memory, Door::new(0));
+        let mut stalled = service.call(request(13, false));
+        assert!(tokio::time::timeout(Duration::from_secs(6), &mut stalled).await.is_err());
+        let (next, stalled) = tokio::join!(service.call(request(13, true)), stalled);
+        assert_eq!([Some(next), Some(stalled)].map(code), [Code::Ok, Code::ResourceExhausted]);
     }
 
     #[tokio::test]

@@ -11,7 +11,7 @@ use std::convert::Infallible;
 use std::future::{pending, poll_fn};
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Instant;
+use std::time::Duration;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::Request;
@@ -45,24 +45,35 @@ pub(super) async fn read_ahead(
 }
 
 /// Replaces the body of `request` by one that has arrived and is within the limits. `read` is what was read ahead.
-/// `held` grows by the bytes as they arrive, and then by the items of the lists. It waits for memory at most `until`.
+/// `held` grows by the bytes as they arrive, and then by the items of the lists. It waits for memory for at most `patience`.
 pub(super) async fn receive(
     memory: &RequestMemory,
     request: &mut Request<Body>,
     mut read: BytesMut,
     held: &mut CallMemory,
-    until: Instant,
+    mut patience: Duration,
 ) -> Result<(), Status> {
-    let time = || until.saturating_duration_since(Instant::now());
-    let mut charged = 0;
+    let (mut charged, mut too_slow) = (0, None);
     loop {
         let to_come = bytes_to_come(&read)?;
         if read.len() > charged {
-            memory.grow(held, read.len() - charged, to_come, time()).await?;
+            memory.grow(held, read.len() - charged, to_come, &mut patience).await?;
             charged = read.len();
         }
         read.reserve(to_come);
-        let Some(piece) = next_piece(request.body_mut()).await? else { break };
+        let piece = match held.is_overdrawn() {
+            false => next_piece(request.body_mut()).await?,
+            true => {
+                let too_slow =
+                    too_slow.get_or_insert_with(|| Box::pin(memory.refuse_slow_upload()));
+                tokio::select! {
+                    biased;
+                    refusal = too_slow => return Err(refusal.into()),
+                    piece = next_piece(request.body_mut()) => piece?,
+                }
+            }
+        };
+        let Some(piece) = piece else { break };
         read.extend_from_slice(&piece);
     }
     // tonic refuses a message that is compressed or has no whole prefix.
@@ -70,7 +81,7 @@ pub(super) async fn receive(
         let method = request.uri().path().rsplit('/').next().unwrap_or_default();
         let bytes = lists::check(method, message)?;
         if bytes > 0 {
-            memory.grow(held, bytes, 0, time()).await?;
+            memory.grow(held, bytes, 0, &mut patience).await?;
         }
     }
     *request.body_mut() = Body::new(Received(Some(read.freeze())));

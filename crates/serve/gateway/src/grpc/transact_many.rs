@@ -258,7 +258,7 @@ impl Unsent {
         let mut memory = self.memory.lock();
         // A small one fits into what was taken for its transaction.
         let lacking = memory_of(&outcome).saturating_sub(charge);
-        if lacking > 0 && !memory.try_grow_large(lacking) {
+        if lacking > 0 && !memory.try_grow(lacking) {
             let why = "the node has no memory for the outcome: repeat the transaction with its request id";
             outcome.kind =
                 Some(Kind::Failure(failure_of(&refused(pb::Reason::OutcomeUnknown, why))));
@@ -381,7 +381,7 @@ mod tests {
             assert_eq!(memory.used(), idle);
         }
         (0..100).for_each(|at| unsent.push(ended(at)));
-        assert!((8 << 20..12 << 20).contains(&memory.used()));
+        assert!((15 << 20..16 << 20).contains(&memory.used()));
         let Some(Kind::Failure(last)) = unsent.outcomes.pop_back().expect("an outcome").1.kind
         else {
             panic!("it was kept")
