@@ -16,7 +16,7 @@ use crate::service::{
 use crate::step_sender::StepSender;
 use isotherm_admission::Door;
 use isotherm_client::{Client, ClientOptions};
-use isotherm_gateway::grpc::{Admitted, IndexGateway, KvGateway};
+use isotherm_gateway::grpc::{Admitted, CountedLists, IndexGateway, KvGateway};
 use isotherm_gateway::{Declarations, Gateway, RequestMemory, RunningQueries};
 use isotherm_memory::Pool;
 use isotherm_postgres::PostgresServer;
@@ -258,7 +258,7 @@ fn routes(raft: Routes, range_rpc: &RangeRpc, newest: Generation) -> Result<Rout
         .build_v1()
         .map_err(|e| NodeError::Serve(e.to_string()))?;
     Ok(raft
-        .add_service(InterceptedService::new(range, check.clone()))
+        .add_service(InterceptedService::new(CountedLists(range), check.clone()))
         .add_service(InterceptedService::new(replica, check.clone()))
         .add_service(InterceptedService::new(merge, check))
         .add_service(QueryServiceServer::new(QueryRpc(range_rpc.clone())))

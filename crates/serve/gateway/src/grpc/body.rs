@@ -17,7 +17,7 @@ use tonic::body::Body;
 use tonic::codegen::http::Request;
 
 /// gRPC begins a message with a flag for compression, and its length.
-const PREFIX_BYTES: usize = 5;
+pub(super) const PREFIX_BYTES: usize = 5;
 
 async fn next_piece(body: &mut Body) -> Result<Option<Bytes>, Status> {
     let frame = poll_fn(|cx| Pin::new(&mut *body).poll_frame(cx)).await.transpose()?;
@@ -88,16 +88,24 @@ pub(super) async fn receive(
     Ok(())
 }
 
-/// How many bytes the message that begins with `read` still lacks, as far as its prefix has arrived.
-fn bytes_to_come(read: &[u8]) -> Result<usize, Status> {
-    let Some([_, length @ ..]) = read.first_chunk::<PREFIX_BYTES>().copied() else { return Ok(0) };
+/// The size of the message that begins with `read`, with its prefix. `None`: the prefix has not arrived.
+pub(super) fn message_size(read: &[u8]) -> Result<Option<usize>, Status> {
+    let Some([_, length @ ..]) = read.first_chunk::<PREFIX_BYTES>().copied() else {
+        return Ok(None);
+    };
     let (length, max) = (u32::from_be_bytes(length) as usize, MESSAGE_BYTES_MAX);
     if length > max {
         let why = format!("the request has more than {max} bytes: send less at a time");
         return Err(refused(Reason::TooLarge, why));
     }
+    Ok(Some(PREFIX_BYTES + length))
+}
+
+/// How many bytes the message that begins with `read` is known to lack.
+fn bytes_to_come(read: &[u8]) -> Result<usize, Status> {
+    let Some(size) = message_size(read)? else { return Ok(0) };
     // tonic would decode further messages too, whose lists are not counted.
-    let lacking = (PREFIX_BYTES + length).checked_sub(read.len());
+    let lacking = size.checked_sub(read.len());
     lacking.ok_or_else(|| invalid("the call has several messages: send one request in each call"))
 }
 

@@ -4,59 +4,81 @@
 //! The service `Indexes` needs no count, because its requests have at most 64 KiB.
 
 use super::kv_convert::{check_figures, check_groupings};
+use super::refusal::refused;
 use super::transact::check_operations;
 use super::transact_many::{OP_BYTES, TRANSACTION_BYTES};
 use crate::error::GatewayError;
 use crate::execute::check_many;
 use isotherm_client::{ClientError, SizeLimit, check_transactions};
+use isotherm_proto::v1::Reason;
 use isotherm_sql::check_parameters;
+use isotherm_types::limits::MESSAGE_BYTES_MAX;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use tonic::Status;
 
 /// Approximate memory of a decoded key, text or parameter, without its bytes.
 const VALUE_BYTES: usize = 32;
 
-/// A repeated field of messages, texts or bytes.
-struct List {
+/// Approximate memory of a request of a routing client with its refusal, and of an operation or a part of an aggregate in it.
+const ROUTED_REQUEST_BYTES: usize = 1 << 10;
+const ROUTED_OP_BYTES: usize = 128;
+/// Most memory of the items in one of their messages. The Rust client gathers little more than half of that.
+const ROUTED_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
+
+/// A repeated field.
+pub(super) struct List {
     /// The numbers of the fields that lead to it, and its own. The items of all instances count together.
     path: &'static [u32],
     /// Approximate memory of an item while the call runs, without its bytes on the wire.
     item_bytes: usize,
+    /// Whether its items are numbers, of which one field can have many.
+    is_packed: bool,
     /// Fails for too many items.
     check: fn(usize) -> Result<(), Status>,
 }
 
-const KEYS: List = List {
-    path: &[1],
-    item_bytes: VALUE_BYTES,
-    // An empty request is refused after the rights of its sender are checked.
-    check: |count| check_many(count.max(1)).map_err(Status::from),
-};
-const WRITES: List = List {
-    path: &[1],
-    item_bytes: OP_BYTES,
-    check: |count| SizeLimit::BatchOps.check(count).map_err(status),
-};
-const OPERATIONS: List = List { path: &[1], item_bytes: OP_BYTES, check: check_operations };
-const TRANSACTIONS: List = List {
-    path: &[1],
-    item_bytes: TRANSACTION_BYTES,
-    check: |count| check_transactions(count, 0, 0).map_err(status),
-};
-const ALL_OPERATIONS: List = List {
-    path: &[1, 1],
-    item_bytes: OP_BYTES,
-    check: |count| check_transactions(0, count, 0).map_err(status),
-};
-const FIGURES: List = List { path: &[4], item_bytes: VALUE_BYTES, check: check_figures };
-const GROUPINGS: List = List { path: &[7], item_bytes: VALUE_BYTES, check: check_groupings };
-const PARAMETERS: List = List {
-    path: &[2],
-    item_bytes: VALUE_BYTES,
-    check: |count| {
-        check_parameters(count, 0).map_err(|why| GatewayError::Statement(why.into()).into())
-    },
-};
+impl List {
+    const fn new(
+        path: &'static [u32],
+        item_bytes: usize,
+        check: fn(usize) -> Result<(), Status>,
+    ) -> Self {
+        Self { path, item_bytes, is_packed: false, check }
+    }
+
+    /// A list of the range service, which checks its length for each request of a message.
+    const fn routed(path: &'static [u32], item_bytes: usize) -> Self {
+        Self::new(path, item_bytes, |_| Ok(()))
+    }
+}
+
+// An empty request is refused after the rights of its sender are checked.
+const KEYS: List =
+    List::new(&[1], VALUE_BYTES, |count| check_many(count.max(1)).map_err(Status::from));
+const WRITES: List =
+    List::new(&[1], OP_BYTES, |count| SizeLimit::BatchOps.check(count).map_err(status));
+const OPERATIONS: List = List::new(&[1], OP_BYTES, check_operations);
+const TRANSACTIONS: List =
+    List::new(&[1], TRANSACTION_BYTES, |count| check_transactions(count, 0, 0).map_err(status));
+const ALL_OPERATIONS: List =
+    List::new(&[1, 1], OP_BYTES, |count| check_transactions(0, count, 0).map_err(status));
+const FIGURES: List = List::new(&[4], VALUE_BYTES, check_figures);
+const GROUPINGS: List = List::new(&[7], VALUE_BYTES, check_groupings);
+const PARAMETERS: List = List::new(&[2], VALUE_BYTES, |count| {
+    check_parameters(count, 0).map_err(|why| GatewayError::Statement(why.into()).into())
+});
+
+/// The requests of a stream; the operations of their writes, numbered writes and transactions; their numbers; their keys.
+const OF_STREAM: &[List] = &[
+    List::routed(&[1], ROUTED_REQUEST_BYTES),
+    List::routed(&[1, 6, 6], ROUTED_OP_BYTES),
+    List::routed(&[1, 8, 1, 6], ROUTED_OP_BYTES),
+    List::routed(&[1, 10, 1, 6], ROUTED_OP_BYTES),
+    List { is_packed: true, ..List::routed(&[1, 8, 2], 2 * size_of::<u32>()) },
+    List::routed(&[1, 12, 1], VALUE_BYTES),
+];
+const PARTS: List = List::routed(&[3], ROUTED_OP_BYTES);
+const SPLIT_KEYS: List = List::routed(&[3], VALUE_BYTES);
 
 fn status(error: ClientError) -> Status {
     GatewayError::from(error).into()
@@ -74,23 +96,49 @@ fn lists_of(method: &str) -> &'static [List] {
     }
 }
 
-/// Checks the lists in the encoded request `message` of `method`, and returns the memory of their items in bytes.
+/// The lists in the requests of a `method` of the range service.
+pub(super) fn of_routed(method: &str) -> &'static [List] {
+    match method {
+        "Stream" => OF_STREAM,
+        "Aggregate" => &[PARTS],
+        "SplitRange" => &[SPLIT_KEYS],
+        _ => &[],
+    }
+}
+
+/// Checks the lists in the encoded request `message` of a public `method`, and returns the memory of their items in bytes.
 pub(super) fn check(method: &str, message: &[u8]) -> Result<usize, Status> {
+    check_each(lists_of(method), message)
+}
+
+/// Checks the memory that these `lists` of a `message` to the range service would take.
+pub(super) fn check_routed(lists: &[List], message: &[u8]) -> Result<(), Status> {
+    // Most messages are too short for so many items, and need no second pass.
+    let is_short = message.len() / 2 * ROUTED_REQUEST_BYTES <= ROUTED_BYTES_MAX;
+    if is_short || check_each(lists, message)? <= ROUTED_BYTES_MAX {
+        return Ok(());
+    }
+    let why = "the message has too many requests, operations or keys: send fewer at a time";
+    Err(refused(Reason::TooLarge, why))
+}
+
+fn check_each(lists: &[List], message: &[u8]) -> Result<usize, Status> {
     let mut bytes = 0;
-    for list in lists_of(method) {
+    for list in lists {
         let mut items = 0;
         // The decoder reports a malformed message. It stops at the same place, so the items before that have to be checked.
-        let _ = count(message, list.path, &mut items);
+        let _ = count(message, list.path, list.is_packed, &mut items);
         (list.check)(items)?;
         bytes += items * list.item_bytes;
     }
     Ok(bytes)
 }
 
-/// Adds the fields at `path` to `items`. `None`: the rest of `message` is malformed.
-fn count(mut message: &[u8], path: &[u32], items: &mut usize) -> Option<()> {
+/// Adds the items at `path` to `items`. `None`: the rest of `message` is malformed.
+fn count(mut message: &[u8], path: &[u32], is_packed: bool, items: &mut usize) -> Option<()> {
     let Some((wanted, inner)) = path.split_first() else {
-        *items += 1;
+        // A number has at least one byte.
+        *items += if is_packed { message.len() } else { 1 };
         return Some(());
     };
     while !message.is_empty() {
@@ -98,9 +146,11 @@ fn count(mut message: &[u8], path: &[u32], items: &mut usize) -> Option<()> {
         if number == *wanted && wire_type == WireType::LengthDelimited {
             let length = usize::try_from(decode_varint(&mut message).ok()?).ok()?;
             let (field, rest) = message.split_at_checked(length)?;
-            count(field, inner, items)?;
+            count(field, inner, is_packed, items)?;
             message = rest;
         } else {
+            // A list of numbers can also have a field for each.
+            *items += usize::from(number == *wanted && inner.is_empty());
             skip_field(wire_type, number, &mut message, DecodeContext::default()).ok()?;
         }
     }

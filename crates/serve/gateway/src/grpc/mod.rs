@@ -1,4 +1,4 @@
-//! The front end for gRPC: conversion only.
+//! The front end for gRPC: admission and conversion.
 
 mod admission;
 mod body;
@@ -13,6 +13,7 @@ mod lists;
 mod live;
 mod query;
 mod refusal;
+mod routed;
 #[cfg(test)]
 mod size_tests;
 mod throttle;
@@ -23,6 +24,7 @@ mod watch;
 pub use admission::Admitted;
 pub use indexes::IndexGateway;
 pub use kv::KvGateway;
+pub use routed::CountedLists;
 
 /// The sending half of a stream of gRPC responses.
 pub type ResponseSender<T> = crate::responses::ResponseSender<T, tonic::Status>;
