@@ -19,16 +19,18 @@ const tabs = new BroadcastChannel("sign-out");
 
 /**
  * Makes the browser replace the token with a password that gives no rights. Unlike `fetch`, this kind of request can offer one.
- * @returns {Promise<boolean>} whether that has succeeded
+ * @returns {Promise<boolean>} whether the process now refuses the browser
  */
-function forgetToken() {
-    return new Promise((resolve) => {
+async function forgetToken() {
+    await new Promise((resolve) => {
         const request = new XMLHttpRequest();
         request.open("DELETE", "sign-out", true, NOBODY, NOBODY);
         request.timeout = SILENCE_MS;
-        request.addEventListener("loadend", () => resolve(request.status === 204));
+        request.addEventListener("loadend", resolve);
         request.send();
     });
+    // No standard obliges a browser to drop the token.
+    return fetch("api/viewer", { signal: AbortSignal.timeout(SILENCE_MS) }).then(({ status }) => status === 401, () => false);
 }
 
 /**
@@ -52,10 +54,10 @@ export function viewerBox(end) {
         tabs.postMessage("");
         forgetDrafts();
         if (await forgetToken()) return finish("You are signed out.", signIn());
-        finish("You are still signed in, because this process does not respond. Try again, or quit the browser.", button("Sign out", signOut));
+        finish("You may still be signed in: this process does not respond, or the browser has kept your token. Try again, or quit the browser.", button("Sign out", signOut));
     };
     tabs.addEventListener("message", () => {
-        finish("This page was closed by a sign-out in another tab.", signIn());
+        finish("Signing out has begun in another tab, which shows whether it has succeeded.", signIn());
         forgetDrafts();
     });
     addEventListener("unidentified", (event) => {
@@ -71,7 +73,8 @@ export function viewerBox(end) {
  * @param {Viewer} viewer
  */
 export function draftOf({ name }) {
-    const key = `draft of ${name}`;
+    // Each run of `isotherm console` has another path, and may have another token.
+    const key = `draft of ${name} at ${location.pathname}`;
     return {
         /** @returns {object} */
         load() {

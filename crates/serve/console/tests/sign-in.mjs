@@ -75,6 +75,17 @@ test("a cluster with certificates", async (t) => {
         await sees("#viewer", "Signed in as ada", SOON_MS);
     });
 
+    await t.test("a sign-out that leaves the token in the browser does not claim success", async () => {
+        const tab = await page.context().newPage();
+        await tab.goto(address);
+        await tab.route("**/sign-out", (route) => route.fulfill({ status: 204 }));
+        await tab.click("button:text('Sign out')", { timeout: SOON_MS });
+        await sees("#signed-out", "You may still be signed in", SOON_MS, tab);
+        await tab.close();
+        await page.goto("about:blank");
+        await open("query");
+    });
+
     await t.test("signing out leaves no token, result or draft in any tab", async () => {
         const other = await page.context().newPage();
         await other.goto(`${address}/#query`);
@@ -82,6 +93,7 @@ test("a cluster with certificates", async (t) => {
             await tab.check("[name=live]");
             await ask("SELECT units FROM events WHERE customer = 'acme'", tab);
             await sees("#result td", /^700$/, SOON_MS, tab);
+            assert.equal(await tab.evaluate(() => sessionStorage.length), 1);
         }
         await page.click("button:text('Sign out')", { timeout: SOON_MS });
         await sees("#signed-out", "You are signed out.");
@@ -101,17 +113,18 @@ test("a cluster with certificates", async (t) => {
     });
 
     await t.test("the pages follow a change of rights", async () => {
-        await signIn("root");
         await sees("nav a", "Settings", SOON_MS);
         admin("revoke root admin");
         await until("fewer pages", async () => (await links()).length === HER_PAGES.length);
     });
 
-    await t.test("a revoked token ends the session with its reason", async () => {
+    await t.test("a revoked token ends the session with its reason, and the next user does not get its draft", async () => {
         const before = dialog.count;
+        await page.fill("textarea", "SELECT 'of root'");
         admin("user drop root");
-        admin("user drop ada");
         await sees("#signed-out", "the token is unknown, was revoked or has expired");
         assert.deepEqual([await links(), dialog.count], [[], before]);
+        await signIn("ada");
+        assert.equal(await page.inputValue("textarea"), "", "the draft of another user");
     });
 });
