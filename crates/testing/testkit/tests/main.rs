@@ -99,6 +99,7 @@ mod returning_follower;
 mod returning_nodes;
 mod secure;
 mod service_manager;
+mod splits;
 mod sql_command;
 mod sql_errors;
 mod sql_failures;
