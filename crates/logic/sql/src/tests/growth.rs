@@ -140,6 +140,8 @@ fn steps_grow_at_most_quadratically_in_queries_tables_and_types() {
             for (form, context) in forms.iter().flat_map(|form| [(form, 0), (form, 1)]) {
                 let sql = |depth| places[0].replace('#', &repeated(form, leaf, depth));
                 found.extend(excess(&depths(), &contexts[context], sql));
+                // At greater depths a column that doubles is refused for its size, before it is walked.
+                found.extend(excess(&[12, 6], &contexts[context], sql));
             }
         }
         assert_none(&found);
