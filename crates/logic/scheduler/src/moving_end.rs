@@ -14,7 +14,7 @@ const OLDER_KEYS_MIN: usize = 16;
 /// The place that most of the load of a range has moved to.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct MovingEnd {
-    /// The sampled key that is farthest in the direction of the movement.
+    /// A key that the load has just reached.
     pub front: Key,
     pub is_rising: bool,
     /// The share of the load that moves.
@@ -46,8 +46,10 @@ impl MovingEnd {
         let share = weight(moved) / newer().map(|taken| taken.weight).sum::<f64>();
         // Most of the older load was at the same end, so its median is where the end came from.
         let is_rising = weight(&older[..gap]) > weight(&older[gap..]);
-        let keys = moved.iter().map(|taken| &taken.key);
-        let front = if is_rising { keys.max() } else { keys.min() }?;
+        // Not the farthest key, which may be one of a load that stays and merely fell into the same gap.
+        let mut keys: Vec<_> = moved.iter().map(|taken| &taken.key).collect();
+        keys.sort();
+        let front = *keys.get(keys.len() / 2)?;
         (share > SHARE_MIN).then(|| Self { front: front.clone(), is_rising, share })
     }
 }
