@@ -99,7 +99,10 @@ fn range_of_one_customer_is_not_split_through_its_transactions() {
 #[test]
 fn split_goes_between_customers_although_the_pieces_are_less_even() {
     for is_predicted in [false, true] {
-        let mut world = hot(is_predicted, [events("a", 42), events("b", 18)].concat());
+        // Both write at the same time. One after the other would be a load that moves.
+        let mut sample = [events("a", 42), events("b", 18)].concat();
+        fastrand::Rng::with_seed(1).shuffle(&mut sample);
+        let mut world = hot(is_predicted, sample);
         assert_eq!(split_keys(world.run(2_000)), ["c/b/"], "{}", explained(&world));
     }
 }
@@ -161,7 +164,7 @@ fn scans_do_not_hide_that_a_split_has_slowed_the_writes() {
 fn series_of_splits_at_the_threshold_is_undone_as_a_whole() {
     let mut world = just_split(false);
     let pieces = world.view.ranges.len();
-    serve(&mut world, 3.0, RATE / 8.0, 0.0);
+    serve(&mut world, 3.6, RATE / 8.0, 0.0);
     world.get(2).load.sample = without_transactions(events("a", 60));
     world.run(4_000);
     assert!(world.view.ranges.len() > pieces, "{}", explained(&world));
