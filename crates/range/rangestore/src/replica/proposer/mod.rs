@@ -359,7 +359,7 @@ impl Proposer {
         // The version of a follower may only lag, and the client needs the way to the leader.
         match self.replica.instance() {
             None => return RangeError::NotLeader { leader: None },
-            Some(instance) if instance.leadership().is_none() => {
+            Some(instance) if instance.leadership().is_none() || self.replica.is_interim() => {
                 return self.replica.not_leader(&instance);
             }
             Some(_) => {}
