@@ -7,7 +7,7 @@
 //! ([`RangeAdmin::finish_joint_config`]). It never reverts it, because the old set may contain a node that no
 //! longer exists.
 //!
-//! The only voter of a range has no successor before the joint configuration. It transfers its leadership in
+//! The only intact voter of a range has no successor before the joint configuration. It transfers its leadership in
 //! that configuration, and the new voter completes the change.
 
 use super::RangeAdmin;
@@ -140,7 +140,7 @@ impl RangeAdmin {
         }
         self.wait_for_learner(&change, promote).await?;
         if drop == change.replica.id {
-            if descriptor.voters().count() == 1 {
+            if change.successor(&[drop]).is_none() {
                 let patience = self.ctx.tuning.round_interval() * STORING_ROUNDS_MAX;
                 // A leader with a short disk has no columns, so it leaves at once.
                 if change.replica.has_stored_columns()

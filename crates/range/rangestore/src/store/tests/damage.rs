@@ -314,6 +314,27 @@ async fn voter_is_not_removed_beside_one_whose_disk_is_full_or_hangs() {
     cluster.stop().await;
 }
 
+/// No damaged voter is removed while the range has a learner, so the move has to end first.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn move_of_the_only_intact_voter_ends_and_the_repair_follows() {
+    let cluster = Cluster::start(4, without_background_work()).await;
+    cluster.seed_on(&[1, 2, 3], &[("", "")], 1).await;
+    cluster.lead(R, 1).await;
+    cluster.write(vec![put("k", "v")]).await;
+    let learner = cluster.add_learner(R, 4).await;
+    let leader = cluster.store(1).replica(R).unwrap();
+    for node in [2, 3] {
+        cluster.store(node).replica(R).unwrap().found_damage(&"a bad block");
+    }
+    cluster.wait_for("both have reported", || leader.lossy_members().len() == 2).await;
+    cluster.promote(R, learner, leader.id).await;
+    let has_removed_one = || cluster.locate(b"k").replicas.len() == 2;
+    cluster.wait_for("the new voter removes a damaged one", has_removed_one).await;
+    assert_eq!(cluster.get("k").await.unwrap(), "v");
+    drop(leader);
+    cluster.stop().await;
+}
+
 async fn leave_intent(cluster: &Cluster, leader: u64) {
     let (version, wait) = (cluster.locate(b"k").epoch.version, Duration::from_secs(6));
     let intent =
