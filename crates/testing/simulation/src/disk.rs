@@ -17,8 +17,8 @@ use std::sync::LazyLock;
 const ATTEMPTS: usize = 1000;
 
 const COLUMNS: &str = "data/columns";
-/// A table file that is several times as long has a block of rows here.
-const DAMAGED_OFFSET: u64 = 6_000;
+/// More than the filter, the index and the properties take, with which a small table file ends.
+const TABLE_END_BYTES: u64 = 8_000;
 
 /// Size of each file when it was synced the last time, by its inode.
 static SYNCED: LazyLock<Mutex<HashMap<u64, u64>>> = LazyLock::new(Default::default);
@@ -87,21 +87,21 @@ pub fn copy(from: &Path, to: &Path, crash: Crash) -> io::Result<()> {
     last.and(Err(io::Error::other(format!("the files in {} keep changing", from.display()))))
 }
 
-/// Flips a bit in a block of the largest table file with current rows in the node's directory `dir`, if one has enough of them.
-pub fn damage_rows(dir: &Path) -> io::Result<()> {
+/// Flips a bit at `offset` of the largest table file with current rows in the node's directory `dir`, if one has a block there.
+pub fn damage_rows(dir: &Path, offset: u64) -> io::Result<()> {
     // Compression hides the rows, but not the property `rocksdb.column.family.name` and its value.
     const OF_LIVE_ROWS: &[u8] = b"namelive";
     let mut files = files_in(dir)?;
     files.retain(|(file, bytes)| {
         let is_table = file.starts_with("data") && file.extension().is_some_and(|e| e == "sst");
-        is_table && *bytes > 3 * DAMAGED_OFFSET
+        is_table && *bytes > offset + TABLE_END_BYTES
     });
     files.sort_by_key(|(_, bytes)| Reverse(*bytes));
     for (file, _) in files {
         let bytes = std::fs::read(dir.join(&file))?;
         if bytes.windows(OF_LIVE_ROWS.len()).any(|window| window == OF_LIVE_ROWS) {
             let table = File::options().write(true).open(dir.join(file))?;
-            return table.write_all_at(&[bytes[DAMAGED_OFFSET as usize] ^ 1], DAMAGED_OFFSET);
+            return table.write_all_at(&[bytes[offset as usize] ^ 1], offset);
         }
     }
     Ok(())

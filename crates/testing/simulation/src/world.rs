@@ -91,8 +91,8 @@ pub enum Event {
     Syncs(HostId, Duration),
     /// Shrinks the disk of a host, so that this many bytes are free.
     LimitDisk(HostId, u64),
-    /// Flips a bit among the flushed rows of a node, whether it runs or not.
-    DamageRows(HostId),
+    /// Flips a bit at this offset of a file with rows of a node, whether it runs or not.
+    DamageRows(HostId, u64),
     /// Starts a process that may end by itself, because its directory or its arguments are wrong.
     StartWrongly(HostId),
     /// Copies the directory of a process, as a snapshot of its disk would.
@@ -402,7 +402,7 @@ impl World {
             Event::Disk(id, work_max) => self.host(id)?.work_max = work_max,
             Event::Syncs(id, delay) => self.host(id)?.sync_delay = delay,
             Event::LimitDisk(id, free_bytes) => space::limit(self.program(id)?.dir(), free_bytes),
-            Event::DamageRows(id) => disk::damage_rows(self.program(id)?.dir())?,
+            Event::DamageRows(id, offset) => disk::damage_rows(self.program(id)?.dir(), offset)?,
             Event::StartWrongly(id) => {
                 self.started_wrongly.insert(id);
                 self.start(id)?;

@@ -25,6 +25,11 @@ use tokio::time::sleep;
 const FILLER: &str = "filler/";
 const FILLER_ROWS: usize = 64;
 const FILLER_BYTES: usize = 600;
+/// An offset in the first block of a file, which has rows of several ranges.
+const SHARED_BLOCK: u64 = 1_000;
+/// An offset in a block that has only filler rows. Two nodes get this one, because their repairs of shared blocks can wait for
+/// each other until a node is added (ADR 0068).
+const FILLER_BLOCK: u64 = 20_000;
 /// Time in which a leader hears of damage, and would begin a removal.
 const REPORTED_AFTER: Duration = Duration::from_secs(4);
 
@@ -55,13 +60,13 @@ async fn beside_failed_node(cluster: &Cluster, rng: &mut Rng) -> anyhow::Result<
     let [_, damaged, failed] = filler_hosts(cluster, rng).await?;
     cluster.fail(&[failed], rng.bool());
     pause(1_000, rng).await;
-    restart_with_damage(cluster, &[damaged]);
+    restart_with_damage(cluster, &[damaged], SHARED_BLOCK);
     // To apply these writes, a replica reads the old rows.
     fill(cluster, rng).await?;
     sleep(REPORTED_AFTER).await;
     write_to_all_ranges(cluster).await?;
     cluster.revive(&[failed]);
-    Ok(())
+    check_damage_was_found()
 }
 
 /// The only replica that stays intact misses the last writes before the other two are damaged.
@@ -71,10 +76,11 @@ async fn intact_replica_behind(cluster: &Cluster, rng: &mut Rng) -> anyhow::Resu
     let [intact, damaged @ ..] = hosts;
     cluster.fail(&[intact], rng.bool());
     write_to_all_ranges(cluster).await?;
-    restart_with_damage(cluster, &damaged);
+    restart_with_damage(cluster, &damaged, FILLER_BLOCK);
     pause(3_000, rng).await;
     cluster.revive(&[intact]);
-    write_to_all_ranges(cluster).await
+    write_to_all_ranges(cluster).await?;
+    check_damage_was_found()
 }
 
 /// Two nodes are damaged at random times during the usual faults, running or not. One more node is behind for a while.
@@ -99,9 +105,9 @@ async fn beside_random_faults(cluster: &mut Cluster, rng: &mut Rng) -> anyhow::R
         for host in [first, second] {
             pause(2_000, rng).await;
             if rng.u8(..3) == 0 {
-                cluster.send(Event::DamageRows(host));
+                cluster.send(Event::DamageRows(host, FILLER_BLOCK));
             } else {
-                restart_with_damage(cluster, &[host]);
+                restart_with_damage(cluster, &[host], FILLER_BLOCK);
             }
         }
         pause(2_000, rng).await;
@@ -115,10 +121,10 @@ async fn pause(max_ms: u64, rng: &mut Rng) {
     sleep(Duration::from_millis(rng.u64(..=max_ms))).await;
 }
 
-fn restart_with_damage(cluster: &Cluster, hosts: &[HostId]) {
+fn restart_with_damage(cluster: &Cluster, hosts: &[HostId], offset: u64) {
     for &host in hosts {
         cluster.send(Event::KillInPlace(host, Crash::Process));
-        cluster.send(Event::DamageRows(host));
+        cluster.send(Event::DamageRows(host, offset));
         cluster.send(Event::Start(host));
     }
 }
@@ -175,7 +181,19 @@ async fn wait_until_mended(cluster: &Cluster) -> anyhow::Result<()> {
         anyhow::Ok(())
     })
     .await?;
+    wait_for("a healthy cluster", async || {
+        let mut problems = admin.status().await?.problems;
+        // The faults leave clocks wrong.
+        problems.retain(|problem| !problem.contains("a clock jumped"));
+        ensure!(problems.is_empty(), "its problems are {problems:?}");
+        anyhow::Ok(())
+    })
+    .await
+}
+
+/// Not for random faults, after which a bad block can stay in the cache of its node, or its replica can have moved.
+fn check_damage_was_found() -> anyhow::Result<()> {
     let found = sum(&MetricsHandle::install().render(), "isotherm_replicas_damaged_total");
     ensure!(found > 0, "no replica was damaged, so this life shows nothing");
-    cluster.wait_for_replicas(3).await
+    Ok(())
 }
