@@ -70,7 +70,8 @@ async fn planning_is_listed_cancelled_and_limited() {
     load(&operator, "t", 1, |_| String::new()).await;
     let (wire, client) = (&mut connect(&operator.cluster, FIRST).await, client(&operator.cluster));
     // The condition is lowered for each table, to find the keys that it leaves.
-    let (tables, elements) = (", t".repeat(63), ",1".repeat(30_000));
+    let tables = String::from_iter((1..64).map(|n| format!(", t t{n}")));
+    let elements = ",1".repeat(30_000);
     let costly = format!("SELECT 1 FROM t{tables} WHERE n = ANY('{{1{elements}}}')");
     // A Parse can reach its limit before the list or the cancellation arrives.
     let deadline = Instant::now() + Duration::from_secs(30);
