@@ -246,7 +246,7 @@ export class HeatMap {
         const marks = kinds.map((kind) => `${MARKS[kind] ?? "■"} ${MARK_NAMES[kind] ?? kind}`);
         const unit = this.metric === "cores" ? "cores" : `${METRICS[this.metric]}/s`;
         const most = this.metric === "cores" ? this.most.toFixed(2) : short(this.most);
-        this.legend.textContent = [`brightest: ${most} ${unit} per range`, "grey: no data", ...marks].join("   ");
+        this.legend.textContent = [`brightest: ${most} ${unit} per range`, "grey: no data", ...marks].join("\u2003");
     }
 
     /**

@@ -60,7 +60,7 @@ test("a live query and the state of the cluster replace connections that go sile
     run("put", "shop/2", "42");
     await sees("#query-state", "interrupted", NOTICED_MS);
     await sees("#result.old td", /^700$/);
-    assert.notEqual(await page.textContent("#health"), "healthy");
+    await sees("#health.bad", /./, NOTICED_MS);
     // The browser first tries its idle connections, which are silent too.
     await sees("#result:not(.old) td", /^742$/, 60_000);
     await sees("#query-state", "The query is live.");
@@ -110,8 +110,7 @@ test("live queries in hidden tabs leave connections for a further one, and go on
     await setHidden(tabs[1], false);
     await sees("#result:not(.old) td", /^742$/, undefined, tabs[1]);
     await tabs[2].click("button:text('Stop')");
-    await setHidden(tabs[2], false);
-    await tabs[2].waitForResponse("**/api/live");
+    await Promise.all([tabs[2].waitForResponse("**/api/live"), setHidden(tabs[2], false)]);
     await ask(SUM);
     await sees("[role=alert]", "other windows of the console", NOTICED_MS);
 });
