@@ -6,7 +6,6 @@
 use super::kv_convert::{check_figures, check_groupings};
 use super::refusal::refused;
 use super::transact::check_operations;
-use super::transact_many::{OP_BYTES, TRANSACTION_BYTES};
 use crate::error::GatewayError;
 use crate::execute::check_many;
 use isotherm_client::{ClientError, SizeLimit, check_transactions};
@@ -16,6 +15,9 @@ use isotherm_types::limits::MESSAGE_BYTES_MAX;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use tonic::Status;
 
+/// Approximate memory of a transaction in progress and of each of its operations, without keys and values.
+pub(super) const TRANSACTION_BYTES: usize = 2 << 10;
+pub(super) const OP_BYTES: usize = 256;
 /// Approximate memory of a decoded key, text or parameter, without its bytes.
 const VALUE_BYTES: usize = 32;
 

@@ -3,6 +3,7 @@
 use super::admission::Admission;
 use super::call::authorize_converted;
 use super::deadline;
+use super::lists::{OP_BYTES, TRANSACTION_BYTES};
 use super::refusal::{failure_of, invalid, refused};
 use super::throttle::Ending;
 use super::transact::{self, Room};
@@ -32,9 +33,6 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tonic::{Request, Status};
 
-/// Approximate memory of a transaction in progress and of each of its operations, without keys and values.
-pub(super) const TRANSACTION_BYTES: usize = 2 << 10;
-pub(super) const OP_BYTES: usize = 256;
 /// A message of a stream takes no further outcome from this size on. One outcome has little more than 2 MiB.
 const MESSAGE_BYTES: usize = 256 << 10;
 /// The transactions of a request that run at a time have this part of the pool of requests. Their leaders would refuse more.
