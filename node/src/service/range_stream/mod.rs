@@ -436,6 +436,7 @@ fn start(
 /// Whether bulk writes need not yield to `request`. An idle watch would otherwise slow every import.
 fn is_background(request: &RangeRequest) -> bool {
     match &request.body {
+        _ if request.for_bulk_work => true,
         Some(range_request::Body::Write(batch)) => batch.bulk,
         Some(range_request::Body::DeleteSpan(delete)) => delete.yields,
         Some(
@@ -443,6 +444,6 @@ fn is_background(request: &RangeRequest) -> bool {
             | range_request::Body::AwaitChanges(_)
             | range_request::Body::ListWakes(_),
         ) => true,
-        _ => request.for_bulk_work,
+        _ => false,
     }
 }
