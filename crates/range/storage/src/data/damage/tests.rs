@@ -121,6 +121,23 @@ fn damaged_block_of_level_0_costs_only_its_keys_in_every_column_family() {
     }
 }
 
+/// Without the range deletion that follows in a repair, so that the reads reach the block.
+#[test]
+fn point_reads_of_an_emptied_block_find_no_row() {
+    let tmp = tempfile::tempdir().unwrap();
+    let engine = open(tmp.path());
+    let file = write(&engine, LIVE, |n| Some(value(n)));
+    flip_row(&file, 1000);
+    let error = engine.db.get_cf(engine.cf(LIVE), row_key(LIVE, 1000)).unwrap_err();
+    let block = Block::named_in(error.as_ref(), fs::metadata(&file).unwrap().len());
+    block.unwrap().blank(&file).unwrap();
+    assert_eq!(get(&engine, LIVE, 1000), None);
+    let keys = [0, 1000, 1999].map(|n| row_key(LIVE, n));
+    let rows = engine.db.batched_multi_get_cf(engine.cf(LIVE), keys.iter(), true);
+    let found: Vec<bool> = rows.into_iter().map(|row| row.unwrap().is_some()).collect();
+    assert_eq!(found, [true, false, true]);
+}
+
 #[test]
 fn first_extent_has_all_damaged_blocks_of_a_file() {
     let tmp = tempfile::tempdir().unwrap();
