@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { ONE_NODE, kill, run, start, until } from "./cluster.mjs";
 
 const SUM = "SELECT sum(CAST(_value AS DECIMAL)) FROM shop";
-/** The page waits six seconds for a sign of life. */
+/** The page waits six seconds for a keep-alive. */
 const NOTICED_MS = 15_000;
 
 /**
