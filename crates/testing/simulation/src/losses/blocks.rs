@@ -1,5 +1,6 @@
 //! Bad blocks on up to two nodes, beside other faults. Every range keeps all its logs and one good copy of its rows, so it
-//! must serve again and be mended, without an operator.
+//! must serve again without an operator. It must also be mended, unless two nodes have bad blocks with rows of several ranges:
+//! those repairs can wait for each other until a node is added (ADR 0068).
 
 use super::WRITE_PAUSE;
 use super::cluster::Cluster;
@@ -27,8 +28,7 @@ const FILLER_ROWS: usize = 64;
 const FILLER_BYTES: usize = 600;
 /// An offset in the first block of a file, which has rows of several ranges.
 const SHARED_BLOCK: u64 = 1_000;
-/// An offset in a block that has only filler rows. Two nodes get this one, because their repairs of shared blocks can wait for
-/// each other until a node is added (ADR 0068).
+/// An offset in a block that has only filler rows.
 const FILLER_BLOCK: u64 = 20_000;
 /// Time in which a leader hears of damage, and would begin a removal.
 const REPORTED_AFTER: Duration = Duration::from_secs(4);
@@ -39,12 +39,20 @@ pub async fn run(cluster: &mut Cluster, rng: &mut Rng) -> anyhow::Result<usize> 
     let steps = async {
         fill(cluster, rng).await?;
         sleep(FLUSH_INTERVAL * 2).await;
-        match rng.u8(..4) {
+        let (situation, block) =
+            (rng.u8(..4), if rng.bool() { SHARED_BLOCK } else { FILLER_BLOCK });
+        match situation {
             0 => beside_failed_node(cluster, rng).await.context("beside a failed node")?,
-            1 => intact_replica_behind(cluster, rng).await.context("with a replica behind")?,
-            _ => beside_random_faults(cluster, rng).await.context("beside random faults")?,
+            1 => {
+                intact_replica_behind(cluster, block, rng).await.context("with a replica behind")?
+            }
+            _ => beside_random_faults(cluster, block, rng).await.context("beside random faults")?,
         }
-        wait_until_mended(cluster).await
+        if situation == 0 || block == FILLER_BLOCK {
+            return wait_until_mended(cluster).await;
+        }
+        sleep(REPORTED_AFTER).await;
+        write_to_all_ranges(cluster).await.context("during the repairs")
     };
     tokio::select! {
         biased;
@@ -70,13 +78,13 @@ async fn beside_failed_node(cluster: &Cluster, rng: &mut Rng) -> anyhow::Result<
 }
 
 /// The only replica that stays intact misses the last writes before the other two are damaged.
-async fn intact_replica_behind(cluster: &Cluster, rng: &mut Rng) -> anyhow::Result<()> {
+async fn intact_replica_behind(cluster: &Cluster, block: u64, rng: &mut Rng) -> anyhow::Result<()> {
     let mut hosts = filler_hosts(cluster, rng).await?;
     rng.shuffle(&mut hosts);
     let [intact, damaged @ ..] = hosts;
     cluster.fail(&[intact], rng.bool());
     write_to_all_ranges(cluster).await?;
-    restart_with_damage(cluster, &damaged, FILLER_BLOCK);
+    restart_with_damage(cluster, &damaged, block);
     pause(3_000, rng).await;
     cluster.revive(&[intact]);
     write_to_all_ranges(cluster).await?;
@@ -84,7 +92,11 @@ async fn intact_replica_behind(cluster: &Cluster, rng: &mut Rng) -> anyhow::Resu
 }
 
 /// Two nodes are damaged at random times during the usual faults, running or not. One more node is behind for a while.
-async fn beside_random_faults(cluster: &mut Cluster, rng: &mut Rng) -> anyhow::Result<()> {
+async fn beside_random_faults(
+    cluster: &mut Cluster,
+    block: u64,
+    rng: &mut Rng,
+) -> anyhow::Result<()> {
     cluster.add_nodes(rng.usize(3..=4)).await?;
     let [first, second, third] = {
         let mut hosts = filler_hosts(cluster, rng).await?;
@@ -105,9 +117,9 @@ async fn beside_random_faults(cluster: &mut Cluster, rng: &mut Rng) -> anyhow::R
         for host in [first, second] {
             pause(2_000, rng).await;
             if rng.u8(..3) == 0 {
-                cluster.send(Event::DamageRows(host, FILLER_BLOCK));
+                cluster.send(Event::DamageRows(host, block));
             } else {
-                restart_with_damage(cluster, &[host], FILLER_BLOCK);
+                restart_with_damage(cluster, &[host], block);
             }
         }
         pause(2_000, rng).await;
