@@ -429,6 +429,8 @@ async fn replicas_that_cannot_load_their_intents_keep_the_quorum() {
     cluster.assert_replicas_agree("k").await;
     for node in [1, 2] {
         cluster.store(node).ctx.data.flush().unwrap();
+        // RocksDB would otherwise compact the new file by itself, and could replace it during the flip.
+        cluster.store(node).ctx.data.rewrite_records().unwrap();
         assert!(flip_bits_of("lock", &cluster.path(node).join("data")) > 0, "no file has intents");
     }
     cluster.stop_node(1).await;
