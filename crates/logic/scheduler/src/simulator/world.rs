@@ -61,6 +61,7 @@ impl Setup {
             is_quiet: false,
             impairment: None,
             is_reached: true,
+            is_mending: false,
             is_prompt: true,
         }
     }

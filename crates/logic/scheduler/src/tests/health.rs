@@ -77,6 +77,35 @@ fn repair_displaces_only_a_stalled_move() {
 }
 
 #[test]
+fn repair_prefers_a_node_without_a_damaged_file() {
+    let first_target = |mending: &[u64]| {
+        let mut world = three();
+        world.add_node(4);
+        world.add_node(5);
+        mending.iter().for_each(|&id| world.node(id).is_mending = true);
+        world.take_down(3);
+        world.wait(300_000);
+        world.decide().iter().find_map(|decision| match decision.action {
+            Some(Action::Move { from: NodeId(3), to, .. }) => Some(to.get()),
+            _ => None,
+        })
+    };
+    assert_eq!([&[][..], &[4], &[4, 5]].map(first_target), [Some(4), Some(5), Some(4)]);
+}
+
+#[test]
+fn stalled_move_to_a_node_with_a_damaged_file_is_given_up() {
+    for (stalled_ms, expected) in [(30_000, true), (0, false)] {
+        let mut world = three();
+        world.add_node(4);
+        world.node(4).is_mending = true;
+        world.moving(1, 2, 4);
+        world.view.moves[0].stalled_ms = stalled_ms;
+        assert_eq!(world.actions().contains("give up the move of r1"), expected);
+    }
+}
+
+#[test]
 fn move_does_not_keep_a_leader_on_an_impaired_node() {
     let mut world = three();
     world.add_node(4);
