@@ -102,7 +102,7 @@ struct KeySearch<'a> {
 }
 
 impl KeySearch<'_> {
-    /// The keys outside of which a condition is false, if it tells. It looks through so many `levels` of `AND`.
+    /// The keys outside of which a condition is false, if it tells. `levels` limits the depth of `AND`.
     fn possible(&mut self, condition: NodeId, levels: usize) -> Option<SpanSet> {
         let graph = self.graph;
         graph.steps.take(1);

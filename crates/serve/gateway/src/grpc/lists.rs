@@ -115,7 +115,7 @@ pub(super) fn check(method: &str, message: &[u8]) -> Result<usize, Status> {
 
 /// Checks the memory that these `lists` of a `message` to the range service would take.
 pub(super) fn check_routed(lists: &[List], message: &[u8]) -> Result<(), Status> {
-    // Most messages are too short for so many items, and need no second pass.
+    // Most messages are too short to exceed the limit, and need no second pass.
     let is_short = message.len() / 2 * ROUTED_REQUEST_BYTES <= ROUTED_BYTES_MAX;
     if is_short || check_each(lists, message)? <= ROUTED_BYTES_MAX {
         return Ok(());
