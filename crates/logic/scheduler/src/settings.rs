@@ -36,7 +36,7 @@ pub struct Settings {
     /// Neighbours that together reach this size are not merged.
     pub merge_bytes: u64,
     /// Merges of cold ranges leave at least this many ranges: as many as the cluster started with. Only initial
-    /// ranges that nobody asked for and that are empty merge regardless.
+    /// ranges that the cluster got by default and that are empty merge regardless.
     pub ranges_min: usize,
     /// A node that has been down for this long is dead: its replicas are rebuilt on other nodes.
     pub dead_after_ms: u64,
