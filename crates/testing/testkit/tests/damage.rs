@@ -142,10 +142,14 @@ fn flip(dir: &Path, kind: &str, text: &[u8]) -> usize {
         if path.extension().is_none_or(|e| e != kind) {
             continue;
         }
-        let Ok(bytes) = std::fs::read(&path) else { continue };
+        // A running node may delete the file at any moment.
+        let Ok(mut file) = std::fs::File::options().read(true).write(true).open(&path) else {
+            continue;
+        };
+        let mut bytes = Vec::new();
+        std::io::Read::read_to_end(&mut file, &mut bytes).unwrap();
         let places = bytes.windows(text.len()).enumerate();
         for (at, _) in places.filter(|(_, window)| *window == text) {
-            let file = std::fs::File::options().write(true).open(&path).unwrap();
             file.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap();
             flipped += 1;
         }

@@ -9,6 +9,9 @@ use isotherm_raft::network::SnapshotSender;
 use isotherm_raft::types::seed_log_id;
 use isotherm_storage::{DataBatch, DataEngine, LogOp, StateKind};
 use isotherm_types::{Fault, KeyRange, NodeId, RangeId, ReplicaId};
+use std::fs::File;
+use std::io::{ErrorKind, Read};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -42,10 +45,15 @@ pub(super) fn flip_bits_of(family: &str, dir: &Path) -> usize {
         if path.extension().is_none_or(|e| e != "sst") {
             continue;
         }
-        let mut bytes = std::fs::read(&path).unwrap();
+        // A running node may have deleted the file since it was listed, and may be reading it.
+        let mut file = match File::options().read(true).write(true).open(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            opened => opened.unwrap(),
+        };
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes).unwrap();
         if bytes.windows(property.len()).any(|window| window == property.as_bytes()) {
-            bytes[20] ^= 1;
-            std::fs::write(&path, bytes).unwrap();
+            file.write_all_at(&[bytes[20] ^ 1], 20).unwrap();
             flipped += 1;
         }
     }

@@ -225,12 +225,11 @@ async fn chunks_of_deleted_rows_are_joined() {
 async fn erasure_asks_for_a_restart_if_patches_are_damaged() {
     let (cluster, mut rows) = stored(1, &[1], tuning()).await;
     let store = cluster.store(1);
-    // Two files that overlap, so that a compaction has to read them.
-    for value in [2, 3] {
-        write(&cluster, &mut rows, 0..5, value).await;
-        settle(&cluster).await;
-        store.ctx.data.flush().unwrap();
-    }
+    write(&cluster, &mut rows, 0..5, 2).await;
+    settle(&cluster).await;
+    store.ctx.data.flush().unwrap();
+    // Empties level 0, which RocksDB would otherwise compact by itself, replacing the files during the flip.
+    store.ctx.data.rewrite_span(&KeyRange::all()).unwrap();
     assert!(flip_bits_of("agg", &cluster.path(1).join("data")) > 0, "no file has patches");
     assert!(store.ctx.data.rewrite_span(&KeyRange::all()).is_err());
     let (before, settled_at) = (Timestamp::ZERO, Some(Timestamp::ZERO));
