@@ -63,7 +63,7 @@ impl From<&str> for Sql {
     }
 }
 
-/// A remark on a result that is right. Whatever can make a result wrong is an error.
+/// A warning about a result that is right. Whatever can make a result wrong is an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QueryWarning {

@@ -202,7 +202,7 @@ fn index_answers_a_declared_table_as_a_scan_does() {
             scan.add(&plan, &builder.take()).expect("few rows");
             // Only a scan counts the rows of other shapes.
             let shown = |partial| {
-                result(partial, &plan).split_once("findings").map(|(rows, rest)| {
+                result(partial, &plan).split_once("report").map(|(rows, rest)| {
                     [rows, rest.split_once("invalid").expect("a field").1].concat()
                 })
             };

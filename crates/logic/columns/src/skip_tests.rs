@@ -92,7 +92,7 @@ impl Table {
         let outcome = read.outcome;
         let Ok(_) = Outcome::default().scan(stored, span, at, &mut scan);
         let [quick, scan] = [quick, scan].map(|Folding(_, fold)| fold.finish());
-        let (own, expected) = (quick.findings(), scan.findings());
+        let (own, expected) = (quick.report(), scan.report());
         assert_eq!(quick.has_result_of(&scan, plan), Ok(true), "{own:?}, not {expected:?}");
         outcome
     }

@@ -1,16 +1,16 @@
 //! Applies the conditions of a plan.
 
+use crate::diagnostics::{Diagnostic, RowKeys};
 use crate::error::Result;
 use crate::expr::{Checks, Evaluation, ExprId, Review, Role};
-use crate::remarks::{Remark, RowKeys};
 use crate::value::Value;
 
 /// Keeps what conditions show by row, because a page reads the rows after its end again.
 pub(crate) struct Filter<'a> {
     checks: &'a Checks,
-    /// The keys of the rows that the remarks are about.
+    /// The keys of the rows that the diagnostics are about.
     pub keys: RowKeys<'a>,
-    pub remarks: Vec<(usize, Remark)>,
+    pub diagnostics: Vec<(usize, Diagnostic)>,
     /// The rows for which a condition was invalid, ascending.
     pub invalid: Vec<(ExprId, Vec<u16>)>,
     /// Number of pairs of rows that joins have tried.
@@ -19,12 +19,13 @@ pub(crate) struct Filter<'a> {
 
 impl<'a> Filter<'a> {
     pub fn new(checks: &'a Checks, keys: RowKeys<'a>) -> Self {
-        Self { checks, keys, remarks: Vec::new(), invalid: Vec::new(), pairs: 0 }
+        Self { checks, keys, diagnostics: Vec::new(), invalid: Vec::new(), pairs: 0 }
     }
 
     /// Notes what the key of a join shows.
     pub fn review(&mut self, rows: &mut Evaluation<'a>, id: ExprId) -> Result<()> {
-        let mut note = |row, remark: &Remark| self.remarks.push((row, remark.clone()));
+        let mut note =
+            |row, diagnostic: &Diagnostic| self.diagnostics.push((row, diagnostic.clone()));
         Review::new(self.checks, rows).check(rows, id, Role::Identity, &mut note)?;
         if rows.invalid(id)? > 0 {
             let values = rows.vector(id)?;
@@ -37,7 +38,8 @@ impl<'a> Filter<'a> {
     /// Keeps the visible rows for which the condition holds.
     pub fn apply(&mut self, rows: &mut Evaluation<'a>, id: ExprId) -> Result<()> {
         if rows.rows() > 0 {
-            let mut note = |row, remark: &Remark| self.remarks.push((row, remark.clone()));
+            let mut note =
+                |row, diagnostic: &Diagnostic| self.diagnostics.push((row, diagnostic.clone()));
             Review::new(self.checks, rows).check(rows, id, Role::Condition, &mut note)?;
             self.invalid.push((id, rows.filter(Some(id))?));
         }

@@ -1,14 +1,14 @@
 //! From the merged groups to the rows of the result.
 
 use crate::computed::in_batches;
+use crate::diagnostics::Diagnostics;
 use crate::error::Result;
 use crate::expr::{Checks, Evaluation, ExprId, Input, Program, Review, Role};
-use crate::partial::{Findings, Page, Partial};
+use crate::group_check::GroupCheck;
+use crate::partial::{Page, Partial, ScanReport};
 use crate::plan::Plan;
 use crate::progress::{Progress, Usage};
-use crate::remarks::Remarks;
 use crate::sink::{Best, Ranking};
-use crate::survey::Survey;
 use std::collections::BTreeSet;
 
 /// The part of a query that runs on its coordinator. Its columns are the keys of a group, and then the aggregates.
@@ -25,46 +25,48 @@ pub struct Finish {
 }
 
 impl Finish {
-    /// The result, and the findings of this program. `progress` is told the memory beside that of the groups.
+    /// The result, and the scan report of this program. `progress` is told the memory beside that of the groups.
     pub fn run(
         &mut self,
         plan: &Plan,
         mut partial: Partial,
         progress: &Progress<'_>,
-    ) -> Result<(Page, Findings)> {
+    ) -> Result<(Page, ScanReport)> {
         let (keys, aggregates) = plan.grouping()?;
         if keys.is_empty() {
             partial.groups.find(&[], aggregates.len())?;
         }
-        let (mut survey, is_wanted) = (Survey::new(plan)?, &|| progress(Usage::default()).is_ok());
-        survey.add(&partial, is_wanted)?;
-        survey.compare(&partial, is_wanted)?;
-        survey.report(plan, &mut partial.findings)?;
+        let (mut group_check, is_wanted) =
+            (GroupCheck::new(plan)?, &|| progress(Usage::default()).is_ok());
+        group_check.add(&partial, is_wanted)?;
+        group_check.compare(&partial, is_wanted)?;
+        group_check.finish(plan, &mut partial.report)?;
         loop {
             let sorted = self.sort(plan, &partial, progress)?;
-            if !self.revise(sorted.remarks()) {
-                let (rows, findings) = (sorted.best.into_rows(), partial.findings);
-                return Ok((Page { rows, last_key: None, findings }, sorted.findings));
+            if !self.revise(sorted.diagnostics()) {
+                let (rows, report) = (sorted.best.into_rows(), partial.report);
+                return Ok((Page { rows, last_key: None, report }, sorted.report));
             }
         }
     }
 
-    /// As [`Plan::revise`], by the `remarks` of all sorted groups.
-    pub fn revise(&mut self, remarks: &Remarks) -> bool {
-        let has_changed = self.checks.revise(remarks, &mut self.program);
+    /// As [`Plan::revise`], by the `diagnostics` of all sorted groups.
+    pub fn revise(&mut self, diagnostics: &Diagnostics) -> bool {
+        let has_changed = self.checks.revise(diagnostics, &mut self.program);
         if has_changed {
             self.ranking.follow(&self.checks, &self.program);
         }
         has_changed
     }
 
-    /// The sorted rows of some complete groups, with the findings of this program.
+    /// The sorted rows of some complete groups, with the scan report of this program.
     pub fn sort(&self, plan: &Plan, partial: &Partial, progress: &Progress<'_>) -> Result<Partial> {
         let (groups, (keys, aggregates)) = (&partial.groups, plan.grouping()?);
         // A median, for example, passes over all values of its group.
         let group_work = groups.size_bytes() / groups.count().max(1);
         in_batches(&self.program, progress, |mut batches, tally| {
-            let (mut best, mut own, mut batch) = (Best::default(), Findings::default(), Vec::new());
+            let (mut best, mut own, mut batch) =
+                (Best::default(), ScanReport::default(), Vec::new());
             best.allowed_bytes = groups.allowed_bytes.saturating_sub(groups.size_bytes());
             for group in 0..groups.count() {
                 let row = batch.push_mut(groups.row(group, keys.len(), aggregates)?);
@@ -76,7 +78,7 @@ impl Finish {
                     batch.clear();
                 }
             }
-            Ok(Partial { best, findings: own, ..Partial::default() })
+            Ok(Partial { best, report: own, ..Partial::default() })
         })
     }
 
@@ -84,27 +86,27 @@ impl Finish {
         &'a self,
         mut rows: Evaluation<'a>,
         best: &mut Best,
-        findings: &mut Findings,
+        report: &mut ScanReport,
     ) -> Result<()> {
         let review = Review::new(&self.checks, &mut rows);
-        review.survey_bounded(&rows, &mut findings.remarks)?;
+        review.classify_bounded(&rows, &mut report.diagnostics)?;
         if let Some(id) = self.condition {
-            review.check(&mut rows, id, Role::Condition, &mut |_, remark| {
-                findings.remarks.add(remark)
+            review.check(&mut rows, id, Role::Condition, &mut |_, diagnostic| {
+                report.diagnostics.add(diagnostic)
             })?;
-            findings.add_invalid(id, rows.filter(Some(id))?.len() as u64);
+            report.add_invalid(id, rows.filter(Some(id))?.len() as u64);
         }
         if rows.rows() == 0 {
             return Ok(());
         }
         for id in BTreeSet::from_iter(self.ranking.sorted(&self.program)) {
-            findings.add_invalid(id, rows.invalid(id)?);
-            review.check(&mut rows, id, Role::Operand, &mut |_, remark| {
-                findings.remarks.add(remark)
+            report.add_invalid(id, rows.invalid(id)?);
+            review.check(&mut rows, id, Role::Operand, &mut |_, diagnostic| {
+                report.diagnostics.add(diagnostic)
             })?;
             rows.count_copies(id)?;
         }
-        review.survey(&mut rows, &mut findings.remarks)?;
+        review.classify_sorted(&mut rows, &mut report.diagnostics)?;
         best.add(&self.ranking, &mut rows, &review)
     }
 }

@@ -3,6 +3,7 @@
 use crate::batch::{Batch, BatchBuilder, Cell, Column, Field, Outline};
 use crate::broken;
 use crate::computed::in_batches;
+use crate::diagnostics::{Diagnostics, RowKeys, Topic};
 use crate::error::{PlanError, Result};
 use crate::expr::{Evaluation, ExprId, Input, Review, Role};
 use crate::filter::Filter;
@@ -11,7 +12,6 @@ use crate::partial::{Page, Partial};
 use crate::plan::{Plan, Sink};
 use crate::progress::{Progress, Tally};
 use crate::pruner::Pruner;
-use crate::remarks::{Remarks, RowKeys, Topic};
 use crate::sink::{Function, GroupFinder, Outputs};
 use crate::value::Value;
 use isotherm_types::Key;
@@ -77,7 +77,7 @@ impl Fold {
     /// Adds rows without their cells, if their bounds tell all that they would add. Returns whether they do. Not for a page.
     pub fn skip(&mut self, plan: &Plan, parts: &[Outline<'_>]) -> bool {
         let pruner = self.pruner.get_or_insert_with(|| Pruner::of(plan));
-        pruner.as_ref().is_some_and(|pruner| pruner.skip(plan, parts, &mut self.partial.findings))
+        pruner.as_ref().is_some_and(|pruner| pruner.skip(plan, parts, &mut self.partial.report))
     }
 
     /// The partial of computed rows, which have a value for each field. It may grow to `bytes_max`.
@@ -97,21 +97,21 @@ impl Fold {
         })
     }
 
-    /// What the rows without a partner add to a right join, given the `remarks` of all partials. `None` for other plans.
+    /// What the rows without a partner add to a right join, given the `diagnostics` of all partials. `None` for other plans.
     pub fn of_unmatched(
         plan: &Plan,
-        remarks: &Remarks,
+        diagnostics: &Diagnostics,
         progress: &Progress<'_>,
     ) -> Result<Option<Partial>> {
         let Some(join) = plan.joins.first().filter(|join| join.kind == JoinKind::Right) else {
             return Ok(None);
         };
         let (mut plan, mut fold) = (Plan { condition: None, ..plan.clone() }, Self::default());
-        plan.joins[0] = join.of_unmatched(remarks);
+        plan.joins[0] = join.of_unmatched(diagnostics);
         let columns = vec![BatchBuilder::missing_column(1).into(); plan.fields.len()];
         let nulls = Batch { rows: 1, columns, hidden: Vec::new() };
         fold.add_part(&plan, Input::Batch(&nulls), 0..1, &Tally::new(progress))?;
-        fold.partial.findings.rows = 0;
+        fold.partial.report.rows = 0;
         Ok(Some(fold.finish()))
     }
 
@@ -125,14 +125,14 @@ impl Fold {
         if self.is_complete {
             return Ok(());
         }
-        let (checks, known) = (&plan.checks, &mut self.partial.findings.remarks);
+        let (checks, known) = (&plan.checks, &mut self.partial.report.diagnostics);
         let mut rows = Evaluation::new(&plan.program, input, part.clone()).counted_by(tally);
         if let Input::Batch(batch) = input {
             let keys = plan.fields.iter().position(|field| *field == Field::Key);
             rows.keys = RowKeys(keys.map(|at| &*batch.columns[at]));
         }
         let mut filter = Filter::new(checks, rows.keys);
-        Review::new(checks, &mut rows).survey_bounded(&rows, known)?;
+        Review::new(checks, &mut rows).classify_bounded(&rows, known)?;
         match plan.condition {
             Some(condition) => filter.apply(&mut rows, condition)?,
             None => drop(rows.filter(None)?),
@@ -175,37 +175,37 @@ impl Fold {
         }
         let Some(join) = plan.joins.get(rows.partners.len()) else { return self.keep(plan, rows) };
         let mut probe = Probe::new(join, rows, filter)?;
-        while let Some(round) = probe.next_round(filter, &mut self.partial.findings.remarks)? {
+        while let Some(round) = probe.next_round(filter, &mut self.partial.report.diagnostics)? {
             self.join(plan, round, filter, tally)?;
         }
-        let round = probe.last_round(filter, &mut self.partial.findings.remarks)?;
+        let round = probe.last_round(filter, &mut self.partial.report.diagnostics)?;
         self.join(plan, round, filter, tally)
     }
 
     /// Notes what the conditions have shown of the rows before `end`.
     fn note_conditions(&mut self, filter: &mut Filter<'_>, end: usize) {
-        let findings = &mut self.partial.findings;
-        for (row, remark) in filter.remarks.drain(..).filter(|(row, _)| *row < end) {
-            findings.remarks.add_at(&remark, filter.keys, row);
+        let report = &mut self.partial.report;
+        for (row, diagnostic) in filter.diagnostics.drain(..).filter(|(row, _)| *row < end) {
+            report.diagnostics.add_at(&diagnostic, filter.keys, row);
         }
         for (id, rows) in filter.invalid.drain(..) {
-            findings.add_invalid(id, rows.partition_point(|row| usize::from(*row) < end) as u64);
+            report.add_invalid(id, rows.partition_point(|row| usize::from(*row) < end) as u64);
         }
     }
 
     fn keep<'a>(&mut self, plan: &'a Plan, mut rows: Evaluation<'a>) -> Result<()> {
-        let Partial { findings, groups, best, .. } = &mut self.partial;
+        let Partial { report, groups, best, .. } = &mut self.partial;
         let (review, row_keys) = (Review::new(&plan.checks, &mut rows), rows.keys);
         // Of several roles of an expression, the last includes the others.
         let roles = || BTreeSet::from_iter(plan.deciding()).into_iter().collect();
         for (&id, &role) in self.roles.get_or_insert_with(roles).iter() {
-            findings.add_invalid(id, rows.invalid(id)?);
-            review.check(&mut rows, id, role, &mut |row, remark| {
-                findings.remarks.add_at(remark, row_keys, row)
+            report.add_invalid(id, rows.invalid(id)?);
+            review.check(&mut rows, id, role, &mut |row, diagnostic| {
+                report.diagnostics.add_at(diagnostic, row_keys, row)
             })?;
             rows.count_copies(id)?;
         }
-        review.survey(&mut rows, &mut findings.remarks)?;
+        review.classify_sorted(&mut rows, &mut report.diagnostics)?;
         match &plan.sink {
             Sink::Groups { keys, aggregates } => {
                 let found = self.finder.find(
@@ -268,10 +268,10 @@ impl Fold {
         accepted: &Evaluation<'_>,
         passed: Range<usize>,
     ) -> Result<()> {
-        let (findings, mut buffer) = (&mut self.partial.findings, Vec::new());
+        let (report, mut buffer) = (&mut self.partial.report, Vec::new());
         let visible_before =
             |end: usize| end - batch.hidden.partition_point(|row| usize::from(*row) < end);
-        findings.rows += (visible_before(passed.end) - visible_before(passed.start)) as u64;
+        report.rows += (visible_before(passed.end) - visible_before(passed.start)) as u64;
         let visible = || batch.visible().map(usize::from).filter(|row| passed.contains(row));
         for (at, (field, column)) in plan.fields.iter().zip(&batch.columns).enumerate() {
             if column.is_missing() {
@@ -283,8 +283,8 @@ impl Fold {
                     broken::that_may_count(plan, batch, rows.map(|row| row as u16).collect())?
                 {
                     if let Some(key) = column.cell(row, &mut buffer).bytes() {
-                        findings.remarks.broken_rows += 1;
-                        findings.remarks.note(at, Topic::Broken, key);
+                        report.diagnostics.broken_rows += 1;
+                        report.diagnostics.note(at, Topic::Broken, key);
                     }
                 }
             } else if *field == Field::Unlisted {
@@ -296,9 +296,9 @@ impl Fold {
                         .into_owned()
                 };
                 let names = rows.filter_map(|row| column.cell(row, &mut buffer).bytes().map(shown));
-                findings.unlisted = names.chain(findings.unlisted.take()).min();
-            } else if !findings.seen.contains(&at) {
-                findings.seen.extend(
+                report.unlisted = names.chain(report.unlisted.take()).min();
+            } else if !report.seen.contains(&at) {
+                report.seen.extend(
                     visible()
                         .any(|row| column.cell(row, &mut buffer) != Cell::Missing)
                         .then_some(at),
@@ -311,7 +311,7 @@ impl Fold {
     /// The partial of all added rows.
     pub fn finish(mut self) -> Partial {
         if let Some(first_key) = self.first_key {
-            self.page.findings = std::mem::take(&mut self.partial.findings);
+            self.page.report = std::mem::take(&mut self.partial.report);
             self.partial.pages.insert(first_key, self.page);
         }
         self.partial

@@ -6,7 +6,7 @@
 //! | [`batch`] | finds the fields of rows in one pass, and stores them as columns |
 //! | [`expr`] | expressions: one scalar function defines each operation, and typed loops speed up the usual ones |
 //! | [`join`] | pairs rows with those of small tables |
-//! | [`remarks`] | what the rows show that can surprise the reader of a result |
+//! | [`diagnostics`] | what the rows show that can surprise the reader of a result |
 //! | [`sink`] | what is kept of the accepted rows: groups, the best rows, or a page; and windows over such rows |
 //!
 //! A node folds batches under a [`Plan`] into a [`Partial`]. Partials of disjoint spans merge in any order, and
@@ -17,32 +17,32 @@ pub mod batch;
 mod broken;
 mod byte_set;
 mod computed;
+pub mod diagnostics;
 mod error;
 pub mod expr;
 mod filter;
 mod finish;
 mod fold;
+mod group_check;
 pub mod join;
 mod partial;
 mod plan;
 mod progress;
 mod pruner;
-pub mod remarks;
 mod running;
 mod simd;
 pub mod similar;
 pub mod sink;
 pub mod spelled;
-mod survey;
 pub mod value;
 mod variables;
 
 pub use error::{PlanError, Result};
 pub use finish::Finish;
 pub use fold::Fold;
-pub use partial::{Findings, Page, Partial};
+pub use group_check::GroupCheck;
+pub use partial::{Page, Partial, ScanReport};
 pub use plan::{Plan, Sink};
 pub use progress::{Progress, Usage};
 pub use running::{RunningPartial, RunningPlan};
-pub use survey::Survey;
 pub use variables::{Margins, Variable, VariableKind};

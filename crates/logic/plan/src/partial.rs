@@ -1,10 +1,10 @@
 //! The result of a plan over some rows.
 
 use crate::batch::Cell;
+use crate::diagnostics::{Diagnostics, Topic};
 use crate::error::{PlanError, Result, require};
 use crate::expr::{Expr, ExprId};
 use crate::plan::{self, Plan, Sink};
-use crate::remarks::{Remarks, Topic};
 use crate::sink::{Best, Groups, KeyTwins, Ranking, Summary, decode_row};
 use crate::value::Value;
 use isotherm_types::Key;
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// What the rows have shown beside the result.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Findings {
+pub struct ScanReport {
     /// Number of rows, whether the condition accepted them or not.
     pub rows: u64,
     /// The fields that one of them has.
@@ -24,15 +24,15 @@ pub struct Findings {
     pub unlisted: Option<String>,
     /// They are sent after the partial.
     #[serde(skip)]
-    pub remarks: Remarks,
+    pub diagnostics: Diagnostics,
 }
 
-impl Findings {
+impl ScanReport {
     /// Adds those of other rows.
     pub fn merge(&mut self, other: Self) {
         self.rows = self.rows.saturating_add(other.rows);
         self.seen.extend(other.seen);
-        self.remarks.merge(other.remarks);
+        self.diagnostics.merge(other.diagnostics);
         other.invalid.into_iter().for_each(|(id, count)| self.add_invalid(id, count));
         self.unlisted = self.unlisted.take().into_iter().chain(other.unlisted).min();
     }
@@ -47,7 +47,7 @@ impl Findings {
 
     fn size_bytes(&self) -> usize {
         size_of::<Self>()
-            + self.remarks.size_bytes()
+            + self.diagnostics.size_bytes()
             + 16 * self.seen.len()
             + 32 * self.invalid.len()
             + self.unlisted.as_ref().map_or(0, String::len)
@@ -62,24 +62,24 @@ pub struct Page {
     /// If set, the keys after this one are still to be read.
     pub last_key: Option<Key>,
     /// About the rows that were read for it.
-    pub findings: Findings,
+    pub report: ScanReport,
 }
 
 impl Page {
     /// Memory in bytes.
     pub fn size_bytes(&self) -> usize {
         let rows: usize = self.rows.iter().map(|row| row.len() + 32).sum();
-        rows + self.findings.size_bytes() + self.last_key.as_ref().map_or(0, Key::len)
+        rows + self.report.size_bytes() + self.last_key.as_ref().map_or(0, Key::len)
     }
 }
 
 /// The result over some rows. Partials of disjoint spans merge in any order.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Partial {
-    pub(crate) findings: Findings,
+    pub(crate) report: ScanReport,
     pub(crate) groups: Groups,
     pub(crate) best: Best,
-    /// By the first key that was read for each. They keep their own findings, because those after a gap are read again.
+    /// By the first key that was read for each. They keep their own reports, because those after a gap are read again.
     pub(crate) pages: BTreeMap<Key, Page>,
 }
 
@@ -90,16 +90,16 @@ impl Partial {
     }
 
     /// What it knows about its rows, unless it has pages.
-    pub fn findings(&self) -> &Findings {
-        &self.findings
+    pub fn report(&self) -> &ScanReport {
+        &self.report
     }
 
     /// What its rows have shown, unless it has pages.
-    pub fn remarks(&self) -> &Remarks {
-        &self.findings.remarks
+    pub fn diagnostics(&self) -> &Diagnostics {
+        &self.report.diagnostics
     }
 
-    /// The key of a group that an index knows by this cell of the [grouped field](Plan::grouped_field). It gets the remarks that its
+    /// The key of a group that an index knows by this cell of the [grouped field](Plan::grouped_field). It gets the diagnostics that its
     /// rows would get.
     pub fn key_of(&mut self, cell: Cell<'_>, plan: &Plan) -> Option<Value> {
         let (field, key) = plan.grouped_field()?;
@@ -113,16 +113,20 @@ impl Partial {
             return (!matches!(key, Expr::Call(..))).then(|| Value::text(""));
         }
         if cell.may_be_id() && matches!(key, Expr::Column(_)) {
-            self.findings.remarks.note(field, Topic::IdAsNumber, cell.bytes().unwrap_or_default());
+            self.report.diagnostics.note(
+                field,
+                Topic::IdAsNumber,
+                cell.bytes().unwrap_or_default(),
+            );
         }
         Some(value)
     }
 
     /// Adds a group that an index knows. Every row of it has all fields of the plan.
     pub fn add_summary(&mut self, key: &[Value], summary: &Summary, plan: &Plan) -> Result<()> {
-        self.findings.rows += summary.rows;
+        self.report.rows += summary.rows;
         // An index knows nothing of a field that no expression reads.
-        self.findings.seen.extend(plan.program.0.iter().filter_map(|expr| match expr {
+        self.report.seen.extend(plan.program.0.iter().filter_map(|expr| match expr {
             Expr::Column(column) | Expr::Spelling(column) | Expr::Key { column, .. } => {
                 Some(*column)
             }
@@ -135,17 +139,17 @@ impl Partial {
     pub fn size_bytes(&self) -> usize {
         let pages: usize =
             self.pages.iter().map(|(first, page)| first.len() + page.size_bytes()).sum();
-        self.findings.size_bytes() + self.groups.size_bytes() + self.best.size_bytes() + pages
+        self.report.size_bytes() + self.groups.size_bytes() + self.best.size_bytes() + pages
     }
 
     /// Whether no row was read for it.
     pub fn is_empty(&self) -> bool {
-        self.findings.rows == 0 && self.groups.count() + self.best.count() + self.pages.len() == 0
+        self.report.rows == 0 && self.groups.count() + self.best.count() + self.pages.len() == 0
     }
 
     /// Adds the partial of other rows.
     pub fn merge(&mut self, mut other: Self, plan: &Plan) -> Result<()> {
-        self.findings.merge(other.findings);
+        self.report.merge(other.report);
         let allowed_bytes = self.groups.allowed_bytes.max(other.groups.allowed_bytes);
         self.allow(allowed_bytes);
         other.groups.allowed_bytes = allowed_bytes;
@@ -170,7 +174,7 @@ impl Partial {
         if self.size_bytes() <= bytes_max {
             return Ok(vec![self]);
         }
-        let mut parts = vec![Self { findings: self.findings, ..Self::default() }];
+        let mut parts = vec![Self { report: self.report, ..Self::default() }];
         parts.extend(
             self.groups
                 .split(bytes_max, plan.aggregates())?
@@ -199,29 +203,29 @@ impl Partial {
 
     /// Forgets which rows of a right join have found a partner, because its table is replaced.
     pub fn forget_matches(&mut self) {
-        self.findings.remarks.forget_matches();
+        self.report.diagnostics.forget_matches();
     }
 
-    /// Its findings alone, unless it has pages.
-    pub fn into_findings(self) -> Findings {
-        self.findings
+    /// Its scan report alone, unless it has pages.
+    pub fn into_report(self) -> ScanReport {
+        self.report
     }
 
     /// The form in which it is sent.
     pub fn encode(&self) -> Result<Vec<u8>> {
-        let of_pages = self.pages.values().map(|page| &page.findings.remarks);
-        let remarks = Vec::from_iter([self.remarks()].into_iter().chain(of_pages));
-        plan::encode(self, remarks.iter().any(|some| !some.is_empty()).then_some(&remarks))
+        let of_pages = self.pages.values().map(|page| &page.report.diagnostics);
+        let diagnostics = Vec::from_iter([self.diagnostics()].into_iter().chain(of_pages));
+        plan::encode(self, diagnostics.iter().any(|some| !some.is_empty()).then_some(&diagnostics))
     }
 
     /// Decodes a partial, and checks that it belongs to `plan`.
     pub fn decode(bytes: &[u8], plan: &Plan) -> Result<Self> {
-        let (mut partial, remarks): (Self, Option<Vec<Remarks>>) = plan::decode(bytes)?;
-        let of_pages = partial.pages.values_mut().map(|page| &mut page.findings);
-        for (findings, remarks) in
-            [&mut partial.findings].into_iter().chain(of_pages).zip(remarks.unwrap_or_default())
+        let (mut partial, diagnostics): (Self, Option<Vec<Diagnostics>>) = plan::decode(bytes)?;
+        let of_pages = partial.pages.values_mut().map(|page| &mut page.report);
+        for (report, diagnostics) in
+            [&mut partial.report].into_iter().chain(of_pages).zip(diagnostics.unwrap_or_default())
         {
-            findings.remarks.merge(remarks);
+            report.diagnostics.merge(diagnostics);
         }
         let foreign = match plan.sink {
             Sink::Groups { .. } | Sink::Firsts { .. } => partial.best.count() + partial.pages.len(),
@@ -234,21 +238,20 @@ impl Partial {
         Ok(partial)
     }
 
-    /// Whether both give the same rows and findings. Their groups can be in another order.
+    /// Whether both give the same rows and scan report. Their groups can be in another order.
     pub fn has_result_of(&self, other: &Self, plan: &Plan) -> Result<bool> {
         let (keys, aggregates) = match &plan.sink {
             Sink::Groups { keys, aggregates } => (keys, aggregates),
             Sink::Best(Ranking { outputs, .. })
             | Sink::Firsts { ranking: Ranking { outputs, .. }, .. }
             | Sink::Page { outputs, .. } => {
-                // Whether a remark travels with its row depends on the batches.
+                // Whether a diagnostic travels with its row depends on the batches.
                 let [own, others] = [self, other].map(|one| -> Result<_> {
-                    let Page { rows, mut findings, .. } =
-                        one.clone().into_sorted(plan, &|| true)?;
+                    let Page { rows, mut report, .. } = one.clone().into_sorted(plan, &|| true)?;
                     let rows = rows
                         .iter()
-                        .map(|row| decode_row(row, outputs.len(), &mut findings.remarks));
-                    Ok((rows.collect::<Result<Vec<_>>>()?, findings))
+                        .map(|row| decode_row(row, outputs.len(), &mut report.diagnostics));
+                    Ok((rows.collect::<Result<Vec<_>>>()?, report))
                 });
                 return Ok(own? == others?);
             }
@@ -259,15 +262,15 @@ impl Partial {
             let rows = rows.collect::<Result<BTreeSet<_>>>();
             rows.map(|rows| (rows, Vec::from_iter((0..aggregates.len()).map(oddities))))
         });
-        Ok(self.findings == other.findings && own? == others?)
+        Ok(self.report == other.report && own? == others?)
     }
 
     /// The rows of a plan without groups.
     pub fn into_page(self) -> Page {
-        let mut all = Page { rows: self.best.into_rows(), last_key: None, findings: self.findings };
+        let mut all = Page { rows: self.best.into_rows(), last_key: None, report: self.report };
         for page in self.pages.into_values() {
             all.rows.extend(page.rows);
-            all.findings.merge(page.findings);
+            all.report.merge(page.report);
             all.last_key = page.last_key;
         }
         all
@@ -276,15 +279,17 @@ impl Partial {
     /// The rows of a [`Sink::Best`] or a [`Sink::Firsts`], once all partials are merged.
     pub fn into_sorted(self, plan: &Plan, is_wanted: &dyn Fn() -> bool) -> Result<Page> {
         let Sink::Firsts { keys, ranking } = &plan.sink else { return Ok(self.into_page()) };
-        let Self { mut findings, groups, .. } = self;
+        let Self { mut report, groups, .. } = self;
         let mut twins = KeyTwins::new(keys.len());
         twins.add(groups.keys(is_wanted))?;
         twins.compare(groups.keys(is_wanted))?;
         for (key, twin) in keys.iter().zip(twins.into_least()) {
-            plan.twin_remark(*key, twin).iter().for_each(|remark| findings.remarks.add(remark));
+            plan.twin_diagnostic(*key, twin)
+                .iter()
+                .for_each(|diagnostic| report.diagnostics.add(diagnostic));
         }
         let check = || if is_wanted() { Ok(()) } else { Err(PlanError::CANCELLED) };
         check()?;
-        Ok(Page { rows: groups.into_firsts(ranking.limit, &check)?, last_key: None, findings })
+        Ok(Page { rows: groups.into_firsts(ranking.limit, &check)?, last_key: None, report })
     }
 }

@@ -1,10 +1,10 @@
 //! What a node computes of its rows.
 
 use crate::batch::{BatchBuilder, Extractor, Field};
+use crate::diagnostics::{Diagnostic, Diagnostics, Topic};
 use crate::error::{PlanError, Result, require};
 use crate::expr::{Checks, Expr, ExprId, Op, Program, Role, TextOrder};
 use crate::join::{Join, JoinKind};
-use crate::remarks::{Remark, Remarks, Topic};
 use crate::sink::{Aggregate, Function, MEMORY_MAX, Ranking};
 use crate::value::Value;
 use isotherm_codec::decode_prefix;
@@ -13,9 +13,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// The first byte of a plan or a partial is its format, and a node refuses one that it does not know. This one is only that of
-/// partials without remarks.
+/// partials without diagnostics.
 const FIRST_FORMAT: u8 = 1;
-/// A plan is followed by its checks and joins, and a partial by its remarks.
+/// A plan is followed by its checks and joins, and a partial by its diagnostics.
 const SECOND_FORMAT: u8 = 2;
 /// Only of plans, and only with further operations.
 const THIRD_FORMAT: u8 = 3;
@@ -234,10 +234,10 @@ impl Plan {
     }
 
     /// Sorts texts by their bytes where only some have turned out to spell numbers or times. Returns whether it has changed, and
-    /// so has to run again. Only the `remarks` of all rows can tell that.
-    pub fn revise(&mut self, remarks: &Remarks) -> bool {
+    /// so has to run again. Only the `diagnostics` of all rows can tell that.
+    pub fn revise(&mut self, diagnostics: &Diagnostics) -> bool {
         let checks = &mut self.checks;
-        let has_changed = checks.revise(remarks, &mut self.program);
+        let has_changed = checks.revise(diagnostics, &mut self.program);
         match &mut self.sink {
             Sink::Groups { aggregates, .. } => {
                 for one in aggregates {
@@ -296,12 +296,20 @@ impl Plan {
         }
     }
 
-    /// The remark on a key or a counted expression that has this value in several spellings.
-    pub(crate) fn twin_remark(&self, subject: ExprId, twin: Option<Value>) -> Option<Remark> {
+    /// The diagnostic on a key or a counted expression that has this value in several spellings.
+    pub(crate) fn twin_diagnostic(
+        &self,
+        subject: ExprId,
+        twin: Option<Value>,
+    ) -> Option<Diagnostic> {
         // A cast to text asks for the spellings.
         let is_checked =
             !matches!(self.program.0[subject], Expr::Call(Op::CastText, _) | Expr::Key { .. });
-        twin.filter(|_| is_checked).map(|value| Remark { subject, topic: Topic::Spellings, value })
+        twin.filter(|_| is_checked).map(|value| Diagnostic {
+            subject,
+            topic: Topic::Spellings,
+            value,
+        })
     }
 
     /// A measure of its work per row.

@@ -1,9 +1,9 @@
-//! Tells from the bounds of their columns that a condition accepts none of some rows, and that they would cause no remark.
+//! Tells from the bounds of their columns that a condition accepts none of some rows, and that they would cause no diagnostic.
 
 use crate::batch::{Bounds, Extent, Field, Outline};
-use crate::expr::doubts::is_only_text;
+use crate::expr::ambiguities::is_only_text;
 use crate::expr::{Comparison, Expr, ExprId, Op};
-use crate::partial::Findings;
+use crate::partial::ScanReport;
 use crate::plan::Plan;
 use crate::value::{DAY, Exact, Value};
 use std::cmp::Ordering;
@@ -14,11 +14,11 @@ const TESTS_MAX: usize = 256;
 /// What a condition is for all rows, from the most to the least that can be known.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Verdict {
-    /// False without a doubt, which hides whatever the other parts of an `AND` are.
+    /// False without ambiguity, which hides whatever the other parts of an `AND` are.
     False,
-    /// False or null, without a doubt.
+    /// False or null, without ambiguity.
     NotTrue,
-    /// Neither invalid nor doubtful.
+    /// Neither invalid nor ambiguous.
     Regular,
     Unknown,
 }
@@ -135,7 +135,7 @@ impl Operand {
         field
     }
 
-    /// How its least and its greatest value compare with `constant`. `None` unless all its values do so without a doubt.
+    /// How its least and its greatest value compare with `constant`. `None` unless all its values do so without ambiguity.
     fn orders(self, extent: &Extent, constant: &Value) -> Option<[Ordering; 2]> {
         use Operand::{Converted, Spelling, Value as Plain};
         match (self, extent, constant) {
@@ -235,15 +235,15 @@ impl Pruner {
         compiler.has_comparison.then_some(Self(test))
     }
 
-    /// If the condition rejects all rows of the `parts` and has no remark on any, it adds them to the `findings`. Returns whether it has.
-    pub fn skip(&self, plan: &Plan, parts: &[Outline<'_>], findings: &mut Findings) -> bool {
+    /// If the condition rejects all rows of the `parts` and has no diagnostic on any, it adds them to the `report`. Returns whether it has.
+    pub fn skip(&self, plan: &Plan, parts: &[Outline<'_>], report: &mut ScanReport) -> bool {
         let parts = || parts.iter().filter(|part| part.rows > 0);
         if parts().any(|part| self.0.verdict(part) > Verdict::NotTrue) {
             return false;
         }
         let mut seen = Vec::new();
         for (at, field) in plan.fields.iter().enumerate() {
-            if *field == Field::Unlisted || findings.seen.contains(&at) {
+            if *field == Field::Unlisted || report.seen.contains(&at) {
                 continue;
             }
             for part in parts() {
@@ -255,8 +255,8 @@ impl Pruner {
                 }
             }
         }
-        findings.seen.extend(seen);
-        findings.rows += parts().map(|part| (part.rows - part.hidden) as u64).sum::<u64>();
+        report.seen.extend(seen);
+        report.rows += parts().map(|part| (part.rows - part.hidden) as u64).sum::<u64>();
         true
     }
 }

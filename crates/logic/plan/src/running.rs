@@ -7,7 +7,7 @@ use crate::batch::{Batch, Outline};
 use crate::error::Result;
 use crate::expr::Expr;
 use crate::fold::Fold;
-use crate::partial::{Findings, Partial};
+use crate::partial::{Partial, ScanReport};
 use crate::plan::{Plan, Sink};
 use crate::progress::Progress;
 use crate::pruner::Pruner;
@@ -81,7 +81,7 @@ impl RunningPlan {
 impl RunningPartial {
     /// The number of its rows, whether the condition has accepted them or not.
     pub fn rows(&self) -> u64 {
-        self.partial.findings.rows
+        self.partial.report.rows
     }
 
     /// Memory in bytes.
@@ -91,8 +91,8 @@ impl RunningPartial {
 
     /// Whether its rows have shown nothing that could become an error or a warning.
     pub fn is_regular(&self) -> bool {
-        let Findings { remarks, invalid, unlisted, .. } = &self.partial.findings;
-        remarks.is_empty() && invalid.is_empty() && unlisted.is_none()
+        let ScanReport { diagnostics, invalid, unlisted, .. } = &self.partial.report;
+        diagnostics.is_empty() && invalid.is_empty() && unlisted.is_none()
     }
 
     /// Adds the visible rows of a batch. It can have further columns after those of the plan.
@@ -116,8 +116,7 @@ impl RunningPartial {
     ) -> bool {
         // Nothing tells how many hidden rows have a field.
         let pruner = pruner.as_ref().filter(|_| parts.iter().all(|part| part.hidden == 0));
-        let is_skipped =
-            pruner.is_some_and(|own| own.skip(plan, parts, &mut self.partial.findings));
+        let is_skipped = pruner.is_some_and(|own| own.skip(plan, parts, &mut self.partial.report));
         if is_skipped {
             self.having.resize(plan.fields.len(), 0);
             for (at, own) in self.having.iter_mut().enumerate() {
@@ -138,14 +137,14 @@ impl RunningPartial {
         let has_them = gone.rows() <= self.rows()
             && gone.having.len() == self.having.len()
             && gone.having.iter().zip(&self.having).all(|(gone, own)| gone <= own);
-        // A remark keeps one example, and nothing tells which would follow it.
-        if !has_them || !(gone.is_regular() || fault!(TotalsRetractRemarks)) {
+        // A diagnostic keeps one example, and nothing tells which would follow it.
+        if !has_them || !(gone.is_regular() || fault!(TotalsRetractDiagnostics)) {
             return Ok(false);
         }
-        let Partial { findings, groups, .. } = &mut self.partial;
-        findings.rows -= gone.rows();
+        let Partial { report, groups, .. } = &mut self.partial;
+        report.rows -= gone.rows();
         self.having.iter_mut().zip(&gone.having).for_each(|(own, gone)| *own -= gone);
-        findings.seen.retain(|field| self.having[*field] > 0 || fault!(TotalsKeepSeenFields));
+        report.seen.retain(|field| self.having[*field] > 0 || fault!(TotalsKeepSeenFields));
         match &plan.counts {
             Some(counts) => groups.retract(&gone.partial.groups, counts),
             None => Ok(gone.partial.groups.count() + gone.partial.best.count() == 0),
@@ -158,8 +157,8 @@ impl RunningPartial {
         let mut prefix = Vec::new();
         values.iter().for_each(|value| tuple::push(value, &mut prefix));
         let groups = self.partial.groups.select(|_, key| key.strip_prefix(&prefix[..]))?;
-        let (findings, having) = (self.partial.findings.clone(), self.having.clone());
-        Ok(Self { partial: Partial { findings, groups, ..Partial::default() }, having })
+        let (report, having) = (self.partial.report.clone(), self.having.clone());
+        Ok(Self { partial: Partial { report, groups, ..Partial::default() }, having })
     }
 
     /// The partial of the plan that was asked for.

@@ -2,7 +2,7 @@
 
 use crate::batch::{Batch, Outline};
 use crate::error::Result;
-use crate::expr::doubts::is_only_text;
+use crate::expr::ambiguities::is_only_text;
 use crate::expr::{Comparison, Evaluation, Expr, ExprId, Input, Op, Program};
 use crate::plan::{Plan, Sink};
 use crate::progress::{Progress, Tally};
@@ -145,7 +145,7 @@ impl<'p> Uses<'p> {
     }
 }
 
-/// Whether `left` equals the `constant` only if both are the same key of a group, and the comparison leaves no doubt.
+/// Whether `left` equals the `constant` only if both are the same key of a group, and the comparison is unambiguous.
 fn equals_only_itself(op: Op, left: &Expr, constant: &Value) -> bool {
     use Op::{CastText, KeyPart, Lower, OnlyInteger, OnlyNumber, SplitPart, Substring, ToNumber};
     let has_type = match (left, constant) {
@@ -168,12 +168,12 @@ impl Plan {
         all.take(Variable::COUNT_MAX).collect()
     }
 
-    /// The plan that accepts any value for these `parameters`, and has those values as the first keys of its groups. It has a remark
+    /// The plan that accepts any value for these `parameters`, and has those values as the first keys of its groups. It has a diagnostic
     /// or an invalid value wherever this plan has one for any values.
     pub fn grouped_by<'v>(&self, parameters: impl IntoIterator<Item = &'v Variable>) -> Self {
         let (mut plan, mut first_keys) = (self.clone(), Vec::new());
         for parameter in parameters {
-            // Unlike a constant, this passes on what is null, invalid or doubtful.
+            // Unlike a constant, this passes on what is null, invalid or ambiguous.
             parameter.set(&mut plan.program, Value::text(""));
             if let Expr::Call(op, sides) = &mut plan.program.0[parameter.comparisons[0]] {
                 *op = Op::StartsWith;

@@ -154,11 +154,11 @@ impl Seen {
             return Err((format!("has values of two types, {one} and {other}"), &[Text]));
         }
         let count = |form: Form| self.find(form).map_or(0, |own| own.1);
-        let is_doubtful = !is_id
+        let is_ambiguous = !is_id
             && count(Form::Code) == 0
             && count(Form::NumberInQuotes) + count(Form::Formatted) > count(Form::Word);
         match self.find(Form::Formatted).or_else(|| self.find(Form::NumberInQuotes)) {
-            Some((_, _, one)) if is_doubtful => Err((
+            Some((_, _, one)) if is_ambiguous => Err((
                 format!(
                     "mostly has numbers or dates that only fit a column of text, such as {one}"
                 ),

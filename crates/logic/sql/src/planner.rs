@@ -77,7 +77,7 @@ impl Planned {
         self.plan.checks.texts = texts;
     }
 
-    /// Lets the plan read the keys of its rows, so that its remarks name them. Returns whether it has changed.
+    /// Lets the plan read the keys of its rows, so that its diagnostics name them. Returns whether it has changed.
     pub fn read_keys(&mut self) -> bool {
         let lacks_keys = self.namespace_bytes.is_some() && !self.plan.fields.contains(&Field::Key);
         if lacks_keys {

@@ -4,7 +4,7 @@ use crate::error::excerpt;
 use indexmap::IndexMap;
 use isotherm_pgtypes::Scalar;
 use isotherm_plan::batch::{Cell, Field, Records, Step, members};
-use isotherm_plan::remarks::Need;
+use isotherm_plan::diagnostics::Need;
 use isotherm_plan::similar;
 use isotherm_plan::value::Value;
 use isotherm_types::limits::SQL_NAME_BYTES_MAX;

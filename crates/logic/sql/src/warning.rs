@@ -4,7 +4,7 @@ use crate::error::excerpt;
 use crate::span::Keys;
 use isotherm_types::limits::cut_text;
 
-/// A remark on a result.
+/// A warning about a result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
     /// The kind, for programs. `kv.proto` lists the codes.

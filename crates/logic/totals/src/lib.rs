@@ -1,7 +1,7 @@
 //! Kept totals: the result of a repeated plan over a span, advanced by the rows that have changed since (ADR 0063). No I/O, no clock.
 //!
 //! **For every plan that a total admits, its settled partial plus the fold of its loose rows equals a scan of its span at its
-//! timestamp, findings included.** That is a fact about the history of the span, so no write and no new leader invalidates it.
+//! timestamp, scan report included.** That is a fact about the history of the span, so no write and no new leader invalidates it.
 //! Whatever cannot be followed exactly drops the total, and the rows are read.
 //!
 //! | file | what |

@@ -251,7 +251,11 @@ impl Draft {
         })?;
         // The bad row of one customer must not show in the answer of another.
         let is_irregular = self.grouped.is_some() && !settled.is_regular();
-        if is_irregular && !fault!(TotalsShareRemarks) { Err(Unkept::Irregular) } else { Ok(()) }
+        if is_irregular && !fault!(TotalsShareDiagnostics) {
+            Err(Unkept::Irregular)
+        } else {
+            Ok(())
+        }
     }
 
     /// Makes its margins smaller, and settles the rows that have left them.

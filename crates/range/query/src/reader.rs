@@ -185,7 +185,7 @@ impl<S: RowSource> Reader<S> {
             Ok(answer) => {
                 let answer = answer?;
                 metrics::counter!(names::PARTS, "by" => "kept").increment(1);
-                let kept_rows = Some(answer.partial.findings().rows);
+                let kept_rows = Some(answer.partial.report().rows);
                 let work = Work { rows: answer.folded_rows, kept_rows, ..Work::default() };
                 memory.set(answer.partial.size_bytes());
                 let covered = vec![Covered { range, version, span, work }];

@@ -191,16 +191,16 @@ faults! {
     TotalsWidenMargins = TOTALS_WIDEN_MARGINS, found by kept_answers_equal_scans;
     /// A kept total goes on after a row has left its maximum.
     TotalsRetractExtremes = TOTALS_RETRACT_EXTREMES, found by kept_answers_equal_scans;
-    /// A kept total goes on after a row with a remark has left it.
-    TotalsRetractRemarks = TOTALS_RETRACT_REMARKS, found by kept_answers_equal_scans;
+    /// A kept total goes on after a row with a diagnostic has left it.
+    TotalsRetractDiagnostics = TOTALS_RETRACT_DIAGNOSTICS, found by kept_answers_equal_scans;
     /// A kept total shows a group that has lost all its rows.
     TotalsKeepEmptyGroups = TOTALS_KEEP_EMPTY_GROUPS, found by kept_answers_equal_scans;
     /// A kept sum that has lost all its values is zero instead of null.
     TotalsKeepZeroSums = TOTALS_KEEP_ZERO_SUMS, found by kept_answers_equal_scans;
     /// A kept total reports a field that no row has any more.
     TotalsKeepSeenFields = TOTALS_KEEP_SEEN_FIELDS, found by kept_answers_equal_scans;
-    /// A kept total reports the remarks on all values of a parameter for each.
-    TotalsShareRemarks = TOTALS_SHARE_REMARKS, found by kept_answers_equal_scans;
+    /// A kept total reports the diagnostics on all values of a parameter for each.
+    TotalsShareDiagnostics = TOTALS_SHARE_DIAGNOSTICS, found by kept_answers_equal_scans;
     /// The build of a stored chunk collects the writes of its span only some time after its snapshot.
     ChunksCoveredLate = CHUNKS_COVERED_LATE;
     /// A stored chunk that replaces another deletes all patches, also those that are newer than its snapshot.

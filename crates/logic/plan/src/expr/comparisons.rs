@@ -1,7 +1,7 @@
 //! Typed loops that compare.
 
+use super::ambiguities::{ambiguity, is_only_text};
 use super::arithmetic::{aligned, converted, either_null, integers};
-use super::doubts::{doubt, is_only_text};
 use super::op::{Comparison, Op};
 use super::set::{Kind, Set, plain_integer};
 use super::time_loops::in_steps;
@@ -141,7 +141,7 @@ fn find_texts<'c>(
             let value = values.get(row).into_owned();
             let constant = nearest(&value).clone();
             let sides = [value, constant];
-            doubt(op, &sides).is_none().then(|| truth_of(&op.apply(&sides)))
+            ambiguity(op, &sides).is_none().then(|| truth_of(&op.apply(&sides)))
         }
     };
     (0..rows).map(of_row).collect::<Option<_>>().map(Vector::Truths)

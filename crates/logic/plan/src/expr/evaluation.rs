@@ -1,6 +1,6 @@
 //! The evaluator: computes expressions for some rows, each at most once.
 
-use super::doubts::{culprit, doubt};
+use super::ambiguities::{ambiguity, culprit};
 use super::joined::Partners;
 use super::op::Op;
 use super::positions::{positions, without};
@@ -9,9 +9,9 @@ use super::set::Set;
 use super::vector::{Integers, Vector, truth, truth_of};
 use super::{arithmetic, comparisons, key_loops, key_shape, loops, time_op_loops};
 use crate::batch::{Batch, Cell, Column, IntegerColumn, Meaning};
+use crate::diagnostics::{Diagnostic, Need, RowKeys, Topic};
 use crate::error::{PlanError, Result};
 use crate::progress::Tally;
-use crate::remarks::{Need, Remark, RowKeys, Topic};
 use crate::value::Value;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -52,13 +52,13 @@ pub struct Evaluation<'a> {
     pub(crate) partners: Vec<Rc<Partners<'a>>>,
     /// The columns whose empty text is a value, ascending.
     pub(crate) keeps_empty: &'a [usize],
-    /// By which remarks name their rows.
+    /// By which diagnostics name their rows.
     pub(crate) keys: RowKeys<'a>,
     /// `None`: all rows.
     selection: Option<Vec<u16>>,
     known: Vec<Option<Rc<Vector>>>,
-    /// For the expressions that have any, the doubt about each selected row.
-    pub(super) doubts: BTreeMap<ExprId, Vec<Option<Rc<Remark>>>>,
+    /// For the expressions that have any, the ambiguity of each selected row.
+    pub(super) ambiguities: BTreeMap<ExprId, Vec<Option<Rc<Diagnostic>>>>,
     work: usize,
     /// The memory of its values, and of those of the evaluations that it was copied from.
     bytes: usize,
@@ -77,7 +77,7 @@ impl<'a> Evaluation<'a> {
             keys: RowKeys::default(),
             selection: None,
             known,
-            doubts: BTreeMap::new(),
+            ambiguities: BTreeMap::new(),
             work: 0,
             bytes: 0,
             tally: None,
@@ -168,7 +168,7 @@ impl<'a> Evaluation<'a> {
             }
             self.selection = Some(positions);
             self.known.fill(None);
-            self.doubts.clear();
+            self.ambiguities.clear();
         }
     }
 
@@ -209,9 +209,9 @@ impl<'a> Evaluation<'a> {
             }
             leaf => Rc::new(self.read(leaf)?),
         };
-        self.doubt_hidden_failures(id, &vector);
-        if !self.doubts.is_empty() {
-            self.inherit_doubts(id);
+        self.flag_hidden_failures(id, &vector);
+        if !self.ambiguities.is_empty() {
+            self.inherit_ambiguities(id);
         }
         self.bytes += vector.size_bytes();
         if !matches!(*vector, Vector::Constant(_)) {
@@ -266,8 +266,8 @@ impl<'a> Evaluation<'a> {
         deciding.iter().copied().find_map(find)
     }
 
-    /// Doubts the rows for which `IS NULL` or `coalesce` has taken an invalid value for a missing one.
-    fn doubt_hidden_failures(&mut self, id: ExprId, results: &Vector) {
+    /// Records an ambiguity for the rows in which `IS NULL` or `coalesce` has taken an invalid value for a missing one.
+    fn flag_hidden_failures(&mut self, id: ExprId, results: &Vector) {
         let Expr::Call(Op::IsNull | Op::Coalesce, arguments) = &self.program.0[id] else { return };
         let has_invalid =
             |id: &ExprId| self.known[*id].as_ref().is_some_and(|own| own.invalid(self.rows()) > 0);
@@ -280,24 +280,27 @@ impl<'a> Evaluation<'a> {
             // An invalid result is counted by itself.
             (*results.get(at) != Value::Invalid).then(|| {
                 let (need, value) = cause(self, failed, at);
-                Rc::new(Remark { subject: id, topic: Topic::Invalid(need), value })
+                Rc::new(Diagnostic { subject: id, topic: Topic::Invalid(need), value })
             })
         };
-        self.doubts.insert(id, (0..self.rows()).map(of_row).collect());
+        self.ambiguities.insert(id, (0..self.rows()).map(of_row).collect());
     }
 
-    fn inherit_doubts(&mut self, id: ExprId) {
-        if self.program.0[id].arguments().iter().any(|argument| self.doubts.contains_key(argument))
+    fn inherit_ambiguities(&mut self, id: ExprId) {
+        if self.program.0[id]
+            .arguments()
+            .iter()
+            .any(|argument| self.ambiguities.contains_key(argument))
         {
             let of_row = |at: usize| {
-                let doubt = |id| self.doubts.get(&id)?[at].clone();
-                self.find_in_arguments(id, at, doubt).or_else(|| doubt(id))
+                let ambiguity = |id| self.ambiguities.get(&id)?[at].clone();
+                self.find_in_arguments(id, at, ambiguity).or_else(|| ambiguity(id))
             };
-            self.doubts.insert(id, (0..self.rows()).map(of_row).collect());
+            self.ambiguities.insert(id, (0..self.rows()).map(of_row).collect());
         }
     }
 
-    /// Whether an expression is never invalid or doubtful. As a later part of an order, its values are rarely needed.
+    /// Whether an expression is never invalid or ambiguous. As a later part of an order, its values are rarely needed.
     pub(super) fn is_certain(&self, id: ExprId) -> bool {
         matches!(self.program.0[id], Expr::Key { .. }) || self.sorted_column(id).is_some()
     }
@@ -459,7 +462,7 @@ impl<'a> Evaluation<'a> {
             && let Expr::Constant(Value::Number(divisor)) = &all[sides[1]]
         {
             let dividend = self.vector(sides[0])?;
-            if !self.doubts.contains_key(&sides[0]) {
+            if !self.ambiguities.contains_key(&sides[0]) {
                 return Ok(arithmetic::rounded_quotient(&dividend, divisor, places, rounding)
                     .map(Vector::Integers));
             }
@@ -530,7 +533,7 @@ impl<'a> Evaluation<'a> {
             let vector = self.vector(*argument)?;
             let decides = match (op, &*vector) {
                 (Op::And | Op::Or, Vector::Constant(Value::Bool(holds))) => {
-                    *holds == (op == Op::Or) && !self.doubts.contains_key(argument)
+                    *holds == (op == Op::Or) && !self.ambiguities.contains_key(argument)
                 }
                 _ => vectors.is_empty() && loops::passes_on(op, &vector),
             };
@@ -582,7 +585,7 @@ impl<'a> Evaluation<'a> {
         } else {
             rows
         };
-        let (mut results, mut doubts) = (Vec::with_capacity(count), Vec::new());
+        let (mut results, mut ambiguities) = (Vec::with_capacity(count), Vec::new());
         let zones = if let Op::Time(_) = op { self.program.zones() } else { None };
         let factor =
             if matches!(op, Op::Lower | Op::Upper | Op::Trim { .. }) { DECODING_FACTOR } else { 1 };
@@ -604,16 +607,17 @@ impl<'a> Evaluation<'a> {
                 _ => op.apply(&arguments),
             });
             self.bytes += result.heap_bytes();
-            if let Some((topic, value)) = doubt(op, &arguments) {
-                doubts.resize(count, None);
-                doubts[at] = Some(Rc::new(Remark { subject: id, topic, value: value.clone() }));
+            if let Some((topic, value)) = ambiguity(op, &arguments) {
+                ambiguities.resize(count, None);
+                ambiguities[at] =
+                    Some(Rc::new(Diagnostic { subject: id, topic, value: value.clone() }));
             }
         }
-        if !doubts.is_empty() {
+        if !ambiguities.is_empty() {
             let of_row = |row: usize| {
-                doubts[codes.as_ref().map_or(row % count, |codes| codes[row].into())].clone()
+                ambiguities[codes.as_ref().map_or(row % count, |codes| codes[row].into())].clone()
             };
-            self.doubts.insert(id, (0..rows).map(of_row).collect());
+            self.ambiguities.insert(id, (0..rows).map(of_row).collect());
         }
         Ok(match codes {
             Some(codes) => Vector::Coded(codes, results),

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub enum Texts {
     /// By their bytes.
     Bytes,
-    /// The same, with a remark where a reader may expect another result.
+    /// The same, with a diagnostic where a reader may expect another result.
     Checked,
     /// As the numbers or the times that all of them spell, or else like `Checked`.
     Typed,

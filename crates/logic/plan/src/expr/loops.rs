@@ -1,4 +1,4 @@
-//! Typed loops for the usual operations. Each returns `None` where only the scalar function is right, or where that has a doubt.
+//! Typed loops for the usual operations. Each returns `None` where only the scalar function is right, or where that finds an ambiguity.
 
 use super::op::Op;
 use super::vector::{Integers, Vector, truth};

@@ -1,8 +1,8 @@
 //! Expressions, and their evaluation for a batch.
 
+pub(crate) mod ambiguities;
 mod arithmetic;
 mod comparisons;
-pub(crate) mod doubts;
 mod evaluation;
 mod extreme;
 mod extreme_loops;
@@ -24,8 +24,8 @@ mod time_op;
 mod time_op_loops;
 pub(crate) mod vector;
 
+pub use ambiguities::is_placeholder;
 pub use comparisons::compare_column;
-pub use doubts::is_placeholder;
 pub use evaluation::{Evaluation, Input};
 pub use extreme::{Extreme, Texts};
 pub use joined::Dictionary;

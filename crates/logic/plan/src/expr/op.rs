@@ -104,13 +104,13 @@ pub enum Op {
     /// `LIKE` with this escape character.
     LikeEscaped(u8),
     StartsWith,
-    /// Like `Compare`, with a remark where a reader may expect another result.
+    /// Like `Compare`, with a diagnostic where a reader may expect another result.
     CompareChecked(Comparison),
     /// The same, but two texts compare as the times that they spell, and are ordered as the numbers that they spell.
     CompareTyped(Comparison),
     /// See [`Value::ordinal`].
     Ordinal,
-    /// Like `Length`, with a remark on an array.
+    /// Like `Length`, with a diagnostic on an array.
     LengthChecked,
     ArrayLength,
     /// A text, and its [`TimeFormat`].

@@ -1,13 +1,13 @@
-//! Finds the remarks on the values that reach a result. Columns that have only what their type promises cost it nothing.
+//! Finds the diagnostics on the values that reach a result. Columns that have only what their type promises cost it nothing.
 
-use super::doubts::is_placeholder;
+use super::ambiguities::is_placeholder;
 use super::evaluation::{Evaluation, Input, cause};
 use super::op::Op;
 use super::program::{Expr, ExprId, Program};
 use super::vector::{Vector, truth};
 use crate::batch::{Column, Meaning};
+use crate::diagnostics::{Diagnostic, Diagnostics, Topic};
 use crate::error::Result;
-use crate::remarks::{Remark, Remarks, Topic};
 use crate::value::{TextKind, Value, uuid};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ pub enum TextOrder {
     Bytes,
 }
 
-/// What a program is checked for beside its doubts and invalid values.
+/// What a program is checked for beside its ambiguities and invalid values.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checks {
     /// The expressions that are sorted, or of which an extreme is taken, if they can be text.
@@ -42,16 +42,17 @@ impl Checks {
     }
 
     /// Gives up the typed order of the expressions that have shown other text too. Returns whether there are any.
-    pub(crate) fn revise(&mut self, remarks: &Remarks, program: &mut Program) -> bool {
+    pub(crate) fn revise(&mut self, diagnostics: &Diagnostics, program: &mut Program) -> bool {
         let mut has_changed = false;
-        for (_, order) in self.sorted.iter_mut().filter(|(id, _)| remarks.has_mixed_texts(**id)) {
+        for (_, order) in self.sorted.iter_mut().filter(|(id, _)| diagnostics.has_mixed_texts(**id))
+        {
             has_changed |= std::mem::replace(order, TextOrder::Bytes) == TextOrder::Typed;
         }
         for expr in &mut program.0 {
             if let Expr::Call(op, sides) = expr
                 && let Op::CompareTyped(comparison) = *op
                 && self.bounded.contains(&sides[0])
-                && remarks.has_mixed_texts(sides[0])
+                && diagnostics.has_mixed_texts(sides[0])
             {
                 *op = Op::CompareChecked(comparison);
             }
@@ -85,18 +86,18 @@ impl<'a> Review<'a> {
         Self { checks }
     }
 
-    /// Gives each remark on an expression to `note`, with its row of the input.
+    /// Gives each diagnostic on an expression to `note`, with its row of the input.
     pub fn check(
         &self,
         rows: &mut Evaluation<'a>,
         id: ExprId,
         role: Role,
-        note: &mut dyn FnMut(usize, &Remark),
+        note: &mut dyn FnMut(usize, &Diagnostic),
     ) -> Result<()> {
         let hidden = rows.hidden();
-        let mut note = |row: usize, remark: &Remark| {
+        let mut note = |row: usize, diagnostic: &Diagnostic| {
             if hidden.binary_search(&(row as u16)).is_err() {
-                note(row, remark);
+                note(row, diagnostic);
             }
         };
         if let (Role::Identity | Role::Output, Input::Batch(batch), Expr::Column(field)) =
@@ -109,7 +110,7 @@ impl<'a> Review<'a> {
             for at in (0..rows.rows()).filter(|at| !ids.get(*at).is_null()) {
                 note(
                     rows.row(at),
-                    &Remark {
+                    &Diagnostic {
                         subject: *field,
                         topic: Topic::IdAsNumber,
                         value: ids.get(at).into_owned(),
@@ -121,9 +122,9 @@ impl<'a> Review<'a> {
             return Ok(());
         }
         let (values, count) = (rows.vector(id)?, rows.rows());
-        for (at, doubt) in rows.doubts.get(&id).into_iter().flatten().enumerate() {
-            if let Some(doubt) = doubt {
-                note(rows.row(at), doubt);
+        for (at, ambiguity) in rows.ambiguities.get(&id).into_iter().flatten().enumerate() {
+            if let Some(ambiguity) = ambiguity {
+                note(rows.row(at), ambiguity);
             }
         }
         let invalid: Vec<usize> = match &*values {
@@ -136,30 +137,42 @@ impl<'a> Review<'a> {
         };
         for at in invalid {
             let (need, value) = cause(rows, id, at);
-            note(rows.row(at), &Remark { subject: id, topic: Topic::Invalid(need), value });
+            note(rows.row(at), &Diagnostic { subject: id, topic: Topic::Invalid(need), value });
         }
         Ok(())
     }
 
     /// Notes what kinds of values are sorted. At least one row is selected.
-    pub fn survey(&self, rows: &mut Evaluation<'a>, remarks: &mut Remarks) -> Result<()> {
-        self.survey_where(rows, remarks, false)
+    pub fn classify_sorted(
+        &self,
+        rows: &mut Evaluation<'a>,
+        diagnostics: &mut Diagnostics,
+    ) -> Result<()> {
+        self.classify_where(rows, diagnostics, false)
     }
 
     /// The same for the [bounded](Checks::bounded) expressions, before `rows` are filtered.
-    pub fn survey_bounded(&self, rows: &Evaluation<'a>, remarks: &mut Remarks) -> Result<()> {
+    pub fn classify_bounded(
+        &self,
+        rows: &Evaluation<'a>,
+        diagnostics: &mut Diagnostics,
+    ) -> Result<()> {
         if self.checks.bounded.is_empty() {
             return Ok(());
         }
         let mut visible = rows.restarted();
         visible.filter(None)?;
-        if visible.rows() == 0 { Ok(()) } else { self.survey_where(&mut visible, remarks, true) }
+        if visible.rows() == 0 {
+            Ok(())
+        } else {
+            self.classify_where(&mut visible, diagnostics, true)
+        }
     }
 
-    fn survey_where(
+    fn classify_where(
         &self,
         rows: &mut Evaluation<'a>,
-        remarks: &mut Remarks,
+        diagnostics: &mut Diagnostics,
         is_bounded: bool,
     ) -> Result<()> {
         let Checks { sorted, bounded, .. } = self.checks;
@@ -179,7 +192,7 @@ impl<'a> Review<'a> {
                 _ => None,
             };
             // Beside a word, these texts cause a second pass, which looks at each value.
-            if of_all.is_some_and(|topic| remarks.example(id, topic).is_some()) {
+            if of_all.is_some_and(|topic| diagnostics.example(id, topic).is_some()) {
                 continue;
             }
             let values = rows.vector(id)?;
@@ -187,11 +200,13 @@ impl<'a> Review<'a> {
             let mut note = |at: usize, value: &Value| {
                 let key = || rows.keys.of(rows.row(at));
                 match value {
-                    Value::Number(_) | Value::Time(_) => remarks.note_once(id, Topic::Typed, key),
-                    Value::Text(text) => survey_text(id, (text, &key), is_typed, remarks),
+                    Value::Number(_) | Value::Time(_) => {
+                        diagnostics.note_once(id, Topic::Typed, key)
+                    }
+                    Value::Text(text) => classify_text(id, (text, &key), is_typed, diagnostics),
                     Value::Bool(holds) => {
                         let text: &[u8] = if *holds { b"true" } else { b"false" };
-                        remarks.note_ranked((id, Topic::Placeholder), 1, text, key);
+                        diagnostics.note_ranked((id, Topic::Placeholder), 1, text, key);
                     }
                     Value::Null | Value::Invalid => {}
                 }
@@ -238,22 +253,22 @@ impl<'a> Review<'a> {
 }
 
 /// `key` gives the key of the row that has the `text`.
-fn survey_text(
+fn classify_text(
     id: ExprId,
     (text, key): (&[u8], &dyn Fn() -> Vec<u8>),
     is_typed: bool,
-    remarks: &mut Remarks,
+    diagnostics: &mut Diagnostics,
 ) {
     let kind = TextKind::of(text);
     if let Some(layout) =
         kind.layout(text).filter(|_| !is_typed || matches!(kind, TextKind::Code(_)))
     {
-        remarks.note_ranked((id, Topic::FirstLayout), layout, text, key);
-        remarks.note_ranked((id, Topic::LastLayout), !layout, text, Vec::new);
+        diagnostics.note_ranked((id, Topic::FirstLayout), layout, text, key);
+        diagnostics.note_ranked((id, Topic::LastLayout), !layout, text, Vec::new);
     }
     let topic = match kind {
         TextKind::Number(_) | TextKind::Time(_) => {
-            return remarks.note_once(id, Topic::Spelled, key);
+            return diagnostics.note_once(id, Topic::Spelled, key);
         }
         TextKind::FormattedDate => Some(Topic::FormattedDate),
         TextKind::FormattedNumber => Some(Topic::FormattedNumber),
@@ -261,6 +276,6 @@ fn survey_text(
         TextKind::Code(_) | TextKind::Word => None,
     };
     for topic in topic.into_iter().chain([Topic::Word]) {
-        remarks.note_ranked((id, topic), 0, text, key);
+        diagnostics.note_ranked((id, topic), 0, text, key);
     }
 }

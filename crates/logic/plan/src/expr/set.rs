@@ -1,6 +1,6 @@
 //! The constants of an `IN`, which are looked up instead of being compared one by one.
 
-use super::doubts::is_only_text;
+use super::ambiguities::is_only_text;
 use crate::byte_set::ByteSet;
 use crate::value::{Value, uuid};
 use foldhash::{HashMap, HashSet};

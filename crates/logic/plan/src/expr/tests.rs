@@ -1,6 +1,6 @@
 //! The evaluation of batches against the scalar functions.
 
-use super::doubts::doubt;
+use super::ambiguities::ambiguity;
 use super::{
     Comparison, Dictionary, Evaluation, Expr, Extreme, Input, NO_ROW, Op, Partners, Pattern,
     Program, Set, Texts, TimeOp,
@@ -245,8 +245,8 @@ proptest! {
             for (id, expr) in program.0.iter().enumerate() {
                 for (at, row) in found.iter().enumerate() {
                     let Expr::Call(op, arguments) = expr else { continue };
-                    let has_doubt = doubt(*op, &Vec::from_iter(arguments.iter().map(|id| row[*id].clone()))).is_some();
-                    prop_assert!(!has_doubt || evaluation.doubts.get(&id).is_some_and(|all| all[at].is_some()), "a loop hides a doubt: {:?} of {:?}", expr, row);
+                    let has_ambiguity = ambiguity(*op, &Vec::from_iter(arguments.iter().map(|id| row[*id].clone()))).is_some();
+                    prop_assert!(!has_ambiguity || evaluation.ambiguities.get(&id).is_some_and(|all| all[at].is_some()), "a loop hides an ambiguity: {:?} of {:?}", expr, row);
                 }
             }
             let visible = batch.visible().filter(|row| usize::from(*row) >= first).map(|row| expected[usize::from(row)].clone());

@@ -1,6 +1,6 @@
 //! The operations on times that the first format of plans lacks.
 
-use crate::remarks::Need;
+use crate::diagnostics::Need;
 use crate::value::{Conversion, DAY, Exact, Interval, Time, Value, Zones, time_text};
 use serde::{Deserialize, Serialize};
 

@@ -5,9 +5,9 @@
 
 use crate::batch::Meaning;
 use crate::byte_set::ByteSet;
-use crate::expr::doubts::{doubt, is_only_text};
+use crate::diagnostics::Topic;
+use crate::expr::ambiguities::{ambiguity, is_only_text};
 use crate::expr::{Dictionary, Op, Vector};
-use crate::remarks::Topic;
 use crate::value::{Value, uuid};
 use foldhash::HashMap;
 use std::mem::{Discriminant, discriminant};
@@ -37,7 +37,7 @@ pub(super) struct Found {
     /// Unless this is set, each value equals all of its class.
     pub is_uncertain: bool,
     /// With the position of the row.
-    pub doubts: Vec<(usize, (Topic, Value))>,
+    pub ambiguities: Vec<(usize, (Topic, Value))>,
 }
 
 pub(super) fn converted(value: &Value) -> Option<Value> {
@@ -51,15 +51,15 @@ pub(super) fn kind(value: &Value) -> Discriminant<Value> {
 }
 
 /// A word on the right passes for a constant that means what it says, but either side of a join can come to be there.
-fn doubted(op: Op, mut sides: [Value; 2]) -> Option<(Topic, Value)> {
+fn ambiguity_of(op: Op, mut sides: [Value; 2]) -> Option<(Topic, Value)> {
     if let [Value::Number(_) | Value::Time(_), Value::Text(_)] = sides {
         sides.reverse();
-        return doubt(op, &sides).map(|(topic, of)| match topic {
+        return ambiguity(op, &sides).map(|(topic, of)| match topic {
             Topic::UnequalWord(need) => (Topic::Mismatch(need), of.clone()),
             _ => (topic, of.clone()),
         });
     }
-    doubt(op, &sides).map(|(topic, of)| (topic, of.clone()))
+    ambiguity(op, &sides).map(|(topic, of)| (topic, of.clone()))
 }
 
 impl Classes {
@@ -143,7 +143,10 @@ impl Classes {
             };
             let sides = |own: &Value| [value.clone(), own.clone()];
             let Some(class) = class else {
-                return (NO_CLASS, self.witness.as_ref().and_then(|own| doubted(op, sides(own))));
+                return (
+                    NO_CLASS,
+                    self.witness.as_ref().and_then(|own| ambiguity_of(op, sides(own))),
+                );
             };
             let equals = |own: &Value| own == value || op.apply(&sides(own)) == Value::Bool(true);
             is_uncertain |= !self.sole[class as usize].as_ref().is_some_and(equals);
@@ -157,11 +160,12 @@ impl Classes {
             }
             _ => (0..rows).map(|row| (row as u16, find(&values.get(row)))).unzip(),
         };
-        let (of_rows, mut doubts) =
+        let (of_rows, mut ambiguities) =
             (|| codes.iter().map(|code| &each[usize::from(*code)]), Vec::new());
-        if each.iter().any(|(_, doubt)| doubt.is_some()) {
-            doubts.extend(of_rows().enumerate().filter_map(|(at, own)| Some((at, own.1.clone()?))));
+        if each.iter().any(|(_, ambiguity)| ambiguity.is_some()) {
+            ambiguities
+                .extend(of_rows().enumerate().filter_map(|(at, own)| Some((at, own.1.clone()?))));
         }
-        Found { classes: of_rows().map(|(class, _)| *class).collect(), is_uncertain, doubts }
+        Found { classes: of_rows().map(|(class, _)| *class).collect(), is_uncertain, ambiguities }
     }
 }

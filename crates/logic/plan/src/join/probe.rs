@@ -4,10 +4,10 @@
 //! column is copied.
 
 use super::table::{Join, JoinKind};
+use crate::diagnostics::{Diagnostic, Diagnostics, Topic};
 use crate::error::Result;
 use crate::expr::{Evaluation, Expr, ExprId, Input, NO_ROW, Partners, positions};
 use crate::filter::Filter;
-use crate::remarks::{Remark, Remarks, Topic};
 use crate::simd;
 use crate::value::Value;
 use std::rc::Rc;
@@ -39,20 +39,23 @@ impl<'a> Probe<'a> {
             let values = input.vector(sides[0])?;
             let mut found = index.keys[at].find(*op, &values, rows);
             if join.is_mixed(at) {
-                found.doubts.clear();
+                found.ambiguities.clear();
             }
-            // For stored rows a sample tells this, so that their totals stay without remarks and can be kept.
+            // For stored rows a sample tells this, so that their totals stay without diagnostics and can be kept.
             if let Input::Rows(_) = input.input {
                 let present = (0..rows).filter(|at| !values.get(*at).is_null());
-                if present.take(found.doubts.len() + 1).count() > found.doubts.len() {
-                    let remark =
-                        Remark { subject: key.equality, topic: Topic::Typed, value: Value::Null };
-                    filter.remarks.push((input.row(0), remark));
+                if present.take(found.ambiguities.len() + 1).count() > found.ambiguities.len() {
+                    let diagnostic = Diagnostic {
+                        subject: key.equality,
+                        topic: Topic::Typed,
+                        value: Value::Null,
+                    };
+                    filter.diagnostics.push((input.row(0), diagnostic));
                 }
             }
             conditions.extend(found.is_uncertain.then_some(key.equality));
-            filter.remarks.extend(found.doubts.into_iter().map(|(at, (topic, value))| {
-                (input.row(at), Remark { subject: key.equality, topic, value })
+            filter.diagnostics.extend(found.ambiguities.into_iter().map(|(at, (topic, value))| {
+                (input.row(at), Diagnostic { subject: key.equality, topic, value })
             }));
             index.narrow(at, &mut buckets, found.classes);
         }
@@ -66,7 +69,7 @@ impl<'a> Probe<'a> {
     pub fn next_round(
         &mut self,
         filter: &mut Filter<'a>,
-        known: &mut Remarks,
+        known: &mut Diagnostics,
     ) -> Result<Option<Evaluation<'a>>> {
         let index = self.join.index();
         let places = |at: &u16| index.places(self.buckets[usize::from(*at)]);
@@ -91,7 +94,7 @@ impl<'a> Probe<'a> {
     pub fn last_round(
         mut self,
         filter: &mut Filter<'a>,
-        known: &mut Remarks,
+        known: &mut Diagnostics,
     ) -> Result<Evaluation<'a>> {
         let all = 0..self.input.rows() as u16;
         let mut rows = self.join.index().last_rows(std::mem::take(&mut self.buckets));
@@ -122,7 +125,7 @@ impl<'a> Probe<'a> {
         positions: Vec<u16>,
         rows: Vec<u32>,
         filter: &mut Filter<'a>,
-        known: &mut Remarks,
+        known: &mut Diagnostics,
     ) -> Result<Evaluation<'a>> {
         filter.pairs += positions.len();
         let mut round = self.with_partners(positions, rows);

@@ -2,9 +2,9 @@
 
 use super::classes::kind;
 use super::index::Index;
+use crate::diagnostics::{Diagnostics, Topic};
 use crate::error::{Result, require};
 use crate::expr::{Comparison, Dictionary, Expr, ExprId, NO_ROW, Program};
-use crate::remarks::{Remarks, Topic};
 use crate::sink::MEMORY_MAX;
 use crate::value::Value;
 use serde::{Deserialize, Serialize};
@@ -74,15 +74,15 @@ impl Join {
         self.kinds.get(key).is_some_and(|kinds| kinds.len() > 1)
     }
 
-    /// Whether some `remarks` doubt the type of a key that has turned out to have several. They can come from a part with only one.
-    pub fn has_outdated(&self, remarks: &Remarks) -> bool {
+    /// Whether some `diagnostics` object to the type of a key that has turned out to have several. They can come from a part with only one.
+    pub fn has_outdated(&self, diagnostics: &Diagnostics) -> bool {
         let is_mixed = |subject| {
             self.keys
                 .iter()
                 .enumerate()
                 .any(|(at, key)| key.equality == subject && self.is_mixed(at))
         };
-        remarks.iter().any(|(subject, topic, _)| topic != Topic::Typed && is_mixed(subject))
+        diagnostics.iter().any(|(subject, topic, _)| topic != Topic::Typed && is_mixed(subject))
     }
 
     pub(crate) fn index(&self) -> &Index {
@@ -105,8 +105,8 @@ impl Join {
     }
 
     /// The join that pairs any row with all rows that have not found a partner.
-    pub(crate) fn of_unmatched(&self, remarks: &Remarks) -> Self {
-        let rows = Vec::from_iter((0..self.rows).filter(|row| !remarks.is_matched(*row)));
+    pub(crate) fn of_unmatched(&self, diagnostics: &Diagnostics) -> Self {
+        let rows = Vec::from_iter((0..self.rows).filter(|row| !diagnostics.is_matched(*row)));
         let part = |column: &Dictionary| Dictionary::of(rows.iter().map(|row| column.get(*row)));
         let columns = self.columns.iter().map(part).collect();
         Self { filter: self.filter, ..Self::new(JoinKind::Inner, Vec::new(), columns, rows.len()) }

@@ -1,9 +1,9 @@
-//! The rows of a result. Each is a tuple that is followed by its remarks, so a row that is not returned causes no error.
+//! The rows of a result. Each is a tuple that is followed by its diagnostics, so a row that is not returned causes no error.
 
 use super::limits::check_row;
+use crate::diagnostics::Diagnostics;
 use crate::error::{PlanError, Result, require};
 use crate::expr::{Evaluation, ExprId, Review, Role, Vector};
-use crate::remarks::Remarks;
 use crate::value::{Value, tuple};
 use isotherm_codec::decode_prefix;
 use std::cell::{Cell, RefCell};
@@ -17,7 +17,7 @@ const ROW_WORK: usize = 128;
 pub(crate) struct Outputs {
     columns: Vec<Rc<Vector>>,
     /// By the row of the input.
-    remarks: BTreeMap<usize, Remarks>,
+    diagnostics: BTreeMap<usize, Diagnostics>,
     /// A row grows here, so that it is allocated once.
     buffer: RefCell<Vec<u8>>,
     /// Of all rows so far.
@@ -26,15 +26,15 @@ pub(crate) struct Outputs {
 
 impl Outputs {
     pub fn of<'a>(ids: &[ExprId], rows: &mut Evaluation<'a>, review: &Review<'a>) -> Result<Self> {
-        let (mut remarks, keys) = (BTreeMap::<_, Remarks>::new(), rows.keys);
+        let (mut diagnostics, keys) = (BTreeMap::<_, Diagnostics>::new(), rows.keys);
         for id in ids {
-            review.check(rows, *id, Role::Output, &mut |row, remark| {
-                remarks.entry(row).or_default().add_at(remark, keys, row)
+            review.check(rows, *id, Role::Output, &mut |row, diagnostic| {
+                diagnostics.entry(row).or_default().add_at(diagnostic, keys, row)
             })?;
         }
         Ok(Self {
             columns: rows.vectors(ids)?,
-            remarks,
+            diagnostics,
             buffer: RefCell::default(),
             encoded_bytes: Cell::new(0),
         })
@@ -47,9 +47,9 @@ impl Outputs {
             tuple::push(&column.get(at), &mut encoded);
             check_row(&encoded)?;
         }
-        if let Some(remarks) = self.remarks.get(&rows.row(at)) {
+        if let Some(diagnostics) = self.diagnostics.get(&rows.row(at)) {
             bincode::serde::encode_into_std_write(
-                remarks,
+                diagnostics,
                 &mut *encoded,
                 bincode::config::standard(),
             )
@@ -61,15 +61,19 @@ impl Outputs {
     }
 }
 
-/// Decodes a row of so many columns, and adds its remarks to `remarks`.
-pub fn decode_row(mut encoded: &[u8], columns: usize, remarks: &mut Remarks) -> Result<Vec<Value>> {
+/// Decodes a row of so many columns, and adds its diagnostics to `diagnostics`.
+pub fn decode_row(
+    mut encoded: &[u8],
+    columns: usize,
+    diagnostics: &mut Diagnostics,
+) -> Result<Vec<Value>> {
     // A stage appends the position of the row.
     let mut row = Vec::with_capacity(columns + 1);
     tuple::take_into(&mut encoded, columns, &mut row)?;
     if !encoded.is_empty() {
         let (own, read) = decode_prefix(encoded, usize::MAX).map_err(PlanError::malformed)?;
         require(read == encoded.len(), "a damaged row")?;
-        remarks.merge(own);
+        diagnostics.merge(own);
     }
     Ok(row)
 }

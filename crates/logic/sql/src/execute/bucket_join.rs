@@ -100,7 +100,7 @@ impl BucketJoin {
                 join_part(&mut run, (&probed, &mut tables), part, space, allowance)?;
             }
             // The types of a key are those of its whole table, which are only known after the last part.
-            if !std::mem::replace(&mut knows_all_types, true) && run.has_outdated_remarks() {
+            if !std::mem::replace(&mut knows_all_types, true) && run.has_outdated_diagnostics() {
                 space.bytes -= run.size_bytes();
                 run.restart();
             } else if space.end_pages(&mut run, allowance)? {

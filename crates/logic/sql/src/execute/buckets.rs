@@ -30,7 +30,7 @@ pub(super) struct Filling {
     pub pages: Pages,
     /// Applies the conditions that the pages have not met yet.
     filter: Option<Run>,
-    /// Its output is the key. The join computes that again, and has the findings.
+    /// Its output is the key. The join computes that again, and has the scan report.
     key: Run,
     buckets: Buckets,
 }

@@ -147,7 +147,7 @@ impl Gather {
         (0..self.inputs.len()).filter(|at| Some(*at) != probed).map(|at| self.side(at)).collect()
     }
 
-    /// Keeps the findings of these sides.
+    /// Keeps the scan report of these sides.
     fn retire(&mut self, probed: Option<usize>, space: &mut Workspace) {
         for (at, (_, state)) in self.inputs.drain(..).enumerate() {
             if let State::Fetched(run, _) = state

@@ -9,7 +9,7 @@ use crate::graph::{Node, NodeId, Sources};
 use crate::layout::{Layout, Lookup, LookupKey, Probed};
 use crate::stages::Block;
 use indexmap::IndexMap;
-use isotherm_plan::Findings;
+use isotherm_plan::ScanReport;
 use isotherm_plan::expr::{Comparison, Dictionary, Op};
 use isotherm_plan::join::{Index, JoinKind};
 
@@ -264,7 +264,7 @@ impl<'a> Joiner<'a> {
         for id in wanted.into_iter().take(PRECOMPUTED_MAX) {
             let (values, run) = self.compute(side, id)?;
             // An error is due only if the row has a partner.
-            columns.extend((run.of_rows == Findings::default()).then_some((id, values)));
+            columns.extend((run.of_rows == ScanReport::default()).then_some((id, values)));
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use super::allowance::Allowance;
 use super::merge::{Merge, write_run};
 use super::spool::{BUCKETS, Reader, Spool};
 use crate::error::Result;
-use isotherm_plan::{Findings, Finish, Partial, Plan, Sink, Survey, Usage};
+use isotherm_plan::{Finish, GroupCheck, Partial, Plan, ScanReport, Sink, Usage};
 
 /// A single group can be larger than a partial that may be decoded.
 const RECORD_BYTES: usize = 1 << 20;
@@ -27,7 +27,7 @@ impl Overflow {
         }
     }
 
-    /// Takes all of a partial but its findings.
+    /// Takes all of a partial but its scan report.
     pub fn add(&mut self, partial: &mut Partial, plan: &Plan) -> Result<()> {
         if let Sink::Best(_) = plan.sink {
             return write_run(&mut self.0, partial);
@@ -72,43 +72,45 @@ impl Overflow {
         Ok(())
     }
 
-    /// As [`Finish::run`]. What the groups show is added to the `findings` of the plan.
+    /// As [`Finish::run`]. What the groups show is added to the `report` of the plan.
     pub fn finish(
         self,
         (plan, finish): (&Plan, &mut Finish),
-        findings: &mut Findings,
+        report: &mut ScanReport,
         held: usize,
         allowance: Allowance<'_>,
-    ) -> Result<(Merge, Findings)> {
-        let (mut survey, held) = (Survey::new(plan)?, held + self.size_bytes());
-        let mut is_surveyed = false;
+    ) -> Result<(Merge, ScanReport)> {
+        let (mut group_check, held) = (GroupCheck::new(plan)?, held + self.size_bytes());
+        let mut are_groups_checked = false;
         let (runs, own) = loop {
-            let (mut runs, mut own) = (Spool::new(allowance)?, Findings::default());
+            let (mut runs, mut own) = (Spool::new(allowance)?, ScanReport::default());
             self.for_buckets(plan, (held, allowance), |groups, held| {
-                let held = held + survey.size_bytes();
-                if !is_surveyed {
-                    survey.add(groups, &|| (allowance.admits)(held))?;
+                let held = held + group_check.size_bytes();
+                if !are_groups_checked {
+                    group_check.add(groups, &|| (allowance.admits)(held))?;
                 }
                 let progress =
                     |usage: Usage| allowance.admit(held + usage.kept_bytes, usage.batch_bytes);
                 let mut sorted = finish.sort(plan, groups, &progress)?;
                 write_run(&mut runs, &mut sorted)?;
-                own.merge(sorted.into_findings());
+                own.merge(sorted.into_report());
                 Ok(())
             })?;
-            if !finish.revise(&own.remarks) {
+            if !finish.revise(&own.diagnostics) {
                 break (runs, own);
             }
-            is_surveyed = true;
+            are_groups_checked = true;
         };
-        if survey.needs_comparison() {
-            self.for_buckets(plan, (held + survey.size_bytes(), allowance), |groups, held| {
-                Ok(survey.compare(groups, &|| (allowance.admits)(held))?)
-            })?;
+        if group_check.needs_comparison() {
+            self.for_buckets(
+                plan,
+                (held + group_check.size_bytes(), allowance),
+                |groups, held| Ok(group_check.compare(groups, &|| (allowance.admits)(held))?),
+            )?;
         }
-        // The survey ends early, and in silence, if it is not wanted.
+        // The group check ends early, and in silence, if it is not wanted.
         allowance.admit(held, 0)?;
-        survey.report(plan, findings)?;
+        group_check.finish(plan, report)?;
         Ok((Merge::new(runs, finish.ranking.limit)?, own))
     }
 }

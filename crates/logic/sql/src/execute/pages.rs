@@ -91,7 +91,7 @@ impl Pages {
         Ok(())
     }
 
-    /// Keeps the findings of its reads.
+    /// Keeps the scan report of its reads.
     pub fn retire(self, space: &mut Workspace) {
         if let Origin::Stored { run, .. } = self.origin {
             space.retire(*run);

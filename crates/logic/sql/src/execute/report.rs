@@ -1,9 +1,9 @@
 //! Decides whether the rows of a plan that has run are right.
 
 use super::run::{Passed, Run};
+use crate::diagnostics::Reviewed;
 use crate::error::Result;
 use crate::planner::Pass;
-use crate::remarks::Reviewed;
 use crate::sample::{Sample, Samples};
 use crate::span::Keys;
 use crate::unknown;
@@ -88,7 +88,7 @@ impl Run {
             for part in self.reviewed() {
                 warnings.extend(part.check(&samples)?);
             }
-            // A remark does not say which table of a union it is about, so each gets its turn.
+            // A diagnostic does not say which table of a union it is about, so each gets its turn.
             samples.rotate_left(1);
         }
         Ok(warnings)

@@ -3,14 +3,14 @@
 use super::allowance::Allowance;
 use super::merge::Merge;
 use super::overflow::Overflow;
+use crate::diagnostics::Reviewed;
 use crate::error::Result;
 use crate::planner::{Pass, Planned};
-use crate::remarks::Reviewed;
 use crate::span_set::SpanSet;
 use isotherm_plan::expr::ExprId;
 use isotherm_plan::sink::decode_row;
 use isotherm_plan::value::Value;
-use isotherm_plan::{Findings, Fold, Page, Partial, Plan, Sink, Usage};
+use isotherm_plan::{Fold, Page, Partial, Plan, ScanReport, Sink, Usage};
 use isotherm_types::KeyRange;
 use isotherm_types::limits::SQL_PAGE_BYTES;
 use std::collections::{BTreeSet, VecDeque};
@@ -39,8 +39,8 @@ pub(super) struct Run {
     /// Number of further rows, which the caller keeps.
     unloaded: usize,
     columns: usize,
-    pub of_rows: Findings,
-    pub of_groups: Findings,
+    pub of_rows: ScanReport,
+    pub of_groups: ScanReport,
     /// The columns whose invalid values are counted in the returned rows, because no other part has done it.
     unchecked: Vec<(usize, ExprId)>,
 }
@@ -123,15 +123,15 @@ impl Run {
     /// Drops what it has read, and asks for the same rows again.
     pub fn restart(&mut self) {
         (self.merged, self.overflow, self.merge, self.is_done) = (None, None, None, false);
-        self.of_groups = Findings::default();
+        self.of_groups = ScanReport::default();
         self.passed.clear();
         self.begin_pass();
     }
 
-    /// Whether a join in parts has [doubted](isotherm_plan::join::Join::has_outdated) a type that the whole table does not.
-    pub fn has_outdated_remarks(&self) -> bool {
+    /// Whether a join in parts has [objected to](isotherm_plan::join::Join::has_outdated) a type that the whole table does not.
+    pub fn has_outdated_diagnostics(&self) -> bool {
         let joins = &self.planned.plan.joins;
-        self.merged.iter().any(|own| joins.iter().any(|join| join.has_outdated(own.remarks())))
+        self.merged.iter().any(|own| joins.iter().any(|join| join.has_outdated(own.diagnostics())))
     }
 
     /// The statement has `held` bytes beside the partials of this run.
@@ -147,7 +147,7 @@ impl Run {
             _ => self.accept_table(partial, held, allowance)?,
         };
         // Reading the keys would slow down every total, so only one that is going to fail runs again with them.
-        if Reviewed::of_rows(&self.planned, &page.findings).fails_at_a_row()
+        if Reviewed::of_rows(&self.planned, &page.report).fails_at_a_row()
             && self.planned.read_keys()
         {
             self.restart();
@@ -171,7 +171,7 @@ impl Run {
         let skipped = self.planned.offset.min(page.rows.len() as u64);
         self.planned.offset -= skipped;
         self.rows.extend(page.rows.drain(skipped as usize..));
-        self.of_rows.merge(page.findings);
+        self.of_rows.merge(page.report);
     }
 
     /// Adds the partial of some computed rows, before the last is [accepted](Self::accept).
@@ -189,20 +189,20 @@ impl Run {
     pub fn add_unmatched(&mut self, held: usize, allowance: Allowance<'_>) -> Result<()> {
         let (merged, progress) =
             (self.merged.get_or_insert_default(), |usage| allowance.check_fold(held, 0, usage));
-        let rest = Fold::of_unmatched(&self.planned.plan, merged.remarks(), &progress)?;
+        let rest = Fold::of_unmatched(&self.planned.plan, merged.diagnostics(), &progress)?;
         merged.forget_matches();
         self.add(rest.unwrap_or_default(), allowance)
     }
 
-    fn note(&mut self, findings: &Findings) -> &mut Passed {
+    fn note(&mut self, report: &ScanReport) -> &mut Passed {
         let passed = self.passed.last_mut().expect("a pass has begun");
-        passed.rows = passed.rows.saturating_add(findings.rows);
-        passed.seen.extend(&findings.seen);
+        passed.rows = passed.rows.saturating_add(report.rows);
+        passed.seen.extend(&report.seen);
         passed
     }
 
     fn accept_page(&mut self, read: &KeyRange, mut page: Page) -> Page {
-        let passed = self.note(&page.findings);
+        let passed = self.note(&page.report);
         passed.left = passed.left.take().and_then(|left| match &page.last_key {
             Some(last) => left.after(last),
             None if read.end() == left.end() => None,
@@ -227,7 +227,7 @@ impl Run {
         held: usize,
         allowance: Allowance<'_>,
     ) -> Result<Page> {
-        self.note(partial.findings()).left = None;
+        self.note(partial.report()).left = None;
         if let Some(mut earlier) = self.merged.take() {
             earlier.merge(partial, &self.planned.plan)?;
             partial = earlier;
@@ -239,30 +239,32 @@ impl Run {
         self.planned.turn_to(self.passed.len());
         let before = held + partial.size_bytes();
         let progress = |usage| allowance.check_fold(before, 0, usage);
-        if let Some(rest) = Fold::of_unmatched(&self.planned.plan, partial.remarks(), &progress)? {
+        if let Some(rest) =
+            Fold::of_unmatched(&self.planned.plan, partial.diagnostics(), &progress)?
+        {
             partial.merge(rest, &self.planned.plan)?;
         }
         self.planned.turn_to(0);
         let copies = self.copies();
         let plan = &mut self.planned.plan;
-        if plan.revise(partial.remarks()) {
+        if plan.revise(partial.diagnostics()) {
             self.restart();
             return Ok(Page::default());
         }
         self.is_done = true;
         if let Some(mut overflow) = self.overflow.take() {
             overflow.add(&mut partial, plan)?;
-            let (mut findings, merge) = (partial.into_findings(), &mut self.merge);
+            let (mut report, merge) = (partial.into_report(), &mut self.merge);
             match (&mut self.planned.finish, &plan.sink) {
                 (Some((finish, _)), _) => {
                     let (rows, own) =
-                        overflow.finish((plan, finish), &mut findings, held, allowance)?;
+                        overflow.finish((plan, finish), &mut report, held, allowance)?;
                     (*merge, self.of_groups) = (Some(rows), own);
                 }
                 (None, Sink::Best(ranking)) => *merge = Some(overflow.into_sorted(ranking.limit)?),
                 (None, _) => unreachable!("no other sink overflows"),
             }
-            return Ok(Page { findings, ..Page::default() });
+            return Ok(Page { report, ..Page::default() });
         }
         let bytes = held + copies * partial.size_bytes();
         let is_wanted = &|| (allowance.admits)(bytes);
@@ -329,7 +331,7 @@ impl Run {
 
     pub fn take_rows(&mut self) -> Result<Vec<Vec<Value>>> {
         let is_grouped = self.planned.finish.is_some();
-        let findings = if is_grouped { &mut self.of_groups } else { &mut self.of_rows };
+        let report = if is_grouped { &mut self.of_groups } else { &mut self.of_rows };
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while bytes < SQL_PAGE_BYTES
             && let Some(encoded) = match &mut self.merge {
@@ -337,9 +339,9 @@ impl Run {
                 None => self.rows.pop_front(),
             }
         {
-            let mut row = decode_row(&encoded, self.columns, &mut findings.remarks)?;
+            let mut row = decode_row(&encoded, self.columns, &mut report.diagnostics)?;
             for (at, id) in &self.unchecked {
-                findings.add_invalid(*id, (row[*at] == Value::Invalid).into());
+                report.add_invalid(*id, (row[*at] == Value::Invalid).into());
             }
             row.iter_mut().filter(|value| value.is_null()).for_each(|value| *value = Value::Null);
             // The zeros of a number and the digits of a time take more room as text.

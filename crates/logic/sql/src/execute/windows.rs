@@ -2,12 +2,12 @@
 
 use super::allowance::Allowance;
 use super::workspace::{Rows, Workspace};
+use crate::diagnostics::Reviewed;
 use crate::emit::Labels;
 use crate::error::Result;
 use crate::graph::{Node, NodeId, StageId};
-use crate::remarks::Reviewed;
 use indexmap::IndexSet;
-use isotherm_plan::Findings;
+use isotherm_plan::ScanReport;
 use isotherm_plan::sink::window::{Computed, Windows};
 use isotherm_plan::value::Value;
 use std::sync::Arc;
@@ -35,14 +35,14 @@ impl Workspace {
         let mut windows = Windows::new(calls.iter().map(call).collect(), &texts);
         let input = Arc::into_inner(std::mem::take(&mut self.results[input]))
             .expect("no other stage reads it");
-        let Computed { results, invalid, remarks } =
+        let Computed { results, invalid, diagnostics } =
             windows.run(&input.all, &|bytes| allowance.check(held + bytes))?;
 
         let label = |(at, id)| Some((at, graph.labels.get(id)?.clone()));
         let labels: Labels = columns.iter().enumerate().filter_map(label).collect();
-        let findings = Findings { invalid, remarks, ..Findings::default() };
+        let report = ScanReport { invalid, diagnostics, ..ScanReport::default() };
         let mut reviewed =
-            Reviewed::of_computed(&windows.program, &windows.ranking, &labels, &findings);
+            Reviewed::of_computed(&windows.program, &windows.ranking, &labels, &report);
         reviewed.has_types = graph.typing.is_some();
         self.stages.warnings.extend(reviewed.check(&[])?);
         self.append(input, results, allowance)

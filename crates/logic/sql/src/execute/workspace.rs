@@ -68,7 +68,7 @@ pub(super) struct Workspace {
     pub stages: Stages,
     /// One for each stage that has ended.
     pub results: Vec<Arc<Rows>>,
-    /// They are kept for their findings.
+    /// They are kept for their scan reports.
     pub ended: Vec<Run>,
     /// How stages have run, for `EXPLAIN ANALYZE`.
     pub notes: Vec<(StageId, String)>,
@@ -232,7 +232,7 @@ impl Workspace {
         self.project_page(&mut run, &side.rows, allowance).map(|rows| (rows, run))
     }
 
-    /// What does the same for any number of pages, and gathers their findings.
+    /// What does the same for any number of pages, and gathers their scan reports.
     pub fn projection(&mut self, side: &Side, outputs: Vec<NodeId>) -> Result<Run> {
         let block = Block { inputs: side.inputs.clone(), outputs, ..Block::default() };
         plan(&mut self.stages, &block, side.layout()).map(Run::new)

@@ -4,7 +4,7 @@ from random import Random
 
 from event_fields import Fields, constant
 from events import AMOUNTS, EVENT_TABLES, FLAGS, TIMES, TYPES, US_DATE, Cell
-from local import Doubt
+from local import DataError
 from queries import Query
 from terms import Kind, Term, either, for_duckdb, for_isotherm, listed, quoted
 
@@ -71,7 +71,7 @@ class EventSelect:
         name = self.name(["customer", "customer", "sha", "sha", "coupon", "secs", *NUMBERS, *TIMES])
         cells = [self.cell(name) for _ in range(self.pick([1, 1, 3, 40, 40, 90, 300, 1000]))]
         is_quoted = cells[0].is_quoted and (name not in NUMBERS or self.chance(0.4))
-        self.fields.admit(Doubt.SPELLINGS, name == "balance" and is_quoted)
+        self.fields.admit(DataError.SPELLINGS, name == "balance" and is_quoted)
         field, items = (self.value(name), [constant(name, cell, is_quoted) for cell in cells])
         if len(items) == 1:
             return f"{field} {self.pick(['=', '<>'])} {items[0]}"
@@ -82,7 +82,7 @@ class EventSelect:
         a = self.name(names)
         b, operator = (self.name([name for name in names if name != a]), self.pick([*INEQUALITIES, "=", "<>"]))
         are_quoted = not self.table.is_hash and {a, b} <= set(AMOUNTS) - {"units"}
-        self.fields.admit(Doubt.SPELLINGS, are_quoted and operator not in INEQUALITIES)
+        self.fields.admit(DataError.SPELLINGS, are_quoted and operator not in INEQUALITIES)
         return f"{self.value(a)} {operator} {self.value(b)}"
 
     def flagged(self) -> str:

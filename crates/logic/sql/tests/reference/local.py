@@ -32,7 +32,7 @@ def spread_leaders(cluster: Cluster, keys: list[str]) -> None:
         cluster.lead(key, node)
 
 
-class Doubt(Enum):
+class DataError(Enum):
     """The errors about stored values, each with a part of its messages."""
 
     VALUE = "cannot be computed"
@@ -46,8 +46,8 @@ class Refused(Exception):
     """The command has ended with an error."""
 
     @property
-    def doubt(self) -> Doubt | None:
-        return next((one for one in Doubt if one.value in str(self)), None)
+    def kind(self) -> DataError | None:
+        return next((one for one in DataError if one.value in str(self)), None)
 
 
 class Warned(NamedTuple):

@@ -5,7 +5,7 @@ from random import Random
 
 from events import Events
 from expressions import QUOTIENT_TOLERANCE
-from local import Doubt
+from local import DataError
 from scopes import STDDEV_DIGITS_MAX, STDDEV_TOLERANCE, Constants, Groups, Rows
 from tables import DENSE, HASHES, INDEXES, LARGE, ORDERS, SCORES, Table
 from terms import Kind, Term, either, for_duckdb, for_isotherm, listed
@@ -24,7 +24,7 @@ class Query:
     # No limit ends its scan early, so only an index lets it read fewer rows.
     reads_all: bool
     # The kinds of errors for which the query and its fields give a reason.
-    fitting: frozenset[Doubt] = frozenset()
+    fitting: frozenset[DataError] = frozenset()
 
 
 def query(seed: int) -> Query:
@@ -33,7 +33,7 @@ def query(seed: int) -> Query:
     shape = select.random.choices(list(shapes), list(shapes.values()))[0]
     text = shape()
     # Some texts resemble numbers and dates, a hash can have 1.0 for 1, and an index is on the untidy column.
-    fitting = {Doubt.ORDER, Doubt.SPELLINGS, *[Doubt.VALUE] * (shape == select.indexed and "untidy" in text.lower())}
+    fitting = {DataError.ORDER, DataError.SPELLINGS, *[DataError.VALUE] * (shape == select.indexed and "untidy" in text.lower())}
     table, reads_all = select.rows.table, shape != select.plain
     return Query(seed, for_isotherm(text), for_duckdb(text), select.outputs, table, reads_all, frozenset(fitting))
 

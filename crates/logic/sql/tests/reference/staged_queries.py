@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 from random import Random
 
-from local import Doubt
+from local import DataError
 from queries import Query
 from relations import Joined, Relation, Totals
 from sources import PAIRS_MAX, TABLE_WEIGHTS, Sources
@@ -22,7 +22,7 @@ WHOLE_MAX, SCALE_MAX = 14, 6
 # Longer statements and results take more time, and are hard to read when they fail.
 LETTERS_MAX, ROWS_MAX = 2000, 300
 # Text that is made of a time can resemble a date or an amount.
-REASONS = {Doubt.ORDER: r"strftime|to_char|AS TEXT|AS VARCHAR"}
+REASONS = {DataError.ORDER: r"strftime|to_char|AS TEXT|AS VARCHAR"}
 
 
 def staged_query(seed: int) -> Query:
@@ -32,7 +32,7 @@ def staged_query(seed: int) -> Query:
         if len(text := for_isotherm(result.text)) <= LETTERS_MAX:
             read = [table for table in TABLE_WEIGHTS if re.search(rf"\b{table.name}\b", text)]
             largest = max(read, key=lambda table: len(table.keys), default=VACANT)
-            fitting = frozenset(doubt for doubt, reason in REASONS.items() if re.search(reason, text))
+            fitting = frozenset(kind for kind, reason in REASONS.items() if re.search(reason, text))
             return Query(seed, text, for_duckdb(result.text), result.columns, largest, reads_all=False, fitting=fitting)
 
 

@@ -15,7 +15,7 @@ from comparison import difference
 from event_fields import Fields
 from event_queries import event_query
 from events import DAMAGED, EVENT_TABLES, EVENTS, TYPES, US_DATE, Events
-from local import Answer, Doubt, Refused, Shell, new_cluster
+from local import Answer, DataError, Refused, Shell, new_cluster
 from oracle import Oracle, Unanswered
 from queries import Query, query
 from staged_queries import staged_query
@@ -62,7 +62,7 @@ class Run:
         self.first: dict[int, bytes | str] = {}
         self.rows_read: dict[int, int] = {}
         self.failures: dict[int, str] = {}
-        self.refused: dict[int, Doubt] = {}
+        self.refused: dict[int, DataError] = {}
         self.facts = set[tuple[int, str]]()
 
     def check_all(self, shell: Shell, queries: list[Query], layout: str) -> float:
@@ -95,9 +95,9 @@ class Run:
             self.failures.setdefault(query.seed, "\n  ".join(lines))
 
     def unfitting(self, query: Query, error: Refused) -> str | None:
-        if not error.doubt or error.doubt not in query.fitting:
+        if not error.kind or error.kind not in query.fitting:
             return f"neither the query nor its fields give a reason for {error}"
-        self.refused[query.seed] = error.doubt
+        self.refused[query.seed] = error.kind
         if self.first.setdefault(query.seed, str(error)) != str(error):
             return f"the rows of one range give {self.first[query.seed]!r}, and these {error}"
         return None
@@ -144,10 +144,10 @@ class Differential(unittest.TestCase):
             whole = [one for one in queries if one.reads_all or generator(one.seed) is staged_query]
             run.check_all(shell, [one for one in whole if one.table in TABLES], "with indexes")
             counts = Counter(fact for _, fact in run.facts)
-            refused, doubts = len(run.refused) / COUNT, Counter(doubt.name for doubt in run.refused.values())
+            refused, kinds = len(run.refused) / COUNT, Counter(kind.name for kind in run.refused.values())
             report = [
                 f"\nof {COUNT} queries, " + ", ".join(f"{n} {fact}" for fact, n in counts.most_common()),
-                f"{refused:.1%} end with a fitting error (at most {MOST_REFUSED:.0%}): {dict(doubts)}",
+                f"{refused:.1%} end with a fitting error (at most {MOST_REFUSED:.0%}): {dict(kinds)}",
                 f"{cached:.1%} of the rows of cached tables came from columns (at least {LEAST_CACHED:.0%})",
             ]
             print(*report, sep="\n", file=sys.stderr)
@@ -178,8 +178,8 @@ class Differential(unittest.TestCase):
         with self.assertRaises(Refused) as caught:
             shell.ask(one.isotherm)
         self.assertIsNone(run.unfitting(one, caught.exception))
-        self.assertIsNotNone(run.unfitting(replace(one, fitting=frozenset([Doubt.ORDER])), caught.exception))
-        self.assertIsNotNone(run.unfitting(one, Refused(f"another row {Doubt.BROKEN.value}")))
+        self.assertIsNotNone(run.unfitting(replace(one, fitting=frozenset([DataError.ORDER])), caught.exception))
+        self.assertIsNotNone(run.unfitting(one, Refused(f"another row {DataError.BROKEN.value}")))
 
     def notices_wrong_cents(self, run: Run, shell: Shell) -> None:
         for table, field in ((DENSE, "price"), (EVENTS, "amount")):

@@ -109,7 +109,7 @@ impl Leader {
         let kept = self.kept(&template, span, at);
         self.reads.push(kept.as_ref().map(|(_, folded)| *folded).map_err(|why| *why));
         let Ok((kept, _)) = kept else {
-            if scanned.findings().rows >= self.limits.rows_min {
+            if scanned.report().rows >= self.limits.rows_min {
                 self.totals.note_scan(span, &template, at, self.now);
             }
             return Ok(scanned);
@@ -118,9 +118,7 @@ impl Leader {
         let sent = Partial::decode(&kept.encode().expect("a small partial"), plan);
         match sent.and_then(|sent| sent.has_result_of(&scanned, plan)) {
             Ok(true) => Ok(kept),
-            other => {
-                Err(format!("{other:?} with {:?}, not {:?}", kept.findings(), scanned.findings()))
-            }
+            other => Err(format!("{other:?} with {:?}, not {:?}", kept.report(), scanned.report())),
         }
     }
 

@@ -1,12 +1,12 @@
-//! All windows of one `SELECT`, and the remarks on their operands.
+//! All windows of one `SELECT`, and the diagnostics on their operands.
 
 use super::call::{Window, WindowFunction};
 use super::functions::compute;
 use super::meter::Meter;
 use super::sorted::Sorting;
+use crate::diagnostics::{Diagnostic, Diagnostics, Topic};
 use crate::error::Result;
 use crate::expr::{Checks, Evaluation, Expr, Input, Program, Review, TextOrder};
-use crate::remarks::{Remark, Remarks, Topic};
 use crate::sink::best::Ranking;
 use crate::sink::function::Function;
 use crate::sink::twins::{Twins, of_flags};
@@ -14,7 +14,7 @@ use crate::value::Value;
 use indexmap::IndexMap;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// So many rows are surveyed together.
+/// Rows per batch in which the sorted values are classified.
 const BATCH_ROWS: usize = 1024;
 
 /// What [`Windows`] have computed.
@@ -24,12 +24,12 @@ pub struct Computed {
     /// How many values of a column `min` and `max` have left out because of their type.
     pub invalid: BTreeMap<usize, u64>,
     /// Their subjects are columns.
-    pub remarks: Remarks,
+    pub diagnostics: Diagnostics,
 }
 
 /// Calls of window functions over the same rows.
 pub struct Windows {
-    /// Reads each column of the rows. The remarks are about its expressions.
+    /// Reads each column of the rows. The diagnostics are about its expressions.
     pub program: Program,
     /// Has the sort keys of all calls.
     pub ranking: Ranking,
@@ -68,11 +68,11 @@ impl Windows {
         rows: &[Vec<Value>],
         check: &dyn Fn(usize) -> Result<()>,
     ) -> Result<Computed> {
-        let (mut remarks, mut invalid) = (self.settle_order(rows, check)?, BTreeMap::new());
+        let (mut diagnostics, mut invalid) = (self.settle_order(rows, check)?, BTreeMap::new());
         let mut meter = Meter::new(check);
         for &subject in &self.identities {
             if let Some(value) = twin(rows, subject, &mut meter)? {
-                remarks.add(&Remark { subject, topic: Topic::Spellings, value });
+                diagnostics.add(&Diagnostic { subject, topic: Topic::Spellings, value });
             }
         }
         let mut by_sorting = IndexMap::<_, Vec<usize>>::new();
@@ -96,7 +96,7 @@ impl Windows {
             let known = invalid.entry(operands[0]).or_default();
             *known = count.max(*known);
         }
-        Ok(Computed { results, invalid, remarks })
+        Ok(Computed { results, invalid, diagnostics })
     }
 
     /// Decides how texts are ordered, as for any other `ORDER BY`, `min` and `max`.
@@ -104,16 +104,17 @@ impl Windows {
         &mut self,
         rows: &[Vec<Value>],
         check: &dyn Fn(usize) -> Result<()>,
-    ) -> Result<Remarks> {
+    ) -> Result<Diagnostics> {
         loop {
-            let mut remarks = Remarks::default();
+            let mut diagnostics = Diagnostics::default();
             for batch in rows.chunks(BATCH_ROWS) {
                 check(0)?;
                 let mut batch = Evaluation::new(&self.program, Input::Rows(batch), 0..batch.len());
-                Review::new(&self.checks, &mut batch).survey(&mut batch, &mut remarks)?;
+                Review::new(&self.checks, &mut batch)
+                    .classify_sorted(&mut batch, &mut diagnostics)?;
             }
-            if !self.checks.revise(&remarks, &mut self.program) {
-                return Ok(remarks);
+            if !self.checks.revise(&diagnostics, &mut self.program) {
+                return Ok(diagnostics);
             }
             for (window, operands) in &mut self.calls {
                 if let WindowFunction::Aggregate(function) = &mut window.function

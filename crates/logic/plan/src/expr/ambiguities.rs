@@ -3,7 +3,7 @@
 use super::extreme::{Texts, model};
 use super::op::{Comparison, Op};
 use crate::batch::array_length;
-use crate::remarks::{Need, Topic};
+use crate::diagnostics::{Need, Topic};
 use crate::value::{TextKind, Value};
 
 /// Words that stand for a missing number or time.
@@ -23,7 +23,7 @@ fn need_of(value: &Value) -> Need {
 }
 
 /// Why a reader may expect another result, and the argument that shows it.
-pub(crate) fn doubt(op: Op, arguments: &[Value]) -> Option<(Topic, &Value)> {
+pub(crate) fn ambiguity(op: Op, arguments: &[Value]) -> Option<(Topic, &Value)> {
     match (op, arguments) {
         (Op::LengthChecked, [value @ Value::Text(text)]) => {
             array_length(text).map(|_| (Topic::ArrayLength, value))
@@ -117,7 +117,7 @@ fn is_word(value: &Value) -> bool {
         && value.to_bool().is_none()
 }
 
-/// Whether it equals only the same text, and leaves no doubt about any other value.
+/// Whether it equals only the same text, and its comparison with any other value is unambiguous.
 pub(crate) fn is_only_text(value: &Value) -> bool {
     is_word(value) && value.to_number().is_none()
 }

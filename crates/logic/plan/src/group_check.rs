@@ -1,20 +1,20 @@
 //! What only complete groups can show: values that an aggregate has left out, and values with several spellings.
 
 use crate::error::Result;
-use crate::partial::{Findings, Partial};
+use crate::partial::{Partial, ScanReport};
 use crate::plan::Plan;
 use crate::sink::KeyTwins;
 use crate::value::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Looks at all groups of a result, which can come in several portions.
-pub struct Survey {
+pub struct GroupCheck {
     keys: KeyTwins,
     /// For each aggregate, how many values it has left out, and the least that it has counted in several spellings.
     aggregates: Vec<(u64, Option<Value>)>,
 }
 
-impl Survey {
+impl GroupCheck {
     /// Fails for a plan without groups.
     pub fn new(plan: &Plan) -> Result<Self> {
         let (keys, aggregates) = plan.grouping()?;
@@ -49,18 +49,20 @@ impl Survey {
         self.keys.size_bytes()
     }
 
-    /// Adds what it has seen to the `findings` of the plan.
-    pub fn report(self, plan: &Plan, findings: &mut Findings) -> Result<()> {
+    /// Adds what it has seen to the `report` of the plan.
+    pub fn finish(self, plan: &Plan, report: &mut ScanReport) -> Result<()> {
         let (keys, aggregates) = plan.grouping()?;
         let (counts, twins): (Vec<u64>, Vec<_>) = self.aggregates.into_iter().unzip();
         // `min` and `max` of one expression leave out the same values, and `arg_max` some of them, so the largest count stays.
         let left_out = aggregates.iter().map(|one| one.operands(&plan.program)[0]).zip(counts);
         for (id, count) in BTreeMap::from_iter(BTreeSet::from_iter(left_out)) {
-            findings.add_invalid(id, count);
+            report.add_invalid(id, count);
         }
         let counted = aggregates.iter().map(|one| one.argument).zip(twins);
         for (subject, twin) in keys.iter().copied().zip(self.keys.into_least()).chain(counted) {
-            plan.twin_remark(subject, twin).iter().for_each(|remark| findings.remarks.add(remark));
+            plan.twin_diagnostic(subject, twin)
+                .iter()
+                .for_each(|diagnostic| report.diagnostics.add(diagnostic));
         }
         Ok(())
     }

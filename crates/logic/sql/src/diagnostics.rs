@@ -1,4 +1,4 @@
-//! Judges the remarks on a program. Each error quotes a value, names its row if that is known, and says what to do.
+//! Judges the diagnostics on a program. Each error quotes a value, names its row if that is known, and says what to do.
 
 use crate::emit::Labels;
 use crate::error::{Result, SqlError, excerpt};
@@ -7,12 +7,12 @@ use crate::sample::{Sample, Seen, places};
 use crate::warning::Warning;
 use isotherm_pgtypes::SqlState;
 use isotherm_plan::batch::{Cell, Field};
+use isotherm_plan::diagnostics::{Need, Topic};
 use isotherm_plan::expr::{Comparison, Expr, ExprId, Op, Program};
-use isotherm_plan::remarks::{Need, Topic};
 use isotherm_plan::sink::Function;
 use isotherm_plan::sink::Ranking;
 use isotherm_plan::value::{TextKind, Value, is_hexadecimal};
-use isotherm_plan::{Findings, Sink};
+use isotherm_plan::{ScanReport, Sink};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub(crate) struct Reviewed<'a> {
     /// Groups have none.
     fields: &'a [Field],
     field_names: &'a [Option<String>],
-    findings: &'a Findings,
+    report: &'a ScanReport,
     /// The fields whose values are only calculated with, so that their spellings do not matter.
     operands: Option<&'a BTreeSet<usize>>,
     /// The fields in which two spellings of a number would be taken for one value.
@@ -43,7 +43,7 @@ fn quoted(example: &[u8]) -> String {
 const EMPTY_ADVICE: &str =
     "write nullif(…, ''), or end the statement with SETTINGS empty_text = 'null'";
 
-/// Whether it depends on the other values of its column that a remark is an error.
+/// Whether it depends on the other values of its column that a diagnostic is an error.
 fn depends_on_column(topic: Topic, example: &[u8]) -> bool {
     match topic {
         Topic::IdAsNumber | Topic::UnequalWord(_) => true,
@@ -125,8 +125,8 @@ fn typed_advice(need: Need, example: &[u8]) -> &'static str {
 impl<'a> Reviewed<'a> {
     pub fn parts(
         planned: &'a Planned,
-        of_rows: &'a Findings,
-        of_groups: &'a Findings,
+        of_rows: &'a ScanReport,
+        of_groups: &'a ScanReport,
     ) -> impl Iterator<Item = Self> {
         let groups = planned.finish.as_ref().map(|(finish, labels)| Self {
             has_types: planned.has_types,
@@ -135,7 +135,7 @@ impl<'a> Reviewed<'a> {
         [Self::of_rows(planned, of_rows)].into_iter().chain(groups)
     }
 
-    pub fn of_rows(planned: &'a Planned, findings: &'a Findings) -> Self {
+    pub fn of_rows(planned: &'a Planned, report: &'a ScanReport) -> Self {
         let Planned { plan, labels, field_names, .. } = planned;
         let sorted = match &plan.sink {
             Sink::Best(ranking) | Sink::Firsts { ranking, .. } => {
@@ -156,7 +156,7 @@ impl<'a> Reviewed<'a> {
             sorted,
             fields: &plan.fields,
             field_names,
-            findings,
+            report,
             operands: Some(&planned.operands),
             identities: Some(&planned.identities),
             namespace_bytes: planned.namespace_bytes.unwrap_or(0),
@@ -169,7 +169,7 @@ impl<'a> Reviewed<'a> {
         program: &'a Program,
         ranking: &'a Ranking,
         labels: &'a Labels,
-        findings: &'a Findings,
+        report: &'a ScanReport,
     ) -> Self {
         Self {
             program,
@@ -177,7 +177,7 @@ impl<'a> Reviewed<'a> {
             sorted: ranking.sorted(program).collect(),
             fields: &[],
             field_names: &[],
-            findings,
+            report,
             operands: None,
             identities: None,
             namespace_bytes: 0,
@@ -187,7 +187,7 @@ impl<'a> Reviewed<'a> {
 
     /// Whether an error depends on what else a column has.
     pub fn needs_sample(&self) -> bool {
-        self.findings.remarks.iter().any(|(_, topic, example)| depends_on_column(topic, example))
+        self.report.diagnostics.iter().any(|(_, topic, example)| depends_on_column(topic, example))
             || self.compared_versions().next().is_some()
     }
 
@@ -198,12 +198,12 @@ impl<'a> Reviewed<'a> {
                 && !depends_on_column(topic, example)
                 && self.judge(subject, topic, example, &[]).is_err()
         };
-        !self.findings.invalid.is_empty() || self.findings.remarks.iter().any(fails)
+        !self.report.invalid.is_empty() || self.report.diagnostics.iter().any(fails)
     }
 
     /// Fails for the first value that makes the result wrong. Of the `samples`, the first that has a field tells what else is in it.
     pub fn check(&self, samples: &[Arc<Sample>]) -> Result<Vec<Warning>> {
-        if let Some(id) = self.findings.invalid.keys().next() {
+        if let Some(id) = self.report.invalid.keys().next() {
             return Err(self.invalid(*id));
         }
         let is_sampled_id = |(field, text): &(usize, &[u8])| {
@@ -215,18 +215,15 @@ impl<'a> Reviewed<'a> {
             .compared_versions()
             .filter(is_sampled_id)
             .map(|(field, text)| (field, Topic::IdAsNumber, text));
-        let all = self.findings.remarks.iter().chain(versions);
+        let all = self.report.diagnostics.iter().chain(versions);
         let judged = all.map(|(subject, topic, text)| self.judge(subject, topic, text, samples));
         judged.filter_map(Result::transpose).collect()
     }
 
     /// The fields that must equal a text such as `'1.10'`, which the number 1.1 does.
     fn compared_versions(&self) -> impl Iterator<Item = (usize, &'a [u8])> {
-        let all = if self.fields.is_empty() || self.findings.rows == 0 {
-            &[]
-        } else {
-            &self.program.0[..]
-        };
+        let all =
+            if self.fields.is_empty() || self.report.rows == 0 { &[] } else { &self.program.0[..] };
         all.iter().filter_map(|expr| {
             let (left, constants) = match expr {
                 Expr::Call(op, sides)
@@ -288,9 +285,9 @@ impl<'a> Reviewed<'a> {
         String::from_utf8_lossy(key.get(self.namespace_bytes..).unwrap_or_default()).into_owned()
     }
 
-    /// An error about the example of a remark.
+    /// An error about the example of a diagnostic.
     fn error(&self, state: SqlState, why: String, subject: usize, topic: Topic) -> SqlError {
-        let place = self.findings.remarks.key(subject, topic).map(|key| {
+        let place = self.report.diagnostics.key(subject, topic).map(|key| {
             let is_declared = |expr: &Expr| matches!(expr, Expr::Call(Op::KeyMatches, _));
             let others = match self.program.0.iter().any(is_declared) {
                 true => ", and `isotherm table check` lists all rows that do not fit",
@@ -303,7 +300,7 @@ impl<'a> Reviewed<'a> {
 
     fn invalid(&self, id: ExprId) -> SqlError {
         let cause =
-            self.findings.remarks.iter().find_map(|(subject, topic, example)| match topic {
+            self.report.diagnostics.iter().find_map(|(subject, topic, example)| match topic {
                 Topic::Invalid(need) if subject == id => Some((topic, need, example)),
                 // Beside numbers, `min` and `max` cannot compare it.
                 Topic::Word | Topic::Placeholder if subject == id => {
@@ -314,7 +311,7 @@ impl<'a> Reviewed<'a> {
         cause.map_or_else(
             || {
                 // `min` and `max` have met numbers and times.
-                let keys = [Topic::Typed, Topic::Spelled].map(|topic| self.findings.remarks.key(id, topic).map(|key| self.shown_key(key)));
+                let keys = [Topic::Typed, Topic::Spelled].map(|topic| self.report.diagnostics.key(id, topic).map(|key| self.shown_key(key)));
                 let place = match keys {
                     [Some(a), Some(b)] => format!("; compare its values at the keys '{a}' and '{b}'"),
                     _ => String::new(),
@@ -347,7 +344,7 @@ impl<'a> Reviewed<'a> {
 
     /// Whether it is a field that is ordered by its bytes, although it has times. Ids spell numbers by chance, but no times.
     fn has_times(&self, id: ExprId) -> bool {
-        let example = self.findings.remarks.example(id, Topic::FirstLayout);
+        let example = self.report.diagnostics.example(id, Topic::FirstLayout);
         !self.fields.is_empty()
             && self.program.0.get(id).is_some_and(|expr| expr.field().is_some())
             && example.is_some_and(|text| matches!(TextKind::of(text), TextKind::Time(_)))
@@ -356,7 +353,7 @@ impl<'a> Reviewed<'a> {
     /// Whether the first side of an equality also has values of the type of the second. `None` stands for words.
     fn has_fitting(&self, equality: ExprId, kind: Option<Need>, samples: &[Arc<Sample>]) -> bool {
         let seen = self.compared_field(equality).and_then(|field| self.seen(field, samples));
-        self.findings.remarks.example(equality, Topic::Typed).is_some()
+        self.report.diagnostics.example(equality, Topic::Typed).is_some()
             || seen.is_some_and(|seen| seen.readings.contains(&kind))
     }
 
@@ -368,8 +365,8 @@ impl<'a> Reviewed<'a> {
         samples: &[Arc<Sample>],
     ) -> Result<Option<Warning>> {
         const CASTS: &str = "write TRY_CAST(… AS DECIMAL) or TRY_CAST(… AS TIMESTAMP), or …::TEXT if bytes are meant";
-        let (remarks, value, name, field) = (
-            &self.findings.remarks,
+        let (diagnostics, value, name, field) = (
+            &self.report.diagnostics,
             quoted(example),
             self.label(subject),
             self.field_name(subject),
@@ -417,10 +414,10 @@ impl<'a> Reviewed<'a> {
             Topic::Placeholder | Topic::Word
                 if (topic == Topic::Placeholder
                     || (self.has_times(subject) && !example.is_empty()))
-                    && remarks.example(subject, Topic::Spelled).is_some()
-                    && remarks.example(subject, Topic::FirstLayout)
-                        == remarks.example(subject, Topic::LastLayout)
-                    && remarks.example(subject, Topic::Typed).is_none() =>
+                    && diagnostics.example(subject, Topic::Spelled).is_some()
+                    && diagnostics.example(subject, Topic::FirstLayout)
+                        == diagnostics.example(subject, Topic::LastLayout)
+                    && diagnostics.example(subject, Topic::Typed).is_none() =>
             {
                 format!(
                     "in {name}, {value} would be ordered among numbers or times by its bytes: {CASTS}"
@@ -443,11 +440,11 @@ impl<'a> Reviewed<'a> {
                 format!("in {name}, {value} would be compared by its bytes: {CASTS}")
             }
             Topic::FirstLayout
-                if let Some(other) = remarks.example(subject, Topic::LastLayout)
+                if let Some(other) = diagnostics.example(subject, Topic::LastLayout)
                     && other != example =>
             {
                 // A word makes a field go by bytes, so its row is the odd one.
-                let word = remarks.example(subject, Topic::Word);
+                let word = diagnostics.example(subject, Topic::Word);
                 let word = word.filter(|word| *word != example && *word != other);
                 let cause = if word.is_some() { Topic::Word } else { topic };
                 let beside = word.map(|own| format!(" beside {}", quoted(own))).unwrap_or_default();
@@ -459,7 +456,7 @@ impl<'a> Reviewed<'a> {
                 return Err(self.error(SqlState::DATATYPE_MISMATCH, why, subject, cause));
             }
             Topic::Word
-                if remarks.example(subject, Topic::Typed).is_some()
+                if diagnostics.example(subject, Topic::Typed).is_some()
                     && self.sorted.contains(&subject) =>
             {
                 format!(
@@ -468,7 +465,7 @@ impl<'a> Reviewed<'a> {
                 )
             }
             Topic::Placeholder
-                if remarks.example(subject, Topic::Typed).is_some()
+                if diagnostics.example(subject, Topic::Typed).is_some()
                     && self.sorted.contains(&subject) =>
             {
                 format!(

@@ -37,7 +37,7 @@ pub enum Need {
     LocalTime,
 }
 
-/// What a remark says. Partials contain the position of a variant, so new ones go to the end.
+/// What a diagnostic says. Partials contain the position of a variant, so new ones go to the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Topic {
     /// Of a field: the row with this key is no valid JSON.
@@ -76,7 +76,7 @@ pub enum Topic {
     FirstLayout,
     /// One with the greatest. It is the same text if all have one layout.
     LastLayout,
-    /// Only in messages, where it carries the key of another remark.
+    /// Only in messages, where it carries the key of another diagnostic.
     Row,
 }
 
@@ -99,7 +99,7 @@ impl PartialEq for Evidence {
 /// An example for each topic of each subject, which is an expression or a field.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Message", into = "Message")]
-pub struct Remarks {
+pub struct Diagnostics {
     all: BTreeMap<(usize, Topic), Evidence>,
     /// Number of rows that are [`Topic::Broken`].
     pub broken_rows: u64,
@@ -107,8 +107,8 @@ pub struct Remarks {
     matched: Vec<u8>,
 }
 
-/// The form in which remarks are sent. Release 5 has no place for keys, so each is a further entry, whose subject is
-/// [`FIRST_KEY_SUBJECT`] plus the position of its remark. That release ignores such entries.
+/// The form in which diagnostics are sent. Release 5 has no place for keys, so each is a further entry, whose subject is
+/// [`FIRST_KEY_SUBJECT`] plus the position of its diagnostic. That release ignores such entries.
 #[derive(Serialize, Deserialize)]
 struct Message {
     all: BTreeMap<(usize, Topic), (u64, Vec<u8>)>,
@@ -116,10 +116,10 @@ struct Message {
     matched: Vec<u8>,
 }
 
-impl From<Remarks> for Message {
-    fn from(Remarks { all: remarks, broken_rows, matched }: Remarks) -> Self {
+impl From<Diagnostics> for Message {
+    fn from(Diagnostics { all: diagnostics, broken_rows, matched }: Diagnostics) -> Self {
         let mut all = BTreeMap::new();
-        for (subject, (about, evidence)) in (FIRST_KEY_SUBJECT..).zip(remarks) {
+        for (subject, (about, evidence)) in (FIRST_KEY_SUBJECT..).zip(diagnostics) {
             all.insert(about, (evidence.rank, evidence.example));
             if !evidence.key.is_empty() {
                 all.insert((subject, Topic::Row), (0, evidence.key));
@@ -129,7 +129,7 @@ impl From<Remarks> for Message {
     }
 }
 
-impl From<Message> for Remarks {
+impl From<Message> for Diagnostics {
     fn from(Message { mut all, broken_rows, matched }: Message) -> Self {
         let mut keys = all.split_off(&(FIRST_KEY_SUBJECT, Topic::Broken));
         all.retain(|(_, topic), _| !matches!(topic, Topic::Row | Topic::EmptyText));
@@ -155,28 +155,28 @@ impl RowKeys<'_> {
 
 /// What one value shows.
 #[derive(Debug, Clone)]
-pub(crate) struct Remark {
+pub(crate) struct Diagnostic {
     pub subject: usize,
     pub topic: Topic,
     pub value: Value,
 }
 
-impl Remarks {
-    /// Adds a remark that is about no stored row.
-    pub(crate) fn add(&mut self, remark: &Remark) {
-        self.add_at(remark, RowKeys::default(), 0);
+impl Diagnostics {
+    /// Adds a diagnostic that is about no stored row.
+    pub(crate) fn add(&mut self, diagnostic: &Diagnostic) {
+        self.add_at(diagnostic, RowKeys::default(), 0);
     }
 
-    pub(crate) fn add_at(&mut self, remark: &Remark, keys: RowKeys<'_>, row: usize) {
-        let example = remark.value.to_text().unwrap_or_default();
-        self.note_ranked((remark.subject, remark.topic), 0, &example, || keys.of(row));
+    pub(crate) fn add_at(&mut self, diagnostic: &Diagnostic, keys: RowKeys<'_>, row: usize) {
+        let example = diagnostic.value.to_text().unwrap_or_default();
+        self.note_ranked((diagnostic.subject, diagnostic.topic), 0, &example, || keys.of(row));
     }
 
     pub(crate) fn note(&mut self, subject: usize, topic: Topic, example: &[u8]) {
         self.note_ranked((subject, topic), 0, example, Vec::new);
     }
 
-    /// Adds a remark without an example. It keeps the key of the first row.
+    /// Adds a diagnostic without an example. It keeps the key of the first row.
     pub(crate) fn note_once(
         &mut self,
         subject: usize,
