@@ -299,7 +299,7 @@ simulate-scheduler: build ## Test: the scheduler with 1,000 nodes
 	$(CARGO) nextest run $(ALL) --run-ignored only -E 'package(isotherm-scheduler)'
 
 # With WORKLOAD or NEMESIS: runs a workload under faults for SECONDS, on NODES nodes with RANGES ranges and META_NODES
-# members of the meta service; LULLS=1 lets ranges hibernate. Without both: runs every workload under every fault, as
+# members of the meta service; IDLE_PERIODS=1 lets ranges hibernate. Without both: runs every workload under every fault, as
 # far as no result is valid yet, JOBS runs at a time, CELLS runs or MINUTES at most; with LONG=1 the six runs of
 # 10 minutes; with THIS_COMMIT=1 results of other commits do not count (jepsen-like-tests/README.md).
 # FAULTS=A,B selects the runs of the matrix, or of its sample, that have one of these faults.
@@ -314,7 +314,7 @@ else
 	ISOTHERM_BIN=$${ISOTHERM_BIN:-$(BIN)} $(JEPSEN) --workload $(or $(WORKLOAD),register) \
 	  --nemesis $(or $(NEMESIS),kill) --seconds $(SECONDS) --seed $(or $(SEED),1) --keep-failed $(RESULTS)/failed \
 	  $(if $(HISTORY),--history $(HISTORY)) $(if $(NODES),--nodes $(NODES)) $(if $(RANGES),--ranges $(RANGES)) \
-	  $(if $(META_NODES),--meta-nodes $(META_NODES)) $(if $(filter-out 0,$(LULLS)),--lulls) \
+	  $(if $(META_NODES),--meta-nodes $(META_NODES)) $(if $(filter-out 0,$(IDLE_PERIODS)),--idle-periods) \
 	  $(if $(filter-out 0,$(WATCHES)),--watches)
 endif
 

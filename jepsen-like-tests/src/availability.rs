@@ -15,7 +15,7 @@ use crate::nemesis::{Fault, FaultOutcome, FaultRecord};
 use crate::operation::{Operation, Outcome};
 use crate::options::RunOptions;
 use crate::probes::SERVED_WITHIN;
-use crate::workload::LULL;
+use crate::workload::IDLE_PERIOD;
 
 /// Time until others have taken over from a lost process. The design promises 3 s for a range
 /// (`RaftTiming::FAST`) and less for the meta service. One more second is for clients that give up an attempt, and
@@ -131,7 +131,7 @@ pub(crate) fn check(
     let of_faults = of_faults.map(|e| Excuse { until_ms: e.until_ms + release_ms, ..e });
     let mut excuses: Vec<_> = of_faults.chain(disk_stalls.iter().map(Excuse::of_stall)).collect();
     excuses.sort_by_key(|excuse| excuse.from_ms);
-    let lull = if options.pace.lulls { LULL } else { Duration::ZERO };
+    let idle_period = if options.pace.idle_periods { IDLE_PERIOD } else { Duration::ZERO };
     // With this fault a coordinator can stop at any time, and so can the first one after it.
     let stall = if options.nemesis.contains(&Fault::Coordinator) {
         RELEASE_MAX * 2
@@ -141,7 +141,7 @@ pub(crate) fn check(
     let check_gaps = |gaps: &[Gap], what: &str, calm_max: Duration| {
         let unexplained = gaps.iter().map(|gap| (unexplained_ms(gap, &excuses), gap));
         match unexplained.max_by_key(|(ms, _)| *ms) {
-            Some((ms, gap)) if ms > millis(calm_max + lull + stall) => {
+            Some((ms, gap)) if ms > millis(calm_max + idle_period + stall) => {
                 Err(violation(what, ms, gap))
             }
             _ => Ok(()),

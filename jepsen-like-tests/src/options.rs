@@ -45,7 +45,7 @@ pub struct RunOptions {
     pub clients: usize,
     /// How scans and totals read several ranges.
     pub reading: Reading,
-    /// How often the clients work. With lulls, idle ranges also hibernate soon.
+    /// How often the clients work. With idle periods, idle ranges also hibernate soon.
     pub pace: Pace,
     /// Whether watchers, a continuous backup and a live total run beside the clients.
     pub watches: bool,
@@ -95,11 +95,11 @@ impl RunOptions {
             Reading::PerRangeNewest => " --reading per-range-newest",
         };
         let rate = self.pace.rate.map(|rate| format!(" --rate {rate}")).unwrap_or_default();
-        let lulls = if self.pace.lulls { " --lulls" } else { "" };
+        let idle_periods = if self.pace.idle_periods { " --idle-periods" } else { "" };
         let watches = if self.watches { " --watches" } else { "" };
         format!(
             "jepsen --workload {} --nemesis {} --seconds {seconds} --seed {seed} --nodes {nodes} \
-             --meta-nodes {meta_nodes} --ranges {ranges} --clients {clients}{reading}{rate}{lulls}{watches}",
+             --meta-nodes {meta_nodes} --ranges {ranges} --clients {clients}{reading}{rate}{idle_periods}{watches}",
             self.workload.name(),
             self.nemesis_names(),
         )

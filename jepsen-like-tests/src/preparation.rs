@@ -13,14 +13,14 @@ use crate::workload::{Workload, create_dashboard_table};
 const REMOVAL_MAX: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Sets what `workload` needs and, with `lulls`, lets idle ranges hibernate soon.
+/// Sets what `workload` needs and, with `idle_periods`, lets idle ranges hibernate soon.
 pub(crate) async fn prepare(
     client: &Client,
     workload: Workload,
-    lulls: bool,
+    idle_periods: bool,
 ) -> anyhow::Result<()> {
-    let lulls = lulls.then_some(&("range.hibernate_after", "50ms"));
-    for (name, value) in workload.settings().iter().chain(lulls) {
+    let idle_periods = idle_periods.then_some(&("range.hibernate_after", "50ms"));
+    for (name, value) in workload.settings().iter().chain(idle_periods) {
         client.admin().set_setting(name, value).await.with_context(|| format!("set {name}"))?;
     }
     if workload == Workload::Dashboard {

@@ -4,7 +4,7 @@ use crate::problems::names;
 use crate::registry::{Heartbeat, View};
 use crate::state::{Entry, Kind, MetaState, NodeIntent};
 use isotherm_types::NodeId;
-use isotherm_types::limits::MENDED_FILES_MAX;
+use isotherm_types::limits::REPAIRED_FILES_MAX;
 
 const HOUR_SECS: u64 = 60 * 60;
 const DAY_SECS: u64 = 24 * HOUR_SECS;
@@ -118,9 +118,9 @@ fn filling_disks(nodes: &[(NodeId, Heartbeat)]) -> Option<String> {
 
 fn failing_disk(id: NodeId, address: &str, node: &Heartbeat) -> Option<String> {
     let count = node.damaged_files;
-    let repairs = match count > MENDED_FILES_MAX as u64 {
-        true => "it no longer mends them",
-        false => "it will soon stop mending them",
+    let repairs = match count > REPAIRED_FILES_MAX as u64 {
+        true => "it no longer repairs them",
+        false => "it will soon stop repairing them",
     };
     (count >= DAMAGED_FILES_NOTICE).then(|| {
         format!(
@@ -174,6 +174,6 @@ mod tests {
         };
         assert_eq!(warning(2), None);
         assert!(warning(3).unwrap().starts_with("the disk of node n2 (db2:7410) is failing"));
-        assert!(warning(11).unwrap().contains("no longer mends"));
+        assert!(warning(11).unwrap().contains("no longer repairs"));
     }
 }

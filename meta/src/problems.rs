@@ -1,4 +1,4 @@
-//! The problems of the cluster for operators, the most serious first. Each names the command that mends it, or that
+//! The problems of the cluster for operators, the most serious first. Each names the command that fixes it, or that
 //! shows when it has passed.
 
 use crate::health::Kind;
@@ -270,8 +270,8 @@ impl Nodes<'_> {
         })
     }
 
-    /// Ranges whose intact replicas are no quorum. They mend only while the damaged ones can follow.
-    fn unmendable_ranges(&self) -> Option<String> {
+    /// Ranges whose intact replicas are no quorum. Their repair needs the damaged ones to follow.
+    fn ranges_without_intact_quorum(&self) -> Option<String> {
         let reported = &self.view.reports.damaged_ranges;
         let is_stuck = |id: &RangeId| {
             let is_damaged = |node| reported.get(&node).is_some_and(|ranges| ranges.contains(id));
@@ -297,7 +297,7 @@ impl Nodes<'_> {
         };
         self.in_state(NodeState::Up).into_iter().filter(waits).map(|id| {
             format!(
-                "node {id} cannot mend a damaged file yet, and its reads get slower meanwhile: have its disk checked; \
+                "node {id} cannot repair a damaged file yet, and its reads get slower meanwhile: have its disk checked; \
                  the repair needs three replicas of each range, and no obstacle in `isotherm node can-stop {id}`"
             )
         })
@@ -377,7 +377,7 @@ impl Problems {
             problems.extend(degraded_problem(ranges, &settings));
             problems.extend(catch_up_problem(ranges));
         }
-        problems.extend(nodes.unmendable_ranges());
+        problems.extend(nodes.ranges_without_intact_quorum());
         problems.extend(nodes.damaged_ranges());
         problems.extend(nodes.waiting_repairs());
         problems.extend(stuck_job(view, true));

@@ -101,7 +101,7 @@ fn placement_remedy(view: &View<'_>, nodes: &BTreeMap<NodeId, Voter<'_>>) -> &'s
     } else if safe_places(usable.filter_map(|node| node.zone), replicas).len() < replicas {
         "start or add nodes in other zones, until no zone needs half of the replicas of a range"
     } else {
-        "there are enough zones; if the scheduler does not mend this, `isotherm range explain RANGE` says why"
+        "there are enough zones; if the scheduler does not fix this, `isotherm range explain RANGE` says why"
     }
 }
 

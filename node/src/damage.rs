@@ -19,7 +19,7 @@ use isotherm_rangestore::{Store, StoreError};
 use isotherm_storage::{Damage, DataDir, Identity, OnFatal, RocksLog, StorageError};
 use isotherm_transport::MetaLink;
 use isotherm_types::NodeId;
-use isotherm_types::limits::{MENDED_FILES_MAX, cut_text};
+use isotherm_types::limits::{REPAIRED_FILES_MAX, cut_text};
 use quorum::Needed;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,7 +47,7 @@ pub(crate) fn error(dir: &DataDir, what: String) -> NodeError {
     }
 }
 
-/// Whether the next start mends this damage by [`start_over`].
+/// Whether the next start repairs this damage by [`start_over`].
 fn is_rebuilt(dir: &DataDir, what: &str) -> bool {
     let is_of_data = what.starts_with(TOTAL_LOSS) || Damage::is_corruption_in(what, dir.data_dir());
     is_of_data && dir.identity().is_some()
@@ -109,7 +109,7 @@ pub(crate) async fn start_over(
     let delete =
         move || isotherm_rangestore::start_over(&*log, dir.data_dir(), identity.node, &ranges);
     if !isotherm_task::blocking(delete).await.map_err(|e| NodeError::Serve(e.to_string()))?? {
-        return Err(refused(&format!("over {MENDED_FILES_MAX} files were damaged within a day")));
+        return Err(refused(&format!("over {REPAIRED_FILES_MAX} files were damaged within a day")));
     }
     tracing::warn!(error = damage.what, "the damaged data are deleted: every replica is rebuilt");
     Ok(())

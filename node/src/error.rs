@@ -48,7 +48,7 @@ pub enum NodeError {
         what: String,
         /// Identity of the node, if the directory has one.
         identity: Option<Identity>,
-        /// Whether the next start mends it without an operator.
+        /// Whether the next start repairs it without an operator.
         needs_restart: bool,
     },
     /// `--clear-damage` was refused, because ranges may depend on the replicas of this node.

@@ -78,7 +78,7 @@ struct RunArgs {
     rate: Option<u32>,
     /// Clients pause regularly and idle ranges hibernate soon, so that ranges hibernate and wake often.
     #[arg(long)]
-    lulls: bool,
+    idle_periods: bool,
     /// Watchers, a continuous backup and a live total run beside the clients, and are compared with scans.
     #[arg(long)]
     watches: bool,
@@ -159,7 +159,7 @@ impl RunArgs {
             ranges: self.ranges.unwrap_or(self.workload.ranges()),
             clients: self.clients,
             reading: self.reading,
-            pace: Pace { rate: self.rate, lulls: self.lulls },
+            pace: Pace { rate: self.rate, idle_periods: self.idle_periods },
             watches: self.watches,
             ..RunOptions::new(self.workload, &[], self.seconds, 0)
         }

@@ -76,7 +76,7 @@ pub enum Fault {
     Overload,
     /// Two nodes, or two members of the meta service, return at each other's addresses, and their names follow late.
     Swap,
-    /// A bit flips in a table file of a running node, which has to mend it without an operator.
+    /// A bit flips in a table file of a running node, which has to repair it without an operator.
     Rot,
 }
 

@@ -68,7 +68,7 @@ impl HotRegister {
                 reads.push(crowd.read_as_crowd(key));
             }
             stop.run_until_cancelled(join(join_all(reads), sleep(CROWD_EVERY))).await;
-            pace.lull(started, stop).await;
+            pace.pause_if_idle(started, stop).await;
         }
     }
 

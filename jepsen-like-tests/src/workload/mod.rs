@@ -44,7 +44,7 @@ pub(crate) use abuse::TOO_LARGE;
 pub(crate) use comments::COMMENT_GROUP_BYTES;
 pub use dashboard::create_dashboard_table;
 pub(crate) use ledger::OPENING_SUM;
-pub(crate) use pace::LULL;
+pub(crate) use pace::IDLE_PERIOD;
 pub use pace::Pace;
 pub(crate) use pipeline::PIPELINES;
 pub(crate) use sums::{SUM_GROUP_BYTES, TALLY_UNIT};
@@ -369,7 +369,7 @@ impl Running {
                     plan.step(&mut client).await;
                     pace.turn(clients, started, &stop).await;
                     client.think().await;
-                    pace.lull(started, &stop).await;
+                    pace.pause_if_idle(started, &stop).await;
                 }
             });
         }

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-/// With lulls, clients work for the first [`WORK`] of each period and pause for the rest of it.
+/// With idle periods, clients work for the first [`WORK`] of each period and pause for the rest of it.
 const PERIOD: Duration = Duration::from_millis(2000);
 const WORK: Duration = Duration::from_millis(700);
 
-/// Longest time in which no client works because of lulls.
-pub(crate) const LULL: Duration = PERIOD.saturating_sub(WORK);
+/// Longest time in which no client works because of idle periods.
+pub(crate) const IDLE_PERIOD: Duration = PERIOD.saturating_sub(WORK);
 
 /// How often the clients of a workload work.
 #[derive(Debug, Clone, Copy, Default)]
@@ -18,7 +18,7 @@ pub struct Pace {
     /// Most operations per second over all clients; `None`: as many as they can.
     pub rate: Option<u32>,
     /// Whether all clients pause regularly, for long enough that idle ranges hibernate.
-    pub lulls: bool,
+    pub idle_periods: bool,
 }
 
 impl Pace {
@@ -31,10 +31,10 @@ impl Pace {
         }
     }
 
-    /// With lulls, waits for the next period if the time for work in this one is over.
-    pub(super) async fn lull(self, started: Instant, stop: &CancellationToken) {
+    /// With idle periods, waits for the next period if the time for work in this one is over.
+    pub(super) async fn pause_if_idle(self, started: Instant, stop: &CancellationToken) {
         let left = until_next(PERIOD, started);
-        if self.lulls && left <= LULL {
+        if self.idle_periods && left <= IDLE_PERIOD {
             stop.run_until_cancelled(sleep(left)).await;
         }
     }
@@ -60,7 +60,7 @@ mod tests {
     async fn clients_together_keep_the_rate() {
         let (recorder, started) = (Arc::new(Recorder::default()), Instant::now());
         let targets = vec![MemoryTarget::new(Defect::None); 5];
-        let pace = Pace { rate: Some(100), lulls: false };
+        let pace = Pace { rate: Some(100), idle_periods: false };
         // Each of its steps is one operation.
         let workload = Workload::RedisRegister;
         let mut running = Running::start(workload, targets, recorder.clone(), 7, pace);

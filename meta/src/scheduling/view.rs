@@ -135,7 +135,7 @@ impl Views {
             is_quiet,
             impairment: known.reports.health.impairment(id),
             is_reached: known.reports.health.is_reached(id),
-            is_mending: heartbeat.repair_waits,
+            is_repairing_file: heartbeat.repair_waits,
             is_prompt: known.reports.health.is_prompt(id),
         }
     }
@@ -161,7 +161,7 @@ impl Views {
             is_quiet: true,
             impairment: None,
             is_reached: false,
-            is_mending: false,
+            is_repairing_file: false,
             is_prompt: false,
         }
     }

@@ -104,7 +104,7 @@ impl Job<'_> {
             }
             let failure = match step {
                 Ok(Step::Reached(at)) if once => {
-                    self.mend(INSPECTED_BYTES).await?;
+                    self.repair(INSPECTED_BYTES).await?;
                     self.renew_backup().await?;
                     if self.args.compact {
                         self.compact(&mut Compactor::new(self.place.clone())).await?;
@@ -275,7 +275,7 @@ impl Job<'_> {
         let (mut inspection_due, mut read_bytes) = (Instant::now(), INSPECTED_BYTES);
         loop {
             if inspection_due <= Instant::now() {
-                match self.mend(read_bytes).await {
+                match self.repair(read_bytes).await {
                     Ok(pause) => (inspection_due, read_bytes) = (Instant::now() + pause, 0),
                     Err(failure) => warn(&format!("no new backup was made: {}", failure.message)),
                 }
@@ -288,7 +288,7 @@ impl Job<'_> {
     }
 
     /// Makes a backup if a file that new segments build on is missing or damaged. Returns the pause until the next call.
-    async fn mend(&self, read_bytes: u64) -> Result<Duration, Failure> {
+    async fn repair(&self, read_bytes: u64) -> Result<Duration, Failure> {
         let found = match self.inspector.inspect(read_bytes).await {
             // Known damage must not be forgotten, and a mere listing would not find it again.
             Err(error) if self.is_damaged() => return Err(error.into()),

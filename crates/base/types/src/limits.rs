@@ -240,8 +240,8 @@ pub const GONE_MAX: usize = 10_000;
 /// Most ranges with unreadable replicas that one heartbeat reports and that the meta service stores per
 /// node.
 pub const DAMAGED_RANGES_MAX: usize = 100;
-/// Most damaged files that a node mends within a day.
-pub const MENDED_FILES_MAX: usize = 10;
+/// Most damaged files that a node repairs within a day.
+pub const REPAIRED_FILES_MAX: usize = 10;
 /// Size limit for the descriptors in a heartbeat response that prove replicas removed, in bytes. The last
 /// one may exceed it.
 pub const REMOVED_BYTES_MAX: usize = 2 * 1024 * 1024;

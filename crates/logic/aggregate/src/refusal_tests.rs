@@ -160,7 +160,7 @@ fn field_of_one_part_counts_for_the_whole_span() {
 #[test]
 fn index_gives_no_answer_while_it_has_an_unusable_row() {
     let query = query("sum", "json:a", "", "");
-    let [odd, mended] =
+    let [odd, corrected] =
         [r#"{"a":"1,300"}"#, r#"{"a":"1300"}"#].map(|row| query.item(b"k", row.as_bytes()));
     let (mut live, mut undone) = (LiveAggregate::new(&query), Undone::default());
     let answers = |live: &LiveAggregate, undone: Option<&Undone>| {
@@ -169,9 +169,9 @@ fn index_gives_no_answer_while_it_has_an_unusable_row() {
     live.add(&odd);
     assert!(!answers(&live, None));
     live.remove(&odd);
-    live.add(&mended);
+    live.add(&corrected);
     assert!(answers(&live, None));
-    live.undo(&mut undone, Some(&odd), Some(&mended));
+    live.undo(&mut undone, Some(&odd), Some(&corrected));
     assert!(!answers(&live, Some(&undone)));
 }
 

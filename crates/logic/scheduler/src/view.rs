@@ -66,8 +66,8 @@ pub struct NodeView {
     pub impairment: Option<Impairment>,
     /// Whether other nodes get answers at its address. Otherwise it gets no replicas.
     pub is_reached: bool,
-    /// Whether it waits to mend a damaged file. Until then it refuses the replicas that have keys in the damage.
-    pub is_mending: bool,
+    /// Whether it waits to repair a damaged file. Until then it refuses the replicas that have keys in the damage.
+    pub is_repairing_file: bool,
     /// Whether it would confirm a merge in time. A range is frozen until all of its nodes have done so.
     pub is_prompt: bool,
 }

@@ -53,7 +53,7 @@ isotherm_codec::records! {
     Timestamp = VERSION + U64, "a number: the safe point, on disk and in a snapshot";
     u64 = VERSION + U64, "a number: the time of the last complete check of all replicas (`store/scrub.rs`), the last flush (`context/data_flushes.rs`)";
     ScrubPosition = VERSION + U64 + sized_bytes(KEY_BYTES_MAX), "a time, and the first key of a range (`store/scrub.rs`)";
-    DamageRecord = VERSION + list_bytes(RECORDED_MAX, 1 + 2 * U64), "the numbers of 40 damaged files, each with a time (`store/mend/record.rs`)";
+    DamageRecord = VERSION + list_bytes(RECORDED_MAX, 1 + 2 * U64), "the numbers of 40 damaged files, each with a time (`store/file_repair/record.rs`)";
     CreationRecord = VERSION + DESCRIPTOR, "`RangeDescriptor`";
     Tombstone = VERSION + U64 + 1, "numbers";
     Ping = VERSION + U64, "a number";

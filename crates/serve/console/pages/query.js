@@ -135,7 +135,7 @@ export function query(root, linked, viewer) {
             lose();
             result = undefined;
             refresh(errors, element("pre", { class: "bad", role: "alert" }, next.error));
-            say("The query is live, and goes on when the rows are mended.", true);
+            say("The query is live, and goes on when the rows are corrected.", true);
         }
         draw();
     };

@@ -228,7 +228,7 @@ impl Statement {
     ) -> Result<Shown, GatewayError> {
         let client =
             declared.map_or_else(|| self.client.clone(), |own| self.client.with_tables(own));
-        // A mistake in the text shows in the first plan. Any other can be mended in the rows.
+        // A mistake in the text shows in the first plan. Any other can be corrected in the rows.
         let error = match client.query_stream(Sql::new(&self.sql).at(at)).await {
             Err(error) if self.last.is_none() => return Err(error.into()),
             Err(error) => error,

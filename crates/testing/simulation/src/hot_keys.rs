@@ -1,6 +1,6 @@
 //! How many reads of the workload `register` have shared a request or gone through a relay.
 //!
-//! A single life may have no relay, for example if its keys cool down in every lull. A longer run without any proves
+//! A single life may have no relay, for example if its keys cool down in every idle period. A longer run without any proves
 //! nothing about them, and fails.
 
 use isotherm_jepsen::hot_reads::HotReads;

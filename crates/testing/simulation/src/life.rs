@@ -56,7 +56,7 @@ const SLOW_WORK_MAX: Duration = Duration::from_secs(4);
 /// How late timers fire at most, in milliseconds: one of these for each life.
 const TIMERS_EVERY_MS: [u64; 3] = [3, 6, 12];
 
-/// With lulls, ranges without requests hibernate after this time.
+/// With idle periods, ranges without requests hibernate after this time.
 pub const HIBERNATE_AFTER: &str = "50ms";
 /// Longest delay of a fast network.
 const FAST: Duration = Duration::from_millis(1);
@@ -178,11 +178,11 @@ impl Scenario {
             targets.push(ClusterTarget::connect(&self.addresses, timeouts)?);
         }
         let recorder = Arc::new(Recorder::default());
-        let lulls = is_fast || self.rng.u8(..4) == 0;
-        if lulls {
+        let idle_periods = is_fast || self.rng.u8(..4) == 0;
+        if idle_periods {
             client.admin().set_setting("range.hibernate_after", HIBERNATE_AFTER).await?;
         }
-        let pace = Pace { lulls, ..Pace::default() };
+        let pace = Pace { idle_periods, ..Pace::default() };
         let mut running = Running::start(self.workload, targets, recorder.clone(), self.seed, pace);
         if self.workload == Workload::Register {
             // Otherwise a whole write hardly ever overtakes the response to a shared read.
@@ -217,7 +217,7 @@ impl Scenario {
             }
             large_results::check(&client).await.context("large results")?;
         }
-        let situation = self.build_situation(client, lulls).await?;
+        let situation = self.build_situation(client, idle_periods).await?;
         *counts.entry(situation.to_owned()).or_default() += 1;
         let events = recorder.events();
         match check(self.workload, &events) {

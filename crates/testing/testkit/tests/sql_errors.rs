@@ -1,4 +1,4 @@
-//! A row that would make a result wrong is an error on every port, and a live total goes on when it is mended. The checks share
+//! A row that would make a result wrong is an error on every port, and a live total goes on when it is corrected. The checks share
 //! a cluster. The language has tests of its own.
 
 use crate::common::client;

@@ -3,7 +3,7 @@
 //! Requires a leader, because a new replica cannot be added without a quorum. Waits until a node has been
 //! down for `dead_after_ms`, so that a restart does not count as a loss. Ranges with the fewest live
 //! replicas are repaired first. A move whose target goes down or cannot be reached is cancelled, so that the range
-//! is free for another one. So is a stalled move that a repair waits for, or whose target waits to mend a damaged file: that
+//! is free for another one. So is a stalled move that a repair waits for, or whose target waits to repair a damaged file: that
 //! may in turn wait for this range to get its replica elsewhere.
 
 use crate::destination::Spread;
@@ -101,7 +101,7 @@ fn why_give_up(
     {
         return Some(format!("has been cut off from the leader for {stalled}"));
     }
-    if target.view.is_mending && pending.stalled_ms >= GIVE_UP_AFTER_MS {
+    if target.view.is_repairing_file && pending.stalled_ms >= GIVE_UP_AFTER_MS {
         return Some(format!("has a damaged file, and has not taken the replica for {stalled}"));
     }
     // The move holds its range, and one of the places in which the leader's node sends replicas.
@@ -161,6 +161,6 @@ fn repair(round: &mut SchedulingRound<'_>, damage: &Damage) {
 
 /// Rank of a destination: the fewest replicas first, then the lowest load. A node that may refuse the replica comes last.
 pub(crate) fn by_count(node_state: &NodeState<'_>) -> f64 {
-    let penalty = if node_state.view.is_mending { f64::from(u32::MAX) } else { 0.0 };
+    let penalty = if node_state.view.is_repairing_file { f64::from(u32::MAX) } else { 0.0 };
     penalty + node_state.replicas as f64 + (node_state.load() / 100.0).min(0.9)
 }

@@ -61,7 +61,7 @@ impl Setup {
             is_quiet: false,
             impairment: None,
             is_reached: true,
-            is_mending: false,
+            is_repairing_file: false,
             is_prompt: true,
         }
     }

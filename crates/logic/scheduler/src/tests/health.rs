@@ -78,11 +78,11 @@ fn repair_displaces_only_a_stalled_move() {
 
 #[test]
 fn repair_prefers_a_node_without_a_damaged_file() {
-    let first_target = |mending: &[u64]| {
+    let first_target = |repairing: &[u64]| {
         let mut world = three();
         world.add_node(4);
         world.add_node(5);
-        mending.iter().for_each(|&id| world.node(id).is_mending = true);
+        repairing.iter().for_each(|&id| world.node(id).is_repairing_file = true);
         world.take_down(3);
         world.wait(300_000);
         world.decide().iter().find_map(|decision| match decision.action {
@@ -98,7 +98,7 @@ fn stalled_move_to_a_node_with_a_damaged_file_is_given_up() {
     for (stalled_ms, expected) in [(30_000, true), (0, false)] {
         let mut world = three();
         world.add_node(4);
-        world.node(4).is_mending = true;
+        world.node(4).is_repairing_file = true;
         world.moving(1, 2, 4);
         world.view.moves[0].stalled_ms = stalled_ms;
         assert_eq!(world.actions().contains("give up the move of r1"), expected);

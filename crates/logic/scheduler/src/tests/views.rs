@@ -61,7 +61,7 @@ fn node(id: u64) -> impl Strategy<Value = NodeView> {
             is_quiet: disk.3,
             impairment: None,
             is_reached: true,
-            is_mending: false,
+            is_repairing_file: false,
             is_prompt: true,
         },
     )

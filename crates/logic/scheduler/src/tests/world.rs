@@ -56,7 +56,7 @@ impl World {
             is_quiet: false,
             impairment: None,
             is_reached: true,
-            is_mending: false,
+            is_repairing_file: false,
             is_prompt: true,
         };
         self.view.nodes.insert(NodeId(id), node);

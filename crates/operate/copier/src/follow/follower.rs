@@ -132,7 +132,7 @@ impl Follower {
         self.reached
     }
 
-    /// Tells it whether a file is damaged that its segments build on. Until a backup mends that, it does not advance `backup.last`.
+    /// Tells it whether a file is damaged that its segments build on. Until a backup repairs that, it does not advance `backup.last`.
     pub fn set_damaged(&mut self, is_damaged: bool) {
         self.is_damaged = is_damaged;
     }

@@ -85,7 +85,7 @@ fn check(
         read_bytes = read_bytes.saturating_sub(object.size);
         read_bytes > 0 || !is_listed
     };
-    // The follower itself stops at a damaged last segment, and no backup would mend that.
+    // The follower itself stops at a damaged last segment, and no backup would repair that.
     let end = Timestamp(segments.source()?.map_or(0, |newest| newest.until));
     if end > manifest.timestamp() {
         let Some((mut objects, _)) = segments.between(manifest, end)? else {

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 /// The meta service sends all settings with all users. If they are large, they are not read for every segment.
 const SETTINGS_BYTES_PER_SECOND: usize = 100_000;
-/// All later segments can need one file of settings, and no backup replaces it. Writing it again mends any damage.
+/// All later segments can need one file of settings, and no backup replaces it. Writing it again repairs any damage.
 const SETTINGS_REWRITE_PAUSE: Duration = Duration::from_secs(3600);
 
 /// After this time a pass returns to its caller, which renews the protection of the history.

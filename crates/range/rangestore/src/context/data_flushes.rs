@@ -75,7 +75,7 @@ impl DataFlushes {
                     }
                     isotherm_task::pause_thread(SPACE_PAUSE);
                 }
-                // The engine still takes writes, and the mender deals with that file. The next number goes into a newer one.
+                // The engine still takes writes, and the file repair deals with that file. The next number goes into a newer one.
                 Err(error @ StorageError::RocksDb(_))
                     if error.is_damage() && damaged_files < DAMAGED_FILES_MAX =>
                 {

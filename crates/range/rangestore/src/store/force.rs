@@ -154,7 +154,7 @@ impl Store {
         let deadline = Instant::now() + ADMIN_TIMEOUT;
         while emptied().any(|range| self.ctx.spans.is_closed(&range.descriptor.span)) {
             if Instant::now() > deadline {
-                return Err(RangeError::Unavailable("a damaged file is not mended yet".into()));
+                return Err(RangeError::Unavailable("a damaged file is not repaired yet".into()));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

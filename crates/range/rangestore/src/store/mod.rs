@@ -24,7 +24,7 @@
 //! | `campaign.rs` | has new ranges elect a leader |
 //! | `reconcile.rs`, `raise.rs`, `forget.rs` | background work of leaders |
 //! | `flush.rs`, `purge.rs`, `collect.rs`, `compaction_watch.rs`, `compaction_pace.rs`, `scrub.rs`, `stall.rs` | data and disk |
-//! | `mend/` | removes the damage of files |
+//! | `file_repair/` | removes the damage of files |
 //! | `indexes/` | builds indexes, limits their memory, compares them with the rows |
 //! | `totals.rs` | builds kept totals, and compares them with the rows |
 //! | `expiry/` | deletes expired rows, and keeps the next deadlines in memory |
@@ -45,6 +45,7 @@ mod distrust;
 mod erase;
 mod expiry;
 mod feed;
+mod file_repair;
 mod find_replicas;
 mod flush;
 mod force;
@@ -57,7 +58,6 @@ mod indexes;
 mod intents;
 mod leader_search;
 mod load_meter;
-mod mend;
 mod open;
 mod purge;
 mod raise;
@@ -86,12 +86,12 @@ pub use delete_span::{DeletedPage, SpanDelete};
 pub use distrust::distrust_all;
 pub use erase::{ErasureOrder, ErasureWait, Sweeps};
 pub use feed::Awaited;
+pub use file_repair::start_over;
+pub(crate) use file_repair::{DamageRecord, RECORDED_MAX};
 pub use force::ForcedRange;
 pub(crate) use hibernation::{Refused, SleepOrders};
 pub use hold::HeldRequests;
 pub use load_meter::{LoadMeter, RangeLoadRates};
-pub use mend::start_over;
-pub(crate) use mend::{DamageRecord, RECORDED_MAX};
 pub(crate) use scrub::ScrubPosition;
 pub use status::StoreSnapshot;
 

@@ -10,12 +10,12 @@ use super::columns::{
 };
 use super::compaction_watch::watch_compactions;
 use super::expiry::{Refiller, Sweeper};
+use super::file_repair::FileRepairer;
 use super::find_replicas::{Found, find_replicas};
 use super::flush::Flusher;
 use super::forget::Forgetter;
 use super::hibernation::{Hibernator, LivenessWatch};
 use super::indexes::{Indexer, verify_indexes};
-use super::mend::Mender;
 use super::purge::{purge_logs, shrink_log};
 use super::raise::raise_ranges;
 use super::reconcile::reconcile_ranges;
@@ -141,7 +141,7 @@ impl Store {
         });
         let (ctx, replicas) = (&self.ctx, &self.replicas);
         self.spawn_until_stop("flushes", Flusher::new(ctx, replicas).run());
-        self.spawn_until_stop("repair of files", Mender::new(ctx, replicas).run());
+        self.spawn_until_stop("repair of files", FileRepairer::new(ctx, replicas).run());
         self.spawn_until_stop("purges", purge_logs(ctx.clone(), replicas.clone()));
         self.spawn_until_stop("compaction of the log", shrink_log(ctx.clone()));
         self.spawn_until_stop("reconciliation of ranges", reconcile_ranges(self.admin.clone()));

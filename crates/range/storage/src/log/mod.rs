@@ -13,11 +13,11 @@
 //! * After a failed write no operation is acknowledged any more.
 //! * A log that lost a synced group does not open (`groups.rs`).
 
-mod doorbell;
 mod engine;
 mod files;
 mod groups;
 mod keys;
+mod notifier;
 mod options;
 mod pending;
 mod progress;

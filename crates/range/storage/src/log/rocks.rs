@@ -1,8 +1,8 @@
 //! The log engine on RocksDB.
 
-use super::doorbell::Doorbell;
 use super::engine::{LogEngine, LogOp, LogRecord, ReplicaKey, StateKind};
 use super::groups::{self, Opened};
+use super::notifier::Notifier;
 use super::options::LogOptions;
 use super::pending::{Overlay, Pending};
 use super::progress::Progress;
@@ -35,7 +35,7 @@ pub struct RocksLog {
     shrinker: Shrinker,
     tails_bytes_max: usize,
     writer: Mutex<Option<JoinHandle<()>>>,
-    doorbell: Option<Arc<Doorbell>>,
+    notifier: Option<Arc<Notifier>>,
     /// Replaces the thread in a simulation.
     simulated: Option<Arc<SimulatedWriter>>,
 }
@@ -86,7 +86,7 @@ impl RocksLog {
         } else {
             (Some(start_thread(writer)?), None)
         };
-        let doorbell = writer.as_ref().map(|writer| Doorbell::new(writer.thread().clone()));
+        let notifier = writer.as_ref().map(|writer| Notifier::new(writer.thread().clone()));
         let writer = Mutex::new(writer);
         Ok(Self {
             db,
@@ -98,7 +98,7 @@ impl RocksLog {
             shrinker: Shrinker::default(),
             tails_bytes_max,
             writer,
-            doorbell,
+            notifier,
             simulated,
         })
     }
@@ -209,9 +209,9 @@ impl LogEngine for RocksLog {
         let seq = pending.submit(&op);
         let sent = self.queue.send(Message::Op(seq, op));
         drop(pending);
-        match &self.doorbell {
-            Some(doorbell) if appends => doorbell.ring_soon(),
-            Some(doorbell) => doorbell.ring(),
+        match &self.notifier {
+            Some(notifier) if appends => notifier.notify_soon(),
+            Some(notifier) => notifier.notify(),
             None => {}
         }
         if removes {
@@ -229,8 +229,8 @@ impl LogEngine for RocksLog {
     }
 
     fn prepare_to_wait(&self) {
-        if let Some(doorbell) = &self.doorbell {
-            doorbell.ring();
+        if let Some(notifier) = &self.notifier {
+            notifier.notify();
         }
         if let Some(simulated) = &self.simulated {
             simulated.write_now();

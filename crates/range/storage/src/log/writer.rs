@@ -88,7 +88,7 @@ impl Writer {
                     written_at = Instant::now();
                 }
                 Err(TryRecvError::Disconnected) => return,
-                // Senders wake it by its `Doorbell`.
+                // Senders wake it by its `Notifier`.
                 Err(TryRecvError::Empty) if !self.must_announce() => std::thread::park(),
                 Err(TryRecvError::Empty) => match IDLE.checked_sub(written_at.elapsed()) {
                     Some(left) => std::thread::park_timeout(left),

@@ -1,5 +1,5 @@
 //! Bad blocks on up to two nodes, beside other faults. Every range keeps all its logs and one good copy of its rows, so it
-//! must serve again without an operator. It must also be mended. That can need a fourth node if two nodes have bad blocks
+//! must serve again without an operator. It must also be repaired. That can need a fourth node if two nodes have bad blocks
 //! with rows of several ranges (ADR 0068).
 
 use super::WRITE_PAUSE;
@@ -53,7 +53,7 @@ pub async fn run(cluster: &mut Cluster, rng: &mut Rng) -> anyhow::Result<usize> 
             write_to_all_ranges(cluster).await.context("during the repairs")?;
             cluster.add_nodes(4).await?;
         }
-        wait_until_mended(cluster).await
+        wait_until_repaired(cluster).await
     };
     tokio::select! {
         biased;
@@ -183,7 +183,7 @@ async fn write_to_all_ranges(cluster: &Cluster) -> anyhow::Result<()> {
 }
 
 /// Waits until every range has three replicas that can read all their rows. The checksums find damage that nothing has met yet.
-async fn wait_until_mended(cluster: &Cluster) -> anyhow::Result<()> {
+async fn wait_until_repaired(cluster: &Cluster) -> anyhow::Result<()> {
     let admin = cluster.operator.client.admin();
     wait_for("three readable replicas", async || {
         for range in admin.ranges(&KeyRange::all()).await? {

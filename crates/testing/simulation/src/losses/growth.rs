@@ -27,7 +27,7 @@ struct Counters {
 }
 
 impl Counters {
-    /// All clients increment one key at a time, with lulls in which the ranges fall asleep.
+    /// All clients increment one key at a time, with idle periods in which the ranges fall asleep.
     async fn run(&self, clients: &[Client], mut rng: Rng) -> anyhow::Result<()> {
         while !self.is_stopped.get() {
             for (key, sum) in KEYS.into_iter().zip(&self.sums) {

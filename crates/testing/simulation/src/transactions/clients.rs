@@ -28,11 +28,11 @@ pub enum Clients {
 }
 
 impl Clients {
-    /// Starts a workload of the harness, or the mixed one. `lulls`: the former pauses regularly.
+    /// Starts a workload of the harness, or the mixed one. `idle_periods`: the former pauses regularly.
     pub fn start(
         workload: Option<Workload>,
         addresses: &[String],
-        lulls: bool,
+        idle_periods: bool,
         rng: &mut Rng,
     ) -> anyhow::Result<Self> {
         // They share connections, which cost more than their requests.
@@ -43,7 +43,7 @@ impl Clients {
         let targets: Vec<_> = both.iter().cycle().take(CLIENTS as usize).cloned().collect();
         if let Some(workload) = workload {
             let recorder = Arc::new(Recorder::default());
-            let pace = Pace { rate: Some(CLIENTS * 1000 / PERIOD_MS), lulls };
+            let pace = Pace { rate: Some(CLIENTS * 1000 / PERIOD_MS), idle_periods };
             let running = Running::start(workload, targets, recorder.clone(), rng.u64(..), pace);
             return Ok(Self::Recorded { workload, running, recorder });
         }

@@ -169,8 +169,8 @@ impl Scenario {
         if hibernates {
             client.admin().set_setting("range.hibernate_after", HIBERNATE_AFTER).await?;
         }
-        let lulls = hibernates && self.rng.bool();
-        Clients::start(self.workload, &self.addresses, lulls, &mut self.rng)
+        let idle_periods = hibernates && self.rng.bool();
+        Clients::start(self.workload, &self.addresses, idle_periods, &mut self.rng)
     }
 
     async fn disturb(&mut self, client: &Client) -> anyhow::Result<()> {

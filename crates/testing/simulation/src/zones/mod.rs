@@ -105,7 +105,7 @@ impl Scenario {
         let targets =
             vec![connect(Timeouts::Short)?, connect(Timeouts::Long)?, connect(Timeouts::Short)?];
         let (recorder, pace) =
-            (Arc::new(Recorder::default()), Pace { rate: Some(RATE), lulls: false });
+            (Arc::new(Recorder::default()), Pace { rate: Some(RATE), idle_periods: false });
         let mut running = Running::start(self.workload, targets, recorder.clone(), self.seed, pace);
         let (payments, payer, payees) =
             (Payments::default(), connect(Timeouts::Short)?, rng.fork());

@@ -7,7 +7,7 @@
 //! of the store) → the replica campaigns only as an interim leader (`interim.rs`), also after a restart → it transfers its leadership, or
 //! reports the damage to its leader (`store/admin/remove_lossy_replica.rs`) → the leader removes it from the
 //! range → its node destroys it when the meta service confirms the removal, and drops whole files unread →
-//! the node removes the damage from files that others share (`store/mend`) → the range gets a new replica, on
+//! the node removes the damage from files that others share (`store/file_repair`) → the range gets a new replica, on
 //! the same node if there is no other.
 //!
 //! Some errors affect the whole node, for example a failed flush. The store reports them, and the process ends.

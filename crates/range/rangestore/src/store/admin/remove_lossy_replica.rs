@@ -17,7 +17,7 @@
 //! its voting is never disabled.
 //!
 //! A damaged replica has lost no vote and no entry. So an intact leader removes one also beside other damaged ones, as long as
-//! these follow closely, and the range mends one after the other.
+//! these follow closely, and the range replaces one after the other.
 
 use super::RangeAdmin;
 use crate::context::{RangeError, StoreContext, StoreMethod};

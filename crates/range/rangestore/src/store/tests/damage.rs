@@ -188,7 +188,7 @@ async fn scrub_finds_damaged_rows() {
 }
 
 /// Waits until the damaged replica of `node` is replaced, and its file can be compacted.
-async fn assert_mended(cluster: &Cluster, node: u64, old_id: ReplicaId) {
+async fn assert_repaired(cluster: &Cluster, node: u64, old_id: ReplicaId) {
     assert_replaced(cluster, node, old_id).await;
     let store = cluster.store(node);
     cluster.wait_for("the damage is removed", || store.ctx.data.suspects().is_empty()).await;
@@ -206,7 +206,7 @@ async fn failed_compaction_costs_only_the_replica() {
     let old_id = cluster.locate(b"k").replica_on(NodeId(node)).unwrap().id;
     let data = cluster.store(node).ctx.data.clone();
     isotherm_task::blocking(move || data.collect_tombstones(&KeyRange::all())).await.unwrap();
-    assert_mended(&cluster, node, old_id).await;
+    assert_repaired(&cluster, node, old_id).await;
     cluster.stop().await;
 }
 
@@ -231,7 +231,7 @@ async fn repair_of_a_file_waits_for_the_range_and_continues_after_a_crash() {
     cluster.crash_node(node).await;
     cluster.start_node(node).await;
     cluster.start_node(third).await;
-    assert_mended(&cluster, node, old_id).await;
+    assert_repaired(&cluster, node, old_id).await;
     cluster.stop().await;
 }
 

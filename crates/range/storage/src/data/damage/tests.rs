@@ -83,7 +83,7 @@ fn is_lost(extent: &Extent, n: u64) -> bool {
 }
 
 /// Removes all damage of the only suspect, and returns the first extent.
-fn mend(engine: &DataEngine) -> Extent {
+fn repair(engine: &DataEngine) -> Extent {
     let [table] = engine.suspects()[..] else { panic!("{:?}", engine.suspects()) };
     let first = engine.examine(table).unwrap().unwrap().extent;
     while let Some(loss) = engine.examine(table).unwrap() {
@@ -106,7 +106,7 @@ fn damaged_block_of_level_0_costs_only_its_keys_in_every_column_family() {
         assert!(engine.paused.lock().contains(family), "{family}");
         engine.flush().expect("the engine takes writes");
 
-        let extent = mend(&engine);
+        let extent = repair(&engine);
         let (lost, kept): (Vec<_>, Vec<_>) = (0..ROWS).partition(|n| is_lost(&extent, *n));
         assert!(lost.contains(&damaged) && lost.len() <= 300, "{family}: {extent:?}");
         engine.adjust_pauses().unwrap();
@@ -146,7 +146,7 @@ fn first_extent_has_all_damaged_blocks_of_a_file() {
     [500, 1500].into_iter().for_each(|n| flip_row(&file, n));
     let error = engine.db.get_cf(engine.cf(LIVE), row_key(LIVE, 1500)).unwrap_err();
     engine.note_damage(error.as_ref());
-    let extent = mend(&engine);
+    let extent = repair(&engine);
     assert_eq!([300, 500, 1500, 1700].map(|n| is_lost(&extent, n)), [false, true, true, false]);
     assert_eq!(get(&engine, LIVE, 300), Some(value(300)));
 }
@@ -165,7 +165,7 @@ fn file_that_is_cut_short_is_dropped_unless_it_is_in_level_0() {
         let error = engine.db.get_cf(engine.cf(LOCK), row_key(LOCK, 1500)).unwrap_err();
         engine.note_damage(error.as_ref());
         if is_compacted {
-            let extent = mend(&engine);
+            let extent = repair(&engine);
             assert!(
                 (0..ROWS).all(|n| is_lost(&extent, n)) && !is_lost(&extent, ROWS),
                 "{extent:?}"
@@ -192,7 +192,7 @@ fn damaged_block_of_an_ingested_file_is_found() {
     flip_row(&newest_file(&engine, LIVE), 1000);
     let error = engine.db.get_cf(engine.cf(LIVE), row_key(LIVE, 1000)).unwrap_err();
     engine.note_damage(error.as_ref());
-    let extent = mend(&engine);
+    let extent = repair(&engine);
     assert_eq!([800, 1000, 1200].map(|n| is_lost(&extent, n)), [false, true, false]);
 }
 

@@ -41,15 +41,15 @@ struct Repair {
     closed: Vec<KeyRange>,
 }
 
-/// Mends the data engine of a node.
-pub struct Mender {
+/// Repairs the data engine of a node.
+pub struct FileRepairer {
     ctx: Arc<StoreContext>,
     replicas: Arc<ReplicaTable>,
     record: DamageRecord,
     repairs: BTreeMap<TableNumber, Repair>,
 }
 
-impl Mender {
+impl FileRepairer {
     /// Continues the repairs that a restart has interrupted.
     pub fn new(ctx: &Arc<StoreContext>, replicas: &Arc<ReplicaTable>) -> Self {
         let record = DamageRecord::load(&*ctx.log);
@@ -75,8 +75,8 @@ impl Mender {
         if !suspects.is_empty() {
             self.adjust_pauses().await;
             for table in suspects {
-                if let Err(error) = self.mend(table).await {
-                    tracing::warn!(table = table.0, %error, "cannot mend a damaged file yet");
+                if let Err(error) = self.repair(table).await {
+                    tracing::warn!(table = table.0, %error, "cannot repair a damaged file yet");
                     pause = RETRY_PAUSE;
                 }
             }
@@ -104,7 +104,7 @@ impl Mender {
         }
     }
 
-    async fn mend(&mut self, table: TableNumber) -> Result<(), StorageError> {
+    async fn repair(&mut self, table: TableNumber) -> Result<(), StorageError> {
         let is_known = |repair: &Repair| repair.examined.elapsed() < EXAMINE_AFTER;
         if self.repairs.get(&table).is_some_and(is_known)
             && (!self.evict(table).await || self.record.is_exhausted())
@@ -250,14 +250,14 @@ mod tests {
         cluster.split("g", 7).await;
         let store = cluster.store(1);
         cluster.wait_for("the child runs", || store.replica(RangeId(7)).is_some()).await;
-        let mender = Mender::new(&store.ctx, &store.replicas);
+        let repairer = FileRepairer::new(&store.ctx, &store.replicas);
         let touched = loop {
-            if let (touched, true) = mender.consulting(RangeId(1)..=RangeId(1)).await {
+            if let (touched, true) = repairer.consulting(RangeId(1)..=RangeId(1)).await {
                 break touched.iter().map(|replica| replica.range.get()).collect::<Vec<_>>();
             }
         };
         assert_eq!(touched, [1, 7]);
-        drop(mender);
+        drop(repairer);
         cluster.stop().await;
     }
 }

@@ -1,15 +1,15 @@
-//! The damaged files of the last day. They outlast a restart, so that a failing disk is not mended for ever.
+//! The damaged files of the last day. They outlast a restart, so that a failing disk is not repaired for ever.
 
 use isotherm_codec as codec;
 use isotherm_storage::{LogEngine, StorageError, TableNumber};
-use isotherm_types::limits::MENDED_FILES_MAX;
+use isotherm_types::limits::REPAIRED_FILES_MAX;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Name of the node's record in the log engine.
 const RECORD: &str = "damaged-files";
 const PERIOD: Duration = Duration::from_secs(24 * 60 * 60);
-pub const RECORDED_MAX: usize = 4 * MENDED_FILES_MAX;
+pub const RECORDED_MAX: usize = 4 * REPAIRED_FILES_MAX;
 
 /// Each file with the Unix time in seconds at which its damage was found, the oldest first. `None` is a file of an earlier engine.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -61,9 +61,9 @@ impl DamageRecord {
         self.0.iter().filter(|(_, found)| now_secs().abs_diff(*found) < PERIOD.as_secs()).count()
     }
 
-    /// Whether the disk has had more damage than is mended.
+    /// Whether the disk has had more damage than is repaired.
     pub fn is_exhausted(&self) -> bool {
-        self.recent() > MENDED_FILES_MAX
+        self.recent() > REPAIRED_FILES_MAX
     }
 }
 
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn only_distinct_files_of_the_last_day_exhaust_the_repairs() {
         let mut record = DamageRecord(vec![(None, now_secs() - PERIOD.as_secs()); RECORDED_MAX]);
-        for number in 0..2 * MENDED_FILES_MAX {
+        for number in 0..2 * REPAIRED_FILES_MAX {
             record.add(TableNumber(number as u64 / 2));
         }
         assert!(!record.is_exhausted() && record.0.len() == RECORDED_MAX);

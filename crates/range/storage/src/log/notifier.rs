@@ -7,43 +7,43 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::Thread;
 
-pub(super) struct Doorbell {
+pub(super) struct Notifier {
     writer: Thread,
-    /// Whether a task is about to ring.
+    /// Whether a task is about to notify the writer.
     is_due: AtomicBool,
 }
 
-/// Rings when it is dropped, so also if the runtime ends.
-struct Ring(Arc<Doorbell>);
+/// Notifies the writer when it is dropped, so also if the runtime ends.
+struct NotifyOnDrop(Arc<Notifier>);
 
-impl Drop for Ring {
+impl Drop for NotifyOnDrop {
     fn drop(&mut self) {
         // A swap, so that the writer sees what the tasks have queued that found it set.
         self.0.is_due.swap(false, Ordering::AcqRel);
-        self.0.ring();
+        self.0.notify();
     }
 }
 
-impl Doorbell {
+impl Notifier {
     pub fn new(writer: Thread) -> Arc<Self> {
         Arc::new(Self { writer, is_due: AtomicBool::new(false) })
     }
 
-    pub fn ring(&self) {
+    pub fn notify(&self) {
         self.writer.unpark();
     }
 
-    /// Rings after the tasks that are ready have run.
-    pub fn ring_soon(self: &Arc<Self>) {
+    /// Notifies the writer after the tasks that are ready have run.
+    pub fn notify_soon(self: &Arc<Self>) {
         if isotherm_task::may_block() {
-            self.ring();
+            self.notify();
         } else if !self.is_due.swap(true, Ordering::AcqRel) {
-            let ring = Ring(self.clone());
+            let guard = NotifyOnDrop(self.clone());
             isotherm_task::spawn(async move {
                 // An entry passes several tasks between its message and the log.
                 isotherm_task::pause().await;
                 isotherm_task::pause().await;
-                drop(ring);
+                drop(guard);
             });
         }
     }
@@ -55,22 +55,22 @@ mod tests {
     use std::time::Duration;
 
     #[tokio::test]
-    async fn writer_wakes_after_the_ready_tasks_have_had_two_turns() {
+    async fn writer_wakes_after_the_ready_tasks_have_run_twice() {
         let (wakes, woken) = std::sync::mpsc::channel();
         let writer = std::thread::spawn(move || {
             std::thread::park();
             wakes.send(())
         });
-        let bell = Doorbell::new(writer.thread().clone());
-        // Outside of a task it would ring at once.
+        let notifier = Notifier::new(writer.thread().clone());
+        // Outside of a task it would notify at once.
         let task = isotherm_task::spawn(async move {
-            bell.ring_soon();
+            notifier.notify_soon();
             for is_due in [true, true, false] {
                 isotherm_task::pause().await;
-                assert_eq!(bell.is_due.load(Ordering::Acquire), is_due);
+                assert_eq!(notifier.is_due.load(Ordering::Acquire), is_due);
             }
         });
-        task.await.expect("it rings in the third turn");
+        task.await.expect("it notifies after the third yield");
         woken.recv_timeout(Duration::from_secs(20)).expect("the writer wakes");
     }
 }

@@ -1,4 +1,4 @@
-//! Damaged files that several ranges share: the nodes mend them without an operator, unless a range depends on them.
+//! Damaged files that several ranges share: the nodes repair them without an operator, unless a range depends on them.
 
 use crate::common::operated::{Operated, PATIENCE};
 use crate::common::{client, eventually, ranges, replicas_are_equal};
@@ -25,12 +25,12 @@ fn value(table: &str, n: usize) -> String {
     std::iter::repeat_with(|| random.alphanumeric()).take(400).collect()
 }
 
-struct Mended {
+struct Fixture {
     operator: Operated,
     client: Client,
 }
 
-impl Mended {
+impl Fixture {
     /// Three nodes with three ranges, whose rows no node has flushed yet.
     async fn start() -> Self {
         let env = [("ISOTHERM_FLUSH_INTERVAL".to_owned(), "1h".to_owned())].into();
@@ -136,7 +136,7 @@ fn flip(path: &PathBuf, at: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_blocks_in_different_ranges_of_two_nodes_cost_one_replica_each() {
-    let mut m = Mended::start().await;
+    let mut m = Fixture::start().await;
     let (one, other) = (Member::Node(1), Member::Node(2));
     let before = [m.replicas_on(one).await, m.replicas_on(other).await];
     m.damage(&[(one, "a"), (other, "g")]).await;
@@ -154,7 +154,7 @@ async fn bad_blocks_in_different_ranges_of_two_nodes_cost_one_replica_each() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_damaged_replicas_of_a_range_are_rebuilt_in_turn() {
-    let mut m = Mended::start().await;
+    let mut m = Fixture::start().await;
     let (one, other) = (Member::Node(1), Member::Node(2));
     let before = [m.replicas_on(one).await, m.replicas_on(other).await];
     m.damage(&[(one, "g"), (other, "g")]).await;
@@ -168,7 +168,7 @@ async fn two_damaged_replicas_of_a_range_are_rebuilt_in_turn() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn range_without_an_intact_replica_keeps_all_and_the_others_serve() {
-    let mut m = Mended::start().await;
+    let mut m = Fixture::start().await;
     let nodes = m.operator.cluster.nodes();
     let before = ranges(&m.client).await.remove(1).descriptor;
     m.damage(&nodes.iter().map(|node| (*node, "g")).collect::<Vec<_>>()).await;
@@ -177,7 +177,7 @@ async fn range_without_an_intact_replica_keeps_all_and_the_others_serve() {
         let problems = m.client.admin().status().await.map_err(|e| e.to_string())?.problems;
         let count = |text: &str| problems.iter().filter(|problem| problem.contains(text)).count();
         let is_named = count(&format!("of {} are damaged: if that lasts, run", before.id)) == 1;
-        (is_named && count("cannot mend") == 3).then_some(()).ok_or(format!("{problems:?}"))
+        (is_named && count("cannot repair") == 3).then_some(()).ok_or(format!("{problems:?}"))
     })
     .await;
     m.write().await.unwrap();
@@ -187,7 +187,7 @@ async fn range_without_an_intact_replica_keeps_all_and_the_others_serve() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_nodes_that_cannot_read_their_descriptors_keep_their_rows_until_and_after_a_recovery() {
-    let (mut m, nodes) = (Mended::start().await, [Member::Node(1), Member::Node(2)]);
+    let (mut m, nodes) = (Fixture::start().await, [Member::Node(1), Member::Node(2)]);
     for node in nodes {
         m.operator.stop(node).await;
         m.find(node, b"local").iter().for_each(|(path, _)| flip(path, 5));
@@ -210,7 +210,7 @@ async fn two_nodes_that_cannot_read_their_descriptors_keep_their_rows_until_and_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_that_cannot_read_its_descriptors_rebuilds_all_replicas() {
-    let (mut m, node) = (Mended::start().await, Member::Node(1));
+    let (mut m, node) = (Fixture::start().await, Member::Node(1));
     let before = m.replicas_on(node).await;
     m.operator.stop(node).await;
     // The properties of a file name its column family.
@@ -224,7 +224,7 @@ async fn node_that_cannot_read_its_descriptors_rebuilds_all_replicas() {
 #[tokio::test(flavor = "multi_thread")]
 async fn running_node_that_loses_a_file_of_level_0_waits_for_the_others_and_rebuilds_all_replicas()
 {
-    let (mut m, node) = (Mended::start().await, Member::Node(1));
+    let (mut m, node) = (Fixture::start().await, Member::Node(1));
     let before = m.replicas_on(node).await;
     m.operator.stop(node).await;
     let env = &mut m.operator.cluster.process_mut(node).spec_mut().env;
@@ -248,7 +248,7 @@ async fn running_node_that_loses_a_file_of_level_0_waits_for_the_others_and_rebu
         let _ = tokio::time::timeout(Duration::from_secs(1), m.client.put("z", "v")).await;
         let problems = m.client.admin().status().await.map_err(|e| e.to_string())?.problems;
         let waits =
-            problems.iter().any(|problem| problem.contains("cannot mend a damaged file yet"));
+            problems.iter().any(|problem| problem.contains("cannot repair a damaged file yet"));
         waits.then_some(()).ok_or(format!("{problems:?}"))
     })
     .await;
