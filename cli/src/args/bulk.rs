@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::numbers::{number, time_to_live};
 use crate::text::{At, Encoding};
 use clap::{Args as ClapArgs, ValueEnum};
-use isotherm_tables::{self as tables, CellEncoding, Charset, KeyTemplate, Thousands};
+use isotherm_formats::{self as tables, CellEncoding, Charset, KeyTemplate, Thousands};
 use isotherm_types::limits;
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};

@@ -8,7 +8,7 @@ use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
 use crate::text::{Encoding, escape_high_controls, is_unsafe};
 use isotherm_client::{ScanOptions, Timestamp, ValueKind};
-use isotherm_tables::ParquetExport;
+use isotherm_formats::ParquetExport;
 use serde_json::{Map, Value};
 use std::io::{IsTerminal, Write};
 use std::time::Instant;
@@ -201,7 +201,7 @@ impl<W: Write> Rows<W> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use isotherm_tables::{Line, Options, read};
+    use isotherm_formats::{Line, Options, read};
 
     /// Keys and values.
     type Pairs<'a> = &'a [(&'a [u8], &'a [u8])];

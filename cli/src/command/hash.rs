@@ -5,7 +5,7 @@ use crate::output;
 use crate::text::{Encoding, escape_high_controls};
 use isotherm_client::values::hash;
 use isotherm_client::{Bytes, Client, Timestamp, ValueKind};
-use isotherm_tables::HASH_FIELDS;
+use isotherm_formats::HASH_FIELDS;
 use serde_json::{Map, Value};
 use tokio::time::{Instant, timeout_at};
 

@@ -11,7 +11,7 @@ use crate::failure::{CONDITION, Failure, UNEXPECTED};
 use crate::output;
 use crate::text::Encoding;
 use isotherm_client::Client;
-use isotherm_tables::{Line, Repeated, SeenKeys, Summary};
+use isotherm_formats::{Line, Repeated, SeenKeys, Summary};
 use std::io;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use tokio::runtime::Handle;

@@ -7,8 +7,8 @@ use crate::command::table::{check_hides_nothing, create, declared};
 use crate::failure::{Failure, UNEXPECTED};
 use crate::text::{Encoding, shell_word};
 use isotherm_client::{Client, SqlValue};
+use isotherm_formats::{KeyTemplate, Kind, Options, RowNumber, Survey};
 use isotherm_schema::{Column, ColumnType, Fields, Misfit, Table, with_doubled_braces};
-use isotherm_tables::{KeyTemplate, Kind, Options, RowNumber, Survey};
 use isotherm_types::ValueKind;
 
 const SHOWN_CHARS_MAX: usize = 60;

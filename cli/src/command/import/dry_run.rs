@@ -6,7 +6,7 @@ use crate::args::Global;
 use crate::command::hash;
 use crate::failure::Failure;
 use crate::output::{self, Format};
-use isotherm_tables::Line;
+use isotherm_formats::Line;
 use isotherm_types::ValueKind;
 use serde_json::{Map, Value};
 

@@ -5,7 +5,7 @@ use super::source;
 use crate::args::Import;
 use crate::failure::Failure;
 use crate::text::Encoding;
-use isotherm_tables::{ColumnType, Line, Options, RowNumber, Sequence, Summary, Survey};
+use isotherm_formats::{ColumnType, Line, Options, RowNumber, Sequence, Summary, Survey};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{self, Read, Seek};
@@ -143,7 +143,7 @@ impl Files {
         Ok(())
     }
 
-    /// Like [`isotherm_tables::read`]. Of several files, each message names its own.
+    /// Like [`isotherm_formats::read`]. Of several files, each message names its own.
     pub fn read(
         &self,
         mut send: impl FnMut(Line, Place) -> bool,

@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use crate::output;
 use crate::text::{escape_chars, is_control};
-use isotherm_tables::{Format, Partition};
+use isotherm_formats::{Format, Partition};
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;

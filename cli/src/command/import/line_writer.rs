@@ -4,7 +4,7 @@ use crate::args::Speed;
 use indicatif::ProgressBar;
 use isotherm_client::{Client, ClientError};
 use isotherm_copier::bulk::{self, Lanes, SendTimer, row_queue};
-use isotherm_tables::Line;
+use isotherm_formats::Line;
 use isotherm_types::Expiry;
 use std::num::NonZeroU32;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! `import`: writes the rows of files.
 //!
 //! All files are read before the first write: once for the types of their columns, and once for the `check`. Then one thread reads
-//! the lines again (`isotherm_tables`), and several batches are written concurrently. If several lines may have the same key, the
+//! the lines again (`isotherm_formats`), and several batches are written concurrently. If several lines may have the same key, the
 //! last one wins (`isotherm_copier::bulk::Lanes`).
 
 mod bad_lines;
@@ -32,7 +32,7 @@ use files::Files;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use isotherm_client::Client;
 use isotherm_copier::bulk::row_queue;
-use isotherm_tables::Line;
+use isotherm_formats::Line;
 use line_writer::LineWriter;
 use serde_json::json;
 use std::io::IsTerminal;

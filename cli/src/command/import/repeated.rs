@@ -1,6 +1,6 @@
 //! Reports the rows that repeated a key.
 
-use isotherm_tables::Repeated;
+use isotherm_formats::Repeated;
 
 /// The end of a summary; empty if it is certain that no key was repeated.
 pub fn clause(repeated: &Repeated) -> String {

@@ -2,7 +2,7 @@
 
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
-use isotherm_tables::{ColumnType, Options, Summary, of_temporary};
+use isotherm_formats::{ColumnType, Options, Summary, of_temporary};
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;

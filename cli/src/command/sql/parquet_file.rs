@@ -4,7 +4,7 @@ use super::layout::{Layout, Row};
 use crate::failure::Failure;
 use crate::output;
 use isotherm_client::{QuerySummary, SqlValue};
-use isotherm_tables::{Cell, ParquetWriter};
+use isotherm_formats::{Cell, ParquetWriter};
 
 pub struct ParquetFile {
     /// What the statement fixes of the types of its columns.

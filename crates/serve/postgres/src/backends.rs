@@ -1,7 +1,7 @@
 //! The sessions of this node by their process ids, so that other connections can cancel or end them.
 
 use crate::host::{Host, Proof, Signal, pid_at};
-use isotherm_catalog::Backend;
+use isotherm_pgcatalog::Backend;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;

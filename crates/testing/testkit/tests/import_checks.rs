@@ -1,4 +1,4 @@
-//! An import stores what its files mean, or stops before its first write. `crates/operate/tables` tests the forms of single files.
+//! An import stores what its files mean, or stops before its first write. `crates/operate/formats` tests the forms of single files.
 
 use crate::common::operated::Operated;
 use crate::common::script::CommandOutput;

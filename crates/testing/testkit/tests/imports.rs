@@ -23,14 +23,14 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // messages follow from them.
     ("isotherm-plan", &["codec", "types", "values"]),
     ("isotherm-aggregate", &["codec", "plan", "schema", "types", "values"]),
-    // Only the gateway and the catalog import it, so that programs link no parser.
+    // Only `gateway` and `pgcatalog` import it, so that programs link no parser.
     ("isotherm-sql", &["pgtypes", "plan", "schema", "types"]),
     // Has no parser of SQL, so that the meta service and the commands can check a declaration.
     ("isotherm-schema", &["plan", "types"]),
     // Knows the formats of PostgreSQL's values, and no connection.
     ("isotherm-pgtypes", &["plan"]),
     // Gets names and types from its caller, and can never read the rows of users.
-    ("isotherm-catalog", &["pgtypes", "plan", "sql", "types"]),
+    ("isotherm-pgcatalog", &["pgtypes", "plan", "sql", "types"]),
     // Reads rows through a trait, which the range store implements.
     (
         "isotherm-query",
@@ -43,7 +43,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Knows files, and not where the rows come from.
     ("isotherm-backup", &["permissions", "types"]),
     // Reads files, and does not know where the rows go.
-    ("isotherm-tables", &["plan", "types", "values"]),
+    ("isotherm-formats", &["plan", "types", "values"]),
     // Pure functions: no clock, no thread, no network.
     ("isotherm-scheduler", &["types"]),
     // Knows no store, because the load generator for PostgreSQL uses it too.
@@ -149,7 +149,17 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // The same. It plans no statement itself.
     (
         "isotherm-postgres",
-        &["catalog", "gateway", "net", "pgtypes", "pacer", "task", "transport", "memory", "types"],
+        &[
+            "pgcatalog",
+            "gateway",
+            "net",
+            "pgtypes",
+            "pacer",
+            "task",
+            "transport",
+            "memory",
+            "types",
+        ],
     ),
     (
         "isotherm-node",
@@ -221,7 +231,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "recovery",
             "schema",
             "storage",
-            "tables",
+            "formats",
             "telemetry",
             "transport",
             "types",
@@ -305,7 +315,7 @@ const DOORS: &[(&str, &[&str])] = &[
 const OUTSIDE: &[&str] = &[
     "isotherm",
     "isotherm-backup",
-    "isotherm-tables",
+    "isotherm-formats",
     "isotherm-testkit",
     "isotherm-local-net",
     "isotherm-fuzz",

@@ -1,4 +1,4 @@
-//! From a table to a grouped total, and back to a spreadsheet. `crates/operate/tables` tests the forms of files.
+//! From a table to a grouped total, and back to a spreadsheet. `crates/operate/formats` tests the forms of files.
 
 use crate::common::script::{CommandOutput, Script};
 use isotherm_testkit::{ClusterOptions, ProcessCluster};

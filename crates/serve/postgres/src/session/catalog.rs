@@ -2,9 +2,9 @@
 
 use super::rows::Rows;
 use super::state::Session;
-use isotherm_catalog::{Effect, Facts, Outcome};
 use isotherm_gateway::{Gateway, PACER_CHECKPOINT};
 use isotherm_memory::Pool;
+use isotherm_pgcatalog::{Effect, Facts, Outcome};
 use isotherm_pgtypes::{Column, Datum, Description, PgError, SqlState, Type};
 use isotherm_transport::Principal;
 use isotherm_types::Timestamp;
@@ -30,7 +30,7 @@ pub(super) async fn describe(
     sql: &str,
     types: Vec<Option<Type>>,
 ) -> Result<Description, PgError> {
-    let describe = move |sql: &str| isotherm_catalog::describe(sql, &types, PACER_CHECKPOINT);
+    let describe = move |sql: &str| isotherm_pgcatalog::describe(sql, &types, PACER_CHECKPOINT);
     gateway.listed(sql, sender, Box::pin(off_thread(gateway, sender, sql, describe))).await
 }
 
@@ -75,7 +75,7 @@ impl Session {
                     caller.strong_count() > 0
                 }
             };
-            isotherm_catalog::run(sql, &types, &values, &facts, PACER_CHECKPOINT, &admits)
+            isotherm_pgcatalog::run(sql, &types, &values, &facts, PACER_CHECKPOINT, &admits)
         };
         let Outcome { rows, effects } = off_thread(gateway, sender, sql, run).await?;
         let rows = Rows::of_list(gateway, description.columns, rows)?;

@@ -60,7 +60,7 @@ impl Session {
         self.state.admit(&command)?;
         let description = if let Some(sql) = query_of(&command) {
             self.take_snapshot().await?;
-            match isotherm_catalog::concerns(sql) {
+            match isotherm_pgcatalog::concerns(sql) {
                 true => catalog::describe(&self.gateway, &self.login.sender, sql, types).await?,
                 false => {
                     let (gateway, sender) = (&self.gateway, &self.login.sender);
@@ -81,7 +81,7 @@ impl Session {
     pub(super) async fn prepare_and_start(&mut self, text: &str) -> Result<Prepared, PgError> {
         let command = Command::parse(text)?;
         // Functions of the catalog have effects, which must not come before a Bind that fails.
-        if !matches!(&command, Command::Query(sql) if !isotherm_catalog::concerns(sql)) {
+        if !matches!(&command, Command::Query(sql) if !isotherm_pgcatalog::concerns(sql)) {
             return self.prepare(text, Vec::new()).await;
         }
         self.state.admit(&command)?;
@@ -125,7 +125,7 @@ impl Session {
             SqlState::INVALID_CURSOR_STATE.error("this portal has no rows of its own")
         })?;
         self.take_snapshot().await?;
-        if isotherm_catalog::concerns(sql) {
+        if isotherm_pgcatalog::concerns(sql) {
             let description = match is_simple {
                 false => description.clone(),
                 true => {
