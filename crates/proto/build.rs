@@ -18,7 +18,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "isotherm/internal/v1/health.proto",
         "isotherm/internal/v1/members.proto",
         "isotherm/internal/v1/upgrade.proto",
-        "isotherm/internal/v1/witness.proto",
+        "isotherm/internal/v1/meta_backup.proto",
         "isotherm/internal/v1/meta.proto",
         "isotherm/internal/v1/postgres.proto",
         "isotherm/internal/v1/process.proto",

@@ -5,7 +5,7 @@ use crate::clock_watch::ClockWatch;
 use crate::history::SafePoint;
 use crate::member::{DiskWatch, LinkWatch, MemberClient, Meta, Roster, VoterWatch};
 use crate::node_logs::LogPositions;
-use crate::nodes::{NodeDirectory, Witnesses};
+use crate::nodes::{HighWaterCheck, NodeDirectory};
 use crate::operations::{Driver, Orphans};
 use crate::oracle::Oracle;
 use crate::problems::Problems;
@@ -32,7 +32,7 @@ pub(crate) struct Parts {
     pub registry: Arc<Registry>,
     pub log_positions: Arc<LogPositions>,
     pub nodes: Arc<NodeDirectory>,
-    pub witnesses: Arc<Witnesses>,
+    pub high_water_check: Arc<HighWaterCheck>,
     pub upgrader: Arc<Upgrader>,
     pub safe_point: Arc<SafePoint>,
     pub operations: Arc<Driver>,
@@ -79,7 +79,11 @@ impl Parts {
             voters: Arc::new(VoterWatch::new(meta.clone())),
             stops: Arc::new(StopGate::new(meta.clone(), registry.clone(), roster.clone())),
             roster,
-            witnesses: Arc::new(Witnesses::new(meta.clone(), registry.clone(), oracle.clone())),
+            high_water_check: Arc::new(HighWaterCheck::new(
+                meta.clone(),
+                registry.clone(),
+                oracle.clone(),
+            )),
             orphans: Arc::new(Orphans { registry: registry.clone(), leaders: leaders.clone() }),
             upgrader: Arc::new(Upgrader::new(meta.clone(), registry.clone(), members)),
             safe_point: Arc::new(SafePoint::new(meta.clone(), registry.clone(), oracle.clone())),

@@ -8,13 +8,13 @@ use crate::catalog::CatalogCopy;
 use crate::disk::Disk;
 use crate::high_water::HighWaterRecord;
 use crate::loads::{Loads, Measured};
+use crate::meta_backup::MetaBackup;
 use crate::policy::PolicyRecord;
 use crate::postgres::PostgresHost;
 use crate::redis::FrontEnd;
 use crate::registration::{StartRecord, is_final};
 use crate::reports::{Collected, ReportedChanges, Reports};
 use crate::request_meter::RequestMeter;
-use crate::witness::Witness;
 use isotherm_admission::Door;
 use isotherm_gateway::{Declarations, RunningQueries};
 use isotherm_net::Policy;
@@ -61,7 +61,7 @@ pub struct Heartbeat {
     pub address: String,
     pub registration: RegisterNodeRequest,
     pub high_water: HighWaterRecord,
-    pub witness: Arc<Witness>,
+    pub meta_backup: Arc<MetaBackup>,
     pub store: Arc<Store>,
     pub log: Arc<RocksLog>,
     pub meta: Arc<MetaLink>,
@@ -225,7 +225,7 @@ impl Heartbeat {
                 .then(|| self.registration.clone()),
         };
         let response = self.exchange(request).await?;
-        self.witness.note_served();
+        self.meta_backup.note_served();
         self.high_water.raise(response.high_water.unwrap_or_default().into());
         self.learn(&response, catalog).await;
         self.destroy_removed(response.removed);
@@ -269,7 +269,7 @@ impl Heartbeat {
         }
         // Before the policy: what this node has begun to refuse stays refused after a recovery.
         if let Some(copy) = catalog.complete_copy(response) {
-            self.witness.offer(copy);
+            self.meta_backup.offer(copy);
         }
         self.policy.update(&catalog.policy, has_changed).await;
         let version = ClusterVersion::from_wire(response.cluster_version);

@@ -15,7 +15,7 @@
 //! | `reports` | the ranges in a heartbeat: those that changed |
 //! | `loads` | CPU load of the node and of its ranges |
 //! | `request_meter`, `activity` | latencies, failures and waits, for heartbeats |
-//! | `witness` | what the node keeps for a recovery of the meta service |
+//! | `meta_backup` | what the node keeps for a recovery of the meta service |
 //! | `disk`, `disk_usage` | the free-space watermarks, and the size of the data directory |
 //! | `damage` | damaged data directories |
 //! | `redis` | the Redis port, and what its front end needs from the node |
@@ -39,6 +39,7 @@ mod high_water;
 mod loads;
 mod log_check;
 mod message_budget;
+mod meta_backup;
 mod meta_members;
 mod metrics;
 mod oracle;
@@ -53,7 +54,6 @@ mod run;
 mod service;
 mod step_sender;
 mod wire_errors;
-mod witness;
 
 pub use config::{NodeConfig, NodeTuning};
 pub use error::NodeError;

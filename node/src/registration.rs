@@ -7,7 +7,7 @@
 
 use crate::high_water::HighWaterRecord;
 use crate::log_check::LogPosition;
-use crate::witness::Witness;
+use crate::meta_backup::MetaBackup;
 use crate::{NodeConfig, NodeError};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
@@ -63,7 +63,7 @@ pub struct Registrar {
     /// Position of the log when it was opened, without the entries written since.
     pub log: LogPosition,
     pub high_water: HighWaterRecord,
-    pub witness: Arc<Witness>,
+    pub meta_backup: Arc<MetaBackup>,
     /// The log is behind, and the meta service is still checking whether the node may join.
     pub is_pending: AtomicBool,
 }

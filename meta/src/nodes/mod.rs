@@ -1,8 +1,8 @@
 //! The nodes of the cluster: registration, identity of senders, and what the operator wants of them.
 
 mod decommission;
+mod high_water_check;
 mod node_directory;
-mod witnesses;
 
+pub(crate) use high_water_check::{HighWaterCheck, with_gap};
 pub(crate) use node_directory::{NodeDirectory, NodeStart};
-pub(crate) use witnesses::{Witnesses, with_gap};

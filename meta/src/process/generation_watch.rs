@@ -5,7 +5,7 @@
 
 use crate::error::MetaError;
 use crate::parts::Parts;
-use crate::service::WitnessClient;
+use crate::service::MetaBackupClient;
 use crate::state::{MemberTable, NodeIntent};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -93,6 +93,6 @@ async fn compare(
 }
 
 async fn generation_at(address: &str, cluster: ClusterId, members: &MemberTable) -> Option<u64> {
-    let node = WitnessClient::new(address).ok()?;
+    let node = MetaBackupClient::new(address).ok()?;
     tokio::time::timeout(REQUEST_TIMEOUT, node.compare(cluster, members)).await.ok()?.ok()
 }

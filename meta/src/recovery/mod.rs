@@ -6,9 +6,9 @@
 
 mod directory;
 mod error;
+mod inventory;
 mod map;
 mod plan;
-mod survey;
 
 pub use error::RecoveryError;
 pub use plan::{Findings, MetaRecovery, RecoveryOptions};

@@ -2,8 +2,8 @@
 
 use super::directory::{self, Remains};
 use super::error::{RecoveryError, after_step};
+use super::inventory::{NodeInventory, addresses};
 use super::map;
-use super::survey::{Survey, addresses};
 use crate::membership::MemberOrder;
 use crate::nodes::with_gap;
 use crate::state::{Kind, MemberTable, MetaState, NextGeneration, NodeIntent};
@@ -69,7 +69,7 @@ pub struct Findings {
 pub struct MetaRecovery {
     options: RecoveryOptions,
     findings: Findings,
-    survey: Survey,
+    inventory: NodeInventory,
     state: MetaState,
     ranges: Vec<RangeDescriptor>,
     /// What the states and the descriptors prove.
@@ -81,27 +81,26 @@ impl MetaRecovery {
     pub async fn plan(options: RecoveryOptions) -> Result<Self, RecoveryError> {
         check_options(&options)?;
         let remains = directory::read(options.data_dir.clone()).await?;
-        let mut survey = first_nodes(&options, &remains).await?;
-        let cluster = survey.cluster()?;
+        let mut inventory = first_nodes(&options, &remains).await?;
+        let cluster = inventory.cluster()?;
         check_owner(&options, &remains, cluster)?;
         let survivor = remains.state.filter(|state| state.cluster() == Some(cluster));
-        survey.ask(survivor.as_ref().map(addresses).unwrap_or_default(), Some(cluster)).await?;
-        let state = newer(survey.newest_copy(cluster).await?, survivor.as_ref())?;
+        inventory.ask(survivor.as_ref().map(addresses).unwrap_or_default(), Some(cluster)).await?;
+        let state = newer(inventory.newest_copy(cluster).await?, survivor.as_ref())?;
 
-        let generations = survey.witnesses.iter().map(|witness| witness.report.generation);
+        let generations = inventory.nodes.iter().map(|node| node.report.generation);
         let last = generations.fold(state.revision().generation, u64::max);
         let member =
             options.id.or(remains.identity.map(|identity| identity.node.get())).unwrap_or(1);
         let mut members = BTreeSet::from_iter(state.member_table().addresses.clone());
         members.insert((NodeId(member), options.address.clone()));
-        survey.check_no_leader(members, last).await?;
+        inventory.check_no_leader(members, last).await?;
         // The replicas of an excluded node may have a history of their own.
         let belongs = |node: NodeId| state.intent(node) != NodeIntent::Decommissioned;
-        survey.witnesses.retain(|witness| belongs(witness.report.node));
+        inventory.nodes.retain(|node| belongs(node.report.node));
         // Fails if none is left.
-        survey.cluster()?;
-        let lists =
-            survey.witnesses.iter().map(|witness| witness.require(witness.client.descriptors()));
+        inventory.cluster()?;
+        let lists = inventory.nodes.iter().map(|node| node.require(node.client.descriptors()));
         let mut descriptors: Vec<RangeDescriptor> =
             try_join_all(lists).await?.into_iter().flatten().collect();
         let mut marks = state.high_water();
@@ -113,8 +112,7 @@ impl MetaRecovery {
             descriptors.iter().map(|d| HighWater::of_range(d.id)).fold(marks, HighWater::join);
         let ranges = map::newest(descriptors);
 
-        let nodes: BTreeSet<NodeId> =
-            survey.witnesses.iter().map(|witness| witness.report.node).collect();
+        let nodes: BTreeSet<NodeId> = inventory.nodes.iter().map(|node| node.report.node).collect();
         let missing =
             state.nodes().keys().copied().filter(|id| belongs(*id) && !nodes.contains(id));
         let findings = Findings {
@@ -133,7 +131,7 @@ impl MetaRecovery {
             tokens: state.catalog().of_kind(Kind::Token).count(),
             indexes: state.catalog().of_kind(Kind::Index).count(),
         };
-        Ok(Self { options, findings, survey, state, ranges, marks })
+        Ok(Self { options, findings, inventory, state, ranges, marks })
     }
 
     /// What the meta service would continue with.
@@ -144,21 +142,19 @@ impl MetaRecovery {
     /// Excludes all former members for ever, and writes the directory. The caller then starts the member. Returns where the
     /// former log of the directory is kept, if it had one.
     pub async fn apply(self) -> Result<Option<PathBuf>, RecoveryError> {
-        let Self { options, findings, mut survey, mut state, ranges, marks } = self;
+        let Self { options, findings, mut inventory, mut state, ranges, marks } = self;
         let (cluster, number, member) =
             (findings.cluster, findings.generation, NodeId(findings.member));
         // The meta service may have returned while the operator read the findings.
-        survey.wait_for_silence().await?;
+        inventory.wait_for_silence().await?;
         let dir = directory::lock(options.data_dir.clone()).await?;
         after_step(1)?;
         // The generation keeps all former members out, so their ids are free again.
         let addresses = [(member, options.address)].into();
         let members =
             MemberTable { generation: number, revision: 1, addresses, ..MemberTable::default() };
-        let adoptions = survey
-            .witnesses
-            .iter()
-            .map(|witness| witness.require(witness.client.adopt(cluster, &members)));
+        let adoptions =
+            inventory.nodes.iter().map(|node| node.require(node.client.adopt(cluster, &members)));
         let reports = try_join_all(adoptions).await?;
         after_step(2)?;
         if reports
@@ -200,7 +196,7 @@ fn check_options(options: &RecoveryOptions) -> Result<(), RecoveryError> {
 async fn first_nodes(
     options: &RecoveryOptions,
     remains: &Remains,
-) -> Result<Survey, RecoveryError> {
+) -> Result<NodeInventory, RecoveryError> {
     let (first, cluster) = match &remains.state {
         Some(state) if options.nodes.is_empty() => (addresses(state), state.cluster()),
         _ => (options.nodes.clone(), None),
@@ -212,9 +208,9 @@ async fn first_nodes(
         );
         return Err(RecoveryError::Invalid(why));
     }
-    let mut survey = Survey::default();
-    survey.ask(first, cluster).await?;
-    Ok(survey)
+    let mut inventory = NodeInventory::default();
+    inventory.ask(first, cluster).await?;
+    Ok(inventory)
 }
 
 /// Refuses the directory of another cluster, unless that never had a range: an emptied member founds such a one.

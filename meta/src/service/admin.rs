@@ -57,7 +57,7 @@ impl Service {
     ) -> Result<pb::AllocateIdsResponse, WireError> {
         self.parts.meta.leading()?;
         self.parts.meta.check_cluster(cluster_named(request.cluster_id))?;
-        self.parts.witnesses.wait_for_reports().await?;
+        self.parts.high_water_check.wait_for_reports().await?;
         let first = self.parts.registry.allocate_range_ids(request.count).await?;
         Ok(pb::AllocateIdsResponse { error: None, first: first.get() })
     }

@@ -177,7 +177,7 @@ impl Service {
             catalog: update_for(&view.state, catalog_digest),
             copy: copy_revision.and_then(|known| copy_for(&view.state, known)),
             safe_point: view.state.safe_point().get(),
-            high_water: Some(self.parts.witnesses.marks_for(node, &view.state).into()),
+            high_water: Some(self.parts.high_water_check.marks_for(node, &view.state).into()),
             report_all,
             removed: first_within(removed, REMOVED_BYTES_MAX),
             cluster_version: view.state.version().to_wire(),

@@ -15,16 +15,18 @@ impl Service {
         &self,
         request: &pb::RegisterNodeRequest,
     ) -> Result<(), WireError> {
-        let Parts { meta, nodes, witnesses, .. } = &self.parts;
+        let Parts { meta, nodes, high_water_check, .. } = &self.parts;
         if request.node_id == 0 {
-            return Ok(witnesses.check_reports(meta.leading()?)?);
+            return Ok(high_water_check.check_reports(meta.leading()?)?);
         }
         let marks = request.high_water.unwrap_or_default();
         meta.check_cluster(cluster_named(request.cluster_id))?;
         let (node, incarnation) = (NodeId(request.node_id), Incarnation(request.log_start));
         let marks = HighWater::of_start(node, incarnation).join(marks.into());
-        witnesses.compare(node, marks, ClusterVersion::from_wire(request.supports_version)).await?;
-        witnesses.wait_for_running_nodes().await?;
+        high_water_check
+            .compare(node, marks, ClusterVersion::from_wire(request.supports_version))
+            .await?;
+        high_water_check.wait_for_running_nodes().await?;
         if nodes.lacks(node, incarnation, &request.address) {
             nodes.adopt(node, NodeRecord { incarnation, details: details(request) }).await?;
         }
@@ -35,7 +37,7 @@ impl Service {
         &self,
         request: &pb::HeartbeatRequest,
     ) -> Result<(), WireError> {
-        let Parts { meta, nodes, witnesses, .. } = &self.parts;
+        let Parts { meta, nodes, high_water_check, .. } = &self.parts;
         meta.check_cluster(cluster_named(request.cluster_id))?;
         let (node, incarnation) = (NodeId(request.node_id), Incarnation(request.incarnation));
         let kept = request.high_water.map(HighWater::from).unwrap_or_default();
@@ -44,7 +46,9 @@ impl Service {
         let marks = descriptors
             .map(|d| HighWater::of_range(RangeId(d.id)))
             .fold(kept.join(HighWater::of_start(node, incarnation)), HighWater::join);
-        witnesses.compare(node, marks, ClusterVersion::from_wire(request.supports_version)).await?;
+        high_water_check
+            .compare(node, marks, ClusterVersion::from_wire(request.supports_version))
+            .await?;
         if nodes.lacks(node, incarnation, &request.address) {
             let unknown =
                 || WireError::new(Code::Unavailable, "the registration of this node is needed");

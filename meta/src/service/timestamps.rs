@@ -30,7 +30,7 @@ impl Service {
         &self,
         requests: Streaming<pb::TimestampsRequest>,
     ) -> BoxStream<'static, Result<pb::TimestampsResponse, Status>> {
-        let Parts { meta, oracle, witnesses, .. } = self.parts.clone();
+        let Parts { meta, oracle, high_water_check, .. } = self.parts.clone();
         let stop = self.stop.clone();
         let mut is_compared = false;
         let serve = move |request: Result<pb::TimestampsRequest, Status>| match request {
@@ -41,7 +41,7 @@ impl Service {
                 // Once per stream: the state of a running member does not go back.
                 if checked.is_ok() && !is_compared {
                     let marks = request.high_water.map(HighWater::from).unwrap_or_default();
-                    checked = witnesses.check_timestamps(NodeId(request.node_id), marks);
+                    checked = high_water_check.check_timestamps(NodeId(request.node_id), marks);
                     is_compared = checked.is_ok();
                 }
                 match checked {

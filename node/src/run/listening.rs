@@ -77,7 +77,7 @@ impl Listening {
             start_record: self.registrar.start_record.clone(),
             address: self.process.address.clone(),
             registration: self.registrar.request(),
-            witness: self.registrar.witness.clone(),
+            meta_backup: self.registrar.meta_backup.clone(),
             high_water,
             store: store.clone(),
             log: log.clone(),
@@ -163,7 +163,7 @@ async fn report(
         // Subscribes to the marks and the copy before the first heartbeat changes them.
         biased;
         Err(error) = registrar.high_water.keep_in(&log) => Err(error),
-        Err(error) = registrar.witness.keep() => Err(error),
+        Err(error) = registrar.meta_backup.keep() => Err(error),
         ended = heartbeat.run(stop) => ended,
     }
 }

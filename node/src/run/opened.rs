@@ -8,9 +8,9 @@ use crate::damage;
 use crate::disk::DiskPlan;
 use crate::high_water::HighWaterRecord;
 use crate::log_check::{LogPosition, record_start, record_unchecked};
+use crate::meta_backup::MetaBackup;
 use crate::policy::PolicyRecord;
 use crate::registration::{Registrar, Registration, StartRecord};
-use crate::witness::Witness;
 use crate::{NodeConfig, NodeError};
 use isotherm_memory::Pool;
 use isotherm_rangestore::distrust_all;
@@ -117,9 +117,9 @@ impl Opened {
         let (log, dir) = (process.log.clone(), process.dir.clone());
         let high_water = blocking(move || HighWaterRecord::load(&log, &dir)).await??;
         let (log, meta) = (process.log.clone(), process.meta.clone());
-        let witness = blocking(move || Witness::load(&log, &meta)).await??;
+        let meta_backup = blocking(move || MetaBackup::load(&log, &meta)).await??;
         let registrar = Registrar {
-            witness,
+            meta_backup,
             high_water,
             config: process.config.clone(),
             dir: process.dir.clone(),

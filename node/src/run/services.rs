@@ -10,8 +10,8 @@ use crate::redis::FrontEnd;
 use crate::registration::{NodeStart, Registrar, Registration};
 use crate::request_meter::RequestMeter;
 use crate::service::{
-    MergeRpc, PieceCopies, QueryRpc, RangeRpc, Ready, ReplicaRpc, SurvivorRpc, Transactions,
-    WitnessRpc, log_slow_query,
+    MergeRpc, MetaBackupRpc, PieceCopies, QueryRpc, RangeRpc, Ready, ReplicaRpc, SurvivorRpc,
+    Transactions, log_slow_query,
 };
 use crate::step_sender::StepSender;
 use isotherm_admission::Door;
@@ -115,11 +115,11 @@ impl Services {
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
         let routes =
             routes(Routes::new(raft), &range_rpc, process.meta.generation())?.add_service(health);
-        let routes = routes.add_service(WitnessServiceServer::new(WitnessRpc {
+        let routes = routes.add_service(WitnessServiceServer::new(MetaBackupRpc {
             cluster: identity.cluster,
             ranges: range_rpc.clone(),
             meta: process.meta.clone(),
-            witness: registrar.witness.clone(),
+            meta_backup: registrar.meta_backup.clone(),
             high_water: registrar.high_water.clone(),
         }));
         let indexes = IndexesServer::new(IndexGateway(gateway.clone()));

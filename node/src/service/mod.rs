@@ -11,7 +11,7 @@
 //! * `survivor`: the copies of this node, and the ranges that a recovery makes of them;
 //! * `backup`: pieces of backups, which this node copies;
 //! * `request_times`: where the time of a request went, for clients that ask;
-//! * `witness`: what a recovery of the meta service reads and changes;
+//! * `meta_backup`: what a recovery of the meta service reads and changes;
 //! * `ready`: the state that all of them share;
 //! * `convert`: conversion between messages and the types of the store.
 
@@ -22,6 +22,7 @@ mod erase;
 #[cfg(test)]
 mod fuzz_tests;
 mod merge;
+mod meta_backup;
 mod queries;
 mod range;
 mod range_stream;
@@ -33,15 +34,14 @@ mod routes;
 mod size_tests;
 mod survivor;
 mod transactions;
-mod witness;
 mod write_groups;
 
 pub use backup::PieceCopies;
 pub use merge::MergeRpc;
+pub use meta_backup::MetaBackupRpc;
 pub use queries::{QueryRpc, log_slow_query};
 pub use range::RangeRpc;
 pub use ready::Ready;
 pub use replica::ReplicaRpc;
 pub use survivor::SurvivorRpc;
 pub use transactions::Transactions;
-pub use witness::WitnessRpc;

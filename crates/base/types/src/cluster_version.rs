@@ -38,7 +38,7 @@ impl ClusterVersion {
     pub const MEMBER_CHANGES: Self = Self::CATALOG;
     /// Ranges that have lost their quorum can be recovered; see `meta/src/state/recovery.rs`.
     pub const RANGE_RECOVERY: Self = Self::CATALOG;
-    /// The meta service can continue from an older copy of its state; see `meta/src/nodes/witnesses.rs`.
+    /// The meta service can continue from an older copy of its state; see `meta/src/nodes/high_water_check.rs`.
     pub const OLDER_COPIES: Self = Self::CATALOG;
     /// Nodes keep copies from which the meta service can be recovered; see `meta/src/recovery`.
     pub const META_COPIES: Self = Self::CATALOG;

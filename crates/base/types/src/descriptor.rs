@@ -181,7 +181,7 @@ mod tests {
         ] {
             assert_eq!((name.parse(), role.to_string().as_str()), (Ok(role), name));
         }
-        assert_eq!("witness".parse::<ReplicaRole>(), Err(UnknownRole("witness".to_owned())));
+        assert_eq!("observer".parse::<ReplicaRole>(), Err(UnknownRole("observer".to_owned())));
     }
 
     #[test]

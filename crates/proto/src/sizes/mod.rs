@@ -9,11 +9,11 @@ mod bound;
 mod common;
 mod kv;
 mod meta;
+mod meta_backup;
 mod node;
 mod postgres;
 mod queries;
 mod redis;
-mod witness;
 
 pub use bound::{Bound, FieldLimit, MessageLimit};
 pub use redis::REDIS_BODY_BYTES_MAX;
@@ -24,7 +24,7 @@ pub const FIELDS: [&[FieldLimit]; 9] = [
     common::FIELDS,
     node::FIELDS,
     meta::FIELDS,
-    witness::FIELDS,
+    meta_backup::FIELDS,
     postgres::FIELDS,
     redis::FIELDS,
     queries::FIELDS,

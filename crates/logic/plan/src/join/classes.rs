@@ -25,7 +25,7 @@ pub(super) struct Classes {
     others: HashMap<Value, u32>,
     integers: HashMap<i64, u32>,
     /// Any of the values, if all have one type. A value without a partner is compared with it, to notice a wrong type.
-    witness: Option<Value>,
+    sample: Option<Value>,
     are_numbers: bool,
     are_words: bool,
 }
@@ -91,7 +91,7 @@ impl Classes {
         this.are_words = present().all(is_only_text);
         let first_kind = present().next().map(kind);
         let are_alike = this.are_words || present().all(|value| Some(kind(value)) == first_kind);
-        this.witness = present().next().filter(|_| are_alike).cloned();
+        this.sample = present().next().filter(|_| are_alike).cloned();
         this
     }
 
@@ -145,7 +145,7 @@ impl Classes {
             let Some(class) = class else {
                 return (
                     NO_CLASS,
-                    self.witness.as_ref().and_then(|own| ambiguity_of(op, sides(own))),
+                    self.sample.as_ref().and_then(|own| ambiguity_of(op, sides(own))),
                 );
             };
             let equals = |own: &Value| own == value || op.apply(&sides(own)) == Value::Bool(true);

@@ -2,7 +2,7 @@
 
 use super::error::RecoveryError;
 use crate::member::ask_all;
-use crate::service::{GrpcMembers, WitnessClient, WitnessReport};
+use crate::service::{GrpcMembers, MetaBackupClient, MetaBackupReport};
 use crate::state::{MetaState, NodeIntent, Revision};
 use futures::future::{join_all, try_join_all};
 use isotherm_types::{ClusterId, NodeId};
@@ -17,16 +17,16 @@ const LAST_RESPONSES: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(250);
 
 /// A node that has responded.
-pub(super) struct Witness {
+pub(super) struct RespondingNode {
     pub address: String,
-    pub client: WitnessClient,
-    pub report: WitnessReport,
+    pub client: MetaBackupClient,
+    pub report: MetaBackupReport,
 }
 
-impl Witness {
+impl RespondingNode {
     async fn ask(address: String) -> Result<Self, RecoveryError> {
         let failed = |status: Status| RecoveryError::of_node(&address, &status);
-        let client = WitnessClient::new(&address).map_err(failed)?;
+        let client = MetaBackupClient::new(&address).map_err(failed)?;
         let report = client.report().await.map_err(failed)?;
         Ok(Self { address, client, report })
     }
@@ -52,8 +52,8 @@ impl Witness {
 
 /// The nodes that respond.
 #[derive(Default)]
-pub(super) struct Survey {
-    pub witnesses: Vec<Witness>,
+pub(super) struct NodeInventory {
+    pub nodes: Vec<RespondingNode>,
     asked: BTreeSet<String>,
     failures: Vec<String>,
 }
@@ -65,7 +65,7 @@ pub(super) fn addresses(state: &MetaState) -> Vec<String> {
     nodes.map(|(_, record)| record.details.address.clone()).collect()
 }
 
-impl Survey {
+impl NodeInventory {
     /// Asks the addresses that were not asked before. With a `cluster`, skips the nodes of others.
     pub async fn ask(
         &mut self,
@@ -73,7 +73,7 @@ impl Survey {
         cluster: Option<ClusterId>,
     ) -> Result<(), RecoveryError> {
         addresses.retain(|address| self.asked.insert(address.clone()));
-        for asked in join_all(addresses.into_iter().map(Witness::ask)).await {
+        for asked in join_all(addresses.into_iter().map(RespondingNode::ask)).await {
             match asked {
                 Ok(other) if cluster.is_some_and(|own| own != other.report.cluster) => {
                     self.failures.push(format!(
@@ -81,7 +81,7 @@ impl Survey {
                         other.address, other.report.cluster
                     ));
                 }
-                Ok(witness) => self.witnesses.push(witness),
+                Ok(node) => self.nodes.push(node),
                 Err(RecoveryError::Unreachable(why)) => self.failures.push(why),
                 Err(error) => return Err(error),
             }
@@ -91,13 +91,13 @@ impl Survey {
 
     /// The cluster of all nodes so far.
     pub fn cluster(&self) -> Result<ClusterId, RecoveryError> {
-        let Some(first) = self.witnesses.first() else {
+        let Some(first) = self.nodes.first() else {
             return Err(RecoveryError::Unreachable(format!(
                 "no node responds ({}). Stop all members of the meta service, start the nodes, and name one with --node",
                 self.failures.join("; ")
             )));
         };
-        match self.witnesses.iter().find(|other| other.report.cluster != first.report.cluster) {
+        match self.nodes.iter().find(|other| other.report.cluster != first.report.cluster) {
             None => Ok(first.report.cluster),
             Some(other) => Err(RecoveryError::Invalid(format!(
                 "{} and {} belong to different clusters: name only nodes of one",
@@ -111,8 +111,8 @@ impl Survey {
         let begun = Instant::now();
         loop {
             let waited = begun.elapsed();
-            try_join_all(self.witnesses.iter_mut().map(Witness::refresh)).await?;
-            let reports = self.witnesses.iter().map(|witness| witness.report);
+            try_join_all(self.nodes.iter_mut().map(RespondingNode::refresh)).await?;
+            let reports = self.nodes.iter().map(|node| node.report);
             let last = reports.min_by_key(|report| report.silence);
             let Some(last) = last.filter(|last| last.silence < SILENCE_MIN) else { return Ok(()) };
             if last.silence + LAST_RESPONSES < waited {
@@ -135,8 +135,8 @@ impl Survey {
     ) -> Result<(), RecoveryError> {
         let cluster = self.cluster()?;
         let mut requests = Vec::new();
-        for witness in &self.witnesses {
-            requests.push(witness.require(witness.client.members()));
+        for node in &self.nodes {
+            requests.push(node.require(node.client.members()));
         }
         for table in try_join_all(requests).await? {
             members.extend(table.addresses);
@@ -165,7 +165,7 @@ impl Survey {
         let (mut newest, mut revision) = (None, Revision::default());
         loop {
             self.wait_for_silence().await?;
-            let best = self.witnesses.iter().max_by_key(|witness| witness.report.copy);
+            let best = self.nodes.iter().max_by_key(|node| node.report.copy);
             let Some(best) = best.filter(|best| best.report.copy > revision) else {
                 return Ok(newest);
             };

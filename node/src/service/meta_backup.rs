@@ -3,7 +3,7 @@
 use super::range::RangeRpc;
 use super::ready::{Ready, other_cluster};
 use crate::high_water::HighWaterRecord;
-use crate::witness::{Witness, revision_of};
+use crate::meta_backup::{MetaBackup, revision_of};
 use isotherm_net::AuditKind;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::witness_service_server::WitnessService;
@@ -18,16 +18,16 @@ use tonic::{Request, Response, Status};
 
 const START_POLL: Duration = Duration::from_millis(50);
 
-/// The witness service.
-pub struct WitnessRpc {
+/// Serves the metadata backup of this node. The service is `WitnessService` on the wire.
+pub struct MetaBackupRpc {
     pub cluster: ClusterId,
     pub ranges: RangeRpc,
     pub meta: Arc<MetaLink>,
-    pub witness: Arc<Witness>,
+    pub meta_backup: Arc<MetaBackup>,
     pub high_water: HighWaterRecord,
 }
 
-impl WitnessRpc {
+impl MetaBackupRpc {
     /// Waits for the store, so that a node that is starting does not count as lost.
     async fn ready(&self) -> Result<&Ready, Status> {
         let deadline = Instant::now() + ADMIN_TIMEOUT;
@@ -56,7 +56,7 @@ impl WitnessRpc {
     }
 
     fn report(&self, ready: &Ready) -> Response<pb::WitnessReport> {
-        let (copy_generation, copy_revision) = revision_of(&self.witness.copy());
+        let (copy_generation, copy_revision) = revision_of(&self.meta_backup.copy());
         let own = HighWater::of_start(ready.me, ready.incarnations.own());
         Response::new(pb::WitnessReport {
             cluster_id: self.cluster.get(),
@@ -64,7 +64,7 @@ impl WitnessRpc {
             generation: self.meta.generation().number(),
             copy_generation,
             copy_revision,
-            silence_ms: u64::try_from(self.witness.silence().as_millis()).unwrap_or(u64::MAX),
+            silence_ms: u64::try_from(self.meta_backup.silence().as_millis()).unwrap_or(u64::MAX),
             high_water: Some(self.high_water.with_received().join(own).into()),
             safe_point: ready.store.safe_point().get(),
         })
@@ -81,7 +81,7 @@ impl WitnessRpc {
                 "another recovery has reached this node meanwhile",
             ));
         }
-        if self.witness.is_served() {
+        if self.meta_backup.is_served() {
             return Err(Status::failed_precondition("the meta service responds to this node"));
         }
         Ok(())
@@ -89,7 +89,7 @@ impl WitnessRpc {
 }
 
 #[tonic::async_trait]
-impl WitnessService for WitnessRpc {
+impl WitnessService for MetaBackupRpc {
     async fn read_witness(
         &self,
         _: Request<pb::ReadWitnessRequest>,
@@ -101,7 +101,7 @@ impl WitnessService for WitnessRpc {
         &self,
         _: Request<pb::ReadWitnessRequest>,
     ) -> Result<Response<pb::KeptMetaCopy>, Status> {
-        Ok(Response::new(Arc::unwrap_or_clone(self.witness.copy())))
+        Ok(Response::new(Arc::unwrap_or_clone(self.meta_backup.copy())))
     }
 
     async fn list_descriptors(
@@ -135,7 +135,7 @@ impl WitnessService for WitnessRpc {
             "the meta service is being recovered: its former members are refused"
         );
         self.meta.learn_members(table.clone());
-        self.witness
+        self.meta_backup
             .store_generation(&table)
             .await
             .map_err(|e| Status::unavailable(e.to_string()))?;

@@ -36,7 +36,7 @@ struct Compared {
 }
 
 /// Compares what nodes know with the agreed state.
-pub(crate) struct Witnesses {
+pub(crate) struct HighWaterCheck {
     meta: Arc<Meta>,
     registry: Arc<Registry>,
     oracle: Oracle,
@@ -65,7 +65,7 @@ fn hosts(state: &MetaState) -> BTreeSet<NodeId> {
     state.ranges().iter().flat_map(|d| &d.replicas).map(|replica| replica.node).collect()
 }
 
-impl Witnesses {
+impl HighWaterCheck {
     pub(crate) fn new(meta: Arc<Meta>, registry: Arc<Registry>, oracle: Oracle) -> Self {
         Self { meta, registry, oracle, compared: Mutex::default(), skipping: Default::default() }
     }

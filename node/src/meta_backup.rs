@@ -1,4 +1,4 @@
-//! What this node keeps for a recovery of the meta service: a copy of its state, and its generation (ADR 0035).
+//! The metadata backup of this node: a copy of the state of the meta service, and its generation, for a recovery (ADR 0035).
 
 use crate::NodeError;
 use isotherm_proto::internal::{KeptMetaCopy, MemberTable};
@@ -19,7 +19,7 @@ const COPY_BYTES_PER_MS: usize = 1024;
 const SERVED_WITHIN: Duration = Duration::from_secs(2);
 
 /// The records of this node about the meta service.
-pub struct Witness {
+pub struct MetaBackup {
     /// Weak, so that an open connection does not keep the log of a stopped node open.
     log: Weak<RocksLog>,
     copy: watch::Sender<Arc<KeptMetaCopy>>,
@@ -37,7 +37,7 @@ fn read<M: Message + Default>(log: &RocksLog, key: &str) -> Result<M, StorageErr
         .map_err(|_| StorageError::corrupt("log", format!("malformed record {key:?} of the node")))
 }
 
-impl Witness {
+impl MetaBackup {
     /// Reads the records, and tells `meta` the generation that this node has adopted. Blocking.
     pub fn load(log: &Arc<RocksLog>, meta: &MetaLink) -> Result<Arc<Self>, NodeError> {
         meta.learn_members(read::<MemberTable>(log, GENERATION)?);

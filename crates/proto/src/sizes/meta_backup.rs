@@ -14,6 +14,6 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.ListDescriptorsResponse.descriptors",
         Items(DESCRIPTORS_LISTED_MAX),
-        "node/src/service/witness.rs",
+        "node/src/service/meta_backup.rs",
     ),
 ];

@@ -12,7 +12,7 @@ use tonic::{Response, Status};
 
 /// What a node knows of the meta service.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct WitnessReport {
+pub(crate) struct MetaBackupReport {
     pub cluster: ClusterId,
     pub node: NodeId,
     pub generation: u64,
@@ -24,8 +24,8 @@ pub(crate) struct WitnessReport {
     pub safe_point: Timestamp,
 }
 
-fn received(report: pb::WitnessReport) -> WitnessReport {
-    WitnessReport {
+fn received(report: pb::WitnessReport) -> MetaBackupReport {
+    MetaBackupReport {
         cluster: ClusterId(report.cluster_id),
         node: NodeId(report.node_id),
         generation: report.generation,
@@ -42,9 +42,12 @@ async fn in_time<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> 
 }
 
 /// Asks one node, with the credentials of this process.
-pub(crate) struct WitnessClient(WitnessServiceClient<Channel>, KnownMembersServiceClient<Channel>);
+pub(crate) struct MetaBackupClient(
+    WitnessServiceClient<Channel>,
+    KnownMembersServiceClient<Channel>,
+);
 
-impl WitnessClient {
+impl MetaBackupClient {
     pub fn new(address: &str) -> Result<Self, Status> {
         let channel = channel(address).map_err(|e| Status::unavailable(e.to_string()))?;
         let members = KnownMembersServiceClient::new(channel.clone());
@@ -59,7 +62,7 @@ impl WitnessClient {
         Ok(known.table.unwrap_or_default().into())
     }
 
-    pub async fn report(&self) -> Result<WitnessReport, Status> {
+    pub async fn report(&self) -> Result<MetaBackupReport, Status> {
         in_time(self.0.clone().read_witness(pb::ReadWitnessRequest {})).await.map(received)
     }
 
@@ -95,7 +98,7 @@ impl WitnessClient {
         &self,
         cluster: ClusterId,
         members: &MemberTable,
-    ) -> Result<WitnessReport, Status> {
+    ) -> Result<MetaBackupReport, Status> {
         in_time(self.0.clone().adopt_generation(generation(cluster, members))).await.map(received)
     }
 
