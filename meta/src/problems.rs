@@ -105,23 +105,23 @@ pub(crate) fn quoted(key: &[u8]) -> String {
     }
 }
 
-/// The home of a blocked transaction: its range, and a clause about that with a remedy.
-pub(crate) fn home_of(
+/// The primary range of a blocked transaction, a clause about its state, and a remedy.
+pub(crate) fn primary_of(
     waits: &Waits,
     view: &View<'_>,
     states: &HashMap<NodeId, NodeState>,
 ) -> Option<(RangeId, String, String)> {
-    let home = view.state.ranges().locate(&waits.home)?;
-    let (health, home) = (RangeHealth::of(home, &view.reports, states, 0), home.id);
+    let primary = view.state.ranges().locate(&waits.primary)?;
+    let (health, primary) = (RangeHealth::of(primary, &view.reports, states, 0), primary.id);
     let is_late = |node| view.reports.nodes.is_late(node, view.now);
-    Some(match view.live_leader(home) {
+    Some(match view.live_leader(primary) {
         Some(node) if is_late(node) => (
-            home,
+            primary,
             format!("whose leader {node} has stopped reporting"),
             format!("check that {node} runs; another node takes over if a quorum is left"),
         ),
         Some(node) if !health.is_unavailable => (
-            home,
+            primary,
             format!("which {node} leads"),
             format!(
                 "check that both ranges accept writes and that their leaders reach each other, or try \
@@ -129,7 +129,7 @@ pub(crate) fn home_of(
             ),
         ),
         leader => (
-            home,
+            primary,
             format!("which has no {}", if leader.is_some() { "quorum" } else { "leader" }),
             "start its nodes, or run `isotherm recover plan` if those are lost".to_owned(),
         ),
@@ -139,13 +139,13 @@ pub(crate) fn home_of(
 /// The oldest intent, if it should have been decided by now.
 fn wait_problem(Nodes { view, states }: &Nodes<'_>) -> Option<String> {
     let waits = view.longest_waits().into_iter().find(|waits| waits.oldest_ms >= LONG_WAIT_MS)?;
-    let (home, state, remedy) = home_of(waits, view, states)?;
+    let (primary, state, remedy) = primary_of(waits, view, states)?;
     Some(format!(
-        "a transaction has blocked key {} in {} for {} s: it waits for its home, key {} in {home}, {state}; {remedy}",
+        "a transaction has blocked key {} in {} for {} s: it waits for its primary range, key {} in {primary}, {state}; {remedy}",
         quoted(&waits.key),
         waits.range,
         waits.oldest_ms / 1000,
-        quoted(&waits.home),
+        quoted(&waits.primary),
     ))
 }
 

@@ -317,7 +317,7 @@ impl Heartbeat {
             waiting_reads: waits.waiting_reads,
             oldest_ms: waits.oldest_ms,
             key: waits.key,
-            home: waits.home,
+            home: waits.primary,
             ..TransactionWaits::default()
         };
         ranges.into_iter().take(WAITING_RANGES_MAX).map(message).collect()

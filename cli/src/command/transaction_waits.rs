@@ -14,7 +14,7 @@ const HEADER: [&str; 9] = [
     "LONGEST QUEUE",
     "OLDEST",
     "ON KEY",
-    "HOME KEY",
+    "FIRST KEY",
     "DECIDED BY",
 ];
 

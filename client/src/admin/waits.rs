@@ -24,7 +24,7 @@ pub struct TransactionWaits {
     pub key: Key,
     /// First key of its transaction.
     pub home: Key,
-    /// The range with that key, which decides the transaction.
+    /// The primary range, which contains that key and decides the transaction.
     pub home_range: RangeId,
     /// Node that leads that range, if one is known and alive.
     pub home_leader: Option<NodeId>,

@@ -69,7 +69,7 @@ impl Expiry {
             1 => Effect::Get,
             _ => Effect::Check(Some(number.to_string())),
         };
-        // The receipt is the home, mostly in another range. Then the deadline can pass while the row has an intent.
+        // The receipt is the first key, mostly in another range. Then the deadline can pass while the row has an intent.
         let receipt = client.receipt(&spread("renewal", client.process()), number);
         client.transact(vec![receipt, (key, first), renewal]).await;
     }

@@ -79,7 +79,7 @@ fn opening() -> Vec<Step> {
     steps
 }
 
-/// Either account can be the home. Some transfers also read an account.
+/// Either account can be the first key. Some transfers also read an account.
 fn transfer(rng: &mut Rng, amount: i64) -> Vec<Step> {
     let one = if rng.bool() { HOT } else { rng.u64(..ACCOUNTS) };
     let other = (one + rng.u64(1..ACCOUNTS)) % ACCOUNTS;

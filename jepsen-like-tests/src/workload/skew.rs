@@ -13,7 +13,7 @@ pub(super) async fn step<T: Target>(client: &mut WorkloadClient<T>) {
     let raised = client.rng.u64(..2 * PAIRS);
     let mut changes =
         vec![(spread("skew", raised), Change::Raise), (spread("skew", raised ^ 1), Change::Keep)];
-    // The first key is the home. Mostly the other range has only a check to prepare.
+    // The first key names the primary range. Mostly the other range has only a check to prepare.
     if client.rng.u8(..4) == 0 {
         changes.reverse();
     }

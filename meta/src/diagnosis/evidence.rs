@@ -1,7 +1,7 @@
 //! What is known about the last seconds.
 
 use crate::load_history::{HotPrefix, hot_prefixes};
-use crate::problems::{home_of, names};
+use crate::problems::{names, primary_of};
 use crate::registry::{NodeActivity, View};
 use isotherm_types::activity::Activity;
 use isotherm_types::load::{HotKey, Rates};
@@ -35,10 +35,10 @@ pub(crate) struct OldestIntent {
     pub range: RangeId,
     pub key: Key,
     pub age_ms: u64,
-    pub home: Key,
-    pub home_range: RangeId,
-    /// A clause about the range of its home.
-    pub home_state: String,
+    pub primary: Key,
+    pub primary_range: RangeId,
+    /// A clause about the state of its primary range.
+    pub primary_state: String,
     pub remedy: String,
 }
 
@@ -65,15 +65,15 @@ impl Evidence {
         let ranges = view.range_counts(&states);
         let waits = view.longest_waits();
         let oldest = waits.first().and_then(|waits| {
-            let (home_range, home_state, remedy) = home_of(waits, view, &states)?;
-            let (key, home) = (waits.key.clone(), waits.home.clone());
+            let (primary_range, primary_state, remedy) = primary_of(waits, view, &states)?;
+            let (key, primary) = (waits.key.clone(), waits.primary.clone());
             Some(OldestIntent {
                 range: waits.range,
                 key,
                 age_ms: waits.oldest_ms,
-                home,
-                home_range,
-                home_state,
+                primary,
+                primary_range,
+                primary_state,
                 remedy,
             })
         });

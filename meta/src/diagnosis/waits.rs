@@ -12,13 +12,13 @@ const WAITING_SHARE: f64 = 0.3;
 pub(super) fn blocked_transaction(evidence: &Evidence) -> Option<Finding> {
     let oldest = evidence.oldest.as_ref().filter(|oldest| oldest.age_ms >= BLOCKED_MS)?;
     let what = format!(
-        "A transaction has blocked key {} in {} for {}: it waits for its home, key {} in {}, {}.",
+        "A transaction has blocked key {} in {} for {}: it waits for its primary range, key {} in {}, {}.",
         quoted(&oldest.key),
         oldest.range,
         time(oldest.age_ms as f64),
-        quoted(&oldest.home),
-        oldest.home_range,
-        oldest.home_state,
+        quoted(&oldest.primary),
+        oldest.primary_range,
+        oldest.primary_state,
     );
     let finding = Finding::new(Cause::BlockedTransaction, None, what, sentence(&oldest.remedy));
     Some(Finding { range: Some(oldest.range), key: Some(oldest.key.clone()), ..finding })

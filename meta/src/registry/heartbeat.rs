@@ -56,7 +56,7 @@ pub struct Waits {
     /// Its key.
     pub key: Key,
     /// The first key of its transaction.
-    pub home: Key,
+    pub primary: Key,
 }
 
 /// The fields of a heartbeat that concern the node as a whole.

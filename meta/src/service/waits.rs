@@ -19,14 +19,14 @@ pub(super) fn received_waits(messages: &[pb::TransactionWaits]) -> Vec<Waits> {
         reads: message.waiting_reads,
         oldest_ms: message.oldest_ms,
         key: kept(&message.key),
-        home: kept(&message.home),
+        primary: kept(&message.home),
     };
     messages.iter().take(WAITING_RANGES_MAX).map(convert).collect()
 }
 
 pub(super) fn wait_messages(view: &View<'_>) -> Vec<pb::TransactionWaits> {
     let message = |waits: &Waits| {
-        let home = view.state.ranges().locate(&waits.home).map(|range| range.id);
+        let primary = view.state.ranges().locate(&waits.primary).map(|range| range.id);
         pb::TransactionWaits {
             range_id: waits.range.get(),
             intents: waits.intents,
@@ -35,9 +35,11 @@ pub(super) fn wait_messages(view: &View<'_>) -> Vec<pb::TransactionWaits> {
             waiting_reads: waits.reads,
             oldest_ms: waits.oldest_ms,
             key: waits.key.clone(),
-            home: waits.home.clone(),
-            home_range_id: home.map_or(0, RangeId::get),
-            home_leader_node: home.and_then(|range| view.live_leader(range)).map_or(0, NodeId::get),
+            home: waits.primary.clone(),
+            home_range_id: primary.map_or(0, RangeId::get),
+            home_leader_node: primary
+                .and_then(|range| view.live_leader(range))
+                .map_or(0, NodeId::get),
         }
     };
     view.longest_waits().into_iter().map(message).collect()

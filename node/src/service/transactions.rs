@@ -52,7 +52,7 @@ impl Transactions {
         transactions
     }
 
-    /// Coordinates `transaction`, if this node leads its home `range`.
+    /// Coordinates `transaction`, if this node leads its primary `range`.
     pub(super) async fn transact(
         &self,
         store: &Store,
@@ -75,10 +75,11 @@ impl Transactions {
     pub(super) fn needs_no_coordinator(
         &self,
         store: &Store,
-        home: (RangeId, u64),
+        primary: (RangeId, u64),
         transaction: &Transaction,
     ) -> bool {
-        store.is_within_home(home, &transaction.ops) && !self.is_failing(transaction.ops[0].key())
+        store.is_single_range(primary, &transaction.ops)
+            && !self.is_failing(transaction.ops[0].key())
     }
 
     /// The response to `transaction`, whose lone Commit has had this `outcome` after this `time`. `None`: it is committed, and needs a

@@ -131,11 +131,14 @@ fn print_locks(global: &Global, locks: &[StoredLock]) -> Result<(), Failure> {
             lock.kind.to_owned(),
             or_dash(lock.ts),
             or_dash(lock.attempt.as_ref()),
-            or_dash(lock.home.as_ref().map(|home| global.encoding().show(home))),
+            or_dash(lock.primary.as_ref().map(|primary| global.encoding().show(primary))),
         ]
     };
     output::line("")?;
-    output::table(&["KEY", "KIND", "TIMESTAMP", "ATTEMPT", "HOME"], locks.iter().map(row).collect())
+    output::table(
+        &["KEY", "KIND", "TIMESTAMP", "ATTEMPT", "FIRST KEY"],
+        locks.iter().map(row).collect(),
+    )
 }
 
 fn lock_json(global: &Global, lock: &StoredLock) -> Value {
@@ -144,8 +147,8 @@ fn lock_json(global: &Global, lock: &StoredLock) -> Value {
     object.insert("kind".to_owned(), lock.kind.into());
     object.insert("ts".to_owned(), lock.ts.map(|ts| digits(ts.get())).into());
     object.insert("attempt".to_owned(), lock.attempt.clone().into());
-    if let Some(home) = &lock.home {
-        global.encoding().field(&mut object, "home", home);
+    if let Some(primary) = &lock.primary {
+        global.encoding().field(&mut object, "home", primary);
     }
     object.into()
 }

@@ -104,14 +104,14 @@ fn show_transactions(global: &Global, plan: &Plan, limit: usize) -> Result<(), F
     let (encoding, count) = (global.encoding(), plan.transactions.len());
     let row = |transaction: &DoubtfulTransaction| {
         let lost = match transaction.lost {
-            LostPart::Home => "home",
+            LostPart::Primary => "primary",
             LostPart::Participant => "participant",
         };
         let keys: Vec<_> = transaction.keys.iter().map(|key| encoding.show(key)).collect();
         vec![
             transaction.time().unwrap_or_default(),
             lost.to_owned(),
-            encoding.show(&transaction.home),
+            encoding.show(&transaction.primary),
             keys.join("\n"),
         ]
     };
@@ -121,7 +121,7 @@ fn show_transactions(global: &Global, plan: &Plan, limit: usize) -> Result<(), F
             output::count(count, "transaction")
         ))?;
         let rows = plan.transactions.iter().take(limit).map(row).collect();
-        output::table(&["TIME", "LOST", "HOME KEY", "OTHER KEYS"], rows)?;
+        output::table(&["TIME", "LOST", "FIRST KEY", "OTHER KEYS"], rows)?;
     }
     if count > limit {
         output::line(&format!("The file lists {} more.", count - limit))?;

@@ -13,15 +13,15 @@ pub struct TransactionSize {
     /// The different keys. Repetitions count too while that cannot exceed the limit.
     keys: usize,
     bytes: usize,
-    /// Each key counts at least as much as the first one, which every intent repeats as its home.
+    /// Each key counts at least as much as the first one, which every intent repeats to name its primary range.
     key_bytes: usize,
 }
 
 impl TransactionSize {
     /// Measures the operations with these `keys`, whose keys and values have `bytes` together.
     pub fn new<'a>(keys: impl ExactSizeIterator<Item = &'a Key> + Clone, bytes: usize) -> Self {
-        let (ops, home) = (keys.len(), keys.clone().next().map_or(0, Key::len));
-        let key_bytes = keys.clone().map(|key| key.len().max(home)).sum();
+        let (ops, primary) = (keys.len(), keys.clone().next().map_or(0, Key::len));
+        let key_bytes = keys.clone().map(|key| key.len().max(primary)).sum();
         let keys = match ops > TRANSACTION_KEYS_MAX {
             true => keys.map(|key| &key[..]).collect::<BTreeSet<_>>().len(),
             false => ops,

@@ -120,9 +120,9 @@ isotherm_codec::records! {
         "16,384 operations of a numbered batch, 36 bytes each (`state/bounds.rs`), and their identities and digests; ranges at cluster version 2 remember whole results";
     TxnStep = TXN_STEP, "4 MiB in 10,000 sets and deletes, and 2 MiB of other keys (`ops/step.rs`)";
     StepReply = STEP_REPLY, "10,000 results with 4 MiB of values (`locks/awaited.rs`)";
-    Intent = INTENT => usize::MAX, "the operations of a request on one key, and the key of their home";
+    Intent = INTENT => usize::MAX, "the operations of a request on one key, and the first key of their transaction";
     TxnRecord = VERSION + 4 * U64 + KEY + 1 + POSITION + STEP_KEYS => usize::MAX,
-        "the key of the home and 1,000 prepared keys, or 10,000 with 2 MiB (`ops/step.rs`)";
+        "the first key and 1,000 prepared keys, or 10,000 with 2 MiB (`ops/step.rs`)";
 }
 
 #[cfg(test)]

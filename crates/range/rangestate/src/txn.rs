@@ -30,8 +30,12 @@ mod tests {
     #[test]
     fn digest_is_that_of_a_prepare_without_an_attempt() {
         let zero = Timestamp::ZERO;
-        let attempt =
-            Attempt { id: AttemptId(0, 0), age: Age(zero, 0), home: Key::new(), time_limit: zero };
+        let attempt = Attempt {
+            id: AttemptId(0, 0),
+            age: Age(zero, 0),
+            primary: Key::new(),
+            time_limit: zero,
+        };
         let ops =
             Vec::from_iter(crate::fuzz_tests::writes().into_iter().cycle().take(300).map(Op::from));
         let numbered = (0..).zip(ops.clone()).map(|(number, op)| TxnOp { number, op });

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 /// Most time at the end of a request in which no Prepare or Commit runs.
 const RESERVE_MAX: Duration = Duration::from_millis(400);
 
-/// How long an attempt that has failed keeps its intents while it asks the home.
+/// How long an attempt that has failed keeps its intents while it asks the primary range.
 const SETTLE_MAX: Duration = Duration::from_secs(1);
 
 /// The deadlines of a request. Both precede that of its caller, to whom a missing response is an unknown outcome.
@@ -41,9 +41,9 @@ impl Deadlines {
 pub enum Setback {
     /// It gave way to an older transaction.
     Conflict,
-    /// A split took keys from the home.
+    /// A split took keys from the primary range.
     Split,
-    /// The home aborted it: it was too slow, or a guarded row expired.
+    /// The primary range aborted it: it was too slow, or a guarded row expired.
     Aborted,
 }
 
@@ -95,10 +95,10 @@ impl Verdict {
     }
 }
 
-/// The numbered operations inside of `home`, and the others.
-fn divide(ops: &[Op], home: &KeyRange) -> (Vec<TxnOp>, Vec<TxnOp>) {
+/// The numbered operations inside of `primary`, and the others.
+fn divide(ops: &[Op], primary: &KeyRange) -> (Vec<TxnOp>, Vec<TxnOp>) {
     let numbered = (0..).zip(ops).map(|(number, op)| TxnOp { number, op: op.clone() });
-    numbered.partition(|op| home.contains(op.op.key()))
+    numbered.partition(|op| primary.contains(op.op.key()))
 }
 
 /// An attempt in progress.
@@ -116,13 +116,13 @@ pub struct Attempting<'a, R> {
 impl<R: Ranges> Attempting<'_, R> {
     /// Runs the attempt until its outcome is known, or cannot be learned in time.
     pub async fn decide(&mut self) -> Verdict {
-        let home = match self.steps.locate(&self.attempt.home, self.deadlines.commit).await {
-            Ok(home) => home,
+        let primary = match self.steps.locate(&self.attempt.primary, self.deadlines.commit).await {
+            Ok(primary) => primary,
             Err(error) => return Verdict::Error(error),
         };
-        let (own, others) = divide(&self.transaction.ops, &home);
+        let (own, others) = divide(&self.transaction.ops, &primary);
         if others.is_empty() {
-            return Verdict::of(self.commit(&home, own, None).await);
+            return Verdict::of(self.commit(&primary, own, None).await);
         }
         let shared = &self.steps.shared;
         let turns = match shared.faults.is_on(Fault::PrepareAllAtOnce) {
@@ -136,17 +136,17 @@ impl<R: Ranges> Attempting<'_, R> {
                 Err(verdict) => return self.settle(verdict).await,
             }
         }
-        let reply = self.commit(&home, own, before).await;
+        let reply = self.commit(&primary, own, before).await;
         let is_decided = matches!(reply, Ok(StepReply::Decided { .. }));
         let verdict = Verdict::of(reply);
-        if is_decided || self.steps.shared.faults.is_on(Fault::AbortWithoutHome) {
+        if is_decided || self.steps.shared.faults.is_on(Fault::AbortWithoutPrimary) {
             self.is_in_doubt = false;
             return verdict;
         }
-        if self.is_in_doubt || self.steps.shared.faults.is_on(Fault::IntentsNeedHome) {
+        if self.is_in_doubt || self.steps.shared.faults.is_on(Fault::IntentsNeedPrimary) {
             return self.withdraw(verdict).await;
         }
-        // Every copy of the Commit was refused and no other is sent, so the intents can go without the home.
+        // Every copy of the Commit was refused and no other is sent, so the intents can go without the primary range.
         self.settle(verdict).await
     }
 
@@ -177,7 +177,7 @@ impl<R: Ranges> Attempting<'_, R> {
 
     async fn commit(
         &mut self,
-        home: &KeyRange,
+        primary: &KeyRange,
         ops: Vec<TxnOp>,
         before: Option<Timestamp>,
     ) -> Result<StepReply, StepError> {
@@ -193,13 +193,13 @@ impl<R: Ranges> Attempting<'_, R> {
         let sent = self.steps.send(step, self.deadlines.commit).await;
         // This node sends no Prepare to a range whose transactions all begin there.
         if sent.reply.is_ok() {
-            self.steps.shared.failing.note(home, &sent);
+            self.steps.shared.failing.note(primary, &sent);
         }
         self.is_in_doubt = sent.is_in_doubt;
         sent.reply
     }
 
-    /// Aborts the attempt at the home, unless the request has an outcome already.
+    /// Aborts the attempt at the primary range, unless the request has an outcome already.
     async fn abort(&self, failure: Option<GuardFailure>, until: Instant) -> Verdict {
         let (request, digest) = (Some(self.transaction.request), self.transaction.digest());
         let step = TxnStep::Abort { attempt: self.attempt.clone(), request, digest, failure };
@@ -210,7 +210,7 @@ impl<R: Ranges> Attempting<'_, R> {
     }
 
     /// After a step that was refused, when this attempt cannot commit. The cause may be that an earlier attempt has
-    /// committed, so only the home can make a failure final.
+    /// committed, so only the primary range can make a failure final.
     async fn settle(&self, verdict: Verdict) -> Verdict {
         if self.steps.shared.faults.is_on(Fault::UnsettledFailure) {
             return verdict;
@@ -236,7 +236,7 @@ impl<R: Ranges> Attempting<'_, R> {
         }
     }
 
-    /// After a Commit without a decision. A copy of it could still succeed, so only the home can abort.
+    /// After a Commit without a decision. A copy of it could still succeed, so only the primary range can abort.
     async fn withdraw(&mut self, verdict: Verdict) -> Verdict {
         match self.abort(None, self.deadlines.response).await {
             Verdict::Again(_) => {
@@ -246,7 +246,7 @@ impl<R: Ranges> Attempting<'_, R> {
             // No Commit can succeed any more. If one did, its record is deleted, and so all its intents are decided.
             Verdict::Error(error) if error.code() == Code::Expired => Verdict::Error(error),
             Verdict::Error(error) => {
-                // The leaders of these keys ask the home themselves.
+                // The leaders of these keys ask the primary range themselves.
                 self.prepared.clear();
                 if matches!(verdict, Verdict::Error(_)) { verdict } else { Verdict::Error(error) }
             }

@@ -1,13 +1,13 @@
 //! Coordinates transactions, and finishes those whose coordinator is gone.
 //!
-//! The range of the first key, the *home*, decides a transaction. All durable state is in the ranges
+//! The range of the first key, the *primary range*, decides a transaction. All durable state is in the ranges
 //! (`isotherm_rangestate`), so a coordinator may end between any two steps.
 //!
 //! | module | what |
 //! |---|---|
 //! | `coordinator` | admits transactions, and runs each in a task |
 //! | `resolver` | finishes abandoned transactions, and deletes records in batches |
-//! | `within_home` | transactions within one range, which need no coordinator |
+//! | `single_range` | transactions within one range, which need no coordinator |
 //! | `run` | one transaction: retries, the response, and what follows it |
 //! | `attempt` | one attempt, up to its decision |
 //! | `results` | the results of a committed transaction |
@@ -27,11 +27,11 @@ mod resolver;
 mod results;
 mod run;
 mod shared;
+mod single_range;
 mod steps;
 #[cfg(test)]
 mod tests;
 mod transaction;
-mod within_home;
 
 use isotherm_types::metrics;
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 const INTERVAL: Duration = Duration::from_millis(200);
-/// Time of a first try. It is short, because the home's leader has often vanished with the coordinator.
+/// Time of a first try. It is short, because the leader of the primary range has often vanished with the coordinator.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time of later tries, which must suffice for a slow range.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -33,9 +33,9 @@ const FAILED_FOR: Duration = Duration::from_secs(30);
 pub struct Abandoned {
     /// Attempts, with the keys of their undecided intents in one range.
     pub undecided: Vec<(Attempt, Vec<Key>)>,
-    /// Committed records: home key, attempt, position, and the keys in other ranges.
+    /// Committed records: first key, attempt, position, and the keys in other ranges.
     pub committed: Vec<(Key, AttemptId, Position, Vec<Key>)>,
-    /// Aborted records that are probably past their time limit: home key and attempt.
+    /// Aborted records that are probably past their time limit: first key and attempt.
     pub aborted: Vec<(Key, AttemptId)>,
 }
 
@@ -60,9 +60,9 @@ impl Job {
         let name = self.name();
         let done = match self {
             Self::Decide(attempt, keys) => decide(steps, attempt, keys, timeout).await,
-            Self::Complete(home, attempt, at, keys) => {
+            Self::Complete(primary, attempt, at, keys) => {
                 let until = Instant::now() + timeout;
-                steps.complete(&home, attempt, at, keys, until).await.map(|()| "committed")
+                steps.complete(&primary, attempt, at, keys, until).await.map(|()| "committed")
             }
         };
         let is_done = done.is_ok();
@@ -91,8 +91,8 @@ impl Schedule {
         for (attempt, keys) in found.undecided {
             jobs.push(Job::Decide(attempt, keys));
         }
-        for (home, attempt, at, keys) in found.committed {
-            jobs.push(Job::Complete(home, attempt, at, keys));
+        for (primary, attempt, at, keys) in found.committed {
+            jobs.push(Job::Complete(primary, attempt, at, keys));
         }
         // If not all fit, they take turns.
         jobs.sort_by_cached_key(|job| self.failed.get(&job.name()).copied());
@@ -139,7 +139,7 @@ pub async fn run<R: Ranges>(steps: &Steps<R>, mut find: impl FnMut() -> Abandone
     }
 }
 
-/// Has the home abort `attempt` unless it is committed, and passes the decision to `keys`. Returns it as a label.
+/// Has the primary range abort `attempt` unless it is committed, and passes the decision to `keys`. Returns it as a label.
 async fn decide<R: Ranges>(
     steps: &Steps<R>,
     attempt: Attempt,

@@ -101,7 +101,7 @@ impl<R: Ranges> Run<R> {
         self.respond(caller, Err(with_doubt(error, is_in_doubt)));
     }
 
-    fn home(&self) -> &Key {
+    fn primary(&self) -> &Key {
         self.transaction.ops[0].key()
     }
 
@@ -111,7 +111,7 @@ impl<R: Ranges> Run<R> {
             // Not `fastrand`, whose state is too small for ids that must be unique in a cluster.
             id: AttemptId(rand::random(), rand::random()),
             age,
-            home: self.home().clone(),
+            primary: self.primary().clone(),
             time_limit: Timestamp::from_physical_ms(now.physical_ms() + TIME_LIMIT_MS),
         };
         Attempting {
@@ -186,7 +186,7 @@ impl<R: Ranges> Run<R> {
                     undecided.clear();
                 }
             }
-            let _ = self.steps.complete(self.home(), attempt, at, undecided, until).await;
+            let _ = self.steps.complete(self.primary(), attempt, at, undecided, until).await;
         }
     }
 

@@ -15,13 +15,13 @@ use tokio::time::{Instant, timeout_at};
 
 /// How long the time is estimated from one timestamp.
 const ESTIMATE_FOR: Duration = Duration::from_secs(1);
-/// Most bytes of records that wait for their deletion. The leaders of their homes find further ones later.
+/// Most bytes of records that wait for their deletion. The leaders of their primary ranges find further ones later.
 const FINISHED_BYTES_MAX: usize = 4 << 20;
 
 /// Most records in one step, so that it has at most 1 MiB of keys.
 pub const FORGET_RECORDS_MAX: usize = 256;
 
-/// The home key and the attempt of a record.
+/// The first key and the attempt of a record.
 pub type RecordName = (Key, AttemptId);
 
 pub struct Shared<R> {
@@ -88,12 +88,12 @@ impl<R: Ranges> Shared<R> {
     }
 
     /// Adds a record to the next batch of deletions.
-    pub fn forget(&self, home: &[u8], attempt: AttemptId) {
+    pub fn forget(&self, primary: &[u8], attempt: AttemptId) {
         // A copy, because the key would keep the whole message of its request in memory.
-        let record = (Key::copy_from_slice(home), attempt);
+        let record = (Key::copy_from_slice(primary), attempt);
         let mut finished = self.finished.lock();
         if finished.1 < FINISHED_BYTES_MAX {
-            finished.1 += home.len() + size_of::<RecordName>();
+            finished.1 += primary.len() + size_of::<RecordName>();
             finished.0.push(record);
             if finished.0.len() == FORGET_RECORDS_MAX {
                 self.has_batch.notify_one();

@@ -1,4 +1,4 @@
-//! Transactions whose keys are all in their home. Such a one is a single Commit, which its node writes like a put.
+//! Transactions whose keys are all in their primary range. Each is a single Commit, which its node writes like a put.
 //!
 //! The Commit is the one that a coordinator would send, so a repetition finds the same outcome on either way.
 
@@ -18,7 +18,7 @@ impl Transaction {
         let attempt = Attempt {
             id: AttemptId(rand::random(), rand::random()),
             age: Age(Timestamp::ZERO, 0),
-            home: self.ops[0].key().clone(),
+            primary: self.ops[0].key().clone(),
             time_limit: Timestamp::ZERO,
         };
         let request = match fault!(LoneCommitAsNew) {
@@ -40,7 +40,7 @@ impl Transaction {
     }
 
     /// The response after this `reply` to [`Self::lone_commit`]. `None`: results are missing, which a coordinator may still get.
-    /// An earlier attempt may have left intents in a range that the home has absorbed since.
+    /// An earlier attempt may have left intents in a range that the primary range has absorbed since.
     pub fn finished_by(&self, reply: StepReply) -> Option<Result<Finished, WireError>> {
         Some(match Verdict::of(Ok(reply)) {
             Verdict::Committed { at, results: known, .. } => {

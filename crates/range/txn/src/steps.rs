@@ -224,18 +224,18 @@ impl<R: Ranges> Steps<R> {
     /// without a record would be aborted.
     pub async fn complete(
         &self,
-        home: &Key,
+        primary: &Key,
         attempt: AttemptId,
         at: Position,
         keys: Vec<Key>,
         until: Instant,
     ) -> Result<(), WireError> {
         if self.shared.faults.is_on(Fault::ForgetUnconfirmed) {
-            self.shared.forget(home, attempt);
+            self.shared.forget(primary, attempt);
         }
         self.resolve(attempt, Some(at), keys, until).await?;
         if self.may_go_on() {
-            self.shared.forget(home, attempt);
+            self.shared.forget(primary, attempt);
         }
         Ok(())
     }

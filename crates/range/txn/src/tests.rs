@@ -11,7 +11,7 @@ mod node;
 mod random_runs;
 mod replay;
 mod replicas;
-mod within_home;
+mod single_range;
 
 use crate::{Abandoned, Coordinator, Finished, Ranges, Sent, StepError, Transaction};
 use futures::FutureExt;
@@ -151,7 +151,7 @@ async fn prepare_is_divided_after_a_split_and_commit_gets_the_earliest_deadline(
 }
 
 #[tokio::test]
-async fn blocked_commit_is_aborted_at_the_home_and_retried_with_the_same_age() {
+async fn blocked_commit_is_aborted_at_the_primary_and_retried_with_the_same_age() {
     let (response, mut calls) = start_transfer();
     let first = calls.prepare(prepared()).await;
     calls.respond("Commit", Sent { reply: Ok(conflict()), is_in_doubt: true }).await;
@@ -175,7 +175,7 @@ async fn repetition_whose_guard_fails_gets_the_results_of_the_committed_attempt(
 }
 
 #[tokio::test]
-async fn lost_commit_is_indeterminate_and_keeps_its_intents_unless_the_home_aborts() {
+async fn lost_commit_is_indeterminate_and_keeps_its_intents_unless_the_primary_aborts() {
     for (aborts, code) in [(false, Code::Indeterminate), (true, Code::Unavailable)] {
         let (response, mut calls) = start_transfer();
         let attempt = calls.prepare(prepared()).await;
@@ -192,7 +192,7 @@ async fn lost_commit_is_indeterminate_and_keeps_its_intents_unless_the_home_abor
 }
 
 #[tokio::test]
-async fn commit_that_was_certainly_refused_frees_its_keys_without_the_home() {
+async fn commit_that_was_certainly_refused_frees_its_keys_without_the_primary() {
     let (response, mut calls) = start_transfer();
     let attempt = calls.prepare(prepared()).await;
     calls.respond("Commit", refusal()).await;
@@ -251,10 +251,10 @@ async fn one_transaction_that_is_larger_than_the_memory_runs_beside_small_ones()
 }
 
 #[tokio::test]
-async fn silent_home_does_not_delay_other_abandoned_transactions() {
+async fn silent_primary_does_not_delay_other_abandoned_transactions() {
     let (coordinator, mut calls) = scripted();
     let (age, time_limit) = (Age(Timestamp(1), 0), Timestamp(2));
-    let silent = Attempt { id: AttemptId(1, 1), age, home: "silent".into(), time_limit };
+    let silent = Attempt { id: AttemptId(1, 1), age, primary: "silent".into(), time_limit };
     let find = move || Abandoned {
         undecided: vec![(silent.clone(), vec!["k".into()])],
         committed: vec![("a".into(), AttemptId(2, 2), AT, vec!["b".into()])],

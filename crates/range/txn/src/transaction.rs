@@ -10,7 +10,7 @@ use isotherm_types::{TRANSACTION_SEQ, WriteId};
 pub struct Transaction {
     /// The same in all repetitions, of which one takes effect.
     pub request: WriteId,
-    /// The first one names the home.
+    /// The first operation names the primary range.
     pub ops: Vec<Op>,
     /// Without results the response follows the commit at once.
     pub wants_results: bool,

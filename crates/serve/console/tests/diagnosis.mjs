@@ -69,22 +69,22 @@ test("a blocked transaction is named with its key", async (t) => {
     bench("transfer --accounts 1000 --presplit 2 --prefix account/");
     await until("two ranges", () => rangeOf("account/000000").id !== rangeOf("account/000999").id && rangeOf("account/000999").leader);
     const [first, second] = [rangeOf("account/000000"), rangeOf("account/000999")];
-    const [home, other] = nodes[0].id === first.leader ? nodes : [nodes[1], nodes[0]];
-    if (second.leader === home.id) run("range", "move", `r${second.id}`, "--from", `n${home.id}`, "--to", `n${other.id}`, "--wait");
+    const [primary, other] = nodes[0].id === first.leader ? nodes : [nodes[1], nodes[0]];
+    if (second.leader === primary.id) run("range", "move", `r${second.id}`, "--from", `n${primary.id}`, "--to", `n${other.id}`, "--wait");
     // Unlike a kill, a pause can be undone if it has caught no transaction.
-    await until("a transaction that waits for its home", async () => {
-        process.kill(home.pid, "SIGSTOP");
+    await until("a transaction that waits for its primary range", async () => {
+        process.kill(primary.pid, "SIGSTOP");
         await sleep(400);
         const metrics = await (await fetch(`http://${other.http}/metrics`)).text();
         if (/^isotherm_transaction_intents\S* [1-9]/m.test(metrics)) return true;
-        process.kill(home.pid, "SIGCONT");
+        process.kill(primary.pid, "SIGCONT");
         await sleep(400);
         return false;
     });
     const faultMs = Date.now();
-    await kill(home);
-    await diagnoses(/^A transaction has blocked key .?account\/\d+.* it waits for its home, key .?account\//, faultMs);
-    await sees("#events tr", new RegExp(`failure.*n${home.id}`));
+    await kill(primary);
+    await diagnoses(/^A transaction has blocked key .?account\/\d+.* it waits for its primary range, key .?account\//, faultMs);
+    await sees("#events tr", new RegExp(`failure.*n${primary.id}`));
 });
 
 test("HTML in keys, values and column names stays text, and every page fits", async (t) => {

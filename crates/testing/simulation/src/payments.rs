@@ -1,6 +1,6 @@
 //! Transactions that clients repeat under one request id, also after a recovery. None may be applied twice.
 //!
-//! Each adds 1 to three keys of its own, anywhere in the key space. The first is in its home, and the last expires.
+//! Each adds 1 to three keys of its own, anywhere in the key space. The first is in its primary range, and the last expires.
 
 use crate::operator::wait_for;
 use crate::timely_reads;
@@ -147,7 +147,7 @@ impl Payments {
         payment
     }
 
-    /// Allows that the payments so far lack their writes in `span`, and all of them if their home is there. Those that
+    /// Allows that the payments so far lack their writes in `span`, and all of them if their first key is there. Those that
     /// were acknowledged before the survivor fell behind, at `complete_until`, must stay whole.
     pub fn allow_loss(&self, span: &KeyRange, complete_until: Option<Timestamp>) {
         for payment in self.all() {

@@ -62,7 +62,7 @@ impl Rule {
     /// The shortage that every life has while this rule is broken, if the rule matters only then.
     pub fn shortage(&self) -> Option<Shortage> {
         match self.name {
-            HOME_QUORUM => Some(Shortage::HomeQuorum),
+            PRIMARY_QUORUM => Some(Shortage::PrimaryQuorum),
             FAILED_FIRST => Some(Shortage::ParticipantQuorum),
             ROOM_YIELD => Some(Shortage::IntentRoom),
             DISK_BUDGET => Some(Shortage::DiskExpiry),
@@ -88,7 +88,7 @@ const RECOVERY_FLOOR: &str = "recovery-floor";
 const RECOVERY_HISTORY: &str = "recovery-history";
 const FRESH_QUORUM: &str = "fresh-quorum";
 const INTERIM_LEADER: &str = "interim-leader";
-const HOME_QUORUM: &str = "home-quorum";
+const PRIMARY_QUORUM: &str = "primary-quorum";
 const FAILED_FIRST: &str = "failed-first";
 const ROOM_YIELD: &str = "room-yield";
 const DISK_BUDGET: &str = "disk-budget";
@@ -139,7 +139,7 @@ const RULES: &[Rule] = &[
     Rule { name: RECOVERY_HISTORY, switches: &[(Fault::ReadBeforeRecovery, 1)] },
     Rule { name: FRESH_QUORUM, switches: &[(Fault::TrustOldAnswers, 1)] },
     Rule { name: INTERIM_LEADER, switches: &[(Fault::NoInterimLeader, 1)] },
-    Rule { name: HOME_QUORUM, switches: &[(Fault::IntentsNeedHome, 1)] },
+    Rule { name: PRIMARY_QUORUM, switches: &[(Fault::IntentsNeedPrimary, 1)] },
     Rule { name: FAILED_FIRST, switches: &[(Fault::PrepareAllAtOnce, 1)] },
     Rule { name: ROOM_YIELD, switches: &[(Fault::WaitForRoom, 1), (Fault::AdmitAll, 1)] },
     Rule { name: DISK_BUDGET, switches: &[(Fault::NoDiskBudget, 1)] },

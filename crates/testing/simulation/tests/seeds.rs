@@ -101,7 +101,7 @@ fn shortages_block_no_healthy_key_and_end_no_process() {
 
 #[test]
 fn one_seed_without_a_quorum_always_gives_the_same_messages() {
-    let runs = [(); 2].map(|()| text(&seeds(&["--seed", "6", "--shortages", "home-quorum"])));
+    let runs = [(); 2].map(|()| text(&seeds(&["--seed", "6", "--shortages", "primary-quorum"])));
     assert!(runs[0].contains("\"messages\""), "{}", runs[0]);
     assert_eq!(runs[0], runs[1]);
 }

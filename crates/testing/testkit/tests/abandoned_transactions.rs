@@ -1,4 +1,4 @@
-//! Transactions whose coordinator or home has failed: `status`, `hot` and `recover`.
+//! Transactions whose coordinator or primary range has failed: `status`, `hot` and `recover`.
 
 use crate::common::operated::{Operated, PATIENCE, with_members};
 use crate::common::{client, metric};
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 /// In the first range.
-const HOME: &str = "0home";
+const PRIMARY: &str = "0home";
 /// In the second range. It has a command for a terminal.
 const OTHER: &str = "~other\u{1b}[2J";
 
@@ -29,7 +29,7 @@ async fn start(nodes: usize, replicas: usize) -> Operated {
 
 #[track_caller]
 fn write_both(operator: &Operated) {
-    for key in [HOME, OTHER] {
+    for key in [PRIMARY, OTHER] {
         operator.eventually_ok(&format!("put {key} 0"));
     }
 }
@@ -53,7 +53,7 @@ async fn kill_amid_transfers(operator: &mut Operated, running: &[Member], victim
         assert!(began.elapsed() < PATIENCE, "{intents} intents: {:?}", transfers.try_join_next());
         for _ in 0..4 {
             let (client, actions) =
-                (client.clone(), vec![Action::add(HOME, -1), Action::add(OTHER, 1)]);
+                (client.clone(), vec![Action::add(PRIMARY, -1), Action::add(OTHER, 1)]);
             transfers.spawn(async move { client.transact(actions).await });
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -77,13 +77,13 @@ async fn kill_amid_transfers(operator: &mut Operated, running: &[Member], victim
     transfers.shutdown().await;
 }
 
-/// A cluster in which the only replica of the home is down, and its node.
-async fn without_home() -> (Operated, Member) {
+/// A cluster in which the only replica of the primary range is down, and its node.
+async fn without_primary() -> (Operated, Member) {
     let mut operator = start(2, 1).await;
-    let [home, other] = leaders(&operator);
-    assert_ne!(home, other);
-    kill_amid_transfers(&mut operator, &[other], home).await;
-    (operator, home)
+    let [primary, other] = leaders(&operator);
+    assert_ne!(primary, other);
+    kill_amid_transfers(&mut operator, &[other], primary).await;
+    (operator, primary)
 }
 
 /// Every transfer was applied to both keys or to none, and neither is blocked.
@@ -101,11 +101,13 @@ fn assert_free(operator: &Operated) {
 }
 
 #[track_caller]
-fn assert_reports_lost_home(report: &Value) {
+fn assert_reports_lost_primary(report: &Value) {
     let listed = report["transactions_in_doubt"].as_array().unwrap();
     let hex = serde_json::json!([{"hex": "7e6f746865721b5b324a"}]);
     assert!(
-        listed.iter().any(|one| one["lost"] == "home" && one["home"] == HOME && one["keys"] == hex),
+        listed
+            .iter()
+            .any(|one| one["lost"] == "home" && one["home"] == PRIMARY && one["keys"] == hex),
         "{report}"
     );
 }
@@ -119,8 +121,8 @@ async fn keys_of_a_killed_coordinator_become_free_without_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn status_and_hot_name_the_blocked_key_and_its_home_until_that_returns() {
-    let (mut operator, home) = without_home().await;
+async fn status_and_hot_name_the_blocked_key_and_its_primary_until_that_returns() {
+    let (mut operator, primary) = without_primary().await;
     let reader = client(&operator.cluster);
     let reading = tokio::spawn(async move { while reader.get(OTHER).await.is_err() {} });
     let status = operator.status_when(|status| {
@@ -130,7 +132,7 @@ async fn status_and_hot_name_the_blocked_key_and_its_home_until_that_returns() {
     reading.abort();
     let waits = &status["transaction_waits"][0];
     assert!(
-        waits["key"] == OTHER && waits["home"] == HOME && waits["home_leader"].is_null(),
+        waits["key"] == OTHER && waits["home"] == PRIMARY && waits["home_leader"].is_null(),
         "{status}"
     );
     operator.until("hot --once", |output| {
@@ -144,7 +146,7 @@ async fn status_and_hot_name_the_blocked_key_and_its_home_until_that_returns() {
     });
     for (line, text) in [("status", "blocked key \"~other"), ("hot --once", "b\"~other")] {
         let shown = operator.until(&format!("{line} -o table"), |output| {
-            [text, HOME, "(no leader)"].iter().all(|part| output.out.contains(*part))
+            [text, PRIMARY, "(no leader)"].iter().all(|part| output.out.contains(*part))
         });
         assert!(!shown.out.contains('\u{1b}'), "{shown:?}");
     }
@@ -153,25 +155,25 @@ async fn status_and_hot_name_the_blocked_key_and_its_home_until_that_returns() {
     let first = &diagnosis["findings"][0];
     assert!(first["cause"] == "blocked_transaction" && first["key"] == OTHER, "{diagnosis}");
 
-    operator.launch(&[home]);
+    operator.launch(&[primary]);
     assert_balanced_and_free(&operator);
     operator.eventually_ok("status");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn recovery_reports_the_transactions_of_a_lost_home_and_frees_their_keys() {
-    let (operator, _) = without_home().await;
+async fn recovery_reports_the_transactions_of_a_lost_primary_and_frees_their_keys() {
+    let (operator, _) = without_primary().await;
     let path = operator.path("plan.json");
     let shown = operator.ok(&format!("recover plan {} --timeout 30s -o table", path.display()));
-    assert!(shown.out.contains("may have committed") && shown.out.contains(HOME), "{shown:?}");
+    assert!(shown.out.contains("may have committed") && shown.out.contains(PRIMARY), "{shown:?}");
     let mut file: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
-    assert_reports_lost_home(&file);
+    assert_reports_lost_primary(&file);
 
     // As if they had all begun after the plan.
     file["transactions_in_doubt"] = Value::Array(Vec::new());
     std::fs::write(&path, file.to_string()).unwrap();
     let line = format!("recover apply {} --timeout 30s --yes --allow-empty", path.display());
-    assert_reports_lost_home(&operator.ok(&line).json());
+    assert_reports_lost_primary(&operator.ok(&line).json());
     assert_free(&operator);
 }
 
@@ -190,7 +192,7 @@ async fn survivor_with_all_entries_keeps_transactions_whole_and_deadlines_in_for
 
     for verb in ["plan", "apply --yes"] {
         let line = format!("recover {verb} {} --timeout 30s", operator.path("plan.json").display());
-        assert_reports_lost_home(&operator.ok(&line).json());
+        assert_reports_lost_primary(&operator.ok(&line).json());
     }
     operator.until("get 1brief", |output| output.code == 4);
     assert_balanced_and_free(&operator);

@@ -11,14 +11,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// In the first of two ranges.
-const HOME: &str = "0home";
+const PRIMARY: &str = "0home";
 /// In the second one.
 const OTHER: &str = "~other";
 
 /// The nodes with a replica of each range, the leader first.
 async fn placement(operator: &Operated) -> [Vec<Member>; 2] {
     operator.ok("config set scheduler.enabled false");
-    for key in [HOME, OTHER] {
+    for key in [PRIMARY, OTHER] {
         operator.eventually_ok(&format!("put {key} 0"));
     }
     operator
@@ -32,17 +32,17 @@ async fn placement(operator: &Operated) -> [Vec<Member>; 2] {
     })
 }
 
-/// Takes the quorum of the first range, but not its leader, and then tries a transfer with that home.
+/// Takes the quorum of the first range, but not its leader, and then tries a transfer with that primary range.
 async fn transfer_without_quorum(options: ClusterOptions) -> Operated {
     let mut operator = Operated::start_empty(ClusterOptions { nodes: 4, ..options }).await;
-    let [mut home, other] = placement(&operator).await;
+    let [mut primary, other] = placement(&operator).await;
     // The second range loses only one of the two nodes that it shares with the first.
-    home.sort_by_key(|node| !other.contains(node));
-    assert!(!other.contains(&home[2]), "{home:?}, {other:?}");
-    let (id, leader) = (operator.ok("range list").json()[0]["id"].clone(), operator.id(home[0]));
+    primary.sort_by_key(|node| !other.contains(node));
+    assert!(!other.contains(&primary[2]), "{primary:?}, {other:?}");
+    let (id, leader) = (operator.ok("range list").json()[0]["id"].clone(), operator.id(primary[0]));
     operator.eventually_ok(&format!("range transfer-leader {id} --to {leader}"));
     operator.until("range list", |output| output.code == 0 && output.json()[0]["leader"] == leader);
-    operator.kill(&home[1..]);
+    operator.kill(&primary[1..]);
     operator.status_when(|status| {
         status["problems"].to_string().contains("1 of 2 ranges are unavailable")
     });
@@ -51,7 +51,7 @@ async fn transfer_without_quorum(options: ClusterOptions) -> Operated {
     let (meta, timeout) = (operator.cluster.meta_addresses(), Duration::from_secs(3));
     let client =
         Client::connect(ClientOptions { meta, timeout, ..ClientOptions::default() }).unwrap();
-    client.transact(vec![Action::add(HOME, -1), Action::add(OTHER, 1)]).await.unwrap_err();
+    client.transact(vec![Action::add(PRIMARY, -1), Action::add(OTHER, 1)]).await.unwrap_err();
     operator
 }
 
@@ -63,8 +63,8 @@ async fn leader_without_a_quorum_blocks_no_key_of_a_healthy_range() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn total_and_status_say_why_a_key_is_blocked_whose_home_has_no_quorum() {
-    let env = BTreeMap::from([(Fault::IntentsNeedHome.variable().to_owned(), "1".to_owned())]);
+async fn total_and_status_say_why_a_key_is_blocked_whose_primary_has_no_quorum() {
+    let env = BTreeMap::from([(Fault::IntentsNeedPrimary.variable().to_owned(), "1".to_owned())]);
     let binary = Some(faults_binary().unwrap());
     let operator = transfer_without_quorum(ClusterOptions { env, binary, ..with_members(1) }).await;
     let total = operator.run("aggregate --prefix ~ --fn sum --timeout 5s").err;
@@ -79,24 +79,24 @@ async fn total_and_status_say_why_a_key_is_blocked_whose_home_has_no_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn payment_that_is_retried_after_the_recovery_of_its_home_is_not_made_again() {
+async fn payment_that_is_retried_after_the_recovery_of_its_primary_is_not_made_again() {
     let options = ClusterOptions { nodes: 2, replicas: 1, ..with_members(1) };
     let mut operator = Operated::start_empty(options).await;
-    let [home, other] = placement(&operator).await;
-    assert_ne!(home, other);
+    let [primary, other] = placement(&operator).await;
+    assert_ne!(primary, other);
     let client = client(&operator.cluster);
     let request = RequestId { id: [7; 16], since: Some(client.timestamp().await.unwrap()) };
-    let payment = || vec![Action::add(HOME, -100), Action::add(OTHER, 100)];
+    let payment = || vec![Action::add(PRIMARY, -100), Action::add(OTHER, 100)];
     let pay = || client.transact_with(payment(), TransactOptions::default().with_request(request));
     pay().await.unwrap();
 
-    operator.kill(&home);
+    operator.kill(&primary);
     for verb in ["plan", "apply --yes --allow-empty"] {
         operator
             .ok(&format!("recover {verb} {} --timeout 30s", operator.path("plan.json").display()));
     }
     // A new write of a client that was connected before is not taken for a retry.
-    client.put(HOME, "0").await.unwrap();
+    client.put(PRIMARY, "0").await.unwrap();
     assert_eq!(pay().await.unwrap_err().kind, ErrorKind::Expired);
     assert_eq!(operator.ok(&format!("get {OTHER} -o json")).json()["value"], "100");
 }

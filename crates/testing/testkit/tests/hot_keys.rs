@@ -108,7 +108,7 @@ async fn next_request_sees_a_renewal_a_transaction_and_the_expiry() {
     assert_sent(&last, "v");
     assert!(last.expires_at > first.expires_at, "{first:?}, {last:?}");
 
-    // Unless the key is in the home of the transaction, it can still have its intent after the commit.
+    // Unless the key is in the primary range of the transaction, it can still have its intent after the commit.
     for round in 0..10 {
         let value = round.to_string();
         let mut actions = vec![Action::put(KEY, value.clone()), Action::put("other", "v")];

@@ -192,9 +192,10 @@ fn arrival<'a>(stream: &'a Served, request: &'a RangeRequest) -> Option<Arrival<
     let mut cost = 1 + (reads.len() + writes.len()) / KEYS_PER_COST + bytes / BYTES_PER_COST;
     if matches!(body, Body::Transact(_)) {
         cost *= TRANSACTION_COST;
-        // No route of the home is cached unless this node has coordinated in it.
-        let home = stream.store.descriptor_of(RangeId(request.range_id));
-        let is_elsewhere = |key: &&Key| home.as_ref().is_none_or(|home| !home.span.contains(key));
+        // No route of the primary range is cached unless this node has coordinated in it.
+        let primary = stream.store.descriptor_of(RangeId(request.range_id));
+        let is_elsewhere =
+            |key: &&Key| primary.as_ref().is_none_or(|primary| !primary.span.contains(key));
         for key in some_keys(writes).skip(1).filter(is_elsewhere) {
             // All ranges that fail or have no route count as one, because each may have only a few requests.
             let is_failing = stream.transactions.is_failing(key);

@@ -156,30 +156,30 @@ fn waiting_write(
     joined(id, AbortOnDropHandle::new(isotherm_task::spawn(done))).boxed()
 }
 
-/// The operation of a transaction whose first key is in `home`. A small one within that range is added to `writes` instead.
+/// The operation of a transaction whose first key is in `primary`. A small one within that range is added to `writes` instead.
 pub(super) fn transact(
     context: &Context,
     id: u64,
-    home: (RangeId, u64),
+    primary: (RangeId, u64),
     transaction: Transaction,
     timeout: Duration,
     writes: &mut WriteGroups,
 ) -> Option<Operation> {
     let may_be_large = transaction.ops.iter().any(Op::may_return_value);
     let Served { store, transactions, .. } = &*context.stream;
-    let operation = if transactions.needs_no_coordinator(store, home, &transaction) {
+    let operation = if transactions.needs_no_coordinator(store, primary, &transaction) {
         let write = WriteRequest::step(transaction.lone_commit());
         let member = Member { id, transaction: Some(transaction) };
         if WriteGroups::accepts(&write) {
-            writes.add(member, home, write, timeout);
+            writes.add(member, primary, write, timeout);
             return None;
         }
-        write_group(context.clone(), WriteGroup::alone(member, home, write, timeout))
+        write_group(context.clone(), WriteGroup::alone(member, primary, write, timeout))
     } else {
         let context = context.clone();
         let coordinated = async move {
             let Served { store, transactions, .. } = &*context.stream;
-            let body = transactions.transact(store, home, transaction, timeout).await;
+            let body = transactions.transact(store, primary, transaction, timeout).await;
             context.account(id, Ok(body), RangeError::Indeterminate)
         };
         coordinated.boxed()

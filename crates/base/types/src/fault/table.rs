@@ -147,17 +147,17 @@ faults! {
 
     // Transactions and expiry
 
-    /// A coordinator that has sent Commit removes the intents without asking the home.
-    AbortWithoutHome = ABORT_WITHOUT_HOME;
+    /// A coordinator that has sent Commit removes the intents without asking the primary range.
+    AbortWithoutPrimary = ABORT_WITHOUT_PRIMARY;
     /// Commit succeeds after the time limit of its attempt.
     NoTimeLimit = NO_TIME_LIMIT;
     /// Resolve commits an intent that was prepared after the commit timestamp.
     ResolveLatePrepare = RESOLVE_LATE_PREPARE;
     /// A committed record is deleted before all Resolves are confirmed.
     ForgetUnconfirmed = FORGET_UNCONFIRMED;
-    /// A failed guard is reported without settling the request at the home.
+    /// A failed guard is reported without settling the request at the primary range.
     UnsettledFailure = UNSETTLED_FAILURE;
-    /// A transaction whose record is missing counts as not committed, whatever the home remembers or has forgotten.
+    /// A transaction whose record is missing counts as not committed, whatever the primary range remembers or has forgotten.
     MissingRecordAborts = MISSING_RECORD_ABORTS;
     /// Increments join a queue without regard to the bounds of the adds in it.
     IncrIgnoresBounds = INCR_IGNORES_BOUNDS;
@@ -213,8 +213,8 @@ faults! {
     ChunksSurviveInstalls = CHUNKS_SURVIVE_INSTALLS;
     /// Reads do not wait for intents.
     ReadIgnoresIntents = READ_IGNORES_INTENTS;
-    /// A leader without a quorum coordinates, and only the home can free the keys of a refused Commit.
-    IntentsNeedHome = INTENTS_NEED_HOME;
+    /// A leader without a quorum coordinates, and only the primary range can free the keys of a refused Commit.
+    IntentsNeedPrimary = INTENTS_NEED_PRIMARY;
     /// All ranges are prepared at once and until the time is up, also those that have just failed.
     PrepareAllAtOnce = PREPARE_ALL_AT_ONCE;
     /// Intents count their worst case, and a step waits for room while it holds room in other ranges.

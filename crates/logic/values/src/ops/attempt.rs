@@ -18,8 +18,8 @@ pub struct Attempt {
     pub id: AttemptId,
     /// Decides which of two conflicting transactions may wait.
     pub age: Age,
-    /// The range with this key decides the attempt.
-    pub home: Key,
+    /// The first key of the transaction. Its range, the *primary range*, decides the attempt.
+    pub primary: Key,
     /// An attempt over several ranges commits only below this timestamp.
     pub time_limit: Timestamp,
 }
@@ -61,7 +61,7 @@ pub enum GuardReason {
     AboveMax,
 }
 
-/// What the home has decided.
+/// What the primary range has decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// The request took effect.
@@ -79,7 +79,7 @@ pub enum Outcome {
     Mismatch,
 }
 
-/// What the home remembers of a request.
+/// What the primary range remembers of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settlement {
     /// Committed or failed.

@@ -109,7 +109,7 @@ pub enum StepReply {
         /// The guards hold only below this timestamp, at which a row expires.
         before: Option<Timestamp>,
     },
-    /// Prepare has stored nothing. The failure counts only when the home has settled it.
+    /// Prepare has stored nothing. The failure counts only when the primary range has settled it.
     GuardFailed(GuardFailure),
     /// The reply to Commit and Abort.
     Decided {

@@ -42,7 +42,7 @@ pub enum TxnStep {
         /// All its operations on these keys, in order.
         ops: Vec<TxnOp>,
     },
-    /// Decides the attempt at its home, after every Prepare has succeeded.
+    /// Decides the attempt at its primary range, after every Prepare has succeeded.
     Commit {
         /// The attempt.
         attempt: Attempt,
@@ -59,7 +59,7 @@ pub enum TxnStep {
         /// Whether the results of `ops` are returned and remembered.
         wants_results: bool,
     },
-    /// Aborts the attempt at its home, unless it is decided.
+    /// Aborts the attempt at its primary range, unless it is decided.
     Abort {
         /// The attempt.
         attempt: Attempt,
@@ -83,7 +83,7 @@ pub enum TxnStep {
     },
     /// Deletes records. Those that a late Commit could still need are kept.
     Forget {
-        /// Home and attempt of each. All Resolves of a committed one must be confirmed.
+        /// First key and attempt of each. All Resolves of a committed one must be confirmed.
         records: Vec<(Key, AttemptId)>,
     },
     /// Deletes expired rows at their deadlines.
@@ -123,7 +123,7 @@ impl TxnStep {
         match self {
             Self::Prepare { ops, .. } => ops[at].op.key(),
             Self::Commit { ops, .. } if at > 0 => ops[at - 1].op.key(),
-            Self::Commit { attempt, .. } | Self::Abort { attempt, .. } => &attempt.home,
+            Self::Commit { attempt, .. } | Self::Abort { attempt, .. } => &attempt.primary,
             Self::Resolve { keys, .. } | Self::Sweep { keys } | Self::Remove { keys, .. } => {
                 &keys[at]
             }
@@ -157,7 +157,7 @@ impl TxnStep {
     /// The keys that it names in other ranges.
     fn foreign_keys(&self) -> &[Key] {
         match self {
-            Self::Prepare { attempt, .. } => std::slice::from_ref(&attempt.home),
+            Self::Prepare { attempt, .. } => std::slice::from_ref(&attempt.primary),
             Self::Commit { others, .. } => others,
             _ => &[],
         }

@@ -37,7 +37,7 @@ pub struct DoubtfulTransaction {
     /// Why it is in doubt.
     pub lost: LostPart,
     /// Its first key.
-    pub home: Key,
+    pub primary: Key,
     /// The known keys that may lack its writes, ascending.
     pub keys: Vec<Key>,
     /// If it has committed, then later. Whole milliseconds.
@@ -55,9 +55,10 @@ impl DoubtfulTransaction {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LostPart {
-    /// The one that decides. The transaction is aborted unless the log of the survivor commits it.
-    Home,
-    /// Another one. It lacks the intents, or a decision that the home no longer has.
+    /// The range that decides. The transaction is aborted unless the log of the survivor commits it.
+    #[serde(rename = "home")]
+    Primary,
+    /// Another range. It lacks the intents, or a decision that the primary range no longer has.
     Participant,
 }
 
@@ -131,7 +132,8 @@ struct File {
 struct Doubtful {
     id: String,
     lost: LostPart,
-    home: Bound,
+    #[serde(rename = "home")]
+    primary: Bound,
     keys: Vec<Bound>,
     may_have_committed_after: Option<String>,
 }
@@ -141,7 +143,7 @@ impl Doubtful {
         Self {
             id: format!("{:032x}", transaction.id),
             lost: transaction.lost,
-            home: Bound::of(&transaction.home),
+            primary: Bound::of(&transaction.primary),
             keys: transaction.keys.iter().map(|key| Bound::of(key)).collect(),
             may_have_committed_after: transaction.time(),
         }
@@ -151,7 +153,7 @@ impl Doubtful {
         Ok(DoubtfulTransaction {
             id: u128::from_str_radix(&self.id, 16).map_err(unreadable)?,
             lost: self.lost,
-            home: self.home.key()?,
+            primary: self.primary.key()?,
             keys: self.keys.into_iter().map(Bound::key).collect::<Result<_, _>>()?,
             after: timestamp(self.may_have_committed_after)?,
         })

@@ -1,6 +1,6 @@
 //! Finds the transactions that a recovery may leave incomplete. No I/O, no clock.
 //!
-//! After a recovery the leaders resolve every intent as usual: by the committed record at its home, or else as aborted. A
+//! After a recovery the leaders resolve every intent as usual: by the committed record at its primary range, or else as aborted. A
 //! transaction that has left neither an intent nor a record on the copies that continue cannot be found.
 
 use super::plan::{DoubtfulTransaction, LostPart, Piece};
@@ -17,7 +17,7 @@ const KEY_BYTES: usize = 64;
 /// What the copies that continue know of an attempt. The message `AttemptCopy` describes the fields.
 #[derive(Default)]
 struct Known {
-    home: Key,
+    primary: Key,
     first_ts: u64,
     undecided: BTreeSet<Key>,
     resolved: BTreeSet<Key>,
@@ -70,7 +70,7 @@ impl<'a> Attempts<'a> {
         }
         self.bytes += ATTEMPT_BYTES + keys().map(|key| KEY_BYTES + key.len()).sum::<usize>();
         let id = (u128::from(place.high) << 64) | u128::from(place.low);
-        let new = || Known { home: copied(&copy.home), first_ts: u64::MAX, ..Known::default() };
+        let new = || Known { primary: copied(&copy.home), first_ts: u64::MAX, ..Known::default() };
         let known = self.known.entry(id).or_insert_with(new);
         known.first_ts = known.first_ts.min(copy.first_ts);
         known.undecided.extend(copy.undecided.iter().filter(|key| continues(key)).map(copied));
@@ -93,11 +93,11 @@ impl<'a> Attempts<'a> {
     fn judge(&self, id: u128, known: &Known) -> Option<DoubtfulTransaction> {
         let mut keys = BTreeSet::new();
         let mut lost = LostPart::Participant;
-        // Also with an intact home: it deletes its record once a quorum has the decision, which a survivor can lack.
+        // Also with an intact primary range: it deletes its record once a quorum has the decision, which a survivor can lack.
         if !known.has_record && !known.undecided.is_empty() {
             keys.clone_from(&known.undecided);
-            if piece_of(self.pieces, &known.home).is_some() {
-                lost = LostPart::Home;
+            if piece_of(self.pieces, &known.primary).is_some() {
+                lost = LostPart::Primary;
             }
         }
         for key in &known.others {
@@ -114,7 +114,7 @@ impl<'a> Attempts<'a> {
         (!keys.is_empty()).then(|| DoubtfulTransaction {
             id,
             lost,
-            home: known.home.clone(),
+            primary: known.primary.clone(),
             keys: keys.into_iter().collect(),
             after: Timestamp::from_physical_ms(before_ms),
         })

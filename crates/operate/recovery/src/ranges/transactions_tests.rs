@@ -16,15 +16,20 @@ fn pieces() -> Vec<Piece> {
     ]
 }
 
-fn intent(home: &'static str, key: &'static str) -> AttemptCopy {
+fn intent(primary: &'static str, key: &'static str) -> AttemptCopy {
     let first_ts = Timestamp::from_physical_ms(50).get() + 1;
-    AttemptCopy { home: home.into(), first_ts, undecided: vec![key.into()], ..Default::default() }
+    AttemptCopy {
+        home: primary.into(),
+        first_ts,
+        undecided: vec![key.into()],
+        ..Default::default()
+    }
 }
 
-fn record(home: &'static str, other: &'static str, ms: u64) -> AttemptCopy {
+fn record(primary: &'static str, other: &'static str, ms: u64) -> AttemptCopy {
     let (ts, others) = (Timestamp::from_physical_ms(ms).get(), vec![other.into()]);
     AttemptCopy {
-        home: home.into(),
+        home: primary.into(),
         first_ts: ts,
         commit_ts: ts,
         others,
@@ -51,8 +56,8 @@ fn expect(copies: &[(u64, AttemptCopy)], expected: Option<(LostPart, &'static st
 }
 
 #[test]
-fn intent_with_a_lost_home_is_reported_unless_the_survivor_has_its_record() {
-    let lost = Some((LostPart::Home, "x"));
+fn intent_with_a_lost_primary_is_reported_unless_the_survivor_has_its_record() {
+    let lost = Some((LostPart::Primary, "x"));
     expect(&[(2, intent("e", "x"))], lost);
     expect(&[(2, intent("c", "x"))], lost);
     expect(&[(2, intent("c", "x")), (3, record("c", "x", 60))], lost);

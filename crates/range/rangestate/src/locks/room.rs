@@ -45,7 +45,7 @@ impl Room {
     /// Puts `intent` into `queue`.
     pub(super) fn insert(&mut self, queue: &mut Queue, intent: Box<Intent>) {
         if let Some(attempt) = intent.undecided() {
-            let usage = Usage::expected(&intent.ops, intent.met_bytes, &attempt.home);
+            let usage = Usage::expected(&intent.ops, intent.met_bytes, &attempt.primary);
             self.undecided += usage;
             *self.by_age.entry(attempt.age).or_default() += usage;
         }
@@ -56,7 +56,7 @@ impl Room {
     pub(super) fn remove(&mut self, queue: &mut Queue, place: Place) -> Option<Box<Intent>> {
         let intent = self.change(queue, |queue| queue.remove(place))?;
         if let Some(attempt) = intent.undecided() {
-            let usage = Usage::expected(&intent.ops, intent.met_bytes, &attempt.home);
+            let usage = Usage::expected(&intent.ops, intent.met_bytes, &attempt.primary);
             self.undecided -= usage;
             let own = self.by_age.entry(attempt.age).or_default();
             *own -= usage;

@@ -49,7 +49,7 @@ pub struct LockSummary {
     pub records: u64,
     /// Most intents of one key.
     pub longest_queue: u64,
-    /// The undecided intent that was prepared first: its timestamp, key and home.
+    /// The undecided intent that was prepared first: its timestamp, its key, and the first key of its transaction.
     pub oldest: Option<(Timestamp, Key, Key)>,
 }
 
@@ -185,13 +185,13 @@ impl Locks {
         let lengths = || table.queues.values().map(|queue| queue.count() as u64);
         let heads = table.queues.iter().filter_map(|(key, queue)| {
             let head = queue.head()?;
-            Some((head.admitted.ts, key, &head.undecided()?.home))
+            Some((head.admitted.ts, key, &head.undecided()?.primary))
         });
         LockSummary {
             intents: lengths().sum(),
             records: table.records.len() as u64,
             longest_queue: lengths().max().unwrap_or(0),
-            oldest: heads.min().map(|(ts, key, home)| (ts, key.clone(), home.clone())),
+            oldest: heads.min().map(|(ts, key, primary)| (ts, key.clone(), primary.clone())),
         }
     }
 }

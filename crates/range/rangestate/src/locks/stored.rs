@@ -61,17 +61,17 @@ impl Intent {
         self.ops.iter().all(|op| matches!(op.op, Op::Check(_)))
     }
 
-    fn home(&self) -> &[u8] {
-        self.attempt.as_ref().map_or(&[], |attempt| &attempt.home[..])
+    fn primary(&self) -> &[u8] {
+        self.attempt.as_ref().map_or(&[], |attempt| &attempt.primary[..])
     }
 
     pub(crate) fn worst_case(&self) -> Usage {
-        Usage::worst_case(&self.ops, self.met_bytes, self.home())
+        Usage::worst_case(&self.ops, self.met_bytes, self.primary())
     }
 
     pub(super) fn memory_bytes(&self) -> u64 {
         let ops: usize = self.ops.iter().map(|op| OP_MEMORY_BYTES + op.op.size_bytes()).sum();
-        (INTENT_MEMORY_BYTES + self.home().len() + ops) as u64
+        (INTENT_MEMORY_BYTES + self.primary().len() + ops) as u64
     }
 
     fn suffix(&self) -> [u8; 17] {
@@ -92,13 +92,13 @@ impl Intent {
     }
 }
 
-/// The decision about an attempt, at its home.
+/// The decision about an attempt, at its primary range.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TxnRecord {
     /// The attempt.
     pub attempt: AttemptId,
     /// The key that it is stored under.
-    pub home: Key,
+    pub primary: Key,
     /// Timestamp of the decision.
     pub decided_at: Timestamp,
     /// Entries below this timestamp do not delete it.
@@ -111,7 +111,7 @@ pub struct TxnRecord {
 
 impl TxnRecord {
     pub(super) fn size_bytes(&self) -> u64 {
-        let keys = self.others.iter().chain([&self.home]);
+        let keys = self.others.iter().chain([&self.primary]);
         OVERHEAD_BYTES + keys.map(|key| key.len() as u64 + OVERHEAD_BYTES).sum::<u64>()
     }
 
@@ -121,11 +121,11 @@ impl TxnRecord {
 
     /// The attempt has no record yet.
     pub(crate) fn store(&self, batch: &mut DataBatch) {
-        batch.create_lock(&self.home, &self.suffix(), codec::encode(self));
+        batch.create_lock(&self.primary, &self.suffix(), codec::encode(self));
     }
 
     pub(crate) fn delete(&self, batch: &mut DataBatch) {
-        batch.delete_lock(&self.home, &self.suffix());
+        batch.delete_lock(&self.primary, &self.suffix());
     }
 }
 

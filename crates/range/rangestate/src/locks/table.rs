@@ -71,11 +71,11 @@ impl Table {
         self.records.get(&attempt)
     }
 
-    /// The keys of all queues, and the homes of all records.
+    /// The keys of all queues, and the first keys of all records.
     pub fn locked_keys(&self) -> Vec<Key> {
         self.queues
             .keys()
-            .chain(self.records.values().map(|record| &record.home))
+            .chain(self.records.values().map(|record| &record.primary))
             .cloned()
             .collect()
     }
@@ -147,7 +147,7 @@ impl Table {
         for (key, queue) in other.queues_in(span) {
             queue.intents().for_each(|intent| self.insert(key.clone(), Box::new(intent.clone())));
         }
-        let records = other.records.values().filter(|record| span.contains(&record.home));
+        let records = other.records.values().filter(|record| span.contains(&record.primary));
         records.for_each(|record| self.insert_record(record.clone()));
     }
 

@@ -19,24 +19,24 @@ pub(crate) struct Usage {
 
 impl Usage {
     /// Of an intent with `ops` that met a value of `met_bytes`, if each rewrites a row of the largest size.
-    pub fn worst_case(ops: &[TxnOp], met_bytes: u64, home: &[u8]) -> Self {
+    pub fn worst_case(ops: &[TxnOp], met_bytes: u64, primary: &[u8]) -> Self {
         let rewritten = ops.iter().map(|op| op.op.rewritten_bytes_max()).sum();
-        Self::of(ops, met_bytes, home, rewritten)
+        Self::of(ops, met_bytes, primary, rewritten)
     }
 
     /// The same if no other request changes the row before them.
-    pub fn expected(ops: &[TxnOp], met_bytes: u64, home: &[u8]) -> Self {
+    pub fn expected(ops: &[TxnOp], met_bytes: u64, primary: &[u8]) -> Self {
         let (mut row_bytes, mut rewritten) = (met_bytes as usize, 0);
         for TxnOp { op, .. } in ops {
             row_bytes += growth_bytes(op);
             rewritten += row_bytes.min(op.rewritten_bytes_max());
         }
-        Self::of(ops, met_bytes, home, rewritten)
+        Self::of(ops, met_bytes, primary, rewritten)
     }
 
-    fn of(ops: &[TxnOp], met_bytes: u64, home: &[u8], rewritten: usize) -> Self {
+    fn of(ops: &[TxnOp], met_bytes: u64, primary: &[u8], rewritten: usize) -> Self {
         let own: usize = ops.iter().map(|op| op.op.size_bytes()).sum();
-        let bytes = (home.len() + own + rewritten / REWRITTEN_DIVISOR) as u64 + met_bytes;
+        let bytes = (primary.len() + own + rewritten / REWRITTEN_DIVISOR) as u64 + met_bytes;
         let floats = ops.iter().filter(|op| adds_float(&op.op)).count() as u64;
         Self { ops: ops.len() as u64, bytes, floats }
     }

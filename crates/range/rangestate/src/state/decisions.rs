@@ -1,4 +1,4 @@
-//! How the home decides an attempt, and settles its request.
+//! How the primary range decides an attempt, and settles its request.
 //!
 //! Invariants: at most one attempt of a request commits while its outcome is remembered, and an attempt over several
 //! ranges that was once reported as not committed never commits.
@@ -129,8 +129,9 @@ impl Entry<'_> {
         commit: Option<Position>,
         others: Vec<Key>,
     ) {
-        let (attempt, home) = (attempt.id, attempt.home.clone());
-        let record = TxnRecord { attempt, home, decided_at: self.ts, keep_until, commit, others };
+        let (attempt, primary) = (attempt.id, attempt.primary.clone());
+        let record =
+            TxnRecord { attempt, primary, decided_at: self.ts, keep_until, commit, others };
         record.store(self.batch);
         self.table.insert_record(record);
     }

@@ -72,7 +72,7 @@ impl Entry<'_> {
             match admit(queue, row.map(met), ops, at.ts, ignores_bounds) {
                 Verdict::Admitted(before) => {
                     all.before = all.before.into_iter().chain(before).min();
-                    let worst_case = || Usage::worst_case(ops, met_bytes, &attempt.home);
+                    let worst_case = || Usage::worst_case(ops, met_bytes, &attempt.primary);
                     if queue.is_some_and(|queue| !claim.join(queue, worst_case())) {
                         blocked.push(key);
                     }

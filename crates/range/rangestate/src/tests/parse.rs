@@ -141,7 +141,7 @@ fn step(words: &[&str]) -> Option<TxnStep> {
     let attempt = Attempt {
         id: AttemptId(3, n),
         age: Age(Timestamp::ZERO, n),
-        home: option::<String>(&mut words, "home").map_or_else(|| bytes("a"), Bytes::from),
+        primary: option::<String>(&mut words, "primary").map_or_else(|| bytes("a"), Bytes::from),
         time_limit: time(&mut words, "limit").unwrap_or(Timestamp::from_physical_ms(10_000)),
     };
     let id: Option<u64> = option(&mut words, "id");
@@ -173,7 +173,7 @@ fn step(words: &[&str]) -> Option<TxnStep> {
             let results = second.iter().copied().map(number::<u32>).collect();
             TxnStep::Resolve { attempt: attempt.id, commit, keys: keys(first), results }
         }
-        _ => TxnStep::Forget { records: vec![(attempt.home, attempt.id)] },
+        _ => TxnStep::Forget { records: vec![(attempt.primary, attempt.id)] },
     })
 }
 

@@ -17,26 +17,28 @@ pub struct StoredLock {
     /// Timestamp of the decision; of an undecided intent, that of its admission.
     pub ts: Option<Timestamp>,
     /// The key whose range decides; `None` for a queued write outside of a transaction.
-    pub home: Option<Key>,
+    pub primary: Option<Key>,
 }
 
 impl StoredLock {
     pub(super) fn of((key, suffix, value): LockRow) -> Self {
-        let (kind, AttemptId(high, low), ts, home) = match LockEntry::decode(&suffix, &value) {
+        let (kind, AttemptId(high, low), ts, primary) = match LockEntry::decode(&suffix, &value) {
             Ok(LockEntry::Intent(intent)) => {
                 let kind =
                     if intent.commit.is_some() { "decided intent" } else { "undecided intent" };
-                let home = intent.attempt.as_ref().map(|attempt| attempt.home.clone());
-                (kind, intent.owner, intent.position().ts, home)
+                let primary = intent.attempt.as_ref().map(|attempt| attempt.primary.clone());
+                (kind, intent.owner, intent.position().ts, primary)
             }
             Ok(LockEntry::Record(record)) => {
                 let kind =
                     if record.commit.is_some() { "committed record" } else { "aborted record" };
-                (kind, record.attempt, record.decided_at, Some(record.home))
+                (kind, record.attempt, record.decided_at, Some(record.primary))
             }
-            Err(_) => return Self { key, kind: "unreadable", attempt: None, ts: None, home: None },
+            Err(_) => {
+                return Self { key, kind: "unreadable", attempt: None, ts: None, primary: None };
+            }
         };
-        Self { key, kind, attempt: Some(format!("{high:016x}{low:016x}")), ts: Some(ts), home }
+        Self { key, kind, attempt: Some(format!("{high:016x}{low:016x}")), ts: Some(ts), primary }
     }
 }
 
@@ -49,7 +51,7 @@ mod tests {
     fn record_is_summarised_or_reported_as_unreadable() {
         let record = TxnRecord {
             attempt: AttemptId(1, 255),
-            home: Key::from("k"),
+            primary: Key::from("k"),
             decided_at: Timestamp(7),
             keep_until: Timestamp(9),
             commit: None,

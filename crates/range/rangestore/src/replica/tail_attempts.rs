@@ -26,12 +26,17 @@ fn add_keys(to: &mut Vec<Key>, keys: impl IntoIterator<Item = Key>) {
 }
 
 impl Attempts {
-    fn note(&mut self, id: AttemptId, home: &[u8], ts: Timestamp) -> Option<&mut pb::AttemptCopy> {
+    fn note(
+        &mut self,
+        id: AttemptId,
+        primary: &[u8],
+        ts: Timestamp,
+    ) -> Option<&mut pb::AttemptCopy> {
         if Some(id) <= self.after {
             return None;
         }
         self.found.entry(id).or_insert_with(|| pb::AttemptCopy {
-            home: Key::copy_from_slice(home),
+            home: Key::copy_from_slice(primary),
             first_ts: ts.get(),
             ..Default::default()
         });
@@ -45,11 +50,11 @@ impl Attempts {
     fn add(&mut self, step: &TxnStep, ts: Timestamp, is_certain: bool) {
         match step {
             TxnStep::Prepare { attempt, ops } => {
-                let Some(copy) = self.note(attempt.id, &attempt.home, ts) else { return };
+                let Some(copy) = self.note(attempt.id, &attempt.primary, ts) else { return };
                 add_keys(&mut copy.undecided, ops.iter().map(|op| op.op.key().clone()));
             }
             TxnStep::Commit { attempt, others, .. } if !others.is_empty() => {
-                let Some(copy) = self.note(attempt.id, &attempt.home, ts) else { return };
+                let Some(copy) = self.note(attempt.id, &attempt.primary, ts) else { return };
                 add_keys(&mut copy.others, others.iter().cloned());
                 copy.commit_ts = ts.get();
             }
@@ -82,7 +87,7 @@ impl Replica {
         let (descriptor, applied) = self.applied_now();
         let mut attempts = Attempts { after, limit, found: BTreeMap::new() };
         for record in self.locks().records(|record| record.commit.is_some(), usize::MAX) {
-            if let Some(copy) = attempts.note(record.attempt, &record.home, record.decided_at) {
+            if let Some(copy) = attempts.note(record.attempt, &record.primary, record.decided_at) {
                 copy.others = record.others;
                 copy.commit_ts = record.decided_at.get();
                 copy.has_record = true;
@@ -90,7 +95,7 @@ impl Replica {
         }
         for found in self.locks().undecided(Timestamp::MAX, usize::MAX) {
             if let Some(copy) =
-                attempts.note(found.attempt.id, &found.attempt.home, found.prepared_at)
+                attempts.note(found.attempt.id, &found.attempt.primary, found.prepared_at)
             {
                 copy.undecided = found.keys;
             }
@@ -124,8 +129,12 @@ mod tests {
     const TS: Timestamp = Timestamp(7);
 
     fn prepare(id: u64) -> TxnStep {
-        let attempt =
-            Attempt { id: AttemptId(0, id), age: Age(TS, 0), home: "home".into(), time_limit: TS };
+        let attempt = Attempt {
+            id: AttemptId(0, id),
+            age: Age(TS, 0),
+            primary: "home".into(),
+            time_limit: TS,
+        };
         let op = |key: &'static str| TxnOp { number: 0, op: Op::Get(Get { key: key.into() }) };
         TxnStep::Prepare { attempt, ops: vec![op("b"), op("a"), op("b")] }
     }

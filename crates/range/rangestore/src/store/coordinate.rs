@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 impl Store {
-    /// Redirects a transaction like a write, unless this node leads its home `range` at `version`. Any node could
+    /// Redirects a transaction like a write, unless this node leads its primary `range` at `version`. Any node could
     /// coordinate it correctly, but its client would keep the wrong route.
     ///
-    /// If some of the `ops` are in other ranges, the home must also be able to decide: their intents would block keys
+    /// If some of the `ops` are in other ranges, the primary range must also be able to decide: their intents would block keys
     /// until it does. Returns the rest of `timeout`.
     pub async fn check_coordinator(
         &self,
@@ -30,8 +30,8 @@ impl Store {
         if descriptor.epoch.version != version {
             return Err(self.with_neighbours(replica.epoch_mismatch()));
         }
-        let is_within_home = ops.iter().all(|op| descriptor.span.contains(op.key()));
-        if is_within_home || self.ctx.faults.is_on(Fault::IntentsNeedHome) {
+        let is_single_range = ops.iter().all(|op| descriptor.span.contains(op.key()));
+        if is_single_range || self.ctx.faults.is_on(Fault::IntentsNeedPrimary) {
             return Ok(timeout);
         }
         if replica.is_frozen() {
@@ -53,7 +53,7 @@ impl Store {
     }
 
     /// Whether `range` at `version` has the keys of all `ops`.
-    pub fn is_within_home(&self, (range, version): (RangeId, u64), ops: &[Op]) -> bool {
+    pub fn is_single_range(&self, (range, version): (RangeId, u64), ops: &[Op]) -> bool {
         let Some(replica) = self.replica(range) else { return false };
         let descriptor = replica.descriptor();
         descriptor.epoch.version == version

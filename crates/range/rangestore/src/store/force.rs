@@ -81,7 +81,7 @@ impl Store {
     }
 
     /// Refuses all reads before a recovery that `begins` the history anew; `None`: the cluster is too old to note that time.
-    /// Synced when it returns. It covers intact ranges too, because they can lack a transaction whose home was lost.
+    /// Synced when it returns. It covers intact ranges too, because they can lack a transaction whose primary range was lost.
     pub async fn drop_history(&self, begins: Option<Timestamp>) -> Result<(), RangeError> {
         if self.ctx.faults.is_on(Fault::ReadBeforeRecovery) {
             return Ok(());

@@ -6,12 +6,12 @@ use isotherm_rangestate::ops::Op;
 use isotherm_rangestate::txn::{Age, Attempt, AttemptId, StepReply, TxnOp, TxnStep};
 use isotherm_types::Timestamp;
 
-/// An attempt with the home `home`. A lower `number` is older.
+/// An attempt whose first key is `home`. A lower `number` is older.
 pub fn attempt(number: u64) -> Attempt {
     Attempt {
         id: AttemptId(1, number),
         age: Age(Timestamp::from_physical_ms(ORACLE_START_MS), number),
-        home: "home".into(),
+        primary: "home".into(),
         time_limit: Timestamp::from_physical_ms(ORACLE_START_MS + 10_000),
     }
 }

@@ -218,9 +218,9 @@ impl Cluster {
             for record in locks.records(|record| record.decided_at <= upto, usize::MAX) {
                 match record.commit {
                     Some(at) => {
-                        all.committed.push((record.home, record.attempt, at, record.others))
+                        all.committed.push((record.primary, record.attempt, at, record.others))
                     }
-                    None => all.aborted.push((record.home, record.attempt)),
+                    None => all.aborted.push((record.primary, record.attempt)),
                 }
             }
         }

@@ -13,7 +13,7 @@ use tokio::task::unconstrained;
 
 /// The test never yields to its runtime, so no interval ends.
 #[tokio::test]
-async fn full_steps_leave_at_once_but_do_not_pile_up_at_a_silent_home() {
+async fn full_steps_leave_at_once_but_do_not_pile_up_at_a_silent_primary() {
     let (sender, mut calls) = mpsc::unbounded_channel();
     let shared = Arc::new(Shared::new(Scripted(sender, false.into())));
     let steps = Steps::of_resolver(shared.clone());

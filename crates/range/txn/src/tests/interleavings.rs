@@ -1,5 +1,5 @@
 //! The orders of steps for which the commit protocol has a rule. Each runs with the rule, and with the fault switch that
-//! breaks it. The keys `a`, `b` and `c` are in different ranges, and the first key of a transaction is its home.
+//! breaks it. The keys `a`, `b` and `c` are in different ranges, and the first key of a transaction names its primary range.
 
 use super::cluster::{Cluster, RETENTION_MS};
 use super::node::{Node, Response, clean_up, recover};
@@ -47,7 +47,7 @@ fn both_counters() -> Vec<Op> {
 }
 
 /// Lets `ms` pass. The range of `a` then forgets old results, which takes a write.
-fn age_home(cluster: &mut Cluster, ms: u64) {
+fn age_primary(cluster: &mut Cluster, ms: u64) {
     cluster.wait(ms);
     cluster.write(Write::delete("another").into()).unwrap();
 }
@@ -80,7 +80,7 @@ fn ending(cluster: &mut Cluster, node: Node) -> String {
 
 #[test]
 fn duplicate_of_a_blocked_commit_fails_after_its_intents_are_removed() {
-    let seen = with_and_without(Fault::AbortWithoutHome, |cluster| {
+    let seen = with_and_without(Fault::AbortWithoutPrimary, |cluster| {
         let older = prepared(cluster, vec![incr("c", 1), absent("a")]);
         let mut node = prepared(cluster, both_counters());
         let commit = node.duplicate(0);
@@ -131,10 +131,10 @@ fn participant_that_was_away_for_an_hour_still_commits() {
             node.time_out(0);
         }
         node.finish(cluster);
-        age_home(cluster, 3_600_000);
-        let mut at_home = cluster.abandoned(cluster.now());
-        at_home.undecided.clear();
-        let mut resolver = Node::resolving(cluster, at_home);
+        age_primary(cluster, 3_600_000);
+        let mut at_primary = cluster.abandoned(cluster.now());
+        at_primary.undecided.clear();
+        let mut resolver = Node::resolving(cluster, at_primary);
         while !resolver.calls.is_empty() {
             resolver.time_out(0);
         }
@@ -165,7 +165,7 @@ fn coordinator_that_pauses_until_its_record_is_deleted_commits_once() {
             let mut node = prepared(cluster, both_counters());
             cluster.step(node.duplicate(0));
             clean_up(cluster);
-            age_home(cluster, pause_ms);
+            age_primary(cluster, pause_ms);
             ending(cluster, node)
         });
         assert_eq!(seen, [expected, "committed [2, 2]: a=2 b=2"]);
@@ -280,7 +280,7 @@ fn drop_coordinator(
 #[test]
 fn transaction_is_atomic_and_repeatable_wherever_its_coordinator_ends() {
     let mut cluster = Cluster::new(None);
-    // It commits, fails at the home, or fails in a Prepare, which then needs no Resolve.
+    // It commits, fails at the primary range, or fails in a Prepare, which then needs no Resolve.
     for (debits, all_steps) in [((5, 5), 5), ((6, 5), 5), ((5, 6), 4)] {
         for is_reversed in [false, true] {
             for steps in 0..=all_steps {

@@ -207,7 +207,7 @@ impl Node {
         panic!("stuck at {:?}", self.calls[0].step);
     }
 
-    /// The Forget steps that are due, one for each home key.
+    /// The Forget steps that are due, one for each first key.
     pub fn deletions(&mut self) -> Vec<TxnStep> {
         // A new resolver sends them at once.
         self.start_resolver(Abandoned::default());

@@ -75,7 +75,7 @@ fn results_of_absorbed_intents_need_a_coordinator() {
 }
 
 #[test]
-fn event_leaves_its_outcome_and_its_sum_in_the_home_and_nothing_elsewhere() {
+fn event_leaves_its_outcome_and_its_sum_in_the_primary_and_nothing_elsewhere() {
     let cluster = &mut Cluster::new(None);
     let (within, across) = (event(cluster, "a", "ax"), event(cluster, "b", "c"));
     alone(cluster, &within).unwrap().unwrap();

@@ -6,7 +6,7 @@ use clap::ValueEnum;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Shortage {
     /// Transactions begin in a range that stays without a quorum
-    HomeQuorum,
+    PrimaryQuorum,
     /// Transactions begin in a healthy range, and need one that stays without a quorum
     ParticipantQuorum,
     /// Large pipelines compete for the room for intents

@@ -24,7 +24,7 @@ use std::time::Instant;
 pub fn live(seed: u64, shortage: Shortage) -> anyhow::Result<Summary> {
     let one_or_three = if Rng::with_seed(!seed).bool() { 1 } else { 3 };
     let (workload, nodes) = match shortage {
-        Shortage::HomeQuorum | Shortage::ParticipantQuorum => ("pipelines", 4),
+        Shortage::PrimaryQuorum | Shortage::ParticipantQuorum => ("pipelines", 4),
         Shortage::IntentRoom => ("pipelines", one_or_three),
         _ => ("inserts", one_or_three),
     };
@@ -39,7 +39,7 @@ pub fn live(seed: u64, shortage: Shortage) -> anyhow::Result<Summary> {
         let (hosts, rng) = (Vec::from_iter(FIRST_NODE..FIRST_NODE + nodes), &mut rng);
         start(&operator).await.context("at the start")?;
         let scenario = match shortage {
-            Shortage::HomeQuorum | Shortage::ParticipantQuorum => {
+            Shortage::PrimaryQuorum | Shortage::ParticipantQuorum => {
                 quorum::run(shortage, &operator, &reader, rng).boxed_local()
             }
             Shortage::IntentRoom => pipelines::run(&operator, &reader, rng).boxed_local(),

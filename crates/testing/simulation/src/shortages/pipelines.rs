@@ -46,12 +46,12 @@ fn spread(rng: &mut Rng) -> Pipeline {
     (0..rng.usize(400..=900)).map(|at| (PREFIXES[rng.usize(..PREFIXES.len())], at)).collect()
 }
 
-/// The most commands of a transaction, in two ranges beside the home. Those of all clients exceed the room of both.
+/// The most commands of a transaction, in two ranges beside the primary range. Those of all clients exceed the room of both.
 /// All keys are hashes, because a range takes at most 256 `APPEND` at once.
 fn flood(rng: &mut Rng) -> Pipeline {
-    let home = (PREFIXES[rng.usize(..2)], 0);
+    let primary = (PREFIXES[rng.usize(..2)], 0);
     let others = (1..TRANSACTION_OPS_MAX).map(|at| (PREFIXES[2 + at % 2], at % 200 * HASH_EVERY));
-    std::iter::once(home).chain(others).collect()
+    std::iter::once(primary).chain(others).collect()
 }
 
 fn key(client: usize, (prefix, number): (&str, usize)) -> String {

@@ -36,8 +36,8 @@ struct Ended {
 }
 
 struct Outage<'a> {
-    /// Whether the dead range is the home of the transactions.
-    is_of_home: bool,
+    /// Whether the dead range is the primary range of the transactions.
+    is_of_primary: bool,
     /// Whether the leader of the dead range still reaches the healthy ones. Otherwise it cannot remove the intents of a
     /// transaction that it was coordinating, even if it can tell the client that nothing was written.
     has_leader_survived: bool,
@@ -56,7 +56,7 @@ pub async fn run(
     let (failing, leader) = arrange(operator, rng).await?;
     let delay = Duration::from_millis(rng.u64(500..=1_000));
     let outage = Outage {
-        is_of_home: shortage == Shortage::HomeQuorum,
+        is_of_primary: shortage == Shortage::PrimaryQuorum,
         has_leader_survived: !failing.contains(&leader),
         writer: operator.new_client(Duration::from_millis(rng.u64(1_500..=3_000)))?,
         reader,
@@ -88,9 +88,9 @@ impl Outage<'_> {
     async fn transact(&self, number: u32) -> anyhow::Result<Ended> {
         sleep(PERIOD * number).await;
         let mut keys = [DEAD, HEALTHY[0], HEALTHY[1]].map(|prefix| format!("{prefix}/{number}"));
-        keys.rotate_left(usize::from(!self.is_of_home));
+        keys.rotate_left(usize::from(!self.is_of_primary));
         let is_late = Instant::now() >= self.noticed;
-        let may_be_in_doubt = self.is_of_home && !is_late;
+        let may_be_in_doubt = self.is_of_primary && !is_late;
         let named = keys.iter().cloned().chain((!may_be_in_doubt).then(shared_key));
         let actions = named.map(|key| Action::value_op(key, ValueOp::Incr(1))).collect();
         let outcome = self.writer.transact(actions).await;

@@ -98,9 +98,9 @@ pub async fn step(client: &Client, rng: &mut Rng) -> Vec<Seen> {
     }
 }
 
-/// Those of a random transaction whose first key is `home`.
-async fn actions(client: &Client, home: &'static str, rng: &mut Rng) -> Vec<Action> {
-    let mut actions = vec![action(client, home, rng).await];
+/// Those of a random transaction whose first key is `primary`.
+async fn actions(client: &Client, primary: &'static str, rng: &mut Rng) -> Vec<Action> {
+    let mut actions = vec![action(client, primary, rng).await];
     for _ in 0..rng.usize(1..=2) {
         let key = any_key(rng);
         actions.push(action(client, key, rng).await);
@@ -112,12 +112,12 @@ async fn actions(client: &Client, home: &'static str, rng: &mut Rng) -> Vec<Acti
 async fn batch(client: &Client, rng: &mut Rng) -> Vec<Seen> {
     let mut all = Vec::new();
     for _ in 0..rng.usize(2..=4) {
-        let home = any_key(rng);
+        let primary = any_key(rng);
         let actions = match rng.bool() {
-            true => vec![action(client, home, rng).await, action(client, home, rng).await],
-            false => actions(client, home, rng).await,
+            true => vec![action(client, primary, rng).await, action(client, primary, rng).await],
+            false => actions(client, primary, rng).await,
         };
-        all.push(marked(home, actions, rng));
+        all.push(marked(primary, actions, rng));
     }
     let outcomes = client.transact_many(all.clone()).await.expect("it is within the limits");
     all.iter().zip(outcomes).flat_map(|((actions, _), outcome)| told(actions, outcome)).collect()
@@ -167,34 +167,38 @@ fn bounded_increment(key: &'static str, rng: &mut Rng) -> Action {
 }
 
 /// A debit needs a whole balance, and a plain decrement follows its Prepare. Random operations hardly ever meet so.
-async fn race_for_a_balance(client: &Client, home: &'static str, rng: &mut Rng) -> Vec<Seen> {
+async fn race_for_a_balance(client: &Client, primary: &'static str, rng: &mut Rng) -> Vec<Seen> {
     let account = Key::from(format!("{}/balance", any_key(rng)));
     let began = Instant::now();
     if client.put(account.clone(), "5").await.is_err() {
         return Vec::new();
     }
     let delay = began.elapsed().mul_f64(rng.f64());
-    let debit = vec![Action::get(home), Action::add(account.clone(), -5).min(0)];
+    let debit = vec![Action::get(primary), Action::add(account.clone(), -5).min(0)];
     let decrement = async {
         sleep(delay).await;
         client.incr(account, -1).await
     };
-    tokio::join!(transact(client, home, debit, rng), decrement).0
+    tokio::join!(transact(client, primary, debit, rng), decrement).0
 }
 
 async fn transact(
     client: &Client,
-    home: &'static str,
+    primary: &'static str,
     actions: Vec<Action>,
     rng: &mut Rng,
 ) -> Vec<Seen> {
-    let (actions, options) = marked(home, actions, rng);
+    let (actions, options) = marked(primary, actions, rng);
     told(&actions, client.transact_with(actions.clone(), options).await)
 }
 
 /// Adds a last action, by which the replay knows the transaction, and chooses its options.
-fn marked(home: &str, mut actions: Vec<Action>, rng: &mut Rng) -> (Vec<Action>, TransactOptions) {
-    actions.push(Action::get(format!("{home}/{:016x}", rng.u64(..))));
+fn marked(
+    primary: &str,
+    mut actions: Vec<Action>,
+    rng: &mut Rng,
+) -> (Vec<Action>, TransactOptions) {
+    actions.push(Action::get(format!("{primary}/{:016x}", rng.u64(..))));
     let options = TransactOptions::default();
     (actions, if rng.u8(..4) == 0 { options.without_results() } else { options })
 }

@@ -22,9 +22,9 @@ const REPORTED_MAX: usize = 4000;
 pub struct Unfinished {
     /// Attempts with undecided intents, and the keys of these in one range.
     pub undecided: Vec<(Attempt, Vec<Key>)>,
-    /// Committed records: home, attempt, position and prepared keys.
+    /// Committed records: first key, attempt, position and prepared keys.
     pub committed: Vec<(Key, AttemptId, Position, Vec<Key>)>,
-    /// Home and attempt of aborted records that are probably past their time limit.
+    /// First key and attempt of aborted records that are probably past their time limit.
     pub aborted: Vec<(Key, AttemptId)>,
 }
 
@@ -45,8 +45,8 @@ pub struct RangeWaits {
     pub oldest_ms: u64,
     /// Its key; empty without one.
     pub key: Key,
-    /// The home of its transaction; empty without one.
-    pub home: Key,
+    /// The first key of its transaction; empty without one.
+    pub primary: Key,
     /// Most intents of one key.
     pub longest_queue: u64,
 }
@@ -123,8 +123,8 @@ impl Replica {
             self.locks().records(|r| r.commit.is_none() && r.keep_until <= now, REPORTED_MAX);
         for record in committed.into_iter().chain(aborted) {
             match record.commit {
-                Some(at) => all.committed.push((record.home, record.attempt, at, record.others)),
-                None => all.aborted.push((record.home, record.attempt)),
+                Some(at) => all.committed.push((record.primary, record.attempt, at, record.others)),
+                None => all.aborted.push((record.primary, record.attempt)),
             }
         }
     }
@@ -132,7 +132,7 @@ impl Replica {
     /// What waits in the range.
     pub(crate) fn transaction_waits(&self) -> RangeWaits {
         let (summary, now) = (self.locks().summary(), self.estimated_now());
-        let (since, key, home) = summary.oldest.unwrap_or((now, Key::new(), Key::new()));
+        let (since, key, primary) = summary.oldest.unwrap_or((now, Key::new(), Key::new()));
         let parked = self.proposals.parked();
         let queued = self.intents.results.lock().count();
         let reads = self.intents.reads.lock().count();
@@ -144,7 +144,7 @@ impl Replica {
             waiting_reads: reads as u64,
             oldest_ms: now.physical_ms().saturating_sub(since.physical_ms()),
             key,
-            home,
+            primary,
             longest_queue: summary.longest_queue,
         }
     }

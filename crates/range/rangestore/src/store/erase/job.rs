@@ -1,7 +1,7 @@
 //! The second phase of an erasure on one node. Every step blocks, and can be repeated.
 //!
 //! Logs and remembered results are not sorted by key, and those of any range can have values of the span: its keys may have belonged
-//! to that range, or a transaction may have had its home there. So they are removed for all ranges of the node.
+//! to that range, or a transaction may have had its first key there. So they are removed for all ranges of the node.
 
 use super::{ErasureOrder, ErasureWait};
 use crate::context::{DiskRoom, ErasureWatch, Floor, Purpose, StoreContext};

@@ -183,7 +183,7 @@ async fn queued_operations_return_their_values_in_commit_order() {
     cluster.stop().await;
 }
 
-/// Otherwise two transactions, each with an intent on the home of the other, would wait for each other's Resolve.
+/// Otherwise two transactions, each with an intent on the first key of the other, would wait for each other's Resolve.
 #[tokio::test]
 async fn commit_over_several_ranges_does_not_wait_for_its_results() {
     let cluster = start(1).await;

@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
 /// Prefix of the keys that the stale node leads.
-const HOME: &str = "frozen/a";
+const PRIMARY: &str = "frozen/a";
 /// Prefix of the keys that the fresh node leads, and the start of their range.
 pub const OTHER: &str = "frozen/b";
 
@@ -59,7 +59,7 @@ impl Plot {
         let mut nodes: Vec<&Node> = cluster.nodes.iter().collect();
         rng.shuffle(&mut nodes);
         let (stale, fresh) = (nodes[0], nodes[1]);
-        let home = lead(&nodes, HOME, stale).await?;
+        let primary = lead(&nodes, PRIMARY, stale).await?;
         let other = lead(&nodes, OTHER, fresh).await?;
         // A transfer causes a heartbeat, so the next ones would come at the same moments of each attempt.
         sleep(Duration::from_millis(rng.u64(..HEARTBEAT_MS))).await;
@@ -72,23 +72,23 @@ impl Plot {
         let cut_at = Instant::now() + HEAD_START;
         sleep_until(cut_at - WRITE_MAX).await;
         // Confirms both leaderships, and gives the coordinator its routes and an estimate of the time, which lasts 1 s.
-        history.write(&home, &[HOME, OTHER]).await.context("no commit before the cut")?;
+        history.write(&primary, &[PRIMARY, OTHER]).await.context("no commit before the cut")?;
         sleep_until(cut_at).await;
         isolate(cluster, fresh, old, &others).await?;
         let at = first_timestamp(&others).await?;
 
         if self == Self::Return {
             reject(cluster, stale, &[old]).await;
-            history.read(&home, at).await?;
+            history.read(&primary, at).await?;
             reject(cluster, stale, &others).await;
-            return last_write(history, &home, &[HOME], old).await;
+            return last_write(history, &primary, &[PRIMARY], old).await;
         }
         reject(cluster, fresh, &[old]).await;
-        let written = history.write(&home, &[HOME]).await.filter(|ts| *ts < at);
-        history.read(&home, written.context("the node gets no stale timestamp")?).await?;
+        let written = history.write(&primary, &[PRIMARY]).await.filter(|ts| *ts < at);
+        history.read(&primary, written.context("the node gets no stale timestamp")?).await?;
         history.read(&other, at).await?;
         if self == Self::Commit {
-            return last_write(history, &home, &[HOME, OTHER], old).await;
+            return last_write(history, &primary, &[PRIMARY, OTHER], old).await;
         }
         let taken = lead(&nodes, OTHER, stale).await?;
         last_write(history, &taken, &[OTHER], old).await
