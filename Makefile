@@ -21,7 +21,6 @@ DIST_BIN = $(CARGO_TARGET_DIR)/$(HOST)/dist/isotherm
 # How often a cluster under load runs which parts of the code. It fits only one compiler and one state of the source.
 # The shell names it anew in each command, because the source can change while a profile is recorded.
 PROFILE = $$(scripts/profile-path.sh)
-FAULTS_BIN := $(CARGO_TARGET_DIR)/release/examples/isotherm-faults
 CARGO := cargo
 # The compiler runs faster on huge pages. Tests do without them, because the setting also applies to the product.
 COMPILE := MALLOC_CONF=thp:always,metadata_thp:always $(CARGO)
@@ -42,7 +41,12 @@ FROM ?= 1
 # The same commit gives the same result. `make fuzz`, or another number here, tries new inputs.
 export PROPTEST_RNG_SEED ?= 1
 
-.PHONY: deps tools network env build binary dist dist-binary faults console demo test check tidy advisories fix bench bench-hotspot bench-append bench-index compare simulate-scheduler jepsen seeds abuse api-pages negative-controls fuzz clean
+# Only the command line selects a suite: a variable of the environment must not make `make test` run fewer tests.
+SUITE :=
+# The targets that run the Rust tests.
+RUST_TESTS := test-long $(if $(SUITE),,test)
+
+.PHONY: deps tools env build binary dist dist-binary console demo test check tidy advisories fix bench jepsen seeds abuse negative-controls fuzz clean
 
 # Installs libclang and a C++ compiler if they are missing, and builds RocksDB's library.
 deps: ## Setup: install the compilers and build RocksDB
@@ -50,7 +54,7 @@ deps: ## Setup: install the compilers and build RocksDB
 	@scripts/rocksdb.sh
 
 # The same for the targets that use the profile `quick`. They must all link one library, or cargo would compile again.
-QUICK_TARGETS := env demo check check-rust check-rustdoc fix quick test test-long test-binary test-upgrade test-redis api-pages book-commands negative-controls bring-back
+QUICK_TARGETS := env demo check check-rust fix quick $(RUST_TESTS) test-binary test-redis book-commands negative-controls suite-upgrade suite-api-pages
 QUICK_ROCKSDB := $(shell scripts/rocksdb-prebuilt.sh --dir)
 $(QUICK_TARGETS): export ROCKSDB_LIB_DIR := $(QUICK_ROCKSDB)
 $(QUICK_TARGETS): test-deps
@@ -66,18 +70,29 @@ help: ## Setup: list the targets
 	@list() { sed -n "s/^\($$1\):.* ## $$2: /\1|/p" Makefile | sort -t '|' -k 1,1 | awk -F '|' '{ printf "  %-24s%s\n", $$1, $$2 }'; }; \
 	echo Start; \
 	for target in $(START); do list $$target '[A-Za-z]*'; done; \
-	for group in Build Check Test Faults Measure Setup; do \
+	for group in Build Check Test Faults Setup; do \
 	  printf '\n%s\n' $$group; \
 	  list '[a-z0-9 -]*' $$group | grep -v $(START:%=-e '^  % '); \
-	done
+	done; \
+	printf '\nSuites of make test SUITE=name\n'; \
+	sed -n 's/^# \([a-z0-9-]*\) ## /\1|/p' Makefile | awk -F '|' '{ printf "  %-24s%s\n", $$1, $$2 }'
 
 # Installs cargo-deny, cargo-nextest and the programs of `make tidy`.
 tools: ## Setup: install the linters and the test runner
 	@scripts/deps.sh tools || scripts/skip.sh "the programs of scripts/tools.txt could not be installed"
 
-# Installs what tests need to cut the network between processes. Only root can do that.
-network:
-	@[ "$$(id -u)" != 0 ] || scripts/deps.sh network || scripts/skip.sh "ip, nft, iptables and nsenter could not be installed"
+# Install what tests need to cut the network between processes, and to disturb their disks. Only root can do either.
+NETWORK_TOOLS := [ "$$(id -u)" != 0 ] || scripts/deps.sh network || scripts/skip.sh "ip, nft, iptables and nsenter could not be installed"
+DISK_TOOLS := [ "$$(id -u)" != 0 ] || scripts/deps.sh disks || scripts/skip.sh "strace and mkfs.ext4 could not be installed"
+REDIS_TOOLS := scripts/deps.sh redis redis-server || scripts/skip.sh "redis-server could not be installed"
+
+# Installs the programs that the Rust tests start. The tests of deploy/ report a skip if theirs are missing; helm needs micromamba.
+.PHONY: test-tools
+test-tools: tools
+	@$(NETWORK_TOOLS)
+	@$(DISK_TOOLS)
+	@$(REDIS_TOOLS)
+	@scripts/deps.sh helm promtool || true
 
 # Prints the environment for calling cargo without make: `eval "$$(make -s env)"`.
 env: ## Setup: print the environment for calling cargo
@@ -86,10 +101,6 @@ env: ## Setup: print the environment for calling cargo
 
 build: deps ## Build: build all programs
 	$(COMPILE) build $(ALL) --bins
-
-# Builds the product, and the same program with switches that break invariants on purpose.
-faults: deps ## Build: build the product with fault switches
-	$(COMPILE) build $(ALL) --bin isotherm --example isotherm-faults
 
 # Builds a binary that tokio-console can observe, in a target directory of its own: its flags apply to every
 # crate. Tasks are visible only with debug assertions, because releases leave out everything below DEBUG.
@@ -107,10 +118,6 @@ dist: deps ## Build: build the optimized binary
 	  $(COMPILE) build --profile dist --workspace $(POSTGRES) $(addprefix --bin ,isotherm $(DIST_TOOLS)) --target $(HOST) && \
 	{ [ -z "$$profile" ] || scripts/check-profile.sh "$$profile" $(DIST_BIN); } && \
 	scripts/record-build.sh $(DIST_BIN) "$$how"
-
-.PHONY: record-profile
-record-profile: deps ## Build: record the profile that dist is optimized by
-	scripts/record-profile.sh "$(PROFILE)"
 
 # Compiles once with the settings of `dist`, and with a profile only if this source has one. BUILD=dist records one first, and
 # BUILD=release also leaves out the optimization across crates.
@@ -148,7 +155,7 @@ demo: ## Test: run a real cluster, kill a node, verify every key and an invoice
 ifneq ($(filter-out 0,$(SECURE)),)
 export ISOTHERM_TEST_CERTS := $(ISOTHERM_CACHE)/test-certs
 export DEMO_SECURE := 1
-test test-long test-redis jepsen jepsen-sample: $(ISOTHERM_TEST_CERTS)/admin/ca.crt
+$(RUST_TESTS) test-redis jepsen: $(ISOTHERM_TEST_CERTS)/admin/ca.crt
 $(ISOTHERM_TEST_CERTS)/admin/ca.crt: | test-binary
 	rm -rf $(ISOTHERM_TEST_CERTS)
 	$(TEST_BIN) cert create-ca $(ISOTHERM_TEST_CERTS)/ca
@@ -158,11 +165,12 @@ endif
 # Tests start processes of the binary, so it is built first. The other programs that they start are built with them.
 # What the compiler wrote is synced before: its writeback would stall the logs of the first clusters for a second.
 # The suites in Python leave half of the cores idle, so the short ones run beside the first.
-PYTHON_SUITES := test-packages test-sql-sample test-postgres-sample test-harness
-test test-long: export ISOTHERM_BIN = $(TEST_BIN)
-test test-long: export ISOTHERM_FAULTS_BIN = $(TEST_DIR)/examples/isotherm-faults
-test: test-binary tools ## Test: all tests but the long ones; TEST=name selects among all
-	$(if $(TEST),,$(MAKE) --no-print-directory --jobs=2 --output-sync=target BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) $(PYTHON_SUITES))
+PYTHON_SUITES := packages sql-sample postgres-sample harness
+$(RUST_TESTS): export ISOTHERM_BIN = $(TEST_BIN)
+$(RUST_TESTS): export ISOTHERM_FAULTS_BIN = $(TEST_DIR)/examples/isotherm-faults
+ifeq ($(SUITE),)
+test: test-binary test-tools ## Test: all tests but the long ones; TEST=name selects tests, and SUITE=name runs a suite
+	$(if $(TEST),,$(MAKE) --no-print-directory --jobs=2 --output-sync=target test BIN=$(TESTED_BIN) SUITE="$(PYTHON_SUITES)")
 	$(if $(TEST),,$(if $(wildcard .git),python3 scripts/check-documents.py,@scripts/skip.sh "the check of documents needs a Git clone"))
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
 	  $(CARGO) nextest run $(TESTS) --no-run && sync && \
@@ -170,30 +178,73 @@ test: test-binary tools ## Test: all tests but the long ones; TEST=name selects 
 	else \
 	  scripts/count-skips.sh $(CARGO) test $(CHECKED) --lib --bins --tests -- --test-threads=2 '$(TEST)'; \
 	fi
+else
+test: $(SUITE:%=suite-%)
+endif
 
 # Runs exactly what `make test` leaves out (.config/nextest.toml). SHARE=k/n runs every n-th of these tests, from the k-th on.
-# The first share also runs test-helm.
+# The first share also runs the suite `helm`.
 .PHONY: test-long
-test-long: test-binary tools ## Test: the long tests; SHARE=k/n runs one of n shares
+test-long: test-binary test-tools ## Test: the long tests; SHARE=k/n runs one of n shares
 	$(CARGO) nextest run $(TESTS) --no-run && sync
 	scripts/count-skips.sh $(CARGO) nextest run $(TESTS) --profile short --ignore-default-filter -E 'not default()' \
 	  $(if $(SHARE),--partition slice:$(SHARE))
 	$(if $(filter 1/%,$(or $(SHARE),1/1)),scripts/test-helm.sh)
 
-# Applies the README of the Helm chart to a real API server from conda-forge. No pod runs. Compiles nothing. TEST=name selects tests.
-.PHONY: test-helm
-test-helm: ## Test: apply the procedures of the Helm chart to an API server
-	@scripts/test-helm.sh $(if $(TEST),-k '$(TEST)')
+# The commands of `make test SUITE=name`. `make help` prints the comments with two hashes. CONTRIBUTING.md describes the suites.
+# With BIN=FILE they test that binary, except for `upgrade` and `scheduler`. TEST=name selects among tests in Python.
+TESTED_BIN = $(or $(GIVEN_BIN),$(TEST_BIN))
+SELECTED = $(if $(TEST),-k '$(TEST)')
+# harness ## unit tests of the benchmark harness and the scripts
+run-harness = python3 -m unittest discover --buffer --start-directory scripts/tests && \
+  python3 -m unittest discover --buffer --start-directory benches/harness/tests --top-level-directory benches
+# packages ## the packages for Python and TypeScript, and the recipes
+run-packages = $(NETWORK_TOOLS) && ISOTHERM_BIN=$(TESTED_BIN) scripts/test-packages.sh $(SELECTED)
+# packages-kills ## increments through both packages for SECONDS, under kills
+run-packages-kills = ISOTHERM_BIN=$(TESTED_BIN) ISOTHERM_KILL_SECONDS=$(SECONDS) \
+  scripts/test-packages.sh -k increments_count_once --numprocesses 0 --capture=no
+# api-pages ## the programs of docs/book/programming, and increments for SECONDS under kills
+run-api-pages = export ISOTHERM_BIN=$(TESTED_BIN) && scripts/deps.sh go api-libraries && scripts/test-packages.sh -k test_pages && \
+  ISOTHERM_API_PAGES=1 ISOTHERM_INCREMENT_SECONDS=$(SECONDS) ISOTHERM_PYTHON=$$(scripts/deps.sh --dir api-libraries)/python/bin/python \
+  $(CARGO) test $(CHECKED) --test system -- api_pages:: --nocapture --test-threads=1
+# sql-sample ## the part of test-sql that make test runs
+run-sql-sample = ISOTHERM_BIN=$(TESTED_BIN) scripts/test-sql.sh $(SELECTED)
+# postgres-sample ## the part of test-postgres that make test runs
+run-postgres-sample = ISOTHERM_BIN=$(TESTED_BIN) scripts/test-postgres.sh sample $(SELECTED)
+# superset ## a chart of Superset in Chromium; PICTURE=FILE keeps it
+run-superset = ISOTHERM_BIN=$(TESTED_BIN) scripts/test-postgres.sh superset $(SELECTED)
+# redis-clients ## the part of test-redis that runs real clients
+run-redis-clients = $(REDIS_TOOLS) && BIN=$(TESTED_BIN) scripts/test-redis.sh
+# console ## the console in Chromium; PICTURE=FILE keeps a picture
+run-console = BIN=$(abspath $(BIN)) scripts/test-pages.sh
+# deb ## the package on a new Debian system; needs root
+run-deb = BIN=$(abspath $(BIN)) scripts/test-deb.sh
+# s3 ## backups in a bucket of SeaweedFS
+run-s3 = BIN=$(abspath $(BIN)) scripts/test-s3.sh
+# helm ## the procedures of the Helm chart on an API server
+run-helm = scripts/test-helm.sh $(SELECTED)
+# upgrade ## the upgrade from the released binary under load, with a step back
+run-upgrade = released=$${ISOTHERM_RELEASED_BIN:-$$(scripts/released.sh)} && ISOTHERM_RELEASED_BIN=$$released ISOTHERM_BIN=$(TEST_BIN) \
+  $(CARGO) nextest run $(TESTS) --run-ignored only -E 'test(/^upgrade::release::/)'
+# scheduler ## the scheduler's simulator with 1,000 nodes and 100,000 ranges
+run-scheduler = $(CARGO) nextest run $(ALL) --run-ignored only -E 'package(isotherm-scheduler)'
 
-.PHONY: test-harness
-test-harness: ## Test: unit tests of the benchmark harness and the scripts
-	python3 -m unittest discover --buffer --start-directory scripts/tests
-	python3 -m unittest discover --buffer --start-directory benches/harness/tests --top-level-directory benches
+SUITES := $(patsubst run-%,suite-%,$(filter run-%,$(.VARIABLES)))
+$(foreach name,$(SUITE),$(if $(run-$(name)),,$(error There is no suite '$(name)'; `make help` lists them)))
+.PHONY: $(SUITES)
+$(SUITES): suite-%:
+	@$(run-$*)
+ifeq ($(GIVEN_BIN),)
+$(addprefix suite-,packages packages-kills api-pages sql-sample postgres-sample superset redis-clients) test-sql test-postgres: test-binary
+$(addprefix suite-,console deb s3): binary
+endif
+suite-upgrade: test-binary tools
+suite-scheduler: build
 
 # With the examples, so that cargo selects the features that the tests need, and compiles nothing twice.
 # For `make test` also with the tests, which use the other cores while the last crates wait for each other.
 .PHONY: test-binary
-test test-long: MORE_TARGETS = --tests
+$(RUST_TESTS): MORE_TARGETS = --tests
 test-binary:
 	$(SHARED) $(COMPILE) build $(CHECKED) --bin isotherm --examples $(MORE_TARGETS)
 
@@ -203,10 +254,8 @@ quick: tools ## Test: unit tests and a few simulated clusters, with debug assert
 	$(CARGO) nextest run $(TESTS) --profile quick --lib --test seeds
 	$(TEST_DIR)/seeds --from $(FROM) --count 6
 
-.PHONY: check-rust check-rustdoc
-check: check-rust check-rustdoc ## Check: format, lints, documentation, licences
-
-check-rustdoc: ## Check: only the links in comments
+.PHONY: check-rust
+check: check-rust ## Check: format, lints, documentation, licences
 	RUSTDOC="$(CURDIR)/scripts/rustdoc.sh" RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" \
 	  $(COMPILE) doc $(CHECKED) $(POSTGRES) --no-deps --document-private-items --quiet
 
@@ -226,12 +275,6 @@ lint: tools ## Check: lint and type-check the scripts and the client packages
 	@scripts/deps.sh shellcheck || true
 	@scripts/lint.sh
 
-# Installs what the tests of deploy/ need; they report a skip for what is missing. helm needs micromamba.
-.PHONY: deploy-tools
-test: deploy-tools
-deploy-tools: tools
-	@scripts/deps.sh helm promtool || true
-
 # Checks spelling, unused dependencies, the format of TOML files, documents and terms. Compiles nothing.
 tidy: tools ## Check: spelling, unused dependencies, documents
 	@scripts/tidy.sh
@@ -246,67 +289,33 @@ fix: tools ## Check: format the code and apply lints
 	$(COMPILE) clippy $(CHECKED) $(POSTGRES) --all-targets --fix --allow-dirty --allow-staged
 
 # The benchmarks write benches/results/ and the pages of figures (benches/README.md). BASELINE is an older binary.
-BENCH = BIN=$(DIST_BIN) benches/run
-INDEX_BENCHMARKS := totals index-ranges index-writers index-rebuild index-cost index-sleeping
-WRITE_BENCHMARKS := messages syncs failover increments values cpu ranges aggregates import keys restart steady
-
+# Without PARTS, the set of figures takes a calculated 85 minutes after the build, and parts of it need root.
 bench: DIST_TOOLS = compare disk-sync etcd-sum etcd-transfers expiring-rows open-load port-load postgres-meter rocksdb-scan watch-load
-bench: dist ## Measure: measure puts, gets, aggregates and indexes, or only PARTS
-	@$(BENCH) $(or $(PARTS),load scan aggregates $(INDEX_BENCHMARKS))
-
-bench-hotspot: dist ## Measure: measure a hot spot that is spread
-	@$(BENCH) hotspot
+bench: dist ## Test: record the figures for choosing and sizing, or run the benchmarks PARTS
+	@BIN=$(DIST_BIN) benches/run $(or $(PARTS),--figures)
 
 # Packs the optimized binary and its services for Debian.
 .PHONY: deb
 deb: dist ## Build: build the package for Debian
 	@BIN=$(DIST_BIN) scripts/deb.sh
 
-compare: DIST_TOOLS = compare disk-sync port-load postgres-meter
-compare: dist ## Measure: compare with etcd and other systems
-	@$(BENCH) meter compare redis redis-pipelines redis-multiplexed redis-idle hot-key cpu tpch
-
-# Takes a calculated 85 minutes after the build. Only root can run `overload`, `zone-latency` and a part of `meter`.
-.PHONY: figures
-figures: DIST_TOOLS = compare disk-sync etcd-transfers open-load port-load postgres-meter
-figures: dist ## Measure: record the figures for choosing and sizing with one binary
-	@$(BENCH) --figures
-
-# Compares totals from an index with scans.
-bench-index: dist ## Measure: compare totals from an index with scans
-	@$(BENCH) $(INDEX_BENCHMARKS)
-
-# Measures the cost of TLS; and backup and restore beside writers.
-.PHONY: bench-tls bench-backup
-bench-tls bench-backup: dist ## Measure: measure TLS; backup and restore
-	@$(BENCH) $(@:bench-%=%)
-
-# Measures writes under the conditions that `compare` leaves out, or only PARTS of them.
-.PHONY: bench-writes
-bench-writes: dist ## Measure: measure writes under further conditions
-	@$(BENCH) $(or $(PARTS),$(WRITE_BENCHMARKS))
-
-# Writes to benches/RESULTS.md, and to OUT, where the CPU time of a put goes. Needs perf.
-.PHONY: profile
-profile: dist ## Measure: show where the CPU time of a put goes
-	@$(BENCH) profile $(if $(OUT),--markdown "$(OUT)")
-
-bench-append: dist ## Measure: measure ascending keys
-	@$(BENCH) append
-
-# Runs the scheduler's simulator at full size: 1,000 nodes and 100,000 ranges.
-simulate-scheduler: build ## Test: the scheduler with 1,000 nodes
-	$(CARGO) nextest run $(ALL) --run-ignored only -E 'package(isotherm-scheduler)'
-
 # With WORKLOAD or NEMESIS: runs a workload under faults for SECONDS, on NODES nodes with RANGES ranges and META_NODES
 # members of the meta service; IDLE_PERIODS=1 lets ranges hibernate. Without both: runs every workload under every fault, as
 # far as no result is valid yet, JOBS runs at a time, CELLS runs or MINUTES at most; with LONG=1 the six runs of
 # 10 minutes; with THIS_COMMIT=1 results of other commits do not count (jepsen-like-tests/README.md).
+# SAMPLE=1 runs every fault once, with all workloads in turn, for SECONDS (25) each; that takes about 20 minutes.
 # FAULTS=A,B selects the runs of the matrix, or of its sample, that have one of these faults.
+# The fault `coordinator` needs `isotherm-faults`, the product with switches that break invariants on purpose.
 JEPSEN := scripts/own-network.sh $(CARGO_TARGET_DIR)/release/jepsen
 RESULTS := jepsen-like-tests/results
 jepsen: build ## Faults: workloads under faults, on real processes
-ifeq ($(WORKLOAD)$(NEMESIS),)
+	@$(NETWORK_TOOLS)
+	@$(DISK_TOOLS)
+	$(COMPILE) build $(ALL) --bin isotherm --example isotherm-faults
+ifneq ($(filter-out 0,$(SAMPLE)),)
+	ISOTHERM_BIN=$(BIN) $(JEPSEN) matrix --sample --results $(RESULTS) $(if $(JOBS),--jobs $(JOBS)) \
+	  $(if $(filter file,$(origin SECONDS)),,--seconds $(SECONDS)) $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS))
+else ifeq ($(WORKLOAD)$(NEMESIS),)
 	ISOTHERM_BIN=$(BIN) $(JEPSEN) matrix --results $(RESULTS) $(if $(LONG),--long,--seconds $(SECONDS)) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(JOBS),--jobs $(JOBS)) $(if $(CELLS),--cells $(CELLS)) $(if $(filter-out 0,$(REDIS)),--redis) \
 	  $(if $(MINUTES),--minutes $(MINUTES)) $(if $(filter-out 0,$(THIS_COMMIT)),--this-commit) $(if $(FAULTS),--faults $(FAULTS))
@@ -317,20 +326,6 @@ else
 	  $(if $(META_NODES),--meta-nodes $(META_NODES)) $(if $(filter-out 0,$(IDLE_PERIODS)),--idle-periods) \
 	  $(if $(filter-out 0,$(WATCHES)),--watches)
 endif
-
-# Runs every fault once, with all workloads in turn, in about 20 minutes: JOBS runs at a time, for SECONDS (25) each.
-.PHONY: jepsen-sample
-jepsen-sample: build ## Faults: every fault and workload once, in about 20 minutes
-	ISOTHERM_BIN=$(BIN) $(JEPSEN) matrix --sample --results $(RESULTS) $(if $(JOBS),--jobs $(JOBS)) \
-	  $(if $(filter file,$(origin SECONDS)),,--seconds $(SECONDS)) $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS))
-
-# Installs what tests need to disturb the disks of processes. Only root can do that.
-.PHONY: disks
-disks:
-	@[ "$$(id -u)" != 0 ] || scripts/deps.sh disks || scripts/skip.sh "strace and mkfs.ext4 could not be installed"
-test test-long jepsen jepsen-sample: disks network
-# The fault `coordinator` needs fault switches.
-jepsen jepsen-sample: faults
 
 # Runs SEEDS simulated clusters, with the seeds from FROM on, under every fault. With RECORD=1 the record's SEEDS seeds are
 # divided among all kinds of lives and run,
@@ -356,117 +351,45 @@ abuse: build ## Faults: misbehaving clients, and memory over time
 	ISOTHERM_BIN=$${ISOTHERM_BIN:-$(BIN)} ISOTHERM_ABUSE_SECONDS=$(SECONDS) \
 	  $(CARGO) test $(ALL) --test processes -- abuse:: --nocapture
 
-# Tests the programs of docs/book/programming/, and increments by 32 clients for SECONDS while nodes are killed. The gRPC
-# libraries for Python come from PyPI, and those for Go from Debian's packages. BIN=FILE tests that binary.
-api-pages: export ISOTHERM_BIN = $(or $(GIVEN_BIN),$(TEST_BIN))
-api-pages: $(if $(GIVEN_BIN),,test-binary) ## Test: test the programs of docs/book/programming
-	@scripts/deps.sh go api-libraries
-	scripts/test-packages.sh -k test_pages
-	ISOTHERM_API_PAGES=1 ISOTHERM_INCREMENT_SECONDS=$(SECONDS) \
-	  ISOTHERM_PYTHON=$$(scripts/deps.sh --dir api-libraries)/python/bin/python \
-	  $(CARGO) test $(CHECKED) --test system -- api_pages:: --nocapture --test-threads=1
-
-# Tests the console in Chromium, while a hot spot moves and a node is killed. PICTURE=FILE keeps a picture.
-.PHONY: test-pages
-test-pages: $(if $(GIVEN_BIN),,binary) ## Test: test the console in Chromium
-	@BIN=$(or $(GIVEN_BIN),$(BIN)) scripts/test-pages.sh
-
-# Installs the package on a new Debian system, and stops its services under load. Only root can do that.
-.PHONY: test-deb
-test-deb: $(if $(GIVEN_BIN),,binary) ## Test: test the package on a new Debian system
-	@BIN=$(or $(GIVEN_BIN),$(BIN)) scripts/test-deb.sh
-
 # Generates commands.md, settings.md and metrics.md in docs/book/reference. Without the variable, these tests compare.
 .PHONY: book-commands
 book-commands: tools ## Check: write the reference of commands, settings and metrics
 	ISOTHERM_WRITE_PAGES=1 $(CARGO) nextest run $(TESTS) --lib -E 'test(reference_page_is_up_to_date)'
 
-# Upgrades a cluster of the released binary process by process, under load. The first call builds that binary.
-.PHONY: test-upgrade
-test-upgrade: test-binary tools ## Test: upgrade a cluster of the release under load, with a step back
-	released=$${ISOTHERM_RELEASED_BIN:-$$(scripts/released.sh)} && ISOTHERM_RELEASED_BIN=$$released ISOTHERM_BIN=$(TEST_BIN) \
-	  $(CARGO) nextest run $(TESTS) --run-ignored only -E 'test(/^upgrade::release::/)'
-
-# Tests backups in a bucket of SeaweedFS, which is installed from conda-forge if it is missing.
-.PHONY: test-s3
-test-s3: $(if $(GIVEN_BIN),,binary) ## Test: test backups in a bucket of SeaweedFS
-	@BIN=$(or $(GIVEN_BIN),$(BIN)) scripts/test-s3.sh
-
-# Installs the Redis that tests compare replies with, and its tools. Starts no service.
-.PHONY: redis-tools
-test test-long: redis-tools
-redis-tools: tools
-	@scripts/deps.sh redis redis-server || scripts/skip.sh "redis-server could not be installed"
-
 # Runs real Redis clients against a cluster, and then compares the replies to REDIS_SEEDS random sequences of commands with
-# those of Redis. BIN=FILE tests that binary; with it, test-redis-clients compiles nothing.
+# those of Redis. BIN=FILE tests that binary.
 REDIS_SEEDS ?= 2000
-.PHONY: test-redis test-redis-clients
-test-redis: test-redis-clients ## Test: test real Redis clients, and compare replies with Redis
-	ISOTHERM_BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) ISOTHERM_REDIS_SEEDS=$(REDIS_SEEDS) ISOTHERM_NO_SKIPS=1 \
+.PHONY: test-redis
+test-redis: suite-redis-clients ## Test: test real Redis clients, and compare replies with Redis
+	ISOTHERM_BIN=$(TESTED_BIN) ISOTHERM_REDIS_SEEDS=$(REDIS_SEEDS) ISOTHERM_NO_SKIPS=1 \
 	  $(CARGO) test $(CHECKED) --test system -- redis_differential:: --nocapture --test-threads=1
-
-test-redis-clients: $(if $(GIVEN_BIN),,test-binary) redis-tools ## Test: test only the real Redis clients
-	@BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) scripts/test-redis.sh
-
-.PHONY: sql-tools
-sql-tools: ## Setup: install DuckDB and tpchgen-cli
-	@scripts/deps.sh sql-tools
 
 # Compares QUERIES random queries, with the seeds from FROM on, with DuckDB, and runs TPC-H queries 1 and 6 under faults
 # (crates/logic/sql/tests/reference/README.md). BIN=FILE tests that binary, and compiles nothing. TEST=name selects tests.
 QUERIES ?= 5000
-SQL_TESTS = ISOTHERM_BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) scripts/test-sql.sh $(if $(TEST),-k '$(TEST)')
-.PHONY: test-sql test-sql-sample
-test-sql: $(if $(GIVEN_BIN),,test-binary) sql-tools ## Test: compare SQL with DuckDB, and run TPC-H under faults
-	@ISOTHERM_SQL_FROM=$(FROM) ISOTHERM_SQL_QUERIES=$(QUERIES) $(SQL_TESTS)
-
-test-sql-sample: $(if $(GIVEN_BIN),,test-binary) ## Test: the part of test-sql that make test runs
-	@$(SQL_TESTS)
-
-.PHONY: postgres-tools
-postgres-tools: ## Setup: install PostgreSQL, psycopg and asyncpg, without a service
-	@scripts/deps.sh postgres postgres-sample
+.PHONY: test-sql
+test-sql: ## Test: compare SQL with DuckDB, and run TPC-H under faults
+	@scripts/deps.sh sql-tools
+	@ISOTHERM_SQL_FROM=$(FROM) ISOTHERM_SQL_QUERIES=$(QUERIES) $(run-sql-sample)
 
 # Compares what real clients get from Isotherm and from PostgreSQL (crates/serve/postgres/tests/clients/README.md).
-# BIN=FILE tests that binary, and compiles nothing. TEST=name selects tests. PICTURE=FILE keeps a picture of Superset's chart.
-POSTGRES_TESTS = ISOTHERM_BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) scripts/test-postgres.sh $(1) $(if $(TEST),-k '$(TEST)')
-.PHONY: test-postgres test-postgres-sample test-superset
-test-postgres: $(if $(GIVEN_BIN),,test-binary) ## Test: test real PostgreSQL clients, and compare with PostgreSQL
-	@$(call POSTGRES_TESTS,all)
-
-test-postgres-sample: $(if $(GIVEN_BIN),,test-binary) ## Test: the part of test-postgres that make test runs
-	@$(call POSTGRES_TESTS,sample)
-
-test-superset: $(if $(GIVEN_BIN),,test-binary) ## Test: draw a chart with Superset in Chromium
-	@$(call POSTGRES_TESTS,superset)
-
-.PHONY: package-stubs
-package-stubs: ## Check: generate the stubs of the packages for Python and TypeScript
-	@scripts/package-stubs.sh
-
-# Builds the packages for Python and TypeScript, installs them outside of the checkout, and tests them (client/tests).
 # BIN=FILE tests that binary, and compiles nothing. TEST=name selects tests.
-PACKAGE_TESTS = ISOTHERM_BIN=$(or $(GIVEN_BIN),$(TEST_BIN)) scripts/test-packages.sh
-.PHONY: test-packages test-packages-kills
-test-packages: network $(if $(GIVEN_BIN),,test-binary) ## Test: test the packages for Python and TypeScript, and the recipes
-	@$(PACKAGE_TESTS) $(if $(TEST),-k '$(TEST)')
-
-test-packages-kills: $(if $(GIVEN_BIN),,test-binary) ## Faults: increments through both packages for SECONDS, under kills
-	@ISOTHERM_KILL_SECONDS=$(SECONDS) $(PACKAGE_TESTS) -k increments_count_once --numprocesses 0 --capture=no
+.PHONY: test-postgres
+test-postgres: ## Test: test real PostgreSQL clients, and compare with PostgreSQL
+	@ISOTHERM_BIN=$(TESTED_BIN) scripts/test-postgres.sh all $(SELECTED)
 
 # Shows that the checks can fail. First the tests of `make test` in which a cluster breaks an invariant, then every broken
 # rule in simulated clusters, and every fault switch that names a test (jepsen-like-tests/README.md).
-negative-controls bring-back: export ISOTHERM_FAULTS_BIN = $(TEST_DIR)/examples/isotherm-faults
+# With FAULT and TEST, it only runs that test with that switch on, and the test must fail.
+negative-controls: export ISOTHERM_FAULTS_BIN = $(TEST_DIR)/examples/isotherm-faults
 negative-controls: test-binary tools ## Faults: show that the checks can fail
+ifeq ($(FAULT),)
 	ISOTHERM_BIN=$(TEST_BIN) $(CARGO) nextest run $(TESTS) \
 	  -E 'test(/^negative_controls::|lying_disks|at_different_times|(^|::)without_/)'
 	@SEEDS_BIN=$(TEST_DIR)/seeds scripts/negative-controls.sh
-
-# Runs TEST with the switch FAULT: the test must fail (jepsen-like-tests/README.md).
-.PHONY: bring-back
-bring-back: test-binary tools ## Faults: run a TEST with a FAULT switched on
+else
 	ISOTHERM_BIN=$$ISOTHERM_FAULTS_BIN ISOTHERM_FAULT_$(FAULT)=1 $(CARGO) nextest run $(TESTS) -E 'test($(TEST))'
+endif
 
 # Lets libFuzzer run the decoders and parsers, or one TARGET of them, on damaged inputs for SECONDS each. The build
 # has coverage counters and a target directory of its own (scripts/fuzz.sh).

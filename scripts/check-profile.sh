@@ -9,7 +9,7 @@ PROFDATA=$("$(dirname "$0")/deps.sh" --llvm-profdata)
 hashes() { grep isotherm | grep -o '17h[0-9a-f]\{16\}E' | sort -u; }
 found=$(comm -12 <("$PROFDATA" show --topn=2000 "$1" | hashes) <(nm "$2" | hashes) | wc -l)
 if [ "$found" = 0 ]; then
-    echo "$1 was recorded with other settings or dependencies: run make record-profile, and build again" >&2
+    echo "$1 was recorded with other settings or dependencies: remove it, and build again" >&2
     exit 1
 fi
 echo "the binary has $found of the most frequent functions of its profile"

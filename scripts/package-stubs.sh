@@ -41,6 +41,6 @@ if [ $# = 0 ]; then
     rm -rf $ts
     cp -r "$out/typescript" $ts
 elif ! diff -rq --exclude='__*' "$out/python/isotherm/v1" $py || ! diff -rq "$out/typescript" $ts; then
-    echo "the stubs do not match kv.proto: run make package-stubs" >&2
+    echo "the stubs do not match kv.proto: run scripts/package-stubs.sh" >&2
     exit 1
 fi

@@ -41,7 +41,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: ./.github/actions/prepare
-      - run: make test-packages-kills SECONDS=180
+      - run: make test SUITE=packages-kills SECONDS=180
 
   newest-node:
     runs-on: ubuntu-24.04
@@ -52,7 +52,7 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: latest
-      - run: make test-packages
+      - run: make test SUITE=packages
 
   jepsen:
     strategy:

@@ -4,7 +4,7 @@
 |---|---|
 | cli | the command line |
 | benchmarks | one module for each benchmark |
-| figures | the set that `make figures` records |
+| figures | the set that `make bench` records |
 | run | parameters, variants and alternated rounds |
 | stages | turns that measure several rows |
 | cluster, peers, quota, process | what a benchmark starts |

@@ -1,4 +1,4 @@
-"""Applies the README of the chart to a real API server: `make test-helm`.
+"""Applies the README of the chart to a real API server: `make test SUITE=helm`.
 
 The commands and values come from the README itself. No pod runs, so `kubectl exec` only checks that its target exists.
 With ISOTHERM_OLD_CHART=FOLDER, the older releases are installed from that chart.

@@ -43,7 +43,7 @@ def series(row: Json) -> Series:
 
 def measure(run: Run) -> None:
     tool, out = run.tool("compare"), Path(run.env.get("OUT") or "compare.json")
-    require(tool.exists(), f"{tool} is missing: `make compare` builds it")
+    require(tool.exists(), f"{tool} is missing: `make bench` builds it")
     wanted = run.text("PEERS", ",".join(peers.PEERS)).replace(",", " ").split()
     found = [peer for peer in wanted if peers.available(run, peer)]
     if not found:
@@ -60,7 +60,7 @@ def measure(run: Run) -> None:
     with background("env", *unset, tool, *flags, quiet=False) as generator:
         require(generator.wait(COMMAND_MAX_S) == 0, "the load generator failed")
     report = json.loads(out.read_text(encoding="utf-8"))
-    require("warm_up" in report, f"{tool} is out of date: `make compare` builds it")
+    require("warm_up" in report, f"{tool} is out of date: `make bench` builds it")
     run.notes += [f"{name}: {promise}" for name, promise in report["systems"] if not name.startswith("baseline")]
     run.notes.append(report["warm_up"])
     run.series += map(series, report["rows"])

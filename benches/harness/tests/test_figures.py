@@ -1,4 +1,4 @@
-"""The set of `make figures`, and the command that records it."""
+"""The set of `make bench`, and the command that records it."""
 
 import inspect
 import io

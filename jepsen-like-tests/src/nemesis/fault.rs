@@ -33,7 +33,7 @@ pub enum Fault {
     /// A node is drained for a while, or its decommission is started and cancelled.
     Drain,
     /// During the whole run, some coordinators of transactions stop between two steps, and some steps are delayed or
-    /// duplicated. The nodes run the program of `make faults`.
+    /// duplicated. The nodes run the program `isotherm-faults`.
     Coordinator,
     /// A file of a killed node is damaged or cut short before the node starts again.
     Flip,

@@ -131,7 +131,7 @@ async fn start_all(args: &Args, dir: &Path) -> anyhow::Result<Vec<Box<dyn AnySys
             #[cfg(feature = "postgres")]
             Peer::Postgres => start(postgres::Postgres::start(&dir, port)?).await,
             #[cfg(not(feature = "postgres"))]
-            Peer::Postgres => bail!("this build has no client for PostgreSQL: use `make compare`"),
+            Peer::Postgres => bail!("this build has no client for PostgreSQL: use `make bench`"),
             Peer::Redis => start(redis::Redis::start(&dir, port)?).await,
         };
         systems.push(started.with_context(|| format!("start {peer:?}"))?);

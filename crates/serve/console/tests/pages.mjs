@@ -1,5 +1,5 @@
 // Uses the console in Chromium, as an operator does, while a node is killed and ranges are split.
-// `make test-pages` starts the cluster and calls this with the environment that is read here.
+// `make test SUITE=console` starts the cluster and calls this with the environment that is read here.
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";

@@ -20,7 +20,7 @@ pub fn isotherm_binary() -> anyhow::Result<PathBuf> {
 /// Path of the program `isotherm` with fault switches (`cli/examples`): `ISOTHERM_FAULTS_BIN` if set, otherwise the
 /// one in the target directory of the running test.
 pub fn faults_binary() -> anyhow::Result<PathBuf> {
-    find(FAULTS_BINARY_ENV, "examples/isotherm-faults", "faults")
+    find(FAULTS_BINARY_ENV, "examples/isotherm-faults", "test-binary")
 }
 
 /// Finds the binary `name`, which `make target` builds.

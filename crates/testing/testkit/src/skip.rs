@@ -23,12 +23,12 @@ pub fn are_skips_allowed() -> bool {
     env::var_os("ISOTHERM_NO_SKIPS").is_none_or(|value| value == "0")
 }
 
-/// Whether `make api-pages` runs the tests. It installs gRPC libraries for other languages, without which the tests of
+/// Whether `make test SUITE=api-pages` runs the tests. It installs gRPC libraries for other languages, without which the tests of
 /// `api_pages` end without a result elsewhere, even if `ISOTHERM_NO_SKIPS=1` is set.
 pub fn are_api_pages_required() -> bool {
     let is_required = env::var_os("ISOTHERM_API_PAGES").is_some();
     if !is_required {
-        eprintln!("NOT RUN: `make api-pages` prepares what this test needs");
+        eprintln!("NOT RUN: `make test SUITE=api-pages` prepares what this test needs");
     }
     is_required
 }

@@ -1,7 +1,7 @@
 //! The public API from other languages: the program of `docs/book/programming/go.md`, and increments that count once.
 //! `client/tests` has the tests of the pages for Python and Node.js.
 //!
-//! A test runs if its language and gRPC library are installed; `make api-pages` installs them.
+//! A test runs if its language and gRPC library are installed; `make test SUITE=api-pages` installs them.
 
 use isotherm_client::{Client, ClientOptions};
 use isotherm_testkit::{ClusterOptions, ProcessCluster, are_api_pages_required};
@@ -13,7 +13,7 @@ fn root() -> PathBuf {
     Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../../..")
 }
 
-/// Whether `probe` succeeds. It must in `make api-pages`; elsewhere the test ends without a result if not.
+/// Whether `probe` succeeds. It must in `make test SUITE=api-pages`; elsewhere the test ends without a result if not.
 fn is_installed(language: &str, probe: &mut Command) -> bool {
     let probed = probe.stdout(Stdio::null()).stderr(Stdio::null()).status();
     let found = probed.is_ok_and(|status| status.success());

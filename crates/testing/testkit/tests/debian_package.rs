@@ -1,4 +1,4 @@
-//! The settings and services of the Debian package, as processes on loopback. `make test-deb` runs them under systemd.
+//! The settings and services of the Debian package, as processes on loopback. `make test SUITE=deb` runs them under systemd.
 
 use crate::common::eventually;
 use crate::common::script::CommandOutput;

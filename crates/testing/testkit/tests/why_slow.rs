@@ -1,4 +1,4 @@
-//! `status --why-slow`, and the figures and events behind the charts of the console. `make test-pages` adds a CPU quota.
+//! `status --why-slow`, and the figures and events behind the charts of the console. `make test SUITE=console` adds a CPU quota.
 
 use crate::common::operated::{Operated, PATIENCE, with_members};
 use crate::common::{client, eventually};

@@ -1,4 +1,4 @@
-//! The upgrade from the released binary, under load from its commands (`make test-upgrade`).
+//! The upgrade from the released binary, under load from its commands (`make test SUITE=upgrade`).
 //!
 //! Both binaries may have the same cluster version. To try a higher one, let `ISOTHERM_BIN` name the program with fault switches.
 
@@ -28,7 +28,7 @@ const ORDERS: usize = 4000;
 const TRANSFER: &str = "add asset 1 --ttl 1h\nadd debt -1\n";
 
 fn released_binary() -> PathBuf {
-    std::env::var_os("ISOTHERM_RELEASED_BIN").expect("make test-upgrade sets it").into()
+    std::env::var_os("ISOTHERM_RELEASED_BIN").expect("make test SUITE=upgrade sets it").into()
 }
 
 /// The result of [`columns::TOTAL`]. Each restart is followed by a write that adds 1 to it.
@@ -258,7 +258,7 @@ fn administer(root: &Operator, users: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binary: make test-upgrade"]
+#[ignore = "needs the released binary: make test SUITE=upgrade"]
 async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
     let released = released_binary();
     let current = isotherm_binary().unwrap();
@@ -349,7 +349,7 @@ async fn released_cluster_is_upgraded_under_load_with_a_step_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binary: make test-upgrade"]
+#[ignore = "needs the released binary: make test SUITE=upgrade"]
 async fn release_restores_deadlines_and_hashes_from_a_newer_backup() {
     let new = Operated::start_empty(with_redis(1)).await;
     let mut redis = new.cluster.redis(Member::Node(0)).await;
@@ -368,7 +368,7 @@ async fn release_restores_deadlines_and_hashes_from_a_newer_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binary: make test-upgrade"]
+#[ignore = "needs the released binary: make test SUITE=upgrade"]
 async fn cluster_of_an_older_version_is_raised_by_a_new_member_and_can_still_step_back() {
     let (released, current) = (released_binary(), isotherm_binary().unwrap());
     let (meta, node, parent) = (Member::Meta(0), Member::Node(0), unpack(5, &[]));
