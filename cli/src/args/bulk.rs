@@ -366,7 +366,7 @@ impl Import {
             nulls: form.null.clone(),
             keeps_missing: form.no_null,
             is_for_table: self.table.is_some(),
-            survey: Default::default(),
+            profile: Default::default(),
         })
     }
 }

@@ -207,7 +207,7 @@ pub struct ColumnWork {
     pub disk_rows: u64,
     /// Rows that were not read, because the bounds of their columns could not match.
     pub skipped_rows: u64,
-    /// The rows that a kept total of a SQL statement has answered for, if one has. Only its changed and loose rows were read then.
+    /// The rows that a kept total of a SQL statement has answered for, if one has. Only its changed and residual rows were read then.
     pub kept_rows: Option<u64>,
     /// Why none has; empty for other queries, and from older nodes.
     pub why_not_kept: String,

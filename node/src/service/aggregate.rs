@@ -233,7 +233,7 @@ fn next_message(
         why_not_cached: work.miss.map_or("", |miss| miss.describe().1).to_owned(),
         skipped_rows: work.skipped_rows,
         kept_rows: work.kept_rows,
-        why_not_kept: work.unkept.map_or("", |why| why.describe().1).to_owned(),
+        why_not_kept: work.why_not_kept.map_or("", |why| why.describe().1).to_owned(),
         why: work.why.unwrap_or_default().to_owned(),
     };
     Ok(pb::AggregateResponse {

@@ -24,7 +24,7 @@ use crate::args::{BackupCommand, Global};
 use crate::failure::{CONDITION, Failure, NOT_FOUND, UNEXPECTED, UNHEALTHY, USAGE};
 use crate::output::{self, Format};
 use crate::text::Encoding;
-use isotherm_backup::{BackupError, Manifest, Place, Survey};
+use isotherm_backup::{BackupError, Coverage, Manifest, Place};
 use isotherm_copier::CopyError;
 use isotherm_types::limits;
 use serde_json::{Value, json};
@@ -155,16 +155,18 @@ fn list(global: &Global, place: &Place) -> Result<(), Failure> {
     found.iter().for_each(|(place, manifest)| warn_of_loss(place, manifest));
     let changes = place.segments()?;
     let has_segments = !changes.numbers().is_empty();
-    let survey = has_segments.then(|| Survey::new(&changes, &found, false)).transpose()?;
-    for line in
-        survey.iter().flat_map(|survey| [survey.damage.clone(), segments::gaps(survey)]).flatten()
+    let coverage = has_segments.then(|| Coverage::new(&changes, &found, false)).transpose()?;
+    for line in coverage
+        .iter()
+        .flat_map(|coverage| [coverage.damage.clone(), segments::gaps(coverage)])
+        .flatten()
     {
         output::stderr_line(&line);
     }
     if global.format() == Format::Json {
         return found.iter().try_for_each(|(place, manifest)| {
             let mut object = facts(place, manifest);
-            if let Some(end) = survey.as_ref().and_then(|survey| survey.end_after(manifest)) {
+            if let Some(end) = coverage.as_ref().and_then(|coverage| coverage.end_after(manifest)) {
                 object["restorable_until"] = end.to_string().into();
             }
             output::json(&object)
@@ -182,7 +184,7 @@ fn list(global: &Global, place: &Place) -> Result<(), Failure> {
     };
     let header = ["BACKUP", "AS OF", "ROWS", "DATA", "ON DISK", "BASED ON"];
     output::table(&header, found.iter().map(row).collect())?;
-    let mut summary = survey.iter().flat_map(|survey| segments::summary(&changes, survey));
+    let mut summary = coverage.iter().flat_map(|coverage| segments::summary(&changes, coverage));
     summary.try_for_each(|line| output::line(&line))
 }
 

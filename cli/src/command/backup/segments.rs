@@ -2,7 +2,7 @@
 
 use crate::command::at::time;
 use crate::output;
-use isotherm_backup::{Segments, Survey};
+use isotherm_backup::{Coverage, Segments};
 use isotherm_types::Timestamp;
 
 /// A time for people, with the exact timestamp for `--at`.
@@ -11,16 +11,16 @@ pub fn instant(at: Timestamp) -> String {
 }
 
 /// A line for each gap.
-pub fn gaps(survey: &Survey) -> Vec<String> {
+pub fn gaps(coverage: &Coverage) -> Vec<String> {
     let line = |(last, next)| format!("gap between {} and {}", instant(last), instant(next));
-    survey.gaps().into_iter().map(line).collect()
+    coverage.gaps().into_iter().map(line).collect()
 }
 
 /// A line for all segments, and one for each period that can be restored.
-pub fn summary(segments: &Segments, survey: &Survey) -> Vec<String> {
+pub fn summary(segments: &Segments, coverage: &Coverage) -> Vec<String> {
     let count = output::count(segments.numbers().len(), "segment");
-    let mut lines = vec![format!("{count}, {}", output::bytes(survey.size))];
-    for (first, last) in &survey.periods {
+    let mut lines = vec![format!("{count}, {}", output::bytes(coverage.size))];
+    for (first, last) in &coverage.periods {
         lines.push(format!("restorable from {} to {}", instant(*first), instant(*last)));
     }
     lines

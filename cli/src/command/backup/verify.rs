@@ -5,7 +5,7 @@ use crate::args::Global;
 use crate::command::import::bar;
 use crate::failure::{Failure, UNHEALTHY};
 use crate::output::{self, Format};
-use isotherm_backup::{BackupError, Manifest, Place, Replay, Rows, Segments, Survey};
+use isotherm_backup::{BackupError, Coverage, Manifest, Place, Replay, Rows, Segments};
 use isotherm_client::KeyRange;
 use isotherm_client::aggregate::Digest;
 use isotherm_copier::restore::chain_at;
@@ -71,11 +71,11 @@ fn directory(
         damage.push(format!("{place} has no intact backup that its segments could be applied to"));
     }
     backups.sort_by_key(|(_, manifest)| manifest.timestamp());
-    let survey = Survey::new(changes, &backups, true)?;
-    damage.extend_from_slice(&survey.damage);
+    let coverage = Coverage::new(changes, &backups, true)?;
+    damage.extend_from_slice(&coverage.damage);
     for (index, (backup, manifest)) in backups.iter().enumerate().filter(|_| deep) {
         let next = backups.get(index + 1).map_or(Timestamp::MAX, |(_, next)| next.timestamp());
-        let end = survey.end_after(manifest).map(|end| end.min(next));
+        let end = coverage.end_after(manifest).map(|end| end.min(next));
         if let Some(end) = end.filter(|end| *end > manifest.timestamp())
             && let Some(replay) = Replay::new(changes, manifest, end)?
         {
@@ -87,7 +87,7 @@ fn directory(
     match global.format() {
         Format::Json => {
             let gap = |(last, next): (Timestamp, Timestamp)| json!({"after": last.to_string(), "before": next.to_string()});
-            let gaps: Vec<_> = survey.gaps().into_iter().map(gap).collect();
+            let gaps: Vec<_> = coverage.gaps().into_iter().map(gap).collect();
             let count = changes.numbers().len();
             output::json(
                 &json!({"ok": damage.is_empty(), "damage": damage, "segments": count, "gaps": gaps}),
@@ -95,7 +95,7 @@ fn directory(
         }
         Format::Table => {
             let lines =
-                [segments::summary(changes, &survey), segments::gaps(&survey), damage.clone()];
+                [segments::summary(changes, &coverage), segments::gaps(&coverage), damage.clone()];
             lines.iter().flatten().try_for_each(|line| output::line(line))?;
         }
     }

@@ -29,7 +29,7 @@ const OTHER_KEYS: &str = "--overwrite replaces it, and --key-template builds key
 
 /// What the check has found, also if it has failed.
 #[derive(Default)]
-pub struct Findings {
+pub struct CheckReport {
     pub rows: u64,
     pub bad: BadLines,
     /// In a dry run.
@@ -69,7 +69,7 @@ fn read_in_batches(
 }
 
 pub struct Check {
-    pub found: Findings,
+    pub found: CheckReport,
     encoding: Encoding,
     runtime: Handle,
     /// `None` if rows may be replaced and no import is resumed, or a dry run has no cluster.
@@ -91,10 +91,10 @@ impl Check {
         let keeps_rows = !args.overwrite && !files.options().is_list();
         let client = client.filter(|_| keeps_rows || args.resume.is_some());
         Self {
-            found: Findings {
+            found: CheckReport {
                 table,
                 sample: args.presplit.map(|_| Sample::new()),
-                ..Findings::default()
+                ..CheckReport::default()
             },
             encoding,
             runtime: Handle::current(),
@@ -126,7 +126,7 @@ impl Check {
         progress: impl Fn(u64),
         note: impl Fn(&str) + Sync,
     ) -> Result<(), Failure> {
-        files.survey().map_err(|error| source::failure(&error))?;
+        files.profile().map_err(|error| source::failure(&error))?;
         self.found.table.iter_mut().for_each(|table| table.begin(files.options()));
         let (files, mut seen) = (&*files, SeenKeys::new(self.keeps_rows));
         // One thread builds the rows while this one checks them.

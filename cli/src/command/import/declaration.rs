@@ -7,7 +7,7 @@ use crate::command::table::{check_hides_nothing, create, declared};
 use crate::failure::{Failure, UNEXPECTED};
 use crate::text::{Encoding, shell_word};
 use isotherm_client::{Client, SqlValue};
-use isotherm_formats::{KeyTemplate, Kind, Options, RowNumber, Survey};
+use isotherm_formats::{DataProfile, KeyTemplate, Kind, Options, RowNumber};
 use isotherm_schema::{Column, ColumnType, Fields, Misfit, Table, with_doubled_braces};
 use isotherm_types::ValueKind;
 
@@ -175,22 +175,22 @@ impl Declaration {
     }
 
     /// The columns of the table, if it exists.
-    pub fn survey(&self) -> Survey {
-        let mut survey = Survey::default();
+    pub fn profile(&self) -> DataProfile {
+        let mut profile = DataProfile::default();
         for (column, _) in self.known.iter().flat_map(Table::columns) {
             let kind = KINDS.iter().find(|own| own.1 == widened(column.kind));
-            kind.into_iter().for_each(|own| survey.declare(&column.name, own.0));
+            kind.into_iter().for_each(|own| profile.declare(&column.name, own.0));
         }
-        survey
+        profile
     }
 
-    /// To be called after the survey of the files, which knows the columns that flags mean.
+    /// To be called after the files are profiled, because the profile knows which columns the flags name.
     pub fn begin(&mut self, options: &Options) {
         let column = |(name, kind): (&str, Kind)| {
             let own = KINDS.iter().find(|own| own.0 == kind)?;
             Some(Column { name: name.to_owned(), kind: own.1 })
         };
-        self.named = options.survey.named_types(&options.types).filter_map(column).collect();
+        self.named = options.profile.named_types(&options.types).filter_map(column).collect();
         self.fields =
             Fields::new(self.known.as_ref().map_or(&self.named[..], Table::fields).to_vec());
     }

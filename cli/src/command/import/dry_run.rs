@@ -1,6 +1,6 @@
 //! `--dry-run`: shows the first rows as they would be stored, and the result of the check.
 
-use super::check::Findings;
+use super::check::CheckReport;
 use super::{repeated, source};
 use crate::args::Global;
 use crate::command::hash;
@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 /// `lacks_cluster` says that the rows had to be compared with a cluster, and none has answered.
 pub fn report(
     global: &Global,
-    found: &Findings,
+    found: &CheckReport,
     checked: Result<(), Failure>,
     lacks_cluster: bool,
 ) -> Result<(), Failure> {

@@ -5,7 +5,7 @@ use super::source;
 use crate::args::Import;
 use crate::failure::Failure;
 use crate::text::Encoding;
-use isotherm_formats::{ColumnType, Line, Options, RowNumber, Sequence, Summary, Survey};
+use isotherm_formats::{ColumnType, DataProfile, Line, Options, RowNumber, Sequence, Summary};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{self, Read, Seek};
@@ -54,7 +54,7 @@ pub struct Files {
     all: Vec<File>,
 }
 
-/// Adds the columns of a further file. The survey has given each the same type in all files.
+/// Adds the columns of a further file. The profile has given each the same type in all files.
 fn merge_columns(all: &mut Vec<ColumnType>, more: Vec<ColumnType>) {
     let known = all.len();
     for new in more {
@@ -71,7 +71,7 @@ fn merge_columns(all: &mut Vec<ColumnType>, more: Vec<ColumnType>) {
 
 impl Files {
     /// Blocks until a pipe has ended. `declared` has the columns of the table that the rows are for.
-    pub fn open(args: &Import, encoding: Encoding, declared: Survey) -> Result<Self, Failure> {
+    pub fn open(args: &Import, encoding: Encoding, declared: DataProfile) -> Result<Self, Failure> {
         let mut paths = Vec::new();
         for named in [&args.file].into_iter().chain(&args.more_files) {
             match named.as_os_str() != "-" && named.is_dir() {
@@ -79,11 +79,11 @@ impl Files {
                 false => paths.push((named.clone(), None)),
             }
         }
-        let (are_several, survey) = (paths.len() > 1, Arc::new(declared));
+        let (are_several, profile) = (paths.len() > 1, Arc::new(declared));
         let (mut all, mut real_paths) = (Vec::new(), BTreeSet::new());
         for (path, partition) in paths {
             let mut options =
-                Options { partition, survey: survey.clone(), ..args.options(&path, encoding)? };
+                Options { partition, profile: profile.clone(), ..args.options(&path, encoding)? };
             if are_several {
                 if options.path.is_none() {
                     // It may be a URL with a password.
@@ -133,13 +133,13 @@ impl Files {
     }
 
     /// Finds the types of the columns, for all later readings.
-    pub fn survey(&mut self) -> io::Result<()> {
-        let mut survey = Survey::clone(&self.options().survey);
+    pub fn profile(&mut self) -> io::Result<()> {
+        let mut profile = DataProfile::clone(&self.options().profile);
         for file in &self.all {
-            file.read(|input| survey.add_file(input, &file.options))?;
+            file.read(|input| profile.add_file(input, &file.options))?;
         }
-        let survey = Arc::new(survey);
-        self.all.iter_mut().for_each(|file| file.options.survey = survey.clone());
+        let profile = Arc::new(profile);
+        self.all.iter_mut().for_each(|file| file.options.profile = profile.clone());
         Ok(())
     }
 

@@ -26,7 +26,7 @@ use super::signals::stop_signal;
 use crate::args::{Global, Import};
 use crate::failure::{CONDITION, Failure, INTERRUPTED, UNEXPECTED, UNREACHABLE};
 use crate::output::{self, Format};
-use check::{Check, Findings};
+use check::{Check, CheckReport};
 use declaration::Declaration;
 use files::Files;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -107,7 +107,7 @@ pub async fn run(global: &Global, args: Import) -> Result<(), Failure> {
 struct Prepared {
     args: Import,
     files: Files,
-    found: Findings,
+    found: CheckReport,
     /// `None` if the options let no row be numbered.
     import_id: Option<u64>,
 }
@@ -144,7 +144,7 @@ async fn prepare(global: &Global, mut args: Import) -> Result<Option<Prepared>, 
         false => Some(bulk_client(global)?),
     };
     let table = Declaration::new(global, client.as_ref(), &mut args).await?;
-    let (encoding, declared) = (global.encoding(), table.as_ref().map(Declaration::survey));
+    let (encoding, declared) = (global.encoding(), table.as_ref().map(Declaration::profile));
     let mut opening = std::pin::pin!(on_thread(move || {
         Files::open(&args, encoding, declared.unwrap_or_default()).map(|files| (args, files))
     }));
@@ -176,7 +176,7 @@ async fn prepare(global: &Global, mut args: Import) -> Result<Option<Prepared>, 
         output::stderr_line("nothing was written");
         // Scripts get the summary, in which the problem counts as a bad line.
         if global.format() == Format::Json {
-            let mut refused = Findings::default();
+            let mut refused = CheckReport::default();
             refused.bad.count = found.bad.count.max(1);
             print(global, &refused, 0, Duration::ZERO, None)?;
         }
@@ -185,7 +185,7 @@ async fn prepare(global: &Global, mut args: Import) -> Result<Option<Prepared>, 
 }
 
 /// Declares the table, and splits the ranges.
-async fn set_up(client: &Client, args: &Import, found: &mut Findings) -> Result<(), Failure> {
+async fn set_up(client: &Client, args: &Import, found: &mut CheckReport) -> Result<(), Failure> {
     if let Some(table) = found.table.take() {
         table.store(client).await?;
     }
@@ -197,12 +197,12 @@ async fn set_up(client: &Client, args: &Import, found: &mut Findings) -> Result<
 
 fn print(
     global: &Global,
-    found: &Findings,
+    found: &CheckReport,
     rows: u64,
     elapsed: Duration,
     import_id: Option<u64>,
 ) -> Result<(), Failure> {
-    let (seconds, Findings { bad, summary, repeated, .. }) = (elapsed.as_secs_f64(), found);
+    let (seconds, CheckReport { bad, summary, repeated, .. }) = (elapsed.as_secs_f64(), found);
     let per_s = rows as f64 / seconds.max(1e-6);
     match global.format() {
         Format::Json => {

@@ -55,12 +55,12 @@ struct Command<'a> {
 impl Command<'_> {
     async fn run(&mut self, undo: &Undo) -> Result<(), Failure> {
         let (args, to, until) = (self.args, self.to, undo.until());
-        let mut tally = self.survey(undo).await?;
+        let mut tally = self.preview(undo).await?;
         if !args.dry_run && tally.writes() > 0 && notes::refusal(&tally, args, until).is_none() {
             confirm(&notes::question(&tally, &args.prefix), args.yes)?;
             if !args.yes {
                 // Other clients may have written while the question was open.
-                tally = self.survey(undo).await?;
+                tally = self.preview(undo).await?;
             }
         }
         let refusal = notes::refusal(&tally, args, until);
@@ -112,9 +112,9 @@ impl Command<'_> {
         printed
     }
 
-    async fn survey(&mut self, undo: &Undo) -> Result<Tally, Failure> {
+    async fn preview(&mut self, undo: &Undo) -> Result<Tally, Failure> {
         let progress = bar(None, "keys compared");
-        let tally = undo.survey(|keys| progress.inc(keys)).await;
+        let tally = undo.preview(|keys| progress.inc(keys)).await;
         progress.finish_and_clear();
         tally.map_err(|error| self.failure(error))
     }

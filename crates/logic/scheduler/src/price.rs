@@ -36,7 +36,7 @@ const PAUSE_MAX_MS: u64 = 8000;
 
 /// What a node has of the columns of a range, the best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Stock {
+pub(crate) enum CacheWarmth {
     /// It would load them from its disk.
     Stored,
     /// It would scan now, but is worth waiting for.
@@ -71,61 +71,67 @@ impl Benefit {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Unpaid {
     price_ms: u64,
-    stock: Stock,
+    warmth: CacheWarmth,
     why: &'static str,
 }
 
 impl fmt::Display for Unpaid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (price, why) = (Seconds(self.price_ms), self.why);
-        let who =
-            if self.stock == Stock::Stored { "a node that has stored them" } else { "another" };
+        let who = if self.warmth == CacheWarmth::Stored {
+            "a node that has stored them"
+        } else {
+            "another"
+        };
         write!(f, "queries use its columns, which cost {who} about {price} of CPU: {why}")
     }
 }
 
 impl SchedulingRound<'_> {
     /// What `node` has of the columns of range `i`.
-    pub fn stock(&self, i: usize, node: NodeId) -> Stock {
+    pub fn warmth(&self, i: usize, node: NodeId) -> CacheWarmth {
         let range = self.range(i);
         let is_awaited = |&(storing, since_ms): &(NodeId, u64)| {
             let wait_ms = (WAIT_MS + WAIT_SCANS * scan_ms(range)).min(WAIT_MAX_MS);
             storing == node && self.view.now_ms.saturating_sub(since_ms) < wait_ms
         };
         if range.stored_on.contains(&node) {
-            Stock::Stored
+            CacheWarmth::Stored
         } else if range.storing_on.contains(&node)
             && self.history(i).is_some_and(|history| history.storing_since.iter().any(is_awaited))
         {
-            Stock::Storing
+            CacheWarmth::Storing
         } else {
-            Stock::Nothing
+            CacheWarmth::Nothing
         }
     }
 
-    /// The best stock among the nodes that could lead range `i`. A leader whose replica moves prefers such a successor.
-    pub fn best_stock(&self, i: usize) -> Stock {
-        self.candidates(i).map(|n| self.stock(i, self.node_id(n))).min().unwrap_or(Stock::Nothing)
+    /// The best warmth among the nodes that could lead range `i`. A leader whose replica moves prefers such a successor.
+    pub fn best_warmth(&self, i: usize) -> CacheWarmth {
+        self.candidates(i)
+            .map(|n| self.warmth(i, self.node_id(n)))
+            .min()
+            .unwrap_or(CacheWarmth::Nothing)
     }
 
     /// Orders targets by their load with range `i`. Loads are never exactly equal, so one that has stored the columns
     /// comes before those that are about as loaded.
     pub fn rank(&self, i: usize, to: &NodeState<'_>) -> f64 {
         let load = (to.cores + self.cores[i]) / to.capacity();
-        if load < SATURATED && self.stock(i, to.id()) == Stock::Stored {
+        if load < SATURATED && self.warmth(i, to.id()) == CacheWarmth::Stored {
             ABOUT_EQUAL * load - self.settings.noise
         } else {
             load
         }
     }
 
-    /// The CPU time in which a new leader with `stock` gets the columns and the kept totals of range `i`.
-    fn price_ms(&self, i: usize, stock: Stock) -> u64 {
+    /// The CPU time in which a new leader with `warmth` gets the columns and the kept totals of range `i`.
+    fn price_ms(&self, i: usize, warmth: CacheWarmth) -> u64 {
         let range = self.range(i);
         let scan_ms = scan_ms(range);
-        let columns_ms = match stock {
-            Stock::Stored => (scan_ms / LOADS_PER_SCAN).max(LOAD_MIN_MS),
-            Stock::Storing | Stock::Nothing => scan_ms,
+        let columns_ms = match warmth {
+            CacheWarmth::Stored => (scan_ms / LOADS_PER_SCAN).max(LOAD_MIN_MS),
+            CacheWarmth::Storing | CacheWarmth::Nothing => scan_ms,
         };
         let totals =
             self.history(i).and_then(|history| history.columns).map_or(0, |own| own.totals);
@@ -133,19 +139,19 @@ impl SchedulingRound<'_> {
         columns_ms + totals_ms.min(TOTALS_PRICE_MAX_MS)
     }
 
-    /// Weighs `benefit` against the price of a new leader with `stock` for range `i`. Without columns, that is free.
-    pub fn weigh(&self, i: usize, stock: Stock, benefit: Benefit) -> Result<(), Unpaid> {
+    /// Weighs `benefit` against the price of a new leader with `warmth` for range `i`. Without columns, that is free.
+    pub fn weigh(&self, i: usize, warmth: CacheWarmth, benefit: Benefit) -> Result<(), Unpaid> {
         let Some(columns) = self.history(i).and_then(|history| history.columns) else {
             return Ok(());
         };
-        let (now, price_ms) = (self.view.now_ms, self.price_ms(i, stock));
+        let (now, price_ms) = (self.view.now_ms, self.price_ms(i, warmth));
         let price = price_ms as f64;
-        let serve_ms = if stock == Stock::Stored { SERVE_STORED_MS } else { SERVE_MS };
+        let serve_ms = if warmth == CacheWarmth::Stored { SERVE_STORED_MS } else { SERVE_MS };
         let paused_until = self.memory.paused_until.get(&self.node_id(self.leaders[i]));
         // A relief saves no CPU time. It shortens queues, of which a node that is mostly idle has few.
         let busy = self.node(self.leaders[i]).map_or(1.0, |from| from.load().min(1.0));
         let why = match benefit {
-            _ if stock == Stock::Storing => "that node is still storing them",
+            _ if warmth == CacheWarmth::Storing => "that node is still storing them",
             Benefit::Share if now.saturating_sub(columns.since_ms) < serve_ms => "they are too new",
             Benefit::Relief(_) if !columns.is_load_known(now) => {
                 "they are too new to know its load"
@@ -161,17 +167,17 @@ impl SchedulingRound<'_> {
             }
             _ => return Ok(()),
         };
-        Err(Unpaid { price_ms, stock, why })
+        Err(Unpaid { price_ms, warmth, why })
     }
 
     /// Weighs the most that the load of range `i` can relieve its node of against the lowest price, before a target is known.
     pub fn weigh_load(&self, i: usize) -> Result<(), Unpaid> {
-        let stock = match self.best_stock(i) {
+        let warmth = match self.best_warmth(i) {
             // A node that is awaited must not rule out the other targets.
-            Stock::Storing => Stock::Nothing,
-            stock => stock,
+            CacheWarmth::Storing => CacheWarmth::Nothing,
+            warmth => warmth,
         };
-        self.weigh(i, stock, Benefit::Relief(self.cores[i]))
+        self.weigh(i, warmth, Benefit::Relief(self.cores[i]))
     }
 
     /// Whether range `i` has a price, and its transfer leaves `to` no busier than `from`, as far as reports of queries can tell.
@@ -186,10 +192,10 @@ impl SchedulingRound<'_> {
         self.history(i).is_some_and(|history| history.columns.is_some())
     }
 
-    /// Records that range `i` gets a leader with `stock`. The former node then pauses so that no query waits for many scans.
-    pub fn pay(&mut self, i: usize, stock: Stock) {
+    /// Records that range `i` gets a leader with `warmth`. The former node then pauses so that no query waits for many scans.
+    pub fn pay(&mut self, i: usize, warmth: CacheWarmth) {
         if self.has_price(i) {
-            let until = self.view.now_ms.saturating_add(self.price_ms(i, stock).min(PAUSE_MAX_MS));
+            let until = self.view.now_ms.saturating_add(self.price_ms(i, warmth).min(PAUSE_MAX_MS));
             let node = self.node_id(self.leaders[i]);
             let paused_until = self.memory.paused_until.entry(node).or_default();
             *paused_until = until.max(*paused_until);

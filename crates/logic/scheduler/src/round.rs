@@ -284,7 +284,7 @@ impl<'a> SchedulingRound<'a> {
         let leader = self.leaders[i];
         match action {
             Action::Transfer { to, .. } => {
-                self.pay(i, self.stock(i, to));
+                self.pay(i, self.warmth(i, to));
                 let to = self.index_of(to);
                 self.shift_load(leader, to, self.cores[i]);
                 if let Some(node_state) = self.nodes.get_mut(leader as usize) {
@@ -299,7 +299,7 @@ impl<'a> SchedulingRound<'a> {
             Action::Move { from, to, .. } => {
                 let (from, to) = (self.index_of(from), self.index_of(to));
                 if from == leader {
-                    self.pay(i, self.best_stock(i));
+                    self.pay(i, self.best_warmth(i));
                 }
                 if let Some(node_state) = self.nodes.get_mut(from as usize) {
                     node_state.replicas = node_state.replicas.saturating_sub(1);

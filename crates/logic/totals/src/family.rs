@@ -1,10 +1,10 @@
 //! The totals of one template over one span, and when another is worth building.
 
-use crate::freedom::{Freedom, distance};
 use crate::limits::{IDLE_MAX, Limits};
+use crate::miss_reason::MissReason;
 use crate::template::Template;
 use crate::total::{Draft, Total};
-use crate::unkept::Unkept;
+use crate::validity::{Validity, distance};
 use isotherm_memory::{ByteBudget, BytesHeld};
 use isotherm_plan::value::Value;
 use isotherm_plan::{Variable, VariableKind};
@@ -20,14 +20,14 @@ const ANSWERS_MIN: u64 = 4;
 /// Each build in a row that has not paid doubles the scans before the next one, up to so many times.
 const DOUBLINGS_MAX: u32 = 8;
 /// A build begins only so soon after a query, so that a burst of statements leaves no work behind.
-const WISH_AGE_MAX: Duration = Duration::from_secs(10);
+const REQUEST_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// A total that should be built.
-pub struct Wish {
+pub struct BuildRequest {
     /// Its rows.
     pub span: KeyRange,
     pub(crate) template: Arc<Template>,
-    freedoms: Vec<Freedom>,
+    validities: Vec<Validity>,
     asked_at: Timestamp,
     made: Instant,
     /// That of the template, and of the total as it grows.
@@ -56,7 +56,7 @@ struct Kept {
 
 enum Build {
     None,
-    Wished(Wish),
+    Requested(BuildRequest),
     Running,
 }
 
@@ -74,27 +74,27 @@ pub(crate) struct Family {
     vain_builds: u32,
     scans_due: u32,
     build: Build,
-    failure: Option<Unkept>,
+    failure: Option<MissReason>,
     /// The newest first.
     kept: VecDeque<Kept>,
     _memory: BytesHeld,
 }
 
-impl Wish {
+impl BuildRequest {
     /// The total without rows.
     pub fn draft(&self, limits: Limits) -> Draft {
-        Draft::new(&self.template, self.freedoms.clone(), limits)
+        Draft::new(&self.template, self.validities.clone(), limits)
     }
 
     /// Takes the memory for a total that has grown to so many `bytes`.
-    pub fn grow_to(&mut self, bytes: usize) -> Result<(), Unkept> {
+    pub fn grow_to(&mut self, bytes: usize) -> Result<(), MissReason> {
         resize(&mut self.memory, self.template.size_bytes() + bytes)
     }
 }
 
-fn resize(memory: &mut BytesHeld, bytes: usize) -> Result<(), Unkept> {
+fn resize(memory: &mut BytesHeld, bytes: usize) -> Result<(), MissReason> {
     if bytes > memory.bytes() && !memory.try_grow(bytes - memory.bytes()) {
-        return Err(Unkept::NoMemory);
+        return Err(MissReason::NoMemory);
     }
     memory.shrink_to(bytes);
     Ok(())
@@ -143,12 +143,12 @@ impl Family {
         self.kept.is_empty() && matches!(self.build, Build::None)
     }
 
-    pub fn find(&self, template: &Arc<Template>, at: Timestamp) -> Result<Found, Unkept> {
+    pub fn find(&self, template: &Arc<Template>, at: Timestamp) -> Result<Found, MissReason> {
         let mut admitting = self.kept.iter().filter(|kept| kept.admits(template)).peekable();
         let why = match self.build {
-            _ if admitting.peek().is_some() => Unkept::TooOld,
-            Build::None => self.failure.unwrap_or(Unkept::NotRepeated),
-            Build::Wished(_) | Build::Running => Unkept::Building,
+            _ if admitting.peek().is_some() => MissReason::TooOld,
+            Build::None => self.failure.unwrap_or(MissReason::NotRepeated),
+            Build::Requested(_) | Build::Running => MissReason::Building,
         };
         let kept = admitting.find(|kept| kept.total.at() <= at || fault!(TotalsServeThePast));
         let Kept { total, number, .. } = kept.ok_or(why)?;
@@ -176,11 +176,12 @@ impl Family {
             return false;
         }
         self.used = now;
-        let freedoms = self.freedoms(template, at, now);
+        let validities = self.validities(template, at, now);
         self.scans.truncate(TOTALS_MAX - 1);
         self.scans.push_front((template.values().cloned().collect(), at));
-        // A wish that still waits is replaced, because its bounds may have moved on.
-        let (Some(freedoms), Build::None | Build::Wished(_)) = (freedoms, &self.build) else {
+        // A build request that still waits is replaced, because its bounds may have moved on.
+        let (Some(validities), Build::None | Build::Requested(_)) = (validities, &self.build)
+        else {
             return false;
         };
         if let Some(fewer) = self.scans_due.checked_sub(1) {
@@ -188,22 +189,28 @@ impl Family {
             return false;
         }
         let Some(memory) = memory.try_take(template.size_bytes()) else {
-            self.failure = Some(Unkept::NoMemory);
+            self.failure = Some(MissReason::NoMemory);
             return false;
         };
         let (span, template) = (self.span.clone(), template.clone());
-        self.build =
-            Build::Wished(Wish { span, template, freedoms, asked_at: at, made: now, memory });
+        self.build = Build::Requested(BuildRequest {
+            span,
+            template,
+            validities,
+            asked_at: at,
+            made: now,
+            memory,
+        });
         true
     }
 
     /// What a total has to admit to answer this query and the next ones, judged by the most similar earlier query.
-    fn freedoms(
+    fn validities(
         &mut self,
         template: &Template,
         at: Timestamp,
         now: Instant,
-    ) -> Option<Vec<Freedom>> {
+    ) -> Option<Vec<Validity>> {
         let variables = || template.variables.iter().map(|own| own.kind).zip(template.values());
         let may_group = self.ungrouped_until <= now;
         let distances = |values: Vec<&Value>| {
@@ -221,25 +228,27 @@ impl Family {
         let (nearest, before) = earlier.min_by_key(|(all, _)| all.iter().copied().max())?;
         let elapsed_ms = at.physical_ms().abs_diff(before.physical_ms());
         let each = variables().zip(nearest).zip(&mut self.varied);
-        let freedoms = each.map(|(((kind, value), (distance, differs)), has_varied)| {
+        let validities = each.map(|(((kind, value), (distance, differs)), has_varied)| {
             *has_varied |= differs;
             match kind {
-                VariableKind::Parameter if *has_varied && may_group => Freedom::Grouped,
-                VariableKind::Parameter => Freedom::Fixed(value.clone()),
-                _ => Freedom::of_bound(kind, value, distance, elapsed_ms),
+                VariableKind::Parameter if *has_varied && may_group => Validity::Grouped,
+                VariableKind::Parameter => Validity::Fixed(value.clone()),
+                _ => Validity::of_bound(kind, value, distance, elapsed_ms),
             }
         });
-        Some(freedoms.collect())
+        Some(validities.collect())
     }
 
-    /// The caller has to [end the build](Self::end_build) of a wish that it gets.
-    pub fn take_wish(&mut self, now: Instant) -> Option<Wish> {
+    /// The caller has to [end the build](Self::end_build) of a build request that it gets.
+    pub fn take_request(&mut self, now: Instant) -> Option<BuildRequest> {
         match std::mem::replace(&mut self.build, Build::None) {
-            Build::Wished(wish) if now.saturating_duration_since(self.used) <= WISH_AGE_MAX => {
+            Build::Requested(request)
+                if now.saturating_duration_since(self.used) <= REQUEST_AGE_MAX =>
+            {
                 self.build = Build::Running;
                 self.vain_builds = (self.vain_builds + 1).min(DOUBLINGS_MAX);
                 self.scans_due = (1 << self.vain_builds) - 2;
-                return Some(wish);
+                return Some(request);
             }
             Build::Running => self.build = Build::Running,
             _ => {}
@@ -250,19 +259,19 @@ impl Family {
     /// The new total gets this `number`.
     pub fn end_build(
         &mut self,
-        mut wish: Wish,
-        built: Result<Total, Unkept>,
+        mut request: BuildRequest,
+        built: Result<Total, MissReason>,
         number: u64,
         now: Instant,
-    ) -> Result<(), Unkept> {
+    ) -> Result<(), MissReason> {
         self.build = Build::None;
-        let total = built.and_then(|total| wish.grow_to(total.size_bytes()).map(|()| total));
-        let is_grouped = wish.freedoms.contains(&Freedom::Grouped);
+        let total = built.and_then(|total| request.grow_to(total.size_bytes()).map(|()| total));
+        let is_grouped = request.validities.contains(&Validity::Grouped);
         let total = Arc::new(total.inspect_err(|why| self.fail(*why, is_grouped, now))?);
         // The total whose margin was used up would otherwise keep its memory until it is idle.
         let is_exhausted = |old: &Kept| {
-            old.template.is_like(&wish.template)
-                && old.used < wish.made
+            old.template.is_like(&request.template)
+                && old.used < request.made
                 && total.succeeds(&old.template)
         };
         self.kept.retain(|old| !is_exhausted(old));
@@ -270,7 +279,7 @@ impl Family {
             let idlest = (0..TOTALS_MAX).min_by_key(|at| self.kept[*at].used);
             self.kept.remove(idlest.unwrap_or(0));
         }
-        let Wish { template, asked_at, memory, .. } = wish;
+        let BuildRequest { template, asked_at, memory, .. } = request;
         self.kept.push_front(Kept {
             number,
             total,
@@ -284,9 +293,11 @@ impl Family {
         Ok(())
     }
 
-    fn fail(&mut self, why: Unkept, is_grouped: bool, now: Instant) {
+    fn fail(&mut self, why: MissReason, is_grouped: bool, now: Instant) {
         self.failure = Some(why);
-        if is_grouped && matches!(why, Unkept::Irregular | Unkept::TooLarge | Unkept::TooHeavy) {
+        if is_grouped
+            && matches!(why, MissReason::Irregular | MissReason::TooLarge | MissReason::TooHeavy)
+        {
             self.ungrouped_until = now + IDLE_MAX;
         }
     }
@@ -296,9 +307,9 @@ impl Family {
         &mut self,
         found: &Found,
         at: Timestamp,
-        successor: Result<Option<Total>, Unkept>,
+        successor: Result<Option<Total>, MissReason>,
         now: Instant,
-    ) -> Result<(), Unkept> {
+    ) -> Result<(), MissReason> {
         let Some(position) = self.kept.iter().position(|kept| kept.number == found.number) else {
             return Ok(());
         };

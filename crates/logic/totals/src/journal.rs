@@ -1,7 +1,7 @@
 //! The changes of a span that were read lately. The panels of a dashboard share them, because reading a change costs far more
 //! than folding it.
 
-use crate::unkept::Unkept;
+use crate::miss_reason::MissReason;
 use bytes::Bytes;
 use isotherm_memory::{ByteBudget, BytesHeld};
 use isotherm_plan::batch::{Batch, BatchBuilder};
@@ -49,14 +49,15 @@ pub(crate) fn settled_until(at: Timestamp) -> Timestamp {
 pub(crate) fn in_batches(
     rows: &[Row],
     builder: impl FnOnce() -> BatchBuilder,
-    mut take: impl FnMut(&Batch) -> Result<(), Unkept>,
-) -> Result<(), Unkept> {
+    mut take: impl FnMut(&Batch) -> Result<(), MissReason>,
+) -> Result<(), MissReason> {
     if rows.is_empty() {
         return Ok(());
     }
     let mut builder = builder();
     for (count, (key, value, kind)) in (1..).zip(rows) {
-        if builder.push(key, value, *kind).map_err(|_| Unkept::TooHeavy)? || count == rows.len() {
+        if builder.push(key, value, *kind).map_err(|_| MissReason::TooHeavy)? || count == rows.len()
+        {
             take(&builder.take())?;
         }
     }
@@ -65,8 +66,12 @@ pub(crate) fn in_batches(
 
 impl Changes {
     /// None so far.
-    pub fn new(after: Timestamp, until: Timestamp, memory: &ByteBudget) -> Result<Self, Unkept> {
-        let memory = memory.try_take(2 * size_of::<Self>()).ok_or(Unkept::NoMemory)?;
+    pub fn new(
+        after: Timestamp,
+        until: Timestamp,
+        memory: &ByteBudget,
+    ) -> Result<Self, MissReason> {
+        let memory = memory.try_take(2 * size_of::<Self>()).ok_or(MissReason::NoMemory)?;
         Ok(Self { after, until, removed: Vec::new(), added: Vec::new(), memory })
     }
 
@@ -76,11 +81,11 @@ impl Changes {
         key: &Key,
         old: Option<(Bytes, ValueKind)>,
         new: Option<(Bytes, ValueKind)>,
-    ) -> Result<(), Unkept> {
+    ) -> Result<(), MissReason> {
         for (rows, row) in [(&mut self.removed, old), (&mut self.added, new)] {
             let Some((value, kind)) = row else { continue };
             if !self.memory.try_grow(2 * size_of::<Row>() + key.len() + value.len()) {
-                return Err(Unkept::NoMemory);
+                return Err(MissReason::NoMemory);
             }
             rows.push((key.clone(), value, kind));
         }

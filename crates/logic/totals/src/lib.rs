@@ -1,35 +1,35 @@
 //! Kept totals: the result of a repeated plan over a span, advanced by the rows that have changed since (ADR 0063). No I/O, no clock.
 //!
-//! **For every plan that a total admits, its settled partial plus the fold of its loose rows equals a scan of its span at its
+//! **For every plan that a total admits, its settled partial plus the fold of its residual rows equals a scan of its span at its
 //! timestamp, scan report included.** That is a fact about the history of the span, so no write and no new leader invalidates it.
 //! Whatever cannot be followed exactly drops the total, and the rows are read.
 //!
 //! | file | what |
 //! |---|---|
 //! | `template.rs` | a plan without the constants that vary |
-//! | `freedom.rs` | which values of such a constant a total admits |
-//! | `total.rs`, `loose.rs` | one total: how rows enter and leave it, and how it answers |
+//! | `validity.rs` | which values of such a constant a total admits |
+//! | `total.rs`, `residual.rs` | one total: how rows enter and leave it, and how it answers |
 //! | `journal.rs` | changes that were read once for all totals of a span |
 //! | `family.rs` | the totals of one template, and when another is worth building |
 //! | `range_totals.rs` | all that a replica keeps |
-//! | `limits.rs`, `unkept.rs` | the bounds of memory and work; why a plan is not answered |
+//! | `limits.rs`, `miss_reason.rs` | the bounds of memory and work; why a plan is not answered |
 
 mod family;
-mod freedom;
 mod journal;
 mod limits;
-mod loose;
+mod miss_reason;
 mod range_totals;
+mod residual;
 mod template;
 #[cfg(test)]
 mod tests;
 mod total;
-mod unkept;
+mod validity;
 
-pub use family::{Found, Wish};
+pub use family::{BuildRequest, Found};
 pub use journal::{Changes, Next};
 pub use limits::{IDLE_MAX, Limits};
+pub use miss_reason::MissReason;
 pub use range_totals::RangeTotals;
 pub use template::Template;
 pub use total::{Answer, Draft, Total};
-pub use unkept::Unkept;

@@ -1,6 +1,6 @@
 //! The bounds of what a total takes.
 
-use crate::unkept::Unkept;
+use crate::miss_reason::MissReason;
 use isotherm_plan::{PlanError, Progress, Usage};
 use std::cell::Cell;
 use std::time::Duration;
@@ -8,9 +8,9 @@ use std::time::Duration;
 /// A total that no query has used for so long is dropped.
 pub const IDLE_MAX: Duration = Duration::from_secs(15 * 60);
 
-/// Every query folds the loose rows, and fewer of them mean more builds. Near this number the sum is least for a range of some
+/// Every query folds the residual rows, and fewer of them mean more builds. Near this number the sum is least for a range of some
 /// million rows that gets some hundred per second.
-const LOOSE_CHUNKS_MAX: usize = 8;
+const RESIDUAL_CHUNKS_MAX: usize = 8;
 /// One total gets at most one of so many parts of the pool, …
 const POOL_PARTS: usize = 8;
 /// … and at most this much, because every query copies it.
@@ -27,7 +27,7 @@ pub(crate) const ANSWER_WORK_MAX: usize = 8 * BATCH_WORK_MAX;
 pub struct Limits {
     /// A span with fewer rows gets no total.
     pub rows_min: u64,
-    pub(crate) loose_rows_max: usize,
+    pub(crate) residual_rows_max: usize,
     /// Memory of one total.
     pub(crate) bytes_max: usize,
 }
@@ -37,7 +37,7 @@ impl Limits {
     pub fn new(pool_bytes: usize, chunk_rows: usize, chunks_min: usize) -> Self {
         Self {
             rows_min: (chunks_min * chunk_rows) as u64,
-            loose_rows_max: LOOSE_CHUNKS_MAX * chunk_rows,
+            residual_rows_max: RESIDUAL_CHUNKS_MAX * chunk_rows,
             bytes_max: (pool_bytes / POOL_PARTS).min(BYTES_MAX),
         }
     }
@@ -48,7 +48,7 @@ impl Limits {
         left: &Cell<usize>,
         is_abandoned: &dyn Fn() -> bool,
         evaluation: impl FnOnce(&Progress<'_>) -> isotherm_plan::Result<T>,
-    ) -> Result<T, Unkept> {
+    ) -> Result<T, MissReason> {
         let (work, bytes_max) = (Cell::new(0), self.bytes_max.max(BATCH_BYTES_MIN));
         let progress = |usage: Usage| {
             work.update(|before| before + usage.work);
@@ -59,6 +59,6 @@ impl Limits {
                 false => Err(PlanError::CANCELLED),
             }
         };
-        evaluation(&progress).map_err(|_| Unkept::TooHeavy)
+        evaluation(&progress).map_err(|_| MissReason::TooHeavy)
     }
 }

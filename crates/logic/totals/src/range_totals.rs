@@ -1,10 +1,10 @@
 //! All totals of one replica. Its lock is held only for moments, and never while rows are folded.
 
-use crate::family::{Family, Found, Wish};
+use crate::family::{BuildRequest, Family, Found};
 use crate::journal::{Changes, Journal, Next};
+use crate::miss_reason::MissReason;
 use crate::template::Template;
 use crate::total::Total;
-use crate::unkept::Unkept;
 use isotherm_memory::ByteBudget;
 use isotherm_types::{KeyRange, Timestamp, fault};
 use parking_lot::Mutex;
@@ -61,8 +61,8 @@ impl RangeTotals {
         span: &KeyRange,
         template: &Arc<Template>,
         at: Timestamp,
-    ) -> Result<Found, Unkept> {
-        self.state.lock().family(span, template).ok_or(Unkept::NotRepeated)?.find(template, at)
+    ) -> Result<Found, MissReason> {
+        self.state.lock().family(span, template).ok_or(MissReason::NotRepeated)?.find(template, at)
     }
 
     /// Keeps the `successor` of a total that has answered at `at`, or drops a total that could not. Fails if it has dropped one.
@@ -70,9 +70,9 @@ impl RangeTotals {
         &self,
         span: &KeyRange,
         (found, at): (&Found, Timestamp),
-        successor: Result<Option<Total>, Unkept>,
+        successor: Result<Option<Total>, MissReason>,
         now: Instant,
-    ) -> Result<(), Unkept> {
+    ) -> Result<(), MissReason> {
         let mut state = self.state.lock();
         let family = state.family(span, &found.template);
         family.map_or(Ok(()), |family| family.end_answer(found, at, successor, now))
@@ -92,7 +92,7 @@ impl RangeTotals {
         }
     }
 
-    /// Notes that a query at `at` has read many rows of `span`. Returns whether there is a new [wish](Self::take_wish).
+    /// Notes that a query at `at` has read many rows of `span`. Returns whether there is a new [build request](Self::take_request).
     pub fn note_scan(
         &self,
         span: &KeyRange,
@@ -116,22 +116,22 @@ impl RangeTotals {
     }
 
     /// A total that should be built. The caller reports the outcome to [`Self::end_build`].
-    pub fn take_wish(&self, now: Instant) -> Option<Wish> {
-        self.state.lock().families.iter_mut().find_map(|family| family.take_wish(now))
+    pub fn take_request(&self, now: Instant) -> Option<BuildRequest> {
+        self.state.lock().families.iter_mut().find_map(|family| family.take_request(now))
     }
 
-    /// Keeps the total of a wish, or remembers why there is none.
+    /// Keeps the total of a build request, or remembers why there is none.
     pub fn end_build(
         &self,
-        wish: Wish,
-        built: Result<Total, Unkept>,
+        request: BuildRequest,
+        built: Result<Total, MissReason>,
         now: Instant,
-    ) -> Result<(), Unkept> {
+    ) -> Result<(), MissReason> {
         let mut state = self.state.lock();
         state.builds += 1;
         let number = state.builds;
-        let family = state.family(&wish.span, &wish.template).ok_or(Unkept::NoMemory)?;
-        family.end_build(wish, built, number, now)
+        let family = state.family(&request.span, &request.template).ok_or(MissReason::NoMemory)?;
+        family.end_build(request, built, number, now)
     }
 
     /// One of the totals with its span, chosen by a random number.

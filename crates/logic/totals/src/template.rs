@@ -1,6 +1,6 @@
 //! A plan, divided into what all runs of a statement share, and the values of its variables.
 
-use crate::unkept::Unkept;
+use crate::miss_reason::MissReason;
 use isotherm_plan::expr::Expr;
 use isotherm_plan::value::Value;
 use isotherm_plan::{Plan, RunningPlan, Variable};
@@ -23,18 +23,18 @@ pub struct Template {
 
 impl Template {
     /// Fails quickly for a plan that can never be kept because of its size.
-    pub fn check(plan: &Plan) -> Result<(), Unkept> {
-        if plan.table_bytes() > TABLE_BYTES_MAX { Err(Unkept::TooLarge) } else { Ok(()) }
+    pub fn check(plan: &Plan) -> Result<(), MissReason> {
+        if plan.table_bytes() > TABLE_BYTES_MAX { Err(MissReason::TooLarge) } else { Ok(()) }
     }
 
     /// For a valid plan that can be computed of columns.
-    pub fn of(plan: &Plan) -> Result<Self, Unkept> {
+    pub fn of(plan: &Plan) -> Result<Self, MissReason> {
         let (variables, mut blanked) = (plan.variables(), plan.clone());
         variables.iter().for_each(|variable| variable.set(&mut blanked.program, Value::Null));
         if fault!(TotalsIgnoreJoinedRows) {
             blanked.joins.clear();
         }
-        let blanked = blanked.encode().map_err(|_| Unkept::TooLarge)?;
+        let blanked = blanked.encode().map_err(|_| MissReason::TooLarge)?;
         let hash = foldhash::quality::FixedState::default().hash_one((&blanked, &variables));
         Ok(Self {
             plan: plan.clone(),

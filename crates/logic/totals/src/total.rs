@@ -1,11 +1,11 @@
 //! One kept total: how rows enter and leave it, and how it answers.
 
-use crate::freedom::Freedom;
 use crate::journal::{Changes, in_batches, settled_until};
 use crate::limits::{ANSWER_WORK_MAX, Limits};
-use crate::loose::Loose;
+use crate::miss_reason::MissReason;
+use crate::residual::ResidualRows;
 use crate::template::Template;
-use crate::unkept::Unkept;
+use crate::validity::Validity;
 use isotherm_plan::batch::{Batch, BatchBuilder, Field, Outline};
 use isotherm_plan::{Margins, Partial, RunningPartial, RunningPlan};
 use isotherm_types::{Timestamp, fault};
@@ -26,10 +26,10 @@ const CHANGES_MAX: u64 = 1 << 17;
 pub struct Total {
     at: Timestamp,
     /// One for each variable.
-    freedoms: Vec<Freedom>,
+    validities: Vec<Validity>,
     /// The rows that add the same for all admitted bounds.
     settled: Arc<RunningPartial>,
-    loose: Loose,
+    residual: ResidualRows,
     /// The rows that its build has passed by the bounds of their columns, as a scan would.
     skipped_rows: u64,
 }
@@ -38,7 +38,7 @@ pub struct Total {
 pub struct Answer {
     /// What a scan would give.
     pub partial: Partial,
-    /// The loose and the changed rows that were folded for it.
+    /// The residual and the changed rows that were folded for it.
     pub folded_rows: u64,
     /// The total at a later timestamp, for the next query.
     pub successor: Option<Total>,
@@ -65,7 +65,7 @@ impl Total {
 
     /// Memory in bytes.
     pub fn size_bytes(&self) -> usize {
-        size_of::<Self>() + self.settled.size_bytes() + self.loose.size_bytes()
+        size_of::<Self>() + self.settled.size_bytes() + self.residual.size_bytes()
     }
 
     /// Most changed rows that are worth reading for one query.
@@ -75,17 +75,23 @@ impl Total {
     }
 
     pub(crate) fn is_grouped(&self) -> bool {
-        self.freedoms.contains(&Freedom::Grouped)
+        self.validities.contains(&Validity::Grouped)
     }
 
     /// For a template that is like its own.
     pub(crate) fn admits(&self, template: &Template) -> bool {
-        self.freedoms.iter().zip(template.values()).all(|(freedom, value)| freedom.admits(value))
+        self.validities
+            .iter()
+            .zip(template.values())
+            .all(|(validity, value)| validity.admits(value))
     }
 
     /// Whether the queries that would follow an `earlier` one are its own. For a template that is like its own.
     pub(crate) fn succeeds(&self, earlier: &Template) -> bool {
-        self.freedoms.iter().zip(earlier.values()).all(|(freedom, value)| freedom.succeeds(value))
+        self.validities
+            .iter()
+            .zip(earlier.values())
+            .all(|(validity, value)| validity.succeeds(value))
     }
 
     /// Answers a query that it admits. The `changes` lead from its timestamp to that of the query.
@@ -95,7 +101,7 @@ impl Total {
         changes: &[Arc<Changes>],
         limits: Limits,
         is_abandoned: &dyn Fn() -> bool,
-    ) -> Result<Answer, Unkept> {
+    ) -> Result<Answer, MissReason> {
         let settled = settled_until(changes.last().map_or(self.at, |last| last.until));
         let (early, late) = changes.split_at(changes.partition_point(|own| own.until <= settled));
         let mut successor = None;
@@ -109,7 +115,7 @@ impl Total {
         let mut exact = total.fixed(template, limits, is_abandoned)?;
         late.iter().try_for_each(|changes| exact.apply(changes, is_abandoned))?;
         let changed: u64 = changes.iter().map(|changes| changes.rows()).sum();
-        let folded_rows = total.loose.rows() as u64 + changed;
+        let folded_rows = total.residual.rows() as u64 + changed;
         Ok(Answer { partial: exact.into_partial()?, folded_rows, successor })
     }
 
@@ -119,17 +125,17 @@ impl Total {
         template: &Arc<Template>,
         limits: Limits,
         is_abandoned: &dyn Fn() -> bool,
-    ) -> Result<Draft, Unkept> {
+    ) -> Result<Draft, MissReason> {
         let mut draft = Draft::exact(template, limits);
-        let grouped = template.values().zip(&self.freedoms);
-        let grouped = grouped.filter(|(_, freedom)| **freedom == Freedom::Grouped);
+        let grouped = template.values().zip(&self.validities);
+        let grouped = grouped.filter(|(_, validity)| **validity == Validity::Grouped);
         draft.total.at = self.at;
         draft.work_left.set(ANSWER_WORK_MAX);
         draft.total.settled = match &Vec::from_iter(grouped.map(|(value, _)| value))[..] {
             [] => self.settled.clone(),
-            values => self.settled.within(values).map_err(|_| Unkept::TooLarge)?.into(),
+            values => self.settled.within(values).map_err(|_| MissReason::TooLarge)?.into(),
         };
-        self.loose.batches().try_for_each(|batch| draft.add(&batch, is_abandoned))?;
+        self.residual.batches().try_for_each(|batch| draft.add(&batch, is_abandoned))?;
         Ok(draft)
     }
 }
@@ -148,16 +154,16 @@ fn without<'b>(batch: &'b Batch, rows: &[u16]) -> Cow<'b, Batch> {
 impl Draft {
     /// One without rows, for only the values of `template`.
     pub fn exact(template: &Arc<Template>, limits: Limits) -> Self {
-        Self::new(template, template.values().cloned().map(Freedom::Fixed).collect(), limits)
+        Self::new(template, template.values().cloned().map(Validity::Fixed).collect(), limits)
     }
 
-    pub(crate) fn new(template: &Arc<Template>, freedoms: Vec<Freedom>, limits: Limits) -> Self {
-        Self::of(Total { freedoms, ..Total::default() }, template, limits)
+    pub(crate) fn new(template: &Arc<Template>, validities: Vec<Validity>, limits: Limits) -> Self {
+        Self::of(Total { validities, ..Total::default() }, template, limits)
     }
 
     fn of(total: Total, template: &Arc<Template>, limits: Limits) -> Self {
-        let (plan, variables) = (&template.plan, template.variables.iter().zip(&total.freedoms));
-        let parameters = variables.filter(|(_, freedom)| **freedom == Freedom::Grouped);
+        let (plan, variables) = (&template.plan, template.variables.iter().zip(&total.validities));
+        let parameters = variables.filter(|(_, validity)| **validity == Validity::Grouped);
         let grouped = total
             .is_grouped()
             .then(|| RunningPlan::new(plan.grouped_by(parameters.map(|(variable, _)| variable))));
@@ -170,9 +176,9 @@ impl Draft {
     }
 
     fn set_margins(&mut self) {
-        let variables = self.template.variables.iter().zip(&self.total.freedoms);
-        let bounds = Vec::from_iter(variables.filter_map(|(variable, freedom)| {
-            let Freedom::Sliding(margin) = freedom else { return None };
+        let variables = self.template.variables.iter().zip(&self.total.validities);
+        let bounds = Vec::from_iter(variables.filter_map(|(variable, validity)| {
+            let Validity::Sliding(margin) = validity else { return None };
             Some((variable, margin.ends(variable.kind).expect("a margin only shrinks")))
         }));
         self.margins = (!bounds.is_empty()).then(|| self.template.plan.margins(bounds));
@@ -194,19 +200,24 @@ impl Draft {
     }
 
     /// Adds the visible rows of a batch, none of which it has yet.
-    pub fn add(&mut self, batch: &Batch, is_abandoned: &dyn Fn() -> bool) -> Result<(), Unkept> {
+    pub fn add(
+        &mut self,
+        batch: &Batch,
+        is_abandoned: &dyn Fn() -> bool,
+    ) -> Result<(), MissReason> {
         self.divide(batch, is_abandoned)?;
-        let Limits { loose_rows_max, bytes_max, .. } = self.limits;
-        let exceeds = |loose: &Loose, parts: usize| {
-            loose.rows() > loose_rows_max / parts || loose.size_bytes() > bytes_max / 2 / parts
+        let Limits { residual_rows_max, bytes_max, .. } = self.limits;
+        let exceeds = |residual: &ResidualRows, parts: usize| {
+            residual.rows() > residual_rows_max / parts
+                || residual.size_bytes() > bytes_max / 2 / parts
         };
-        if exceeds(&self.total.loose, 1) {
+        if exceeds(&self.total.residual, 1) {
             // To half, so that the next rows do not have it done again.
-            while exceeds(&self.total.loose, 2) {
+            while exceeds(&self.total.residual, 2) {
                 self.narrow(is_abandoned)?;
             }
         }
-        if self.size_bytes() > bytes_max { Err(Unkept::TooLarge) } else { Ok(()) }
+        if self.size_bytes() > bytes_max { Err(MissReason::TooLarge) } else { Ok(()) }
     }
 
     /// Whether it can [skip](Self::skip) any rows.
@@ -224,23 +235,23 @@ impl Draft {
         is_skipped
     }
 
-    fn loose_rows(
+    fn residual_rows(
         &self,
         batch: &Batch,
         is_abandoned: &dyn Fn() -> bool,
-    ) -> Result<Vec<u16>, Unkept> {
+    ) -> Result<Vec<u16>, MissReason> {
         let Some(margins) = &self.margins else { return Ok(Vec::new()) };
         self.limits
             .evaluate(&self.work_left, is_abandoned, |progress| margins.rows(batch, progress))
     }
 
-    fn divide(&mut self, batch: &Batch, is_abandoned: &dyn Fn() -> bool) -> Result<(), Unkept> {
-        let loose = self.loose_rows(batch, is_abandoned)?;
-        self.total.loose.add(batch, &loose);
-        self.settle(&without(batch, &loose), is_abandoned)
+    fn divide(&mut self, batch: &Batch, is_abandoned: &dyn Fn() -> bool) -> Result<(), MissReason> {
+        let residual = self.residual_rows(batch, is_abandoned)?;
+        self.total.residual.add(batch, &residual);
+        self.settle(&without(batch, &residual), is_abandoned)
     }
 
-    fn settle(&mut self, batch: &Batch, is_abandoned: &dyn Fn() -> bool) -> Result<(), Unkept> {
+    fn settle(&mut self, batch: &Batch, is_abandoned: &dyn Fn() -> bool) -> Result<(), MissReason> {
         if batch.visible_rows() == 0 {
             return Ok(());
         }
@@ -252,37 +263,46 @@ impl Draft {
         // The bad row of one customer must not show in the answer of another.
         let is_irregular = self.grouped.is_some() && !settled.is_regular();
         if is_irregular && !fault!(TotalsShareDiagnostics) {
-            Err(Unkept::Irregular)
+            Err(MissReason::Irregular)
         } else {
             Ok(())
         }
     }
 
     /// Makes its margins smaller, and settles the rows that have left them.
-    fn narrow(&mut self, is_abandoned: &dyn Fn() -> bool) -> Result<(), Unkept> {
-        let freedoms = self.total.freedoms.iter_mut().zip(self.template.values());
-        freedoms.for_each(|(freedom, current)| freedom.narrow(current));
+    fn narrow(&mut self, is_abandoned: &dyn Fn() -> bool) -> Result<(), MissReason> {
+        let validities = self.total.validities.iter_mut().zip(self.template.values());
+        validities.for_each(|(validity, current)| validity.narrow(current));
         self.set_margins();
-        let loose = std::mem::take(&mut self.total.loose);
-        loose.batches().try_for_each(|batch| self.divide(&batch, is_abandoned))
+        let residual = std::mem::take(&mut self.total.residual);
+        residual.batches().try_for_each(|batch| self.divide(&batch, is_abandoned))
     }
 
-    fn retract(&mut self, batch: &Batch, is_abandoned: &dyn Fn() -> bool) -> Result<(), Unkept> {
-        let loose = self.loose_rows(batch, is_abandoned)?;
-        let mut is_done = self.total.loose.remove(batch, &loose);
-        if loose.len() < batch.visible_rows() {
+    fn retract(
+        &mut self,
+        batch: &Batch,
+        is_abandoned: &dyn Fn() -> bool,
+    ) -> Result<(), MissReason> {
+        let residual = self.residual_rows(batch, is_abandoned)?;
+        let mut is_done = self.total.residual.remove(batch, &residual);
+        if residual.len() < batch.visible_rows() {
             let plan = self.grouped.as_ref().unwrap_or(&self.template.running);
-            let (settled, batch) = (Arc::make_mut(&mut self.total.settled), without(batch, &loose));
+            let (settled, batch) =
+                (Arc::make_mut(&mut self.total.settled), without(batch, &residual));
             is_done &= self.limits.evaluate(&self.work_left, is_abandoned, |progress| {
                 settled.retract(plan, &batch, progress)
             })?;
         }
-        if is_done { Ok(()) } else { Err(Unkept::NotRetractable) }
+        if is_done { Ok(()) } else { Err(MissReason::NotRetractable) }
     }
 
-    fn apply(&mut self, changes: &Changes, is_abandoned: &dyn Fn() -> bool) -> Result<(), Unkept> {
+    fn apply(
+        &mut self,
+        changes: &Changes,
+        is_abandoned: &dyn Fn() -> bool,
+    ) -> Result<(), MissReason> {
         if changes.after != self.total.at {
-            return Err(Unkept::UnknownChanges);
+            return Err(MissReason::UnknownChanges);
         }
         self.total.at = changes.until;
         if changes.rows() == 0 {
@@ -290,7 +310,7 @@ impl Draft {
         }
         let (fields, weight) = (self.fields.clone(), self.weight());
         let builder = || BatchBuilder::new(&fields, weight);
-        // The old rows first, because a loose row is found by its key.
+        // The old rows first, because a residual row is found by its key.
         in_batches(&changes.removed, builder, |batch| self.retract(batch, is_abandoned))?;
         in_batches(&changes.added, builder, |batch| match fault!(TotalsSettleLateRows) {
             false => self.add(batch, is_abandoned),
@@ -304,8 +324,8 @@ impl Draft {
     }
 
     /// The result of an [exact](Self::exact) draft.
-    pub fn into_partial(self) -> Result<Partial, Unkept> {
+    pub fn into_partial(self) -> Result<Partial, MissReason> {
         let settled = Arc::unwrap_or_clone(self.total.settled);
-        settled.finish(&self.template.running).map_err(|_| Unkept::TooLarge)
+        settled.finish(&self.template.running).map_err(|_| MissReason::TooLarge)
     }
 }

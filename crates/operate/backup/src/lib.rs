@@ -25,6 +25,7 @@
 //! segments/idle.json               until when nothing has changed after the newest segment
 //! ```
 
+mod coverage;
 mod error;
 #[cfg(test)]
 mod fuzz_tests;
@@ -42,8 +43,8 @@ mod saved_settings;
 mod segment;
 #[cfg(test)]
 mod segment_tests;
-mod survey;
 
+pub use coverage::Coverage;
 pub use error::{BackupError, Result};
 pub use manifest::{Base, Manifest};
 pub use object::{Change, ObjectReader, ObjectWriter};
@@ -55,4 +56,3 @@ pub use recovery::Recovery;
 pub use replay::Replay;
 pub use rows::{Rows, StoredRow};
 pub use segment::{SavedSettings, Segment};
-pub use survey::Survey;

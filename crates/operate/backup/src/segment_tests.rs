@@ -1,7 +1,7 @@
 //! Segments in a directory: their order, their gaps, and what they restore.
 #![allow(clippy::unwrap_used)]
 
-use crate::{Change, Manifest, ObjectWriter, Place, Plan, Replay, Rows, Segment, Survey};
+use crate::{Change, Coverage, Manifest, ObjectWriter, Place, Plan, Replay, Rows, Segment};
 use bytes::Bytes;
 use isotherm_types::{KeyRange, Timestamp, ValueKind};
 use std::collections::BTreeMap;
@@ -82,18 +82,18 @@ fn gap_is_no_damage_and_a_missing_segment_is() {
         assert!(append(&place, bounds, &[]));
     }
     let backups = [10, 50].map(|at| (place.clone(), backup(at)));
-    let survey = || Survey::new(&place.segments().unwrap(), &backups, true).unwrap();
+    let coverage = || Coverage::new(&place.segments().unwrap(), &backups, true).unwrap();
     let replay = |at| Replay::new(&place.segments().unwrap(), &backup(10), Timestamp(at));
-    assert_eq!(survey().gaps(), [(Timestamp(40), Timestamp(50))]);
-    assert!(survey().damage.is_empty() && replay(41).unwrap().is_none());
+    assert_eq!(coverage().gaps(), [(Timestamp(40), Timestamp(50))]);
+    assert!(coverage().damage.is_empty() && replay(41).unwrap().is_none());
     let end_before = |at| {
         let found = place.segments().unwrap().newest_before(Timestamp(at));
         found.map(|segment| segment.map_or(0, |segment| segment.until))
     };
     assert_eq!([10, 20, 25, 45, 50, 99].map(|at| end_before(at).unwrap()), [0, 20, 30, 40, 40, 60]);
     std::fs::remove_file(directory.path().join(format!("segments/{:020}.json", 20))).unwrap();
-    assert_eq!(survey().gaps(), [(Timestamp(20), Timestamp(50))]);
-    assert_eq!(survey().damage.len(), 1);
+    assert_eq!(coverage().gaps(), [(Timestamp(20), Timestamp(50))]);
+    assert_eq!(coverage().damage.len(), 1);
     assert!(replay(20).unwrap().is_some() && replay(35).unwrap_err().is_damage());
     assert!(end_before(20).is_ok() && end_before(25).unwrap_err().is_damage());
 }

@@ -10,7 +10,7 @@ use crate::options::CellEncoding;
 use crate::record::Records;
 use crate::sink::{Parsed, Sink};
 
-/// The name in a survey of the column that has the whole value.
+/// The name in a profile of the column that has the whole value.
 const VALUE: &str = "";
 
 pub struct Cells<'a> {
@@ -58,18 +58,18 @@ impl Layout {
 impl<'a> Cells<'a> {
     /// Fails if the header cannot name the fields of records.
     pub fn new(layout: &'a Layout, sink: &mut Sink<'_>) -> Result<Self, String> {
-        let (options, survey) = (sink.options, &sink.options.survey);
+        let (options, profile) = (sink.options, &sink.options.profile);
         let mut numbers = options.numbers(layout.dialect.separator);
         let names = layout.header.iter().chain(layout.folders.iter().map(|own| own.0.as_bytes()));
         let records = match options.record {
             true => Some(Records::new(names, &layout.columns, numbers.clone(), sink)?),
             false => None,
         };
-        if let Some(id) = survey.find(VALUE, false).filter(|_| !layout.is_like_export(options))
-            && let evidence = &survey.column(id).evidence
+        if let Some(id) = profile.find(VALUE, false).filter(|_| !layout.is_like_export(options))
+            && let evidence = &profile.column(id).evidence
             && evidence.choice(None, &numbers) == Choice::Number
         {
-            numbers = numbers.proven_by(evidence.marks(&numbers), survey.decimals(&numbers));
+            numbers = numbers.proven_by(evidence.marks(&numbers), profile.decimals(&numbers));
         }
         Ok(Self { layout, records, numbers })
     }
@@ -80,7 +80,7 @@ impl<'a> Cells<'a> {
     }
 
     pub fn row(&mut self, line: u64, fields: &Fields, sink: &mut Sink<'_>) -> Parsed {
-        let key = if sink.survey.is_some() { Vec::new() } else { self.key(line, fields, sink)? };
+        let key = if sink.profile.is_some() { Vec::new() } else { self.key(line, fields, sink)? };
         let layout = self.layout;
         let Some(records) = &mut self.records else {
             let cell = layout.cell(fields, layout.columns.value.unwrap_or_default())?;
@@ -119,14 +119,14 @@ impl<'a> Cells<'a> {
         if options.cells != CellEncoding::Text {
             return options.cells.decode(text);
         }
-        if let Some(survey) = &mut sink.survey {
-            let id = survey.find_or_add(VALUE, false)?;
-            options.add_to(survey, id, cell, numbers);
+        if let Some(profile) = &mut sink.profile {
+            let id = profile.find_or_add(VALUE, false)?;
+            options.add_to(profile, id, cell, numbers);
             return Ok(Vec::new());
         }
         let number = options.trimmed(cell);
         let plain = numbers.read(number);
-        if let Some(ways) = numbers.doubt(number, plain.is_some()) {
+        if let Some(ways) = numbers.ambiguity(number, plain.is_some()) {
             let ways = format!("{ways}; `--thousands none` keeps it");
             if numbers.is_named || !self.layout.is_like_export(options) {
                 sink.refuse(line, text.as_bytes(), &format!("needs its marks named: {ways}"));

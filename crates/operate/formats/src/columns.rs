@@ -2,7 +2,7 @@
 
 use crate::message::{listed, quoted};
 use crate::options::Options;
-use crate::survey::folded;
+use crate::profile::folded;
 
 /// The end of an advice, for formats whose header can be a row.
 pub const NO_HEADER: &str = ", or use --no-header if this line is data";

@@ -63,7 +63,7 @@ pub enum Choice {
     /// Dates in the format of the user that has this position.
     Formatted(usize),
     /// Dates that cannot be converted, with the reason.
-    Doubtful(&'static str),
+    Ambiguous(&'static str),
 }
 
 /// The values that are neither numbers nor dates.
@@ -319,14 +319,14 @@ impl Evidence {
 
     fn choice_of_dates(&self) -> Choice {
         if self.near_dates > self.iso_dates + self.other_dates {
-            return Choice::Doubtful("its format is not certain");
+            return Choice::Ambiguous("its format is not certain");
         }
         let mut orders = ORDERS.into_iter().zip(self.excluded).filter(|it| !it.1).map(|it| it.0);
         match (orders.next(), orders.next()) {
             _ if !self.needs_order => Choice::Dates(None),
-            (None, _) => Choice::Doubtful("the column has day and month in both orders"),
+            (None, _) => Choice::Ambiguous("the column has day and month in both orders"),
             (order, None) => Choice::Dates(order),
-            _ => Choice::Doubtful("no row proves the order of day, month and year"),
+            _ => Choice::Ambiguous("no row proves the order of day, month and year"),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Files of any content.
 
-use crate::tests::read_surveyed;
+use crate::tests::read_profiled;
 use crate::{CellEncoding, Compression, Format, Line, Options, Thousands};
 use isotherm_fuzz::fuzz;
 use serde::de::IgnoredAny;
@@ -33,7 +33,7 @@ fn lines_of(options: Options, text: &[u8]) -> Vec<Line> {
         lines.push(line);
         true
     };
-    if let Err(error) = read_surveyed(text, &options, send, check) {
+    if let Err(error) = read_profiled(text, &options, send, check) {
         check(error.to_string().as_str());
     }
     lines

@@ -19,7 +19,7 @@ const TITLE_LINES_MAX: usize = 50;
 const TITLE_BYTES_MAX: usize = 256 << 10;
 const HEADER_BYTES_MAX: usize = 4 << 20;
 
-pub const DOUBTFUL_HEADER: &str = "begins a line that may be the header or a title: --skip-lines N says how many lines are above the header";
+pub const AMBIGUOUS_HEADER: &str = "begins a line that may be the header or a title: --skip-lines N says how many lines are above the header";
 
 /// How the rows of a table are read.
 pub struct Layout {
@@ -290,8 +290,8 @@ impl Search<'_> {
             Some(dialect) => self.with_padding(file, guess.start, dialect)?,
             None => self.best_at(file, guess.start)?,
         };
-        if guess.is_doubtful {
-            sink.refuse(found.number, found.fields.get(0), DOUBTFUL_HEADER);
+        if guess.is_ambiguous {
+            sink.refuse(found.number, found.fields.get(0), AMBIGUOUS_HEADER);
         }
         Ok(Some(found))
     }

@@ -8,7 +8,7 @@
 //! `header` finds the layout and `separated` reads the rows. All rows and messages leave through `sink`.
 //! Parquet and xlsx go from `compression` to `typed`.
 //!
-//! A first reading of all files makes a [`Survey`]. From its `evidence`, later readings choose the type of each
+//! A first reading of all files makes a [`DataProfile`]. From its `evidence`, later readings choose the type of each
 //! column, which `typing` applies to the cells of a `record`.
 
 mod cell;
@@ -38,13 +38,13 @@ mod missing;
 mod numbers;
 mod options;
 mod partition;
+mod profile;
 mod record;
 mod repeated_header;
 mod row_number;
 mod separated;
 mod sink;
 mod sniff;
-mod survey;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -61,9 +61,9 @@ pub use lines::{Sequence, read};
 pub use numbers::Thousands;
 pub use options::{CellEncoding, Charset, Compression, Format, LineEnds, Options};
 pub use partition::Partition;
+pub use profile::DataProfile;
 pub use row_number::RowNumber;
 pub use sink::{Line, Summary};
-pub use survey::Survey;
 pub use template::KeyTemplate;
 pub use type_flags::{DateFormat, Kind, NamedType};
 pub use typed::{Cell, ParquetExport, ParquetWriter, of_temporary};

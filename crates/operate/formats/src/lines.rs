@@ -5,8 +5,8 @@ use crate::file_lines::FileLines;
 use crate::input::{buffered, peek};
 use crate::message::problem;
 use crate::options::{Format, LineEnds, Options};
+use crate::profile::DataProfile;
 use crate::sink::{Line, Sink, Summary};
-use crate::survey::Survey;
 use crate::{charset, compression, json_stream, jsonl, separated, typed};
 use std::io::{self, Read};
 
@@ -47,12 +47,12 @@ impl Sequence {
     }
 }
 
-impl Survey {
+impl DataProfile {
     /// Reads a file to its end, if its cells need types. Fails as [`read`] does.
     pub fn add_file(&mut self, input: impl Read, options: &Options) -> io::Result<()> {
         let (mut send, mut note) = (|_| true, |_: &str| {});
         let mut sink = Sink::new(options, &mut send, &mut note);
-        sink.survey = Some(self);
+        sink.profile = Some(self);
         read_into(input, &mut sink).map(drop)
     }
 }
@@ -113,7 +113,7 @@ fn read_into(input: impl Read, sink: &mut Sink<'_>) -> io::Result<Summary> {
              name the files to import them without those",
         ));
     }
-    if format == Format::Jsonl && sink.survey.is_some() {
+    if format == Format::Jsonl && sink.profile.is_some() {
         return sink.finish();
     }
     let is_array = json_stream::is_array(&head);

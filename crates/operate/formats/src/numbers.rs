@@ -12,7 +12,7 @@ pub enum Thousands {
 }
 
 /// Longer cells are not searched for marks, which keeps large values fast.
-const DOUBTED_BYTES_MAX: usize = 64;
+const AMBIGUOUS_BYTES_MAX: usize = 64;
 
 /// A decimal mark and a mark between thousands, with the flags for them.
 type Spelling = (char, Option<char>, &'static str);
@@ -111,7 +111,7 @@ fn is_decorated(text: &str) -> bool {
 
 /// Whether a person would read the text as a number.
 pub fn resembles_number(text: &str) -> bool {
-    if text.len() > DOUBTED_BYTES_MAX || text.bytes().any(|byte| byte.is_ascii_alphabetic()) {
+    if text.len() > AMBIGUOUS_BYTES_MAX || text.bytes().any(|byte| byte.is_ascii_alphabetic()) {
         return false;
     }
     let bare = text.trim().trim_start_matches(['+', '\'']);
@@ -184,7 +184,7 @@ pub struct Numbers {
     /// Files have semicolons where the comma is the decimal mark.
     pub has_semicolons: bool,
     /// Whether `1.300` may be 1300.
-    doubts_points: bool,
+    are_points_ambiguous: bool,
 }
 
 impl Numbers {
@@ -206,17 +206,17 @@ impl Numbers {
             proven: None,
             warns: named_thousands != Some(Thousands::None),
             has_semicolons,
-            doubts_points: has_semicolons && !is_named,
+            are_points_ambiguous: has_semicolons && !is_named,
         }
     }
 
     fn spelled((decimal, thousands, flags): Spelling, has_semicolons: bool) -> Self {
-        let (is_named, proven, warns, doubts_points) = (true, Some(flags), true, false);
-        Self { decimal, thousands, is_named, proven, warns, has_semicolons, doubts_points }
+        let (is_named, proven, warns, are_points_ambiguous) = (true, Some(flags), true, false);
+        Self { decimal, thousands, is_named, proven, warns, has_semicolons, are_points_ambiguous }
     }
 
     /// The spelling of a column with these `marks`, unless a flag names one. If the column fits two that give other
-    /// numbers, as `1,300` does, the other columns can decide. Otherwise such cells stay [in doubt](Self::doubt).
+    /// numbers, as `1,300` does, the other columns can decide. Otherwise such cells stay [ambiguous](Self::ambiguity).
     pub fn proven_by(&self, marks: Marks, others: Decimals) -> Self {
         if self.is_named || !self.warns {
             return self.clone();
@@ -238,7 +238,7 @@ impl Numbers {
         };
         match proven {
             Some(spelling) => Self::spelled(spelling, self.has_semicolons),
-            None => Self { doubts_points: true, ..self.clone() },
+            None => Self { are_points_ambiguous: true, ..self.clone() },
         }
     }
 
@@ -287,14 +287,14 @@ impl Numbers {
     pub fn may_have_marks(&self, text: &str) -> bool {
         let unsigned = text.strip_prefix(['-', '\u{2212}']).unwrap_or(text);
         self.warns
-            && text.len() <= DOUBTED_BYTES_MAX
+            && text.len() <= AMBIGUOUS_BYTES_MAX
             && unsigned.chars().all(|c| matches!(simple(c), '0'..='9' | '.' | ',' | ' ' | '\''))
             && !is_digits(unsigned)
     }
 
     /// The flags that would read a cell as a number, or as another one if it `is_read` as one already.
-    pub fn doubt(&self, text: &str, is_read: bool) -> Option<String> {
-        if (is_read && !self.doubts_points) || !self.may_have_marks(text) {
+    pub fn ambiguity(&self, text: &str, is_read: bool) -> Option<String> {
+        if (is_read && !self.are_points_ambiguous) || !self.may_have_marks(text) {
             return None;
         }
         if is_read && converted(text, ',', Some('.')).is_none() {

@@ -4,7 +4,7 @@ use crate::cell::{Cell, Origin};
 use crate::message::quoted;
 use crate::numbers::{Numbers, Thousands};
 use crate::partition::Partition;
-use crate::survey::Survey;
+use crate::profile::DataProfile;
 use crate::template::KeyTemplate;
 use crate::type_flags::{DateFormat, NamedType};
 use base64::Engine;
@@ -86,7 +86,7 @@ pub struct Options {
     /// Whether the records are for a declared table, whose columns `types` can name even for JSON.
     pub is_for_table: bool,
     /// What a first reading has found. Without it, all cells are text.
-    pub survey: Arc<Survey>,
+    pub profile: Arc<DataProfile>,
 }
 
 impl Options {
@@ -120,14 +120,20 @@ impl Options {
         if self.trim == Some(false) { cell.text } else { cell.text.trim_ascii() }
     }
 
-    /// Adds a cell to the column `id` of a survey, as these options read it.
-    pub(crate) fn add_to(&self, survey: &mut Survey, id: usize, cell: Cell<'_>, numbers: &Numbers) {
+    /// Adds a cell to the column `id` of a profile, as these options read it.
+    pub(crate) fn add_to(
+        &self,
+        profile: &mut DataProfile,
+        id: usize,
+        cell: Cell<'_>,
+        numbers: &Numbers,
+    ) {
         if self.is_null(cell) {
             return;
         }
-        survey.add(id, Cell { text: self.trimmed(cell), ..cell }, numbers, &self.date_formats);
+        profile.add(id, Cell { text: self.trimmed(cell), ..cell }, numbers, &self.date_formats);
         if self.trim.is_none() && cell.origin.is_text() {
-            survey.add_spelling(id, cell);
+            profile.add_spelling(id, cell);
         }
     }
 

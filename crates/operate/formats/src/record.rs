@@ -1,12 +1,12 @@
-//! Builds the JSON object of a row of CSV, TSV, Parquet or xlsx. In a survey, it gathers the evidence instead.
+//! Builds the JSON object of a row of CSV, TSV, Parquet or xlsx. While profiling, it gathers the evidence instead.
 
 use crate::cell::Cell;
 use crate::columns::{Columns, find_column, position_of};
 use crate::evidence::{Choice, Wanted};
 use crate::message::{listed, quoted, utf8};
 use crate::numbers::{Decimals, Numbers};
+use crate::profile::{ColumnProfile, folded};
 use crate::sink::Sink;
-use crate::survey::{Surveyed, folded};
 use crate::type_flags::Kind;
 use crate::typing::{Stored, TypedColumn};
 use isotherm_types::limits::VALUE_BYTES_MAX;
@@ -23,7 +23,7 @@ pub struct Records {
     key: Vec<usize>,
     numbers: Numbers,
     decimals: Decimals,
-    /// In a survey, the position there of each column.
+    /// While profiling, the position of each column in the profile.
     ids: Vec<usize>,
     /// Otherwise each column, with its name as JSON.
     columns: Vec<(TypedColumn, Vec<u8>)>,
@@ -110,7 +110,7 @@ impl Records {
         let mut seen = BTreeSet::new();
         let all = (0..names.len()).map(|at| folded(&stored_name(&names, at)));
         let similar = all.filter(|name| !seen.insert(name.clone())).collect();
-        let decimals = options.survey.decimals(&numbers);
+        let decimals = options.profile.decimals(&numbers);
         let (named, ids, columns) = (BTreeMap::new(), Vec::new(), Vec::new());
         let key = selected.key.clone();
         let mut this = Self { names, similar, named, key, numbers, decimals, ids, columns };
@@ -123,12 +123,12 @@ impl Records {
             if this.named.insert(at, wanted).is_some() {
                 return Err(format!("the type of the column {} is given twice", quoted(column)));
             }
-            if let Some(survey) = &mut sink.survey {
+            if let Some(profile) = &mut sink.profile {
                 let (name, may_differ) = this.name(at);
-                let id = survey.find_or_add(&name, may_differ)?;
-                survey.want(id, wanted);
-                let stored = survey.column(id).name.clone();
-                survey.flagged.insert(column.clone(), stored);
+                let id = profile.find_or_add(&name, may_differ)?;
+                profile.want(id, wanted);
+                let stored = profile.column(id).name.clone();
+                profile.flagged.insert(column.clone(), stored);
             }
         }
         Ok(this)
@@ -154,37 +154,41 @@ impl Records {
     }
 
     fn add_column(&mut self, sink: &mut Sink<'_>) -> Result<(), String> {
-        let (at, survey) = (self.columns.len(), &sink.options.survey);
+        let (at, profile) = (self.columns.len(), &sink.options.profile);
         let (name, may_differ) = self.name(at);
-        let id = survey.find(&name, may_differ);
-        let unseen = Surveyed { name, wanted: self.named.get(&at).copied(), ..Surveyed::default() };
-        let surveyed = id.map_or(&unseen, |id| survey.column(id));
-        if surveyed.name != unseen.name {
-            let what = format!("the column {} as {}", quoted(&unseen.name), quoted(&surveyed.name));
+        let id = profile.find(&name, may_differ);
+        let unseen = ColumnProfile {
+            name,
+            wanted: self.named.get(&at).copied(),
+            ..ColumnProfile::default()
+        };
+        let profiled = id.map_or(&unseen, |id| profile.column(id));
+        if profiled.name != unseen.name {
+            let what = format!("the column {} as {}", quoted(&unseen.name), quoted(&profiled.name));
             sink.recognized_in(("spelling", at), &what);
         }
         let mut json = Vec::new();
-        push_string(&mut json, &surveyed.name)?;
-        let mut column = TypedColumn::new(at, id, surveyed, &self.numbers, self.decimals);
+        push_string(&mut json, &profiled.name)?;
+        let mut column = TypedColumn::new(at, id, profiled, &self.numbers, self.decimals);
         column.is_in_key = self.key.contains(&at);
         self.columns.push((column, json));
         Ok(())
     }
 
-    /// The record of a row, which is empty in a survey.
+    /// The record of a row, which is empty while profiling.
     pub fn row<'t>(
         &mut self,
         line: u64,
         cells: impl Iterator<Item = Result<Cell<'t>, String>>,
         sink: &mut Sink<'_>,
     ) -> Result<Vec<u8>, String> {
-        if let Some(survey) = &mut sink.survey {
+        if let Some(profile) = &mut sink.profile {
             for (at, cell) in cells.enumerate() {
                 if at == self.ids.len() {
                     let (name, may_differ) = self.name(at);
-                    self.ids.push(survey.find_or_add(&name, may_differ)?);
+                    self.ids.push(profile.find_or_add(&name, may_differ)?);
                 }
-                sink.options.add_to(survey, self.ids[at], cell?, &self.numbers);
+                sink.options.add_to(profile, self.ids[at], cell?, &self.numbers);
             }
             return Ok(Vec::new());
         }

@@ -20,7 +20,7 @@ pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io:
     let Some(layout) = header::layout(&mut file, format, sink)? else { return Ok(()) };
     let (options, header_line) = (sink.options, file.position().lines);
     let is_like_export = layout.is_like_export(options);
-    if sink.survey.is_some() && is_like_export {
+    if sink.profile.is_some() && is_like_export {
         return Ok(());
     }
     let cells =

@@ -4,8 +4,8 @@ use crate::cell::{Cell, NO_BREAK_SPACE};
 use crate::column_type::ColumnType;
 use crate::message::{NOT_UTF8, problem, quoted};
 use crate::options::{CellEncoding, Charset, Options};
+use crate::profile::DataProfile;
 use crate::row_number::RowNumber;
-use crate::survey::Survey;
 use bytes::Bytes;
 use isotherm_types::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use isotherm_types::{Key, Timestamp, ValueKind};
@@ -71,7 +71,7 @@ pub struct Sink<'a> {
     /// Number of rows that were left out for their deadline, and the first key in quotes.
     expired: Option<(u64, String)>,
     /// In the first reading, which sends no rows.
-    pub survey: Option<&'a mut Survey>,
+    pub profile: Option<&'a mut DataProfile>,
     /// Why the reading has stopped.
     refusal: Option<String>,
     pub summary: Summary,
@@ -99,7 +99,7 @@ impl<'a> Sink<'a> {
             rows_before: 0,
             deadline: None,
             expired: None,
-            survey: None,
+            profile: None,
             refusal: None,
             summary: Summary::default(),
             if_single: None,
@@ -182,7 +182,7 @@ impl<'a> Sink<'a> {
         {
             // Writing it would delete its key, which may have a newer value.
             self.expired.get_or_insert_with(|| (0, quoted(key))).0 += 1;
-        } else if self.is_open && self.survey.is_none() {
+        } else if self.is_open && self.profile.is_none() {
             let line = parsed.and_then(|(key, value, kind)| self.checked(number, key, value, kind));
             self.pass_on(number, line);
         }

@@ -1,6 +1,6 @@
 //! Finds the separator and the header of a table of which no column is selected, by the shape of its first rows.
 //!
-//! In doubt a line is the header and not a title, and the import stops there: a wrong title would lose a row.
+//! An ambiguous line counts as the header and not a title, and the import stops there: a wrong title would lose a row.
 
 use crate::fields::{Dialect, Fields};
 use crate::file_lines::{FileLines, Position};
@@ -18,7 +18,7 @@ pub struct Guess {
     /// `None` if the rows agree on no separator.
     pub dialect: Option<Dialect>,
     /// Whether it also looks like a title.
-    pub is_doubtful: bool,
+    pub is_ambiguous: bool,
 }
 
 /// The shape of a row that is not empty.
@@ -47,7 +47,7 @@ pub fn header(
         file.rewind();
         let rows = sample(file, *dialect)?;
         let Some(first) = rows.first() else { continue };
-        guess.get_or_insert(Guess { start: first.start, dialect: None, is_doubtful: false });
+        guess.get_or_insert(Guess { start: first.start, dialect: None, is_ambiguous: false });
         let Some((count, width)) = usual_width(&rows).filter(|found| *found > best) else {
             continue;
         };
@@ -62,11 +62,11 @@ pub fn header(
             !row.has_number && next.is_some_and(|next| next.has_number && next.width == row.width);
         // Some files have an empty line after every row.
         let is_set_apart = row.is_set_apart && next.is_some_and(|next| !next.is_set_apart);
-        let is_doubtful =
+        let is_ambiguous =
             may_have_title && !is_above_data && (is_set_apart || row.has_gap || may_be_cell);
         if row.width != 1 {
             best = (count, width);
-            guess = Some(Guess { start: row.start, dialect: Some(*dialect), is_doubtful });
+            guess = Some(Guess { start: row.start, dialect: Some(*dialect), is_ambiguous });
         }
     }
     Ok(guess)

@@ -8,8 +8,8 @@ use crate::json_object::compact;
 use crate::missing::{is_formula_error, is_null_among_words, is_placeholder};
 use crate::numbers::{Decimals, Numbers};
 use crate::options::Options;
+use crate::profile::ColumnProfile;
 use crate::sink::Sink;
-use crate::survey::Surveyed;
 use crate::type_flags::Kind;
 use isotherm_plan::value::Time;
 use std::borrow::Cow;
@@ -27,7 +27,7 @@ pub enum Stored<'t> {
 }
 
 pub struct TypedColumn {
-    /// Its position in the survey, if that has seen it.
+    /// Its position in the profile, if that has seen it.
     id: Option<usize>,
     at: usize,
     name: String,
@@ -61,11 +61,11 @@ impl TypedColumn {
     pub fn new(
         at: usize,
         id: Option<usize>,
-        surveyed: &Surveyed,
+        profiled: &ColumnProfile,
         numbers: &Numbers,
         decimals: Decimals,
     ) -> Self {
-        let Surveyed { name, wanted, evidence, has_odd_spaces } = surveyed;
+        let ColumnProfile { name, wanted, evidence, has_odd_spaces } = profiled;
         let has_label = is_plain(name) && name.starts_with(char::is_alphabetic);
         Self {
             id,
@@ -100,7 +100,7 @@ impl TypedColumn {
             Choice::Boolean => "boolean",
             Choice::Json => "json",
             _ if self.has_clock => "timestamp",
-            Choice::Dates(_) | Choice::Formatted(_) | Choice::Doubtful(_) => "date",
+            Choice::Dates(_) | Choice::Formatted(_) | Choice::Ambiguous(_) => "date",
         };
         let Self { name, date_format, other_cells, .. } = self;
         ColumnType { name, kind, date_format, other_cells }
@@ -118,7 +118,7 @@ impl TypedColumn {
             (Choice::Number, Origin::Number)
             | (Choice::Boolean, Origin::Boolean)
             | (Choice::Json, Origin::Json) => Ok(Stored::Json(text.as_bytes().into())),
-            (Choice::Dates(_) | Choice::Formatted(_) | Choice::Doubtful(_), Origin::Time) => {
+            (Choice::Dates(_) | Choice::Formatted(_) | Choice::Ambiguous(_), Origin::Time) => {
                 self.has_clock |= text.contains('T');
                 Ok(Stored::Text(text))
             }
@@ -133,7 +133,7 @@ impl TypedColumn {
             (Choice::Formatted(at), _) => self.formatted(text, at, sink.options),
             _ if self.is_iso(text) => Ok(Stored::Text(text)),
             (Choice::Dates(order), _) => self.date(line, text, order, sink),
-            (Choice::Doubtful(why), _) => {
+            (Choice::Ambiguous(why), _) => {
                 Err(format!("may be a date, but {why}: {}", self.advice_on_dates(text)))
             }
         };
@@ -166,7 +166,7 @@ impl TypedColumn {
         }
         if let Some(id) = self.id.filter(|_| self.has_odd_spaces) {
             // A key keeps its bytes, and its field must agree with it.
-            let is_merged = |text: &str| !self.is_in_key && options.survey.has_ordinary(id, text);
+            let is_merged = |text: &str| !self.is_in_key && options.profile.has_ordinary(id, text);
             if cell.has_odd_spaces() {
                 let ordinary = cell.with_ordinary_spaces();
                 if is_merged(&ordinary) {
@@ -177,7 +177,7 @@ impl TypedColumn {
                     return Ok(Stored::Converted(ordinary));
                 }
                 sink.check_padding(line, cell);
-            } else if options.survey.has_odd_twin(id, cell) && !is_merged(text) {
+            } else if options.profile.has_odd_twin(id, cell) && !is_merged(text) {
                 return Err(
                     "differs from another cell only in spaces at its ends or in a no-break space: --trim removes \
                      spaces at the ends, and --no-trim keeps both spellings"
@@ -243,7 +243,7 @@ impl TypedColumn {
                 self.as_text()
             ));
         }
-        if let Some(ways) = numbers.doubt(unsigned, plain.is_some()) {
+        if let Some(ways) = numbers.ambiguity(unsigned, plain.is_some()) {
             return Err(format!("needs its marks named: {ways}; {}", self.as_text()));
         }
         let plain = plain.ok_or_else(|| self.misfit("number", text))?;

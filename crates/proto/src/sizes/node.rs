@@ -227,7 +227,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.AggregateWork.why_not_kept",
         Bytes(2 * WORD),
-        "crates/logic/totals/src/unkept.rs",
+        "crates/logic/totals/src/miss_reason.rs",
     ),
     ("isotherm.internal.v1.AggregateWork.why", Bytes(2 * WORD), "one of the reasons of an index"),
     ("isotherm.internal.v1.IndexInfo.state", Bytes(WORD), "a word"),

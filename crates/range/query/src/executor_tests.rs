@@ -11,7 +11,7 @@ use crate::{Indexed, ScanReason};
 use isotherm_aggregate::{Job, JobPartial, QueryText};
 use isotherm_columns::{Miss, StoredRow, StoredRows, Version};
 use isotherm_memory::ByteBudget;
-use isotherm_totals::{Answer, Found, Unkept};
+use isotherm_totals::{Answer, Found, MissReason};
 use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
 use std::cell::Cell;
 use std::ops::{ControlFlow, Range};
@@ -139,8 +139,8 @@ impl RowSource for Memory {
         Ok(Err("there is no index"))
     }
 
-    fn find_total(&self, _: &Part, _: &Repeatable) -> Result<Found, Unkept> {
-        Err(Unkept::NotRepeated)
+    fn find_total(&self, _: &Part, _: &Repeatable) -> Result<Found, MissReason> {
+        Err(MissReason::NotRepeated)
     }
 
     async fn read_total(
@@ -148,7 +148,7 @@ impl RowSource for Memory {
         _: &Part,
         _: (Found, Timestamp),
         _: Duration,
-    ) -> Result<Result<Answer, Unkept>, Moved> {
+    ) -> Result<Result<Answer, MissReason>, Moved> {
         unreachable!("it finds no total")
     }
 

@@ -18,7 +18,7 @@ use futures::future::join_all;
 use futures::{FutureExt, StreamExt, stream};
 use isotherm_aggregate::{Job, JobPartial};
 use isotherm_memory::ByteBudget;
-use isotherm_totals::{Found, Unkept};
+use isotherm_totals::{Found, MissReason};
 use isotherm_types::{KeyRange, Timestamp};
 use parking_lot::Mutex;
 use std::pin::pin;
@@ -32,7 +32,7 @@ pub struct Reader<S: RowSource> {
     aggregate: Arc<Job>,
     at: Timestamp,
     no_index: bool,
-    repeatable: Option<Result<Repeatable, Unkept>>,
+    repeatable: Option<Result<Repeatable, MissReason>>,
     turn: Arc<Turn>,
     pieces: mpsc::Sender<Piece<S::Error>>,
     /// Limits the spans that are read at the same time: each keeps its unsent partial in memory.
@@ -45,7 +45,7 @@ pub struct Reader<S: RowSource> {
 
 /// Why no index has answered, and why no kept total.
 #[derive(Clone, Copy)]
-struct Reasons(Option<ScanReason>, Option<Unkept>);
+struct Reasons(Option<ScanReason>, Option<MissReason>);
 
 /// A span that is still to be read.
 struct Unread {
@@ -164,12 +164,12 @@ impl<S: RowSource> Reader<S> {
     }
 
     /// Sends the answer of a kept total, or the refusal of its range. Fails if the rows have to be read.
-    async fn read_total(&self, part: &Part, found: Found) -> Result<(), Unkept> {
+    async fn read_total(&self, part: &Part, found: Found) -> Result<(), MissReason> {
         // It counts as one slice.
         let (_permit, mut brief) = (self.reads.acquire().await, self.turn.slice().await);
         // For the answer, and for the successor of the total.
         let mut memory =
-            self.memory.try_take(2 * found.total.size_bytes()).ok_or(Unkept::NoMemory)?;
+            self.memory.try_take(2 * found.total.size_bytes()).ok_or(MissReason::NoMemory)?;
         let Part { range, version, span } = part.clone();
         let mut reading = pin!(self.source.read_total(part, (found, self.at), SLICE_TIMEOUT));
         let early = timeout(BRIEF_TIME, &mut reading).await;
@@ -214,7 +214,7 @@ impl<S: RowSource> Reader<S> {
             .repeatable
             .as_ref()
             .map(|query| self.source.find_total(&whole, query.as_ref().map_err(|why| *why)?));
-        let unkept = match found {
+        let why_not_kept = match found {
             // Boxed, so that other parts do not pay for its size.
             Some(Ok(found)) => match Box::pin(self.read_total(&whole, found)).await {
                 Ok(()) => return,
@@ -223,7 +223,7 @@ impl<S: RowSource> Reader<S> {
             other => other.and_then(Result::err),
         };
         metrics::counter!(names::PARTS, "by" => "scan").increment(1);
-        let rows = self.read_rest(whole.clone(), &whole.span, Reasons(why, unkept)).await;
+        let rows = self.read_rest(whole.clone(), &whole.span, Reasons(why, why_not_kept)).await;
         if let Some(Ok(query)) = &self.repeatable {
             self.source.note_scanned(&whole, query, rows);
         }
@@ -312,7 +312,7 @@ impl<S: RowSource> Reader<S> {
                     };
                     let again = |Covered { range, version, span, work }| Unread {
                         part: Part { range, version, span },
-                        why: Reasons(work.why, work.unkept),
+                        why: Reasons(work.why, work.why_not_kept),
                         stride,
                     };
                     return Some(
@@ -332,7 +332,7 @@ impl<S: RowSource> Reader<S> {
             let end = rest.as_ref().map_or(span.end(), KeyRange::start);
             let span =
                 KeyRange::new(span.start().clone(), end.clone()).expect("a slice makes progress");
-            let work = Work { why: why.0, unkept: why.1, ..work };
+            let work = Work { why: why.0, why_not_kept: why.1, ..work };
             target.cover(Covered { range, version, span, work }, continues);
             drop(oversized);
             (left, continues) = (rest, stand_in.is_none());

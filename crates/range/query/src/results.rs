@@ -5,7 +5,7 @@ use crate::limits::{INLINE_BYTES_MAX, PARTIAL_BYTES_MAX};
 use isotherm_aggregate::{Job, JobPartial};
 use isotherm_columns::Miss;
 use isotherm_memory::BytesHeld;
-use isotherm_totals::Unkept;
+use isotherm_totals::MissReason;
 use isotherm_types::{KeyRange, RangeId};
 use std::collections::{HashMap, VecDeque};
 use std::ops::AddAssign;
@@ -35,10 +35,10 @@ pub struct Work {
     pub indexed: bool,
     /// Why rows were read.
     pub why: Option<ScanReason>,
-    /// The rows that a kept total has answered for. Then `rows` are only its loose and changed ones.
+    /// The rows that a kept total has answered for. Then `rows` are only its residual and changed ones.
     pub kept_rows: Option<u64>,
     /// Why none has.
-    pub unkept: Option<Unkept>,
+    pub why_not_kept: Option<MissReason>,
 }
 
 impl AddAssign for Work {
@@ -53,7 +53,7 @@ impl AddAssign for Work {
         self.indexed |= more.indexed;
         self.why = self.why.or(more.why);
         self.kept_rows = self.kept_rows.into_iter().chain(more.kept_rows).reduce(|a, b| a + b);
-        self.unkept = self.unkept.or(more.unkept);
+        self.why_not_kept = self.why_not_kept.or(more.why_not_kept);
     }
 }
 

@@ -24,7 +24,7 @@ pub(crate) struct WorkDone {
     kept: BTreeSet<RangeId>,
     kept_rows: u64,
     /// The others, by the reason.
-    unkept: BTreeMap<String, BTreeSet<RangeId>>,
+    why_not_kept: BTreeMap<String, BTreeSet<RangeId>>,
     /// The ranges whose rows were read, by the reason.
     scanned: BTreeMap<String, BTreeSet<RangeId>>,
 }
@@ -41,7 +41,7 @@ impl WorkDone {
         self.kept.extend(columns.kept_rows.map(|_| work.range));
         self.kept_rows += columns.kept_rows.unwrap_or(0);
         if !columns.why_not_kept.is_empty() {
-            self.unkept.entry(columns.why_not_kept).or_default().insert(work.range);
+            self.why_not_kept.entry(columns.why_not_kept).or_default().insert(work.range);
         }
         self.ranges.insert(work.range);
         self.rows += work.rows;
@@ -66,7 +66,7 @@ impl WorkDone {
             self.scanned.iter().map(|(why, ranges)| ("scan", format!("{}: {why}", share(ranges)))),
         );
         lines.extend(
-            self.unkept
+            self.why_not_kept
                 .iter()
                 .map(|(why, ranges)| ("not kept", format!("{}: {why}", share(ranges)))),
         );

@@ -201,7 +201,7 @@ async fn undo_is_whole_unless_it_may_be_partial() {
         assert_eq!(refused["changed_keys"], json!([{"key": "u/b"}]));
         assert_eq!(refused["dry_run"], true);
     }
-    // Without a survey, this stands for a write between the survey and the run.
+    // Without a preview, this stands for a write between the preview and the run.
     let undo = Undo::prepare(&test.client, KeyRange::prefix(b"u/"), to, Some(until)).await.unwrap();
     let undone = undo.run(&CancellationToken::new(), |_| {}).await;
     assert!(matches!(undone.failure, Some(UndoError::Conflict)), "{undone:?}");

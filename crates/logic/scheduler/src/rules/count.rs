@@ -5,7 +5,7 @@
 
 use crate::destination::Spread;
 use crate::node_state::NodeState;
-use crate::price::{Benefit, Stock};
+use crate::price::{Benefit, CacheWarmth};
 use crate::round::{NO_NODE, SchedulingRound};
 use crate::{Action, Rule};
 
@@ -141,9 +141,9 @@ fn transfer_leader(
             && !history
                 .is_some_and(|history| history.left_recently(node_state.id(), now, round.settings))
     };
-    let stock = |n: u32| round.stock(i, round.node_id(n));
-    let weigh = |n: u32| round.weigh(i, stock(n), Benefit::Share);
-    let key = |&n: &u32| (weigh(n).is_err(), round.nodes[n as usize].leaders, stock(n), n);
+    let warmth = |n: u32| round.warmth(i, round.node_id(n));
+    let weigh = |n: u32| round.weigh(i, warmth(n), Benefit::Share);
+    let key = |&n: &u32| (weigh(n).is_err(), round.nodes[n as usize].leaders, warmth(n), n);
     let to = round.candidates(i).filter(fits).min_by_key(key);
     if let Some(Err(unpaid)) = to.map(weigh) {
         round.decline(i, Rule::Count, |round| {
@@ -205,7 +205,7 @@ fn supply_stranded(round: &mut SchedulingRound<'_>) {
     spare.retain(|&i| {
         round.has_price(i)
             && may_move(round, i)
-            && round.weigh(i, Stock::Nothing, Benefit::Share).is_ok()
+            && round.weigh(i, CacheWarmth::Nothing, Benefit::Share).is_ok()
     });
     spare.sort_by_key(|&i| round.range(i).size_bytes);
     let found = spare.into_iter().take(MISSES_MAX).find_map(|i| {
@@ -298,7 +298,7 @@ fn move_away(
 ) -> bool {
     if !may_move(round, i)
         || (round.leaders[i] == from
-            && round.weigh(i, round.best_stock(i), Benefit::Share).is_err())
+            && round.weigh(i, round.best_warmth(i), Benefit::Share).is_err())
     {
         return false;
     }

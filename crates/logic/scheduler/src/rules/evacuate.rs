@@ -6,7 +6,7 @@
 
 use crate::destination::Spread;
 use crate::format::Percent;
-use crate::price::Stock;
+use crate::price::CacheWarmth;
 use crate::round::SchedulingRound;
 use crate::rules::repair::by_count;
 use crate::{Action, Intent, Liveness, Rule};
@@ -111,7 +111,7 @@ fn transfer_leader(round: &mut SchedulingRound<'_>, i: usize, is_free: bool) {
         Some(to) => {
             let (range, node) = (round.id(i), round.node_id(to));
             let uses = round.node(to).map_or(0.0, |node_state| node_state.load());
-            let is_stored = round.stock(i, node) == Stock::Stored;
+            let is_stored = round.warmth(i, node) == CacheWarmth::Stored;
             let among = if is_stored { " that has stored its columns" } else { "" };
             let reason = format!(
                 "{}; {node} is the least loaded candidate{among}, at {}",

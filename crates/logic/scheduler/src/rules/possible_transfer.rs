@@ -66,7 +66,7 @@ pub(super) fn best_transfer(
             to,
             source: (source.cores - cores) / source.capacity(),
             target: (target.cores + cores) / target.capacity(),
-            unpaid: round.weigh(i, round.stock(i, target.id()), benefit).err(),
+            unpaid: round.weigh(i, round.warmth(i, target.id()), benefit).err(),
         }
     };
     let rank = |n: u32| round.rank(i, &round.nodes[n as usize]);

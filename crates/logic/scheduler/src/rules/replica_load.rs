@@ -11,7 +11,7 @@
 use crate::destination::Spread;
 use crate::format::{Bytes, Percent};
 use crate::node_state::NodeState;
-use crate::price::{Benefit, Stock};
+use crate::price::{Benefit, CacheWarmth};
 use crate::round::{NO_NODE, SchedulingRound};
 use crate::rules::leader_load::ranges_led_by;
 use crate::{Action, Rule};
@@ -39,7 +39,7 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
     let mut awaited = BTreeSet::new();
     for i in led.iter().flatten().map(|&i| i as usize) {
         let storing = round.range(i).storing_on.iter().copied();
-        awaited.extend(storing.filter(|&node| round.stock(i, node) == Stock::Storing));
+        awaited.extend(storing.filter(|&node| round.warmth(i, node) == CacheWarmth::Storing));
     }
     for (from, _) in over {
         let is_target = |node_state: &NodeState<'_>| {
@@ -90,13 +90,13 @@ fn consider(
     let closes = |node_state: &NodeState<'_>| {
         let (is, then) = (node_state.load(), (node_state.cores + cores) / node_state.capacity());
         // This rule looks ahead to a later transfer.
-        let stock = match round.stock(i, node_state.id()) {
-            Stock::Storing => Stock::Stored,
-            stock => stock,
+        let warmth = match round.warmth(i, node_state.id()) {
+            CacheWarmth::Storing => CacheWarmth::Stored,
+            warmth => warmth,
         };
         is < mean - band
             && (left - then).abs() <= 0.75 * (load - is)
-            && round.weigh(i, stock, Benefit::of_shift(cores, source, node_state)).is_ok()
+            && round.weigh(i, warmth, Benefit::of_shift(cores, source, node_state)).is_ok()
     };
     if round.candidates(i).any(|n| closes(&round.nodes[n as usize])) {
         // A leadership transfer after the cooldown, or once the columns are stored, is enough.

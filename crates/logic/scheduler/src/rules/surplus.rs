@@ -97,7 +97,7 @@ fn next_step(
         return Err("the others would be no quorum without one of them");
     }
     if Some(goes.node) == leader
-        && let Some(to) = round.candidates(i).min_by_key(|&n| round.stock(i, round.node_id(n)))
+        && let Some(to) = round.candidates(i).min_by_key(|&n| round.warmth(i, round.node_id(n)))
     {
         let transfer = Action::Transfer { range, to: round.node_id(to) };
         return Ok((transfer, "that of the leader is removed next"));

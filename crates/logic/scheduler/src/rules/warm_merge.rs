@@ -57,14 +57,14 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
         let losers = [left, right].map(|i| (round.leaders[i] != new[0].leader).then_some(i));
         let survivor = round.node_id(new[0].leader);
         let mut unpaid = losers.into_iter().flatten().filter_map(|i| {
-            Some((round.id(i), round.weigh(i, round.stock(i, survivor), saved).err()?))
+            Some((round.id(i), round.weigh(i, round.warmth(i, survivor), saved).err()?))
         });
         if lasted_ms < round.settings.hot_after_ms {
             round.decline(left, Rule::Merge, |_| format!("{summary}: they merge if that lasts"));
         } else if let Some((id, unpaid)) = unpaid.next() {
             round.decline(left, Rule::Merge, |_| format!("{summary}; {id} waits, {unpaid}"));
         } else if merge_if_free(round, left, right, summary) {
-            losers.into_iter().flatten().for_each(|i| round.pay(i, round.stock(i, survivor)));
+            losers.into_iter().flatten().for_each(|i| round.pay(i, round.warmth(i, survivor)));
             model.replace(&old, &new);
         }
     }

@@ -1,7 +1,7 @@
 //! What a leader does with its totals, over a model of its rows.
 
 use super::rows::History;
-use crate::{Changes, Draft, Limits, Next, RangeTotals, Template, Total, Unkept, Wish};
+use crate::{BuildRequest, Changes, Draft, Limits, MissReason, Next, RangeTotals, Template, Total};
 use isotherm_memory::ByteBudget;
 use isotherm_plan::batch::{Batch, BatchBuilder, Bounds, Outline};
 use isotherm_plan::{Fold, Partial, Plan};
@@ -28,11 +28,11 @@ pub struct Leader {
     pub now: Instant,
     pub builds: usize,
     /// For each read so far, the rows that its total has folded, or why it had none.
-    pub reads: Vec<Result<u64, Unkept>>,
+    pub reads: Vec<Result<u64, MissReason>>,
 }
 
 /// As from cached columns.
-fn add(draft: &mut Draft, batch: &Batch) -> Result<(), Unkept> {
+fn add(draft: &mut Draft, batch: &Batch) -> Result<(), MissReason> {
     let all = Vec::from_iter(batch.columns.iter().map(|column| Bounds::of(column)));
     let outline = Outline { rows: batch.rows, hidden: 0, bounds: &|field| &all[field] };
     if draft.skip(&[outline]) { Ok(()) } else { draft.add(batch, &|| false) }
@@ -127,7 +127,7 @@ impl Leader {
         template: &Arc<Template>,
         span: &KeyRange,
         at: Timestamp,
-    ) -> Result<(Partial, u64), Unkept> {
+    ) -> Result<(Partial, u64), MissReason> {
         let found = self.totals.find(span, template, at)?;
         let mut answer = self
             .changes(span, found.total.at(), at)
@@ -142,7 +142,7 @@ impl Leader {
         span: &KeyRange,
         mut after: Timestamp,
         at: Timestamp,
-    ) -> Result<Vec<Arc<Changes>>, Unkept> {
+    ) -> Result<Vec<Arc<Changes>>, MissReason> {
         let mut all = Vec::new();
         while after < at {
             let next = match self.totals.next_changes(span, after, at) {
@@ -166,19 +166,19 @@ impl Leader {
         Ok(all)
     }
 
-    /// Builds all totals that are wished for.
+    /// Builds all totals that were requested.
     pub fn build(&mut self, at: Timestamp) {
-        while let Some(wish) = self.totals.take_wish(self.now) {
-            let built = self.total(&wish, at);
-            let _ = self.totals.end_build(wish, built, self.now);
+        while let Some(request) = self.totals.take_request(self.now) {
+            let built = self.total(&request, at);
+            let _ = self.totals.end_build(request, built, self.now);
             self.builds += 1;
         }
     }
 
-    fn total(&self, wish: &Wish, at: Timestamp) -> Result<Total, Unkept> {
-        let mut draft = wish.draft(self.limits);
+    fn total(&self, request: &BuildRequest, at: Timestamp) -> Result<Total, MissReason> {
+        let mut draft = request.draft(self.limits);
         let mut builder = BatchBuilder::new(draft.fields(), 0).with_rows_max(1 + self.builds % 7);
-        for (key, value) in self.history.rows(&wish.span, at) {
+        for (key, value) in self.history.rows(&request.span, at) {
             if builder.push(key, &value, ValueKind::String).expect("a small row") {
                 add(&mut draft, &builder.take())?;
             }

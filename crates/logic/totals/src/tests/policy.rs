@@ -2,7 +2,7 @@
 
 use super::leader::Leader;
 use super::rows::{CUSTOMERS, START_MS, time_text};
-use crate::{IDLE_MAX, Unkept};
+use crate::{IDLE_MAX, MissReason};
 use isotherm_types::{KeyRange, Timestamp};
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ fn refresh(
 fn repeated_total_folds_only_the_changes_and_ends_when_it_is_idle() {
     let mut leader = leader(16 << 20);
     refresh(&mut leader, 6, |now| now, |_| "SELECT customer, max(units) FROM t GROUP BY 1".into());
-    let unrepeated = Err(Unkept::NotRepeated);
+    let unrepeated = Err(MissReason::NotRepeated);
     // The newest change is folded again when the total reaches it.
     assert_eq!(leader.reads, [unrepeated, unrepeated, Ok(1), Ok(2), Ok(2), Ok(2)]);
     leader.totals.trim(&KeyRange::all(), IDLE_MAX, leader.now + IDLE_MAX);
@@ -82,7 +82,7 @@ fn windows_of_two_lengths_get_a_total_each() {
 fn total_that_cannot_follow_its_rows_is_built_ever_more_rarely() {
     let mut leader = leader(16 << 20);
     refresh(&mut leader, 100, |_| 0, |_| "SELECT max(units) FROM t".into());
-    assert_eq!((leader.builds, leader.reads[99]), (6, Err(Unkept::NotRetractable)));
+    assert_eq!((leader.builds, leader.reads[99]), (6, Err(MissReason::NotRetractable)));
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn odd_row_of_one_customer_leaves_another_its_own_total() {
     };
     refresh(&mut leader, 6, |now| now, sql);
     assert!(
-        leader.reads[2] == Err(Unkept::Irregular) && leader.reads[5].is_ok(),
+        leader.reads[2] == Err(MissReason::Irregular) && leader.reads[5].is_ok(),
         "{:?}",
         leader.reads
     );

@@ -5,7 +5,8 @@ use super::storage::{Entries, Storage};
 use super::{Place, Segments};
 use crate::segment_tests::{append, backup, directory};
 use crate::{
-    Change, Manifest, ObjectWriter, Recovery, Replay, Result, Rows, SavedSettings, Segment, Survey,
+    Change, Coverage, Manifest, ObjectWriter, Recovery, Replay, Result, Rows, SavedSettings,
+    Segment,
 };
 use bytes::Bytes;
 use isotherm_types::{KeyRange, Timestamp, ValueKind};
@@ -167,10 +168,10 @@ fn assert_restores(segments: &Segments, start: u64, changes: &[Change]) {
         let found: Vec<_> = std::iter::from_fn(|| rows.next_change().unwrap()).collect();
         assert_eq!(found, Vec::from_iter(last.into_values()), "at {at}");
     }
-    let survey =
-        Survey::new(segments, &[(segments.folder().clone(), backup(start))], true).unwrap();
-    assert!(survey.damage.is_empty(), "{:?}", survey.damage);
-    assert_eq!(survey.periods, [(Timestamp(start), Timestamp(40))]);
+    let coverage =
+        Coverage::new(segments, &[(segments.folder().clone(), backup(start))], true).unwrap();
+    assert!(coverage.damage.is_empty(), "{:?}", coverage.damage);
+    assert_eq!(coverage.periods, [(Timestamp(start), Timestamp(40))]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::error::RestoreError;
 use super::notice::Notice;
-use isotherm_backup::{BackupError, Manifest, Place, Recovery, Segments, Survey};
+use isotherm_backup::{BackupError, Coverage, Manifest, Place, Recovery, Segments};
 use isotherm_types::Timestamp;
 use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
@@ -133,9 +133,9 @@ impl Contents {
             Some(error) if !error.is_damage() => return error.into(),
             cause => cause.map(|error| error.to_string()),
         };
-        let survey = |segments| Survey::new(segments, &self.backups, damage.is_some());
-        let periods = match self.segments.as_ref().map(survey).transpose() {
-            Ok(survey) => survey.unwrap_or_default().periods,
+        let coverage = |segments| Coverage::new(segments, &self.backups, damage.is_some());
+        let periods = match self.segments.as_ref().map(coverage).transpose() {
+            Ok(coverage) => coverage.unwrap_or_default().periods,
             Err(error) => return error.into(),
         };
         let before = periods.iter().map(|(_, last)| *last).filter(|last| *last < at).max();

@@ -15,14 +15,14 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How far an undo has come.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Stage {
-    Surveying,
+    Previewing,
     Writing,
 }
 
 impl Stage {
     fn kept_for(self) -> Duration {
         Duration::from_secs(match self {
-            Self::Surveying => 10 * 60,
+            Self::Previewing => 10 * 60,
             Self::Writing => 60 * 60,
         })
     }
@@ -30,7 +30,7 @@ impl Stage {
     /// A cluster protects few timestamps. Dry runs leave room for undos that write, and both leave room for backups.
     fn settings_max(self) -> usize {
         match self {
-            Self::Surveying => 10,
+            Self::Previewing => 10,
             Self::Writing => 20,
         }
     }
@@ -99,7 +99,7 @@ impl History {
 
     /// Keeps the history after the end of this process, for as long as this user can.
     pub async fn leave(&self) -> KeptHistory {
-        let why = match self.extend(Stage::Surveying).await {
+        let why = match self.extend(Stage::Previewing).await {
             Ok(lasts) => return KeptHistory::Setting { name: self.name.clone(), lasts },
             Err(why) => why,
         };

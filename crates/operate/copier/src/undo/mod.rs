@@ -1,6 +1,6 @@
 //! Takes back the changes of a span between two timestamps, from the history that the cluster keeps.
 //!
-//! A coalesced watch names each changed key once, with its rows at both timestamps. [`Undo::survey`] only counts them, and
+//! A coalesced watch names each changed key once, with its rows at both timestamps. [`Undo::preview`] only counts them, and
 //! [`Undo::run`] reads them again and writes, so the memory does not depend on their number. It is not atomic: each batch
 //! is a transaction, whose guards keep what others have written since.
 

@@ -68,8 +68,8 @@ impl Undo {
     }
 
     /// Counts what [`Self::run`] would do now, and checks its writes. `on_keys` gets the number of keys of each batch.
-    pub async fn survey(&self, on_keys: impl FnMut(u64)) -> Result<Tally, UndoError> {
-        self.history.keep_during(Stage::Surveying, Box::pin(self.count_all(on_keys))).await
+    pub async fn preview(&self, on_keys: impl FnMut(u64)) -> Result<Tally, UndoError> {
+        self.history.keep_during(Stage::Previewing, Box::pin(self.count_all(on_keys))).await
     }
 
     async fn count_all(&self, mut on_keys: impl FnMut(u64)) -> Result<Tally, UndoError> {

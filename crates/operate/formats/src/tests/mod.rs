@@ -1,9 +1,9 @@
 //! Tests of whole files.
 #![allow(clippy::unwrap_used)]
 
+mod ambiguities;
 mod any_format;
 mod bounds;
-mod doubts;
 mod forms;
 mod json_lines;
 mod missing;
@@ -17,7 +17,7 @@ mod round_trips;
 mod types;
 mod workbooks;
 
-use crate::{Format, Line, Options, Summary, Survey, read};
+use crate::{DataProfile, Format, Line, Options, Summary, read};
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
@@ -41,24 +41,24 @@ fn fixture(name: &str) -> Vec<u8> {
 }
 
 /// Reads a file twice, as an import does.
-pub fn read_surveyed(
+pub fn read_profiled(
     file: &[u8],
     options: &Options,
     send: impl FnMut(Line) -> bool,
     note: impl FnMut(&str),
 ) -> io::Result<Summary> {
-    let mut survey = Survey::clone(&options.survey);
-    survey.add_file(file, options)?;
-    read(file, &Options { survey: Arc::new(survey), ..options.clone() }, send, note)
+    let mut profile = DataProfile::clone(&options.profile);
+    profile.add_file(file, options)?;
+    read(file, &Options { profile: Arc::new(profile), ..options.clone() }, send, note)
 }
 
 fn summary_of(options: &Options, file: &[u8]) -> Summary {
-    read_surveyed(file, options, |_| true, |_| {}).unwrap()
+    read_profiled(file, options, |_| true, |_| {}).unwrap()
 }
 
 #[track_caller]
 fn refusal(options: Options, file: &[u8]) -> String {
-    read_surveyed(file, &options, |_| true, |_| {}).unwrap_err().to_string()
+    read_profiled(file, &options, |_| true, |_| {}).unwrap_err().to_string()
 }
 
 /// Asserts that the file is refused, and a part of the message.
@@ -85,12 +85,12 @@ fn utf16(text: &str) -> Vec<u8> {
 /// Rows as `key=value` and bad lines as `line N: why`; then all notes.
 #[track_caller]
 fn outcome_of(options: &Options, file: &[u8]) -> (Vec<String>, String) {
-    let mut survey = Survey::clone(&options.survey);
-    survey.add_file(file, options).unwrap();
-    outcome_of_stream(&Options { survey: Arc::new(survey), ..options.clone() }, file)
+    let mut profile = DataProfile::clone(&options.profile);
+    profile.add_file(file, options).unwrap();
+    outcome_of_stream(&Options { profile: Arc::new(profile), ..options.clone() }, file)
 }
 
-/// The same without a survey.
+/// The same without a profile.
 #[track_caller]
 fn outcome_of_stream(options: &Options, input: impl Read) -> (Vec<String>, String) {
     let (mut rows, mut notes) = (Vec::new(), Vec::<String>::new());

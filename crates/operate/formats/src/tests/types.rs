@@ -1,7 +1,7 @@
 //! The types of columns.
 
 use super::{expect, expect_refusal, outcome_of, record_by, summary_of};
-use crate::{ColumnType, Kind, Options, Survey};
+use crate::{ColumnType, DataProfile, Kind, Options};
 use std::sync::Arc;
 
 fn with(flags: &[&str]) -> Options {
@@ -119,10 +119,10 @@ fn objects_and_arrays_are_stored_as_json() {
 
 #[test]
 fn declared_columns_give_their_spelling_and_their_type() {
-    let mut survey = Survey::default();
-    survey.declare("label", Kind::Text);
-    survey.declare("unit_count", Kind::Number);
-    let options = Options { survey: Arc::new(survey), ..with(&[]) };
+    let mut profile = DataProfile::default();
+    profile.declare("label", Kind::Text);
+    profile.declare("unit_count", Kind::Number);
+    let options = Options { profile: Arc::new(profile), ..with(&[]) };
     let row = r#"1={"id":1,"label":"11/20/2024","unit_count":5}"#;
     expect(
         options.clone(),
@@ -177,7 +177,7 @@ fn iso_times_and_keys_keep_their_bytes() {
 }
 
 #[test]
-fn doubtful_dates_are_refused() {
+fn ambiguous_dates_are_refused() {
     expect_refused(
         &[],
         "1/2/2024|3/4/2024",

@@ -1,7 +1,7 @@
 //! Workbooks of other programs, and damaged ones.
 
 use super::{
-    expect, expect_refusal, fixture, outcome_of, piped, read_surveyed, record_by, refusal,
+    expect, expect_refusal, fixture, outcome_of, piped, read_profiled, record_by, refusal,
 };
 use crate::Options;
 use std::io::{Cursor, Write};
@@ -170,7 +170,7 @@ fn damage_changes_no_row() {
     for at in (5..file.len()).step_by(97) {
         let mut file = file.clone();
         file[at] ^= 4;
-        if read_surveyed(&file, &record_by("key"), |_| true, |_| {}).is_ok() {
+        if read_profiled(&file, &record_by("key"), |_| true, |_| {}).is_ok() {
             assert_eq!(outcome_of(&record_by("key"), &file[..]).0, whole);
         }
     }

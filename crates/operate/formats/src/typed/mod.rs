@@ -39,7 +39,7 @@ pub fn extension(options: &Options) -> Option<&str> {
 /// Sends every row of a file that [`begins`] has accepted, until the sink closes.
 pub fn read(head: &[u8], input: Input<'_>, sink: &mut Sink<'_>) -> io::Result<()> {
     // A whole value keeps the type that it has in the file.
-    if sink.survey.is_some() && !sink.options.record {
+    if sink.profile.is_some() && !sink.options.record {
         return Ok(());
     }
     let is_workbook = head.starts_with(WORKBOOK);

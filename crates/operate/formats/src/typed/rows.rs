@@ -97,7 +97,7 @@ impl Rows {
     ) -> Result<(), String> {
         match cell {
             Value::Bad(why) => return Err(format!("the column {} {why}", quoted(self.name(at)))),
-            Value::Doubtful(_, why) if self.needs_confirmation(at) => {
+            Value::Ambiguous(_, why) if self.needs_confirmation(at) => {
                 sink.refuse(line, self.name(at).as_bytes(), why)
             }
             Value::Text(text) if sink.options.trim == Some(true) => {

@@ -25,7 +25,7 @@ pub enum Value {
     /// The value of a folder, which has no type.
     Untyped(String),
     /// A number that may not be what the user saw, with the reason. `--type COLUMN=number` confirms it.
-    Doubtful(Box<Value>, &'static str),
+    Ambiguous(Box<Value>, &'static str),
     /// Why a row that needs this cell is left out.
     Bad(&'static str),
 }
@@ -53,8 +53,8 @@ impl Value {
         Self::Time(format!("{date}T{}{zone}", clock(ns.rem_euclid(DAY_NS))))
     }
 
-    pub fn doubtful(self, why: &'static str) -> Self {
-        Self::Doubtful(Box::new(self), why)
+    pub fn ambiguous(self, why: &'static str) -> Self {
+        Self::Ambiguous(Box::new(self), why)
     }
 
     /// `of_text` is what the format says of its texts.
@@ -68,7 +68,7 @@ impl Value {
             Self::Date(_) | Self::Time(_) => Origin::Time,
             Self::Binary(_) => Origin::Binary,
             Self::Json(_) => Origin::Json,
-            Self::Doubtful(value, _) => value.origin(of_text),
+            Self::Ambiguous(value, _) => value.origin(of_text),
         }
     }
 
@@ -85,7 +85,7 @@ impl Value {
             | Self::Time(text)
             | Self::Json(text) => text.as_bytes(),
             Self::Binary(bytes) => bytes,
-            Self::Doubtful(value, _) => value.bytes(),
+            Self::Ambiguous(value, _) => value.bytes(),
         }
     }
 
@@ -100,7 +100,7 @@ impl Value {
         match self {
             Self::Null | Self::Bad(_) => "null".into(),
             Self::Bool(_) | Self::Number(_) | Self::Json(_) => self.text(),
-            Self::Doubtful(value, _) => value.json(),
+            Self::Ambiguous(value, _) => value.json(),
             _ => json_string(&self.text()).into(),
         }
     }

@@ -13,8 +13,8 @@ pub struct SharedTotals {
     pub memory: ByteBudget,
     /// The limits of one total.
     pub limits: Limits,
-    /// Tells the builder that a replica has a new wish.
-    pub wished: Notify,
+    /// Tells the builder that a replica has a new build request.
+    pub build_requested: Notify,
 }
 
 impl SharedTotals {
@@ -29,7 +29,7 @@ impl SharedTotals {
                 tuning.column_chunk_rows,
                 tuning.total_chunks_min,
             ),
-            wished: Notify::new(),
+            build_requested: Notify::new(),
         }
     }
 }

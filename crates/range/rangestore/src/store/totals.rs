@@ -25,7 +25,7 @@ async fn build(ctx: &StoreContext, replicas: &ReplicaTable) {
             has_built |= replica.build_total().await;
         }
         if !has_built {
-            ctx.totals.wished.notified().await;
+            ctx.totals.build_requested.notified().await;
         }
     }
 }

@@ -36,7 +36,7 @@ const TABLES: [(&str, &str, &str); 9] = [
 struct Answer {
     ordered: Vec<String>,
     /// Notices and reported settings, of which an answer may gain more.
-    remarks: Vec<String>,
+    unordered: Vec<String>,
 }
 
 impl Answer {
@@ -50,7 +50,7 @@ impl Answer {
                 // How far a statement gets before it fails is no promise.
                 self.ordered.truncate(first);
             }
-            let kept = if b"NS".contains(&tag) { &mut self.remarks } else { &mut self.ordered };
+            let kept = if b"NS".contains(&tag) { &mut self.unordered } else { &mut self.ordered };
             kept.extend(message(tag, &mut body));
             if tag == b'Z' {
                 return;
@@ -59,7 +59,7 @@ impl Answer {
     }
 
     fn facts(self, name: &str) -> Lines {
-        let facts = self.remarks.into_iter().chain([self.ordered.join("; ")]);
+        let facts = self.unordered.into_iter().chain([self.ordered.join("; ")]);
         facts.map(|fact| format!("{name} => {fact}")).collect()
     }
 }

@@ -21,7 +21,7 @@ const DEPTH_MAX: usize = 64;
 
 /// Why the cells of a workbook may not be what they seem.
 #[derive(Clone, Copy, Default)]
-pub struct Doubts {
+pub struct Ambiguities {
     /// Whether the writer asks spreadsheets to calculate all formulas, which it may not have done itself.
     pub is_uncalculated: bool,
     /// Whether an amount may pass for a date.
@@ -31,7 +31,7 @@ pub struct Doubts {
 #[derive(Default)]
 pub struct Contents {
     pub has_merged_cells: bool,
-    pub doubts: Doubts,
+    pub ambiguities: Ambiguities,
     has_workbook: bool,
     /// Estimate of the library's memory.
     held: u64,
@@ -145,7 +145,7 @@ impl Contents {
         match element.local_name().as_ref() {
             "workbook" => self.has_workbook = true,
             "calcPr" => {
-                self.doubts.is_uncalculated =
+                self.ambiguities.is_uncalculated =
                     matches!(element.try_get_attribute("fullCalcOnLoad"), Ok(Some(_)))
             }
             "si" => self.held += 48,
@@ -157,7 +157,7 @@ impl Contents {
                 let format = format
                     .as_ref()
                     .and_then(|own| own.normalized_value(quick_xml::XmlVersion::Implicit1_0).ok());
-                self.doubts.has_bare_units |= format.is_some_and(|own| has_bare_unit(&own));
+                self.ambiguities.has_bare_units |= format.is_some_and(|own| has_bare_unit(&own));
                 self.held += 512;
             }
             "font" | "fill" | "border" | "sheet" | "definedName" | "Relationship" => {

@@ -11,7 +11,7 @@ use crate::message::{listed, problem, quoted};
 use crate::sink::Sink;
 use crate::typed::damage::{damaged, guarded};
 use crate::typed::value::Value;
-use archive::Doubts;
+use archive::Ambiguities;
 use calamine::{Reader, SheetType};
 use sheet::{Sheet, Workbook};
 use std::fs::File;
@@ -32,7 +32,7 @@ pub fn read(file: File, sink: &mut Sink<'_>) -> io::Result<()> {
     };
     let spanning = merged.iter().filter(|area| area.end.0 > area.start.0);
     let continued = spanning.map(|area| u64::from(area.start.0) + 2).collect();
-    table::read(Sheet::open(&mut book, &name, contents.doubts)?, &continued, sink)
+    table::read(Sheet::open(&mut book, &name, contents.ambiguities)?, &continued, sink)
 }
 
 /// The sheet with this name or number, or else the only one that has more than a note.
@@ -56,7 +56,7 @@ fn choose(book: &mut Workbook, wanted: Option<&str>) -> io::Result<Option<String
     let (mut filled, mut tables, mut has_wide_rows) = (Vec::new(), Vec::new(), false);
     for name in names {
         let (mut count, mut is_note) = (0, true);
-        for row in Sheet::open(book, &name, Doubts::default())?.take(NOTE_ROWS_MAX + 1) {
+        for row in Sheet::open(book, &name, Ambiguities::default())?.take(NOTE_ROWS_MAX + 1) {
             let cells = Vec::from_iter(row?.cells.into_iter().filter(|cell| *cell != Value::Null));
             count += 1;
             is_note &= count <= NOTE_ROWS_MAX && matches!(cells[..], [Value::Text(_)]);

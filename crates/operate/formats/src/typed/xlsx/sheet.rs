@@ -1,6 +1,6 @@
 //! Reads the rows of a sheet that are not empty, one at a time.
 
-use super::archive::Doubts;
+use super::archive::Ambiguities;
 use super::number_formats::has_bare_unit;
 use super::sums::adds_own_column;
 use crate::typed::damage::{damaged, guarded};
@@ -29,7 +29,7 @@ pub struct Sheet<'a> {
     /// `None` after the last cell.
     reader: Option<XlsxCellReader<'a, BufReader<File>>>,
     is_1904: bool,
-    doubts: Doubts,
+    ambiguities: Ambiguities,
     amounts: Amounts,
     row: Option<Row>,
     /// Row and column of the previous cell.
@@ -57,14 +57,14 @@ fn find_amounts(book: &mut Workbook, name: &str) -> io::Result<Amounts> {
 }
 
 impl<'a> Sheet<'a> {
-    pub fn open(book: &'a mut Workbook, name: &str, doubts: Doubts) -> io::Result<Self> {
+    pub fn open(book: &'a mut Workbook, name: &str, ambiguities: Ambiguities) -> io::Result<Self> {
         let is_1904 = book.has_1904_epoch();
-        let amounts = match doubts.has_bare_units {
+        let amounts = match ambiguities.has_bare_units {
             true => guarded(|| find_amounts(book, name))?,
             false => Amounts::new(),
         };
         let reader = Some(guarded(|| book.worksheet_cells_reader(name).map_err(damaged))?);
-        Ok(Self { reader, is_1904, doubts, amounts, row: None, previous: None })
+        Ok(Self { reader, is_1904, ambiguities, amounts, row: None, previous: None })
     }
 
     fn next_row(&mut self) -> io::Result<Option<Row>> {
@@ -104,13 +104,13 @@ impl<'a> Sheet<'a> {
         match data {
             DataRef::Empty if is_formula => Value::Bad("has a formula without a result: open the file in a spreadsheet, and save it"),
             // XlsxWriter saves this result for every formula.
-            DataRef::Float(0.0) if is_formula && self.doubts.is_uncalculated => Value::float(0.0)
-                .doubtful("has a formula whose result 0 may be a placeholder: recalculate the file in a spreadsheet, or confirm it with --type COLUMN=number"),
+            DataRef::Float(0.0) if is_formula && self.ambiguities.is_uncalculated => Value::float(0.0)
+                .ambiguous("has a formula whose result 0 may be a placeholder: recalculate the file in a spreadsheet, or confirm it with --type COLUMN=number"),
             DataRef::Empty | DataRef::SharedString("") => Value::Null,
             DataRef::String(text) if text.is_empty() => Value::Null,
             DataRef::Int(number) => Value::Number(number.to_string()),
             DataRef::Float(number) if number.abs() >= 1e15 => Value::float(number)
-                .doubtful("has a number of more than 15 digits, which may be rounded: save long ids as text, or confirm it with --type COLUMN=number"),
+                .ambiguous("has a number of more than 15 digits, which may be rounded: save long ids as text, or confirm it with --type COLUMN=number"),
             DataRef::Float(number) => Value::float(number),
             DataRef::Bool(truth) => Value::Bool(truth),
             DataRef::SharedString(text) => Value::Text(text.to_owned()),

@@ -3,7 +3,7 @@
 use super::sheet::{Row, Sheet};
 use crate::cell::Origin;
 use crate::columns::position_of;
-use crate::header::DOUBTFUL_HEADER;
+use crate::header::AMBIGUOUS_HEADER;
 use crate::message::problem;
 use crate::options::Options;
 use crate::repeated_header::is_repeated_header;
@@ -164,7 +164,7 @@ fn explain_header(sample: &[Row], at: usize, sink: &mut Sink<'_>) {
     let is_narrow = next.is_some_and(|next| filled(next).count() > width);
     let is_below_rows = sample[..at].iter().any(|row| filled(row).count() > 1);
     if options.skip_lines.is_none() && !is_above_data && (is_narrow || is_below_rows) {
-        sink.refuse(header.number, first(header), DOUBTFUL_HEADER);
+        sink.refuse(header.number, first(header), AMBIGUOUS_HEADER);
     }
     if options.header.is_none() && !is_text(header) {
         let why =

@@ -10,7 +10,7 @@ use crate::replica::Replica;
 use isotherm_pacer::Class;
 use isotherm_query::{Part, SliceBudget};
 use isotherm_storage::{Change, ChangeWindow, Row};
-use isotherm_totals::{Answer, Changes, Found, IDLE_MAX, Next, Total, Unkept};
+use isotherm_totals::{Answer, Changes, Found, IDLE_MAX, MissReason, Next, Total};
 use isotherm_types::Timestamp;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ impl Replica {
         part: &Part,
         (found, at): (Found, Timestamp),
         timeout: Duration,
-    ) -> Result<Result<Answer, Unkept>, RangeError> {
+    ) -> Result<Result<Answer, MissReason>, RangeError> {
         self.record_for(IDLE_MAX);
         let mut answer = match self.changes_since(&found.total, (part, at), timeout).await? {
             Ok(changes) => self.answer(&found, changes, Class::Queries).await?,
@@ -32,7 +32,7 @@ impl Replica {
             let compared =
                 self.verify_answer(&part.span, (&found, at), &own.partial, Class::Queries);
             if Box::pin(compared).await? == Some(false) {
-                answer = Err(Unkept::Wrong);
+                answer = Err(MissReason::Wrong);
             }
         }
         let successor = answer.as_mut().map(|own| own.successor.take()).map_err(|why| *why);
@@ -51,7 +51,7 @@ impl Replica {
         found: &Found,
         changes: Vec<Arc<Changes>>,
         class: Class,
-    ) -> Result<Result<Answer, Unkept>, RangeError> {
+    ) -> Result<Result<Answer, MissReason>, RangeError> {
         let (total, template) = (found.total.clone(), found.template.clone());
         let limits = self.ctx.totals.limits;
         let answer = move |budget: &mut SliceBudget<'_>| {
@@ -66,7 +66,7 @@ impl Replica {
         total: &Total,
         (part, at): (&Part, Timestamp),
         timeout: Duration,
-    ) -> Result<Result<Vec<Arc<Changes>>, Unkept>, RangeError> {
+    ) -> Result<Result<Vec<Arc<Changes>>, MissReason>, RangeError> {
         let (mut all, mut after, mut allowed) = (Vec::new(), total.at(), total.changes_max());
         while after < at {
             let changes = match self.totals.next_changes(&part.span, after, at) {
@@ -77,7 +77,7 @@ impl Replica {
                         Ok(Err(why)) => return Ok(Err(why)),
                         // If the query itself is too old, its scan will say so.
                         Err(RangeError::SnapshotTooOld { .. }) => {
-                            return Ok(Err(Unkept::UnknownChanges));
+                            return Ok(Err(MissReason::UnknownChanges));
                         }
                         Err(error) => return Err(error),
                     }
@@ -96,14 +96,14 @@ impl Replica {
         [after, until]: [Timestamp; 2],
         allowed: &mut u64,
         timeout: Duration,
-    ) -> Result<Result<Arc<Changes>, Unkept>, RangeError> {
+    ) -> Result<Result<Arc<Changes>, MissReason>, RangeError> {
         let window =
             ChangeWindow { after, until, coalesce: true, with_previous: true, keys_only: false };
         let taken = self.take_changes(part.version, &part.span, window);
         let taken = tokio::time::timeout(timeout, taken).await;
         let mut taken = taken.map_err(|_| self.span_timed_out())??;
         if taken.as_ref().is_some_and(|taken| taken.needs_scan()) {
-            return Ok(Err(Unkept::UnknownChanges));
+            return Ok(Err(MissReason::UnknownChanges));
         }
         let mut changes = match Changes::new(after, until, &self.ctx.totals.memory) {
             Ok(changes) => changes,
@@ -114,7 +114,7 @@ impl Replica {
             let (page, source) = self.read_taken(source, span.clone(), Class::Queries).await?;
             metrics::counter!(names::KEPT_TOTAL_CHANGES).increment(page.changes.len() as u64);
             let Some(left) = allowed.checked_sub(page.changes.len() as u64) else {
-                return Ok(Err(Unkept::ManyChanges));
+                return Ok(Err(MissReason::ManyChanges));
             };
             for Change { key, row, previous, .. } in page.changes {
                 let [old, new] =

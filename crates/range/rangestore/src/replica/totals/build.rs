@@ -11,7 +11,7 @@ use isotherm_pacer::Class;
 use isotherm_plan::Partial;
 use isotherm_plan::batch::{Batch, BatchBuilder, Outline};
 use isotherm_query::SliceBudget;
-use isotherm_totals::{Draft, Found, IDLE_MAX, Total, Unkept, Wish};
+use isotherm_totals::{BuildRequest, Draft, Found, IDLE_MAX, MissReason, Total};
 use isotherm_types::{KeyRange, Timestamp};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ struct Drafting<'d, 'b> {
     pending: BatchBuilder,
     budget: &'d mut SliceBudget<'b>,
     /// The first error stays, although the rest of a chunk may follow it.
-    outcome: Result<(), Unkept>,
+    outcome: Result<(), MissReason>,
 }
 
 impl Drafting<'_, '_> {
@@ -74,7 +74,7 @@ impl Consumer for Drafting<'_, '_> {
             match self.pending.push(key, version.value, version.kind) {
                 Ok(true) => self.flush(),
                 Ok(false) => {}
-                Err(_) => self.outcome = Err(Unkept::TooHeavy),
+                Err(_) => self.outcome = Err(MissReason::TooHeavy),
             }
         }
     }
@@ -99,29 +99,32 @@ impl Consumer for Drafting<'_, '_> {
 }
 
 impl Replica {
-    /// Builds a total that queries have wished for. Returns whether there was one.
+    /// Builds a total that queries have requested. Returns whether there was one.
     pub(crate) async fn build_total(self: &Arc<Self>) -> bool {
-        let Some(mut wish) = self.totals.take_wish(Instant::now()) else { return false };
+        let Some(mut request) = self.totals.take_request(Instant::now()) else { return false };
         metrics::counter!(names::KEPT_TOTAL_BUILDS).increment(1);
-        let built = self.build(&mut wish).await.unwrap_or_else(|error| {
+        let built = self.build(&mut request).await.unwrap_or_else(|error| {
             // Mostly a split or a new leader. Damage was reported where it was found.
             tracing::debug!(range_id = %self.range, %error, "a total was not built");
-            Err(Unkept::Interrupted)
+            Err(MissReason::Interrupted)
         });
-        count_failure(self.totals.end_build(wish, built, Instant::now()));
+        count_failure(self.totals.end_build(request, built, Instant::now()));
         true
     }
 
-    async fn build(self: &Arc<Self>, wish: &mut Wish) -> Result<Result<Total, Unkept>, RangeError> {
+    async fn build(
+        self: &Arc<Self>,
+        request: &mut BuildRequest,
+    ) -> Result<Result<Total, MissReason>, RangeError> {
         // Before the timestamp is issued, so that every change above it is recorded.
         self.record_for(SLICE_WAIT_MAX);
         let at = self.ctx.oracle.timestamp().await?;
         let takes_columns = self.ctx.tuning.column_memory_bytes > 0;
         let reading = Reading { at, takes_columns, class: Class::Indexes };
-        let (span, draft) = (wish.span.clone(), wish.draft(self.ctx.totals.limits));
+        let (span, draft) = (request.span.clone(), request.draft(self.ctx.totals.limits));
         let after_slice = |bytes| {
             self.record_for(SLICE_WAIT_MAX);
-            wish.grow_to(bytes)
+            request.grow_to(bytes)
         };
         let draft = self.fold_span(span, reading, draft, after_slice).await?;
         Ok(draft.map(|draft| draft.finish(at)).inspect(|_| self.record_for(IDLE_MAX)))
@@ -133,8 +136,8 @@ impl Replica {
         span: KeyRange,
         Reading { at, takes_columns, class }: Reading,
         mut draft: Draft,
-        mut grow_to: impl FnMut(usize) -> Result<(), Unkept>,
-    ) -> Result<Result<Draft, Unkept>, RangeError> {
+        mut grow_to: impl FnMut(usize) -> Result<(), MissReason>,
+    ) -> Result<Result<Draft, MissReason>, RangeError> {
         let (mut rest, verifies) = (Some(span), self.ctx.tuning.verify_indexes);
         while let Some(span) = rest {
             // Before the snapshot, which waits for a running apply: so the snapshot or the ticket has each change.

@@ -11,10 +11,10 @@ mod build;
 use super::Replica;
 use crate::metrics as names;
 use isotherm_query::{Part, Repeatable};
-use isotherm_totals::{Found, Unkept};
+use isotherm_totals::{Found, MissReason};
 use std::time::{Duration, Instant};
 
-fn count_failure(outcome: Result<(), Unkept>) {
+fn count_failure(outcome: Result<(), MissReason>) {
     if let Err(why) = outcome {
         metrics::counter!(names::KEPT_TOTAL_FAILURES, "reason" => why.describe().0).increment(1);
     }
@@ -22,9 +22,9 @@ fn count_failure(outcome: Result<(), Unkept>) {
 
 impl Replica {
     /// The total that can answer a query over `part`.
-    pub(crate) fn find_total(&self, part: &Part, query: &Repeatable) -> Result<Found, Unkept> {
+    pub(crate) fn find_total(&self, part: &Part, query: &Repeatable) -> Result<Found, MissReason> {
         if !self.totals.knows(&part.span) {
-            return Err(Unkept::NotRepeated);
+            return Err(MissReason::NotRepeated);
         }
         self.totals.find(&part.span, query.template()?, query.at)
     }
@@ -35,7 +35,7 @@ impl Replica {
             && let Ok(template) = query.template()
             && self.totals.note_scan(&part.span, template, query.at, Instant::now())
         {
-            self.ctx.totals.wished.notify_one();
+            self.ctx.totals.build_requested.notify_one();
         }
     }
 

@@ -9,7 +9,7 @@ const BATCH_ROWS: usize = 1024;
 
 /// Rows whose last column has their keys. A copy shares the packed ones.
 #[derive(Clone, Default)]
-pub(crate) struct Loose {
+pub(crate) struct ResidualRows {
     packed: Vec<Batch>,
     /// The cells of each column; empty without rows.
     open: Vec<Cells>,
@@ -28,7 +28,7 @@ fn key<'b>(batch: &'b Batch, row: u16, buffer: &'b mut Vec<u8>) -> &'b [u8] {
     Cell::bytes(keys.cell(row.into(), buffer)).unwrap_or_default()
 }
 
-impl Loose {
+impl ResidualRows {
     /// With those that were removed, because they still take memory and time.
     pub fn rows(&self) -> usize {
         let packed: usize = self.packed.iter().map(|batch| batch.rows).sum();

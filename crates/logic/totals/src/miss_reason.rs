@@ -1,9 +1,9 @@
 //! Why a kept total does not answer.
 
-/// Why the rows of a range were read. [`Unkept::describe`] explains each.
+/// Why the rows of a range were read. [`MissReason::describe`] explains each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs)]
-pub enum Unkept {
+pub enum MissReason {
     Bypassed,
     NeedsRows,
     NotRepeated,
@@ -20,7 +20,7 @@ pub enum Unkept {
     Wrong,
 }
 
-impl Unkept {
+impl MissReason {
     /// Its label in metrics, and its text for a user.
     pub fn describe(self) -> (&'static str, &'static str) {
         match self {

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 
 /// What the segments of a directory cover.
 #[derive(Debug, Clone, Default)]
-pub struct Survey {
+pub struct Coverage {
     /// The first and the last timestamp of each period that can be restored, oldest first. Between them are gaps.
     pub periods: Vec<(Timestamp, Timestamp)>,
     /// A sentence for each segment that is missing or damaged.
@@ -25,31 +25,31 @@ pub struct Survey {
     seen_settings: HashSet<String>,
 }
 
-impl Survey {
+impl Coverage {
     /// Reads the manifests of all segments, and with `reads_objects` all their files. Blocks the thread.
     pub fn new(
         segments: &Segments,
         backups: &[(Place, Manifest)],
         reads_objects: bool,
     ) -> Result<Self> {
-        let mut survey = Self::default();
-        survey.walk(segments, reads_objects, RELISTINGS_MAX)?;
-        let own = backups.iter().filter(|(_, manifest)| survey.is_for(manifest));
+        let mut coverage = Self::default();
+        coverage.walk(segments, reads_objects, RELISTINGS_MAX)?;
+        let own = backups.iter().filter(|(_, manifest)| coverage.is_for(manifest));
         let mut starts: Vec<_> = own.map(|(_, manifest)| manifest.timestamp().get()).collect();
         starts.sort_unstable();
         // A prune keeps the segment in which the oldest backup lies.
         if let (Some(&start), Some(&first)) = (starts.first(), segments.numbers().first())
             && start < first
         {
-            survey.damage.push(segments.missing(start, first).to_string());
+            coverage.damage.push(segments.missing(start, first).to_string());
         }
         for start in starts {
             let around =
-                survey.covered.iter().find(|(after, until)| (*after..*until).contains(&start));
+                coverage.covered.iter().find(|(after, until)| (*after..*until).contains(&start));
             let end = around.map_or(start, |(_, until)| *until);
-            extend(&mut survey.periods, Timestamp(start), Timestamp(end));
+            extend(&mut coverage.periods, Timestamp(start), Timestamp(end));
         }
-        Ok(survey)
+        Ok(coverage)
     }
 
     /// The last instant that can be restored without a gap since `backup`; `None` if that is of another cluster or prefix.

@@ -14,10 +14,10 @@ const STEPS_BEHIND: u64 = 4;
 const STEPS_SUCCEEDED: u64 = 64;
 
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Freedom {
+pub(crate) enum Validity {
     /// Only this value.
     Fixed(Value),
-    /// Any bound within the margin. The rows that lie there are loose.
+    /// Any bound within the margin. The rows that lie there are residual.
     Sliding(Margin),
     /// Any value of a parameter, because it is a key of the groups.
     Grouped,
@@ -67,7 +67,7 @@ fn behind(position: i64, step: u64) -> i64 {
     position.saturating_sub_unsigned(step.saturating_mul(STEPS_BEHIND))
 }
 
-impl Freedom {
+impl Validity {
     /// For a bound that has moved by some `distance` within so many milliseconds.
     pub fn of_bound(kind: VariableKind, bound: &Value, distance: u64, elapsed_ms: u64) -> Self {
         let step = distance.saturating_mul((STEP_MS / elapsed_ms.max(1)).max(1));

@@ -14,7 +14,7 @@ const REMEMBERED_MAX: usize = 100_000;
 
 /// A column of one or more files.
 #[derive(Debug, Clone, Default)]
-pub struct Surveyed {
+pub struct ColumnProfile {
     /// Its name in the records.
     pub name: String,
     /// The type that a flag or a declared table gives it.
@@ -24,10 +24,10 @@ pub struct Surveyed {
     pub has_odd_spaces: bool,
 }
 
-/// What a first reading of all files has found. It belongs into [`Options::survey`](crate::Options::survey) for all further readings.
+/// What a first reading of all files has found. It belongs into [`Options::profile`](crate::Options::profile) for all further readings.
 #[derive(Debug, Clone, Default)]
-pub struct Survey {
-    columns: Vec<Surveyed>,
+pub struct DataProfile {
+    columns: Vec<ColumnProfile>,
     by_name: HashMap<String, usize>,
     by_folded_name: HashMap<String, usize>,
     /// Hashes of the cells with odd spaces, as they would be with ordinary ones.
@@ -40,7 +40,7 @@ pub struct Survey {
     pub(crate) flagged: HashMap<String, String>,
 }
 
-impl Survey {
+impl DataProfile {
     /// Adds a column of the table that the rows are for. Files get its spelling and its type.
     pub fn declare(&mut self, name: &str, kind: Kind) {
         if let Ok(id) = self.find_or_add(name, false) {
@@ -71,13 +71,13 @@ impl Survey {
         if id == COLUMNS_MAX {
             return Err(format!("the files have more than {COLUMNS_MAX} columns together"));
         }
-        self.columns.push(Surveyed { name: name.to_owned(), ..Surveyed::default() });
+        self.columns.push(ColumnProfile { name: name.to_owned(), ..ColumnProfile::default() });
         self.by_name.insert(name.to_owned(), id);
         self.by_folded_name.entry(folded(name)).or_insert(id);
         Ok(id)
     }
 
-    pub(crate) fn column(&self, id: usize) -> &Surveyed {
+    pub(crate) fn column(&self, id: usize) -> &ColumnProfile {
         &self.columns[id]
     }
 
@@ -124,7 +124,7 @@ impl Survey {
     /// The decimal marks that the columns of numbers prove, in the files whose numbers are read like `numbers`.
     pub(crate) fn decimals(&self, numbers: &Numbers) -> Decimals {
         let is_number =
-            |own: &&Surveyed| own.evidence.choice(own.wanted, numbers) == Choice::Number;
+            |own: &&ColumnProfile| own.evidence.choice(own.wanted, numbers) == Choice::Number;
         self.columns.iter().filter(is_number).map(|own| own.evidence.marks(numbers)).collect()
     }
 }
