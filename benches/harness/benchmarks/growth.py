@@ -30,7 +30,7 @@ from harness.run import Run, Variant
 PARTS = ("put", "get", "scan", "total", "size", "failover", "restart", "replace", "double")
 KEYS = (*rows.ALL, "--keys", 10_000)
 # The garbage collector looks at every range in this time.
-SURVEY_S = 7
+GARBAGE_SCAN_S = 7
 MEMORY_BYTES, OUTAGE_S = 2 << 30, 10
 # The rows of the puts are not JSON.
 TOTAL = ("--fn", "count,sum", "--value", "json:amount", "--where", "json:amount >= 0", "--timeout", "10m")
@@ -85,7 +85,7 @@ def restart(run: Run, cluster: Cluster) -> Figures:
     ready = time.monotonic() - begun
     run.wait_for_idle(600)
     idle = time.monotonic() - begun
-    time.sleep(max(0, SURVEY_S - idle))
+    time.sleep(max(0, GARBAGE_SCAN_S - idle))
     read = read_bytes(cluster.nodes()[index]["pid"]) / 1e6
     return {"ready, s": ready, "idle, s": idle, "MB read": read, "% of its disk": 100 * read / cluster.disk_mb()}
 
@@ -136,7 +136,7 @@ def filled(run: Run, count: int) -> tuple[Cluster, rows.Rows]:
     imported.path.unlink()
     loads.bench(cluster, 1, "get", *KEYS)
     run.wait_for_idle(600)
-    time.sleep(SURVEY_S)
+    time.sleep(GARBAGE_SCAN_S)
     return cluster, imported
 
 

@@ -19,10 +19,10 @@ pub(super) fn check(
     settings: &isotherm_scheduler::Settings,
     allows_zone_risk: bool,
 ) -> Result<(), RequestError> {
-    let survey = Survey::new(view, node, settings.disk_full);
+    let removal = RemovalCheck::new(view, node, settings.disk_full);
     let dead_after = Duration::from_millis(settings.dead_after_ms);
-    let zones = |()| if allows_zone_risk { Ok(()) } else { survey.check_zones(dead_after) };
-    let Err(why) = survey.check().and_then(zones) else { return Ok(()) };
+    let zones = |()| if allows_zone_risk { Ok(()) } else { removal.check_zones(dead_after) };
+    let Err(why) = removal.check().and_then(zones) else { return Ok(()) };
     // Both states end within seconds, and the client repeats its request meanwhile.
     let awaited = view.state.nodes().keys().find(|id| {
         matches!(view.reports.nodes.state(**id, view.now), NodeState::Joining | NodeState::Unknown)
@@ -31,7 +31,8 @@ pub(super) fn check(
         let why = format!("the meta service has no heartbeat of node {awaited} yet: try again");
         return Err(RequestError::new(Reason::Unavailable, why));
     }
-    if let Some(range) = view.state.ranges().iter().find(|range| survey.is_about_to_change(range)) {
+    if let Some(range) = view.state.ranges().iter().find(|range| removal.is_about_to_change(range))
+    {
         let why = format!("the members of {} are changing: try again", range.id);
         return Err(RequestError::new(Reason::Unavailable, why));
     }
@@ -86,7 +87,7 @@ fn needs_node_in(zone: &str, others: &[(&str, bool)], replicas: usize) -> bool {
 }
 
 /// The nodes of the cluster, as they matter for the one that is to leave.
-struct Survey<'a, 'v> {
+struct RemovalCheck<'a, 'v> {
     view: &'a View<'v>,
     node: NodeId,
     running: BTreeSet<NodeId>,
@@ -95,7 +96,7 @@ struct Survey<'a, 'v> {
     replicas_wanted: usize,
 }
 
-impl<'a, 'v> Survey<'a, 'v> {
+impl<'a, 'v> RemovalCheck<'a, 'v> {
     fn new(view: &'a View<'v>, node: NodeId, disk_full: f64) -> Self {
         let running = running(view);
         let is_target = |id: &NodeId| *id != node && takes_replicas(view, *id, disk_full);

@@ -78,7 +78,7 @@ impl Founder {
                 }
             }
         }
-        // Without a survey: the cluster has no rows yet, so no process can need an older version.
+        // No process is asked: the cluster has no rows yet, so no process can need an older version.
         while let Some(starts) = self.starts_if_new_and_too_old() {
             if let Err(error) = self.upgrader.raise(term, ClusterVersion::OLDEST, starts).await {
                 tracing::debug!(%error, "the new cluster did not get its version, trying again");
@@ -130,18 +130,18 @@ impl Founder {
         term: u64,
         ranges: Vec<(KeyRange, Vec<NodeId>)>,
     ) -> Result<(), RequestError> {
-        let survey = self.upgrader.survey().await;
+        let inventory = self.upgrader.inventory().await;
         let since = *self.nodes_complete_since.lock().get_or_insert_with(Instant::now);
-        let blockers = survey.blockers();
+        let blockers = inventory.blockers();
         if blockers.is_empty() {
-            if survey.supported_by_all() > survey.version {
-                self.upgrader.raise(term, survey.supported_by_all(), survey.starts).await?;
+            if inventory.supported_by_all() > inventory.version {
+                self.upgrader.raise(term, inventory.supported_by_all(), inventory.starts).await?;
             }
         } else if since.elapsed() < BOOTSTRAP_DELAY_MAX {
             return Ok(());
         } else {
             tracing::warn!(
-                cluster_version = survey.version.0,
+                cluster_version = inventory.version.0,
                 blockers = blockers.join("; "),
                 "the cluster starts at an old version, because some processes did not report \
                  which version they support: raise it later with `isotherm upgrade finalize`"

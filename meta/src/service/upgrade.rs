@@ -25,14 +25,14 @@ impl From<Process> for pb::ProcessVersion {
 impl Service {
     pub(crate) async fn upgrade_status(&self) -> Result<pb::UpgradeStatusResponse, WireError> {
         self.parts.meta.ensure_leading().await?;
-        let survey = self.parts.upgrader.survey().await;
+        let inventory = self.parts.upgrader.inventory().await;
         Ok(pb::UpgradeStatusResponse {
             error: None,
-            cluster_version: survey.version.to_wire(),
-            supported_by_all: survey.supported_by_all().to_wire(),
-            blockers: survey.blockers(),
-            replicas_behind: survey.replicas_behind,
-            processes: survey.processes.into_iter().map(Into::into).collect(),
+            cluster_version: inventory.version.to_wire(),
+            supported_by_all: inventory.supported_by_all().to_wire(),
+            blockers: inventory.blockers(),
+            replicas_behind: inventory.replicas_behind,
+            processes: inventory.processes.into_iter().map(Into::into).collect(),
         })
     }
 

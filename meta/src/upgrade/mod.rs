@@ -5,8 +5,8 @@
 //! finalize`. Both raise it to the newest version that all processes support. `finalize` is refused while a
 //! process has not reported what it supports; the bootstrap then keeps the version.
 
-mod survey;
+mod inventory;
 mod upgrader;
 
-pub(crate) use survey::{Process, ProcessKind, too_old};
+pub(crate) use inventory::{Process, ProcessKind, too_old};
 pub(crate) use upgrader::Upgrader;

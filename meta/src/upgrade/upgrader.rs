@@ -1,6 +1,6 @@
 //! Raises the cluster version.
 
-use super::survey::{Process, ProcessKind, Survey};
+use super::inventory::{Process, ProcessKind, VersionInventory};
 use crate::member::{MemberClient, Meta, unexpected};
 use crate::registry::{DOWN_AFTER, Registry};
 use crate::request_error::{Reason, RequestError};
@@ -12,8 +12,8 @@ use std::time::Duration;
 
 /// Time limit of another member to report what it supports.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
-/// Pause between two surveys of a cluster that has yet to raise itself.
-const SURVEY_PAUSE: Duration = Duration::from_millis(250);
+/// Pause between two checks of a cluster that has yet to raise itself.
+const CHECK_PAUSE: Duration = Duration::from_millis(250);
 
 /// Finds out what the processes of the cluster support, and raises the version.
 pub(crate) struct Upgrader {
@@ -32,7 +32,7 @@ impl Upgrader {
     }
 
     /// Asks every member which version it supports. Nodes report it with their heartbeats.
-    pub(crate) async fn survey(&self) -> Survey {
+    pub(crate) async fn inventory(&self) -> VersionInventory {
         let members = self.meta.members();
         let members = members.iter().map(|(id, address)| async move {
             let report = if *id == self.meta.me() {
@@ -81,7 +81,7 @@ impl Upgrader {
             });
         }
         let (version, starts) = (view.state.version(), view.state.starts());
-        Survey { version, processes, replicas_behind, starts }
+        VersionInventory { version, processes, replicas_behind, starts }
     }
 
     /// Raises an older cluster to [`ClusterVersion::OLDEST`] as soon as every process has reported that it supports that
@@ -89,23 +89,23 @@ impl Upgrader {
     pub(crate) async fn raise_to_oldest(&self, term: u64) {
         let (to, mut logged) = (ClusterVersion::OLDEST, Vec::new());
         while self.meta.state().version() < to {
-            let mut survey = self.survey().await;
-            survey.processes.retain(|process| !self.is_given_up(process));
+            let mut inventory = self.inventory().await;
+            inventory.processes.retain(|process| !self.is_given_up(process));
             // Replicas that are behind do not count: one entry raises a range by any number of versions.
-            let unfit = survey.unfit_processes();
+            let unfit = inventory.unfit_processes();
             if unfit.is_empty() {
-                if let Err(error) = self.raise(term, to, survey.starts).await {
+                if let Err(error) = self.raise(term, to, inventory.starts).await {
                     tracing::debug!(%error, "the cluster version was not raised, trying again");
                 }
             } else if unfit != logged {
                 tracing::warn!(
-                    cluster_version = survey.version.0,
+                    cluster_version = inventory.version.0,
                     blockers = unfit.join("; "),
                     "writes wait until the cluster can be raised to version {to}"
                 );
                 logged = unfit;
             }
-            tokio::time::sleep(SURVEY_PAUSE).await;
+            tokio::time::sleep(CHECK_PAUSE).await;
         }
     }
 
@@ -138,15 +138,15 @@ impl Upgrader {
     /// that the cluster uses then.
     pub(crate) async fn finalize(&self) -> Result<ClusterVersion, RequestError> {
         let term = self.meta.ensure_leading().await?;
-        let survey = self.survey().await;
-        let blockers = survey.blockers();
+        let inventory = self.inventory().await;
+        let blockers = inventory.blockers();
         if !blockers.is_empty() {
             let why = format!("the upgrade cannot be finalized: {}", blockers.join("; "));
             return Err(RequestError::new(Reason::Condition, why));
         }
-        let to = survey.supported_by_all();
-        if to > survey.version {
-            self.raise(term, to, survey.starts).await?;
+        let to = inventory.supported_by_all();
+        if to > inventory.version {
+            self.raise(term, to, inventory.starts).await?;
         }
         Ok(to)
     }

@@ -13,7 +13,7 @@ pub enum Class {
     Columns,
     /// Builds and checks of indexes, and counts of rows.
     Indexes,
-    /// Surveys of garbage, and erasures.
+    /// Garbage scans, and erasures.
     Collection,
     /// The search for damaged blocks.
     Scrubs,

@@ -52,7 +52,7 @@ impl ClusterVersion {
     pub const CONTAINMENT: Self = Self(10);
     /// The increments of Redis commands can have bounds, and share the queue of their key with the adds of transactions.
     pub const BOUNDED_INCREMENTS: Self = Self::CONTAINMENT;
-    /// Ranges grow with the data, replicas store their surveys, and leaders delete the keys of a span themselves.
+    /// Ranges grow with the data, replicas store their statistics, and leaders delete the keys of a span themselves.
     pub const LARGE_RANGES: Self = Self::CONTAINMENT;
     /// Replicas store columns. Older software would change their rows without writing patches.
     pub const STORED_COLUMNS: Self = Self(11);

@@ -129,7 +129,7 @@ catalogue! {
             "Safe point up to which history may be dropped, in Unix time";
         Counter COLLECTIONS = "isotherm_collections_total",
             "Collections of history, one for each part of a range";
-        Counter SURVEYS = "isotherm_surveys_total",
+        Counter GARBAGE_SCANS = "isotherm_surveys_total",
             "Times that all rows of a replica were read to find its garbage";
         Histogram COLLECTION_SECONDS = "isotherm_collection_seconds",
             "Time of one collection of history";

@@ -7,7 +7,7 @@ use crate::command::Envelope;
 use crate::locks::{Intent, RESPONSE_BYTES_MAX, TxnRecord};
 use crate::state::{
     ABSORBED_MAX, AppliedState, BeforeMerges, CountedRows, DedupRow, EarliestDeadline, ORIGINS_MAX,
-    REMEMBERED_OP_BYTES, StoredSurvey,
+    REMEMBERED_OP_BYTES, RangeStats,
 };
 use crate::txn::{STEP_KEYS_MAX, StepReply, TxnStep};
 use isotherm_codec::{list_bytes, sized_bytes, uint_bytes};
@@ -115,7 +115,7 @@ isotherm_codec::records! {
         "`AppliedState` before ranges could be merged; it is only read";
     CountedRows = VERSION + OPTION_LOG_ID + U64, "the position of an entry and a number";
     EarliestDeadline = VERSION + U64, "a timestamp";
-    StoredSurvey = VERSION + 3 * U64 + 1, "three numbers and a flag";
+    RangeStats = VERSION + 3 * U64 + 1, "three numbers and a flag";
     DedupRow = DEDUP_ROW => usize::MAX,
         "16,384 operations of a numbered batch, 36 bytes each (`state/bounds.rs`), and their identities and digests; ranges at cluster version 2 remember whole results";
     TxnStep = TXN_STEP, "4 MiB in 10,000 sets and deletes, and 2 MiB of other keys (`ops/step.rs`)";

@@ -10,8 +10,8 @@ use isotherm_fuzz::{check_record, fuzz};
 use isotherm_raft::types::{SnapshotMeta, Vote};
 use isotherm_rangestate::command::{OpResult, WriteOutcome};
 use isotherm_rangestate::state::{
-    AppliedState, BeforeMerges, CountedRows, DedupRow, EarliestDeadline, ReplicaState,
-    SessionMemory, StoredSurvey,
+    AppliedState, BeforeMerges, CountedRows, DedupRow, EarliestDeadline, RangeStats, ReplicaState,
+    SessionMemory,
 };
 use isotherm_types::{KeyRange, NodeId, RangeDescriptor, RangeId, SessionId, Timestamp};
 use serde::Serialize;
@@ -64,7 +64,7 @@ fn damaged_record_is_refused_or_read_the_same_again() {
         check_record::<_, CountedRows>(input);
         check_record::<_, DedupRow>(input);
         check_record::<_, EarliestDeadline>(input);
-        check_record::<_, StoredSurvey>(input);
+        check_record::<_, RangeStats>(input);
         check_record::<_, Vec<DedupRecord>>(input);
         check_record::<_, InstallMarker>(input);
         check_record::<_, Preamble>(input);

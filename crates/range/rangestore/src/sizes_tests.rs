@@ -60,7 +60,7 @@ fn every_state_and_local_record_has_a_row() {
         LocalKey::Applied(range),
         LocalKey::RowCount(range),
         LocalKey::EarliestDeadline(range),
-        LocalKey::Survey(range),
+        LocalKey::Stats(range),
         LocalKey::Dedup { origin: range, ts },
     ] {
         let row = isotherm_storage::sizes::local_record(&key);

@@ -166,8 +166,8 @@ pub enum LocalKey {
     LastFlush,
     /// A lower bound of the deadlines of a range.
     EarliestDeadline(RangeId),
-    /// What a survey of the rows of a range would find.
-    Survey(RangeId),
+    /// The statistics of a range: its garbage, and whether its values are small.
+    Stats(RangeId),
 }
 
 impl LocalKey {
@@ -177,7 +177,7 @@ impl LocalKey {
     const LAST_FLUSH: u8 = 4;
     const ROW_COUNT: u8 = 5;
     const EARLIEST_DEADLINE: u8 = 6;
-    const SURVEY: u8 = 7;
+    const STATS: u8 = 7;
 
     /// Encodes the key; the order is preserved.
     pub fn encode(&self) -> Vec<u8> {
@@ -186,7 +186,7 @@ impl LocalKey {
             Self::Applied(range) => (Self::APPLIED, range),
             Self::RowCount(range) => (Self::ROW_COUNT, range),
             Self::EarliestDeadline(range) => (Self::EARLIEST_DEADLINE, range),
-            Self::Survey(range) => (Self::SURVEY, range),
+            Self::Stats(range) => (Self::STATS, range),
             Self::Dedup { origin, .. } => (Self::DEDUP, origin),
             Self::LastFlush => return vec![Self::LAST_FLUSH],
         };
@@ -213,7 +213,7 @@ impl LocalKey {
             (Self::APPLIED, []) => Ok(Self::Applied(range)),
             (Self::ROW_COUNT, []) => Ok(Self::RowCount(range)),
             (Self::EARLIEST_DEADLINE, []) => Ok(Self::EarliestDeadline(range)),
-            (Self::SURVEY, []) => Ok(Self::Survey(range)),
+            (Self::STATS, []) => Ok(Self::Stats(range)),
             (Self::DEDUP, rest) => {
                 let ts: [u8; 8] = rest.try_into().map_err(|_| refuse())?;
                 Ok(Self::Dedup { origin: range, ts: Timestamp(u64::from_be_bytes(ts)) })

@@ -106,7 +106,7 @@ pub const fn local_record(key: &LocalKey) -> &'static str {
         LocalKey::Applied(_) => "AppliedState",
         LocalKey::RowCount(_) => "CountedRows",
         LocalKey::EarliestDeadline(_) => "EarliestDeadline",
-        LocalKey::Survey(_) => "StoredSurvey",
+        LocalKey::Stats(_) => "RangeStats",
         LocalKey::Dedup { .. } => "DedupRow",
         LocalKey::LastFlush => "u64",
     }
@@ -136,7 +136,7 @@ const fn local_key_bytes(key: &LocalKey) -> usize {
         LocalKey::Descriptor(_)
         | LocalKey::Applied(_)
         | LocalKey::RowCount(_)
-        | LocalKey::Survey(_)
+        | LocalKey::Stats(_)
         | LocalKey::EarliestDeadline(_) => 9,
         LocalKey::Dedup { .. } => 17,
         LocalKey::LastFlush => 1,

@@ -1,7 +1,7 @@
 //! Requests to the meta service and to the nodes. Each has a time limit, and is sent once.
 
 use super::error::RecoveryError;
-use super::planner::{Replica, Survey, unsettled};
+use super::planner::{Replica, ReplicaInventory, unsettled};
 use futures::future::try_join_all;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
@@ -222,22 +222,22 @@ fn check(node: &pb::RecoveryNode, error: Option<pb::Error>) -> Result<(), WireEr
     })
 }
 
-pub(super) async fn survey(
+pub(super) async fn inventory(
     link: &MetaLink,
     nodes: &[pb::RecoveryNode],
-) -> Result<Survey, RecoveryError> {
-    let mut survey = Survey { map: map(link).await?, ..Survey::default() };
+) -> Result<ReplicaInventory, RecoveryError> {
+    let mut inventory = ReplicaInventory { map: map(link).await?, ..ReplicaInventory::default() };
     for some in nodes.chunks(NODES_AT_ONCE) {
         let calls: Vec<_> = some.iter().map(|node| replicas_of(link, node)).collect();
         let responses = try_join_all(calls).await?;
         for (node, replicas) in some.iter().zip(responses) {
             if let Some(replicas) = replicas {
-                survey.responding.insert(NodeId(node.id));
-                survey.replicas.extend(replicas);
+                inventory.responding.insert(NodeId(node.id));
+                inventory.replicas.extend(replicas);
             }
         }
     }
-    Ok(survey)
+    Ok(inventory)
 }
 
 /// The next attempts of transactions that `node` knows of; empty after the last one.

@@ -63,7 +63,7 @@ impl Replica {
 
 /// What the meta service and the nodes have.
 #[derive(Debug, Default)]
-pub(super) struct Survey {
+pub(super) struct ReplicaInventory {
     pub map: RangeMap,
     pub responding: BTreeSet<NodeId>,
     pub replicas: Vec<Replica>,
@@ -159,10 +159,10 @@ impl Cell<'_> {
     }
 }
 
-fn cells_of(survey: &Survey) -> BTreeMap<Key, Cell<'_>> {
+fn cells_of(inventory: &ReplicaInventory) -> BTreeMap<Key, Cell<'_>> {
     let mut known: Vec<(&RangeDescriptor, Option<&Replica>)> =
-        survey.map.iter().map(|range| (range, None)).collect();
-    for replica in &survey.replicas {
+        inventory.map.iter().map(|range| (range, None)).collect();
+    for replica in &inventory.replicas {
         known.extend([
             (&replica.applied, None),
             (&replica.logged, replica.has_rows.then_some(replica)),
@@ -183,15 +183,15 @@ fn cells_of(survey: &Survey) -> BTreeMap<Key, Cell<'_>> {
 
 /// All ranges that are not known to be absorbed or replaced.
 fn ranges_of<'a>(
-    survey: &'a Survey,
+    inventory: &'a ReplicaInventory,
     cells: &BTreeMap<Key, Cell<'_>>,
 ) -> BTreeMap<RangeId, Range<'a>> {
-    let mut ranges: BTreeMap<_, _> = survey
+    let mut ranges: BTreeMap<_, _> = inventory
         .map
         .iter()
         .map(|newest| (newest.id, Range { newest, replicas: Vec::new() }))
         .collect();
-    for replica in &survey.replicas {
+    for replica in &inventory.replicas {
         let newest = &replica.applied;
         let range =
             ranges.entry(newest.id).or_insert_with(|| Range { newest, replicas: Vec::new() });
@@ -210,7 +210,7 @@ fn ranges_of<'a>(
 
 /// The ranges that need no recovery.
 fn intact_of(
-    survey: &Survey,
+    inventory: &ReplicaInventory,
     ranges: &BTreeMap<RangeId, Range<'_>>,
     cells: &BTreeMap<Key, Cell<'_>>,
 ) -> BTreeSet<RangeId> {
@@ -230,7 +230,7 @@ fn intact_of(
             has(|replica| replica.is_damaged) && has(|replica| replica.has_rows);
         let is_complete = !range.replicas.is_empty()
             && !is_partly_damaged
-            && range.nodes().all(|node| survey.responding.contains(&node))
+            && range.nodes().all(|node| inventory.responding.contains(&node))
             && range
                 .newest
                 .voters()
@@ -255,10 +255,10 @@ pub(super) fn unsettled() -> RecoveryError {
 }
 
 /// Fails while the intact ranges are in the middle of a split or merge, which they complete by themselves.
-pub(super) fn layout(survey: &Survey) -> Result<Layout, RecoveryError> {
-    let cells = cells_of(survey);
-    let ranges = ranges_of(survey, &cells);
-    let ids = intact_of(survey, &ranges, &cells);
+pub(super) fn layout(inventory: &ReplicaInventory) -> Result<Layout, RecoveryError> {
+    let cells = cells_of(inventory);
+    let ranges = ranges_of(inventory, &cells);
+    let ids = intact_of(inventory, &ranges, &cells);
     let mut intact: Vec<RangeDescriptor> = ids.iter().map(|id| ranges[id].newest.clone()).collect();
     intact.sort_by(|a, b| a.span.start().cmp(b.span.start()));
 
@@ -296,10 +296,10 @@ pub(super) fn layout(survey: &Survey) -> Result<Layout, RecoveryError> {
     let lost = ranges.values().filter(|range| !ids.contains(&range.newest.id));
     let absent = lost
         .flat_map(|range| range.nodes())
-        .filter(|node| !survey.responding.contains(node))
+        .filter(|node| !inventory.responding.contains(node))
         .collect();
     let version = cells.values().map(|cell| cell.version).max().unwrap_or(0);
-    let damaged = survey
+    let damaged = inventory
         .replicas
         .iter()
         .filter(|copy| {

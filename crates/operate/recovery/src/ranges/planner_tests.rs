@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 use super::plan::{DamagedCopy, Plan};
-use super::planner::{Replica, Survey, layout, map_changes};
+use super::planner::{Replica, ReplicaInventory, layout, map_changes};
 use isotherm_types::{
     ClusterId, Key, KeyRange, NodeId, RangeDescriptor, RangeId, RangeMap, ReplicaRole, Timestamp,
 };
@@ -124,14 +124,14 @@ fn every_key_continues_once_from_its_newest_copy() {
             .filter(|copy| responding.contains(&copy.node))
             .cloned()
             .collect();
-        let survey = Survey { map, responding, replicas };
-        let planned =
-            layout(&survey).unwrap_or_else(|error| panic!("seed {seed}: {error}: {survey:?}"));
+        let inventory = ReplicaInventory { map, responding, replicas };
+        let planned = layout(&inventory)
+            .unwrap_or_else(|error| panic!("seed {seed}: {error}: {inventory:?}"));
 
         for range in history.ranges.iter() {
             let alive =
-                range.voters().filter(|voter| survey.responding.contains(&voter.node)).count();
-            let current = history.followers(range).intersection(&survey.responding).count();
+                range.voters().filter(|voter| inventory.responding.contains(&voter.node)).count();
+            let current = history.followers(range).intersection(&inventory.responding).count();
             let is_intact = planned.intact.contains(range);
             assert!(
                 if is_intact { alive >= 2 } else { current < 2 },
@@ -144,7 +144,7 @@ fn every_key_continues_once_from_its_newest_copy() {
                 planned.pieces.iter().filter(|piece| piece.span.contains(&key)).collect();
             assert_eq!(intact + pieces.len(), 1, "seed {seed}: {key:?} in {planned:?}");
             let Some(piece) = pieces.first() else { continue };
-            let copies = survey.replicas.iter().filter(|copy| {
+            let copies = inventory.replicas.iter().filter(|copy| {
                 copy.applied.span.contains(&key)
                     && planned.intact.iter().all(|range| {
                         range.id != copy.applied.id || range.replica(copy.id).is_none()
@@ -154,13 +154,13 @@ fn every_key_continues_once_from_its_newest_copy() {
             assert_eq!(
                 piece.survivor.map(|survivor| survivor.complete_until),
                 newest,
-                "seed {seed}: {key:?} in {survey:?}"
+                "seed {seed}: {key:?} in {inventory:?}"
             );
             continued += usize::from(newest.is_some());
             emptied += usize::from(newest.is_none());
         }
 
-        let (mut map, mut after) = (survey.map, planned.intact);
+        let (mut map, mut after) = (inventory.map, planned.intact);
         for (id, piece) in (100..).zip(planned.pieces) {
             let mut range = RangeDescriptor::first(RangeId(id), piece.span, &[NodeId(1)]);
             range.epoch.version = planned.version + 1;
@@ -183,7 +183,7 @@ fn survivor_among(range: RangeDescriptor, replicas: Vec<Replica>) -> Option<Node
     let mut map = RangeMap::default();
     map.apply(&[range]).unwrap();
     let responding = replicas.iter().map(|copy| copy.node).collect();
-    let pieces = layout(&Survey { map, responding, replicas }).unwrap().pieces;
+    let pieces = layout(&ReplicaInventory { map, responding, replicas }).unwrap().pieces;
     pieces.first().map(|piece| piece.survivor.unwrap().node)
 }
 
@@ -254,7 +254,8 @@ fn damaged_copy_is_deleted_only_by_a_plan_that_names_it() {
     let (range, mut map) = (whole(&[1, 2, 3]), RangeMap::default());
     let replicas = vec![damaged(&range, NodeId(1), 9)];
     map.apply(&[range]).unwrap();
-    let found = layout(&Survey { map, responding: [NodeId(1)].into(), replicas }).unwrap();
+    let found =
+        layout(&ReplicaInventory { map, responding: [NodeId(1)].into(), replicas }).unwrap();
     let plan = Plan {
         cluster: ClusterId(7),
         follows: 0,
@@ -284,8 +285,9 @@ fn placeholder_of_a_rebuilt_map_gets_the_rows_of_an_outdated_copy() {
     for (replicas, node) in
         [(vec![replica(&old, NodeId(1), 9)], Some(NodeId(1))), (Vec::new(), None)]
     {
-        let survey = Survey { map: map.clone(), responding: [NodeId(1)].into(), replicas };
-        let pieces = layout(&survey).unwrap().pieces;
+        let inventory =
+            ReplicaInventory { map: map.clone(), responding: [NodeId(1)].into(), replicas };
+        let pieces = layout(&inventory).unwrap().pieces;
         assert_eq!(pieces[0].span, KeyRange::all());
         assert_eq!(pieces[0].survivor.map(|survivor| survivor.node), node);
     }
@@ -312,7 +314,7 @@ fn outdated_replica_of_an_intact_range_is_awaited_as_a_member_and_continues_once
         let mut map = RangeMap::default();
         map.apply(&[left.clone(), right]).unwrap();
         let responding = replicas.iter().map(|copy| copy.node).collect();
-        let found = layout(&Survey { map, responding, replicas }).unwrap();
+        let found = layout(&ReplicaInventory { map, responding, replicas }).unwrap();
         assert_eq!(found.intact, [left]);
         assert_eq!(found.check_caught_up().is_ok(), is_removed, "{found:?}");
         let node = found.pieces[0].survivor.map(|survivor| survivor.node);

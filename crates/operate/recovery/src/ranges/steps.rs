@@ -3,10 +3,10 @@
 //! No progress is stored. Every attempt plans again from what the nodes have, and does what is left if the operator's plan
 //! includes that. So any process can fail at any step.
 
-use super::calls::{MetaCall, NODES_AT_ONCE, ask_meta, attempts, force, survey};
+use super::calls::{MetaCall, NODES_AT_ONCE, ask_meta, attempts, force, inventory};
 use super::error::RecoveryError;
 use super::plan::Plan;
-use super::planner::{Layout, Survey, layout, map_changes, unsettled};
+use super::planner::{Layout, ReplicaInventory, layout, map_changes, unsettled};
 use super::transactions::{Attempts, lower_times};
 use futures::FutureExt;
 use futures::future::{BoxFuture, try_join_all};
@@ -117,18 +117,18 @@ impl RangeRecovery {
     }
 
     async fn look(&self, state: pb::RecoveryState) -> Result<Situation, RecoveryError> {
-        let survey = survey(&self.link, &state.nodes).await?;
-        if survey.responding.is_empty() {
+        let inventory = inventory(&self.link, &state.nodes).await?;
+        if inventory.responding.is_empty() {
             return Err(RecoveryError::Unavailable(
                 "no node responds: start one, if necessary with an empty data directory".to_owned(),
             ));
         }
-        let layout = layout(&survey)?;
+        let layout = layout(&inventory)?;
         layout.check_caught_up()?;
         let mut lost = layout.absent.clone();
         lost.extend(state.nodes.iter().map(|node| NodeId(node.id)));
         lost.retain(|node| {
-            !survey.responding.contains(node) && !state.excluded.contains(&node.get())
+            !inventory.responding.contains(node) && !state.excluded.contains(&node.get())
         });
         let needed = Plan {
             cluster: ClusterId(self.link.cluster()),
@@ -139,11 +139,11 @@ impl RangeRecovery {
             transactions: Vec::new(),
             omits_transactions: false,
         };
-        let latest = latest_logs(&survey, &layout);
+        let latest = latest_logs(&inventory, &layout);
         Ok(Situation {
             state,
-            map: survey.map,
-            responding: survey.responding,
+            map: inventory.map,
+            responding: inventory.responding,
             layout,
             latest,
             needed,
@@ -292,9 +292,9 @@ impl RangeRecovery {
     }
 }
 
-fn latest_logs(survey: &Survey, layout: &Layout) -> BTreeMap<RangeId, NodeId> {
+fn latest_logs(inventory: &ReplicaInventory, layout: &Layout) -> BTreeMap<RangeId, NodeId> {
     let intact: BTreeSet<RangeId> = layout.intact.iter().map(|range| range.id).collect();
-    let mut copies: Vec<_> = survey
+    let mut copies: Vec<_> = inventory
         .replicas
         .iter()
         .filter(|copy| copy.has_rows && intact.contains(&copy.applied.id))

@@ -153,7 +153,7 @@ impl ReplicaState {
     /// publishes the index of the last applied entry.
     fn end_entries(&self, rows: &mut RowBuffer, consumers: &mut [&mut dyn ChangeConsumer]) {
         let applied = (LocalKey::Applied(self.descriptor.id), codec::encode(&self.applied));
-        self.update_survey_in(rows);
+        self.update_stats_in(rows);
         rows.end_entries([applied].into_iter().chain(self.row_count_row(rows)).collect());
         self.deliver_changes(rows.parts().0, consumers);
         self.deliver_deadlines(rows);

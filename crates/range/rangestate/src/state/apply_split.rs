@@ -41,7 +41,7 @@ impl ReplicaState {
             epoch: parent.epoch.next_version(),
             ..parent.clone()
         };
-        // A survey finds out which parts have the large values. Writes in flight have no effect after the split.
+        // A garbage scan finds out which parts have the large values. Writes in flight have no effect after the split.
         let are_small = self.value_sizes.are_small();
         self.value_sizes.reset(are_small);
         let mut children = Vec::with_capacity(split.children.len());

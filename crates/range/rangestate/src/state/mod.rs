@@ -49,13 +49,13 @@ mod members;
 #[cfg(test)]
 mod model_tests;
 mod queued_writes;
+mod range_stats;
 mod replica_state;
 mod result_queue;
 mod row_count;
 mod session_memory;
 mod sessions;
 mod step;
-mod survey_stored;
 mod value_sizes;
 
 pub use applied::{ABSORBED_MAX, AppliedState, BeforeMerges, Frozen};
@@ -68,12 +68,12 @@ pub use deadlines_stored::EarliestDeadline;
 pub use entry_results::{DedupRow, EntryResults};
 pub use large_results::LargeResults;
 pub use members::{descriptor_after, is_joint, uniform};
+pub use range_stats::RangeStats;
 pub use replica_state::ReplicaState;
 pub use row_count::CountedRows;
 pub use session_memory::{ORIGINS_MAX, Origin, SessionMemory};
 pub use sessions::Sessions;
 pub use step::{ApplyRules, Step, Structural, TxnFaults, Work};
-pub use survey_stored::StoredSurvey;
 pub use value_sizes::{SMALL_VALUE_BYTES_MAX, ValueSizes};
 
 use crate::command::{NotApplied, RangeReply};

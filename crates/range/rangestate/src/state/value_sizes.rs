@@ -15,14 +15,14 @@ enum Largest {
     Small,
     #[default]
     Unknown,
-    /// No survey lowers this, because the value may still be in flight.
+    /// No garbage scan lowers this, because the value may still be in flight.
     Large,
 }
 
 #[derive(Debug, Default)]
 struct Known {
     largest: Largest,
-    /// Increased when the replica gets other rows, which voids a running survey.
+    /// Increased when the replica gets other rows, which voids a running scan.
     generation: u64,
     /// Whether the disk may say that values are small.
     is_stored_as_small: bool,
@@ -54,14 +54,14 @@ impl ValueSizes {
         }
     }
 
-    /// The generation for [`Self::end_survey`], if a survey is needed. Call it under the lock of the state.
-    pub fn begin_survey(&self) -> Option<u64> {
+    /// The generation for [`Self::end_scan`], if a scan is needed. Call it under the lock of the state.
+    pub fn begin_scan(&self) -> Option<u64> {
         let known = self.0.lock();
         (known.largest == Largest::Unknown).then_some(known.generation)
     }
 
-    /// Notes the size of the largest value that a survey found, unless that is out of date.
-    pub fn end_survey(&self, generation: u64, bytes: usize) {
+    /// Notes the size of the largest value that a scan found, unless that is out of date.
+    pub fn end_scan(&self, generation: u64, bytes: usize) {
         let mut known = self.0.lock();
         if known.generation == generation && known.largest == Largest::Unknown {
             known.largest =
@@ -114,16 +114,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_survey_of_the_current_rows_shows_that_values_are_small() {
+    fn only_a_scan_of_the_current_rows_shows_that_values_are_small() {
         let sizes = ValueSizes::default();
-        let begin = || sizes.begin_survey().expect("the sizes are unknown");
+        let begin = || sizes.begin_scan().expect("the sizes are unknown");
         let outdated = begin();
         sizes.include(&ValueSizes::default());
-        sizes.end_survey(outdated, 0);
-        sizes.end_survey(begin(), SMALL_VALUE_BYTES_MAX);
+        sizes.end_scan(outdated, 0);
+        sizes.end_scan(begin(), SMALL_VALUE_BYTES_MAX);
         assert!(sizes.are_small());
         sizes.include(&ValueSizes::default());
-        sizes.end_survey(begin(), SMALL_VALUE_BYTES_MAX + 1);
-        assert!(!sizes.are_small() && sizes.begin_survey().is_none());
+        sizes.end_scan(begin(), SMALL_VALUE_BYTES_MAX + 1);
+        assert!(!sizes.are_small() && sizes.begin_scan().is_none());
     }
 }

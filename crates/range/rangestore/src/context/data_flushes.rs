@@ -192,7 +192,7 @@ mod tests {
         // These rows follow the number of the flush, and take long to write.
         let (mut batch, mut value) = (DataBatch::new(), vec![0; 1 << 16]);
         fastrand::Rng::with_seed(1).fill(&mut value);
-        (1..=256).for_each(|id| batch.put_local(&LocalKey::Survey(RangeId(id)), &value));
+        (1..=256).for_each(|id| batch.put_local(&LocalKey::Stats(RangeId(id)), &value));
         data.write(batch).unwrap();
         let flushes = DataFlushes::new(log.clone(), data.clone(), CancellationToken::new());
         let flushing = thread::spawn(move || flushes.flush());

@@ -42,15 +42,15 @@ impl Replica {
         Some((self.rows.garbage(), last_ts))
     }
 
-    /// Begins a survey of the sizes of values, if they are unknown and the range is still at `version`. Blocking.
-    pub(crate) fn begin_value_survey(&self, version: u64) -> Option<u64> {
+    /// Begins a scan for the sizes of values, if they are unknown and the range is still at `version`. Blocking.
+    pub(crate) fn begin_value_scan(&self, version: u64) -> Option<u64> {
         let state = self.state_in_turn()?;
-        state.value_sizes.begin_survey().filter(|_| state.descriptor.epoch.version == version)
+        state.value_sizes.begin_scan().filter(|_| state.descriptor.epoch.version == version)
     }
 
-    /// Stores the survey for the next start, if the range is still at `version`. It had `garbage` when [`Self::written_garbage`] was
+    /// Stores the statistics for the next start, if the range is still at `version`. It had `garbage` when [`Self::written_garbage`] was
     /// `counter`. Returns whether it did. Blocking.
-    pub(crate) fn store_survey(&self, version: u64, garbage: Garbage, counter: Garbage) -> bool {
+    pub(crate) fn store_stats(&self, version: u64, garbage: Garbage, counter: Garbage) -> bool {
         let Some(state) = self.state_in_turn() else { return false };
         // An ended replica must leave no record behind.
         let is_current =
@@ -58,7 +58,7 @@ impl Replica {
         let mut batch = DataBatch::new();
         is_current
             && self.rows.write().is_ok()
-            && state.persist_survey_into(garbage + self.rows.garbage().since(counter), &mut batch)
+            && state.persist_stats_into(garbage + self.rows.garbage().since(counter), &mut batch)
             && self.ctx.data.write(batch).is_ok()
     }
 

@@ -4,10 +4,10 @@
 //! compacts. RocksDB's periodic compaction would rewrite all data again and again, current data included.
 //! This task therefore compacts only spans that contain enough garbage. New garbage is counted when it is
 //! written (`ReplicaState::garbage`); garbage from before the start of the process is known from the stored
-//! survey of each range. Without one, as after a split, a merge or a snapshot, a survey reads the rows.
+//! statistics of each range. Without them, as after a split, a merge or a snapshot, a *garbage scan* reads the rows.
 //!
 //! ```text
-//! survey ─► garbage ──(safe point passes `until`)──► enough? ─► compact, garbage = 0
+//! scan ───► garbage ──(safe point passes `until`)──► enough? ─► compact, garbage = 0
 //!              ▲                                        │ no
 //!              └─────── garbage written since ◄─────────┘
 //! ```
@@ -25,7 +25,7 @@ use crate::context::{DiskRoom, Floor, Purpose, StoreContext};
 use crate::metrics as names;
 use crate::replica::Replica;
 use isotherm_pacer::Class;
-use isotherm_rangestate::state::StoredSurvey;
+use isotherm_rangestate::state::RangeStats;
 use isotherm_storage::{
     COMPACTION_BYTES_MAX, CompactionSizer, DataEngine, Family, Garbage, StorageError,
 };
@@ -49,8 +49,8 @@ pub(super) const COMPACTION_BYTES: u64 = 256 << 20;
 /// Least garbage that is compacted while the disk is nearly full.
 const MIN_BYTES_DISK_NEARLY_FULL: u64 = 64 << 10;
 
-/// The survey of a smaller range is not worth a flush.
-const FLUSHED_SURVEY_BYTES: u64 = 8 << 20;
+/// The statistics of a smaller range are not worth a flush.
+const FLUSHED_STATS_BYTES: u64 = 8 << 20;
 
 /// The known garbage of one range.
 ///
@@ -61,16 +61,16 @@ struct RangeGarbage {
     until: Timestamp,
     /// Value of the range's counter when `garbage` was last updated.
     counter: Garbage,
-    /// Version of the span that was surveyed.
+    /// Version of the span that was scanned.
     version: u64,
-    /// Whether it goes back to a stored survey, which can lack some garbage if older software wrote it.
+    /// Whether it goes back to stored statistics, which can lack some garbage if older software wrote them.
     is_loaded: bool,
     stored: Option<Stored>,
     /// The least garbage in `live` that is worth a compaction, by the last sample of the rows.
     worthwhile_bytes: u64,
 }
 
-/// What the stored survey was made from. Batches have added their garbage to it since.
+/// What the stored statistics were made from. Batches have added their garbage to them since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Stored {
     garbage: Garbage,
@@ -279,7 +279,7 @@ impl Collector {
     }
 
     async fn update(&mut self, replicas: &[Arc<Replica>], safe_point: Timestamp, is_urgent: bool) {
-        let mut surveyed = Vec::new();
+        let mut scanned = Vec::new();
         for replica in replicas {
             if replica.take_replaced_rows() {
                 self.found.remove(&replica.range);
@@ -289,15 +289,15 @@ impl Collector {
             if let Some(mut known) = self.updated(replica, Round { safe_point, is_urgent }).await {
                 let is_new = known.stored.is_none();
                 if !is_urgent && store(replica, &mut known).await && is_new {
-                    surveyed.push(replica.descriptor());
+                    scanned.push(replica.descriptor());
                 }
                 self.found.insert(replica.range, known);
             }
         }
-        if !surveyed.is_empty() && self.ctx.disk.can_flush() {
+        if !scanned.is_empty() && self.ctx.disk.can_flush() {
             let ctx = self.ctx.clone();
             // No other flush follows on an idle node. The next one reports an error.
-            let _ = isotherm_task::blocking(move || flush_surveys(&ctx, &surveyed)).await;
+            let _ = isotherm_task::blocking(move || flush_stats(&ctx, &scanned)).await;
         }
     }
 
@@ -312,8 +312,8 @@ impl Collector {
         let load = move || {
             let (descriptor, (counter, last_ts)) =
                 (replica.descriptor(), replica.written_garbage()?);
-            let StoredSurvey { version, tombstone_bytes, hidden_bytes, has_small_values } =
-                StoredSurvey::load(&data, &descriptor).ok()??;
+            let RangeStats { version, tombstone_bytes, hidden_bytes, has_small_values } =
+                RangeStats::load(&data, &descriptor).ok()??;
             // The files lack what was written since the last flush.
             let history_bytes = data.history_size(&descriptor.span) + counter.history_bytes;
             let garbage = Garbage { history_bytes, tombstone_bytes, hidden_bytes };
@@ -431,7 +431,7 @@ impl Collector {
         }
     }
 
-    /// The garbage of a range, by a survey if its span is new or the sizes of its values are unknown. Returns `None` if
+    /// The garbage of a range, by a scan if its span is new or the sizes of its values are unknown. Returns `None` if
     /// the replica is busy or damaged: the next round tries again.
     async fn updated(&self, replica: &Arc<Replica>, round: Round) -> Option<RangeGarbage> {
         if replica.is_damaged() {
@@ -439,16 +439,16 @@ impl Collector {
         }
         let descriptor = replica.descriptor();
         let version = descriptor.epoch.version;
-        let ((counter, last_ts), value_survey) = {
+        let ((counter, last_ts), value_scan) = {
             let replica = replica.clone();
             let read =
-                move || Some((replica.written_garbage()?, replica.begin_value_survey(version)));
+                move || Some((replica.written_garbage()?, replica.begin_value_scan(version)));
             isotherm_task::blocking(read).await.ok()??
         };
         let known =
             self.found.get(&replica.range).copied().filter(|known| !known.was_reset(counter));
         if let Some(mut known) =
-            known.filter(|known| known.version == version && value_survey.is_none())
+            known.filter(|known| known.version == version && value_scan.is_none())
         {
             if known.until <= round.safe_point {
                 known.add(counter, last_ts);
@@ -462,23 +462,23 @@ impl Collector {
             isotherm_pacer::checkpoint();
             !isotherm_pacer::is_abandoned()
         };
-        let survey = move || data.survey_while(&descriptor.span, goes_on);
-        let survey = match self.may_wait(round) {
-            false => isotherm_task::blocking(move || account.measure(survey)).await.ok()?,
-            true => account.run(survey).await.ok()?,
+        let scan = move || data.scan_garbage_while(&descriptor.span, goes_on);
+        let scan = match self.may_wait(round) {
+            false => isotherm_task::blocking(move || account.measure(scan)).await.ok()?,
+            true => account.run(scan).await.ok()?,
         };
-        metrics::counter!(names::SURVEYS).increment(1);
-        let (mut found, largest) = survey
+        metrics::counter!(names::GARBAGE_SCANS).increment(1);
+        let (mut found, largest) = scan
             .inspect_err(|error| {
                 replica.disk_failed(error);
                 let range_id = replica.range;
-                tracing::error!(%range_id, %error, "cannot survey the garbage of a range");
+                tracing::error!(%range_id, %error, "cannot scan the garbage of a range");
             })
             .ok()?;
-        if let Some(generation) = value_survey {
-            replica.value_sizes().end_survey(generation, largest);
+        if let Some(generation) = value_scan {
+            replica.value_sizes().end_scan(generation, largest);
         }
-        // The survey takes sizes from the files, which lack what was written since the last flush.
+        // The scan takes sizes from the files, which lack what was written since the last flush.
         let recent = counter.since(known.map(|known| known.counter).unwrap_or_default());
         found += Garbage { tombstone_bytes: 0, ..recent };
         Some(RangeGarbage::new(found, counter, last_ts, version))
@@ -491,7 +491,7 @@ async fn store(replica: &Arc<Replica>, known: &mut RangeGarbage) -> bool {
     let store = move || {
         let now = before.to_stored(replica.value_sizes().are_small());
         (before.stored != Some(now)
-            && replica.store_survey(before.version, now.garbage, now.counter))
+            && replica.store_stats(before.version, now.garbage, now.counter))
         .then_some(now)
     };
     let stored = isotherm_task::blocking(store).await.ok().flatten();
@@ -499,10 +499,10 @@ async fn store(replica: &Arc<Replica>, known: &mut RangeGarbage) -> bool {
     stored.is_some()
 }
 
-/// Makes the surveys of `ranges` durable, if they have taken long. Blocking.
-fn flush_surveys(ctx: &StoreContext, ranges: &[Arc<RangeDescriptor>]) -> Result<(), StorageError> {
+/// Makes the statistics of `ranges` durable, if their scans have taken long. Blocking.
+fn flush_stats(ctx: &StoreContext, ranges: &[Arc<RangeDescriptor>]) -> Result<(), StorageError> {
     let bytes: u64 = ranges.iter().map(|range| ctx.data.live_size(&range.span)).sum();
-    if bytes < FLUSHED_SURVEY_BYTES { Ok(()) } else { ctx.data_flushes.flush() }
+    if bytes < FLUSHED_STATS_BYTES { Ok(()) } else { ctx.data_flushes.flush() }
 }
 
 #[cfg(test)]

@@ -129,7 +129,7 @@ impl DataBatch {
             LocalKey::Applied(range),
             LocalKey::RowCount(range),
             LocalKey::EarliestDeadline(range),
-            LocalKey::Survey(range),
+            LocalKey::Stats(range),
         ];
         rows.iter().for_each(|row| self.delete_local(row));
     }

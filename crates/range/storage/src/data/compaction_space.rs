@@ -148,7 +148,7 @@ impl CompactionSizer {
             }
             let read = self.engine.step_bytes(family.column(), &files, &keys)?;
             let sequence = self.engine.db.latest_sequence_number();
-            let (surviving, has_garbage) = self.survey(&keys, &files, bytes_max)?;
+            let (surviving, has_garbage) = self.measure_output(&keys, &files, bytes_max)?;
             // RocksDB keeps hidden rows for a snapshot from before they were hidden. 0: there is none.
             let oldest = self.engine.db.property_int_value("rocksdb.oldest-snapshot-sequence")?;
             let is_pinned = family == Family::Live && (1..sequence).contains(&oldest.unwrap_or(0));
@@ -164,7 +164,12 @@ impl CompactionSizer {
 
     /// What a compaction of all `files` writes before compression, and whether its filter drops a row. Stops counting
     /// above `bytes_max`, except in a single file.
-    fn survey(&self, keys: &Interval, files: &[TableFile], bytes_max: u64) -> Result<(u64, bool)> {
+    fn measure_output(
+        &self,
+        keys: &Interval,
+        files: &[TableFile],
+        bytes_max: u64,
+    ) -> Result<(u64, bool)> {
         let (engine, safe_point) = (&self.engine, self.engine.safe_point());
         let mut options = ReadOptions::default();
         options.fill_cache(false);

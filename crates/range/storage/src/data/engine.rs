@@ -555,12 +555,16 @@ impl DataEngine {
 
     /// Measures the garbage in a span by reading all of its rows, whether it may be dropped yet or not.
     /// Also returns the size of the largest current value. Blocking; does not fill the block cache.
-    pub fn survey(&self, span: &KeyRange) -> Result<(Garbage, usize)> {
-        self.survey_while(span, || true)
+    pub fn scan_garbage(&self, span: &KeyRange) -> Result<(Garbage, usize)> {
+        self.scan_garbage_while(span, || true)
     }
 
     /// The same, and asks every few rows whether it `goes_on`. If not, the result is incomplete.
-    pub fn survey_while(&self, span: &KeyRange, goes_on: fn() -> bool) -> Result<(Garbage, usize)> {
+    pub fn scan_garbage_while(
+        &self,
+        span: &KeyRange,
+        goes_on: fn() -> bool,
+    ) -> Result<(Garbage, usize)> {
         let std::ops::Range { start, end } = bounds(span);
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(start);

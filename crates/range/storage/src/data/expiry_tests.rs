@@ -95,7 +95,10 @@ fn expired_row_stays_until_it_is_swept_below_the_safe_point() {
     write(&engine, &mut overlay);
     collect(&engine, 50);
     assert!(engine.snapshot().get(b"k", None).unwrap().is_none());
-    assert_eq!((history_rows(&engine), engine.survey(&all).unwrap().0.tombstone_bytes), (0, 0));
+    assert_eq!(
+        (history_rows(&engine), engine.scan_garbage(&all).unwrap().0.tombstone_bytes),
+        (0, 0)
+    );
 }
 
 #[test]

@@ -13,11 +13,11 @@ use super::{DataBatch, DataEngine, Garbage, Overlay, RowCount};
 use crate::key::LocalKey;
 use crate::{Result, StorageError};
 
-/// Adds garbage to an encoded survey.
+/// Adds garbage to encoded statistics.
 type AddGarbage = fn(&[u8], Garbage) -> Result<Vec<u8>>;
 
-/// What the next batch does to the stored survey of the range.
-enum SurveyChange {
+/// What the next batch does to the stored statistics of the range.
+enum StatsChange {
     Add(LocalKey, AddGarbage),
     Delete(LocalKey),
 }
@@ -31,7 +31,7 @@ pub struct RowBuffer {
     progress: Vec<(LocalKey, Vec<u8>)>,
     /// Garbage in all that was written since [`RowBuffer::reset`].
     garbage: Garbage,
-    survey: Option<SurveyChange>,
+    stats: Option<StatsChange>,
     /// Why changes were lost: the state of the range must be loaded from the engine again.
     broken: Option<String>,
     /// Whether there were changes since [`RowBuffer::write_and_trim`] was last called.
@@ -49,7 +49,7 @@ impl RowBuffer {
             batch: DataBatch::new(),
             progress: Vec::new(),
             garbage: Garbage::default(),
-            survey: None,
+            stats: None,
             broken: None,
             is_busy: false,
             buffered: RowMemory::new(engine.buffered.clone()),
@@ -86,26 +86,26 @@ impl RowBuffer {
         self.garbage
     }
 
-    /// Has the next batch `add` its garbage to the survey under `key`, unless that is missing or to be deleted.
-    pub fn update_survey(&mut self, key: LocalKey, add: AddGarbage) {
-        self.survey.get_or_insert(SurveyChange::Add(key, add));
+    /// Has the next batch `add` its garbage to the statistics under `key`, unless they are missing or to be deleted.
+    pub fn update_stats(&mut self, key: LocalKey, add: AddGarbage) {
+        self.stats.get_or_insert(StatsChange::Add(key, add));
     }
 
-    /// Has the next batch delete the survey under `key`.
-    pub fn delete_survey(&mut self, key: LocalKey) {
-        self.survey = Some(SurveyChange::Delete(key));
+    /// Has the next batch delete the statistics under `key`.
+    pub fn delete_stats(&mut self, key: LocalKey) {
+        self.stats = Some(StatsChange::Delete(key));
     }
 
-    fn change_survey_in(&mut self, batch: &mut DataBatch) -> Result<()> {
+    fn change_stats_in(&mut self, batch: &mut DataBatch) -> Result<()> {
         let garbage = batch.garbage().in_live();
-        match self.survey.take() {
-            Some(SurveyChange::Add(key, add)) if garbage != Garbage::default() => {
+        match self.stats.take() {
+            Some(StatsChange::Add(key, add)) if garbage != Garbage::default() => {
                 if let Some(stored) = self.engine.local(&key)? {
                     batch.put_local(&key, &add(&stored, garbage)?);
                 }
             }
-            Some(SurveyChange::Delete(key)) => batch.delete_local(&key),
-            Some(SurveyChange::Add(..)) | None => {}
+            Some(StatsChange::Delete(key)) => batch.delete_local(&key),
+            Some(StatsChange::Add(..)) | None => {}
         }
         Ok(())
     }
@@ -137,7 +137,7 @@ impl RowBuffer {
         self.progress.drain(..).for_each(|(key, row)| batch.put_local(&key, &row));
         self.overlay.drain_into(&mut batch);
         self.garbage += batch.garbage();
-        let written = self.change_survey_in(&mut batch).and_then(|()| self.engine.write(batch));
+        let written = self.change_stats_in(&mut batch).and_then(|()| self.engine.write(batch));
         self.buffered.set(0);
         written.inspect_err(|error| self.broken = Some(error.to_string()))
     }

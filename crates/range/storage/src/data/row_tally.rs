@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_those_before_compression_and_a_survey_counts_hidden_values_alike() {
+    fn bytes_are_those_before_compression_and_a_scan_counts_hidden_values_alike() {
         let tmp = tempfile::tempdir().unwrap();
         let engine = DataEngine::open(tmp.path(), &DataOptions::default()).unwrap();
         let (span, wanted) = (KeyRange::prefix(b"a/"), 8_000_000);
@@ -230,7 +230,7 @@ mod tests {
         assert!(bytes.abs_diff(wanted) < wanted / 4, "{bytes}");
         fill(&engine, "a/", 2_000, None);
         engine.flush().unwrap();
-        let hidden = engine.survey(&span).unwrap().0.hidden_bytes;
+        let hidden = engine.scan_garbage(&span).unwrap().0.hidden_bytes;
         assert!(hidden.abs_diff(wanted / 4) < wanted / 16, "{hidden}");
     }
 

@@ -135,13 +135,13 @@ fn garbage_of_an_overwritten_key_is_counted_and_collected() {
     engine.write(batch).expect("in memory");
     engine.flush().expect("on disk");
     assert!(garbage.history_bytes > 10_000_000, "{garbage:?}");
-    let (found, _) = engine.survey(&KeyRange::all()).expect("readable");
+    let (found, _) = engine.scan_garbage(&KeyRange::all()).expect("readable");
     assert_eq!(found.tombstone_bytes, garbage.tombstone_bytes);
     let before = engine.history_size(&KeyRange::all());
     collect(&engine, 20_000);
     let after = engine.history_size(&KeyRange::all());
     assert!(before > 100_000 && after < 1000, "{before} bytes, then {after}");
-    assert_eq!(engine.survey(&KeyRange::all()).expect("readable").0.tombstone_bytes, 0);
+    assert_eq!(engine.scan_garbage(&KeyRange::all()).expect("readable").0.tombstone_bytes, 0);
     assert!(value_at(&engine, "k", 20_000).expect("there").starts_with("20000"));
 }
 

@@ -172,7 +172,7 @@ pub fn roll_forward(
     batch.put_local(&LocalKey::Descriptor(key.range), &codec::encode(&header.descriptor));
     batch.put_local(&LocalKey::Applied(key.range), &codec::encode(&header.applied));
     // They describe the rows that were replaced.
-    batch.delete_local(&LocalKey::Survey(key.range));
+    batch.delete_local(&LocalKey::Stats(key.range));
     batch.delete_local(&LocalKey::EarliestDeadline(key.range));
     for (absorbed, _) in &marker.absorbed {
         batch.delete_range(absorbed.range);

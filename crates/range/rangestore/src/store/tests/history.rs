@@ -4,7 +4,7 @@ use crate::context::{RangeError, StoreTuning};
 use crate::replica::{Page, PageRead, PointRead};
 use crate::store::Store;
 use crate::testing::{Cluster, put, value};
-use isotherm_rangestate::state::StoredSurvey;
+use isotherm_rangestate::state::RangeStats;
 use isotherm_storage::Garbage;
 use isotherm_types::request::Write;
 use isotherm_types::{Key, KeyRange, NodeId, RangeId, Timestamp};
@@ -69,16 +69,16 @@ async fn collect(store: &Arc<Store>) {
     isotherm_task::blocking(collect).await.unwrap();
 }
 
-async fn survey(store: &Arc<Store>) -> Garbage {
+async fn scan_garbage(store: &Arc<Store>) -> Garbage {
     store.write_rows();
     let data = store.ctx.data.clone();
-    isotherm_task::blocking(move || data.survey(&KeyRange::all()).unwrap().0).await.unwrap()
+    isotherm_task::blocking(move || data.scan_garbage(&KeyRange::all()).unwrap().0).await.unwrap()
 }
 
 async fn wait_until(store: &Arc<Store>, what: &str, condition: impl Fn(Garbage) -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
-        let found = survey(store).await;
+        let found = scan_garbage(store).await;
         if condition(found) {
             return;
         }
@@ -215,8 +215,8 @@ async fn replicas_agree_when_only_one_collected_garbage() {
     let store = cluster.store(2);
     store.raise_safe_point(last).await.unwrap();
     collect(store).await;
-    assert_eq!(survey(store).await.tombstone_bytes, 0);
-    assert!(survey(cluster.store(1)).await.tombstone_bytes > 0);
+    assert_eq!(scan_garbage(store).await.tombstone_bytes, 0);
+    assert!(scan_garbage(cluster.store(1)).await.tombstone_bytes > 0);
     cluster.assert_replicas_agree("k").await;
     // A key whose tombstone exists on only some replicas behaves like one that never existed.
     cluster.write(vec![put("k00", "3"), delete("k01"), delete("k30")]).await;
@@ -286,20 +286,20 @@ async fn snapshot_includes_safe_point_of_its_sender() {
     cluster.stop().await;
 }
 
-/// The stored survey of the only range of `store`.
-fn stored(cluster: &Cluster, store: &Store) -> Option<StoredSurvey> {
-    StoredSurvey::load(&store.ctx.data, &cluster.locate(b"k")).unwrap()
+/// The stored statistics of the only range of `store`.
+fn stored(cluster: &Cluster, store: &Store) -> Option<RangeStats> {
+    RangeStats::load(&store.ctx.data, &cluster.locate(b"k")).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stored_survey_never_calls_values_small_beside_a_large_one() {
+async fn stored_stats_never_call_values_small_beside_a_large_one() {
     let tuning = StoreTuning { collect_interval: Duration::from_millis(20), ..tuning() };
     let mut cluster = Cluster::start(1, tuning).await;
     cluster.seed(&[("", "")]).await;
     let is_small = |cluster: &Cluster| {
         stored(cluster, cluster.store(1)).is_some_and(|stored| stored.has_small_values)
     };
-    cluster.wait_for("a stored survey", || is_small(&cluster)).await;
+    cluster.wait_for("stored statistics", || is_small(&cluster)).await;
     cluster.stop_node(1).await;
     cluster.start_node(1).await;
     assert!(cluster.store(1).replica(RangeId(1)).unwrap().value_sizes().are_small());
@@ -335,7 +335,7 @@ async fn garbage_is_collected_also_after_a_restart() {
                     stored(&cluster, cluster.store(node))
                         .is_some_and(|stored| stored.tombstone_bytes > 16_000)
                 };
-                cluster.wait_for("a stored survey", is_stored).await;
+                cluster.wait_for("stored statistics", is_stored).await;
                 cluster.store(node).write_rows();
                 cluster.store(node).ctx.data.flush().unwrap();
                 cluster.crash_node(node).await;

@@ -109,7 +109,7 @@ async fn compressed_range_is_rewritten_only_when_an_eighth_of_it_is_deleted() {
         cluster.raise_safe_point(deleted).await;
         cluster.wait_for("the history is collected", || data.history_size(&all) == 0).await;
     };
-    let has_tombstones = || data.survey(&all).unwrap().0.tombstone_bytes > 0;
+    let has_tombstones = || data.scan_garbage(&all).unwrap().0.tombstone_bytes > 0;
 
     delete(0, 16).await;
     tokio::time::sleep(10 * tuning().collect_interval).await;
@@ -134,7 +134,7 @@ async fn first_rows_that_compress_well_do_not_keep_the_deleted_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn values_that_were_deleted_after_the_last_survey_free_their_space_after_a_crash() {
+async fn values_that_were_deleted_after_the_last_scan_free_their_space_after_a_crash() {
     // The collector has no round before the crash.
     let collect_interval = Duration::from_secs(3600);
     let mut cluster = Cluster::start(1, StoreTuning { collect_interval, ..tuning() }).await;
@@ -143,7 +143,7 @@ async fn values_that_were_deleted_after_the_last_survey_free_their_space_after_a
     fill(&cluster).await;
     cluster.wait_for("the rows are flushed", || size(&cluster) > 150_000).await;
     let none = Garbage::default();
-    assert!(cluster.store(1).replica(R).unwrap().store_survey(version, none, none));
+    assert!(cluster.store(1).replica(R).unwrap().store_stats(version, none, none));
 
     let deletes = (0..ROWS).map(|n| Write::delete(format!("k{n}"))).collect();
     let deleted = cluster.write(deletes).await.ts;

@@ -32,17 +32,17 @@ pub(crate) enum ProcessKind {
 
 /// What the processes of the cluster support.
 #[derive(Debug)]
-pub(crate) struct Survey {
+pub(crate) struct VersionInventory {
     /// The version that the cluster uses.
     pub version: ClusterVersion,
     pub processes: Vec<Process>,
     /// Number of replicas that have not been raised to `version` yet.
     pub replicas_behind: u64,
-    /// Number of node starts so far: nodes that start later are not part of the survey.
+    /// Number of node starts so far: nodes that start later are not part of the inventory.
     pub starts: u64,
 }
 
-impl Survey {
+impl VersionInventory {
     /// The newest version that every process that responded supports.
     pub fn supported_by_all(&self) -> ClusterVersion {
         let supports = self.processes.iter().filter_map(|process| process.supports);
