@@ -13,7 +13,7 @@ use crate::node_link::{NodeLink, Reply, Via};
 use crate::recent_rows::RecentRows;
 use crate::relays::Relays;
 use crate::retry::{Attempts, Next};
-use crate::retry_budget::Budget;
+use crate::retry_budget::RetryBudget;
 use crate::route::{Begun, Route};
 use crate::router::Router;
 use crate::session::Session;
@@ -51,9 +51,9 @@ pub(crate) struct Connection {
     pub options: ClientOptions,
     pub meta: Arc<MetaLink>,
     pub router: Arc<Router>,
-    pub budget: Budget,
+    pub budget: RetryBudget,
     /// For the steps of transactions, which must not wait for what refused calls have spent.
-    pub step_budget: Budget,
+    pub step_budget: RetryBudget,
     /// The node in whose process this client runs, if any.
     pub local: OnceLock<Arc<dyn LocalNode>>,
     /// See [`crate::Client::dedicate_to_bulk_work`].
@@ -103,8 +103,8 @@ impl Connection {
             options,
             router: Arc::new(Router::new(meta.clone())),
             meta,
-            budget: Budget::new(),
-            step_budget: Budget::new(),
+            budget: RetryBudget::new(),
+            step_budget: RetryBudget::new(),
             local: OnceLock::new(),
             for_bulk_work: AtomicBool::new(false),
             shared_reads: Arc::default(),
@@ -563,7 +563,7 @@ impl Connection {
     }
 }
 
-/// Whether a request waits at the door of a busy node. The others are paced.
+/// Whether a request waits at the admission controller of a busy node. The others are paced.
 fn needs_admission(body: &range_request::Body) -> bool {
     use range_request::Body::{NumberedWrite, Read, ReadMany, Transact, Write};
     match body {

@@ -283,7 +283,7 @@ async fn run(
     loop {
         match responses.next().await.transpose() {
             Ok(Some(message)) => {
-                // A refusal at the door passes those that wait there.
+                // A refusal by admission passes those that wait there.
                 let served = message.responses.iter().filter(|response| {
                     !matches!(&response.body, Some(range_response::Body::Error(error)) if error.code() == Code::Busy)
                 });

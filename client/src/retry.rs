@@ -2,7 +2,7 @@
 //! `request/coordinator.rs` decide whether there is one, by the class of the error (`isotherm_proto::Retry`).
 
 use crate::caller_deadline;
-use crate::retry_budget::Budget;
+use crate::retry_budget::RetryBudget;
 use crate::tracer::{TracePart, Tracer};
 use crate::{ClientError, ErrorKind};
 use isotherm_types::Backoff;
@@ -55,7 +55,7 @@ impl Next {
 
 /// The attempts of one operation.
 pub(crate) struct Attempts<'a> {
-    budget: &'a Budget,
+    budget: &'a RetryBudget,
     began: Instant,
     pub deadline: Instant,
     /// No retry begins this close to the deadline. Its timeout would hide the cause of the earlier errors, and leave
@@ -76,16 +76,16 @@ pub(crate) struct Attempts<'a> {
 }
 
 impl<'a> Attempts<'a> {
-    pub fn new(budget: &'a Budget, timeout: Duration) -> Self {
+    pub fn new(budget: &'a RetryBudget, timeout: Duration) -> Self {
         Self::with_limit(budget, Instant::now() + timeout, timeout)
     }
 
     /// Attempts until `deadline`, which other parts of the operation may share.
-    pub fn until(budget: &'a Budget, deadline: Instant) -> Self {
+    pub fn until(budget: &'a RetryBudget, deadline: Instant) -> Self {
         Self::with_limit(budget, deadline, deadline.saturating_duration_since(Instant::now()))
     }
 
-    fn with_limit(budget: &'a Budget, deadline: Instant, limit: Duration) -> Self {
+    fn with_limit(budget: &'a RetryBudget, deadline: Instant, limit: Duration) -> Self {
         let reserve = (limit / RESERVE_PART).min(RESERVE_MAX);
         Self {
             budget,
@@ -249,7 +249,7 @@ mod tests {
 
     #[tokio::test]
     async fn repeated_redirects_are_followed_with_a_pause() {
-        let budget = Budget::new();
+        let budget = RetryBudget::new();
         let mut attempts = Attempts::new(&budget, Duration::from_secs(3600));
         for _ in 0..REDIRECTS_MAX {
             assert_eq!(attempts.again(Next::AtOnce).now_or_never(), Some(true));
@@ -263,7 +263,7 @@ mod tests {
     #[test]
     fn pause_that_is_cut_short_allows_no_further_redirects() {
         for redirect in [Next::AtLeader, Next::AtOnce] {
-            let budget = Budget::new();
+            let budget = RetryBudget::new();
             let mut attempts = Attempts::new(&budget, Duration::from_secs(3600));
             for round in 0..=REDIRECTS_MAX {
                 assert!(attempts.delay(Next::AfterPause(Duration::from_secs(600))).is_some());
@@ -275,7 +275,7 @@ mod tests {
 
     #[test]
     fn named_leader_is_tried_at_once_even_without_budget() {
-        let budget = Budget::new();
+        let budget = RetryBudget::new();
         while budget.take() {}
         let mut attempts = Attempts::new(&budget, Duration::from_secs(3600));
         assert_eq!(attempts.delay(Next::AtLeader), Some(Duration::ZERO));
@@ -284,7 +284,7 @@ mod tests {
 
     #[tokio::test]
     async fn exhausted_budget_forces_a_pause() {
-        let budget = Budget::new();
+        let budget = RetryBudget::new();
         while budget.take() {}
         let mut attempts = Attempts::new(&budget, Duration::from_secs(3600));
         assert_eq!(attempts.again(Next::AtOnce).now_or_never(), None);
@@ -296,7 +296,8 @@ mod tests {
 
     #[tokio::test]
     async fn empty_budget_limits_retries_after_overload_and_ends_no_call_early() {
-        let (budget, limit, began) = (Budget::new(), Duration::from_millis(500), Instant::now());
+        let (budget, limit, began) =
+            (RetryBudget::new(), Duration::from_millis(500), Instant::now());
         while budget.take() {}
         let call = async |_| {
             let again = Attempts::new(&budget, limit).again(Next::WithBudget(PAUSE_MIN)).await;
@@ -311,7 +312,7 @@ mod tests {
 
     #[test]
     fn empty_budget_leaves_a_call_with_little_time_its_retry() {
-        let budget = Budget::new();
+        let budget = RetryBudget::new();
         while budget.take() {}
         let mut attempts = Attempts::new(&budget, Duration::from_millis(200));
         assert!(attempts.delay(Next::PAUSE).is_some());
@@ -319,7 +320,7 @@ mod tests {
 
     #[tokio::test]
     async fn no_attempt_follows_a_pause_that_ended_late() {
-        let budget = Budget::new();
+        let budget = RetryBudget::new();
         let start = || Attempts::new(&budget, Duration::from_millis(300));
         let (mut write, mut admin, mut redirected) = (start(), start(), start());
         let stall = async { std::thread::sleep(Duration::from_millis(275)) };
@@ -332,7 +333,7 @@ mod tests {
 
     #[tokio::test]
     async fn no_attempt_is_made_after_the_deadline() {
-        let budget = Budget::new();
+        let budget = RetryBudget::new();
         let mut attempts = Attempts::new(&budget, Duration::from_millis(100));
         let busy = Next::AfterPause(Duration::from_secs(1));
         assert_eq!(attempts.again(busy).now_or_never(), Some(false));
@@ -340,7 +341,7 @@ mod tests {
 
     #[test]
     fn retries_for_a_dead_range_are_no_first_attempts() {
-        let budget = Budget::new();
+        let budget = RetryBudget::new();
         let mut attempts = Attempts::new(&budget, Duration::from_secs(3600));
         assert!(attempts.is_first());
         assert!(attempts.delay(Next::PAUSE).is_some());

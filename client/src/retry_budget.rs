@@ -14,7 +14,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A token bucket that successes fill.
 #[derive(Debug)]
-pub(crate) struct Budget {
+pub(crate) struct RetryBudget {
     left: AtomicI64,
     /// Held by the first of the retries that wait. The others need no timer and no wake-up. It has the time of the next probe,
     /// because in a long queue no retry stays the first for a whole interval.
@@ -22,7 +22,7 @@ pub(crate) struct Budget {
     refilled: Notify,
 }
 
-impl Budget {
+impl RetryBudget {
     pub fn new() -> Self {
         Self {
             left: AtomicI64::new(MAX),
@@ -64,7 +64,7 @@ mod tests {
 
     #[tokio::test]
     async fn empty_budget_probes_although_every_waiter_gives_up_soon() {
-        let (budget, mut probes) = (Budget::new(), 0);
+        let (budget, mut probes) = (RetryBudget::new(), 0);
         while budget.take() {}
         for _ in 0..20 {
             let waited = tokio::time::timeout(PROBE_INTERVAL / 5, budget.acquire()).await;

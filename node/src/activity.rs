@@ -1,7 +1,7 @@
 //! What the node has done since its last heartbeat, for the charts of the console and for `status --why-slow`.
 
 use crate::request_meter::RequestMeter;
-use isotherm_admission::Door;
+use isotherm_admission::AdmissionController;
 use isotherm_gateway::RunningQueries;
 use isotherm_pacer::{Class, Pacer};
 use isotherm_proto::internal::StuckJob;
@@ -29,7 +29,7 @@ pub fn stuck_job(pacer: &Pacer) -> Option<StuckJob> {
 /// Gathers the counts of all parts of the node.
 pub struct ActivityMeter {
     requests: Arc<RequestMeter>,
-    door: Arc<Door>,
+    admission: Arc<AdmissionController>,
     running: RunningQueries,
     throttling: ThrottlingMeter,
     measured: Instant,
@@ -38,10 +38,14 @@ pub struct ActivityMeter {
 }
 
 impl ActivityMeter {
-    pub fn new(requests: Arc<RequestMeter>, door: Arc<Door>, running: RunningQueries) -> Self {
+    pub fn new(
+        requests: Arc<RequestMeter>,
+        admission: Arc<AdmissionController>,
+        running: RunningQueries,
+    ) -> Self {
         Self {
             requests,
-            door,
+            admission,
             running,
             throttling: ThrottlingMeter::default(),
             measured: Instant::now(),
@@ -58,7 +62,7 @@ impl ActivityMeter {
         let (timestamps, commits) = store.take_write_times();
         let (quota_periods, throttled_periods) = self.throttling.measure();
         let requests = self.requests.take();
-        let mut overload = self.door.take_report();
+        let mut overload = self.admission.take_report();
         for (class, total) in store.pacer().cpu_times() {
             let used = total.saturating_sub(self.paced.insert(class, total).unwrap_or_default());
             // The report names work that could run at another time, and compactions follow from the writes.
@@ -76,7 +80,7 @@ impl ActivityMeter {
             quota_periods,
             throttled_periods,
             refused_no_leader: requests.refused_no_leader + store.take_vain_redirects(),
-            refused_busy: requests.refused_busy + self.door.take_shed_calls(),
+            refused_busy: requests.refused_busy + self.admission.take_shed_calls(),
             overload,
             ..requests
         }

@@ -15,7 +15,7 @@ use crate::redis::FrontEnd;
 use crate::registration::{StartRecord, is_final};
 use crate::reports::{Collected, ReportedChanges, Reports};
 use crate::request_meter::RequestMeter;
-use isotherm_admission::Door;
+use isotherm_admission::AdmissionController;
 use isotherm_gateway::{Declarations, RunningQueries};
 use isotherm_net::Policy;
 use isotherm_proto::WireError;
@@ -70,7 +70,7 @@ pub struct Heartbeat {
     pub postgres: Arc<PostgresHost>,
     pub disk: Arc<Disk>,
     pub requests: Arc<RequestMeter>,
-    pub door: Arc<Door>,
+    pub admission: Arc<AdmissionController>,
     pub running: RunningQueries,
     pub declarations: Declarations,
     pub state: Arc<HeartbeatState>,
@@ -101,7 +101,7 @@ impl Heartbeat {
         let mut loads = Loads::default();
         let mut catalog = CatalogCopy::default();
         let mut activity =
-            ActivityMeter::new(self.requests.clone(), self.door.clone(), self.running.clone());
+            ActivityMeter::new(self.requests.clone(), self.admission.clone(), self.running.clone());
         loop {
             if self.state.report_all.swap(false, Ordering::AcqRel) {
                 reports.forget();

@@ -6,7 +6,7 @@ use super::transact::TransactOutcome;
 use super::types::{ActionResult, Entry};
 use crate::client::Client;
 use crate::retry::{Attempts, Next};
-use crate::retry_budget::Budget;
+use crate::retry_budget::RetryBudget;
 use crate::{ClientError, ErrorKind};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -90,7 +90,7 @@ impl Client {
         R: Future<Output = Result<T, ClientError>>,
     {
         // Conflicts are no sign of overload, and must not use up the retries of other operations.
-        let budget = Budget::new();
+        let budget = RetryBudget::new();
         let mut runs = Attempts::new(&budget, self.timeout());
         loop {
             let (client, buffer) = (self.clone(), Mutex::default());

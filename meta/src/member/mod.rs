@@ -22,5 +22,7 @@ pub(crate) use link_watch::{LinkWatch, MemberPings};
 pub(crate) use member_client::{MemberClient, MemberReport, ask_all};
 pub(crate) use meta::{Meta, unexpected};
 pub(crate) use roster::Roster;
-pub(crate) use voter_readmission::{Admission, VoterReadmission, initial_role, was_admitted_with};
+pub(crate) use voter_readmission::{
+    JoinOutcome, VoterReadmission, initial_role, was_admitted_with,
+};
 pub(crate) use voter_watch::VoterWatch;

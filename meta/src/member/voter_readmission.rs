@@ -58,7 +58,7 @@ enum Others {
 }
 
 /// How a member with an empty data directory goes on.
-pub(crate) enum Admission {
+pub(crate) enum JoinOutcome {
     /// The service is new: the caller initializes the group.
     New,
     /// The member has caught up, and votes.
@@ -77,14 +77,14 @@ pub(crate) struct VoterReadmission {
 
 impl VoterReadmission {
     /// Returns when the member may vote, or never will. `ids`: all members that it was started with, ascending.
-    pub async fn run(self, ids: &[NodeId]) -> Result<Admission, StorageError> {
+    pub async fn run(self, ids: &[NodeId]) -> Result<JoinOutcome, StorageError> {
         let (mut attempts, mut logged) = (0, String::new());
         loop {
             match self.query_others(ids).await {
-                Others::OtherMembers(members) => return Ok(Admission::OtherMembers(members)),
+                Others::OtherMembers(members) => return Ok(JoinOutcome::OtherMembers(members)),
                 Others::New => {
                     self.group.take(MemberRole::Votes);
-                    return Ok(Admission::New);
+                    return Ok(JoinOutcome::New);
                 }
                 Others::Led { leader, last_index } => {
                     tracing::warn!(
@@ -102,7 +102,7 @@ impl VoterReadmission {
                     self.put(RECORD, VOTES.to_vec()).await?;
                     self.group.take(MemberRole::Votes);
                     tracing::info!(leader = leader.get(), last_index, "this member votes again");
-                    return Ok(Admission::Readmitted);
+                    return Ok(JoinOutcome::Readmitted);
                 }
                 Others::Undecided(why) => {
                     if attempts % LOG_EVERY == 0 || why != logged {

@@ -2,7 +2,9 @@
 
 use super::follow_members::ask_for_table;
 use crate::error::MetaError;
-use crate::member::{Admission, MemberClient, Meta, VoterReadmission, ask_all, was_admitted_with};
+use crate::member::{
+    JoinOutcome, MemberClient, Meta, VoterReadmission, ask_all, was_admitted_with,
+};
 use crate::state::MetaState;
 use crate::upgrade::too_old;
 use isotherm_raft::Group;
@@ -68,12 +70,12 @@ pub(super) async fn join_group(
 ) -> Result<(), MetaError> {
     let group = readmission.group.clone();
     match stop.run_until_cancelled(readmission.run(&ids)).await {
-        Some(Ok(Admission::New)) => initialize(group, ids, me, stop).await,
-        Some(Ok(Admission::OtherMembers(actual))) => {
+        Some(Ok(JoinOutcome::New)) => initialize(group, ids, me, stop).await,
+        Some(Ok(JoinOutcome::OtherMembers(actual))) => {
             return Err(MetaError::OtherMembers { actual, configured: ids });
         }
         Some(Err(error)) => tracing::error!(%error, "this member cannot be readmitted"),
-        Some(Ok(Admission::Readmitted)) | None => {}
+        Some(Ok(JoinOutcome::Readmitted)) | None => {}
     }
     Ok(())
 }

@@ -86,7 +86,7 @@ impl Listening {
             redis: services.redis.clone(),
             postgres: services.postgres_host.clone(),
             disk,
-            door: services.door.clone(),
+            admission: services.admission.clone(),
             requests: services.requests.clone(),
             running: services.running.clone(),
             declarations: services.declarations.clone(),

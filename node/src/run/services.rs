@@ -14,9 +14,9 @@ use crate::service::{
     Transactions, log_slow_query,
 };
 use crate::step_sender::StepSender;
-use isotherm_admission::Door;
+use isotherm_admission::AdmissionController;
 use isotherm_client::{Client, ClientOptions};
-use isotherm_gateway::grpc::{Admitted, CountedLists, IndexGateway, KvGateway};
+use isotherm_gateway::grpc::{AdmissionService, CountedLists, IndexGateway, KvGateway};
 use isotherm_gateway::{Declarations, Gateway, RequestMemory, RunningQueries};
 use isotherm_memory::Pool;
 use isotherm_postgres::PostgresServer;
@@ -59,7 +59,7 @@ pub struct Services {
     pub redis: Arc<FrontEnd>,
     pub postgres: PostgresServer,
     pub postgres_host: Arc<PostgresHost>,
-    pub door: Arc<Door>,
+    pub admission: Arc<AdmissionController>,
     pub requests: Arc<RequestMeter>,
     pub running: RunningQueries,
     pub declarations: Declarations,
@@ -141,8 +141,8 @@ impl Services {
         let postgres = PostgresServer::new(gateway.clone(), postgres_host.clone());
         let routes = routes.add_service(PostgresRpc::server(identity.cluster, postgres.clone()));
         // Unary calls can take half of this pool, and the requests in progress need some too.
-        let door = Door::new(tuning.memory().bytes(Pool::Requests) / 4);
-        let routes = Dispatch::new(routes, Admitted::new(kv, &memory, door.clone()))
+        let admission = AdmissionController::new(tuning.memory().bytes(Pool::Requests) / 4);
+        let routes = Dispatch::new(routes, AdmissionService::new(kv, &memory, admission.clone()))
             .only_for(move || Recipient::node(identity.cluster.get(), identity.node));
         Ok((
             Self {
@@ -151,7 +151,7 @@ impl Services {
                 redis,
                 postgres,
                 postgres_host,
-                door,
+                admission,
                 requests: Arc::default(),
                 running: gateway.running().clone(),
                 declarations: gateway.declarations().clone(),
@@ -187,7 +187,7 @@ impl Services {
             &pools,
             process.servers.clone(),
         );
-        start_door(self.door.clone(), store.clone(), process.servers.clone());
+        start_admission(self.admission.clone(), store.clone(), process.servers.clone());
         let ready = Ready {
             store: store.clone(),
             oracle: Arc::new(oracle),
@@ -201,7 +201,7 @@ impl Services {
             queries: Arc::new(Executor::new(store.clone(), pools.budget(Pool::Scans))),
             running: self.running.clone(),
             transactions,
-            door: self.door.clone(),
+            admission: self.admission.clone(),
             requests: self.requests.clone(),
             relay: self.client.clone(),
             redis: self.redis.clone(),
@@ -218,10 +218,14 @@ impl Services {
     }
 }
 
-fn start_door(door: Arc<Door>, store: Arc<Store>, stop: CancellationToken) {
+fn start_admission(
+    admission: Arc<AdmissionController>,
+    store: Arc<Store>,
+    stop: CancellationToken,
+) {
     isotherm_task::spawn(isotherm_task::until("admission", stop.clone(), async move {
         stop.run_until_cancelled(
-            door.run(|| store.unloaded_round(), || store.pacer().note_overload()),
+            admission.run(|| store.unloaded_round(), || store.pacer().note_overload()),
         )
         .await
     }));

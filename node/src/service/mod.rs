@@ -1,7 +1,7 @@
 //! The internal RPCs of a node. `isotherm_gateway` has the public ones.
 //!
 //! * `range`, `range_stream`: requests of clients that route, sent to the leader of a range;
-//! * `write_groups`: the small writes of one message, by range;
+//! * `grouped_writes`: the small writes of one message, by range;
 //! * `transactions`: transactions, which `isotherm_txn` coordinates, and their steps;
 //! * `routes`: descriptors, leaders and addresses of the ranges that this node hosts;
 //! * `aggregate`: aggregates over the ranges that this node leads, which `isotherm_query` computes;
@@ -21,6 +21,7 @@ mod convert;
 mod erase;
 #[cfg(test)]
 mod fuzz_tests;
+mod grouped_writes;
 mod merge;
 mod meta_backup;
 mod queries;
@@ -34,7 +35,6 @@ mod routes;
 mod size_tests;
 mod survivor;
 mod transactions;
-mod write_groups;
 
 pub use backup::PieceCopies;
 pub use merge::MergeRpc;

@@ -4,7 +4,7 @@ use super::backup::PieceCopies;
 use super::transactions::Transactions;
 use crate::redis::FrontEnd;
 use crate::request_meter::RequestMeter;
-use isotherm_admission::Door;
+use isotherm_admission::AdmissionController;
 use isotherm_client::Client;
 use isotherm_gateway::{RequestMemory, RunningQueries, StreamLimits};
 use isotherm_proto::WireError;
@@ -39,7 +39,7 @@ pub struct Ready {
     /// Coordinates transactions, and admits their steps.
     pub transactions: Arc<Transactions>,
     /// Admits reads and writes.
-    pub door: Arc<Door>,
+    pub admission: Arc<AdmissionController>,
     /// Counts latencies and failures.
     pub requests: Arc<RequestMeter>,
     /// Reads hot keys from their leaders, for the clients that have chosen this node.

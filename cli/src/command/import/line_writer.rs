@@ -3,7 +3,7 @@
 use crate::args::Speed;
 use indicatif::ProgressBar;
 use isotherm_client::{Client, ClientError};
-use isotherm_copier::bulk::{self, Lanes, SendTimer, row_queue};
+use isotherm_copier::bulk::{self, BulkWriter, SendTimer, row_queue};
 use isotherm_formats::Line;
 use isotherm_types::Expiry;
 use std::num::NonZeroU32;
@@ -18,9 +18,9 @@ impl From<Speed> for bulk::Speed {
     }
 }
 
-/// Passes rows to the [`Lanes`].
+/// Passes rows to the [`BulkWriter`].
 pub struct LineWriter {
-    pub lanes: Lanes,
+    pub bulk_writer: BulkWriter,
     expiry: Option<Expiry>,
     bar: ProgressBar,
     send_timer: SendTimer,
@@ -28,9 +28,9 @@ pub struct LineWriter {
 
 impl LineWriter {
     pub fn new(client: Client, speed: Speed, ttl: Option<Duration>) -> Self {
-        let lanes = Lanes::new(client, speed.into());
+        let bulk_writer = BulkWriter::new(client, speed.into());
         let expiry = ttl.map(|ttl| Expiry::AfterMs(ttl.as_millis() as u64));
-        Self { lanes, expiry, bar: super::bar(None, "rows"), send_timer: SendTimer::start() }
+        Self { bulk_writer, expiry, bar: super::bar(None, "rows"), send_timer: SendTimer::start() }
     }
 
     /// Adds the lines of `queue` until it ends. The last batches are not awaited. If
@@ -51,14 +51,14 @@ impl LineWriter {
         queue: &mut row_queue::Receiver<Line>,
     ) -> Result<Option<Line>, ClientError> {
         let bar = &self.bar;
-        self.send_timer.recv(queue, &mut self.lanes, |rows| bar.set_position(rows)).await
+        self.send_timer.recv(queue, &mut self.bulk_writer, |rows| bar.set_position(rows)).await
     }
 
     async fn add(&mut self, line: Line) -> Result<(), ClientError> {
         match line {
             Line::Row(number, key, value, kind, deadline) => {
                 let expiry = self.expiry.or(deadline.map(Expiry::At));
-                self.lanes.push_row(number, key, value, kind, expiry).await
+                self.bulk_writer.push_row(number, key, value, kind, expiry).await
             }
             // The check has reported it.
             Line::Bad(..) => Ok(()),
@@ -67,7 +67,7 @@ impl LineWriter {
 
     /// Waits for the batches in flight. With `all`, also writes the rows that were not sent yet.
     pub async fn finish(&mut self, all: bool) -> Result<(), ClientError> {
-        let finished = self.lanes.finish(all).await;
+        let finished = self.bulk_writer.finish(all).await;
         self.bar.finish_and_clear();
         finished
     }

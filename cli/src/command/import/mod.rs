@@ -2,7 +2,7 @@
 //!
 //! All files are read before the first write: once for the types of their columns, and once for the `check`. Then one thread reads
 //! the lines again (`isotherm_formats`), and several batches are written concurrently. If several lines may have the same key, the
-//! last one wins (`isotherm_copier::bulk::Lanes`).
+//! last one wins (`isotherm_copier::bulk::BulkWriter`).
 
 mod bad_lines;
 mod check;
@@ -264,10 +264,12 @@ async fn write_all(
     });
     let added = stop.run_until_cancelled(writer.add_all(&mut queue)).await;
     let finished = writer.finish(matches!(added, Some(Ok(())))).await;
-    let rows = writer.lanes.rows();
+    let rows = writer.bulk_writer.rows();
     // More rows of the last line may follow.
-    let line =
-        writer.lanes.written_up_to().saturating_sub(shares_lines.load(Ordering::Relaxed).into());
+    let line = writer
+        .bulk_writer
+        .written_up_to()
+        .saturating_sub(shares_lines.load(Ordering::Relaxed).into());
     let advice = resume_advice(rows, has_lines.then_some(line), import_id);
     let is_interrupted = added.is_none();
     if let Err(error) = added.unwrap_or(Ok(())).and(finished) {

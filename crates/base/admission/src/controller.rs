@@ -1,316 +1,121 @@
-//! Decides which requests begin, wait or are refused. Its caller supplies the time, and calls [`Controller::tick`].
+//! The controller that the request streams of a node share, with its clock. A message takes the lock once for all its requests.
 
-use crate::lanes::{LaneId, Lanes};
-use crate::request::{Arrival, Refusal, Resources, Verdict};
-use crate::shares::Shares;
-use crate::window::{Moment, TARGET, target, weight};
-use foldhash::HashMap;
+use crate::request::{Arrival, Verdict};
+use crate::state::AdmissionState;
 use isotherm_types::Origin;
 use isotherm_types::activity::Overload;
-use std::collections::BTreeMap;
-use std::task::{Poll, Waker};
+use isotherm_types::metrics as names;
+use parking_lot::Mutex;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
+use tokio::sync::Notify;
 
-/// Longest wait. The node cannot tell whether a caller has left, so a patient one has to ask again.
-const WAIT_MAX: Duration = Duration::from_secs(1);
-const PAUSE_MIN: Duration = Duration::from_millis(100);
+const TICK: Duration = Duration::from_millis(20);
 
-/// The end of a wait, and a unique number.
-type WaiterId = (Instant, u64);
-/// The time of the first attempt, by which the requests of a connection are ordered.
-type Place = (Instant, WaiterId);
-
-struct Waiter {
-    stream: u64,
-    id: u64,
-    origin: Origin,
-    lane: LaneId,
-    place: Place,
-    arrived: Instant,
-    timeout: Duration,
-    cost: u32,
-    bytes: usize,
-    resources: Resources,
+/// Admits the reads and writes of a node.
+pub struct AdmissionController {
+    state: Mutex<AdmissionState>,
+    /// Starts the ticks, which an idle node does without.
+    contended: Notify,
+    /// The calls that the gateway has refused undecoded.
+    shed: AtomicU64,
 }
 
-struct InProgress {
-    lane: LaneId,
-    began: Instant,
-    timeout: Duration,
-    weight: u32,
-    is_overdue: bool,
-    resources: Resources,
-}
-
-/// The verdicts that a stream has not taken yet.
-#[derive(Default)]
-struct Mailbox {
-    verdicts: Vec<(u64, Verdict)>,
-    since: Option<Instant>,
-    waker: Option<Waker>,
-}
-
-pub(crate) struct Controller {
-    lanes: Lanes<Place>,
-    /// By stream and id.
-    in_progress: HashMap<(u64, u64), InProgress>,
-    waiters: BTreeMap<WaiterId, Waiter>,
-    mailboxes: HashMap<u64, Mailbox>,
-    shares: Shares,
-    bytes: usize,
-    bytes_max: usize,
-    numbers: u64,
-    target: Duration,
-    /// The time until which the node counts as overloaded.
-    overloaded_until: Instant,
-    report: Overload,
-}
-
-impl Controller {
-    /// Waiting requests get about `bytes_max` of memory.
-    pub fn new(bytes_max: usize, now: Instant) -> Self {
-        Self {
-            lanes: Lanes::new(),
-            in_progress: HashMap::default(),
-            waiters: BTreeMap::new(),
-            mailboxes: HashMap::default(),
-            shares: Shares::default(),
-            bytes: 0,
-            bytes_max,
-            numbers: 0,
-            target: TARGET,
-            overloaded_until: now,
-            report: Overload::default(),
-        }
+impl AdmissionController {
+    /// Waiting requests get about `bytes_max` of memory. Their waits end only while [`Self::run`] runs.
+    pub fn new(bytes_max: usize) -> Arc<Self> {
+        let state = Mutex::new(AdmissionState::new(bytes_max, Instant::now()));
+        Arc::new(Self { state, contended: Notify::new(), shed: AtomicU64::new(0) })
     }
 
-    fn at(&self, now: Instant) -> Moment {
-        Moment { now, target: self.target }
+    /// The handle for a new stream of requests.
+    pub fn handle(self: &Arc<Self>) -> AdmissionHandle {
+        AdmissionHandle { stream: self.state.lock().next_number(), controller: self.clone() }
     }
 
-    /// A number that no stream has.
-    pub fn next_number(&mut self) -> u64 {
-        self.numbers += 1;
-        self.numbers
-    }
-
-    /// `None`: the request waits, and its verdict comes from [`Self::poll_verdicts`].
-    pub fn arrive(&mut self, stream: u64, request: &Arrival<'_>, now: Instant) -> Option<Verdict> {
-        let Arrival { id, kind, user, connection, cost, bytes, resources, timeout, age } = *request;
-        let (at, lane) = (self.at(now), self.lanes.choose(kind, resources));
-        let chosen = self.lanes.get(lane, now);
-        if chosen.queue.is_empty() && chosen.window.has_room(at) {
-            self.begin((stream, id), lane, cost, resources, timeout, now);
-            return Some(Ok(()));
-        }
-        // What is begun with little time left would often be finished in vain.
-        let reserve = chosen.window.expected_latency(at).max(timeout / 2);
-        let wait = timeout.saturating_sub(reserve).min(WAIT_MAX);
-        let origin = Origin {
-            user: (!user.is_empty()).then(|| user.into()),
-            connection: if connection == 0 { stream } else { connection },
-        };
-        let free = self.bytes_max.saturating_sub(self.bytes);
-        if wait.is_zero() || free == 0 || !self.shares.try_take(&origin, bytes, free) {
-            return Some(Err(self.refuse(lane, &origin, cost, Duration::ZERO, at)));
-        }
-        self.bytes += bytes;
-        let place = (now.checked_sub(age).unwrap_or(now), (now + wait, self.next_number()));
-        self.lanes.get(lane, now).queue.push(&origin, place, cost, age >= PAUSE_MIN);
-        let waiter = Waiter {
-            stream,
-            id,
-            origin,
-            lane,
-            place,
-            arrived: now,
-            timeout,
-            cost,
-            bytes,
-            resources,
-        };
-        self.waiters.insert(place.1, waiter);
-        None
-    }
-
-    fn begin(
-        &mut self,
-        id: (u64, u64),
-        lane: LaneId,
-        cost: u32,
-        resources: Resources,
-        timeout: Duration,
-        now: Instant,
-    ) {
-        let weight = weight(cost);
-        self.lanes.get(lane, now).window.begin(weight, now);
-        let request =
-            InProgress { lane, began: now, timeout, weight, is_overdue: false, resources };
-        // A client chooses its ids, and may use one twice.
-        if let Some(twin) = self.in_progress.insert(id, request) {
-            self.lanes.get(twin.lane, now).window.end(twin.weight, twin.is_overdue);
-        }
-    }
-
-    /// Ends the requests with these ids, as far as they were admitted. Each comes with whether it has succeeded.
-    pub fn finish(&mut self, stream: u64, ended: impl Iterator<Item = (u64, bool)>, now: Instant) {
-        let at = self.at(now);
-        for (id, has_succeeded) in ended {
-            let Some(request) = self.in_progress.remove(&(stream, id)) else { continue };
-            let window = &mut self.lanes.get(request.lane, now).window;
-            window.end(request.weight, request.is_overdue);
-            if has_succeeded {
-                window.note_success(request.weight, request.began, request.timeout, at);
+    /// Never returns. `round` is the time of a round of replication without load, and `on_overload` is called again and again
+    /// while the node is overloaded.
+    pub async fn run(&self, round: impl Fn() -> Duration, on_overload: impl Fn()) {
+        loop {
+            let (is_overloaded, needs_ticks) = self.tick(round());
+            if is_overloaded {
+                on_overload();
+            } else if !needs_ticks {
+                self.contended.notified().await;
             }
-        }
-        self.advance(at);
-    }
-
-    /// Forgets all requests of a stream that has ended.
-    pub fn close(&mut self, stream: u64, now: Instant) {
-        let waiting = self.waiters.iter().filter(|(_, waiter)| waiter.stream == stream);
-        for id in waiting.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.dequeue(id, false, now);
-        }
-        self.mailboxes.remove(&stream);
-        let begun = self.in_progress.keys().filter(|(of, _)| *of == stream);
-        let begun: Vec<_> = begun.map(|(_, id)| (*id, false)).collect();
-        self.finish(stream, begun.into_iter(), now);
-    }
-
-    /// Notices what is overdue. `round` is the time of a round of replication without load.
-    pub fn tick(&mut self, round: Duration, now: Instant) {
-        self.target = target(round);
-        let (at, mut overdue) = (self.at(now), Vec::new());
-        for request in self.in_progress.values_mut().filter(|request| at.is_overdue(request.began))
-        {
-            if !std::mem::replace(&mut request.is_overdue, true) {
-                self.lanes.get(request.lane, now).window.mark_overdue(request.weight);
-            }
-            overdue.push((request.lane, request.resources, request.weight));
-        }
-        if self.lanes.review(&overdue, at) {
-            for waiter in self.waiters.values_mut() {
-                let lane = self.lanes.choose(waiter.lane.0, waiter.resources);
-                if lane != waiter.lane {
-                    self.lanes.get(waiter.lane, now).queue.remove(&waiter.origin, &waiter.place, 0);
-                    let queue = &mut self.lanes.get(lane, now).queue;
-                    queue.push(&waiter.origin, waiter.place, waiter.cost, false);
-                    waiter.lane = lane;
-                }
-            }
-        }
-        self.advance(at);
-    }
-
-    /// Refuses the waiters whose time is over, and admits those for which there is room.
-    fn advance(&mut self, at: Moment) {
-        let now = at.now;
-        while let Some(id) = self.waiters.keys().next().copied().filter(|(end, _)| *end <= now) {
-            let waiter = self.dequeue(id, false, now);
-            let waited = now - waiter.arrived;
-            let refusal = self.refuse(waiter.lane, &waiter.origin, waiter.cost, waited, at);
-            self.deliver(&waiter, Err(refusal), now);
-        }
-        for id in self.lanes.with_waiters() {
-            loop {
-                let lane = self.lanes.get(id, now);
-                let next = lane.queue.first().copied().filter(|_| lane.window.has_room(at));
-                let Some((_, next)) = next else { break };
-                let waiter = self.dequeue(next, true, now);
-                self.admit(&waiter, at);
-            }
+            tokio::time::sleep(TICK).await;
         }
     }
 
-    fn dequeue(&mut self, id: WaiterId, has_turn: bool, now: Instant) -> Waiter {
-        let waiter = self.waiters.remove(&id).expect("the queues have only requests that wait");
-        let served = if has_turn { waiter.cost } else { 0 };
-        self.lanes.get(waiter.lane, now).queue.remove(&waiter.origin, &waiter.place, served);
-        self.shares.release(&waiter.origin, waiter.bytes);
-        self.bytes -= waiter.bytes;
-        waiter
+    /// Returns whether the node is overloaded, and whether the controller needs another tick.
+    fn tick(&self, round: Duration) -> (bool, bool) {
+        let (mut state, now) = (self.state.lock(), Instant::now());
+        state.tick(round, now);
+        let is_overloaded = state.is_overloaded(now);
+        metrics::gauge!(names::ADMISSION_WAITING).set(state.waiting() as f64);
+        metrics::gauge!(names::OVERLOADED).set(u8::from(is_overloaded));
+        (is_overloaded, state.needs_ticks())
     }
 
-    fn admit(&mut self, waiter: &Waiter, at: Moment) {
-        let Waiter { stream, id, lane, cost, resources, arrived, .. } = *waiter;
-        // A stream whose client reads no responses begins nothing, and would only occupy the window.
-        let unread = self.mailboxes.get(&stream).and_then(|mailbox| mailbox.since);
-        if unread.is_some_and(|since| at.is_overdue(since)) {
-            return self.deliver(waiter, Err(Refusal::Stalled), at.now);
-        }
-        if at.now - arrived > at.target {
-            self.lanes.keep_slow(resources, at.now);
-            if !self.lanes.is_held_up(lane, at) {
-                self.note_overload(lane.0.name(), &waiter.origin, cost, at.now);
-            }
-        }
-        self.begin((stream, id), lane, cost, resources, waiter.timeout, at.now);
-        self.deliver(waiter, Ok(()), at.now);
+    /// Counts a call that the gateway has refused undecoded.
+    pub fn note_shed_call(&self) {
+        self.shed.fetch_add(1, Relaxed);
     }
 
-    fn refuse(
-        &mut self,
-        lane: LaneId,
-        origin: &Origin,
-        cost: u32,
-        waited: Duration,
-        at: Moment,
-    ) -> Refusal {
-        if !self.lanes.is_held_up(lane, at) {
-            self.note_overload(lane.0.name(), origin, cost, at.now);
-        }
-        // On an overloaded node a small lane can seem held up too. The retries of its requests must not escape the budget.
-        if !self.is_overloaded(at.now) {
-            return Refusal::Stalled;
-        }
-        Refusal::Overloaded(waited.clamp(PAUSE_MIN, WAIT_MAX))
+    /// Notes a call that this node could not even read in time. Its leader may be idle, and so cannot report the overload.
+    pub fn note_late_call(&self, origin: &Origin) {
+        self.state.lock().note_overload("calls", origin, 1, Instant::now());
+        self.contended.notify_one();
     }
 
-    /// Notes that a request of this `kind` has waited long, or was refused.
-    pub fn note_overload(&mut self, kind: &str, origin: &Origin, cost: u32, now: Instant) {
-        let until = self.overloaded_until.max(now + TARGET);
-        self.report.micros += (until - self.overloaded_until.max(now)).as_micros() as u64;
-        self.overloaded_until = until;
-        self.report.kinds.add(kind, cost.into());
-        if let Some(user) = &origin.user {
-            self.report.users.add(user, cost.into());
-        }
-    }
-
-    fn deliver(&mut self, waiter: &Waiter, verdict: Verdict, now: Instant) {
-        let mailbox = self.mailboxes.entry(waiter.stream).or_default();
-        mailbox.verdicts.push((waiter.id, verdict));
-        mailbox.since.get_or_insert(now);
-        if let Some(waker) = mailbox.waker.take() {
-            waker.wake();
-        }
-    }
-
-    /// The verdicts on the requests of `stream` that have waited, with their ids.
-    pub fn poll_verdicts(&mut self, stream: u64, waker: &Waker) -> Poll<Vec<(u64, Verdict)>> {
-        let mailbox = self.mailboxes.entry(stream).or_default();
-        if mailbox.verdicts.is_empty() {
-            mailbox.waker = Some(waker.clone());
-            return Poll::Pending;
-        }
-        Poll::Ready(std::mem::take(mailbox).verdicts)
-    }
-
-    pub fn waiting(&self) -> usize {
-        self.waiters.len()
-    }
-
-    pub fn needs_ticks(&self) -> bool {
-        !self.waiters.is_empty() || self.lanes.has_slow_resources()
-    }
-
-    pub fn is_overloaded(&self, now: Instant) -> bool {
-        now < self.overloaded_until
+    /// The number of shed calls since the last call of this function.
+    pub fn take_shed_calls(&self) -> u64 {
+        self.shed.swap(0, Relaxed)
     }
 
     /// The overload since the last call.
-    pub fn take_report(&mut self) -> Overload {
-        std::mem::take(&mut self.report)
+    pub fn take_report(&self) -> Overload {
+        self.state.lock().take_report()
+    }
+}
+
+/// The access of one stream to the [`AdmissionController`]. Dropping it ends all of its requests.
+pub struct AdmissionHandle {
+    controller: Arc<AdmissionController>,
+    stream: u64,
+}
+
+impl AdmissionHandle {
+    /// One verdict for each of `requests`, or `None` if it has to wait for [`Self::verdicts`]. A request without a description
+    /// needs no admission.
+    pub fn arrive(&self, requests: &[Option<Arrival<'_>>]) -> Vec<Option<Verdict>> {
+        let (mut state, now) = (self.controller.state.lock(), Instant::now());
+        let decide = |request: &Option<Arrival<'_>>| match request {
+            Some(request) => state.arrive(self.stream, request, now),
+            None => Some(Ok(())),
+        };
+        let verdicts: Vec<_> = requests.iter().map(decide).collect();
+        if verdicts.iter().any(|verdict| *verdict != Some(Ok(()))) {
+            self.controller.contended.notify_one();
+        }
+        verdicts
+    }
+
+    /// The next verdicts on requests that have waited, with their ids. Cancel-safe.
+    pub async fn verdicts(&self) -> Vec<(u64, Verdict)> {
+        poll_fn(|cx| self.controller.state.lock().poll_verdicts(self.stream, cx.waker())).await
+    }
+
+    /// Ends the requests with these ids, as far as they were admitted. Each comes with whether it has succeeded.
+    pub fn finish(&self, ended: impl Iterator<Item = (u64, bool)>) {
+        self.controller.state.lock().finish(self.stream, ended, Instant::now());
+    }
+}
+
+impl Drop for AdmissionHandle {
+    fn drop(&mut self) {
+        self.controller.state.lock().close(self.stream, Instant::now());
     }
 }

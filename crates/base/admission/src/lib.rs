@@ -5,24 +5,24 @@
 //! | `request` | what admission knows of a request, and what it decides |
 //! | `window` | how much may be in progress |
 //! | `fair_queue` | the order in which the rest waits |
-//! | `lanes` | separate windows for the requests that a key or a range holds up |
+//! | `work_queues` | separate windows for the requests that a key or a range holds up |
 //! | `shares` | how much memory one user or connection may fill |
-//! | `controller` | all decisions, without a clock or a lock |
-//! | `door` | the controller that the request streams of a node share |
-//! | `portions` | how much of a pipeline may begin |
+//! | `state` | all decisions, without a clock or a lock |
+//! | `controller` | the lock and the clock around that state, which the request streams of a node share |
+//! | `pipelines` | how much of a pipeline may begin |
 
 mod controller;
-mod door;
 mod fair_queue;
-mod lanes;
-mod portions;
+mod pipelines;
 mod request;
 mod shares;
+mod state;
 #[cfg(test)]
 mod tests;
 mod window;
+mod work_queues;
 
-pub use door::{Door, Entrance};
-pub use portions::{Backlog, Portion, Portions};
+pub use controller::{AdmissionController, AdmissionHandle};
+pub use pipelines::{AdmittedBatch, Backlog, PipelineAdmission};
 pub use request::{Arrival, Kind, Refusal, Resources, Verdict};
 pub use shares::Shares;

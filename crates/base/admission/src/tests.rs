@@ -1,6 +1,6 @@
 //! The controller in front of a modelled node, in steps of a millisecond.
 
-use crate::controller::Controller;
+use crate::state::AdmissionState;
 use crate::{Arrival, Kind, Refusal, Resources, Verdict};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::task::{Poll, Waker};
@@ -52,7 +52,7 @@ impl Outcomes {
 
 /// Works off `capacity` requests per second in their order, also late ones. Each then takes four rounds of replication.
 struct Node {
-    controller: Controller,
+    state: AdmissionState,
     start: Instant,
     ms: u64,
     capacity: u64,
@@ -70,7 +70,7 @@ impl Node {
     fn new(capacity: u64) -> Self {
         let start = Instant::now();
         Self {
-            controller: Controller::new(8 << 20, start),
+            state: AdmissionState::new(8 << 20, start),
             start,
             ms: 0,
             capacity,
@@ -98,7 +98,7 @@ impl Node {
             for _ in 0..due(sender.rate) {
                 let id = self.sent.len() as u64;
                 self.sent.push((*sender, ms));
-                if let Some(verdict) = self.controller.arrive(STREAM, &arrival(id, *sender), now) {
+                if let Some(verdict) = self.state.arrive(STREAM, &arrival(id, *sender), now) {
                     self.follow(id, verdict);
                 }
             }
@@ -116,12 +116,12 @@ impl Node {
             let is_in_time = ms - sent_ms < sender.timeout_ms;
             *(if is_in_time { &mut outcomes.succeeded } else { &mut outcomes.late }) += 1;
             outcomes.slowest_ms = outcomes.slowest_ms.max(ms - sent_ms);
-            self.controller.finish(STREAM, [(id, is_in_time)].into_iter(), now);
+            self.state.finish(STREAM, [(id, is_in_time)].into_iter(), now);
         }
-        if ms.is_multiple_of(20) && self.controller.needs_ticks() {
-            self.controller.tick(Duration::from_millis(self.round_ms), now);
+        if ms.is_multiple_of(20) && self.state.needs_ticks() {
+            self.state.tick(Duration::from_millis(self.round_ms), now);
         }
-        for (id, verdict) in verdicts(&mut self.controller, STREAM) {
+        for (id, verdict) in verdicts(&mut self.state, STREAM) {
             self.follow(id, verdict);
         }
     }
@@ -143,8 +143,8 @@ impl Node {
     }
 }
 
-fn verdicts(controller: &mut Controller, stream: u64) -> Vec<(u64, Verdict)> {
-    match controller.poll_verdicts(stream, Waker::noop()) {
+fn verdicts(state: &mut AdmissionState, stream: u64) -> Vec<(u64, Verdict)> {
+    match state.poll_verdicts(stream, Waker::noop()) {
         Poll::Ready(verdicts) => verdicts,
         Poll::Pending => Vec::new(),
     }
@@ -156,10 +156,10 @@ fn node_of_any_speed_keeps_its_rate_in_a_burst_and_recovers() {
         let mut node = Node::new(capacity);
         let usual = [sender(1, capacity / 2)];
         assert_eq!(node.run(2, &usual)[&1].failed(), 0);
-        assert_eq!(node.controller.take_report().micros, 0);
+        assert_eq!(node.state.take_report().micros, 0);
         let burst = node.run(10, &[sender(1, capacity * times)])[&1];
         assert!(burst.succeeded > capacity * 9 && burst.late == 0, "{capacity}: {burst:?}");
-        assert!(node.controller.take_report().micros > 8_000_000);
+        assert!(node.state.take_report().micros > 8_000_000);
         node.run(3, &usual);
         let after = node.run(5, &usual)[&1];
         assert!(after.failed() == 0 && after.slowest_ms < 500, "{capacity}: {after:?}");
@@ -184,7 +184,7 @@ fn users_share_equally_and_so_do_the_connections_of_one() {
         assert!(outcomes[&connection].succeeded.abs_diff(share) < 100, "{outcomes:?}");
     }
     assert_eq!(outcomes[&4].failed(), 0);
-    assert_eq!(node.controller.take_report().users.largest().map(|(user, _)| user), Some("a"));
+    assert_eq!(node.state.take_report().users.largest().map(|(user, _)| user), Some("a"));
 }
 
 #[test]
@@ -192,13 +192,13 @@ fn waiters_on_a_blocked_key_delay_no_others_and_are_no_overload() {
     let senders = [sender(1, 1000), Sender { blocked_on: Some("key"), ..sender(2, 4000) }];
     let mut node = Node::new(6000);
     assert_eq!(node.run(2, &senders)[&1].failed(), 0);
-    node.controller.take_report();
+    node.state.take_report();
     let outcomes = node.run(12, &senders);
     assert!(outcomes[&1].failed() == 0 && outcomes[&1].slowest_ms < 20, "{outcomes:?}");
     assert!(outcomes[&2].stalled > 0 && outcomes[&2].overloaded == 0, "{outcomes:?}");
-    assert_eq!(node.controller.take_report().micros, 0);
+    assert_eq!(node.state.take_report().micros, 0);
     node.run(10, &senders[..1]);
-    assert!(!node.controller.needs_ticks());
+    assert!(!node.state.needs_ticks());
 }
 
 #[test]
@@ -242,64 +242,64 @@ fn distance_is_not_taken_for_overload() {
 }
 
 /// A controller whose window is filled by `STREAM`, of which 1,000 more requests wait.
-fn full(now: Instant) -> Controller {
-    let mut controller = Controller::new(8 << 20, now);
+fn full(now: Instant) -> AdmissionState {
+    let mut state = AdmissionState::new(8 << 20, now);
     let mut ids = 0..;
-    while let Some(id) = ids.next().filter(|_| controller.waiting() < 1000) {
-        controller.arrive(STREAM, &arrival(id, sender(0, 0)), now);
+    while let Some(id) = ids.next().filter(|_| state.waiting() < 1000) {
+        state.arrive(STREAM, &arrival(id, sender(0, 0)), now);
     }
-    controller
+    state
 }
 
 #[test]
 fn retry_keeps_its_place() {
     let now = Instant::now();
-    let mut controller = full(now);
+    let mut state = full(now);
     let retry = Arrival { age: Duration::from_millis(1), ..arrival(9999, sender(0, 0)) };
-    assert_eq!(controller.arrive(STREAM, &retry, now), None);
-    controller.finish(STREAM, [(0, false)].into_iter(), now);
-    assert_eq!(verdicts(&mut controller, STREAM), [(9999, Ok(()))]);
+    assert_eq!(state.arrive(STREAM, &retry, now), None);
+    state.finish(STREAM, [(0, false)].into_iter(), now);
+    assert_eq!(verdicts(&mut state, STREAM), [(9999, Ok(()))]);
 }
 
 #[test]
 fn connections_are_served_as_they_came_and_one_that_has_waited_before_goes_first() {
     let now = Instant::now();
-    let mut controller = Controller::new(8 << 20, now);
+    let mut state = AdmissionState::new(8 << 20, now);
     let mut ids = 0..;
-    while let Some(id) = ids.next().filter(|_| controller.waiting() < 3) {
-        controller.arrive(STREAM, &arrival(id, sender(1000 - id, 0)), now);
+    while let Some(id) = ids.next().filter(|_| state.waiting() < 3) {
+        state.arrive(STREAM, &arrival(id, sender(1000 - id, 0)), now);
     }
     let first = ids.start - 4;
     let retry = Arrival { age: Duration::from_secs(1), ..arrival(9999, sender(9999, 0)) };
-    assert_eq!(controller.arrive(STREAM, &retry, now), None);
-    controller.finish(STREAM, (0..4).map(|id| (id, false)), now);
-    let served: Vec<_> = verdicts(&mut controller, STREAM).iter().map(|(id, _)| *id).collect();
+    assert_eq!(state.arrive(STREAM, &retry, now), None);
+    state.finish(STREAM, (0..4).map(|id| (id, false)), now);
+    let served: Vec<_> = verdicts(&mut state, STREAM).iter().map(|(id, _)| *id).collect();
     assert_eq!(served, [9999, first, first + 1, first + 2]);
 }
 
 #[test]
 fn large_request_gets_a_turn_among_small_ones() {
     let now = Instant::now();
-    let mut controller = full(now);
-    controller.arrive(2, &Arrival { cost: 10_000, ..arrival(0, sender(0, 0)) }, now);
-    controller.finish(STREAM, [(0, true), (1, true)].into_iter(), now);
-    assert_eq!(verdicts(&mut controller, 2), [(0, Ok(()))]);
+    let mut state = full(now);
+    state.arrive(2, &Arrival { cost: 10_000, ..arrival(0, sender(0, 0)) }, now);
+    state.finish(STREAM, [(0, true), (1, true)].into_iter(), now);
+    assert_eq!(verdicts(&mut state, 2), [(0, Ok(()))]);
 }
 
 #[test]
 fn stream_that_ends_leaves_its_room_to_others() {
     let now = Instant::now();
-    let mut controller = full(now);
-    assert_eq!(controller.arrive(2, &arrival(0, sender(0, 0)), now), None);
-    controller.close(STREAM, now);
-    assert_eq!((verdicts(&mut controller, 2), controller.waiting()), (vec![(0, Ok(()))], 0));
+    let mut state = full(now);
+    assert_eq!(state.arrive(2, &arrival(0, sender(0, 0)), now), None);
+    state.close(STREAM, now);
+    assert_eq!((verdicts(&mut state, 2), state.waiting()), (vec![(0, Ok(()))], 0));
 }
 
 #[test]
 fn id_that_is_used_twice_leaks_no_room() {
     let now = Instant::now();
-    let mut controller = Controller::new(0, now);
+    let mut state = AdmissionState::new(0, now);
     for _ in 0..1000 {
-        assert_eq!(controller.arrive(STREAM, &arrival(7, sender(0, 0)), now), Some(Ok(())));
+        assert_eq!(state.arrive(STREAM, &arrival(7, sender(0, 0)), now), Some(Ok(())));
     }
 }

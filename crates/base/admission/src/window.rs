@@ -38,7 +38,7 @@ impl Moment {
     }
 }
 
-pub(crate) struct Window {
+pub(crate) struct AdmissionWindow {
     /// The limit without any success.
     floor: u32,
     /// The weight of the successes, which decays with the target time, and the time of that figure.
@@ -52,7 +52,7 @@ pub(crate) struct Window {
     overdue: u32,
 }
 
-impl Window {
+impl AdmissionWindow {
     pub fn new(floor: u32, now: Instant) -> Self {
         let (succeeded, latency) = ((0.0, now), Duration::ZERO);
         Self { floor, succeeded, progressed: now, latency, recent: 0, overdue: 0 }

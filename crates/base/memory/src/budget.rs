@@ -39,7 +39,7 @@ struct Inner {
 
 /// When a request for bytes is granted.
 #[derive(Clone, Copy, PartialEq)]
-enum Grant {
+enum Condition {
     IfNoneIsQueued,
     IfItFits,
     Always,
@@ -155,31 +155,31 @@ impl ByteBudget {
 
     /// Takes `bytes` if they fit now.
     pub fn try_take(&self, bytes: usize) -> Option<BytesHeld> {
-        let taken = self.reserve(bytes, 0, Grant::IfNoneIsQueued);
+        let taken = self.reserve(bytes, 0, Condition::IfNoneIsQueued);
         taken.then(|| BytesHeld { budget: self.clone(), bytes })
     }
 
     /// Takes `bytes` even if they do not fit, for data that can no longer be refused. Later requests are
     /// refused instead.
     pub fn take(&self, bytes: usize) -> BytesHeld {
-        self.reserve(bytes, 0, Grant::Always);
+        self.reserve(bytes, 0, Condition::Always);
         BytesHeld { budget: self.clone(), bytes }
     }
 
     /// Adds `bytes` for a user that already has `own` bytes. Returns whether they were added.
-    fn reserve(&self, bytes: usize, own: usize, grant: Grant) -> bool {
+    fn reserve(&self, bytes: usize, own: usize, condition: Condition) -> bool {
         {
             let mut state = self.0.state.lock();
             let is_alone = state.used == own;
             let fits = state.used.saturating_add(bytes) <= self.0.bytes_max;
-            let is_its_turn = state.queued == 0 || grant == Grant::IfItFits;
-            if !((is_alone || fits) && is_its_turn || grant == Grant::Always) {
+            let is_next = state.queued == 0 || condition == Condition::IfItFits;
+            if !((is_alone || fits) && is_next || condition == Condition::Always) {
                 return false;
             }
             state.used += bytes;
         }
         let whole = self.0.whole.as_ref();
-        if whole.is_some_and(|whole| !whole.reserve(bytes, own, grant)) {
+        if whole.is_some_and(|whole| !whole.reserve(bytes, own, condition)) {
             self.release_own(bytes);
             return false;
         }
@@ -242,14 +242,14 @@ impl BytesHeld {
     /// Takes `more` bytes if they fit now. Returns whether they did.
     #[must_use]
     pub fn try_grow(&mut self, more: usize) -> bool {
-        let grown = self.budget.reserve(more, self.bytes, Grant::IfNoneIsQueued);
+        let grown = self.budget.reserve(more, self.bytes, Condition::IfNoneIsQueued);
         self.bytes += if grown { more } else { 0 };
         grown
     }
 
     /// Takes `more` bytes even if they do not fit.
     pub fn grow(&mut self, more: usize) {
-        self.budget.reserve(more, self.bytes, Grant::Always);
+        self.budget.reserve(more, self.bytes, Condition::Always);
         self.bytes += more;
     }
 
@@ -263,7 +263,7 @@ impl BytesHeld {
         let queued = Queued::new(&self.budget.0);
         let _front = self.budget.0.front.lock().await;
         self.budget.0.state.lock().front_since = Some(queued.1);
-        while !self.budget.reserve(more, self.bytes, Grant::IfItFits) {
+        while !self.budget.reserve(more, self.bytes, Condition::IfItFits) {
             self.budget.0.released.notified().await;
         }
         self.bytes += more;

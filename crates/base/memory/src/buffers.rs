@@ -26,19 +26,19 @@ impl BufferBudget {
     }
 
     /// The empty account of a new connection.
-    pub fn account(&self) -> Account {
-        Account { held: self.bytes.take(0), budget: self.clone(), overdraft: None }
+    pub fn account(&self) -> BufferAccount {
+        BufferAccount { held: self.bytes.take(0), budget: self.clone(), overdraft: None }
     }
 }
 
 /// The memory of one connection.
-pub struct Account {
+pub struct BufferAccount {
     budget: BufferBudget,
     held: BytesHeld,
     overdraft: Option<OwnedSemaphorePermit>,
 }
 
-impl Account {
+impl BufferAccount {
     /// Records that the connection has `bytes` now.
     pub fn set(&mut self, bytes: usize) {
         match bytes.checked_sub(self.held.bytes()) {

@@ -14,6 +14,6 @@ mod plan;
 mod tiers;
 
 pub use budget::{ByteBudget, BytesHeld, Waiter};
-pub use buffers::{Account, BufferBudget};
+pub use buffers::{BufferAccount, BufferBudget};
 pub use plan::{MemoryPlan, Pool};
 pub use tiers::{Charge, Tiers};

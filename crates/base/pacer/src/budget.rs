@@ -28,7 +28,7 @@ const DEBT_MAX: Duration = Duration::from_millis(500);
 /// … and for the other classes.
 const OWN_DEBT_MAX: Duration = Duration::from_secs(10);
 
-pub struct Budget {
+pub struct CpuBudget {
     /// The CPU limit of the process.
     pub cores: f64,
     pub load: Load,
@@ -39,7 +39,7 @@ pub struct Budget {
     headroom: Bucket,
 }
 
-impl Budget {
+impl CpuBudget {
     pub fn new(cores: f64) -> Self {
         let floor = |class: Class| {
             let debt_max = if class.is_interactive() { DEBT_MAX } else { OWN_DEBT_MAX };
@@ -111,18 +111,19 @@ mod tests {
 
     /// The percentage of half a core that endless work gets beside a foreground which uses the part `foreground` of it.
     fn percent(class: Class, load: Load, foreground: f64, has_queued: bool) -> u32 {
-        let (mut budget, step) = (Budget { load, ..Budget::new(0.5) }, Duration::from_millis(1));
-        let mut turns = 0;
+        let (mut budget, step) =
+            (CpuBudget { load, ..CpuBudget::new(0.5) }, Duration::from_millis(1));
+        let mut slots = 0;
         for ms in 0..100_000 {
             let runs = u32::from(budget.closed_for(class).is_zero());
             budget.advance(step, step * runs + step.mul_f64(foreground * 0.5));
             budget.charge(class, step * runs);
-            turns += runs;
+            slots += runs;
             if ms % 10 == 0 {
                 budget.adapt(has_queued);
             }
         }
-        (turns + 250) / 500
+        (slots + 250) / 500
     }
 
     #[test]
@@ -148,7 +149,7 @@ mod tests {
 
     #[test]
     fn time_above_the_floor_is_no_debt_when_an_overload_begins() {
-        let mut budget = Budget { load: Load::Active, ..Budget::new(1.0) };
+        let mut budget = CpuBudget { load: Load::Active, ..CpuBudget::new(1.0) };
         (0..10_000).for_each(|_| budget.charge(Class::Columns, Duration::from_millis(1)));
         budget.load = Load::Overloaded;
         assert!(budget.closed_for(Class::Columns) < PERIOD * 2);

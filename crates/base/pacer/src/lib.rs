@@ -9,27 +9,27 @@
 //! | `class.rs` | the classes and their floors |
 //! | `signals.rs` | what the foreground reports |
 //! | `budget.rs`, `bucket.rs` | when a class may run |
-//! | `fair_queue.rs` | whose work is next |
-//! | `places.rs` | how many jobs take turns |
+//! | `job_queue.rs` | whose work is next |
+//! | `permits.rs` | how many jobs take turns |
 //! | `pool.rs` | hands out turns and threads |
-//! | `turn.rs` | [`checkpoint`], and the rest of what running work can ask |
+//! | `running.rs` | [`checkpoint`], and the rest of what running work can ask |
 //! | `cpu_time.rs` | the clocks |
 
 mod bucket;
 mod budget;
 mod class;
 mod cpu_time;
-mod fair_queue;
+mod job_queue;
 mod pacer;
-mod places;
+mod permits;
 mod pool;
+mod running;
 mod signals;
 #[cfg(test)]
 mod tests;
-mod turn;
 
 pub use class::Class;
 pub use cpu_time::thread_time;
 pub use pacer::{Account, Failed, Pacer, inherit, run, run_blocking};
 pub use pool::StuckJob;
-pub use turn::{checkpoint, is_abandoned, is_slice_over, paused_time};
+pub use running::{checkpoint, is_abandoned, is_slice_over, paused_time};

@@ -2,11 +2,11 @@
 
 use crate::class::{Class, PerClass};
 use crate::cpu_time::thread_time;
-use crate::fair_queue::{Path, level_of};
-use crate::places::Places;
-use crate::pool::{Pool, StuckJob};
+use crate::job_queue::{Path, level_of};
+use crate::permits::JobPermits;
+use crate::pool::{StuckJob, ThreadPool};
+use crate::running::{Job, run_unpaced};
 use crate::signals::Load;
-use crate::turn::{Job, run_unpaced};
 use isotherm_task::{blocking, is_simulated};
 use isotherm_types::metrics as names;
 use parking_lot::Mutex;
@@ -31,8 +31,8 @@ pub struct Failed;
 pub struct Pacer(Arc<Shared>);
 
 struct Shared {
-    pool: Arc<Pool>,
-    places: PerClass<Places>,
+    pool: Arc<ThreadPool>,
+    permits: PerClass<JobPermits>,
 }
 
 impl Drop for Shared {
@@ -50,8 +50,8 @@ impl std::fmt::Debug for Pacer {
 impl Pacer {
     /// For a process whose CPU limit is so many `cores`, above zero.
     pub fn new(cores: f64) -> Self {
-        let places = Class::ALL.map(|_| Places::new());
-        Self(Arc::new(Shared { pool: Arc::new(Pool::new(cores)), places }))
+        let permits = Class::ALL.map(|_| JobPermits::new());
+        Self(Arc::new(Shared { pool: Arc::new(ThreadPool::new(cores)), permits }))
     }
 
     /// Follows a change of the CPU limit.
@@ -61,7 +61,7 @@ impl Pacer {
 
     /// The number of jobs that run at the same time.
     pub fn threads(&self) -> usize {
-        self.0.pool.turns()
+        self.0.pool.slots()
     }
 
     /// Notes a point request or a replicated write. Jobs are paced for the next second.
@@ -210,8 +210,8 @@ impl Account {
         self.jobs.fetch_add(1, Relaxed);
         self.gauge().increment(1.0);
         let mut awaited = Awaited { account: self, number: None, is_abandoned: Arc::default() };
-        let Shared { pool, places } = &*self.pacer.0;
-        let place = places[self.class as usize].take(&self.user).await;
+        let Shared { pool, permits } = &*self.pacer.0;
+        let permit = permits[self.class as usize].take(&self.user).await;
         let level = level_of(*self.time.lock());
         let path = Path { class: self.class, user: self.user.clone(), level };
         let job = Job {
@@ -223,7 +223,7 @@ impl Account {
         let runtime = Handle::current();
         let run = move |number, grant| {
             // What the work drops may start a task.
-            let (_place, _entered) = (place, runtime.enter());
+            let (_permit, _entered) = (permit, runtime.enter());
             job.run(number, grant, work)
         };
         awaited.number = Some(pool.submit(path, Box::new(run)));

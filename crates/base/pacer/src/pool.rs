@@ -1,9 +1,9 @@
 //! Hands out turns, and the threads on which jobs run. A job keeps its thread from its first turn until its end.
 
-use crate::budget::Budget;
+use crate::budget::CpuBudget;
 use crate::class::{Class, PerClass};
 use crate::cpu_time::process_time;
-use crate::fair_queue::{FairQueue, Path};
+use crate::job_queue::{JobQueue, Path};
 use crate::signals::{Load, Signals};
 use isotherm_types::metrics as names;
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 
 /// The length of a turn beside foreground work, and without it.
-const SHORT_TURN: Duration = Duration::from_millis(1);
-const LONG_TURN: Duration = Duration::from_millis(4);
+const SHORT_GRANT: Duration = Duration::from_millis(1);
+const LONG_GRANT: Duration = Duration::from_millis(4);
 /// A job that reaches no checkpoint for so long probably waits for the disk. Another may run beside it, up to two per core.
 const OVERDUE: Duration = Duration::from_millis(50);
 /// Interval between two samples of the foreground.
@@ -70,10 +70,10 @@ enum Waiter {
 }
 
 struct State {
-    budget: Budget,
+    budget: CpuBudget,
     /// When the budget was advanced, and the CPU time of the process then.
     advanced: (Instant, Duration),
-    queue: FairQueue,
+    queue: JobQueue,
     waiting: BTreeMap<u64, (Path, Waiter)>,
     /// When each running job got its turn, and whose it is.
     running: BTreeMap<u64, (Instant, Path)>,
@@ -88,17 +88,17 @@ struct State {
 }
 
 impl State {
-    fn turns(&self) -> usize {
+    fn slots(&self) -> usize {
         self.budget.cores.ceil() as usize
     }
 
     fn running_max(&self) -> usize {
-        self.turns() * 2
+        self.slots() * 2
     }
 
-    fn has_free_turn(&self, now: Instant) -> bool {
+    fn has_free_slot(&self, now: Instant) -> bool {
         let on_time = self.running.values().filter(|(since, _)| now < *since + OVERDUE);
-        self.running.len() < self.running_max() && on_time.count() < self.turns()
+        self.running.len() < self.running_max() && on_time.count() < self.slots()
     }
 
     fn charge(&mut self, class: Class, used: Duration) {
@@ -112,14 +112,14 @@ impl State {
             .record(used.as_secs_f64());
     }
 
-    fn end_turn(&mut self, Usage { job, path, used }: &Usage) {
+    fn end_grant(&mut self, Usage { job, path, used }: &Usage) {
         self.running.remove(job);
         self.queue.charge(path, *used);
         self.charge(path.class, *used);
     }
 }
 
-pub struct Pool {
+pub struct ThreadPool {
     state: Mutex<State>,
     alarm_changed: Condvar,
     pub signals: Signals,
@@ -130,12 +130,12 @@ fn start_thread(name: &'static str, body: impl FnOnce() + Send + 'static) -> boo
     named.spawn(move || isotherm_task::guarded_thread(name, body)).is_ok()
 }
 
-impl Pool {
+impl ThreadPool {
     pub fn new(cores: f64) -> Self {
         let state = State {
-            budget: Budget::new(cores),
+            budget: CpuBudget::new(cores),
             advanced: (Instant::now(), process_time()),
-            queue: FairQueue::default(),
+            queue: JobQueue::default(),
             waiting: BTreeMap::new(),
             running: BTreeMap::new(),
             submitted: 0,
@@ -152,8 +152,8 @@ impl Pool {
         self.state.lock().budget.cores = cores;
     }
 
-    pub fn turns(&self) -> usize {
-        self.state.lock().turns()
+    pub fn slots(&self) -> usize {
+        self.state.lock().slots()
     }
 
     pub fn stuck_job(&self, after: Duration) -> Option<StuckJob> {
@@ -226,7 +226,7 @@ impl Pool {
                 }
                 return;
             }
-            isotherm_task::pause_thread(closed_for.clamp(SHORT_TURN, SAMPLE_EVERY));
+            isotherm_task::pause_thread(closed_for.clamp(SHORT_GRANT, SAMPLE_EVERY));
             state = self.current();
         }
     }
@@ -242,7 +242,7 @@ impl Pool {
 
     /// Ends a turn, and blocks until the next one. The job stays the first of its queue, unless it `moves_to` the end of that of a
     /// level. `None`: it was abandoned.
-    pub fn next_turn(
+    pub fn next_grant(
         self: &Arc<Self>,
         usage: Usage,
         moves_to: Option<usize>,
@@ -250,7 +250,7 @@ impl Pool {
     ) -> Option<Grant> {
         let (resume, resumed) = sync_channel(1);
         let mut state = self.current();
-        state.end_turn(&usage);
+        state.end_grant(&usage);
         // Under the lock, because `withdraw` finds only waiting jobs.
         if is_abandoned.load(Relaxed) {
             drop(resume);
@@ -279,9 +279,9 @@ impl Pool {
     /// Gives away the free turns.
     fn dispatch(self: &Arc<Self>, mut guard: MutexGuard<'_, State>) {
         let (state, now) = (&mut *guard, Instant::now());
-        let length = if state.budget.load == Load::Idle { LONG_TURN } else { SHORT_TURN };
+        let length = if state.budget.load == Load::Idle { LONG_GRANT } else { SHORT_GRANT };
         let mut granted = Vec::new();
-        while state.has_free_turn(now)
+        while state.has_free_slot(now)
             && let Some(job) = state.queue.pop(|class| state.budget.closed_for(*class).is_zero())
             && let Some((path, waiter)) = state.waiting.remove(&job)
         {
@@ -312,7 +312,7 @@ impl Pool {
     fn set_alarm(&self, state: &mut State, now: Instant) {
         let opens_in = state.queue.classes().map(|class| state.budget.closed_for(class)).min();
         let pause = match opens_in {
-            Some(pause) if state.has_free_turn(now) => pause.clamp(SHORT_TURN, SAMPLE_EVERY),
+            Some(pause) if state.has_free_slot(now) => pause.clamp(SHORT_GRANT, SAMPLE_EVERY),
             None if state.running.is_empty() || state.budget.load == Load::Idle => return,
             _ => SAMPLE_EVERY,
         };
@@ -333,9 +333,9 @@ impl Pool {
             let usage = work(job, grant);
             let (thread, orders) = sync_channel(1);
             let mut state = self.current();
-            state.end_turn(&usage);
+            state.end_grant(&usage);
             let stays =
-                !state.is_closed && state.idle_threads.len() < state.turns() + SPARE_THREADS;
+                !state.is_closed && state.idle_threads.len() < state.slots() + SPARE_THREADS;
             state.idle_threads.extend(stays.then_some(thread));
             self.dispatch(state);
             next = orders.recv().ok();

@@ -1,7 +1,7 @@
 //! Server side of a link.
 
 use crate::frame::{check_size, frame, opening, own_payloads, refusal};
-use crate::incarnations::Admitted;
+use crate::incarnations::AcceptedPeer;
 use crate::link::{frame_queue, outbound};
 use crate::metrics as names;
 use crate::queue::QueueSender;
@@ -23,7 +23,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Maximum size of the calls that run at a time on one lane: their payloads and [`CALL_BYTES`] for each.
+/// Maximum size of the calls that run at a time on one gRPC stream: their payloads and [`CALL_BYTES`] for each.
 /// Further calls are refused.
 const CALLS_BYTES_MAX: usize = 32 << 20;
 /// Approximate memory of a running call in addition to its payload.
@@ -76,7 +76,7 @@ pub struct Acceptor {
 }
 
 impl Acceptor {
-    fn check(&self, header: Option<&Header>) -> Result<Admitted, Status> {
+    fn check(&self, header: Option<&Header>) -> Result<AcceptedPeer, Status> {
         let Some(header) = header else {
             return Err(Status::invalid_argument("the first frame has no header"));
         };
@@ -109,7 +109,7 @@ impl Acceptor {
 
 /// Reads one link until it ends.
 struct Reader {
-    from: Admitted,
+    from: AcceptedPeer,
     handler: Arc<dyn FrameHandler>,
     sessions: Arc<Sessions>,
     frames: QueueSender<Frame>,

@@ -10,7 +10,7 @@ pub(crate) fn frame(kind: Kind, session: u64, payload: Bytes) -> Frame {
     Frame { kind: kind.into(), session, header: None, number: 0, payload }
 }
 
-/// A frame that opens a session, or the lane itself.
+/// A frame that opens a session, or the gRPC stream itself.
 pub(crate) fn opening(kind: Kind, session: u64, header: Header, payload: Bytes) -> Frame {
     Frame { kind: kind.into(), session, header: Some(header), number: 0, payload }
 }

@@ -105,7 +105,7 @@ impl Incarnations {
     }
 
     /// Admits a peer that is `incarnation` of `node`. An error if a later one is known.
-    pub(crate) fn admit(&self, node: NodeId, incarnation: u64) -> Result<Admitted, String> {
+    pub(crate) fn admit(&self, node: NodeId, incarnation: u64) -> Result<AcceptedPeer, String> {
         let newest = match incarnation {
             // The peer has an older version, which does not send its incarnation: it is always admitted.
             0 => None,
@@ -115,7 +115,7 @@ impl Incarnations {
             newest.fetch_max(incarnation, Ordering::AcqRel);
         }
         let admitted =
-            Admitted { node, incarnation, newest, is_excluded: self.exclusion_flag(node) };
+            AcceptedPeer { node, incarnation, newest, is_excluded: self.exclusion_flag(node) };
         admitted.check()?;
         Ok(admitted)
     }
@@ -123,14 +123,14 @@ impl Incarnations {
 
 /// A peer that was admitted with its incarnation.
 #[derive(Debug)]
-pub(crate) struct Admitted {
+pub(crate) struct AcceptedPeer {
     node: NodeId,
     incarnation: u64,
     newest: Option<Arc<AtomicU64>>,
     is_excluded: Arc<AtomicBool>,
 }
 
-impl Admitted {
+impl AcceptedPeer {
     /// An error if the node is excluded, or a later incarnation is known.
     pub fn check(&self) -> Result<(), String> {
         if self.is_excluded.load(Ordering::Acquire) && !fault!(AdmitExcluded) {

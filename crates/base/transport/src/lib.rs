@@ -19,6 +19,8 @@
 //! This crate does not decode payloads.
 
 mod accept;
+#[cfg(test)]
+mod backpressure_tests;
 mod channel;
 mod coalesced_writes;
 mod dispatch;
@@ -29,8 +31,6 @@ mod gather;
 mod generation;
 mod health;
 mod incarnations;
-#[cfg(test)]
-mod lane_tests;
 mod link;
 mod meta_link;
 mod options;

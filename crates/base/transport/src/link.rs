@@ -1,13 +1,13 @@
 //! A link carries the frames of all sessions between two processes on one connection.
 //!
-//! It has two lanes, a gRPC stream each, so that urgent messages do not queue behind large ones: one lane is
-//! for calls (votes, heartbeats, pings, leadership transfers), the other for streams (log entries) and large
-//! calls. The queue of each lane is limited in bytes. Frames of a stream keep their order; calls have none.
+//! It has two gRPC streams, so that urgent messages do not queue behind large ones: one is
+//! for calls (votes, heartbeats, pings, leadership transfers), the other for streaming sessions (log entries) and large
+//! calls. The send queue of each is limited in bytes. Frames of a session keep their order; calls have none.
 
 use crate::channel::{Channel, channel};
 use crate::frame::opening;
 use crate::gather::gather;
-use crate::incarnations::Admitted;
+use crate::incarnations::AcceptedPeer;
 use crate::metrics as names;
 use crate::queue::{QueueReceiver, QueueSender, queue};
 use crate::session::Sessions;
@@ -27,7 +27,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
 
-/// Maximum size of the send queue of a lane. When it is full, streams wait and calls are refused.
+/// Maximum size of the send queue of a gRPC stream. When it is full, streaming sessions wait and calls are refused.
 pub(crate) const QUEUE_BYTES_MAX: usize = 16 << 20;
 /// The largest payload of a call that has priority.
 pub(crate) const URGENT_BYTES_MAX: usize = 64 << 10;
@@ -37,24 +37,24 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// A connected link.
 pub(crate) struct Link {
-    pub calls: Lane,
-    pub streams: Lane,
+    pub calls: GrpcStream,
+    pub streams: GrpcStream,
 }
 
 /// One gRPC stream of a link.
-pub(crate) struct Lane {
+pub(crate) struct GrpcStream {
     pub frames: QueueSender<Frame>,
     pub sessions: Arc<Sessions>,
 }
 
 impl Link {
-    /// The lane for a call with this payload, and whether it has priority there.
-    pub fn lane(&self, payload: &Bytes) -> (&Lane, bool) {
+    /// The gRPC stream for a call with this payload, and whether it has priority there.
+    pub fn stream_for(&self, payload: &Bytes) -> (&GrpcStream, bool) {
         if payload.len() <= URGENT_BYTES_MAX { (&self.calls, true) } else { (&self.streams, false) }
     }
 }
 
-/// The send queue of a lane.
+/// The send queue of a gRPC stream.
 pub(crate) fn frame_queue() -> (QueueSender<Frame>, QueueReceiver<Frame>) {
     let gauge = metrics::gauge!(names::LINK_QUEUED_BYTES);
     queue(ByteBudget::with_gauges(QUEUE_BYTES_MAX, [gauge]))
@@ -89,12 +89,12 @@ impl Connection {
     }
 }
 
-/// Opens a lane once and closes it again, so that a refusal of this process is noted.
+/// Opens a gRPC stream once and closes it again, so that a refusal of this process is noted.
 pub(crate) async fn probe(options: PeersOptions, to: NodeId, address: String) {
     let Ok(channel) = channel(&address) else { return };
     let (up, down_since) = (watch::Sender::new(None), Arc::default());
     let keeper = Keeper { options, to, address, up, down_since, logged_refusal: Mutex::default() };
-    let _ = keeper.open_lane(&channel).await;
+    let _ = keeper.open_grpc_stream(&channel).await;
 }
 
 /// Keeps one link connected.
@@ -130,7 +130,8 @@ impl Keeper {
             Ok(channel) => channel,
             Err(error) => return error.to_string(),
         };
-        let opened = tokio::try_join!(self.open_lane(&channel), self.open_lane(&channel));
+        let opened =
+            tokio::try_join!(self.open_grpc_stream(&channel), self.open_grpc_stream(&channel));
         let ((calls, calls_in), (streams, streams_in)) = match opened {
             Ok(opened) => opened,
             Err(why) => return why,
@@ -141,12 +142,15 @@ impl Keeper {
         self.up.send_replace(Some(Arc::new(Link { calls, streams })));
         tracing::debug!(to_node = %self.to, address = self.address, "link is up");
         tokio::select! {
-            why = self.read_lane(&of_calls, calls_in) => why,
-            why = self.read_lane(&of_streams, streams_in) => why,
+            why = self.read_grpc_stream(&of_calls, calls_in) => why,
+            why = self.read_grpc_stream(&of_streams, streams_in) => why,
         }
     }
 
-    async fn open_lane(&self, channel: &Channel) -> Result<(Lane, Streaming<Frames>), String> {
+    async fn open_grpc_stream(
+        &self,
+        channel: &Channel,
+    ) -> Result<(GrpcStream, Streaming<Frames>), String> {
         let mut client = RaftServiceClient::new(channel.clone())
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
@@ -163,8 +167,8 @@ impl Keeper {
         }
         let (incarnations, mut sent) = (self.options.incarnations.clone(), hello.from_incarnation);
         let messages = outbound(waiting).map(move |mut message| {
-            // If the incarnation changes, both lanes must send it: calls on one lane would otherwise make the
-            // other lane count as superseded.
+            // If the incarnation changes, both gRPC streams must send it: calls on one would otherwise make the
+            // other count as superseded.
             let own = incarnations.own().get();
             if own != sent {
                 sent = own;
@@ -175,16 +179,20 @@ impl Keeper {
         });
         match client.link(messages).await {
             Ok(opened) => {
-                let lane = Lane { frames, sessions: Arc::default() };
-                Ok((lane, opened.into_inner()))
+                let grpc_stream = GrpcStream { frames, sessions: Arc::default() };
+                Ok((grpc_stream, opened.into_inner()))
             }
             Err(status) => Err(self.log_refusal(&status)),
         }
     }
 
-    /// Reads a lane until it breaks. Returns the reason.
-    async fn read_lane(&self, sessions: &Sessions, mut inbound: Streaming<Frames>) -> String {
-        let mut peer: Option<Admitted> = None;
+    /// Reads a gRPC stream until it breaks. Returns the reason.
+    async fn read_grpc_stream(
+        &self,
+        sessions: &Sessions,
+        mut inbound: Streaming<Frames>,
+    ) -> String {
+        let mut peer: Option<AcceptedPeer> = None;
         loop {
             let message = match inbound.message().await {
                 Ok(Some(message)) => message,
@@ -198,7 +206,7 @@ impl Keeper {
                     let admitted = self.options.incarnations.admit(self.to, hello.from_incarnation);
                     peer = Some(admitted?);
                 }
-                peer.as_ref().map_or(Ok(()), Admitted::check)
+                peer.as_ref().map_or(Ok(()), AcceptedPeer::check)
             };
             if let Err(why) = sessions.take_in(message, check).await {
                 return why;

@@ -2,7 +2,7 @@
 
 use crate::channel::channel;
 use crate::frame::{check_size, opening};
-use crate::link::{Connection, Lane, Link, probe, unreachable};
+use crate::link::{Connection, GrpcStream, Link, probe, unreachable};
 use crate::session::{StreamReceiver, StreamSender};
 use crate::{PeersOptions, TransportError};
 use bytes::Bytes;
@@ -138,18 +138,18 @@ impl Peers {
         let started = Instant::now();
         let call = async {
             let link = self.link(to).await?;
-            let ((lane, is_urgent), bytes) = (link.lane(&payload), payload.len());
-            let session = lane.sessions.number();
-            let (response, _forget) = lane.sessions.open_call(session);
+            let ((grpc_stream, is_urgent), bytes) = (link.stream_for(&payload), payload.len());
+            let session = grpc_stream.sessions.number();
+            let (response, _forget) = grpc_stream.sessions.open_call(session);
             let left = timeout.saturating_sub(started.elapsed()).as_millis();
             let timeout_ms = u32::try_from(left).unwrap_or(u32::MAX).max(1);
             let header = Header { timeout_ms, ..self.complete(to, header) };
             let call = opening(Kind::Call, session, header, payload);
             let is_sent = if is_urgent {
                 // Does not wait for space in the queue: a late message would be useless.
-                lane.frames.try_send(call, bytes).is_ok()
+                grpc_stream.frames.try_send(call, bytes).is_ok()
             } else {
-                lane.frames.send(call, bytes).await.is_ok()
+                grpc_stream.frames.send(call, bytes).await.is_ok()
             };
             if !is_sent {
                 return Err(unreachable("the link is down or its queue is full"));
@@ -166,7 +166,7 @@ impl Peers {
         header: Header,
     ) -> Result<(StreamSender, StreamReceiver), TransportError> {
         let link = self.link(to).await?;
-        let Lane { frames, sessions } = &link.streams;
+        let GrpcStream { frames, sessions } = &link.streams;
         let session = sessions.number();
         let receiver = sessions.open_stream(session);
         let open = opening(Kind::Stream, session, self.complete(to, header), Bytes::new());

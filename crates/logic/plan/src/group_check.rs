@@ -7,7 +7,7 @@ use crate::sink::KeyTwins;
 use crate::value::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Looks at all groups of a result, which can come in several portions.
+/// Looks at all groups of a result, which can come in several parts.
 pub struct GroupCheck {
     keys: KeyTwins,
     /// For each aggregate, how many values it has left out, and the least that it has counted in several spellings.
@@ -21,7 +21,7 @@ impl GroupCheck {
         Ok(Self { keys: KeyTwins::new(keys.len()), aggregates: vec![(0, None); aggregates.len()] })
     }
 
-    /// Adds groups that no other portion has.
+    /// Adds groups that no other part has.
     pub fn add(
         &mut self,
         Partial { groups, .. }: &Partial,
@@ -39,7 +39,7 @@ impl GroupCheck {
         self.keys.needs_comparison()
     }
 
-    /// Looks at a portion again, after all were added.
+    /// Looks at a part again, after all were added.
     pub fn compare(&mut self, partial: &Partial, is_wanted: &dyn Fn() -> bool) -> Result<()> {
         self.keys.compare(partial.groups.keys(is_wanted))
     }

@@ -19,14 +19,14 @@ struct Queue {
 }
 
 /// The places of a node, or the share that one user has in them.
-struct Places {
+struct Limits {
     indexes: Queue,
     rows: Queue,
     /// Limits the brief slices that wait, are read or are being sent.
     passing: Semaphore,
 }
 
-impl Places {
+impl Limits {
     fn new(count: usize) -> Arc<Self> {
         let waiting = || Semaphore::new(WAITING_MAX * count / ACTIVE_MAX);
         let queue = || Queue { active: Arc::new(Semaphore::new(count)), waiting: waiting() };
@@ -35,25 +35,25 @@ impl Places {
 }
 
 /// The queues of all queries.
-pub struct Admission {
-    all: Arc<Places>,
+pub struct QueryAdmission {
+    all: Arc<Limits>,
     /// By user and number of places, so that a changed share applies to the next query.
-    users: Mutex<HashMap<(String, usize), Weak<Places>>>,
+    users: Mutex<HashMap<(String, usize), Weak<Limits>>>,
     brief: Arc<Semaphore>,
 }
 
-impl Admission {
+impl QueryAdmission {
     /// Empty queues.
     pub fn new() -> Self {
         let brief = Arc::new(Semaphore::new(BRIEF_SLICES_MAX));
-        Self { all: Places::new(ACTIVE_MAX), users: Mutex::default(), brief }
+        Self { all: Limits::new(ACTIVE_MAX), users: Mutex::default(), brief }
     }
 
     /// The turn of a new query, which has no place yet.
-    pub fn turn(&self, share: Option<UserShare>) -> Turn {
-        let own = share.map(|share| self.places_of(share));
-        Turn {
-            places: own.into_iter().chain([self.all.clone()]).collect(),
+    pub fn ticket(&self, share: Option<UserShare>) -> QueryTicket {
+        let own = share.map(|share| self.limits_of(share));
+        QueryTicket {
+            limits: own.into_iter().chain([self.all.clone()]).collect(),
             brief: self.brief.clone(),
             own_brief: Semaphore::new(BRIEF_SLICES_MAX / 2),
             brief_time: Mutex::default(),
@@ -65,47 +65,47 @@ impl Admission {
         }
     }
 
-    fn places_of(&self, UserShare { user, share }: UserShare) -> Arc<Places> {
+    fn limits_of(&self, UserShare { user, share }: UserShare) -> Arc<Limits> {
         let count = ((ACTIVE_MAX as f64 * share) as usize).clamp(1, ACTIVE_MAX);
         let mut users = self.users.lock();
-        users.retain(|_, places| places.strong_count() > 0);
+        users.retain(|_, limits| limits.strong_count() > 0);
         let known = users.entry((user, count)).or_default();
-        let places = known.upgrade().unwrap_or_else(|| Places::new(count));
-        *known = Arc::downgrade(&places);
-        places
+        let limits = known.upgrade().unwrap_or_else(|| Limits::new(count));
+        *known = Arc::downgrade(&limits);
+        limits
     }
 }
 
 /// The places of one query. If a queue is full, a wait for it never ends, and [`Self::refused`] returns.
-pub struct Turn {
+pub struct QueryTicket {
     /// Those of the user come first, so that a query beyond the share keeps no place from others.
-    places: Vec<Arc<Places>>,
+    limits: Vec<Arc<Limits>>,
     brief: Arc<Semaphore>,
     /// Leaves some of `brief` to other queries.
     own_brief: Semaphore,
     brief_time: Mutex<Duration>,
-    for_indexes: tokio::sync::Mutex<Weak<Admitted>>,
-    for_rows: OnceCell<Admitted>,
+    for_indexes: tokio::sync::Mutex<Weak<ReadPermit>>,
+    for_rows: OnceCell<ReadPermit>,
     is_waiting: AtomicBool,
     refusal: Notify,
     running: OnceLock<Running>,
 }
 
-impl Turn {
+impl QueryTicket {
     /// Waits for a place to read indexes, which the parts that do so at the same time share.
-    pub async fn indexes(&self) -> Arc<Admitted> {
+    pub async fn indexes(&self) -> Arc<ReadPermit> {
         let mut shared = self.for_indexes.lock().await;
         if let Some(place) = shared.upgrade() {
             return place;
         }
-        let place = Arc::new(self.admit(self.places.iter().map(|of| &of.indexes).collect()).await);
+        let place = Arc::new(self.admit(self.limits.iter().map(|of| &of.indexes).collect()).await);
         *shared = Arc::downgrade(&place);
         place
     }
 
     /// Waits for a place to read rows, which the query keeps until its end.
     pub async fn rows(&self) {
-        let admit = || self.admit(self.places.iter().map(|of| &of.rows).collect());
+        let admit = || self.admit(self.limits.iter().map(|of| &of.rows).collect());
         self.for_rows.get_or_init(admit).await;
     }
 
@@ -115,7 +115,7 @@ impl Turn {
             return true;
         }
         let free: Option<Vec<_>> =
-            self.places.iter().map(|of| of.rows.active.clone().try_acquire_owned().ok()).collect();
+            self.limits.iter().map(|of| of.rows.active.clone().try_acquire_owned().ok()).collect();
         free.is_some_and(|permits| self.for_rows.set(self.admitted(permits)).is_ok())
     }
 
@@ -137,7 +137,7 @@ impl Turn {
             return None;
         }
         let mut passing = Vec::new();
-        for of in &self.places {
+        for of in &self.limits {
             passing.push(of.passing.try_acquire().ok()?);
         }
         let shared = self.brief.acquire().await.ok()?;
@@ -160,7 +160,7 @@ impl Turn {
         self.refusal.notified().await;
     }
 
-    async fn admit(&self, queues: Vec<&Queue>) -> Admitted {
+    async fn admit(&self, queues: Vec<&Queue>) -> ReadPermit {
         let queued: Option<Vec<_>> =
             queues.iter().map(|of| of.waiting.try_acquire().ok()).collect();
         let Some(_queued) = queued else {
@@ -177,14 +177,14 @@ impl Turn {
         self.admitted(permits)
     }
 
-    fn admitted(&self, permits: Vec<OwnedSemaphorePermit>) -> Admitted {
+    fn admitted(&self, permits: Vec<OwnedSemaphorePermit>) -> ReadPermit {
         self.running.get_or_init(Running::new);
-        Admitted { _permits: permits }
+        ReadPermit { _permits: permits }
     }
 }
 
 /// The right to be read, until this is dropped.
-pub struct Admitted {
+pub struct ReadPermit {
     _permits: Vec<OwnedSemaphorePermit>,
 }
 
@@ -225,24 +225,25 @@ mod tests {
 
     #[test]
     fn user_gets_only_a_share_of_the_places() {
-        let admission = Admission::new();
-        let turn = |user: &str| admission.turn(Some(UserShare { user: user.into(), share: 0.25 }));
-        let mut turns: Vec<_> = (0..ACTIVE_MAX).map(|_| turn("ada")).collect();
-        assert_eq!(turns.iter().filter(|turn| turn.try_rows()).count(), ACTIVE_MAX / 4);
-        assert!(turn("bob").try_rows() && !turn("ada").try_rows());
-        turns.remove(0);
-        assert!(turn("ada").try_rows());
+        let admission = QueryAdmission::new();
+        let ticket =
+            |user: &str| admission.ticket(Some(UserShare { user: user.into(), share: 0.25 }));
+        let mut tickets: Vec<_> = (0..ACTIVE_MAX).map(|_| ticket("ada")).collect();
+        assert_eq!(tickets.iter().filter(|ticket| ticket.try_rows()).count(), ACTIVE_MAX / 4);
+        assert!(ticket("bob").try_rows() && !ticket("ada").try_rows());
+        tickets.remove(0);
+        assert!(ticket("ada").try_rows());
     }
 
     #[test]
     fn query_passes_the_scans_only_briefly() {
-        let admission = Admission::new();
-        let scans: Vec<_> = (0..ACTIVE_MAX).map(|_| admission.turn(None)).collect();
-        assert!(scans.iter().all(Turn::try_rows));
-        let turn = admission.turn(None);
-        let has_permit = || turn.slice().now_or_never().map(|permit| permit.is_some());
+        let admission = QueryAdmission::new();
+        let scans: Vec<_> = (0..ACTIVE_MAX).map(|_| admission.ticket(None)).collect();
+        assert!(scans.iter().all(QueryTicket::try_rows));
+        let ticket = admission.ticket(None);
+        let has_permit = || ticket.slice().now_or_never().map(|permit| permit.is_some());
         assert_eq!(has_permit(), Some(true));
-        turn.spend(BRIEF_TIME);
+        ticket.spend(BRIEF_TIME);
         assert_eq!(has_permit(), None);
         drop(scans);
         assert_eq!(has_permit(), Some(false));
@@ -250,10 +251,10 @@ mod tests {
 
     #[test]
     fn one_query_leaves_brief_slices_to_others() {
-        let admission = Admission::new();
-        let scans: Vec<_> = (0..ACTIVE_MAX).map(|_| admission.turn(None)).collect();
-        assert!(scans.iter().all(Turn::try_rows));
-        let (wide, other) = (admission.turn(None), admission.turn(None));
+        let admission = QueryAdmission::new();
+        let scans: Vec<_> = (0..ACTIVE_MAX).map(|_| admission.ticket(None)).collect();
+        assert!(scans.iter().all(QueryTicket::try_rows));
+        let (wide, other) = (admission.ticket(None), admission.ticket(None));
         let held: Vec<_> = (0..BRIEF_SLICES_MAX).map(|_| wide.slice().now_or_never()).collect();
         assert!(held[0].is_some() && !other.try_rows() && other.running.get().is_none());
         assert!(other.slice().now_or_never().is_some() && other.running.get().is_some());

@@ -1,6 +1,6 @@
 //! The executor: takes queries of all callers.
 
-use crate::admission::{Admission, Turn};
+use crate::admission::{QueryAdmission, QueryTicket};
 use crate::gather::send_all;
 use crate::limits::{ACTIVE_MAX, BUSY_PAUSE, PIECES_BYTES_MAX, PIECES_WAITING_MAX, SEND_EVERY};
 use crate::plan_memory::{PlanBudget, PlanMemory};
@@ -14,7 +14,7 @@ use tokio::sync::{Semaphore, mpsc};
 /// Runs the queries of one node.
 pub struct Executor<S> {
     source: Arc<S>,
-    admission: Admission,
+    admission: QueryAdmission,
     plans: PlanBudget,
     memory: ByteBudget,
     /// Has one permit, for a row that needs more than `memory` has.
@@ -26,7 +26,7 @@ impl<S: RowSource> Executor<S> {
     pub fn new(source: Arc<S>, memory: ByteBudget) -> Self {
         Self {
             source,
-            admission: Admission::new(),
+            admission: QueryAdmission::new(),
             plans: PlanBudget::new(memory.clone()),
             memory,
             oversized: Semaphore::new(1).into(),
@@ -49,24 +49,29 @@ impl<S: RowSource> Executor<S> {
     /// Runs a query until all results are sent or the caller is gone. Fails with [`QueryError::Busy`] if too
     /// many queries wait.
     pub async fn run(&self, mut query: Query, sink: &impl ResultSink<S::Error>) {
-        let turn = Arc::new(self.admission.turn(query.share.take()));
+        let ticket = Arc::new(self.admission.ticket(query.share.take()));
         tokio::select! {
-            () = self.read_and_send(query, turn.clone(), sink) => return,
-            () = keep_alive(sink, &turn) => return,
-            () = turn.refused() => {}
+            () = self.read_and_send(query, ticket.clone(), sink) => return,
+            () = keep_alive(sink, &ticket) => return,
+            () = ticket.refused() => {}
         }
         // A slow caller must not keep a place.
-        drop(turn);
+        drop(ticket);
         sink.fail(QueryError::Busy { retry_after: BUSY_PAUSE }).await;
     }
 
-    async fn read_and_send(&self, query: Query, turn: Arc<Turn>, sink: &impl ResultSink<S::Error>) {
+    async fn read_and_send(
+        &self,
+        query: Query,
+        ticket: Arc<QueryTicket>,
+        sink: &impl ResultSink<S::Error>,
+    ) {
         let (pieces, completed) = mpsc::channel(PIECES_WAITING_MAX);
         let aggregate = query.aggregate.clone();
         let reading = Reader::read_all(
             self.source.clone(),
             query,
-            turn,
+            ticket,
             pieces,
             self.memory.clone(),
             self.oversized.clone(),
@@ -77,9 +82,9 @@ impl<S: RowSource> Executor<S> {
 }
 
 /// Tells the caller that the query is alive, until the caller is gone.
-async fn keep_alive<E>(sink: &impl ResultSink<E>, turn: &Turn) {
+async fn keep_alive<E>(sink: &impl ResultSink<E>, ticket: &QueryTicket) {
     let account = Account::current();
-    let is_waiting = || turn.is_waiting() || account.as_ref().is_some_and(Account::has_jobs);
+    let is_waiting = || ticket.is_waiting() || account.as_ref().is_some_and(Account::has_jobs);
     loop {
         tokio::select! {
             () = sink.closed() => return,

@@ -315,7 +315,7 @@ async fn slow_fold_with_many_groups_reports_progress_and_counts_each_row_once() 
 
 #[tokio::test]
 async fn range_that_hangs_holds_back_no_finished_one() {
-    // With two parts a lane stays idle, and with four each is lent to a slice that waits.
+    // With two parts a partial fold stays idle, and with four each is lent to a slice that waits.
     for (parts, finished) in [(2, 1), (4, 2)] {
         let (memory, _slices) = Memory::new(40);
         let executor = Executor::new(

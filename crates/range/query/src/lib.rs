@@ -9,7 +9,7 @@
 //! | `repeated.rs` | [`Repeatable`]: a query that kept totals may answer |
 //! | `slice.rs`, `slice_budget.rs` | [`Slice`]: folds rows until a time budget is spent |
 //! | `stride.rs` | how many rows a slice evaluates at once |
-//! | `lane.rs` | the fold that one thread continues until it is sent |
+//! | `partial_fold.rs` | the fold that one thread continues until it is sent |
 //! | `results.rs`, `gather.rs` | merges what is complete at about the same time |
 //! | `row_source.rs` | [`RowSource`]: where the rows come from; the range store implements it |
 //! | `result_sink.rs` | [`ResultSink`]: where the results go; the gRPC layer implements it |
@@ -30,8 +30,8 @@ mod executor;
 #[cfg(test)]
 mod executor_tests;
 mod gather;
-mod lane;
 mod limits;
+mod partial_fold;
 mod plan_memory;
 mod query;
 mod reader;

@@ -1,13 +1,13 @@
 //! Reads the parts of a query slice by slice.
 
-use crate::admission::{Pass, Turn};
+use crate::admission::{Pass, QueryTicket};
 use crate::gather::blocking;
-use crate::lane::Lane;
 use crate::limits::{
     ACTIVE_MAX, BRIEF_TIME, GROWTH_BYTES_MAX, INDEX_GROUPS, INDEX_READS, OVERSIZED_WAIT_MAX,
     PARALLEL_BYTES, PIECE_BYTES, PIECES_WAITING_MAX, SEND_EVERY, SLICE_TIMEOUT, SMALL_PIECE_BYTES,
 };
 use crate::metrics as names;
+use crate::partial_fold::PartialFold;
 use crate::results::{Covered, Piece, Work};
 use crate::slice::{Advance, Sliced};
 use crate::stride::Stride;
@@ -33,12 +33,12 @@ pub struct Reader<S: RowSource> {
     at: Timestamp,
     no_index: bool,
     repeatable: Option<Result<Repeatable, MissReason>>,
-    turn: Arc<Turn>,
+    ticket: Arc<QueryTicket>,
     pieces: mpsc::Sender<Piece<S::Error>>,
     /// Limits the spans that are read at the same time: each keeps its unsent partial in memory.
     reads: Semaphore,
-    /// The lanes that no read is using.
-    idle: Mutex<Vec<Lane>>,
+    /// The partial folds that no read is using.
+    idle: Mutex<Vec<PartialFold>>,
     memory: ByteBudget,
     oversized: Arc<Semaphore>,
 }
@@ -59,7 +59,7 @@ impl<S: RowSource> Reader<S> {
     pub async fn read_all(
         source: Arc<S>,
         query: Query,
-        turn: Arc<Turn>,
+        ticket: Arc<QueryTicket>,
         pieces: mpsc::Sender<Piece<S::Error>>,
         memory: ByteBudget,
         oversized: Arc<Semaphore>,
@@ -72,7 +72,7 @@ impl<S: RowSource> Reader<S> {
             aggregate,
             at,
             no_index,
-            turn,
+            ticket,
             pieces,
             reads: Semaphore::new(threads),
             idle: Mutex::default(),
@@ -87,17 +87,17 @@ impl<S: RowSource> Reader<S> {
         let work = stream::iter(parts).map(|part| reader.read_part(part));
         let done = Notify::new();
         let reading = work.buffer_unordered(at_once).for_each(|()| std::future::ready(()));
-        tokio::join!(reading.map(|()| done.notify_one()), reader.send_idle_lanes(&done));
+        tokio::join!(reading.map(|()| done.notify_one()), reader.send_idle_partials(&done));
     }
 
     /// Sends them when reading is `done`, and before that often enough that a range which hangs holds back no others.
-    async fn send_idle_lanes(&self, done: &Notify) {
+    async fn send_idle_partials(&self, done: &Notify) {
         let mut is_done = false;
         while !is_done {
             is_done = timeout(SEND_EVERY, done.notified()).await.is_ok();
-            let lanes = std::mem::take(&mut *self.idle.lock());
-            for mut lane in lanes {
-                self.send(&mut lane).await;
+            let partials = std::mem::take(&mut *self.idle.lock());
+            for mut partial in partials {
+                self.send(&mut partial).await;
             }
         }
     }
@@ -166,7 +166,7 @@ impl<S: RowSource> Reader<S> {
     /// Sends the answer of a kept total, or the refusal of its range. Fails if the rows have to be read.
     async fn read_total(&self, part: &Part, found: Found) -> Result<(), MissReason> {
         // It counts as one slice.
-        let (_permit, mut brief) = (self.reads.acquire().await, self.turn.slice().await);
+        let (_permit, mut brief) = (self.reads.acquire().await, self.ticket.slice().await);
         // For the answer, and for the successor of the total.
         let mut memory =
             self.memory.try_take(2 * found.total.size_bytes()).ok_or(MissReason::NoMemory)?;
@@ -177,7 +177,7 @@ impl<S: RowSource> Reader<S> {
         let read = match early {
             Ok(read) => read,
             Err(_) => {
-                self.turn.spend(BRIEF_TIME);
+                self.ticket.spend(BRIEF_TIME);
                 reading.await
             }
         };
@@ -201,7 +201,7 @@ impl<S: RowSource> Reader<S> {
     /// Reads a part of one range: what an index has and the rows of the rest, or else a kept total, or else all rows.
     async fn read_part(&self, part: Part) {
         let asks_indexes = !self.no_index && !self.aggregate.index_queries().is_empty();
-        let place = if asks_indexes { Some(self.turn.indexes().await) } else { None };
+        let place = if asks_indexes { Some(self.ticket.indexes().await) } else { None };
         let whole = part.clone();
         let (rest, why) = self.read_index(part).await;
         drop(place);
@@ -232,11 +232,11 @@ impl<S: RowSource> Reader<S> {
     /// Reads what no index has of the span `whole`, and returns the number of these rows. Those that are likely to be quick need
     /// not wait for a place.
     async fn read_rest(&self, part: Part, whole: &KeyRange, why: Reasons) -> u64 {
-        if !self.turn.try_rows() && (part.span != *whole || self.begins_in_columns(&part)) {
+        if !self.ticket.try_rows() && (part.span != *whole || self.begins_in_columns(&part)) {
             // Boxed, so that other parts do not pay for its size.
             return Box::pin(self.read_piece(part, why)).await;
         }
-        self.turn.rows().await;
+        self.ticket.rows().await;
         self.read_all_rows(part, why).await
     }
 
@@ -267,17 +267,17 @@ impl<S: RowSource> Reader<S> {
     async fn read_piece(&self, piece: Part, why: Reasons) -> u64 {
         let Ok(_permit) = self.reads.acquire().await else { return 0 };
         let mut rows = 0;
-        let mut lane = self.idle.lock().pop().unwrap_or_else(|| Lane::new(&self.memory));
+        let mut partial = self.idle.lock().pop().unwrap_or_else(|| PartialFold::new(&self.memory));
         let mut unread = vec![Unread { part: piece, why, stride: Stride::Full }];
         while let Some(next) = unread.pop() {
-            let Some(again) = self.read_span(next, &mut lane, &mut rows).await else { return 0 };
+            let Some(again) = self.read_span(next, &mut partial, &mut rows).await else { return 0 };
             unread.extend(again);
             if !unread.is_empty() {
                 // The next overrun must not lose these rows again.
-                self.send(&mut lane).await;
+                self.send(&mut partial).await;
             }
         }
-        self.idle.lock().push(lane);
+        self.idle.lock().push(partial);
         rows
     }
 
@@ -285,22 +285,22 @@ impl<S: RowSource> Reader<S> {
     async fn read_span(
         &self,
         unread: Unread,
-        lane: &mut Lane,
+        partial: &mut PartialFold,
         rows: &mut u64,
     ) -> Option<Vec<Unread>> {
         let Unread { part: Part { range, version, span }, why, mut stride } = unread;
         let (mut left, mut continues) = (Some(span), false);
         while let Some(span) = left.take() {
-            let mut brief = self.turn.slice().await;
+            let mut brief = self.ticket.slice().await;
             let oversized = if stride == Stride::Oversized {
                 self.room_for_oversized(brief.as_mut()).await
             } else {
                 None
             };
             let part = Part { range, version, span: span.clone() };
-            let mut stand_in = lane.stand_in();
+            let mut stand_in = partial.stand_in();
             let growth_max = if stand_in.is_some() { 0 } else { self.memory.spare() / ACTIVE_MAX };
-            let target = stand_in.as_mut().unwrap_or(&mut *lane);
+            let target = stand_in.as_mut().unwrap_or(&mut *partial);
             let read = self.read_slice(part, stride, target, growth_max, brief.as_mut()).await;
             let Advance { work, rest, is_light } = match read {
                 Ok(Some(advance)) => advance,
@@ -322,12 +322,12 @@ impl<S: RowSource> Reader<S> {
                 Err(error) => {
                     drop(oversized);
                     // The rows that were read before an error are still sent.
-                    self.send(lane).await;
+                    self.send(partial).await;
                     let _ = self.pieces.send(Piece::Refused(range, error)).await;
                     return None;
                 }
             };
-            self.turn.spend(work.took);
+            self.ticket.spend(work.took);
             *rows += work.rows;
             let end = rest.as_ref().map_or(span.end(), KeyRange::start);
             let span =
@@ -341,11 +341,11 @@ impl<S: RowSource> Reader<S> {
             }
             // A page has only neighbours, and a query without a place must keep no memory while it waits.
             if brief.is_some()
-                || lane.is_due()
+                || partial.is_due()
                 || (left.is_none() && self.aggregate.is_paged())
                 || stride == Stride::Oversized
             {
-                self.send(lane).await;
+                self.send(partial).await;
                 // Only now, so that the query advances between two overruns.
                 stride = if is_light { stride.longer() } else { stride };
             }
@@ -369,9 +369,9 @@ impl<S: RowSource> Reader<S> {
         permit
     }
 
-    async fn send(&self, lane: &mut Lane) {
-        let is_short = lane.is_in_the_way();
-        if let Some(piece) = lane.take() {
+    async fn send(&self, partial: &mut PartialFold) {
+        let is_short = partial.is_in_the_way();
+        if let Some(piece) = partial.take() {
             // If the caller is gone, the channel stays closed.
             let _ = self.pieces.send(piece).await;
         }
@@ -381,16 +381,16 @@ impl<S: RowSource> Reader<S> {
         }
     }
 
-    /// Adds the first slice of a part to the fold of `lane`. `None` after an overrun, which loses that fold.
+    /// Adds the first slice of a part to the fold of `partial`. `None` after an overrun, which loses that fold.
     async fn read_slice(
         &self,
         part: Part,
         stride: Stride,
-        lane: &mut Lane,
+        partial: &mut PartialFold,
         growth_max: usize,
         brief: Option<&mut Pass<'_>>,
     ) -> Result<Option<Advance>, QueryError<S::Error>> {
-        let lent = Arc::new(Mutex::new(Some(std::mem::take(&mut lane.fold))));
+        let lent = Arc::new(Mutex::new(Some(std::mem::take(&mut partial.fold))));
         let slice = Slice {
             part,
             at: self.at,
@@ -415,8 +415,8 @@ impl<S: RowSource> Reader<S> {
                 let untouched = lent.lock().as_mut().map(std::mem::take);
                 let send_earlier = async {
                     if let Some(fold) = untouched {
-                        lane.fold = fold;
-                        self.send(lane).await;
+                        partial.fold = fold;
+                        self.send(partial).await;
                     }
                 };
                 tokio::join!(reading, send_earlier).0
@@ -425,16 +425,16 @@ impl<S: RowSource> Reader<S> {
         let read = read.map_err(QueryError::Read);
         let sliced = read.and_then(|read| read.0.map_err(QueryError::Aggregate)).inspect_err(
             |_| match lent.lock().take() {
-                Some(untouched) => lane.fold = untouched,
+                Some(untouched) => partial.fold = untouched,
                 // It may have rows of the failed slice. The caller asks again for the spans that stay open.
-                None => *lane = Lane::new(&self.memory),
+                None => *partial = PartialFold::new(&self.memory),
             },
         )?;
         let advance;
-        (lane.fold, advance) = match sliced {
+        (partial.fold, advance) = match sliced {
             Sliced::Read(fold, advance) => (*fold, advance),
             Sliced::Overrun(took) => {
-                self.turn.spend(took);
+                self.ticket.spend(took);
                 return Ok(None);
             }
         };

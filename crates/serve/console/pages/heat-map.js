@@ -251,7 +251,7 @@ export class HeatMap {
 
     /**
      * Joins each hot prefix of adjacent columns to one spot; the spots with the most CPU time come first. The prefixes of
-     * a row get lanes in the order of their keys, so that a spot that moves within its range moves on the map.
+     * a row get offsets in the order of their keys, so that a spot that moves within its range moves on the map.
      */
     layOutSpots() {
         const [spots, newest] = [[], new Map()];
@@ -273,10 +273,10 @@ export class HeatMap {
         this.spots = spots.sort((a, b) => b.work - a.work).slice(0, SPOTS_DRAWN_MAX);
         const prefixes = this.rows.map(() => new Set());
         for (const spot of this.spots) prefixes[spot.row]?.add(spot.prefix);
-        const lanes = prefixes.map((set) => [...set].sort());
+        const sorted = prefixes.map((set) => [...set].sort());
         for (const spot of this.spots) {
-            const ofRow = lanes[spot.row] ?? [spot.prefix];
-            spot.lane = spot.row + (floor(ofRow, spot.prefix) + 0.5) / ofRow.length;
+            const ofRow = sorted[spot.row] ?? [spot.prefix];
+            spot.position = spot.row + (floor(ofRow, spot.prefix) + 0.5) / ofRow.length;
         }
     }
 
@@ -360,7 +360,7 @@ export class HeatMap {
         const labels = [];
         context.textBaseline = "middle";
         for (const spot of this.spots) {
-            const [from, to, y] = [this.x(spot.begin), this.x(spot.end), this.y(spot.lane)];
+            const [from, to, y] = [this.x(spot.begin), this.x(spot.end), this.y(spot.position)];
             context.fillStyle = "#14121d";
             context.fillRect(from, y - 2, Math.max(to - from, 1), 4);
             context.fillStyle = "#ffffff";
@@ -371,7 +371,7 @@ export class HeatMap {
             const text = name.length > 32 ? `${name.slice(0, 12)}…${name.slice(-19)}` : name;
             const width = context.measureText(text).width + 8;
             const x = Math.min(Math.max((this.x(spot.begin) + this.x(spot.end) - width) / 2, this.left), this.width - width);
-            const y = Math.min(Math.max(this.y(spot.lane), 7), this.height - 7);
+            const y = Math.min(Math.max(this.y(spot.position), 7), this.height - 7);
             const covers = (other) => Math.abs(other.y - y) < 15 && x < other.x + other.width && other.x < x + width;
             if (x < this.left || labels.some(covers)) continue;
             labels.push({ x, y, width });

@@ -3,7 +3,7 @@
 pub(crate) use crate::end::End;
 use crate::frames::{self, HEADER_BYTES, Incoming, LENGTH_BYTES, MESSAGE_BYTES_MAX, Opening};
 use bytes::BytesMut;
-use isotherm_memory::Account;
+use isotherm_memory::BufferAccount;
 use isotherm_net::{Buffered, Connection, READ_BYTES, is_secured};
 use isotherm_pgtypes::{PgError, SqlState};
 use pgwire::messages::Message;
@@ -37,7 +37,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Sending only appends to a buffer, and always whole messages, so that a fatal error can follow at any time.
 pub(crate) struct Socket {
     buffers: Buffered<Connection>,
-    memory: Account,
+    memory: BufferAccount,
     /// The size of the message that the session is handling.
     handled_bytes: usize,
     /// How long the client may read nothing, and how long it has.
@@ -52,7 +52,7 @@ pub(crate) struct Socket {
 }
 
 impl Socket {
-    pub fn new(client: Connection, memory: Account, stream_idle: Duration) -> Self {
+    pub fn new(client: Connection, memory: BufferAccount, stream_idle: Duration) -> Self {
         Self {
             buffers: Buffered::new(client),
             memory,

@@ -297,7 +297,7 @@ const EXCLUSIVE: &[(&str, &[&str])] = &[
 
 /// Functions that start or stop a thread or use the system's network and files, each with the only files that
 /// may name it. All other code uses `isotherm_task` and `isotherm_net`, which a simulation replaces (ADR 0018).
-const DOORS: &[(&str, &[&str])] = &[
+const SYSTEM_CALLS: &[(&str, &[&str])] = &[
     ("task::spawn_blocking", &["isotherm-task/blocking.rs"]),
     ("task::block_in_place", &[]),
     ("thread::spawn", &[]),
@@ -493,7 +493,7 @@ fn threads_files_and_sockets_are_used_through_what_a_simulation_replaces() {
             continue;
         }
         let pairs = name_pairs_of(&directory);
-        for (function, may) in DOORS {
+        for (function, may) in SYSTEM_CALLS {
             for file in pairs.get(*function).into_iter().flatten() {
                 let file = format!("{name}/{file}");
                 assert!(may.contains(&file.as_str()), "{file} must not use {function}");
@@ -501,6 +501,6 @@ fn threads_files_and_sockets_are_used_through_what_a_simulation_replaces() {
             }
         }
     }
-    let allowed: usize = DOORS.iter().map(|(_, files)| files.len()).sum();
-    assert_eq!(found.len(), allowed, "an entry of DOORS is not needed: {found:?}");
+    let allowed: usize = SYSTEM_CALLS.iter().map(|(_, files)| files.len()).sum();
+    assert_eq!(found.len(), allowed, "an entry of SYSTEM_CALLS is not needed: {found:?}");
 }

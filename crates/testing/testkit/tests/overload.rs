@@ -139,10 +139,10 @@ async fn thousands_of_patient_calls_are_all_applied_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn reads_that_have_aged_in_their_stream_are_refused_before_the_door() {
+async fn reads_that_have_aged_in_their_stream_are_refused_before_admission() {
     const STALL: Duration = Duration::from_millis(400);
     let mut cluster = one_node().await;
-    // The door ignores a range that the node does not serve, so these reads cannot be refused there.
+    // Admission ignores a range that the node does not serve, so these reads cannot be refused there.
     let read = |id| RangeRequest {
         id,
         range_id: 999,

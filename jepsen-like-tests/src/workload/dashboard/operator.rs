@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use isotherm_backup::{Place, StoredRow};
 use isotherm_client::Client;
-use isotherm_copier::bulk::{Lanes, Speed};
+use isotherm_copier::bulk::{BulkWriter, Speed};
 use isotherm_copier::restore::{ChosenBackup, ExistingRows, RestoreOptions, RestorePlan, Stage};
 use isotherm_copier::undo::Undo;
 use isotherm_types::{Expiry, KeyRange, Timestamp};
@@ -119,10 +119,10 @@ async fn restore(cluster: &Client, at: Timestamp) -> anyhow::Result<()> {
 
 /// The writes of [`RestorePlan::run`], without its thread, which a simulation cannot have.
 async fn write_rows(cluster: &Client, backup: &ChosenBackup) -> anyhow::Result<()> {
-    let mut lanes = Lanes::new(cluster.clone(), Speed::Fast);
+    let mut bulk_writer = BulkWriter::new(cluster.clone(), Speed::Fast);
     for (number, row) in (1..).zip(backup.rows()?) {
         let StoredRow { key, value, kind, expires_at } = row?;
-        lanes.push_row(number, key, value, kind, expires_at.map(Expiry::At)).await?;
+        bulk_writer.push_row(number, key, value, kind, expires_at.map(Expiry::At)).await?;
     }
-    Ok(lanes.finish(true).await?)
+    Ok(bulk_writer.finish(true).await?)
 }

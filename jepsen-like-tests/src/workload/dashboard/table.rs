@@ -4,7 +4,7 @@ use anyhow::Context;
 use bytes::Bytes;
 use fastrand::Rng;
 use isotherm_client::{Client, ClientError};
-use isotherm_copier::bulk::{Lanes, Speed};
+use isotherm_copier::bulk::{BulkWriter, Speed};
 use isotherm_schema::Tables;
 use serde_json::{Value, json};
 
@@ -55,15 +55,16 @@ pub(super) fn any_event(rng: &mut Rng) -> String {
 
 /// Writes all rows. Only these have a price, and the last one of each customer causes a warning.
 pub(super) async fn fill(cluster: &Client) -> Result<(), ClientError> {
-    let (mut lanes, mut rng) = (Lanes::new(cluster.clone(), Speed::Fast), Rng::with_seed(0));
+    let (mut bulk_writer, mut rng) =
+        (BulkWriter::new(cluster.clone(), Speed::Fast), Rng::with_seed(0));
     for customer in CUSTOMERS {
         for id in 0..ROWS {
             let mut row = event(FEATURES[rng.usize(..FEATURES.len())], &mut rng);
             row["price"] = if id == ROWS - 1 { json!([id]) } else { json!(id) };
-            lanes.push(id, key(customer, id).into(), Bytes::from(row.to_string())).await?;
+            bulk_writer.push(id, key(customer, id).into(), Bytes::from(row.to_string())).await?;
         }
     }
-    lanes.finish(true).await
+    bulk_writer.finish(true).await
 }
 
 /// Replaces the declaration by the other one.

@@ -1,4 +1,4 @@
-//! Passes the reads and writes of a stream through the door of the node (ADR 0056).
+//! Passes the reads and writes of a stream through the admission controller of the node (ADR 0056).
 //!
 //! Every port reaches the ranges through such streams, so this is the one place of admission. Steps pass freely, because their
 //! transaction was admitted and may hold keys. Scans and bulk writes are paced instead.
@@ -6,7 +6,7 @@
 use super::{Context, OPERATION_BYTES, Served};
 use crate::metrics as names;
 use crate::service::transactions::is_node;
-use isotherm_admission::{Arrival, Entrance, Kind, Refusal, Resources, Verdict};
+use isotherm_admission::{AdmissionHandle, Arrival, Kind, Refusal, Resources, Verdict};
 use isotherm_gateway::{Authorized, BUSY_PAUSE};
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::{Code, Reason};
@@ -29,7 +29,7 @@ const LATE_PAUSE_MAX: Duration = Duration::from_secs(1);
 const TIMEOUT_MAX: Duration = Duration::from_secs(120);
 
 /// A request that may begin, with the rest of its time.
-pub(super) type Admitted = (Authorized<RangeRequest>, Duration);
+pub(super) type AdmittedRequest = (Authorized<RangeRequest>, Duration);
 
 struct Waiting {
     request: Authorized<RangeRequest>,
@@ -37,15 +37,15 @@ struct Waiting {
     deadline: Instant,
 }
 
-/// The requests of one stream at the door.
-pub(super) struct Admission {
-    entrance: Entrance,
+/// The requests of one stream that wait for admission.
+pub(super) struct StreamAdmission {
+    handle: AdmissionHandle,
     waiting: HashMap<u64, Waiting>,
 }
 
-impl Admission {
-    pub fn new(entrance: Entrance) -> Self {
-        Self { entrance, waiting: HashMap::new() }
+impl StreamAdmission {
+    pub fn new(handle: AdmissionHandle) -> Self {
+        Self { handle, waiting: HashMap::new() }
     }
 
     /// The number of requests that wait.
@@ -59,7 +59,7 @@ impl Admission {
         context: &Context,
         requests: Vec<Authorized<RangeRequest>>,
         refused: &mut Vec<RangeResponse>,
-    ) -> Vec<Admitted> {
+    ) -> Vec<AdmittedRequest> {
         let stream = &*context.stream;
         // Other ranges only redirect, or hold their requests for an election.
         let mut served = foldhash::HashMap::default();
@@ -67,7 +67,7 @@ impl Admission {
             |range| *served.entry(range).or_insert_with(|| stream.store.serves(RangeId(range)));
         let arrivals = requests.iter().map(Authorized::get);
         let arrivals = arrivals.map(|r| arrival(stream, r).filter(|_| serves(r.range_id)));
-        let verdicts = self.entrance.arrive(&arrivals.collect::<Vec<_>>());
+        let verdicts = self.handle.arrive(&arrivals.collect::<Vec<_>>());
         let mut admitted = Vec::with_capacity(requests.len());
         for (request, verdict) in requests.into_iter().zip(verdicts) {
             let (id, timeout) = (request.get().id, timeout_of(request.get().timeout_ms));
@@ -88,7 +88,7 @@ impl Admission {
 
     /// Waits for the end of some waits. Cancel-safe.
     pub async fn verdicts(&self) -> Vec<(u64, Verdict)> {
-        self.entrance.verdicts().await
+        self.handle.verdicts().await
     }
 
     /// Returns the requests that `verdicts` admit, by the message in which they came. Adds the others to `refused`.
@@ -96,11 +96,11 @@ impl Admission {
         &mut self,
         verdicts: Vec<(u64, Verdict)>,
         refused: &mut Vec<RangeResponse>,
-    ) -> Vec<(Context, Vec<Admitted>)> {
-        let (now, mut messages) = (Instant::now(), Vec::<(Context, Vec<Admitted>)>::new());
+    ) -> Vec<(Context, Vec<AdmittedRequest>)> {
+        let (now, mut messages) = (Instant::now(), Vec::<(Context, Vec<AdmittedRequest>)>::new());
         for (id, verdict) in verdicts {
             let Some(Waiting { request, context, deadline }) = self.waiting.remove(&id) else {
-                self.entrance.finish([(id, false)].into_iter());
+                self.handle.finish([(id, false)].into_iter());
                 continue;
             };
             // The stream may have waited for its client since the verdict.
@@ -121,12 +121,12 @@ impl Admission {
     /// Gives the room of the requests with these `responses` to others.
     pub fn finish(&self, responses: &[RangeResponse]) {
         let is_error = |r: &RangeResponse| matches!(r.body, Some(range_response::Body::Error(_)));
-        self.entrance.finish(responses.iter().map(|r| (r.id, !is_error(r))));
+        self.handle.finish(responses.iter().map(|r| (r.id, !is_error(r))));
     }
 }
 
 /// Moves the reads and writes to `refused` that may have spent a quarter of their time in the stream, which has been behind for
-/// `delay`. The door would cost several times as much, and take them for new ones.
+/// `delay`. Admission would cost several times as much, and take them for new ones.
 pub(super) fn shed_late(
     stream: &Served,
     requests: &mut Vec<RangeRequest>,
@@ -147,7 +147,7 @@ pub(super) fn shed_late(
             .increment((refused.len() - before) as u64);
         let peer = stream.sender.peer().filter(|_| !is_node(&stream.sender));
         stream
-            .door
+            .admission
             .note_late_call(&Origin { user: peer.map(|peer| peer.name.clone()), connection: 0 });
     }
 }
@@ -182,7 +182,7 @@ fn keys_to_admit<'a>(
     })
 }
 
-/// What the door has to know of `request`; `None` if it needs no admission.
+/// What admission has to know of `request`; `None` if it needs no admission.
 fn arrival<'a>(stream: &'a Served, request: &'a RangeRequest) -> Option<Arrival<'a>> {
     let (kind, reads, writes) = keys_to_admit(stream, request)?;
     let (body, mut resources) = (request.body.as_ref()?, Resources::default());

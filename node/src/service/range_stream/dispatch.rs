@@ -3,18 +3,18 @@
 //! A read or write that waits for a transaction leaves its group: the transaction may need the response to another
 //! request of that group.
 
-use super::admission::{Admitted, overloaded};
+use super::admission::{AdmittedRequest, overloaded};
 use super::delete_span::delete_page;
 use super::pages::Pages;
 use super::reads::{Reads, held_reads, read_many};
 use super::watches::{await_changes, list_wakes, read_changes};
-use super::writes::{bulk_operation, transact, write_group, write_operation};
+use super::writes::{bulk_operation, transact, write_grouped, write_operation};
 use super::{Context, Operation, Running, busy, response, spawned};
 use crate::service::convert::{
     check_key, numbered_request, page_read, page_result, point_reads, transaction, write_request,
 };
+use crate::service::grouped_writes::WriteGrouper;
 use crate::service::transactions::check_sender;
-use crate::service::write_groups::WriteGroups;
 use futures::FutureExt;
 use isotherm_admission::Verdict;
 use isotherm_client::with_caller;
@@ -71,12 +71,12 @@ pub(super) fn resume(verdicts: Vec<(u64, Verdict)>, running: &mut Running) -> Ve
 
 fn begin(
     context: &Context,
-    requests: Vec<Admitted>,
+    requests: Vec<AdmittedRequest>,
     running: &mut Running,
     refused: &mut Vec<RangeResponse>,
 ) {
     let mut reads = Reads::default();
-    let mut writes = WriteGroups::default();
+    let mut writes = WriteGrouper::default();
     for request in requests {
         let id = request.0.get().id;
         match operation(context, request, &mut reads, &mut writes, &running.scans) {
@@ -87,7 +87,7 @@ fn begin(
             Err(error) => refused.push(response(id, Err(error))),
         }
     }
-    running.operations.extend(writes.finish().map(|group| write_group(context.clone(), group)));
+    running.operations.extend(writes.finish().map(|group| write_grouped(context.clone(), group)));
     running.operations.extend(reads.finish(context));
 }
 
@@ -95,9 +95,9 @@ fn begin(
 /// writes to `writes`.
 fn operation(
     context: &Context,
-    (request, timeout): Admitted,
+    (request, timeout): AdmittedRequest,
     reads: &mut Reads,
-    writes: &mut WriteGroups,
+    writes: &mut WriteGrouper,
     scans: &Arc<Pages>,
 ) -> Result<Option<Operation>, RangeError> {
     let RangeRequest { id, range_id, version, body, timed, user, connection, .. } =
@@ -149,7 +149,7 @@ fn operation(
         ))),
         Some(range_request::Body::Write(batch)) => {
             let write = write_request(batch)?;
-            if timer.is_none() && WriteGroups::accepts(&write) {
+            if timer.is_none() && WriteGrouper::accepts(&write) {
                 writes.add(id.into(), (range, version), write, timeout);
                 return Ok(None);
             }
@@ -169,7 +169,7 @@ fn operation(
             {
                 context.stream.store.note_remote_step(step);
             }
-            if WriteGroups::accepts(&write) {
+            if WriteGrouper::accepts(&write) {
                 writes.add(id.into(), (range, version), write, timeout);
                 return Ok(None);
             }

@@ -28,11 +28,11 @@ use super::transactions::{Transactions, is_node, is_step};
 use crate::metrics as names;
 use crate::redis::FrontEnd;
 use crate::request_meter::RequestMeter;
-use admission::{Admission, overloaded, shed_late};
+use admission::{StreamAdmission, overloaded, shed_late};
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, FuturesUnordered};
 use futures::{FutureExt, StreamExt};
-use isotherm_admission::Door;
+use isotherm_admission::AdmissionController;
 use isotherm_client::Client;
 use isotherm_gateway::BUSY_PAUSE;
 use isotherm_gateway::grpc::ResponseSender;
@@ -84,7 +84,7 @@ struct Completed {
 pub struct Served {
     node: NodeId,
     store: Arc<Store>,
-    door: Arc<Door>,
+    admission: Arc<AdmissionController>,
     transactions: Arc<Transactions>,
     requests: Arc<RequestMeter>,
     relay: Client,
@@ -117,7 +117,7 @@ impl Served {
     pub fn new(ready: &Ready, sender: Principal, is_local: bool) -> Arc<Self> {
         Arc::new(Self {
             node: ready.me,
-            door: ready.door.clone(),
+            admission: ready.admission.clone(),
             store: ready.store.clone(),
             transactions: ready.transactions.clone(),
             requests: ready.requests.clone(),
@@ -183,7 +183,7 @@ struct Running {
     operations: FuturesUnordered<Operation>,
     /// Requests that have begun, and have no response yet.
     unanswered: usize,
-    admission: Admission,
+    admission: StreamAdmission,
     scans: Arc<Pages>,
 }
 
@@ -270,11 +270,11 @@ pub async fn serve(
     inbound: BoxStream<'static, Result<RangeRequests, Status>>,
     outbound: ResponseSender<RangeResponses>,
 ) {
-    let Served { cluster, sender, memory, requests, door, .. } = &*stream;
+    let Served { cluster, sender, memory, requests, admission, .. } = &*stream;
     let mut running = Running {
         operations: FuturesUnordered::new(),
         unanswered: 0,
-        admission: Admission::new(door.entrance()),
+        admission: StreamAdmission::new(admission.handle()),
         scans: Pages::new(),
     };
     let (mut inbound, mut is_open) = (inbound.peekable(), true);

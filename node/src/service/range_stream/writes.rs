@@ -2,8 +2,8 @@
 
 use super::{Completed, Context, Operation, Served, joined, response, spawned};
 use crate::service::convert::{write_body, write_result};
+use crate::service::grouped_writes::{GroupedWrites, Member, WriteGrouper};
 use crate::service::request_times::add_times;
-use crate::service::write_groups::{Member, WriteGroup, WriteGroups};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use isotherm_proto::internal::{RangeResponse, range_response};
@@ -84,8 +84,8 @@ struct Begun {
 }
 
 /// The operation of a group of writes.
-pub(super) fn write_group(context: Context, group: WriteGroup) -> Operation {
-    let WriteGroup { range, version, members, writes, timeout, .. } = group;
+pub(super) fn write_grouped(context: Context, group: GroupedWrites) -> Operation {
+    let GroupedWrites { range, version, members, writes, timeout, .. } = group;
     let begun = Begun { range: (range, version), at: Instant::now(), timeout };
     async move {
         let timeout = context.stream.store.hold(range, held_writes(&writes), timeout).await;
@@ -163,18 +163,18 @@ pub(super) fn transact(
     primary: (RangeId, u64),
     transaction: Transaction,
     timeout: Duration,
-    writes: &mut WriteGroups,
+    writes: &mut WriteGrouper,
 ) -> Option<Operation> {
     let may_be_large = transaction.ops.iter().any(Op::may_return_value);
     let Served { store, transactions, .. } = &*context.stream;
     let operation = if transactions.needs_no_coordinator(store, primary, &transaction) {
         let write = WriteRequest::step(transaction.lone_commit());
         let member = Member { id, transaction: Some(transaction) };
-        if WriteGroups::accepts(&write) {
+        if WriteGrouper::accepts(&write) {
             writes.add(member, primary, write, timeout);
             return None;
         }
-        write_group(context.clone(), WriteGroup::alone(member, primary, write, timeout))
+        write_grouped(context.clone(), GroupedWrites::alone(member, primary, write, timeout))
     } else {
         let context = context.clone();
         let coordinated = async move {

@@ -12,7 +12,7 @@ use crate::output;
 use bytes::Bytes;
 use indicatif::ProgressBar;
 use isotherm_client::Client;
-use isotherm_copier::bulk::Lanes;
+use isotherm_copier::bulk::BulkWriter;
 use isotherm_types::limits::{KEY_BYTES_MAX, TTL_MS_MAX};
 use isotherm_types::{Expiry, Timestamp};
 use server::{Content, Server};
@@ -63,7 +63,7 @@ pub async fn run(global: &Global, args: &Import, url: &str) -> Result<(), Failur
         ));
     }
     let mut copy = Copy {
-        lanes: client.map(|client| Lanes::new(client, args.speed.into())),
+        bulk_writer: client.map(|client| BulkWriter::new(client, args.speed.into())),
         bar: super::bar(server.count().await?, "keys"),
         tally: Tally::new(global.encoding()),
         prefix,
@@ -72,10 +72,10 @@ pub async fn run(global: &Global, args: &Import, url: &str) -> Result<(), Failur
     };
     let copied = stop_signal()?.run_until_cancelled(copy.all(&mut server)).await;
     let mut ended = copied.unwrap_or_else(|| Err(Failure::new(INTERRUPTED, "interrupted")));
-    if let Some(lanes) = &mut copy.lanes {
-        let finished = lanes.finish(ended.is_ok()).await.map_err(Failure::from);
+    if let Some(bulk_writer) = &mut copy.bulk_writer {
+        let finished = bulk_writer.finish(ended.is_ok()).await.map_err(Failure::from);
         ended = ended.and(finished).map_err(|mut failure| {
-            let rows = lanes.rows();
+            let rows = bulk_writer.rows();
             failure.message += &format!(
                 "\n{rows} keys were written. Run the same import again: it writes over them"
             );
@@ -105,7 +105,7 @@ async fn prefix_of(client: Option<&Client>, database: i64) -> Result<Bytes, Fail
 
 struct Copy {
     /// `None` in a dry run.
-    lanes: Option<Lanes>,
+    bulk_writer: Option<BulkWriter>,
     bar: ProgressBar,
     tally: Tally,
     prefix: Bytes,
@@ -139,10 +139,11 @@ impl Copy {
             content => content,
         };
         let line = self.tally.add(key, &content);
-        if let (Content::Row { value, kind, expires_ms }, Some(lanes)) = (content, &mut self.lanes)
+        if let (Content::Row { value, kind, expires_ms }, Some(bulk_writer)) =
+            (content, &mut self.bulk_writer)
         {
             let expiry = expires_ms.map(|ms| Expiry::At(Timestamp::from_physical_ms(ms)));
-            lanes
+            bulk_writer
                 .push_row(line, [&self.prefix[..], key].concat().into(), value, kind, expiry)
                 .await?;
         }

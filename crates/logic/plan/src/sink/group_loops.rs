@@ -51,17 +51,17 @@ impl Assignment {
     }
 }
 
-/// The sum of each of [`FEW`] groups, which must not overflow. Neighbours go to different lanes, so that an addition need not
+/// The sum of each of [`FEW`] groups, which must not overflow. Neighbours go to different partial sums, so that an addition need not
 /// wait for the one before.
 #[inline]
 fn sums(groups: &[u32], values: impl Iterator<Item = i64>) -> [i64; FEW] {
-    const LANES: usize = 4;
-    let mut lanes = [[0_i64; LANES]; FEW];
+    const PARTIALS: usize = 4;
+    let mut partials = [[0_i64; PARTIALS]; FEW];
     for (row, (group, value)) in groups.iter().zip(values).enumerate() {
-        let sum = &mut lanes[*group as usize % FEW][row % LANES];
+        let sum = &mut partials[*group as usize % FEW][row % PARTIALS];
         *sum = sum.wrapping_add(value);
     }
-    lanes.map(|lanes| lanes.iter().sum())
+    partials.map(|partials| partials.iter().sum())
 }
 
 impl Groups {

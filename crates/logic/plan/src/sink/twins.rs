@@ -108,7 +108,7 @@ pub(super) fn of_flags(values: impl Iterator<Item = Value>) -> Option<Value> {
     flags.least()
 }
 
-/// The twins in each column of the keys of groups, which can come in several portions.
+/// The twins in each column of the keys of groups, which can come in several parts.
 pub(crate) struct KeyTwins(Vec<(Twins, Flags)>);
 
 impl KeyTwins {

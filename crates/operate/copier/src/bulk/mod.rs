@@ -1,15 +1,15 @@
 //! Writes and removes many rows with bounded memory.
 //!
-//! [`presplit()`] prepares the ranges. A thread reads rows into a [`row_queue`], and a task passes them to [`Lanes`].
+//! [`presplit()`] prepares the ranges. A thread reads rows into a [`row_queue`], and a task passes them to a [`BulkWriter`].
 
 mod delete_span;
-mod lanes;
 mod presplit;
 pub mod row_queue;
 mod send_timer;
 mod throttle;
+mod writer;
 
 pub use delete_span::{DeleteError, DeleteOutcome, delete_span};
-pub use lanes::{Lanes, Speed};
 pub use presplit::{PresplitWarning, presplit};
 pub use send_timer::SendTimer;
+pub use writer::{BulkWriter, Speed};

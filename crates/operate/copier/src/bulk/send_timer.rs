@@ -1,7 +1,7 @@
 //! Writes batches while the next row is awaited.
 
-use super::lanes::Lanes;
 use super::row_queue;
+use super::writer::BulkWriter;
 use isotherm_client::ClientError;
 use std::time::Duration;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
@@ -9,7 +9,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 /// Incomplete batches are written at this interval, so that the rows of a slow pipe do not wait for more.
 const SEND_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Sends the incomplete batches of [`Lanes`] whose rows arrive slowly.
+/// Sends the incomplete batches of a [`BulkWriter`] whose rows arrive slowly.
 pub struct SendTimer(Interval);
 
 impl SendTimer {
@@ -25,17 +25,17 @@ impl SendTimer {
     pub async fn recv<T>(
         &mut self,
         queue: &mut row_queue::Receiver<T>,
-        lanes: &mut Lanes,
+        bulk_writer: &mut BulkWriter,
         on_written: impl Fn(u64),
     ) -> Result<Option<T>, ClientError> {
         loop {
             tokio::select! {
                 row = queue.recv() => return Ok(row),
-                done = lanes.wait_for_batch(), if lanes.has_batch_in_flight() => {
+                done = bulk_writer.wait_for_batch(), if bulk_writer.has_batch_in_flight() => {
                     done?;
-                    on_written(lanes.rows());
+                    on_written(bulk_writer.rows());
                 }
-                _ = self.0.tick(), if lanes.has_unsent_rows() => lanes.send_all(),
+                _ = self.0.tick(), if bulk_writer.has_unsent_rows() => bulk_writer.send_all(),
             }
         }
     }

@@ -6,7 +6,7 @@ use super::event::{Event, Warning};
 use super::options::ExistingRows;
 use super::plan::{RestorePlan, Target};
 use super::settings;
-use crate::bulk::{Lanes, Speed, delete_span, presplit, row_queue};
+use crate::bulk::{BulkWriter, Speed, delete_span, presplit, row_queue};
 use crate::digest::digest_with_timestamps;
 use bytes::Bytes;
 use isotherm_backup::StoredRow;
@@ -86,7 +86,7 @@ async fn restore_rows(
             true => client.timestamp().await?,
             false => Timestamp::ZERO,
         };
-        write(Lanes::new(client.clone(), options.speed), backup, target, skip_until, on_event)
+        write(BulkWriter::new(client.clone(), options.speed), backup, target, skip_until, on_event)
             .await?;
         let (rows, digest, read_at) =
             digest_with_timestamps(client, &spans, None, target.new.len()).await?;
@@ -118,7 +118,7 @@ async fn step<T, E: Into<RestoreError>>(
 
 /// Writes the rows of a chain of backups, except for those with a deadline up to `skip_until`.
 async fn write(
-    mut lanes: Lanes,
+    mut bulk_writer: BulkWriter,
     backup: &ChosenBackup,
     target: &Target,
     skip_until: Timestamp,
@@ -148,16 +148,16 @@ async fn write(
                 continue;
             }
             number += 1;
-            lanes.push_row(number, key, value, kind, expires_at.map(Expiry::At)).await?;
+            bulk_writer.push_row(number, key, value, kind, expires_at.map(Expiry::At)).await?;
             if number % 1000 == 0 {
-                on_event(Event::Progress(lanes.rows()));
+                on_event(Event::Progress(bulk_writer.rows()));
             }
         }
         Ok::<_, RestoreError>(())
     };
     let added = added.await;
     drop(queue);
-    let finished = lanes.finish(added.is_ok()).await;
+    let finished = bulk_writer.finish(added.is_ok()).await;
     on_event(Event::Ended);
     reader.await??;
     added?;

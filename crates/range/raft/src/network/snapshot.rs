@@ -48,7 +48,7 @@ pub trait SnapshotSender: Send + Sync + 'static {
 }
 
 /// The chunks of a snapshot, and its [`SnapshotSender::extra_time`].
-type Admitted = (BoxStream<'static, Bytes>, Duration);
+type AcceptedSnapshot = (BoxStream<'static, Bytes>, Duration);
 
 /// [`SnapshotSender`] as a trait object.
 pub(super) trait DynSnapshotSender: Send + Sync {
@@ -59,7 +59,7 @@ pub(super) trait DynSnapshotSender: Send + Sync {
         header: FrameHeader,
         vote: Vote,
         snapshot: Snapshot<BoxedSnapshot>,
-    ) -> BoxFuture<'_, Result<Admitted, StreamingError>>;
+    ) -> BoxFuture<'_, Result<AcceptedSnapshot, StreamingError>>;
 }
 
 impl<S: SnapshotSender> DynSnapshotSender for S {
@@ -69,7 +69,7 @@ impl<S: SnapshotSender> DynSnapshotSender for S {
         header: FrameHeader,
         vote: Vote,
         snapshot: Snapshot<BoxedSnapshot>,
-    ) -> BoxFuture<'_, Result<Admitted, StreamingError>> {
+    ) -> BoxFuture<'_, Result<AcceptedSnapshot, StreamingError>> {
         Box::pin(async move {
             let Snapshot { meta, snapshot } = snapshot;
             let data = snapshot.downcast::<S::SnapshotData>().map_err(|e| network_error(&e))?;

@@ -3,7 +3,7 @@
 use super::bounds::REPLACED_BYTES_MAX;
 use super::entry::Entry;
 use super::evaluate::KEYS_PER_READ;
-use super::intents::{Admission, Results};
+use super::intents::{Results, StepDecision};
 use crate::command::{OpResult, WriteOutcome, WriteReply};
 use crate::txn::{Attempt, GuardFailure, Outcome, Position, StepReply, TxnOp, TxnStep};
 use isotherm_storage::StorageError;
@@ -80,12 +80,12 @@ impl Entry<'_> {
 
     fn prepare(&mut self, attempt: &Attempt, ops: Vec<TxnOp>, at: Position) -> Applied<StepReply> {
         let admitted = match self.admit_all(attempt, ops, at, false)? {
-            Admission::Admitted(admitted) => admitted,
-            Admission::Failed(failure, None) => return Ok(Ok(StepReply::GuardFailed(failure))),
-            Admission::Failed(failure, Some(seen)) => {
+            StepDecision::Admitted(admitted) => admitted,
+            StepDecision::Failed(failure, None) => return Ok(Ok(StepReply::GuardFailed(failure))),
+            StepDecision::Failed(failure, Some(seen)) => {
                 return Ok(Ok(StepReply::GuardSaw(failure, seen)));
             }
-            Admission::Refused(reply) => return Ok(Err(reply)),
+            StepDecision::Refused(reply) => return Ok(Err(reply)),
         };
         let before = admitted.before;
         self.enter(attempt, admitted, at, None, true)?;
@@ -135,8 +135,8 @@ impl Entry<'_> {
             return Ok(Err(WriteReply::Busy));
         }
         let admitted = match self.admit_all(&attempt, ops, at, true)? {
-            Admission::Admitted(admitted) => admitted,
-            Admission::Failed(failure, seen) => {
+            StepDecision::Admitted(admitted) => admitted,
+            StepDecision::Failed(failure, seen) => {
                 results.extend(
                     seen.map(|value| (failure.number, OpResult::Got { value, expires_at: None })),
                 );
@@ -144,7 +144,7 @@ impl Entry<'_> {
                     Ok(self.record_failure(&attempt, &request, digest, failure, has_others)),
                 );
             }
-            Admission::Refused(reply) => return Ok(Err(reply)),
+            StepDecision::Refused(reply) => return Ok(Err(reply)),
         };
         // After a split and a merge, the attempt can have prepared a key that this Commit contains.
         if has_passed(admitted.before) {

@@ -23,7 +23,7 @@ struct Part {
 
 /// The operations of a step, which may all join their queues.
 #[derive(Default)]
-pub(super) struct Admitted {
+pub(super) struct AdmittedOps {
     /// Sorted by their keys.
     ops: Vec<TxnOp>,
     parts: Vec<Part>,
@@ -34,8 +34,8 @@ pub(super) struct Admitted {
 }
 
 /// The decision about the operations of a step.
-pub(super) enum Admission {
-    Admitted(Admitted),
+pub(super) enum StepDecision {
+    Admitted(AdmittedOps),
     Failed(GuardFailure, Option<Seen>),
     Refused(WriteReply),
 }
@@ -48,15 +48,15 @@ impl Entry<'_> {
         mut ops: Vec<TxnOp>,
         at: Position,
         is_commit: bool,
-    ) -> Result<Admission, StorageError> {
+    ) -> Result<StepDecision, StorageError> {
         if let Err(why) = bounds::check(&ops, self.overlay, at.ts, self.version)? {
-            return Ok(Admission::Refused(WriteReply::TooLarge(why)));
+            return Ok(StepDecision::Refused(WriteReply::TooLarge(why)));
         }
         // Stable, so the operations on one key keep their order.
         ops.sort_by(|a, b| a.op.key().cmp(b.op.key()));
         let ignores_bounds = self.rules.txn_faults.incr_ignores_bounds;
         let (mut all, mut claim) =
-            (Admitted::default(), self.table.room.claim(self.divides_room()));
+            (AdmittedOps::default(), self.table.room.claim(self.divides_room()));
         let (mut failures, mut blocked, mut first_blocked) = (Vec::new(), Vec::new(), u32::MAX);
         for ops in ops.chunk_by(|a, b| a.op.key() == b.op.key()) {
             let key = ops[0].op.key();
@@ -90,7 +90,7 @@ impl Entry<'_> {
         if let Some((failure, seen)) =
             failure.filter(|(failure, _)| failure.number <= first_blocked)
         {
-            return Ok(Admission::Failed(
+            return Ok(StepDecision::Failed(
                 failure,
                 seen.filter(|_| self.version >= ClusterVersion::SEEN_VALUES),
             ));
@@ -99,9 +99,9 @@ impl Entry<'_> {
             claim.prepare(attempt.age);
         }
         Ok(match self.table.conflict(blocked) {
-            Some(conflict) => Admission::Refused(WriteReply::Blocked(conflict)),
-            None if claim.is_refused() => Admission::Refused(WriteReply::Busy),
-            None => Admission::Admitted(Admitted { ops, ..all }),
+            Some(conflict) => StepDecision::Refused(WriteReply::Blocked(conflict)),
+            None if claim.is_refused() => StepDecision::Refused(WriteReply::Busy),
+            None => StepDecision::Admitted(AdmittedOps { ops, ..all }),
         })
     }
 
@@ -110,7 +110,7 @@ impl Entry<'_> {
     pub fn enter(
         &mut self,
         attempt: &Attempt,
-        admitted: Admitted,
+        admitted: AdmittedOps,
         at: Position,
         mut results: Option<&mut Results>,
         keeps_results: bool,

@@ -97,7 +97,7 @@ pub use status::StoreSnapshot;
 
 use crate::context::{RangeError, StoreContext, StoreEvent};
 use crate::replica::{AppliedSplit, Replica};
-use admission::Admission;
+use admission::BulkAdmission;
 use campaign::Campaigner;
 use hibernation::{Hibernator, LivenessWatch};
 use indexes::Definitions;
@@ -114,7 +114,7 @@ pub struct Store {
     pub(crate) ctx: Arc<StoreContext>,
     replicas: Arc<ReplicaTable>,
     admin: RangeAdmin,
-    admission: Admission,
+    admission: BulkAdmission,
     campaigner: Arc<Campaigner>,
     erasures: erase::Erasures,
     hibernator: Arc<Hibernator>,

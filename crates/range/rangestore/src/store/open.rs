@@ -2,7 +2,7 @@
 
 use super::Store;
 use super::admin::RangeAdmin;
-use super::admission::Admission;
+use super::admission::BulkAdmission;
 use super::campaign::Campaigner;
 use super::collect::Collector;
 use super::columns::{
@@ -115,7 +115,7 @@ impl Store {
         let replicas = Arc::<ReplicaTable>::default();
         let store = Self {
             admin: RangeAdmin { ctx: ctx.clone(), replicas: replicas.clone() },
-            admission: Admission::new(&ctx, &replicas),
+            admission: BulkAdmission::new(&ctx, &replicas),
             campaigner: Arc::new(Campaigner::new(&ctx, &replicas)),
             hibernator: Arc::new(Hibernator::new(&ctx, &replicas)),
             erasures: Default::default(),

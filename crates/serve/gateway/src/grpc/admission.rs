@@ -7,7 +7,7 @@ use crate::memory::{CallMemory, RequestMemory};
 use crate::metrics as names;
 use bytes::BytesMut;
 use futures::future::BoxFuture;
-use isotherm_admission::Door;
+use isotherm_admission::AdmissionController;
 use isotherm_client::{has_met_overload, is_deadline_exceeded, with_caller};
 use isotherm_net::Caller;
 use isotherm_transport::Principal;
@@ -67,7 +67,7 @@ fn origin_of(request: &http::Request<Body>) -> Option<Origin> {
 
 /// What a call with many transactions gets in its extensions, because its work takes more memory, and can outlast its response.
 #[derive(Clone)]
-pub(super) struct Admission {
+pub(super) struct AdmittedCall {
     pub memory: Arc<Mutex<CallMemory>>,
     pub origin: Origin,
     pub deadline: Option<Instant>,
@@ -77,17 +77,17 @@ pub(super) struct Admission {
 
 /// A service whose requests take memory from the budget as they arrive, also before they are complete.
 #[derive(Clone)]
-pub struct Admitted<S> {
+pub struct AdmissionService<S> {
     service: S,
     memory: RequestMemory,
     throttle: Arc<Throttle>,
-    door: Arc<Door>,
+    controller: Arc<AdmissionController>,
 }
 
-impl<S> Admitted<S> {
-    /// Wraps `service` so that its unary calls are subject to the budget. The calls that it sheds are reported to `door`.
-    pub fn new(service: S, memory: &RequestMemory, door: Arc<Door>) -> Self {
-        Self { service, memory: memory.clone(), throttle: Arc::default(), door }
+impl<S> AdmissionService<S> {
+    /// Wraps `service` so that its unary calls are subject to the budget. The calls that it sheds are reported to `controller`.
+    pub fn new(service: S, memory: &RequestMemory, controller: Arc<AdmissionController>) -> Self {
+        Self { service, memory: memory.clone(), throttle: Arc::default(), controller }
     }
 
     /// Whether to refuse a call undecoded, which may have waited in its socket for `delay`.
@@ -101,21 +101,21 @@ impl<S> Admitted<S> {
         // It may have spent a quarter of its time there, so the node has to catch up.
         let is_late = deadline.is_some_and(|deadline| deadline < now + delay * 3);
         if is_late && delay >= OVERLOAD_DELAY {
-            self.door.note_late_call(origin);
+            self.controller.note_late_call(origin);
         }
         let sheds = is_late || !self.throttle.allows(origin.connection, now);
         if sheds {
-            self.door.note_shed_call();
+            self.controller.note_shed_call();
         }
         sheds
     }
 }
 
-impl<S: NamedService> NamedService for Admitted<S> {
+impl<S: NamedService> NamedService for AdmissionService<S> {
     const NAME: &'static str = S::NAME;
 }
 
-impl<S> Service<http::Request<Body>> for Admitted<S>
+impl<S> Service<http::Request<Body>> for AdmissionService<S>
 where
     S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>,
     S: Clone + Send + 'static,
@@ -149,7 +149,7 @@ where
             let connection = origin.connection;
             let has_many = WITH_MANY.iter().any(|method| request.uri().path().ends_with(method));
             if has_many {
-                request.extensions_mut().insert(Admission {
+                request.extensions_mut().insert(AdmittedCall {
                     memory: held.clone(),
                     origin: origin.clone(),
                     deadline,
@@ -264,13 +264,15 @@ mod tests {
 
     #[test]
     fn shed_calls_are_counted_and_only_a_late_one_is_an_overload_of_this_node() {
-        let (door, origin, now) = (Door::new(0), Origin::default(), Instant::now());
-        let service = Admitted::new(Taker, &RequestMemory::new(20 << 20), door.clone());
+        let (controller, origin, now) =
+            (AdmissionController::new(0), Origin::default(), Instant::now());
+        let service =
+            AdmissionService::new(Taker, &RequestMemory::new(20 << 20), controller.clone());
         let call = |delay_ms| {
             let delay = Duration::from_millis(delay_ms);
             let deadline = now + Duration::from_secs(2) - delay;
             let is_shed = service.sheds(&origin, Some(deadline), delay, now);
-            (is_shed, door.take_shed_calls(), door.take_report().kinds.total())
+            (is_shed, controller.take_shed_calls(), controller.take_report().kinds.total())
         };
         assert_eq!([100, 600].map(call), [(false, 0, 0), (true, 1, 1)]);
         service.throttle.note(origin.connection, Ending::Overloaded, now);
@@ -280,7 +282,7 @@ mod tests {
     #[tokio::test]
     async fn incomplete_requests_count_toward_the_memory_budget() {
         let memory = RequestMemory::new(20 << 20);
-        let mut service = Admitted::new(Taker, &memory, Door::new(0));
+        let mut service = AdmissionService::new(Taker, &memory, AdmissionController::new(0));
         // Large calls have 7.5 MiB: three of these fit, one overdraws the budget, and two wait for that.
         let mut arriving: Vec<_> = (0..6).map(|_| service.call(request(2, false))).collect();
         assert!(arriving.iter_mut().all(|call| call.now_or_never().is_none()));
@@ -297,7 +299,7 @@ mod tests {
     #[tokio::test]
     async fn stalled_upload_loses_the_overdraft_only_to_a_call_that_waits() {
         let memory = RequestMemory::new(32 << 20);
-        let mut service = Admitted::new(Taker, &memory, Door::new(0));
+        let mut service = AdmissionService::new(Taker, &memory, AdmissionController::new(0));
         let mut stalled = service.call(request(13, false));
         assert!(tokio::time::timeout(Duration::from_secs(6), &mut stalled).await.is_err());
         let (next, stalled) = tokio::join!(service.call(request(13, true)), stalled);
@@ -307,7 +309,7 @@ mod tests {
     #[tokio::test]
     async fn calls_beyond_the_memory_wait_for_a_part_of_their_time() {
         let memory = RequestMemory::new(32 << 20);
-        let mut service = Admitted::new(Taker, &memory, Door::new(0));
+        let mut service = AdmissionService::new(Taker, &memory, AdmissionController::new(0));
         let patient: Vec<_> = (0..2048).map(|_| service.call(request(0, true))).collect();
         let mut hasty = request(0, true);
         hasty.headers_mut().insert("grpc-timeout", "40m".parse().unwrap());
@@ -321,7 +323,7 @@ mod tests {
     #[tokio::test]
     async fn bodies_of_waiting_calls_count_toward_the_memory_budget() {
         let memory = RequestMemory::new(32 << 20);
-        let mut service = Admitted::new(Taker, &memory, Door::new(0));
+        let mut service = AdmissionService::new(Taker, &memory, AdmissionController::new(0));
         let origins = (0..2000).map(|connection| Origin { user: None, connection });
         let full = Vec::from_iter(origins.filter_map(|origin| memory.try_call(&origin)));
         let too_large = service.call(request(5, true)).now_or_never();

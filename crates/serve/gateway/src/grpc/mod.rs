@@ -21,7 +21,7 @@ mod transact;
 mod transact_many;
 mod watch;
 
-pub use admission::Admitted;
+pub use admission::AdmissionService;
 pub use indexes::IndexGateway;
 pub use kv::KvGateway;
 pub use routed::CountedLists;

@@ -1,6 +1,6 @@
 //! Requests with many independent transactions. Each is authorized, admitted and retried as if it had come alone.
 
-use super::admission::Admission;
+use super::admission::AdmittedCall;
 use super::call::authorize_converted;
 use super::deadline;
 use super::lists::{OP_BYTES, TRANSACTION_BYTES};
@@ -49,14 +49,14 @@ pub(super) struct Transactions {
     all: Vec<(Checked, Option<Instant>)>,
     /// The memory that was taken for each.
     charges: Vec<usize>,
-    admission: Admission,
+    admission: AdmittedCall,
 }
 
 impl Transactions {
     pub fn of(mut request: Request<pb::TransactManyRequest>) -> Result<Self, Status> {
         let (sender, now) = (Principal::of(&request), Instant::now());
         Authorized::precheck(&Now, &sender)?;
-        let admission: Admission = request
+        let admission: AdmittedCall = request
             .extensions_mut()
             .remove()
             .ok_or_else(|| refused(pb::Reason::Internal, "the call was not admitted"))?;
@@ -171,7 +171,7 @@ fn outcome_channel(
 struct Running<'a> {
     /// With each outcome, whether overload has caused it.
     work: Concurrent<'a, (pb::TransactOutcome, bool)>,
-    admission: Admission,
+    admission: AdmittedCall,
     charges: Vec<usize>,
     ended: usize,
     overloaded: usize,
@@ -229,7 +229,7 @@ impl Running<'_> {
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        let Admission { throttle, origin, .. } = &self.admission;
+        let AdmittedCall { throttle, origin, .. } = &self.admission;
         let ending = if self.overloaded * 2 > self.charges.len() {
             Ending::Overloaded
         } else {
@@ -339,7 +339,7 @@ mod tests {
             let memory = RequestMemory::new(32 << 20).call(&Default::default()).expect("memory");
             let (memory, throttle) = (Arc::new(Mutex::new(memory)), Arc::default());
             let admission =
-                Admission { memory, origin: Default::default(), deadline: None, throttle };
+                AdmittedCall { memory, origin: Default::default(), deadline: None, throttle };
             let ends =
                 (0..10).map(|at| ready((pb::TransactOutcome::default(), at < overloaded)).boxed());
             let (work, throttle) = (ends.collect(), admission.throttle.clone());

@@ -16,7 +16,7 @@ public class Jdbc {
                 case "query" -> print(connection.createStatement().executeQuery(arguments[2]));
                 case "timeout" -> timeout(connection, arguments[2]);
                 case "prepared" -> prepared(connection);
-                case "portions" -> portions(connection);
+                case "batches" -> batches(connection);
                 case "metadata" -> metadata(connection);
                 default -> throw new IllegalArgumentException(arguments[1]);
             }
@@ -47,7 +47,7 @@ public class Jdbc {
         }
     }
 
-    static void portions(Connection connection) throws SQLException {
+    static void batches(Connection connection) throws SQLException {
         connection.setTransactionIsolation(Connection.TRANSACTION_REPEATABLE_READ);
         connection.setReadOnly(true);
         connection.setAutoCommit(false);

@@ -5,7 +5,7 @@ from compare import SLOW, Alike
 from servers import Server, jdbc
 
 
-@pytest.mark.parametrize("part", ["prepared", "portions", "metadata"])
+@pytest.mark.parametrize("part", ["prepared", "batches", "metadata"])
 def test_part(alike: Alike, part: str) -> None:
     alike(lambda server: jdbc(server, part))
 

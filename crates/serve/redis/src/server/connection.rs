@@ -8,7 +8,7 @@ use super::pipeline::Pipeline;
 use crate::metrics as names;
 use crate::session::{Session, Shared};
 use isotherm_client::with_caller;
-use isotherm_memory::Account;
+use isotherm_memory::BufferAccount;
 use isotherm_net::{Connection, is_secured};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ const OUTDATED_GRACE: Duration = Duration::from_secs(10);
 pub(super) async fn serve(
     client: Connection,
     shared: Arc<Shared>,
-    memory: Account,
+    memory: BufferAccount,
     stop: CancellationToken,
 ) {
     let address = client.caller().address();

@@ -6,7 +6,7 @@
 use super::end::End;
 use crate::resp::{Parser, ProtocolError, Reply, Version, request_bytes};
 use bytes::Bytes;
-use isotherm_memory::Account;
+use isotherm_memory::BufferAccount;
 use isotherm_net::{Buffered, READ_BYTES, STEP_BYTES};
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -54,7 +54,7 @@ pub(super) struct Pipeline<S> {
     halted_bytes: usize,
     /// What follows `requests`. It is reported when they have run.
     error: Option<ProtocolError>,
-    memory: Account,
+    memory: BufferAccount,
     waited: Waited,
     /// `STALL_TIMEOUT`, except in tests.
     pub stall_timeout: Duration,
@@ -69,7 +69,7 @@ struct Waited {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Pipeline<S> {
-    pub fn new(stream: S, memory: Account) -> Self {
+    pub fn new(stream: S, memory: BufferAccount) -> Self {
         Self {
             socket: Buffered::new(stream),
             parser: Parser::default(),

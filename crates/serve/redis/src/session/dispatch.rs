@@ -12,7 +12,7 @@ use crate::command::{Command, Script, SessionCommand, Span, lookup};
 use crate::data::Plan;
 use crate::resp::{Reply, Version};
 use bytes::Bytes;
-use isotherm_admission::{Backlog, Portion};
+use isotherm_admission::{AdmittedBatch, Backlog};
 use isotherm_net::Caller;
 use isotherm_types::Origin;
 use std::collections::VecDeque;
@@ -71,7 +71,7 @@ impl Session {
 
     /// Notes that the client has left without some of its replies.
     pub fn note_departure(&self) {
-        self.client.shared.portions.note_departure(Instant::now().into_std());
+        self.client.shared.admission.note_departure(Instant::now().into_std());
     }
 
     /// Takes at least one of the first `requests`, and appends a reply for each. The next call must get the others again.
@@ -86,12 +86,12 @@ impl Session {
         replies: &mut Vec<Reply>,
     ) -> bool {
         let shared = self.client.shared.clone();
-        let mut portion = self.admit(&shared, requests, is_halted).await;
+        let mut batch = self.admit(&shared, requests, is_halted).await;
         let (before, started) = (replies.len(), Instant::now());
         let barrier = self.steps.pop_front_if(|step| matches!(step, Step::Barrier(_)));
         if let Some(Step::Barrier(command)) = barrier {
             // Its time says nothing about the load, because it can be a long query.
-            portion = None;
+            batch = None;
             replies.push(
                 Box::pin(self.run(command, is_halted, departure))
                     .await
@@ -111,12 +111,12 @@ impl Session {
         if halts {
             // It has waited for a range, and not for its share.
             self.backlog = Backlog::default();
-        } else if let Some(portion) = portion {
+        } else if let Some(batch) = batch {
             let succeeded = replies[before..]
                 .iter()
                 .filter(|reply| !matches!(reply, Reply::Error(_) | Reply::NotApplied(_)))
                 .count();
-            portion.finish(succeeded, Instant::now().into_std());
+            batch.finish(succeeded, Instant::now().into_std());
         }
         halts
     }
@@ -127,19 +127,19 @@ impl Session {
         shared: &'a Shared,
         requests: &VecDeque<Vec<Bytes>>,
         is_halted: bool,
-    ) -> Option<Portion<'a>> {
+    ) -> Option<AdmittedBatch<'a>> {
         let round = || shared.host.unloaded_round();
         if !self.steps.is_empty() {
-            return shared.portions.resume(self.steps.len(), round);
+            return shared.admission.resume(self.steps.len(), round);
         }
         // Halted requests need no data.
         let waiting = if is_halted { 0 } else { requests.len() };
-        let mut portion = shared.portions.take(&mut self.backlog, waiting, round).await;
-        self.prepare(requests.iter().take(portion.as_ref().map_or(usize::MAX, Portion::size)));
-        if let Some(portion) = &mut portion {
-            portion.shrink_to(self.steps.len());
+        let mut batch = shared.admission.take(&mut self.backlog, waiting, round).await;
+        self.prepare(requests.iter().take(batch.as_ref().map_or(usize::MAX, AdmittedBatch::size)));
+        if let Some(batch) = &mut batch {
+            batch.shrink_to(self.steps.len());
         }
-        portion
+        batch
     }
 
     /// Makes steps of `requests`, up to the first barrier.

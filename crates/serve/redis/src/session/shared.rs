@@ -5,7 +5,7 @@ use crate::data::Snapshots;
 use crate::host::Host;
 use crate::script::Scripts;
 use crate::span::Spans;
-use isotherm_admission::Portions;
+use isotherm_admission::PipelineAdmission;
 use isotherm_gateway::Gateway;
 use isotherm_memory::Pool;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub struct Shared {
     /// For queued commands and watched keys. Idle clients keep them, so a user gets only an eighth of the request memory.
     pub(super) blocks: Arc<BlockMemory>,
     /// How much of each pipeline may run at a time.
-    pub(super) portions: Portions,
+    pub(super) admission: PipelineAdmission,
     pub(super) started: Instant,
     /// Sessions so far.
     pub(super) opened: AtomicI64,
@@ -41,7 +41,7 @@ impl Shared {
             spans: Spans::new(host.clone(), gateway.memory_plan().bytes(Pool::Cursors)),
             scripts: Scripts::new(host.clone(), gateway.clone(), snapshots.clone()),
             snapshots,
-            portions: Portions::new(std::time::Instant::now()),
+            admission: PipelineAdmission::new(std::time::Instant::now()),
             gateway,
             host,
             blocks: BlockMemory::new(

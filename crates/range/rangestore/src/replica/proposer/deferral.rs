@@ -43,7 +43,7 @@ mod tests {
     use super::*;
     use crate::context::StoreTuning;
     use crate::replica::PointRead;
-    use crate::replica::proposer::proposal::WriteGroup;
+    use crate::replica::proposer::proposal::WriteProposal;
     use crate::testing::{Cluster, attempt, prepare, put};
     use futures::FutureExt;
     use isotherm_rangestate::command::WriteRequest;
@@ -71,7 +71,7 @@ mod tests {
         };
         let deadline = Instant::now() + Duration::from_secs(60);
         let mut proposer = Proposer::new(replica.clone(), mpsc::channel(1).1);
-        proposer.buffered.push_back(Proposal::Write(WriteGroup {
+        proposer.buffered.push_back(Proposal::Write(WriteProposal {
             version,
             requests: vec![WriteRequest::step(resolve)],
             deadline,

@@ -22,11 +22,11 @@ pub type ProposalQueue = mpsc::Receiver<Proposal>;
 /// Receives the result of a request.
 pub type Response<T> = oneshot::Sender<Result<T, RangeError>>;
 
-/// One result per request of a [`WriteGroup`], in order.
+/// One result per request of a [`WriteProposal`], in order.
 pub type WriteResults = Vec<Progress<WriteOutcome>>;
 
 /// Independent requests that arrived together. They go into the same entry.
-pub struct WriteGroup {
+pub struct WriteProposal {
     /// Version half of the epoch that the requests were routed by.
     pub(super) version: u64,
     pub(super) requests: Vec<WriteRequest>,
@@ -40,7 +40,7 @@ pub struct WriteGroup {
     pub(super) _queued: QueuedGuard,
 }
 
-impl WriteGroup {
+impl WriteProposal {
     /// Whether it has only small steps that follow the response of their transaction.
     pub(super) fn only_tidies_up(&self) -> bool {
         self.requests.iter().all(|request| match request.as_step() {
@@ -78,7 +78,7 @@ pub struct Retry {
 /// A request to the proposer.
 pub enum Proposal {
     /// Writes of a client.
-    Write(WriteGroup),
+    Write(WriteProposal),
     /// Splits the range.
     Split {
         /// Keys and children of the split.
@@ -134,7 +134,7 @@ impl Replica {
         let queued = self.proposals.in_flight.queue(count, self.ctx.tuning.queue_writes_max);
         let queued = queued.ok_or_else(|| self.refuse_as_busy(count))?;
         let (response, outcome) = oneshot::channel();
-        let group = WriteGroup {
+        let group = WriteProposal {
             version,
             requests,
             deadline,
@@ -184,7 +184,7 @@ impl Replica {
         let Sent { version, deadline, ticket } = sent;
         let (requests, timer) = (vec![request], None);
         let group =
-            WriteGroup { version, requests, deadline, response, timer, ticket, _queued: queued };
+            WriteProposal { version, requests, deadline, response, timer, ticket, _queued: queued };
         place.send(Proposal::Write(group));
         self.proposals.in_flight.note_queued(self.queued_writes());
     }

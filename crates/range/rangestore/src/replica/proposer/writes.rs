@@ -3,7 +3,7 @@
 use super::completions::Completions;
 use super::limits::weight;
 use super::parking::no_room;
-use super::proposal::{Response, Sent, WriteGroup, WriteResults};
+use super::proposal::{Response, Sent, WriteProposal, WriteResults};
 use super::queued;
 use super::{Applied, Proposal, Proposer};
 use crate::context::{Progress, RangeError, Wait};
@@ -176,7 +176,12 @@ impl Proposer {
     }
 
     /// Adds the requests of `group` that can be served to `batch`. Returns whether there were any.
-    fn add(&mut self, group: WriteGroup, descriptor: &RangeDescriptor, batch: &mut Batch) -> bool {
+    fn add(
+        &mut self,
+        group: WriteProposal,
+        descriptor: &RangeDescriptor,
+        batch: &mut Batch,
+    ) -> bool {
         let sent = Sent { version: group.version, deadline: group.deadline, ticket: group.ticket };
         let mut waiter = Waiter { response: group.response, proposed: 0, others: Vec::new(), sent };
         let may_be_reserved =

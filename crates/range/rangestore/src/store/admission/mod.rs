@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, Semaphore};
-use window::Window;
+use window::BulkWindow;
 
 /// A log entry takes about as much CPU time as so many bytes of values …
 const ENTRY_COST: usize = 8 << 10;
@@ -37,36 +37,36 @@ const TIME_PER_BYTE: Duration = Duration::from_nanos(20);
 const WAIT_PART: u32 = 3;
 
 /// Admits the bulk writes to all ranges that a node leads.
-pub struct Admission {
+pub struct BulkAdmission {
     contention: Arc<Contention>,
-    window: Mutex<Window>,
+    window: Mutex<BulkWindow>,
     account: Account,
     /// One permit, for the write that is next. The others wait for it in the order of their arrival.
-    turn: Semaphore,
+    front: Semaphore,
     ended: Notify,
 }
 
 /// A part of the window. It is returned however the write ends.
-struct Grant<'a> {
-    of: &'a Admission,
+struct BulkPermit<'a> {
+    of: &'a BulkAdmission,
     bytes: usize,
 }
 
-impl Drop for Grant<'_> {
+impl Drop for BulkPermit<'_> {
     fn drop(&mut self) {
         self.of.window.lock().end(self.bytes);
         self.of.ended.notify_one();
     }
 }
 
-impl Admission {
+impl BulkAdmission {
     /// For the node with these replicas.
     pub fn new(ctx: &Arc<StoreContext>, replicas: &Arc<ReplicaTable>) -> Self {
         Self {
             contention: Contention::new(ctx, replicas),
-            window: Mutex::new(Window::new(Instant::now())),
+            window: Mutex::new(BulkWindow::new(Instant::now())),
             account: ctx.pacer.account(Class::Imports),
-            turn: Semaphore::new(1),
+            front: Semaphore::new(1),
             ended: Notify::new(),
         }
     }
@@ -76,14 +76,14 @@ impl Admission {
         self.contention.report()
     }
 
-    async fn admit(&self, bytes: usize, wait_max: Duration) -> Grant<'_> {
+    async fn admit(&self, bytes: usize, wait_max: Duration) -> BulkPermit<'_> {
         let waited = tokio::time::timeout(wait_max, self.wait_for_window(bytes)).await;
         waited.unwrap_or_else(|_| self.grant(bytes))
     }
 
-    async fn wait_for_window(&self, bytes: usize) -> Grant<'_> {
+    async fn wait_for_window(&self, bytes: usize) -> BulkPermit<'_> {
         // The semaphore is never closed.
-        let _turn = self.turn.acquire().await;
+        let _front = self.front.acquire().await;
         loop {
             self.contention.refresh().await;
             if !self.contention.has_foreground() {
@@ -103,9 +103,9 @@ impl Admission {
         self.grant(bytes)
     }
 
-    fn grant(&self, bytes: usize) -> Grant<'_> {
+    fn grant(&self, bytes: usize) -> BulkPermit<'_> {
         self.window.lock().begin(bytes);
-        Grant { of: self, bytes }
+        BulkPermit { of: self, bytes }
     }
 }
 

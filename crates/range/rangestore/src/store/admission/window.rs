@@ -19,7 +19,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(200);
 const BASE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The window of one node.
-pub struct Window {
+pub struct BulkWindow {
     bytes: usize,
     in_flight: usize,
     paused_until: Instant,
@@ -29,7 +29,7 @@ pub struct Window {
     period_began: Instant,
 }
 
-impl Window {
+impl BulkWindow {
     pub fn new(now: Instant) -> Self {
         Self {
             bytes: BYTES_FIRST,
@@ -92,7 +92,7 @@ mod tests {
     /// the pause, of the last round.
     fn settle(is_near_stall: bool, ms: impl Fn(u64, u64) -> u64) -> (u64, Duration) {
         let mut now = Instant::now();
-        let (mut window, mut writes) = (Window::new(now), 0);
+        let (mut window, mut writes) = (BulkWindow::new(now), 0);
         for round in 0..200 {
             let began = now.max(window.paused_until);
             writes = 0;

@@ -1,8 +1,8 @@
 //! The job that runs on this thread. On other threads than those of the pacer, only [`is_abandoned`] has an effect.
 
 use crate::cpu_time::thread_time;
-use crate::fair_queue::{Path, level_of};
-use crate::pool::{Grant, Pool, Usage};
+use crate::job_queue::{Path, level_of};
+use crate::pool::{Grant, ThreadPool, Usage};
 use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -25,7 +25,7 @@ thread_local! {
 }
 
 pub struct Job {
-    pub pool: Arc<Pool>,
+    pub pool: Arc<ThreadPool>,
     pub path: Path,
     /// The CPU time of all jobs of its account.
     pub account_time: Arc<Mutex<Duration>>,
@@ -79,7 +79,7 @@ impl Running {
     fn check(&mut self) {
         let (Some(grant), now) = (self.grant, Instant::now()) else { return };
         if now >= self.granted_at + grant.length {
-            self.wait_for_turn(grant.others_wait);
+            self.wait_for_grant(grant.others_wait);
             self.granted_at = Instant::now();
             self.paused += self.granted_at - now;
         }
@@ -89,7 +89,7 @@ impl Running {
         }
     }
 
-    fn wait_for_turn(&mut self, others_wait: bool) {
+    fn wait_for_grant(&mut self, others_wait: bool) {
         let usage = self.take_usage();
         let level = level_of(*self.job.account_time.lock());
         if others_wait && level > self.job.path.level {
@@ -100,7 +100,8 @@ impl Running {
         if moves {
             (self.job.path.level, self.slice_end) = (level, self.charged + SLICE);
         }
-        self.grant = self.job.pool.next_turn(usage, moves.then_some(level), &self.job.is_abandoned);
+        self.grant =
+            self.job.pool.next_grant(usage, moves.then_some(level), &self.job.is_abandoned);
     }
 }
 

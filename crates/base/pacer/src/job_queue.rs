@@ -66,9 +66,9 @@ type Levels = Flows<usize, VecDeque<u64>>;
 
 /// The numbers of the waiting jobs.
 #[derive(Default)]
-pub struct FairQueue(Flows<Class, Flows<Arc<str>, Levels>>);
+pub struct JobQueue(Flows<Class, Flows<Arc<str>, Levels>>);
 
-impl FairQueue {
+impl JobQueue {
     fn update(&mut self, path: &Path, used: Duration, waiting: isize) -> &mut VecDeque<u64> {
         let weight = if path.class.is_interactive() { INTERACTIVE_WEIGHT } else { 1 };
         let users = self.0.update(path.class, used / weight, waiting);
@@ -104,28 +104,28 @@ mod tests {
     use super::*;
 
     /// How many of 1,000 turns each kind of endless jobs gets, given its class, user, level and number.
-    fn turns(kinds: [(Class, &str, usize, usize); 2]) -> [u32; 2] {
+    fn slots(kinds: [(Class, &str, usize, usize); 2]) -> [u32; 2] {
         let paths = kinds.map(|(class, user, level, _)| Path { class, user: user.into(), level });
-        let (mut queue, mut turns) = (FairQueue::default(), [0; 2]);
+        let (mut queue, mut slots) = (JobQueue::default(), [0; 2]);
         // The second kind arrives late, which must give it no credit.
         for kind in 0..2 {
             (0..kinds[kind].3).for_each(|_| queue.push(&paths[kind], kind as u64, false));
-            turns = [0; 2];
+            slots = [0; 2];
             for _ in 0..1000 {
                 let next = queue.pop(|_| true).expect("jobs wait");
-                turns[next as usize] += 1;
+                slots[next as usize] += 1;
                 queue.charge(&paths[next as usize], Duration::from_millis(1));
                 queue.push(&paths[next as usize], next, false);
             }
         }
-        turns
+        slots
     }
 
     #[test]
     fn shares_of_classes_users_and_levels_do_not_depend_on_their_number_of_jobs() {
         let joins = (Class::Queries, "ada", 3, 48);
-        assert_eq!(turns([joins, (Class::Queries, "bob", 3, 1)]), [500, 500]);
-        assert_eq!(turns([joins, (Class::Queries, "ada", 0, 1)])[1] / 10, 50);
-        assert_eq!(turns([joins, (Class::Scrubs, "", 3, 1)]), [800, 200]);
+        assert_eq!(slots([joins, (Class::Queries, "bob", 3, 1)]), [500, 500]);
+        assert_eq!(slots([joins, (Class::Queries, "ada", 0, 1)])[1] / 10, 50);
+        assert_eq!(slots([joins, (Class::Scrubs, "", 3, 1)]), [800, 200]);
     }
 }

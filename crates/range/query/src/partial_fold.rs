@@ -12,7 +12,7 @@ use isotherm_types::KeyRange;
 use std::time::Instant;
 
 /// A fold, and the spans whose rows it has.
-pub struct Lane {
+pub struct PartialFold {
     pub fold: PausedFold,
     covered: Vec<Covered>,
     covered_bytes: usize,
@@ -22,7 +22,7 @@ pub struct Lane {
     memory: BytesHeld,
 }
 
-impl Lane {
+impl PartialFold {
     pub fn new(memory: &ByteBudget) -> Self {
         Self {
             fold: PausedFold::Empty,
@@ -57,7 +57,7 @@ impl Lane {
         self.memory.bytes() >= PIECE_BYTES
     }
 
-    /// A lane for one short slice, if the caller is due to hear of progress. Sending this one would create all its groups again.
+    /// A partial fold for one short slice, if the caller is due to hear of progress. Sending this one would create all its groups again.
     pub fn stand_in(&mut self) -> Option<Self> {
         (self.is_large() && self.reported.elapsed() >= SEND_EVERY).then(|| {
             self.reported = Instant::now();

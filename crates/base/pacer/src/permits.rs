@@ -10,12 +10,12 @@ const JOBS_MAX: usize = 384;
 const USER_JOBS_MAX: usize = 256;
 
 /// The places of one class.
-pub struct Places {
+pub struct JobPermits {
     all: Arc<Semaphore>,
     users: Mutex<BTreeMap<Arc<str>, Weak<Semaphore>>>,
 }
 
-impl Places {
+impl JobPermits {
     pub fn new() -> Self {
         Self { all: Arc::new(Semaphore::new(JOBS_MAX)), users: Mutex::default() }
     }
@@ -31,10 +31,10 @@ impl Places {
         if let Some(known) = users.get(user).and_then(Weak::upgrade) {
             return known;
         }
-        users.retain(|_, places| places.strong_count() > 0);
-        let places = Arc::new(Semaphore::new(USER_JOBS_MAX));
-        users.insert(user.clone(), Arc::downgrade(&places));
-        places
+        users.retain(|_, permits| permits.strong_count() > 0);
+        let permits = Arc::new(Semaphore::new(USER_JOBS_MAX));
+        users.insert(user.clone(), Arc::downgrade(&permits));
+        permits
     }
 }
 
@@ -45,9 +45,9 @@ mod tests {
 
     #[test]
     fn one_user_leaves_places_to_others() {
-        let places = Places::new();
+        let permits = JobPermits::new();
         let take_all = |user: &str| {
-            Vec::from_iter(std::iter::from_fn(|| places.take(&user.into()).now_or_never()))
+            Vec::from_iter(std::iter::from_fn(|| permits.take(&user.into()).now_or_never()))
         };
         let taken = ["ada", "bob"].map(take_all);
         assert_eq!(taken.map(|own| own.len()), [USER_JOBS_MAX, JOBS_MAX - USER_JOBS_MAX]);

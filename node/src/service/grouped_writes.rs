@@ -27,7 +27,7 @@ impl From<u64> for Member {
 }
 
 /// Writes to one version of a range.
-pub(super) struct WriteGroup {
+pub(super) struct GroupedWrites {
     pub range: RangeId,
     pub version: u64,
     /// One for each write.
@@ -39,7 +39,7 @@ pub(super) struct WriteGroup {
     keys: usize,
 }
 
-impl WriteGroup {
+impl GroupedWrites {
     /// A group for a write that can be in no other.
     pub fn alone(
         member: Member,
@@ -56,12 +56,12 @@ type Common = (RangeId, u64, u128, bool);
 
 /// The groups of one message.
 #[derive(Default)]
-pub(super) struct WriteGroups {
-    full: Vec<WriteGroup>,
-    open: BTreeMap<Common, WriteGroup>,
+pub(super) struct WriteGrouper {
+    full: Vec<GroupedWrites>,
+    open: BTreeMap<Common, GroupedWrites>,
 }
 
-impl WriteGroups {
+impl WriteGrouper {
     /// Whether `write` and its response are small enough for a group.
     pub fn accepts(write: &WriteRequest) -> bool {
         let is_simple = match write.as_step() {
@@ -83,7 +83,7 @@ impl WriteGroups {
         timeout: Duration,
     ) {
         let common = (range, version, rounded_ms(timeout), write.frees_disk_space());
-        let new = || WriteGroup {
+        let new = || GroupedWrites {
             range,
             version,
             members: Vec::new(),
@@ -103,7 +103,7 @@ impl WriteGroups {
     }
 
     /// All groups.
-    pub fn finish(self) -> impl Iterator<Item = WriteGroup> {
+    pub fn finish(self) -> impl Iterator<Item = GroupedWrites> {
         self.full.into_iter().chain(self.open.into_values())
     }
 }
@@ -125,7 +125,7 @@ mod tests {
     fn groups_are_limited_and_have_only_similar_writes() {
         let (session, issued_at) = (SessionId::default(), Timestamp::ZERO);
         let id = WriteId { session, seq: 1, lowest_outstanding_seq: 0, issued_at };
-        let mut groups = WriteGroups::default();
+        let mut groups = WriteGrouper::default();
         let mut add = |range: u64, write: Write, ms: u64| {
             groups.add(
                 0.into(),

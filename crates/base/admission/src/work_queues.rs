@@ -1,18 +1,18 @@
 //! Keeps the requests that a key or a range holds up from filling the window of all others.
 //!
-//! A resource is *slow* if it is common among overdue requests. Those with the same slow resources share a *lane*: a window with
-//! its queue. A wrong guess does little harm, because every window keeps its own requests to the same target time.
+//! A resource is *slow* if it is common among overdue requests. Those with the same slow resources share a *work queue*, which
+//! has its own window. A wrong guess does little harm, because every window keeps its own requests to the same target time.
 
 use crate::fair_queue::FairQueue;
 use crate::request::{Kind, Resources};
-use crate::window::{Moment, Window};
+use crate::window::{AdmissionWindow, Moment};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// The floors of the windows for requests without slow resources, and with some.
 const MAIN_FLOOR: u32 = 128;
 const SIDE_FLOOR: u32 = 32;
-const LANES_MAX: usize = 32;
+const QUEUES_MAX: usize = 32;
 const SLOW_MAX: usize = 32;
 /// A resource stays slow for so long after one of its requests was overdue or had to wait.
 const SLOW_FOR: Duration = Duration::from_secs(5);
@@ -21,49 +21,53 @@ const OVERDUE_MIN: u32 = 4;
 const OVERDUE_PART: u32 = 8;
 
 /// The kind of the requests, and a hash of their slow resources, which has [`Resources::KEY_BIT`] if any of these has.
-pub(crate) type LaneId = (Kind, u64);
+pub(crate) type QueueId = (Kind, u64);
 
-fn has_key((_, resources): LaneId) -> bool {
+fn has_key((_, resources): QueueId) -> bool {
     resources & Resources::KEY_BIT != 0
 }
 
-pub(crate) struct Lane<T> {
-    pub window: Window,
-    pub queue: FairQueue<T>,
+pub(crate) struct WorkQueue<T> {
+    pub window: AdmissionWindow,
+    pub waiting: FairQueue<T>,
 }
 
-pub(crate) struct Lanes<T> {
-    lanes: BTreeMap<LaneId, Lane<T>>,
+pub(crate) struct WorkQueues<T> {
+    queues: BTreeMap<QueueId, WorkQueue<T>>,
     /// The slow resources, and until when they are.
     slow: BTreeMap<u64, Instant>,
 }
 
-impl<T: Ord> Lanes<T> {
+impl<T: Ord> WorkQueues<T> {
     pub fn new() -> Self {
-        Self { lanes: BTreeMap::new(), slow: BTreeMap::new() }
+        Self { queues: BTreeMap::new(), slow: BTreeMap::new() }
     }
 
-    pub fn choose(&self, kind: Kind, resources: Resources) -> LaneId {
+    pub fn choose(&self, kind: Kind, resources: Resources) -> QueueId {
         let slow = resources.iter().filter(|resource| self.slow.contains_key(resource));
         let id = (kind, slow.fold(0, |all, hash| (all ^ hash) | (hash & Resources::KEY_BIT)));
-        if self.lanes.len() < LANES_MAX || self.lanes.contains_key(&id) { id } else { (kind, 0) }
+        if self.queues.len() < QUEUES_MAX || self.queues.contains_key(&id) { id } else { (kind, 0) }
     }
 
-    pub fn get(&mut self, id: LaneId, now: Instant) -> &mut Lane<T> {
-        self.lanes.entry(id).or_insert_with(|| {
+    pub fn get(&mut self, id: QueueId, now: Instant) -> &mut WorkQueue<T> {
+        self.queues.entry(id).or_insert_with(|| {
             let floor = if id.1 == 0 { MAIN_FLOOR } else { SIDE_FLOOR };
-            Lane { window: Window::new(floor, now), queue: FairQueue::new() }
+            WorkQueue { window: AdmissionWindow::new(floor, now), waiting: FairQueue::new() }
         })
     }
 
-    /// The lanes in which requests wait.
-    pub fn with_waiters(&self) -> Vec<LaneId> {
-        self.lanes.iter().filter(|(_, lane)| !lane.queue.is_empty()).map(|(id, _)| *id).collect()
+    /// The queues in which requests wait.
+    pub fn with_waiters(&self) -> Vec<QueueId> {
+        self.queues
+            .iter()
+            .filter(|(_, queue)| !queue.waiting.is_empty())
+            .map(|(id, _)| *id)
+            .collect()
     }
 
-    /// Whether the queue of a lane is no sign of overload: nothing succeeds there, or a contended key lets only little through,
+    /// Whether the waiters of a queue are no sign of overload: nothing succeeds there, or a contended key lets only little through,
     /// or holds up none but its own requests.
-    pub fn is_held_up(&mut self, id: LaneId, at: Moment) -> bool {
+    pub fn is_held_up(&mut self, id: QueueId, at: Moment) -> bool {
         let window = &mut self.get(id, at.now).window;
         window.is_stalled(at)
             || (has_key(id) && (window.limit(at) < MAIN_FLOOR || self.other_keys_pass(id.0, at)))
@@ -71,9 +75,9 @@ impl<T: Ord> Lanes<T> {
 
     /// Whether there are requests without slow keys, and none of them waits.
     fn other_keys_pass(&self, kind: Kind, at: Moment) -> bool {
-        let mut others = self.lanes.iter().filter(|(id, _)| id.0 == kind && !has_key(**id));
-        others.clone().all(|(_, lane)| lane.queue.is_empty())
-            && others.any(|(_, lane)| !lane.window.is_stalled(at))
+        let mut others = self.queues.iter().filter(|(id, _)| id.0 == kind && !has_key(**id));
+        others.clone().all(|(_, queue)| queue.waiting.is_empty())
+            && others.any(|(_, queue)| !queue.window.is_stalled(at))
     }
 
     pub fn has_slow_resources(&self) -> bool {
@@ -87,27 +91,27 @@ impl<T: Ord> Lanes<T> {
         }
     }
 
-    /// Finds the slow resources from the lanes, resources and weights of all `overdue` requests. Returns whether there are new ones.
-    pub fn review(&mut self, overdue: &[(LaneId, Resources, u32)], at: Moment) -> bool {
-        let mut sums = BTreeMap::<(LaneId, u64), (u32, u32)>::new();
-        for (lane, resources, weight) in overdue {
+    /// Finds the slow resources from the queues, resources and weights of all `overdue` requests. Returns whether there are new ones.
+    pub fn review(&mut self, overdue: &[(QueueId, Resources, u32)], at: Moment) -> bool {
+        let mut sums = BTreeMap::<(QueueId, u64), (u32, u32)>::new();
+        for (queue, resources, weight) in overdue {
             for resource in resources.iter() {
-                let sum = sums.entry((*lane, resource)).or_default();
+                let sum = sums.entry((*queue, resource)).or_default();
                 *sum = (sum.0 + 1, sum.1 + weight);
             }
         }
         self.slow.retain(|_, until| *until > at.now);
         let known = self.slow.len();
-        for ((lane, resource), (count, weight)) in sums {
-            let window = &mut self.get(lane, at.now).window;
+        for ((queue, resource), (count, weight)) in sums {
+            let window = &mut self.get(queue, at.now).window;
             let is_common = weight * OVERDUE_PART >= window.limit(at).max(window.overdue());
             let has_place = self.slow.len() < SLOW_MAX || self.slow.contains_key(&resource);
             if count >= OVERDUE_MIN && is_common && has_place {
                 self.slow.insert(resource, at.now + SLOW_FOR);
             }
         }
-        self.lanes.retain(|_, Lane { window, queue }| {
-            !(window.is_idle() && window.is_stalled(at) && queue.is_empty())
+        self.queues.retain(|_, WorkQueue { window, waiting }| {
+            !(window.is_idle() && window.is_stalled(at) && waiting.is_empty())
         });
         self.slow.len() > known
     }

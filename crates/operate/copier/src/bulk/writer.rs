@@ -1,6 +1,6 @@
 //! Writes batches of rows concurrently, and keeps the order of the rows of each key.
 //!
-//! Each key belongs to one lane, by its hash. A lane has at most one batch in flight while it fills the next
+//! Each key belongs to one worker, by its hash. A worker has at most one batch in flight while it fills the next
 //! one, so a row is sent only after all earlier rows of its key were written. Within a batch the last row of
 //! a key replaces the earlier ones. If a response is lost, the client repeats the batch under the same number
 //! and ranges apply it once, so that a repetition does not restore an old value.
@@ -33,17 +33,17 @@ pub enum Speed {
 
 /// How much is written at a time.
 #[derive(Clone, Copy)]
-struct Pace {
-    lanes: usize,
+struct BatchLimits {
+    workers: usize,
     /// Lines per batch, including those that a later line of the same key replaced.
     batch_lines: usize,
     batch_bytes: usize,
 }
 
 /// The rows that a batch has for one range share a log entry, which costs as much CPU time as dozens of rows.
-const FAST: Pace = Pace { lanes: 8, batch_lines: 4000, batch_bytes: 1 << 20 };
+const FAST: BatchLimits = BatchLimits { workers: 8, batch_lines: 4000, batch_bytes: 1 << 20 };
 /// The write of another client waits for at most one small batch.
-const GENTLE: Pace = Pace { lanes: 1, batch_lines: 100, batch_bytes: 32 << 10 };
+const GENTLE: BatchLimits = BatchLimits { workers: 1, batch_lines: 100, batch_bytes: 32 << 10 };
 /// Batches in flight while the nodes have other clients. More would only wait there.
 const CONTENDED_BATCHES: usize = 3;
 
@@ -114,13 +114,13 @@ impl Batch {
         self.rows
     }
 
-    fn is_full(&self, pace: Pace) -> bool {
-        self.rows.len() >= pace.batch_lines || self.bytes >= pace.batch_bytes
+    fn is_full(&self, limits: BatchLimits) -> bool {
+        self.rows.len() >= limits.batch_lines || self.bytes >= limits.batch_bytes
     }
 }
 
 #[derive(Default)]
-struct Lane {
+struct Worker {
     next: Batch,
     /// First line of the batch that is in flight or has failed.
     sent: Option<u64>,
@@ -128,41 +128,41 @@ struct Lane {
 
 /// The result of a batch.
 struct Sent {
-    lane: usize,
+    worker: usize,
     lines: usize,
     /// From the request to the response.
     time: Range<Instant>,
     outcome: Result<(), ClientError>,
 }
 
-/// All lanes of an import.
-pub struct Lanes {
+/// Writes the rows of an import or a restore.
+pub struct BulkWriter {
     client: Client,
-    pace: Pace,
-    admission: Arc<BulkPace>,
+    limits: BatchLimits,
+    pace: Arc<BulkPace>,
     throttle: Option<Throttle>,
-    lanes: Vec<Lane>,
+    workers: Vec<Worker>,
     in_flight: JoinSet<Sent>,
     rows: u64,
     last_line: u64,
 }
 
-impl Lanes {
-    /// Lanes that write with `client`.
+impl BulkWriter {
+    /// A writer that sends with `client`.
     pub fn new(client: Client, speed: Speed) -> Self {
-        let (pace, throttle) = match speed {
+        let (limits, throttle) = match speed {
             Speed::Fast => (FAST, None),
             Speed::Gentle { mb_per_s } => {
                 (GENTLE, Some(Throttle::new(mb_per_s.map(NonZeroU32::get), Instant::now())))
             }
         };
-        let lanes = (0..pace.lanes).map(|_| Lane::default()).collect();
+        let workers = (0..limits.workers).map(|_| Worker::default()).collect();
         Self {
             client,
-            pace,
-            admission: Arc::default(),
+            limits,
+            pace: Arc::default(),
             throttle,
-            lanes,
+            workers,
             in_flight: JoinSet::new(),
             rows: 0,
             last_line: 0,
@@ -176,20 +176,20 @@ impl Lanes {
 
     /// The last line up to which all rows are written.
     pub fn written_up_to(&self) -> u64 {
-        let open = self.lanes.iter().flat_map(|lane| {
-            let next = (!lane.next.rows.is_empty()).then_some(lane.next.first_line);
-            lane.sent.into_iter().chain(next)
+        let open = self.workers.iter().flat_map(|worker| {
+            let next = (!worker.next.rows.is_empty()).then_some(worker.next.first_line);
+            worker.sent.into_iter().chain(next)
         });
         open.min().map_or(self.last_line, |first| first.saturating_sub(1))
     }
 
-    /// Adds a row; waits while the next batch of its lane is full. If the future is dropped, the row was not
+    /// Adds a row; waits while the next batch of its worker is full. If the future is dropped, the row was not
     /// added.
     pub async fn push(&mut self, line: u64, key: Key, value: Bytes) -> Result<(), ClientError> {
         self.push_row(line, key, value, ValueKind::String, None).await
     }
 
-    /// As [`Lanes::push`], for a row of any type that may expire. A TTL counts from the time at which the row is written.
+    /// As [`BulkWriter::push`], for a row of any type that may expire. A TTL counts from the time at which the row is written.
     pub async fn push_row(
         &mut self,
         line: u64,
@@ -200,13 +200,13 @@ impl Lanes {
     ) -> Result<(), ClientError> {
         let mut hasher = DefaultHasher::new();
         key.hash(&mut hasher);
-        let at = (hasher.finish() % self.pace.lanes as u64) as usize;
-        while self.lanes.get(at).is_some_and(|lane| lane.next.is_full(self.pace)) {
+        let at = (hasher.finish() % self.limits.workers as u64) as usize;
+        while self.workers.get(at).is_some_and(|worker| worker.next.is_full(self.limits)) {
             self.wait_for_batch().await?;
         }
         self.last_line = line;
-        if let Some(lane) = self.lanes.get_mut(at) {
-            lane.next.push(line, key, value, kind, expiry);
+        if let Some(worker) = self.workers.get_mut(at) {
+            worker.next.push(line, key, value, kind, expiry);
         }
         self.send(at, false);
         Ok(())
@@ -228,20 +228,21 @@ impl Lanes {
         }
     }
 
-    /// Sends the next batch of a lane if it is full, or with `even_partial` if it is not empty, provided that
-    /// the lane has no batch in flight and the nodes have room for one.
+    /// Sends the next batch of a worker if it is full, or with `even_partial` if it is not empty, provided that
+    /// the worker has no batch in flight and the nodes can take one.
     fn send(&mut self, at: usize, even_partial: bool) {
-        let Some(lane) = self.lanes.get_mut(at) else { return };
-        let is_due = lane.next.is_full(self.pace) || (even_partial && !lane.next.rows.is_empty());
-        if !is_due || lane.sent.is_some() {
+        let Some(worker) = self.workers.get_mut(at) else { return };
+        let is_due =
+            worker.next.is_full(self.limits) || (even_partial && !worker.next.rows.is_empty());
+        if !is_due || worker.sent.is_some() {
             return;
         }
-        if self.in_flight.len() >= CONTENDED_BATCHES && self.admission.is_contended() {
+        if self.in_flight.len() >= CONTENDED_BATCHES && self.pace.is_contended() {
             return;
         }
-        let batch = std::mem::take(&mut lane.next);
-        lane.sent = Some(batch.first_line);
-        let (client, admission) = (self.client.clone(), self.admission.clone());
+        let batch = std::mem::take(&mut worker.next);
+        worker.sent = Some(batch.first_line);
+        let (client, pace) = (self.client.clone(), self.pace.clone());
         let start =
             self.throttle.as_mut().map(|throttle| throttle.reserve(batch.bytes, Instant::now()));
         self.in_flight.spawn(async move {
@@ -250,8 +251,8 @@ impl Lanes {
             }
             let (lines, began) = (batch.rows.len(), Instant::now());
             let puts = actions(batch.into_rows());
-            let outcome = client.execute_bulk(puts, &admission).await.and_then(check_written);
-            Sent { lane: at, lines, time: began..Instant::now(), outcome }
+            let outcome = client.execute_bulk(puts, &pace).await.and_then(check_written);
+            Sent { worker: at, lines, time: began..Instant::now(), outcome }
         });
     }
 
@@ -260,26 +261,26 @@ impl Lanes {
         !self.in_flight.is_empty()
     }
 
-    /// Whether a lane without a batch in flight has rows that were not sent.
+    /// Whether a worker without a batch in flight has rows that were not sent.
     pub(super) fn has_unsent_rows(&self) -> bool {
-        self.lanes.iter().any(|lane| !lane.next.rows.is_empty() && lane.sent.is_none())
+        self.workers.iter().any(|worker| !worker.next.rows.is_empty() && worker.sent.is_none())
     }
 
-    /// Sends the next batch of every lane, also if it is not full.
+    /// Sends the next batch of every worker, also if it is not full.
     pub(super) fn send_all(&mut self) {
         self.send_oldest_first(true);
     }
 
-    /// In this order no lane is left out for long while only some may send.
+    /// In this order no worker is left out for long while only some may send.
     fn send_oldest_first(&mut self, even_partial: bool) {
-        let mut order: Vec<usize> = (0..self.lanes.len()).collect();
-        order.sort_by_key(|at| self.lanes[*at].next.first_line);
+        let mut order: Vec<usize> = (0..self.workers.len()).collect();
+        order.sort_by_key(|at| self.workers[*at].next.first_line);
         order.into_iter().for_each(|at| self.send(at, even_partial));
     }
 
-    /// Waits for the result of one batch. A lane whose batch failed sends no further ones. Cancel-safe.
+    /// Waits for the result of one batch. A worker whose batch failed sends no further ones. Cancel-safe.
     pub(super) async fn wait_for_batch(&mut self) -> Result<(), ClientError> {
-        let Sent { lane: at, lines, time, outcome } = match self.in_flight.join_next().await {
+        let Sent { worker: at, lines, time, outcome } = match self.in_flight.join_next().await {
             None => return Ok(()),
             Some(Ok(sent)) => sent,
             Some(Err(error)) => {
@@ -291,8 +292,8 @@ impl Lanes {
         if let Some(throttle) = &mut self.throttle {
             throttle.pause_after(time);
         }
-        if let Some(lane) = self.lanes.get_mut(at) {
-            lane.sent = None;
+        if let Some(worker) = self.workers.get_mut(at) {
+            worker.sent = None;
         }
         self.send_oldest_first(false);
         Ok(())

@@ -1,13 +1,13 @@
 //! Admission for senders that name no deadline, and whose requests can stay in their socket: Redis pipelines.
 //!
-//! Such a sender is never refused. It begins only a portion of its requests, so that all portions together fit into a window. One
+//! Such a sender is never refused. It begins only a batch of its requests, so that all batches together fit into a window. One
 //! that stays behind for the target time *lags*: it is either patient, or its requests are about to be given up. It waits for the
 //! room that the others leave, so that those keep up, and stop repeating their requests.
 //!
-//! Senders that keep up get a small portion even without room, so that all are served equally. With enough of them, all are equally
+//! Senders that keep up get a small batch even without room, so that all are served equally. With enough of them, all are equally
 //! late. So while clients leave a crowded port without their replies, it is *strict*: every sender needs room, and the newest gets it first.
 
-use crate::window::{Moment, Window, target};
+use crate::window::{AdmissionWindow, Moment, target};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,13 +17,13 @@ use tokio::time::timeout;
 
 /// So few requests are not counted.
 const UNCOUNTED_MAX: usize = 4;
-/// Smaller portions would waste most of their commit.
+/// Smaller batches would waste most of their commit.
 const SIZE_MIN: u32 = 64;
 /// A sender that is alone may begin so many at once.
 const FLOOR: u32 = 1024;
-/// A lagging sender waits for this part of the window, so that the portions of all are equal, and stay large.
+/// A lagging sender waits for this part of the window, so that the batches of all are equal, and stay large.
 const LAGGING_PART: u32 = 8;
-/// After a slow portion or a long wait of another sender, the lagging ones get only their minimum for so long.
+/// After a slow batch or a long wait of another sender, the lagging ones get only their minimum for so long.
 const CROWDED_FOR: Duration = Duration::from_secs(1);
 /// The port is strict for so long after a client has left, …
 const STRICT_FOR: Duration = Duration::from_secs(3);
@@ -33,15 +33,15 @@ const STRICT_PATIENCE: u32 = 3;
 const STRICT_LAGGING_SIZE: u32 = 16;
 /// A sender that waits begins one request in this time. Only the response shows whether its client has left.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
-/// Room also appears when portions become overdue.
+/// Room also appears when batches become overdue.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// How far one sender is behind.
 #[derive(Default)]
 pub struct Backlog {
-    /// Since when more of its requests have arrived at once than a portion takes.
+    /// Since when more of its requests have arrived at once than a batch takes.
     since: Option<Instant>,
-    /// Whether its last portion has left some of them.
+    /// Whether its last batch has left some of them.
     has_rest: bool,
     /// Its place among those that wait, which it keeps during a probe.
     place: Option<u64>,
@@ -59,19 +59,19 @@ impl Backlog {
 }
 
 /// The requests that the senders of one port have begun.
-pub struct Portions(Mutex<State>);
+pub struct PipelineAdmission(Mutex<State>);
 
-/// The start of a portion, and a unique number.
-type PortionId = (Instant, u64);
+/// The start of a batch, and a unique number.
+type BatchId = (Instant, u64);
 
 struct State {
-    window: Window,
-    /// The sizes of the portions that are not overdue.
-    recent: BTreeMap<PortionId, u32>,
+    window: AdmissionWindow,
+    /// The sizes of the batches that are not overdue.
+    recent: BTreeMap<BatchId, u32>,
     /// The senders that wait, by their place.
     queue: BTreeMap<u64, Arc<Notify>>,
-    /// The latest portion of a lagging sender.
-    lagging: Option<PortionId>,
+    /// The latest batch of a lagging sender.
+    lagging: Option<BatchId>,
     crowded_until: Instant,
     strict_until: Option<Instant>,
     numbers: u64,
@@ -95,7 +95,7 @@ impl State {
             self.window.set_floor(FLOOR);
         }
         if self.strict_until.is_some() {
-            // A portion for a dead range must leave room for others.
+            // A batch for a dead range must leave room for others.
             let room = self.window.room(1, at).min(self.window.limit(at) / 2);
             return (if room == 0 { 0 } else { room.max(SIZE_MIN) }, at.target * STRICT_PATIENCE);
         }
@@ -104,7 +104,7 @@ impl State {
         (share.min(self.window.room(2, at)).max(SIZE_MIN), at.target)
     }
 
-    /// The size of a portion for a lagging sender with this `place`, if it is its turn.
+    /// The size of a batch for a lagging sender with this `place`, if it is its turn.
     fn lagging_size(&mut self, place: Option<u64>, waiting: u32, at: Moment) -> Option<u32> {
         let (size, room) = match at.now < self.crowded_until {
             true if self.strict_until.is_some() => (STRICT_LAGGING_SIZE, 0),
@@ -114,14 +114,14 @@ impl State {
             }
         };
         let is_first = self.queue.keys().next().is_none_or(|first| Some(*first) == place);
-        // One portion always runs, so that they do not starve.
+        // One batch always runs, so that they do not starve.
         let is_one_running = self.lagging.is_some_and(|id| self.recent.contains_key(&id));
         (is_first && (room >= size.min(waiting) || !is_one_running)).then_some(size)
     }
 }
 
 /// A sender in the queue, until this is dropped.
-struct Queued<'a>(&'a Portions, u64);
+struct Queued<'a>(&'a PipelineAdmission, u64);
 
 impl Drop for Queued<'_> {
     fn drop(&mut self) {
@@ -131,10 +131,10 @@ impl Drop for Queued<'_> {
     }
 }
 
-impl Portions {
+impl PipelineAdmission {
     /// Nothing has begun.
     pub fn new(now: Instant) -> Self {
-        let (window, (recent, queue)) = (Window::new(FLOOR, now), Default::default());
+        let (window, (recent, queue)) = (AdmissionWindow::new(FLOOR, now), Default::default());
         Self(Mutex::new(State {
             window,
             recent,
@@ -153,14 +153,14 @@ impl Portions {
         backlog: &mut Backlog,
         waiting: usize,
         round: impl Fn() -> Duration,
-    ) -> Option<Portion<'_>> {
+    ) -> Option<AdmittedBatch<'_>> {
         if waiting <= UNCOUNTED_MAX {
             backlog.note(waiting, waiting, Instant::now);
             return None;
         }
         let (began, target) = (Instant::now(), target(round()));
-        if let Some(portion) = self.try_take(backlog, waiting, Moment { now: began, target }) {
-            return Some(portion);
+        if let Some(batch) = self.try_take(backlog, waiting, Moment { now: began, target }) {
+            return Some(batch);
         }
         let woken = Arc::new(Notify::new());
         let _queued = {
@@ -171,8 +171,8 @@ impl Portions {
         };
         loop {
             let at = Moment { now: Instant::now(), target };
-            if let Some(portion) = self.try_take(backlog, waiting, at) {
-                return Some(portion);
+            if let Some(batch) = self.try_take(backlog, waiting, at) {
+                return Some(batch);
             }
             if at.now >= began + PROBE_EVERY {
                 backlog.has_rest = true;
@@ -191,15 +191,24 @@ impl Portions {
         }
     }
 
-    /// Counts so many `requests` that are left of an earlier portion, and so do not wait again.
-    pub fn resume(&self, requests: usize, round: impl Fn() -> Duration) -> Option<Portion<'_>> {
+    /// Counts so many `requests` that are left of an earlier batch, and so do not wait again.
+    pub fn resume(
+        &self,
+        requests: usize,
+        round: impl Fn() -> Duration,
+    ) -> Option<AdmittedBatch<'_>> {
         (requests > UNCOUNTED_MAX).then(|| {
             let at = Moment { now: Instant::now(), target: target(round()) };
             self.begin(&mut self.0.lock(), requests as u32, true, at)
         })
     }
 
-    fn try_take(&self, backlog: &mut Backlog, waiting: usize, at: Moment) -> Option<Portion<'_>> {
+    fn try_take(
+        &self,
+        backlog: &mut Backlog,
+        waiting: usize,
+        at: Moment,
+    ) -> Option<AdmittedBatch<'_>> {
         let state = &mut *self.0.lock();
         let State { window, recent, .. } = state;
         while let Some(oldest) = recent.first_entry().filter(|one| at.is_overdue(one.key().0)) {
@@ -219,29 +228,29 @@ impl Portions {
         }
         let size = state.lagging_size(backlog.place, wanted, at)?.min(wanted);
         (backlog.has_rest, backlog.place) = (size < wanted, None);
-        let portion = self.begin(state, size, true, at);
-        state.lagging = Some(portion.id);
-        Some(portion)
+        let batch = self.begin(state, size, true, at);
+        state.lagging = Some(batch.id);
+        Some(batch)
     }
 
-    fn begin(&self, state: &mut State, size: u32, lags: bool, at: Moment) -> Portion<'_> {
+    fn begin(&self, state: &mut State, size: u32, lags: bool, at: Moment) -> AdmittedBatch<'_> {
         let id = (at.now, state.next_number());
         state.window.begin(size, at.now);
         state.recent.insert(id, size);
-        Portion { portions: self, id, size, target: at.target, lags }
+        AdmittedBatch { pipelines: self, id, size, target: at.target, lags }
     }
 }
 
 /// Requests in progress. Dropping it gives their room to others.
-pub struct Portion<'a> {
-    portions: &'a Portions,
-    id: PortionId,
+pub struct AdmittedBatch<'a> {
+    pipelines: &'a PipelineAdmission,
+    id: BatchId,
     size: u32,
     target: Duration,
     lags: bool,
 }
 
-impl Portion<'_> {
+impl AdmittedBatch<'_> {
     /// The number of requests that may begin.
     pub fn size(&self) -> usize {
         self.size as usize
@@ -250,7 +259,7 @@ impl Portion<'_> {
     /// Gives back the room for all but so many `requests`.
     pub fn shrink_to(&mut self, requests: usize) {
         if requests < self.size() {
-            let State { window, recent, .. } = &mut *self.portions.0.lock();
+            let State { window, recent, .. } = &mut *self.pipelines.0.lock();
             let noted = recent.get_mut(&self.id).map(|size| *size = requests as u32);
             window.end(self.size - requests as u32, noted.is_none());
             self.size = requests as u32;
@@ -260,7 +269,7 @@ impl Portion<'_> {
     /// Ends it, after so many of its requests have `succeeded`.
     pub fn finish(self, succeeded: usize, now: Instant) {
         let (at, weight) = (Moment { now, target: self.target }, succeeded.min(self.size()));
-        let mut state = self.portions.0.lock();
+        let mut state = self.pipelines.0.lock();
         state.window.note_success(weight as u32, self.id.0, Duration::MAX, at);
         if !self.lags && now > self.id.0 + self.target {
             state.crowded_until = now + CROWDED_FOR;
@@ -268,9 +277,9 @@ impl Portion<'_> {
     }
 }
 
-impl Drop for Portion<'_> {
+impl Drop for AdmittedBatch<'_> {
     fn drop(&mut self) {
-        let mut state = self.portions.0.lock();
+        let mut state = self.pipelines.0.lock();
         let was_overdue = state.recent.remove(&self.id).is_none();
         state.window.end(self.size, was_overdue);
         state.wake_next();
@@ -284,36 +293,36 @@ mod tests {
     use crate::window::TARGET;
     use std::collections::VecDeque;
 
-    /// The size of a portion of `waiting` requests, which then stays in progress.
+    /// The size of a batch of `waiting` requests, which then stays in progress.
     fn begin(
-        portions: &Portions,
+        pipelines: &PipelineAdmission,
         backlog: &mut Backlog,
         waiting: usize,
         now: Instant,
     ) -> Option<usize> {
-        let portion = portions.try_take(backlog, waiting, Moment { now, target: TARGET })?;
-        Some(std::mem::ManuallyDrop::new(portion).size())
+        let batch = pipelines.try_take(backlog, waiting, Moment { now, target: TARGET })?;
+        Some(std::mem::ManuallyDrop::new(batch).size())
     }
 
     #[test]
     fn endless_pipelines_share_equally_what_a_node_of_any_speed_finishes_soon() {
         for rate in [4000, 60_000] {
             let start = Instant::now();
-            let (portions, mut now) = (Portions::new(start), start);
+            let (pipelines, mut now) = (PipelineAdmission::new(start), start);
             let mut waiting: VecDeque<_> = (0..50).map(|_| (Backlog::default(), 0)).collect();
             let (mut running, mut latency) = (VecDeque::new(), Duration::ZERO);
             while now < start + Duration::from_secs(30) {
                 while let Some((backlog, _)) = waiting.front_mut()
-                    && let Some(portion) =
-                        portions.try_take(backlog, 1000, Moment { now, target: TARGET })
+                    && let Some(batch) =
+                        pipelines.try_take(backlog, 1000, Moment { now, target: TARGET })
                 {
-                    running.push_back((portion, waiting.pop_front().unwrap()));
+                    running.push_back((batch, waiting.pop_front().unwrap()));
                 }
-                let (portion, (backlog, served)) = running.pop_front().unwrap();
-                let size = portion.size();
-                now += Duration::from_secs(1) * portion.size / rate;
-                latency = now - portion.id.0;
-                portion.finish(size, now);
+                let (batch, (backlog, served)) = running.pop_front().unwrap();
+                let size = batch.size();
+                now += Duration::from_secs(1) * batch.size / rate;
+                latency = now - batch.id.0;
+                batch.finish(size, now);
                 waiting.push_back((backlog, served + size));
             }
             assert!(latency < Duration::from_millis(600), "{rate}: {latency:?}");
@@ -327,51 +336,52 @@ mod tests {
     #[test]
     fn lagging_sender_waits_behind_those_that_keep_up_but_does_not_starve() {
         let start = Instant::now();
-        let (portions, now) = (Portions::new(start), start + TARGET * 2);
+        let (pipelines, now) = (PipelineAdmission::new(start), start + TARGET * 2);
         let lagging = || Backlog { since: Some(start), has_rest: true, place: None };
-        assert_eq!(begin(&portions, &mut Backlog::default(), 1000, now), Some(1000));
-        assert_eq!(begin(&portions, &mut lagging(), 1000, now), Some(128));
-        assert_eq!(begin(&portions, &mut lagging(), 1000, now), None);
-        assert_eq!(begin(&portions, &mut Backlog::default(), 500, now), Some(500));
+        assert_eq!(begin(&pipelines, &mut Backlog::default(), 1000, now), Some(1000));
+        assert_eq!(begin(&pipelines, &mut lagging(), 1000, now), Some(128));
+        assert_eq!(begin(&pipelines, &mut lagging(), 1000, now), None);
+        assert_eq!(begin(&pipelines, &mut Backlog::default(), 500, now), Some(500));
         let mut caught_up = Backlog { has_rest: false, ..lagging() };
-        assert_eq!(begin(&portions, &mut caught_up, 50, now), Some(50));
+        assert_eq!(begin(&pipelines, &mut caught_up, 50, now), Some(50));
         assert_eq!(caught_up.since, None);
     }
 
     #[tokio::test]
-    async fn room_that_a_portion_does_not_use_goes_to_others() {
-        let (portions, round) = (Portions::new(Instant::now()), || Duration::from_secs(1));
+    async fn room_that_a_batch_does_not_use_goes_to_others() {
+        let (pipelines, round) =
+            (PipelineAdmission::new(Instant::now()), || Duration::from_secs(1));
         let room =
-            || portions.0.lock().window.room(1, Moment { now: Instant::now(), target: TARGET });
-        let mut portion = portions.take(&mut Backlog::default(), 1000, round).await.unwrap();
-        portion.shrink_to(10);
-        let rest = portions.resume(20, round);
+            || pipelines.0.lock().window.room(1, Moment { now: Instant::now(), target: TARGET });
+        let mut batch = pipelines.take(&mut Backlog::default(), 1000, round).await.unwrap();
+        batch.shrink_to(10);
+        let rest = pipelines.resume(20, round);
         assert_eq!(room(), FLOOR - 30);
-        drop((portion, rest));
+        drop((batch, rest));
         assert_eq!(room(), FLOOR);
     }
 
     #[tokio::test]
     async fn sender_that_gets_no_turn_probes_its_client_and_keeps_its_place() {
         let start = Instant::now();
-        let (portions, round) = (Portions::new(start), || Duration::from_secs(1));
+        let (pipelines, round) = (PipelineAdmission::new(start), || Duration::from_secs(1));
         let since = Some(start - Duration::from_secs(3));
         let [mut running, mut first, mut second] =
             [(); 3].map(|()| Backlog { since, has_rest: true, place: None });
-        let _window = portions.take(&mut Backlog::default(), 2000, round).await;
-        let _minimum = portions.take(&mut running, 1000, round).await;
+        let _window = pipelines.take(&mut Backlog::default(), 2000, round).await;
+        let _minimum = pipelines.take(&mut running, 1000, round).await;
         for backlog in [&mut first, &mut second] {
-            assert_eq!(portions.take(backlog, 1000, round).await.unwrap().size(), 1);
+            assert_eq!(pipelines.take(backlog, 1000, round).await.unwrap().size(), 1);
         }
         assert!(first.place.is_some() && first.place < second.place);
-        assert!(portions.0.lock().queue.is_empty());
+        assert!(pipelines.0.lock().queue.is_empty());
     }
 
     #[test]
     fn pipelines_that_wait_for_a_dead_range_leave_their_room_to_others() {
         let start = Instant::now();
-        let portions = Portions::new(start);
-        let fresh = |now| begin(&portions, &mut Backlog::default(), 1000, now).unwrap();
+        let pipelines = PipelineAdmission::new(start);
+        let fresh = |now| begin(&pipelines, &mut Backlog::default(), 1000, now).unwrap();
         let stuck: Vec<_> = (0..200).map(|_| fresh(start)).collect();
         assert_eq!((stuck[0], stuck[199]), (1000, SIZE_MIN as usize));
         assert_eq!(fresh(start + Duration::from_secs(1)), 1000);
@@ -380,21 +390,21 @@ mod tests {
     #[test]
     fn senders_need_room_only_while_clients_leave_a_crowded_port() {
         let start = Instant::now();
-        let portions = Portions::new(start);
+        let pipelines = PipelineAdmission::new(start);
         let begun = |now| {
             let at = Moment { now, target: TARGET };
-            let all = (0..100).filter_map(|_| portions.try_take(&mut Backlog::default(), 50, at));
+            let all = (0..100).filter_map(|_| pipelines.try_take(&mut Backlog::default(), 50, at));
             all.collect::<Vec<_>>()
         };
-        portions.note_departure(start);
+        pipelines.note_departure(start);
         let mut running = begun(start);
         assert_eq!(running.len(), 100, "the port was not crowded");
         let late = start + TARGET * 2;
         running.pop().unwrap().finish(50, late);
         drop(running);
         assert_eq!(begun(late).len(), 100, "its clients are patient");
-        portions.note_departure(late);
-        let sizes: Vec<_> = begun(late).iter().map(|portion| portion.size).collect();
+        pipelines.note_departure(late);
+        let sizes: Vec<_> = begun(late).iter().map(|batch| batch.size).collect();
         assert_eq!(sizes, [50, 50, 50, STRICT_LAGGING_SIZE]);
         assert_eq!(begun(late + STRICT_FOR).len(), 100);
     }
