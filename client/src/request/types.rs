@@ -35,7 +35,7 @@ impl Entry {
 }
 
 /// The identity of a write. All attempts of one write must have the same, also through different clients;
-/// then the write is applied only once. Keep the id secret: it fetches the remembered results.
+/// then the write is applied only once. Keep the id secret: it fetches the results of the write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestId {
     /// Random number, generated for each write.

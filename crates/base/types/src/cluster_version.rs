@@ -60,11 +60,11 @@ impl ClusterVersion {
     pub const DECLARED_TABLES: Self = Self(12);
     /// The reply to a Prepare can have the value that its failed guard saw.
     pub const SEEN_VALUES: Self = Self::DECLARED_TABLES;
-    /// Ranges remember no result that follows from the commit of its transaction.
+    /// Ranges keep no result that follows from the commit of its transaction.
     pub const IMPLIED_RESULTS: Self = Self::DECLARED_TABLES;
     /// Nodes compress their oldest rows with Zstandard, which older software cannot read.
     pub const ZSTANDARD: Self = Self::DECLARED_TABLES;
-    /// Ranges remember a digest of each write with a request id, and refuse another write with that id.
+    /// Ranges keep a digest of each write with a request id, and refuse another write with that id.
     pub const WRITE_DIGESTS: Self = Self(13);
     /// A declared column can have the type `timestamp`. Older nodes would ignore its table.
     pub const LOCAL_TIMES: Self = Self::WRITE_DIGESTS;

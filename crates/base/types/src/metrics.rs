@@ -147,7 +147,7 @@ catalogue! {
             "Jobs that run or wait for a turn, by class";
         Gauge PACER_SHARE_RATIO = "isotherm_pacer_share_ratio",
             "Elastic share of the CPU time when jobs last ran beside point requests";
-        Gauge REMEMBERED_RESULTS = "isotherm_remembered_results",
+        Gauge DEDUP_RECORDS = "isotherm_remembered_results",
             "Results of writes that are kept for clients that retry";
     }
 

@@ -6,8 +6,8 @@
 use crate::command::Envelope;
 use crate::locks::{Intent, RESPONSE_BYTES_MAX, TxnRecord};
 use crate::state::{
-    ABSORBED_MAX, AppliedState, BeforeMerges, CountedRows, DedupRow, EarliestDeadline, ORIGINS_MAX,
-    REMEMBERED_OP_BYTES, RangeStats,
+    ABSORBED_MAX, AppliedState, BeforeMerges, CountedRows, DEDUP_OP_BYTES, DedupRow,
+    EarliestDeadline, ORIGINS_MAX, RangeStats,
 };
 use crate::txn::{STEP_KEYS_MAX, StepReply, TxnStep};
 use isotherm_codec::{list_bytes, sized_bytes, uint_bytes};
@@ -21,7 +21,7 @@ use isotherm_types::limits::{
 /// Identifies the records of this crate in `isotherm_codec::records!`.
 pub struct RangestateRecords;
 
-/// Largest number of time slots of the remembered results: 4 s each, a minute in total by default.
+/// Largest number of time slots of the deduplication records: 4 s each, a minute in total by default.
 pub const SLOTS_MAX: usize = 64;
 
 /// The version byte of the codec.
@@ -60,12 +60,11 @@ pub const fn larger(a: usize, b: usize) -> usize {
 /// An encoded [`Envelope`].
 pub const ENVELOPE: usize = VERSION + U16 + 3 * U64 + U32 + 1 + larger(WRITES, SPLIT);
 
-/// One remembered write without its operations: session, number, timestamp, index, digest.
-const REMEMBERED_WRITE: usize = 4 * U64 + U32 + 1 + U32;
-/// The remembered results of one entry: at most one request whose many operations are remembered one by one.
+/// One deduplication record without its operations: session, number, timestamp, index, digest.
+const DEDUP_RECORD: usize = 4 * U64 + U32 + 1 + U32;
+/// The deduplication records of one entry: at most one request whose many operations are recorded one by one.
 /// Entries with several requests have at most [`SHARED_ENTRY_OPS_MAX`] operations.
-pub const DEDUP_ROW: usize =
-    VERSION + list_bytes(BATCH_OPS_MAX, REMEMBERED_WRITE + 1 + REMEMBERED_OP_BYTES);
+pub const DEDUP_ROW: usize = VERSION + list_bytes(BATCH_OPS_MAX, DEDUP_RECORD + 1 + DEDUP_OP_BYTES);
 
 const KEY: usize = sized_bytes(KEY_BYTES_MAX);
 const POSITION: usize = U64 + U32;
@@ -110,14 +109,14 @@ isotherm_codec::records! {
     RangeDescriptor = VERSION + DESCRIPTOR,
         "two keys (`node/src/service/range.rs`, `crates/proto/src/convert.rs`) and 16 replicas (`store/admin/change_members.rs`)";
     AppliedState = VERSION + APPLIED => VERSION + APPLIED + MORE_ORIGINS,
-        "4,096 ranges whose remembered results it consults (`replica/proposer/limits.rs`), members, slots of remembered results";
+        "4,096 ranges whose deduplication records it consults (`replica/proposer/limits.rs`), members, slots of deduplication records";
     BeforeMerges = VERSION + BEFORE_MERGES => VERSION + APPLIED + MORE_ORIGINS,
         "`AppliedState` before ranges could be merged; it is only read";
     CountedRows = VERSION + OPTION_LOG_ID + U64, "the position of an entry and a number";
     EarliestDeadline = VERSION + U64, "a timestamp";
     RangeStats = VERSION + 3 * U64 + 1, "three numbers and a flag";
     DedupRow = DEDUP_ROW => usize::MAX,
-        "16,384 operations of a numbered batch, 36 bytes each (`state/bounds.rs`), and their identities and digests; ranges at cluster version 2 remember whole results";
+        "16,384 operations of a numbered batch, 36 bytes each (`state/bounds.rs`), and their identities and digests; ranges at cluster version 2 keep whole results";
     TxnStep = TXN_STEP, "4 MiB in 10,000 sets and deletes, and 2 MiB of other keys (`ops/step.rs`)";
     StepReply = STEP_REPLY, "10,000 results with 4 MiB of values (`locks/awaited.rs`)";
     Intent = INTENT => usize::MAX, "the operations of a request on one key, and the first key of their transaction";

@@ -40,13 +40,13 @@ fn outcome(ops: usize) -> WriteOutcome {
 }
 
 #[test]
-fn largest_remembered_results_are_read() {
+fn largest_dedup_records_are_read() {
     let size = |row: DedupRow| {
         let bytes = codec::encode(&row);
         assert!(codec::decode::<DedupRow, _>(&bytes).is_ok());
         bytes.len()
     };
-    // A numbered batch is the largest: a request that is remembered as a whole takes less.
+    // A numbered batch is the largest: a request that is recorded as a whole takes less.
     let session = SessionId { issuer: MAX, number: MAX };
     assert_eq!(size(vec![(session, MAX, outcome(1)); BATCH_OPS_MAX]), DEDUP_ROW);
     assert!(size(vec![(session, MAX, outcome(BATCH_OPS_MAX))]) <= DEDUP_ROW);

@@ -25,7 +25,7 @@ fn samples_of_records() -> Vec<Vec<u8>> {
     let ts = Timestamp(1 << 41);
     let state = ReplicaState::seed(descriptor(), ts, SessionMemory::default());
     let mut applied = state.applied;
-    applied.memory.remember(ts, 3, 60_000, 100, 2);
+    applied.memory.record(ts, 3, 60_000, 100, 2);
     applied.note_absorbed(RangeId(9));
     let header = SnapshotHeader { descriptor: descriptor(), applied: applied.clone() };
     let last_log_id = applied.log_id;

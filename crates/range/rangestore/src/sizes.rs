@@ -47,7 +47,7 @@ isotherm_codec::records! {
     Vec<DedupRecord> = VERSION + 5 + DEDUP_CHUNK => MESSAGE_BYTES_MAX,
         "a chunk of 256 KiB and one row more (`replica/snapshot/send.rs`); it is one message";
     InstallMarker = INSTALL_MARKER => INSTALL_MARKER + MORE_ORIGINS,
-        "16,384 files and as many of remembered results, by their paths, and 1,024 ranges that were absorbed (`replica/snapshot/receive.rs`)";
+        "16,384 files and as many of deduplication records, by their paths, and 1,024 ranges that were absorbed (`replica/snapshot/receive.rs`)";
     Preamble = VERSION + VOTE + SNAPSHOT_META + HEADER => VERSION + VOTE + SNAPSHOT_META + HEADER + MORE_ORIGINS,
         "`RangeDescriptor` and `AppliedState`: the first chunk of a snapshot";
     Timestamp = VERSION + U64, "a number: the safe point, on disk and in a snapshot";

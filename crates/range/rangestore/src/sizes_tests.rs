@@ -115,7 +115,7 @@ fn applied(origins: usize) -> AppliedState {
     // A slot covers 4 s of timestamps.
     for slot in 0..SLOTS_MAX as u64 {
         let ts = Timestamp::from_physical_ms((1 << 45) + slot * 4096);
-        memory.remember(ts, u32::MAX / SLOTS_MAX as u32, 1 << 40, u32::MAX, 1);
+        memory.record(ts, u32::MAX / SLOTS_MAX as u32, 1 << 40, u32::MAX, 1);
     }
     memory.origins = vec![origin; origins];
     memory.floor = Timestamp(MAX);

@@ -169,7 +169,7 @@ impl<R: Ranges> Run<R> {
             }
         }
         let response = match fetched {
-            // With this code the client repeats the request, which gets the remembered results.
+            // With this code the client repeats the request, which gets the recorded results.
             Err(error) if !results.is_complete() => {
                 let why = &error.0.message;
                 let why = format!("the transaction is committed, but results are missing: {why}");

@@ -1,5 +1,5 @@
 //! Detects a request id that was used for a write of another kind. A range does that itself, except with results that it has
-//! remembered below cluster version 13.
+//! recorded below cluster version 13.
 
 use isotherm_client::{ActionResult, ClientError, ErrorKind, Write, WriteResult};
 

@@ -157,7 +157,7 @@ const TRANSACTION_RULES: &[Rule] = &[
     Rule { name: "escrow", switches: &[(Fault::IncrIgnoresBounds, 1)] },
     Rule { name: "confirmed-resolves", switches: &[(Fault::ForgetUnconfirmed, 1)] },
     Rule { name: "settled-failures", switches: &[(Fault::UnsettledFailure, 1)] },
-    Rule { name: "remembered-outcome", switches: &[(Fault::MissingRecordAborts, 1)] },
+    Rule { name: "recorded-outcome", switches: &[(Fault::MissingRecordAborts, 1)] },
     Rule { name: "lone-identity", switches: &[(Fault::LoneCommitAsNew, 1)] },
     Rule { name: "batch-positions", switches: &[(Fault::OutcomesByArrival, 1)] },
     Rule { name: "guard-deadline", switches: &[(Fault::CommitAfterExpiry, 1)] },

@@ -52,7 +52,7 @@ async fn after_an_erasure_no_decoded_file_of_any_node_has_the_values() {
     assert!(answer(&client, "SELECT count(*), max(note) FROM acme").await.contains(SECRET));
     wait_until_stored(&operator.cluster, &Credentials::process()).await;
 
-    // The log of the parent keeps the values, and the transaction leaves a patch, an intent and remembered results.
+    // The log of the parent keeps the values, and the transaction leaves a patch, an intent and deduplication records.
     operator.ok("range split b");
     let actions = vec![
         Action::put("other", KEPT),

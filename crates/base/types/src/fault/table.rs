@@ -45,9 +45,9 @@ faults! {
     NoFailover = NO_FAILOVER;
     /// Retries are evaluated again.
     NoDedup = NO_DEDUP;
-    /// Writes issued before the oldest remembered result are evaluated.
+    /// Writes issued before the oldest deduplication record are evaluated.
     NoSessionFloor = NO_SESSION_FLOOR;
-    /// Milliseconds for which results of writes are remembered, instead of those of the tuning.
+    /// Milliseconds for which results of writes are kept, instead of those of the tuning.
     SessionRetentionMs = SESSION_RETENTION_MS;
     /// Writes outside of the range's span are applied.
     NoSpanCheck = NO_SPAN_CHECK;

@@ -79,7 +79,7 @@ pub enum Outcome {
     Mismatch,
 }
 
-/// What the primary range remembers of a request.
+/// What the primary range keeps of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settlement {
     /// Committed or failed.

@@ -34,7 +34,7 @@ pub enum OpResult {
         /// Reason of the refusal.
         reason: Refusal,
     },
-    /// A remembered compare-and-set that was not applied. The value that it met is not remembered.
+    /// A recorded compare-and-set that was not applied. The value that it met is not recorded.
     CasLost,
     /// What a get found.
     Got {
@@ -56,13 +56,13 @@ pub enum OpResult {
     Queued,
     /// The operation took effect, but its result is not available.
     Forgotten,
-    /// The remembered outcome of a transaction. No operation returns it. Boxed to keep all results small.
+    /// The recorded outcome of a transaction. No operation returns it. Boxed to keep all results small.
     Settled(Box<Settlement>),
     /// What an operation on a string or a hash returned.
     Value(Box<ValueResult>),
-    /// The digest of the operations whose remembered results precede it. No operation returns it.
+    /// The digest of the operations whose recorded results precede it. No operation returns it.
     Digest(u32),
-    /// A numbered operation that took effect in an earlier attempt. Never stored: results are remembered as they
+    /// A numbered operation that took effect in an earlier attempt. Never stored: results are recorded as they
     /// were first returned. A stored one could be nested until its reader's stack overflows.
     #[serde(skip)]
     Earlier {

@@ -56,7 +56,7 @@ pub enum TxnStep {
         others: Vec<Key>,
         /// The earliest deadline that a Prepare has returned.
         before: Option<Timestamp>,
-        /// Whether the results of `ops` are returned and remembered.
+        /// Whether the results of `ops` are returned and recorded.
         wants_results: bool,
     },
     /// Aborts the attempt at its primary range, unless it is decided.

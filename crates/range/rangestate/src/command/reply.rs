@@ -34,16 +34,16 @@ pub enum WriteReply {
     Done(WriteOutcome),
     /// A late duplicate: its number is below `lowest_outstanding_seq`, so its client has the result already.
     Stale,
-    /// The write was issued before the oldest results that the range still remembers, so whether an earlier
+    /// The write was issued before the oldest results that the range still keeps, so whether an earlier
     /// attempt took effect is unknown.
     Expired,
     /// Its replaced or returned values exceed a limit (`state/bounds.rs`); nothing was evaluated.
     TooLarge(TooLarge),
-    /// It conflicts with intents. Nothing changed, and nothing is remembered.
+    /// It conflicts with intents. Nothing changed, and nothing is recorded.
     Blocked(Conflict),
-    /// The range has no room for more intents or records. Nothing changed, and nothing is remembered.
+    /// The range has no room for more intents or records. Nothing changed, and nothing is recorded.
     Busy,
-    /// Its request id belongs to another write. Nothing changed, and nothing is remembered.
+    /// Its request id belongs to another write. Nothing changed, and nothing is recorded.
     Mismatch,
 }
 

@@ -13,7 +13,7 @@ fn log_entries_keep_their_bytes() {
 }
 
 #[test]
-fn remembered_results_keep_their_bytes() {
+fn dedup_records_keep_their_bytes() {
     check_stored::<_, DedupRow>("stored-range-results", |_| true);
 }
 

@@ -58,7 +58,7 @@ impl WriteRequest {
         self.as_step().map_or_else(|| self.ops.iter().all(is_plain), is_valid)
     }
 
-    /// Whether the results of its operations are remembered one by one.
+    /// Whether the results of its operations are recorded one by one.
     pub fn is_numbered(&self) -> bool {
         self.ops.iter().any(|op| op.number.is_some())
     }

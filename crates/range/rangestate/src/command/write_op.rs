@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize, Serializer};
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(from = "Decoded")]
 pub struct WriteOp {
-    /// Position in the caller's batch, if the result is remembered separately from the rest of the request,
+    /// Position in the caller's batch, if the result is recorded separately from the rest of the request,
     /// because the caller gave the batch its own identity. Then all operations of the request have a number,
     /// in ascending order. Since [`ClusterVersion::NUMBERED_WRITES`].
     pub number: Option<u32>,

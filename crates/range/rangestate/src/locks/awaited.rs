@@ -1,5 +1,5 @@
 //! Results of queued operations that a request on this node waits for. Replicas differ in them, so no reply of apply
-//! depends on them. Unlike remembered results, they include large values.
+//! depends on them. Unlike deduplication records, they include large values.
 
 use crate::command::{OpResult, WriteOutcome, WriteRequest};
 use crate::txn::{AttemptId, Outcome, Position, StepReply, TxnStep};
@@ -31,8 +31,8 @@ impl ResultId {
         Self { owner, number: number.unwrap_or(!at.index) }
     }
 
-    /// The session and `seq` under which the result is remembered. No request has such a `seq`.
-    pub fn remembered_as(self) -> (SessionId, u64) {
+    /// The session and `seq` under which the result is recorded. No request has such a `seq`.
+    pub fn dedup_key(self) -> (SessionId, u64) {
         let AttemptId(issuer, number) = self.owner;
         (SessionId { issuer, number }, TRANSACTION_SEQ - 1 - u64::from(self.number))
     }
@@ -99,7 +99,7 @@ pub enum Collected {
     Complete,
     /// An operation is still in its queue.
     Waiting,
-    /// A result will not arrive here. A repetition of the request gets the remembered one.
+    /// A result will not arrive here. A repetition of the request gets the recorded one.
     Lost,
 }
 

@@ -30,7 +30,7 @@ pub struct Intent {
     pub commit: Option<Position>,
     /// Its guards hold only below this timestamp.
     pub before: Option<Timestamp>,
-    /// Whether its results are remembered.
+    /// Whether its results are recorded.
     pub keeps_results: bool,
     /// Size of the key's value at its admission, in bytes.
     pub met_bytes: u64,

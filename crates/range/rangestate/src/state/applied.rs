@@ -25,7 +25,7 @@ pub struct AppliedState {
     /// Version of the rules that entries are applied by. An entry of the log raises it; children of a split
     /// inherit it.
     pub apply_version: ClusterVersion,
-    /// Which results of earlier writes are remembered.
+    /// Which results of earlier writes are recorded.
     pub memory: SessionMemory,
     /// Set while the range is frozen for a merge.
     pub frozen: Option<Frozen>,
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn applied_state_without_merge_fields_is_decoded() {
         let mut memory = SessionMemory::default();
-        memory.remember(Timestamp::from_physical_ms(100_000), 10, 60_000, 100, 1);
+        memory.record(Timestamp::from_physical_ms(100_000), 10, 60_000, 100, 1);
         let before = BeforeMerges {
             log_id: None,
             membership: StoredMembership::default(),

@@ -69,13 +69,13 @@ impl ReplicaState {
             index += write.ops.len() as u32;
             let is_step = write.as_step().is_some();
             if is_step || write.is_numbered() {
-                let remembered = entry.here.count();
+                let before = entry.here.count();
                 let reply = match write.ops.pop_if(|_| is_step) {
                     Some(WriteOp { write: Op::Txn(step), .. }) => entry.step(*step, first)?,
                     _ => Some(self.apply_numbered(write, first, &mut entry)?),
                 };
                 replies.extend(reply);
-                let added = entry.here.count() - remembered;
+                let added = entry.here.count() - before;
                 if is_step && version >= ClusterVersion::IMPLIED_RESULTS {
                     results_of_steps += added;
                 } else {
@@ -115,8 +115,8 @@ impl ReplicaState {
                 }
             };
             let outcome = WriteOutcome { ts, index: first, results };
-            let is_whole = !bounded || outcome.results.iter().all(bounds::is_remembered_whole);
-            let cut = (!is_whole).then(|| bounds::remembered(outcome.clone()));
+            let is_whole = !bounded || outcome.results.iter().all(bounds::fits_dedup_record);
+            let cut = (!is_whole).then(|| bounds::dedup_outcome(outcome.clone()));
             weight = weight.saturating_add(if bounded { bounds::weight(count) } else { 1 });
             let results = &cut.as_ref().unwrap_or(&outcome).results;
             entry.here.push_parts(write.id.session, write.id.seq, (ts, first, results), digest);
@@ -134,7 +134,7 @@ impl ReplicaState {
             let keeps_a_slot = self.applied.apply_version >= ClusterVersion::NUMBERED_WRITES;
             let slots_min = if keeps_a_slot { 2 } else { 1 };
             let weight = weight.saturating_add(bounds::weight_numbered(results_of_steps));
-            memory.remember(ts, weight, rules.retention_ms, rules.results_max, slots_min);
+            memory.record(ts, weight, rules.retention_ms, rules.results_max, slots_min);
             self.sessions.forget(memory.floor);
         }
         Ok(RangeReply::Writes(replies))
@@ -151,7 +151,7 @@ impl ReplicaState {
             return Some(WriteReply::Expired);
         }
         let known = entry.here.get(id.session, id.seq);
-        let Some(known) = known.or_else(|| self.remembered(id.session, id.seq, rules)) else {
+        let Some(known) = known.or_else(|| self.dedup_record(id.session, id.seq, rules)) else {
             return entry.may_have_missed(id).then_some(WriteReply::Expired);
         };
         Some(
@@ -171,14 +171,19 @@ impl ReplicaState {
     /// still hold, so those must not be used. Versions before [`ClusterVersion::CONDITIONAL_REMOVALS`] do not
     /// check this. They need not: there, a write is always issued before its first attempt, so its result is
     /// newer than the floor.
-    fn remembered(&self, session: SessionId, seq: u64, rules: ApplyRules) -> Option<WriteOutcome> {
+    fn dedup_record(
+        &self,
+        session: SessionId,
+        seq: u64,
+        rules: ApplyRules,
+    ) -> Option<WriteOutcome> {
         let is_exact = self.applied.apply_version >= ClusterVersion::CONDITIONAL_REMOVALS
             && !rules.use_expired_results;
         let floor = if is_exact { self.applied.memory.floor } else { Timestamp::default() };
         self.sessions.get(session, seq, floor)
     }
 
-    /// Applies a request whose operations are remembered one by one. Operations that took effect in an
+    /// Applies a request whose operations are recorded one by one. Operations that took effect in an
     /// earlier attempt return that result; the others are evaluated, all or none of them. None is if
     /// the number of one belongs to another operation.
     fn apply_numbered(
@@ -195,7 +200,7 @@ impl ReplicaState {
         let seq = |op: &WriteOp| op.number.map_or(write.id.seq, numbered_seq);
         let verified = |op: &WriteOp| {
             let here = entry.here.get(session, seq(op));
-            match here.or_else(|| self.remembered(session, seq(op), rules)) {
+            match here.or_else(|| self.dedup_record(session, seq(op), rules)) {
                 Some(known) if !rules.no_dedup => {
                     entry.digests.verified(known, slice::from_ref(op)).map(Some)
                 }
@@ -230,7 +235,7 @@ impl ReplicaState {
             Err(reply) => return Ok(reply),
         };
         for (((index, seq), result), digest) in (first..).zip(seqs).zip(&done).zip(digests) {
-            let result = slice::from_ref(bounds::remembered_result(result));
+            let result = slice::from_ref(bounds::dedup_result(result));
             entry.here.push_parts(session, seq, (ts, index, result), digest);
         }
         let mut done = done.into_iter();

@@ -36,14 +36,14 @@ const _: () = assert!(
 );
 /// Keys that are read together while the sizes of their values are added up.
 const KEYS_PER_READ: usize = 16;
-/// Values up to this size are remembered as the result of a failed condition.
-const REMEMBERED_VALUE_BYTES_MAX: usize = 32;
-/// Maximum of the remembered result of one operation, in bytes: its kind, whether it was applied, and a small
+/// Values up to this size are recorded as the result of a failed condition.
+const DEDUP_VALUE_BYTES_MAX: usize = 32;
+/// Maximum of the recorded result of one operation, in bytes: its kind, whether it was applied, and a small
 /// value.
-pub const REMEMBERED_OP_BYTES: usize = 4 + REMEMBERED_VALUE_BYTES_MAX;
-/// Operations of one request that weigh as much as one remembered write.
+pub const DEDUP_OP_BYTES: usize = 4 + DEDUP_VALUE_BYTES_MAX;
+/// Operations of one request that weigh as much as one deduplication record.
 const OPS_PER_WEIGHT: usize = 8;
-/// The same for operations that are remembered one by one. Each takes as much memory as a write of one
+/// The same for operations that are recorded one by one. Each takes as much memory as a write of one
 /// operation, but comes in requests with thousands of them.
 const NUMBERED_PER_WEIGHT: usize = 4;
 
@@ -181,41 +181,41 @@ fn check_value_ops(
     Ok(Ok(()))
 }
 
-/// The part of a result that is remembered. At most 64 bytes per operation: the current value that a failed
-/// condition returned is included only if it is small. A retry whose value is not remembered learns only that
+/// The part of a result that is recorded. At most 64 bytes per operation: the current value that a failed
+/// condition returned is included only if it is small. A retry whose value is not recorded learns only that
 /// the condition failed. The same limit holds for the values of other results.
-pub fn remembered(mut outcome: WriteOutcome) -> WriteOutcome {
-    for result in outcome.results.iter_mut().filter(|result| !is_remembered_whole(result)) {
-        *result = remembered_result(result).clone();
+pub fn dedup_outcome(mut outcome: WriteOutcome) -> WriteOutcome {
+    for result in outcome.results.iter_mut().filter(|result| !fits_dedup_record(result)) {
+        *result = dedup_result(result).clone();
     }
     outcome
 }
 
 /// The same for one result.
-pub fn remembered_result(result: &OpResult) -> &OpResult {
+pub fn dedup_result(result: &OpResult) -> &OpResult {
     match result {
-        _ if is_remembered_whole(result) => result,
+        _ if fits_dedup_record(result) => result,
         OpResult::Cas { .. } => &OpResult::CasLost,
         _ => &OpResult::Forgotten,
     }
 }
 
-/// Whether [`remembered`] keeps the value of `result`.
-pub fn is_remembered_whole(result: &OpResult) -> bool {
+/// Whether [`dedup_outcome`] keeps the value of `result`.
+pub fn fits_dedup_record(result: &OpResult) -> bool {
     let deadline_bytes = match result {
         OpResult::Cas { applied: true, .. } => return true,
         OpResult::Got { expires_at: Some(_), .. } => isotherm_codec::uint_bytes(u64::MAX),
         _ => 0,
     };
-    result.value_bytes() + deadline_bytes <= REMEMBERED_VALUE_BYTES_MAX
+    result.value_bytes() + deadline_bytes <= DEDUP_VALUE_BYTES_MAX
 }
 
-/// Weight of `ops` operations that are remembered one by one, in units of a remembered write.
+/// Weight of `ops` operations that are recorded one by one, in units of the deduplication record of a small write.
 pub fn weight_numbered(ops: usize) -> u32 {
     u32::try_from(ops.div_ceil(NUMBERED_PER_WEIGHT)).unwrap_or(u32::MAX)
 }
 
-/// Weight of a remembered write with `ops` operations, in units of a small one.
+/// Weight of the deduplication record of a write with `ops` operations, in units of a small one.
 pub fn weight(ops: usize) -> u32 {
     u32::try_from(1 + ops / OPS_PER_WEIGHT).unwrap_or(u32::MAX)
 }

@@ -1,6 +1,6 @@
 //! How the primary range decides an attempt, and settles its request.
 //!
-//! Invariants: at most one attempt of a request commits while its outcome is remembered, and an attempt over several
+//! Invariants: at most one attempt of a request commits while its outcome is kept, and an attempt over several
 //! ranges that was once reported as not committed never commits.
 
 use super::entry::Entry;
@@ -62,7 +62,7 @@ impl Entry<'_> {
         if request.issued_at < self.complete_since {
             return Err(WriteReply::Expired);
         }
-        // Remembered again, so that a late Commit is refused until it is expired. An aborted record would not suffice:
+        // Recorded again, so that a late Commit is refused until it is expired. An aborted record would not suffice:
         // a Commit within one range has no time limit.
         self.settle(request, first.digest, first.outcome);
         self.fence(attempt, request, self.ts);
@@ -118,7 +118,7 @@ impl Entry<'_> {
 
     fn settle(&mut self, request: &WriteId, digest: u64, outcome: Outcome) -> Outcome {
         let settlement = Box::new(Settlement { outcome, digest });
-        self.remember(request.session, request.seq, &OpResult::Settled(settlement));
+        self.record_result(request.session, request.seq, &OpResult::Settled(settlement));
         outcome
     }
 

@@ -13,7 +13,7 @@ pub(super) struct Digests {
 }
 
 impl Digests {
-    /// The digest of `ops`, to be remembered after their results. It hashes their stored form, so every release computes the
+    /// The digest of `ops`, to be recorded after their results. It hashes their stored form, so every release computes the
     /// same. With 32 bits, it misses one reused id in four billion, and never refuses a retry.
     pub fn of(&mut self, ops: &[WriteOp]) -> OpResult {
         self.encoded.clear();
@@ -21,7 +21,7 @@ impl Digests {
         OpResult::Digest(xxhash_rust::xxh3::xxh3_64(&self.encoded) as u32)
     }
 
-    /// The results of the remembered `outcome`, or `None` if its digest is that of other operations than `ops`.
+    /// The results of the recorded `outcome`, or `None` if its digest is that of other operations than `ops`.
     pub fn verified(&mut self, mut outcome: WriteOutcome, ops: &[WriteOp]) -> Option<WriteOutcome> {
         let digest = outcome.results.pop_if(|last| matches!(last, OpResult::Digest(_)));
         digest.is_none_or(|digest| digest == self.of(ops)).then_some(outcome)

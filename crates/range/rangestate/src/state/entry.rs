@@ -9,8 +9,8 @@ use isotherm_storage::{DataBatch, Overlay};
 use isotherm_types::limits::BATCH_OPS_MAX;
 use isotherm_types::{ClusterVersion, SessionId, Timestamp, WriteId};
 
-/// From this many remembered results on, an entry forgets those of intents. The rest of a `DedupRow` is for the
-/// requests of the entry, which must be remembered.
+/// From this many deduplication records on, an entry forgets those of intents. The rest of a `DedupRow` is for the
+/// requests of the entry, which must be recorded.
 const INTENT_RESULTS_MAX: usize = BATCH_OPS_MAX / 4 * 3;
 /// Most bytes that an entry copies to the node's large results. Thousands of queued gets can each meet a large value.
 const KEPT_BYTES_MAX: usize = 16 << 20;
@@ -54,15 +54,15 @@ impl Entry<'_> {
         request.issued_at < self.complete_since && !self.rules.no_session_floor
     }
 
-    /// Remembers a result under the timestamp of this entry: that of its commit may be below the floor already.
-    pub fn remember(&mut self, session: SessionId, seq: u64, result: &OpResult) {
-        let result = std::slice::from_ref(bounds::remembered_result(result));
+    /// Records a result under the timestamp of this entry: that of its commit may be below the floor already.
+    pub fn record_result(&mut self, session: SessionId, seq: u64, result: &OpResult) {
+        let result = std::slice::from_ref(bounds::dedup_result(result));
         self.here.push_parts(session, seq, (self.ts, 0, result), None);
     }
 
-    /// The remembered result of an operation in an intent.
+    /// The recorded result of an operation in an intent.
     pub fn recall_result(&self, id: ResultId) -> Option<OpResult> {
-        let (session, seq) = id.remembered_as();
+        let (session, seq) = id.dedup_key();
         self.recall(session, seq)?.results.into_iter().next()
     }
 
@@ -70,17 +70,17 @@ impl Entry<'_> {
     pub fn keep_result(&mut self, id: ResultId, key: &[u8], result: &OpResult) {
         self.table.awaited.deliver(id, result, self.ts);
         if self.here.count() < INTENT_RESULTS_MAX {
-            let (session, seq) = id.remembered_as();
-            self.remember(session, seq, result);
+            let (session, seq) = id.dedup_key();
+            self.record_result(session, seq, result);
             self.keep_if_large(id, key, result);
         } else {
             self.keep_on_node(id, key, result);
         }
     }
 
-    /// Has the node keep `result` if the range remembers it without its value.
+    /// Has the node keep `result` if the deduplication record omits its value.
     pub fn keep_if_large(&mut self, id: ResultId, key: &[u8], result: &OpResult) {
-        if !bounds::is_remembered_whole(result) {
+        if !bounds::fits_dedup_record(result) {
             self.keep_on_node(id, key, result);
         }
     }

@@ -23,7 +23,7 @@ pub(super) struct Placed {
     pub offset: u32,
 }
 
-/// The results to remember of one entry, in their order and by identity.
+/// The deduplication records of one entry, in their order and by identity.
 #[derive(Debug, Default)]
 pub struct EntryResults {
     /// The items of a [`DedupRow`]. Only appended to.

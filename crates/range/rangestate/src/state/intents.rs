@@ -224,7 +224,7 @@ impl Entry<'_> {
         Ok(())
     }
 
-    /// The `wanted` results of a committed attempt on `keys`: `known` from this step, queued, or remembered. Any other
+    /// The `wanted` results of a committed attempt on `keys`: `known` from this step, queued, or recorded. Any other
     /// is `missing`, or is left out.
     pub fn results_of(
         &mut self,

@@ -1,8 +1,8 @@
-//! Recent results that are too large for a range to remember.
+//! Recent results that are too large for a deduplication record.
 //!
 //! A node repeats a request when a split or a new leader cuts off its response, and the value that `GETDEL` has deleted
 //! cannot be read again. Every replica computes that result, so every node keeps it for a while, apart from its ranges:
-//! whichever of them leads next can complete the remembered reply. Nodes differ in what they keep, so apply only writes here.
+//! whichever of them leads next can complete the recorded reply. Nodes differ in what they keep, so apply only writes here.
 
 use crate::command::{OpResult, WriteOutcome, WriteRequest};
 use crate::locks::{RESPONSE_BYTES_MAX, ResultId, Ticket};

@@ -10,8 +10,8 @@
 //! | `applied.rs` | the persisted progress |
 //! | `row_count.rs` | the number of rows, which is stored beside it |
 //! | `deadlines.rs`, `deadlines_stored.rs` | the earliest deadlines of the rows, and their stored lower bound |
-//! | `sessions.rs`, `result_queue.rs`, `session_memory.rs` | remembered results of writes, and which of them count |
-//! | `large_results.rs` | results that are too large to remember, which each node keeps for a while |
+//! | `sessions.rs`, `result_queue.rs`, `session_memory.rs` | deduplication records, and which of them count |
+//! | `large_results.rs` | results that are too large for a deduplication record, which each node keeps for a while |
 //! | `step.rs`, `apply.rs` | decoded entries, and applying them in order |
 //! | `applied_entry.rs` | what an observer learns about each entry |
 //! | `apply_writes.rs`, `entry_results.rs`, `evaluate.rs` | client writes |
@@ -61,7 +61,7 @@ mod value_sizes;
 pub use applied::{ABSORBED_MAX, AppliedState, BeforeMerges, Frozen};
 pub use applied_entry::{AppliedEntry, observe_applied_entries};
 pub use apply_merge::lacks_frozen_range;
-pub use bounds::{REMEMBERED_OP_BYTES, REPLACED_BYTES_MAX};
+pub use bounds::{DEDUP_OP_BYTES, REPLACED_BYTES_MAX};
 pub use changes::ChangeConsumer;
 pub use deadlines::{DeadlineRoom, Deadlines, DeadlinesStatus};
 pub use deadlines_stored::EarliestDeadline;

@@ -23,9 +23,9 @@ use std::collections::BTreeMap;
 /// Largest number of actions per input.
 const ACTIONS_MAX: usize = 40;
 const KEYS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
-/// Texts that are numbers, that are none, and that are too long to be remembered.
+/// Texts that are numbers, that are none, and that are too long to be recorded.
 const VALUES: [&str; 6] =
-    ["", "5", "9223372036854775807", "-1", "x", "more than thirty-two bytes are not remembered"];
+    ["", "5", "9223372036854775807", "-1", "x", "more than thirty-two bytes are not recorded"];
 
 #[derive(Debug, Arbitrary)]
 enum Action {
@@ -39,7 +39,7 @@ enum Action {
     Merge { range: u8 },
     /// A range is loaded from disk again.
     Restart { range: u8 },
-    /// Time passes, perhaps longer than results are remembered.
+    /// Time passes, perhaps longer than results are kept.
     Wait { seconds: u8 },
     /// An earlier request again, with another first operation.
     Reuse { which: u8 },
@@ -273,7 +273,7 @@ impl<'d> Model<'d> {
         self.sent.push(Sent { request, results, ts });
     }
 
-    /// Applies a request again. It must return the remembered results, and change nothing. Of a request whose
+    /// Applies a request again. It must return the recorded results, and change nothing. Of a request whose
     /// operations are numbered, a range gets those of its keys: the caller divides it anew after a split.
     fn retry(&mut self, which: u8) {
         let Some(at) = usize::from(which).checked_rem(self.sent.len()) else { return };
@@ -297,13 +297,13 @@ impl<'d> Model<'d> {
             return;
         }
         let outcome = WriteOutcome { ts, index: 0, results };
-        let remembered = bounds::remembered(outcome.clone()).results;
+        let recorded = bounds::dedup_outcome(outcome.clone()).results;
         if is_numbered {
             let earlier = |result| OpResult::Earlier { ts, result: Box::new(result) };
-            let results: Vec<_> = remembered.into_iter().map(earlier).collect();
+            let results: Vec<_> = recorded.into_iter().map(earlier).collect();
             assert_eq!(done(&reply), Some((self.now, &results[..])));
         } else {
-            assert_eq!(done(&reply), Some((ts, &remembered[..])));
+            assert_eq!(done(&reply), Some((ts, &recorded[..])));
         }
     }
 

@@ -99,7 +99,7 @@ impl Entry<'_> {
         Ok(results)
     }
 
-    /// Updates the remembered `result` of `op`, which committed at `at`, if it was queued then.
+    /// Updates the recorded `result` of `op`, which committed at `at`, if it was queued then.
     pub fn update_result(
         &mut self,
         session: SessionId,

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Descriptor, applied state and remembered results of one replica.
+/// Descriptor, applied state and deduplication records of one replica.
 pub struct ReplicaState {
     /// Generation of the consensus instance that may change this state.
     pub generation: u64,

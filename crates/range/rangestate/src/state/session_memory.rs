@@ -4,8 +4,8 @@ use isotherm_types::{RangeId, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// Other ranges whose remembered results a range consults: those that it was split from or has absorbed
-/// within the time for which results are remembered.
+/// Other ranges whose deduplication records a range consults: those that it was split from or has absorbed
+/// within the time for which results are kept.
 pub const ORIGINS_MAX: usize = 4096;
 
 /// The origin that stands for the replicas which a recovery has given up. No range has this id.
@@ -20,7 +20,7 @@ pub struct SessionMemory {
     pub floor: Timestamp,
     /// Ranges that this one was split from or has absorbed, and whose results up to a timestamp it consults.
     pub origins: Vec<Origin>,
-    /// Weight of the remembered results per slot of [`SessionMemory::SLOT_MS`], oldest first.
+    /// Weight of the deduplication records per slot of [`SessionMemory::SLOT_MS`], oldest first.
     slots: VecDeque<(u64, u32)>,
 }
 
@@ -90,7 +90,7 @@ impl SessionMemory {
     /// Adds results of weight `count` at `ts`. Forgets results that are older than `retention_ms`, and the
     /// oldest ones while the total is above `count_max`. The latter leaves the newest `slots_min` slots,
     /// however large they are: with 2, a client has at least four seconds to retry, whatever others write.
-    pub fn remember(
+    pub fn record(
         &mut self,
         ts: Timestamp,
         count: u32,
@@ -122,9 +122,9 @@ mod tests {
     fn absorbed_session_memory_is_cut_at_the_higher_floor() {
         let at = |ms| Timestamp::from_physical_ms(ms);
         let (mut left, mut right) = (SessionMemory::default(), SessionMemory::default());
-        left.remember(at(100_000), 10, 60_000, 1000, 1);
-        right.remember(at(100_000), 5, 60_000, 1000, 1);
-        right.remember(at(130_000), 7, 60_000, 1000, 1);
+        left.record(at(100_000), 10, 60_000, 1000, 1);
+        right.record(at(100_000), 5, 60_000, 1000, 1);
+        right.record(at(130_000), 7, 60_000, 1000, 1);
         right.origins.push(Origin { range: RangeId(9), upto: at(65_000) });
         right.origins.push(Origin { range: RangeId(8), upto: at(90_000) });
         left.origins.push(Origin { range: RangeId(8), upto: at(80_000) });
@@ -141,12 +141,12 @@ mod tests {
     fn repeated_splits_and_merges_do_not_overflow_the_weight() {
         let at = Timestamp::from_physical_ms;
         let mut memory = SessionMemory::default();
-        memory.remember(at(100_000), 20_000, 60_000, 100_000, 2);
+        memory.record(at(100_000), 20_000, 60_000, 100_000, 2);
         for range in 2..42 {
             let child = memory.clone();
             memory.absorb(&child, RangeId(range), at(100_000));
         }
-        memory.remember(at(100_001), 1, 60_000, 100_000, 2);
+        memory.record(at(100_001), 1, 60_000, 100_000, 2);
         assert_eq!(memory.slots, [(100_000 / 4096, u32::MAX)]);
         assert!(memory.floor < at(100_000), "the results are still consulted");
     }
@@ -155,14 +155,14 @@ mod tests {
     fn session_memory_is_bounded_by_age_and_weight() {
         let at = |ms| Timestamp::from_physical_ms(ms);
         let mut memory = SessionMemory::default();
-        memory.remember(at(100_000), 10, 60_000, 100, 1);
+        memory.record(at(100_000), 10, 60_000, 100, 1);
         assert_eq!(memory.floor, at(40_000));
-        memory.remember(at(110_000), 95, 60_000, 100, 1);
+        memory.record(at(110_000), 95, 60_000, 100, 1);
         assert_eq!(memory.floor, at((100_000 / 4096 + 1) * 4096), "the older slot is forgotten");
-        memory.remember(at(111_000), 200, 60_000, 100, 1);
+        memory.record(at(111_000), 200, 60_000, 100, 1);
         assert!(memory.floor < at(111_000), "the newest slot is always kept");
         let floor = memory.floor;
-        memory.remember(at(111_000 + 4096), 200, 60_000, 100, 2);
+        memory.record(at(111_000 + 4096), 200, 60_000, 100, 2);
         assert_eq!(memory.floor, floor, "with two slots, the one before it is kept too");
     }
 }

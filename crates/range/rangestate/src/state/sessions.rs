@@ -1,4 +1,4 @@
-//! Remembered results of writes, so that a retry gets the earlier result and is not evaluated again.
+//! Deduplication records: the results of writes, kept so that a retry gets the earlier result and is not evaluated again.
 //!
 //! On disk they are one `local` row per entry under `(origin range, ts)`, in memory a queue that is
 //! rebuilt at start. A split copies nothing: the parent's queue becomes an immutable layer that parent and
@@ -10,10 +10,10 @@ use crate::command::WriteOutcome;
 use isotherm_types::{SessionId, Timestamp};
 use std::sync::Arc;
 
-/// The remembered results of one replica.
+/// The deduplication records of one replica.
 ///
 /// Invariant: contains every result with a timestamp above the floor of [`super::SessionMemory`]. Older ones
-/// may remain on some replicas and not on others, so they must not be used (`apply_writes.rs`, `remembered`).
+/// may remain on some replicas and not on others, so they must not be used (`apply_writes.rs`, `dedup_record`).
 #[derive(Debug, Default)]
 pub struct Sessions {
     own: ResultQueue,
@@ -21,7 +21,7 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// The remembered result of `(session, seq)` that is newer than `floor`. Older results are skipped: they
+    /// The deduplication record of `(session, seq)` that is newer than `floor`. Older results are skipped: they
     /// may remain in some layers, and which ones differs between replicas.
     pub fn get(&self, session: SessionId, seq: u64, floor: Timestamp) -> Option<WriteOutcome> {
         let layers = self.frozen.iter().map(|layer| &**layer).chain([&self.own]);
@@ -40,7 +40,7 @@ impl Sessions {
         self.frozen.retain(|layer| layer.newest() > floor);
     }
 
-    /// Number of remembered results.
+    /// Number of deduplication records.
     #[inline]
     pub fn count(&self) -> usize {
         let frozen: usize = self.frozen.iter().map(|layer| layer.count()).sum();

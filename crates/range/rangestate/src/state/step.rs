@@ -36,9 +36,9 @@ pub enum Structural {
 /// Settings for applying entries.
 #[derive(Debug, Clone, Copy)]
 pub struct ApplyRules {
-    /// How long results of writes are remembered.
+    /// How long results of writes are kept.
     pub retention_ms: u64,
-    /// Largest weight of the results that are remembered.
+    /// Largest weight of the results that are recorded.
     pub results_max: u32,
     /// Fault switch: retries are evaluated again.
     pub no_dedup: bool,

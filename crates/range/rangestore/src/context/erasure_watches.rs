@@ -17,7 +17,7 @@ pub struct ErasureWatch {
 pub struct ErasureWatches(Mutex<Vec<Weak<ErasureWatch>>>);
 
 impl ErasureWatches {
-    /// Watches for rows of `span`, and for remembered results up to a timestamp, until the result is dropped.
+    /// Watches for rows of `span`, and for deduplication records up to a timestamp, until the result is dropped.
     pub fn watch(&self, span: KeyRange, results_upto: Timestamp) -> Arc<ErasureWatch> {
         let watch = Arc::new(ErasureWatch { span, results_upto, is_disturbed: Mutex::new(false) });
         let mut all = self.0.lock();

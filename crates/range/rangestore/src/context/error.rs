@@ -63,7 +63,7 @@ pub enum RangeError {
     /// A late duplicate of a write whose response the client has already received.
     #[error("a late duplicate: this write was answered before")]
     Stale,
-    /// The write is older than the results that the range remembers, so that it cannot tell whether it is a
+    /// The write is older than the results that the range keeps, so that it cannot tell whether it is a
     /// duplicate.
     #[error("too old: the range no longer remembers writes as old as this one")]
     Expired,

@@ -56,11 +56,11 @@ pub struct StoreTuning {
     pub log_retain_bytes: u64,
     /// Limit of `log_retain_bytes` for all ranges of the node together.
     pub log_retain_node_bytes: u64,
-    /// How long a range remembers the results of writes.
+    /// How long a range keeps the results of writes.
     pub session_retention: Duration,
-    /// Largest number of remembered results per range.
+    /// Largest number of deduplication records per range.
     pub session_results_max: u32,
-    /// Memory for the results of all ranges that are too large to be remembered.
+    /// Memory for the results of all ranges that are too large to be recorded.
     pub large_result_bytes: usize,
     /// Memory for the intents and records of all ranges, beyond which leaders admit no more to the largest users.
     pub intent_memory_bytes: usize,

@@ -101,7 +101,7 @@ pub fn apply_plain(
     let (replies, structural) = applied.map_err(|e| replica.apply_failed(e))?;
     recorder.end(&state);
     assert!(structural.is_none(), "splits and merges are applied as structural changes");
-    replica.remembered.store(state.sessions.count(), Ordering::Relaxed);
+    replica.dedup_count.store(state.sessions.count(), Ordering::Relaxed);
     replica.load.note_applied(ops, bytes);
     publish_own(replica, &state);
     replica.applied.send_replace(state.applied.index());

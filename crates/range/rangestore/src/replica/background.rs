@@ -62,7 +62,7 @@ impl Replica {
             && self.ctx.data.write(batch).is_ok()
     }
 
-    /// The remembered results that the range still needs on disk. `None` if the replica is busy. Blocking.
+    /// The deduplication records that the range still needs on disk. `None` if the replica is busy. Blocking.
     pub(crate) fn needed_results(&self) -> Option<NeededResults> {
         let state = self.state_in_turn()?;
         // Results below the floor are deleted from disk next. The engine must not have a lower floor then: after a crash
@@ -90,8 +90,8 @@ impl Replica {
         locks.first_writer_until(span, at).is_some() || !locks.undecided(at, 1).is_empty()
     }
 
-    /// Number of remembered results, and the timestamp of the newest. `None` while an entry is being applied.
-    pub(crate) fn remembered_results(&self) -> Option<(usize, Timestamp)> {
+    /// Number of deduplication records, and the timestamp of the newest. `None` while an entry is being applied.
+    pub(crate) fn dedup_records(&self) -> Option<(usize, Timestamp)> {
         let state = self.state.try_lock()?;
         Some((state.sessions.count(), state.sessions.newest()))
     }

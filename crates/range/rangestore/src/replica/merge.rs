@@ -11,7 +11,7 @@ pub struct FrozenRange {
     pub descriptor: RangeDescriptor,
     /// The freeze.
     pub frozen: Frozen,
-    /// Number of other ranges whose remembered results it consults.
+    /// Number of other ranges whose deduplication records it consults.
     pub origins: usize,
 }
 
@@ -57,7 +57,7 @@ impl Replica {
         state.applied.absorbed.contains(&right).then(|| (*state.descriptor).clone())
     }
 
-    /// Number of other ranges whose remembered results this one consults.
+    /// Number of other ranges whose deduplication records this one consults.
     pub(crate) async fn origins(&self) -> usize {
         self.state.lock().await.applied.memory.origins.len()
     }

@@ -165,8 +165,8 @@ pub struct Replica {
     durable: AtomicU64,
     /// Set when the start of an instance has failed, because the disk has no space for its replay.
     is_replay_postponed: AtomicBool,
-    /// Number of remembered results of writes, as of the last applied entries.
-    remembered: AtomicUsize,
+    /// Number of deduplication records, as of the last applied entries.
+    dedup_count: AtomicUsize,
     pending: Pending,
     load: LoadCounters,
     published: Published,
@@ -218,7 +218,7 @@ impl Replica {
             retired: AtomicBool::new(false),
             durable: AtomicU64::new(state.applied.index()),
             is_replay_postponed: AtomicBool::new(false),
-            remembered: AtomicUsize::new(state.sessions.count()),
+            dedup_count: AtomicUsize::new(state.sessions.count()),
             published: Published::new(&state),
             proposals,
             lease: Lease::default(),

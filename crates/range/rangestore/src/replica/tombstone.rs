@@ -16,7 +16,7 @@ pub enum DestroyPhase {
     Decided,
     /// Rows and log are deleted durably: another replica may use the span.
     Erased,
-    /// Remembered results are deleted, too, or belong to another range.
+    /// Deduplication records are deleted, too, or belong to another range.
     Swept,
 }
 

@@ -14,7 +14,7 @@ use isotherm_values::ValueOp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What a write adds beside its key and value: the heads of two versions, and a remembered result.
+/// What a write adds beside its key and value: the heads of two versions, and a deduplication record.
 const ROW_BYTES: u64 = 128;
 
 /// The effect of writes on the disk.

@@ -10,8 +10,8 @@
 //! The descriptor row says which rows belong to the replica: the two change in one batch, so that they agree
 //! after a crash.
 //!
-//! The tombstone is kept: the replica id is never used again, and messages to it are refused. Remembered
-//! results are not deleted with the replica, because children on the same node may need them; the next start
+//! The tombstone is kept: the replica id is never used again, and messages to it are refused. Deduplication
+//! records are not deleted with the replica, because children on the same node may need them; the next start
 //! deletes those that no range needs.
 
 use super::Store;
@@ -196,7 +196,7 @@ pub(super) fn finish_destructions(
     Ok(())
 }
 
-/// The ranges whose remembered results a replica on this node still consults.
+/// The ranges whose deduplication records a replica on this node still consults.
 fn consulted_ranges(ctx: &StoreContext) -> Result<HashSet<RangeId>, StorageError> {
     let mut consulted = HashSet::new();
     for range in ctx.data.local_ranges()? {

@@ -20,14 +20,14 @@ const LOG_BYTES_DISK_LOW: u64 = 64 << 10;
 /// Interval at which the memory use of the data engine is reported to the metrics.
 const MEMORY_METRICS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// For each range, the timestamp below which its remembered results are no longer needed.
+/// For each range, the timestamp below which its deduplication records are no longer needed.
 type Floors = HashMap<RangeId, Timestamp>;
 
 /// Flushes the data of a node and purges the logs of its replicas.
 pub struct Flusher {
     ctx: Arc<StoreContext>,
     replicas: Arc<ReplicaTable>,
-    /// Floors up to which remembered results were deleted, so that unchanged ones cost nothing.
+    /// Floors up to which deduplication records were deleted, so that unchanged ones cost nothing.
     collected: Floors,
 }
 
@@ -149,7 +149,7 @@ fn retention(tuning: &StoreTuning, ranges: u64, catching_up: u64) -> (u64, u64) 
     (keep, keep + limit.saturating_sub(keep * ranges) / catching_up.max(1))
 }
 
-/// Deletes the rows of remembered results that no replica on this node consults any more. A range that
+/// Deletes the rows of deduplication records that no replica on this node consults any more. A range that
 /// descends from another one by a split or merge needs the results of that one until its own floor is
 /// above them. `collected` holds the floors of the previous call, so that unchanged ones cost nothing.
 /// Blocking: it waits for the lock of each replica.

@@ -305,7 +305,7 @@ fn replace(
     ctx.spans.exchange(&gone, &owners).map_err(io::Error::other)?;
     let mut states = Vec::new();
     for (range, _) in owners {
-        // With the remembered results of the old ranges.
+        // With the deduplication records of the old ranges.
         states.extend(ReplicaState::load(&ctx.data, range).map_err(io::Error::other)?);
     }
     Ok(states)

@@ -1,6 +1,6 @@
-//! Removes the remembered results of ranges that are no longer written to.
+//! Removes the deduplication records of ranges that are no longer written to.
 //!
-//! The results that a range remembers depend only on its log entries (`state/session_memory.rs`), so that all
+//! The results that a range keeps depend only on its log entries (`state/session_memory.rs`), so that all
 //! replicas respond to a retry in the same way: results expire when a newer entry is applied. An idle range
 //! would therefore keep the results of its last minute in memory and on disk for ever, and load them at every
 //! start. Once they are older than the retention time, the leader writes one entry without operations. Every
@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// An idle range may keep this many results: they need less memory than the rest of a replica.
-const REMEMBERED_IDLE_MAX: usize = 16;
+const DEDUP_IDLE_MAX: usize = 16;
 /// Ranges that are processed concurrently: each one writes an entry, and wakes if it hibernates.
 const AT_ONCE: usize = 8;
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -55,15 +55,15 @@ impl Forgetter {
 
     /// The leaders on this node that remember many results, none of them new.
     fn due_to_forget(&mut self, retention: Duration) -> Vec<Arc<Replica>> {
-        let (mut due, mut remembered) = (Vec::new(), 0);
+        let (mut due, mut records) = (Vec::new(), 0);
         let (store, newest) = (&self.store, &mut self.newest);
         let replicas = store.all();
         newest.retain(|range, _| store.replica(*range).is_some());
         for replica in replicas {
             // A replica that is applying an entry is not idle.
-            let Some((count, at)) = replica.remembered_results() else { continue };
-            remembered += count;
-            if count <= REMEMBERED_IDLE_MAX {
+            let Some((count, at)) = replica.dedup_records() else { continue };
+            records += count;
+            if count <= DEDUP_IDLE_MAX {
                 newest.remove(&replica.range);
                 continue;
             }
@@ -76,7 +76,7 @@ impl Forgetter {
                 due.push(replica);
             }
         }
-        metrics::gauge!(names::REMEMBERED_RESULTS).set(remembered as f64);
+        metrics::gauge!(names::DEDUP_RECORDS).set(records as f64);
         due
     }
 }
@@ -119,15 +119,15 @@ mod tests {
 
     const R: RangeId = RangeId(1);
 
-    fn remembered(cluster: &Cluster, node: u64) -> usize {
+    fn record_count(cluster: &Cluster, node: u64) -> usize {
         cluster.store(node).replica(R).unwrap().lock_state().sessions.count()
     }
 
     async fn wait_until_forgotten(cluster: &Cluster, nodes: &[u64]) {
         let deadline = Instant::now() + Duration::from_secs(20);
         loop {
-            let left: Vec<_> = nodes.iter().map(|node| remembered(cluster, *node)).collect();
-            if left.iter().all(|left| *left <= super::REMEMBERED_IDLE_MAX) {
+            let left: Vec<_> = nodes.iter().map(|node| record_count(cluster, *node)).collect();
+            if left.iter().all(|left| *left <= super::DEDUP_IDLE_MAX) {
                 return;
             }
             assert!(Instant::now() < deadline, "{left:?}");
@@ -152,7 +152,7 @@ mod tests {
         for _ in 0..200 {
             cluster.write_as(WriteId { issued_at, ..cluster.write_id() }, incr()).await;
         }
-        assert!(remembered(&cluster, cluster.leader(R).await) > 200);
+        assert!(record_count(&cluster, cluster.leader(R).await) > 200);
         cluster.oracle.skip_ms(60_000);
         wait_until_forgotten(&cluster, &[1, 2, 3]).await;
         // A retry of a forgotten write is refused and not evaluated again.

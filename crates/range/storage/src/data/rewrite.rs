@@ -20,7 +20,7 @@ impl DataEngine {
         })
     }
 
-    /// Rewrites all files with remembered results, intents or records of transactions. Blocks for a long time.
+    /// Rewrites all files with deduplication records, intents or records of transactions. Blocks for a long time.
     pub fn rewrite_records(&self) -> Result<()> {
         rewrite::compact_fully(&self.db, |options| {
             for family in [LOCAL, LOCK] {
@@ -40,7 +40,7 @@ impl DataEngine {
         rewrite::has_replaced_table(&self.db, last)
     }
 
-    /// The ranges that have rows of remembered results, including those that have left this node.
+    /// The ranges that have rows of deduplication records, including those that have left this node.
     pub fn result_origins(&self) -> Result<Vec<RangeId>> {
         let (mut origins, mut rows) = (Vec::new(), self.db.raw_iterator_cf(self.cf(LOCAL)));
         rows.seek(LocalKey::dedup_from(RangeId(0), Timestamp::ZERO).start);

@@ -18,7 +18,7 @@ use isotherm_types::{
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-/// How long ranges remember results.
+/// How long ranges keep results.
 pub const RETENTION_MS: u64 = 60_000;
 
 /// What coordinators can ask about the cluster.

@@ -54,7 +54,7 @@ pub fn check_origins(count: usize) -> Result<(), RangeError> {
         return Ok(());
     }
     Err(RangeError::Condition(format!(
-        "the range was split and merged {count} times within the time for which results are remembered, \
+        "the range was split and merged {count} times within the time for which results are kept, \
          the limit is {ORIGINS_MAX}: try again in a minute"
     )))
 }

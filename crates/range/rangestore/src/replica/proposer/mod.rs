@@ -106,7 +106,7 @@ pub struct Proposer {
     confirmed: Option<(CommittedLeaderId, u64)>,
     /// Proposals that were taken from the queue, and are in no batch yet.
     buffered: VecDeque<Proposal>,
-    /// The number of remembered results for which writes are refused, and when it was first seen.
+    /// The number of deduplication records for which writes are refused, and when it was first seen.
     too_many_results: Option<(usize, Instant)>,
 }
 

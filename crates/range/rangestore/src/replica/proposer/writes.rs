@@ -21,11 +21,11 @@ use std::time::{Duration, Instant};
 use tokio::time::timeout_at;
 use tracing::Instrument;
 
-/// Numbered writes and new transactions are refused while a range remembers this many times the results that it may. This can
+/// Numbered writes and new transactions are refused while a range keeps this many times the results that it may. This can
 /// happen because the results of the newest seconds are always kept.
-const REMEMBERED_FACTOR_MAX: usize = 8;
+const DEDUP_FACTOR_MAX: usize = 8;
 /// How long they are refused while that number stays the same.
-const REMEMBERED_PAUSE: Duration = Duration::from_secs(1);
+const DEDUP_PAUSE: Duration = Duration::from_secs(1);
 
 /// An entry with so many operations, or bytes, waits for no round, and no round waits for it.
 const ROUND_OPS_MAX: usize = 256;
@@ -241,26 +241,26 @@ impl Proposer {
             Err(self.replica.epoch_mismatch())
         } else if since > rules {
             Err(self.unsupported(since, rules))
-        } else if adds_many_results(request) && self.remembers_too_much() {
+        } else if adds_many_results(request) && self.has_too_many_dedup_records() {
             // The newest results are always kept, so writes that add many of them have to wait.
-            Err(RangeError::Busy { retry_after: REMEMBERED_PAUSE })
+            Err(RangeError::Busy { retry_after: DEDUP_PAUSE })
         } else {
             Ok(())
         }
     }
 
-    /// Whether the remembered results take several times the memory that a range may use for them.
+    /// Whether the deduplication records take several times the memory that a range may use for them.
     /// Only an entry that adds results removes old ones, so writes pass again after a pause without such an entry.
-    fn remembers_too_much(&mut self) -> bool {
+    fn has_too_many_dedup_records(&mut self) -> bool {
         let max = self.replica.ctx.tuning.session_results_max as usize;
-        let count = self.replica.remembered.load(Ordering::Relaxed);
-        if count <= max.saturating_mul(REMEMBERED_FACTOR_MAX) {
+        let count = self.replica.dedup_count.load(Ordering::Relaxed);
+        if count <= max.saturating_mul(DEDUP_FACTOR_MAX) {
             return false;
         }
         let unchanged = self.too_many_results.filter(|(seen, _)| *seen == count);
         let since = unchanged.map_or_else(Instant::now, |(_, since)| since);
         self.too_many_results = Some((count, since));
-        unchanged.is_none() || since.elapsed() < REMEMBERED_PAUSE
+        unchanged.is_none() || since.elapsed() < DEDUP_PAUSE
     }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! Wire format, one message per chunk, each `[kind: u8][body]`: `HEADER` (bincode of [`Preamble`]), then
 //! `SAFE_POINT` (of the sender, when it began to read: older versions may be missing), then for every file
-//! `FILE` (column family), `DATA`…, `END` (CRC-32C of the file), then `DEDUP` (bincode of rows of remembered
-//! results)…, and `DONE` (the number of files). A stream that ends without `DONE` is discarded.
+//! `FILE` (column family), `DATA`…, `END` (CRC-32C of the file), then `DEDUP` (bincode of rows of deduplication
+//! records)…, and `DONE` (the number of files). A stream that ends without `DONE` is discarded.
 
 use super::SnapshotHeader;
 use bytes::{BufMut, Bytes, BytesMut};

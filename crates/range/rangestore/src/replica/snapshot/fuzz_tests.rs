@@ -21,7 +21,7 @@ fn input_of(files: &[(SnapshotCf, &[u8])]) -> Vec<u8> {
         chunks.extend(content.chunks(4).map(|part| chunk(DATA, part)));
         chunks.push(chunk(END, &crc32c::crc32c(content).to_be_bytes()));
     }
-    // Staging does not read the remembered results.
+    // Staging does not read the deduplication records.
     chunks.push(chunk(DEDUP, b"results"));
     chunks.push(chunk(DONE, &(files.len() as u32).to_be_bytes()));
     let mut input = Vec::new();

@@ -132,7 +132,7 @@ pub struct SnapshotHeader {
     pub applied: AppliedState,
 }
 
-/// One row of remembered results: origin range, timestamp, encoded row.
+/// One row of deduplication records: origin range, timestamp, encoded row.
 pub type DedupRecord = (RangeId, Timestamp, Vec<u8>);
 
 /// A received snapshot on disk.

@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Files of one staged snapshot, of rows and of remembered results each: 256 GiB at 16 MiB per file.
+/// Files of one staged snapshot, of rows and of deduplication records each: 256 GiB at 16 MiB per file.
 pub const STAGED_FILES_MAX: usize = 16 << 10;
 /// Local replicas of absorbed ranges that one snapshot may replace.
 pub const ABSORBED_REPLICAS_MAX: usize = 1024;

@@ -204,7 +204,7 @@ impl Export<'_> {
         self.send(END, &crc.to_be_bytes())
     }
 
-    /// Sends the remembered results that `range` consults.
+    /// Sends the deduplication records that `range` consults.
     fn send_results(
         &self,
         range: RangeId,

@@ -1,6 +1,6 @@
 //! The second phase of an erasure on one node. Every step blocks, and can be repeated.
 //!
-//! Logs and remembered results are not sorted by key, and those of any range can have values of the span: its keys may have belonged
+//! Logs and deduplication records are not sorted by key, and those of any range can have values of the span: its keys may have belonged
 //! to that range, or a transaction may have had its first key there. So they are removed for all ranges of the node.
 
 use super::{ErasureOrder, ErasureWait};
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 /// What the next step does.
 #[derive(Clone)]
 enum Stage {
-    /// Deletes remembered results and stored chunks, once nothing needs the old state.
+    /// Deletes deduplication records and stored chunks, once nothing needs the old state.
     Delete,
     /// Waits until the logs are purged, and nothing reads the old state.
     Release,

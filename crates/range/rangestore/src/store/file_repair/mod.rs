@@ -193,7 +193,7 @@ impl FileRepairer {
         are_all_known && touched.is_empty()
     }
 
-    /// The replicas that consult the remembered results of `origins`, and whether that is known of all others.
+    /// The replicas that consult the deduplication records of `origins`, and whether that is known of all others.
     async fn consulting(&self, origins: RangeInclusive<RangeId>) -> (Vec<Arc<Replica>>, bool) {
         let (ctx, replicas) = (self.ctx.clone(), self.replicas.clone());
         let find = move || {

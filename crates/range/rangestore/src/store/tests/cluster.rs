@@ -81,7 +81,7 @@ async fn retry_after_split_and_crash_takes_effect_once() {
     assert_eq!(
         cluster.write_as(id, vec![incr("n", 5)]).await,
         first,
-        "the result is remembered after a crash of all nodes"
+        "the result is recorded after a crash of all nodes"
     );
     assert_eq!(cluster.get("n").await.as_deref(), Some("5"));
     let range = cluster.locate(b"n");
@@ -99,13 +99,13 @@ async fn retry_after_split_and_crash_takes_effect_once() {
     );
     let seq = cluster.write_id().seq;
     let old = WriteId { seq, issued_at: Timestamp(1), ..id };
-    // The first write after the retention time raises the floor of remembered results above zero.
+    // The first write after the retention time raises the floor of deduplication records above zero.
     cluster.oracle.skip_ms(120_000);
     cluster.write(vec![put("x", "later")]).await;
     assert_eq!(
         attempt(old).await,
         Err(RangeError::Expired),
-        "the write is older than the remembered results"
+        "the write is older than the deduplication records"
     );
     assert_eq!(cluster.get("n").await.as_deref(), Some("5"));
     cluster.stop().await;

@@ -148,7 +148,7 @@ async fn new_writes_of_a_retry_are_bounded_and_atomic() {
     assert!(matches!(refused, RangeError::TooLarge(TooLarge::Response { .. })), "{refused}");
     assert_eq!(cluster.get("side").await, None, "a part of the refused batch was applied");
     // Divided into two requests, the batch is accepted. A retry of the whole batch then returns all results,
-    // but without the large values, which are not remembered.
+    // but without the large values, which are not recorded.
     attempt(ops[..3].to_vec()).await.unwrap();
     attempt(ops[3..].to_vec()).await.unwrap();
     let again = attempt(ops).await.unwrap().results;

@@ -49,7 +49,7 @@ async fn late_duplicate(without_check: bool) -> (Result<Vec<OpResult>, RangeErro
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn duplicate_older_than_remembered_results_is_refused() {
+async fn duplicate_older_than_dedup_records_is_refused() {
     assert_eq!(late_duplicate(false).await, (Err(RangeError::Expired), "1".to_owned()));
 }
 

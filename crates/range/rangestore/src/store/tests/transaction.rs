@@ -318,7 +318,7 @@ async fn read_that_passes_a_deadline_sees_an_earlier_renewal() {
 }
 
 #[tokio::test]
-async fn range_that_remembers_too_much_accepts_transactions_again_without_a_plain_write() {
+async fn range_that_has_too_many_dedup_records_accepts_transactions_again_without_a_plain_write() {
     let tuning = StoreTuning { session_results_max: 1, ..StoreTuning::default() };
     let cluster = Cluster::start(1, tuning).await;
     cluster.seed_on(&[1], &[("", "")], 1).await;

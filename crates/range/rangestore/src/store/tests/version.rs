@@ -133,7 +133,7 @@ async fn conditional_removal_deletes_only_the_matching_value() {
     // On an absent key: once expected to be absent, and once not.
     let of_absent = write(vec![cas_remove("k", None), cas_remove("k", Some("x"))]).await;
     assert_eq!(of_absent, [won.clone(), lost(None)]);
-    // Later operations of a batch see earlier ones. A retry returns the remembered result and is not
+    // Later operations of a batch see earlier ones. A retry returns the recorded result and is not
     // evaluated again.
     let (id, ops) = (cluster.write_id(), vec![put("k", "v"), cas_remove("k", Some("v"))]);
     let first = attempt(&cluster, id, ops.clone()).await.unwrap();
@@ -216,7 +216,7 @@ async fn expired_result_is_ignored_on_all_replicas() {
     cluster.stop().await;
 }
 
-/// Small values are remembered with the result, so that a retry returns them, too.
+/// Small values are recorded with the result, so that a retry returns them, too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retry_of_failed_cas_returns_small_value() {
     let cluster = cluster_at(CURRENT).await;

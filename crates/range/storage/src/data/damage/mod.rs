@@ -30,7 +30,7 @@ const REMOVALS_MAX: u32 = 16;
 pub enum Extent {
     /// Rows, older versions or intents of these keys.
     Rows(KeyRange),
-    /// Remembered results that these ranges have written. Their children and the ranges that absorbed them consult them too.
+    /// Deduplication records that these ranges have written. Their children and the ranges that absorbed them consult them too.
     Results(RangeInclusive<RangeId>),
     /// The state of any range, or a file that RocksDB cannot drop: only a new engine is rid of it.
     Everything,
