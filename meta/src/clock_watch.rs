@@ -50,7 +50,7 @@ impl ClockWatch {
         loop {
             if let Ok(term) = self.meta.leading() {
                 // Before the readings: if all clocks are set at once, earlier ones would look better than the own clock.
-                let is_in_doubt = self.oracle.doubt().is_some();
+                let is_in_doubt = self.oracle.clock_problem().is_some();
                 self.read_others().await;
                 self.record_leads(term).await;
                 if is_in_doubt {

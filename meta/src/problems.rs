@@ -362,9 +362,9 @@ impl Problems {
         let mut problems = Vec::new();
         problems.extend(view.outdated_state());
         problems.extend(version_problem(&view.state));
-        let doubt = self.oracle.doubt();
-        let waits_for_clock = doubt.is_some() && self.oracle.check_clock().is_err();
-        problems.extend(doubt);
+        let clock_problem = self.oracle.clock_problem();
+        let waits_for_clock = clock_problem.is_some() && self.oracle.check_clock().is_err();
+        problems.extend(clock_problem);
         problems.extend(view.state.recoveries().problems());
         problems.extend(nodes.bootstrap_problem());
         // Nodes cannot start while the clock is in doubt. They look lost, and the remedies for that destroy data.
@@ -439,7 +439,7 @@ impl Problems {
     }
 
     fn clock_problem(&self) -> Option<String> {
-        let skew = self.oracle.skew_secs().filter(|_| self.oracle.doubt().is_none())?;
+        let skew = self.oracle.skew_secs().filter(|_| self.oracle.clock_problem().is_none())?;
         let (secs, where_) = (skew.unsigned_abs(), if skew < 0 { "behind" } else { "ahead of" });
         Some(format!(
             "timestamps are {secs} s {where_} the clock of meta member {}: a clock jumped; \

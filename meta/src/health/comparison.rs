@@ -20,7 +20,7 @@ pub(super) type Reports<'a> = BTreeMap<NodeId, &'a HealthReport>;
 pub(super) const BROKEN: Duration = Duration::MAX;
 
 #[derive(Debug, Default)]
-pub(super) struct Findings {
+pub(super) struct Impairments {
     pub impaired: BTreeMap<NodeId, Impairment>,
     /// The slow and broken links for which neither end is to blame, with their round trips.
     pub links: BTreeMap<Ends, Duration>,
@@ -155,7 +155,7 @@ pub(super) fn compare(
     reports: &Reports<'_>,
     slow_above: Duration,
     was_isolated: impl Fn(NodeId) -> bool,
-) -> Findings {
+) -> Impairments {
     let graph = Graph::new(zones, reports);
     let mut links = graph.bad_links(reports, slow_above);
     let isolated = graph.isolated(&links);
@@ -175,5 +175,5 @@ pub(super) fn compare(
         impaired.extend([(a, Impairment::BrokenLink(b)), (b, Impairment::BrokenLink(a))]);
     }
     impaired.extend(isolated);
-    Findings { impaired, links }
+    Impairments { impaired, links }
 }

@@ -1,6 +1,6 @@
 //! The newest reports, and the findings that have lasted.
 
-use super::comparison::{Ends, Findings, Zones, compare};
+use super::comparison::{Ends, Impairments, Zones, compare};
 use isotherm_types::health::{HealthReport, Impairment};
 use isotherm_types::{Backoff, NodeId, fault};
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,7 +46,7 @@ pub(crate) struct HealthView {
     found: BTreeMap<NodeId, Instant>,
     found_links: BTreeMap<Ends, Instant>,
     episodes: BTreeMap<NodeId, Episode>,
-    pub(super) lasting: Findings,
+    pub(super) lasting: Impairments,
     unreached: BTreeSet<NodeId>,
 }
 

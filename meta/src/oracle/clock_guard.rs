@@ -96,7 +96,7 @@ pub fn check_confirmation(value: &str, wall_us: u64) -> Result<(), String> {
 
 /// A wall clock that the oracle does not follow.
 #[derive(Debug, Clone, Copy)]
-pub struct Doubt {
+pub struct ClockJump {
     pub physical_us: u64,
     pub wall_us: u64,
     /// Whether no timestamps are issued meanwhile.
@@ -106,7 +106,7 @@ pub struct Doubt {
 /// How the problem in the status begins while the meta service waits for a confirmation of its clock.
 pub const WAITS_FOR_CLOCK: &str = "no timestamps are issued";
 
-impl Doubt {
+impl ClockJump {
     /// The sentence for the log and the status.
     pub fn problem(&self, member: u64) -> String {
         let [last, wall] = [self.physical_us, self.wall_us].map(|us| {

@@ -26,7 +26,7 @@ pub(super) async fn run(shared: Arc<Shared>, stop: CancellationToken) {
         let now = *leadership.borrow_and_update();
         if now.is_leader {
             lead(&shared, now.term, &mut led_term).await;
-            log_doubt(&shared, &mut logged);
+            log_clock_problem(&shared, &mut logged);
         } else {
             led_term = None;
             follow(&shared, now, &mut first_high);
@@ -40,12 +40,12 @@ pub(super) async fn run(shared: Arc<Shared>, stop: CancellationToken) {
     }
 }
 
-fn log_doubt(shared: &Shared, logged: &mut Option<Instant>) {
-    let doubt = shared.issuer.lock().clock.doubt();
-    if let Some(doubt) = doubt
+fn log_clock_problem(shared: &Shared, logged: &mut Option<Instant>) {
+    let jump = shared.issuer.lock().clock.jump();
+    if let Some(jump) = jump
         && logged.is_none_or(|at| at.elapsed() >= LOG_EVERY)
     {
-        tracing::error!("{}", doubt.problem(shared.me.get()));
+        tracing::error!("{}", jump.problem(shared.me.get()));
         *logged = Some(Instant::now());
     }
 }

@@ -116,9 +116,9 @@ impl Oracle {
     }
 
     /// What the operator has to do about a wall clock that is not followed, because rows would expire.
-    pub fn doubt(&self) -> Option<String> {
-        let doubt = self.shared.issuer.lock().clock.doubt()?;
-        Some(doubt.problem(self.shared.me.get()))
+    pub fn clock_problem(&self) -> Option<String> {
+        let jump = self.shared.issuer.lock().clock.jump()?;
+        Some(jump.problem(self.shared.me.get()))
     }
 
     #[cfg(test)]

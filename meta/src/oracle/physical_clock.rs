@@ -1,6 +1,6 @@
 //! The clock of the physical part of timestamps.
 
-use super::clock_guard::{ClockGuard, Doubt, Verdict};
+use super::clock_guard::{ClockGuard, ClockJump, Verdict};
 use isotherm_types::limits::{CLOCK_SKEW_MAX, TIMESTAMP_WINDOW};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -124,9 +124,9 @@ impl PhysicalClock {
     }
 
     /// The wall clock of the last update, if it was not followed.
-    pub fn doubt(&self) -> Option<Doubt> {
+    pub fn jump(&self) -> Option<ClockJump> {
         let Self { physical_us, wall_us, is_waiting, .. } = *self;
-        (self.guard.judge(physical_us, wall_us) == Verdict::Doubtful).then_some(Doubt {
+        (self.guard.judge(physical_us, wall_us) == Verdict::Doubtful).then_some(ClockJump {
             physical_us,
             wall_us,
             is_waiting,
@@ -302,9 +302,9 @@ mod tests {
         clock.guard = guard(0);
         clock.take_over(NOON_MS, now, us(wall_ms));
         assert_eq!(clock.advance(now + ms(5000), us(wall_ms)), NOON_MS + 5000);
-        assert!(clock.doubt().is_some_and(|doubt| !doubt.is_waiting));
+        assert!(clock.jump().is_some_and(|jump| !jump.is_waiting));
         clock.guard = guard(wall_ms);
         assert_eq!(clock.advance(now + ms(5000), us(wall_ms)), wall_ms);
-        assert!(clock.doubt().is_none());
+        assert!(clock.jump().is_none());
     }
 }

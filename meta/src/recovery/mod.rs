@@ -11,4 +11,4 @@ mod map;
 mod plan;
 
 pub use error::RecoveryError;
-pub use plan::{Findings, MetaRecovery, RecoveryOptions};
+pub use plan::{MetaRecovery, RecoveryOptions, RecoverySummary};

@@ -34,7 +34,7 @@ pub struct RecoveryOptions {
 /// What a recovery has found, for the operator to confirm.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
-pub struct Findings {
+pub struct RecoverySummary {
     /// The cluster of the nodes.
     pub cluster: ClusterId,
     /// The rules and formats that it uses.
@@ -68,7 +68,7 @@ pub struct Findings {
 /// A recovery that is ready to be applied.
 pub struct MetaRecovery {
     options: RecoveryOptions,
-    findings: Findings,
+    summary: RecoverySummary,
     inventory: NodeInventory,
     state: MetaState,
     ranges: Vec<RangeDescriptor>,
@@ -115,7 +115,7 @@ impl MetaRecovery {
         let nodes: BTreeSet<NodeId> = inventory.nodes.iter().map(|node| node.report.node).collect();
         let missing =
             state.nodes().keys().copied().filter(|id| belongs(*id) && !nodes.contains(id));
-        let findings = Findings {
+        let summary = RecoverySummary {
             cluster,
             version: state.version(),
             generation: last.saturating_add(1),
@@ -131,21 +131,21 @@ impl MetaRecovery {
             tokens: state.catalog().of_kind(Kind::Token).count(),
             indexes: state.catalog().of_kind(Kind::Index).count(),
         };
-        Ok(Self { options, findings, inventory, state, ranges, marks })
+        Ok(Self { options, summary, inventory, state, ranges, marks })
     }
 
     /// What the meta service would continue with.
-    pub fn findings(&self) -> &Findings {
-        &self.findings
+    pub fn summary(&self) -> &RecoverySummary {
+        &self.summary
     }
 
     /// Excludes all former members for ever, and writes the directory. The caller then starts the member. Returns where the
     /// former log of the directory is kept, if it had one.
     pub async fn apply(self) -> Result<Option<PathBuf>, RecoveryError> {
-        let Self { options, findings, mut inventory, mut state, ranges, marks } = self;
+        let Self { options, summary, mut inventory, mut state, ranges, marks } = self;
         let (cluster, number, member) =
-            (findings.cluster, findings.generation, NodeId(findings.member));
-        // The meta service may have returned while the operator read the findings.
+            (summary.cluster, summary.generation, NodeId(summary.member));
+        // The meta service may have returned while the operator read the summary.
         inventory.wait_for_silence().await?;
         let dir = directory::lock(options.data_dir.clone()).await?;
         after_step(1)?;
@@ -168,7 +168,7 @@ impl MetaRecovery {
         let marks = marks.join(HighWater { timestamp: safe_point, ..HighWater::default() });
         let mut marks =
             with_gap(reports.iter().map(|report| report.marks).fold(marks, HighWater::join));
-        let ranges = tiled(ranges, &findings, state.replicas_wanted(), &mut marks)?;
+        let ranges = tiled(ranges, &summary, state.replicas_wanted(), &mut marks)?;
         state.begin(NextGeneration { members, ranges, marks, safe_point });
         directory::write(dir, Identity { cluster, node: member, timing: RaftTiming::META }, &state)
             .await
@@ -258,17 +258,17 @@ fn newer(
 /// The map of `ranges` and of placeholders for the unknown spans, which take the ids after those of `marks`.
 fn tiled(
     mut ranges: Vec<RangeDescriptor>,
-    findings: &Findings,
+    summary: &RecoverySummary,
     replicas: usize,
     marks: &mut HighWater,
 ) -> Result<RangeMap, RecoveryError> {
     // A descriptor needs a replica. If no node is missing, it names an id that the gap keeps from being issued.
     let mut hosts: Vec<NodeId> =
-        findings.missing_nodes.iter().copied().take(replicas.max(1)).collect();
+        summary.missing_nodes.iter().copied().take(replicas.max(1)).collect();
     if hosts.is_empty() {
         hosts.push(marks.node);
     }
-    for span in &findings.unknown_spans {
+    for span in &summary.unknown_spans {
         marks.range = RangeId(marks.range.get().saturating_add(1));
         ranges.push(map::placeholder(marks.range, span.clone(), &hosts));
     }

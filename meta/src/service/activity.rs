@@ -127,9 +127,9 @@ impl Service {
     pub(crate) fn diagnose(&self) -> Result<pb::DiagnoseResponse, WireError> {
         self.parts.meta.leading()?;
         let oracle = &self.parts.oracle;
-        let doubt = oracle.doubt().filter(|_| oracle.check_clock().is_err());
+        let clock_problem = oracle.clock_problem().filter(|_| oracle.check_clock().is_err());
         let view = self.parts.registry.view();
-        let evidence = Evidence::gather(&view, doubt.or_else(|| view.outdated_state()));
+        let evidence = Evidence::gather(&view, clock_problem.or_else(|| view.outdated_state()));
         drop(view);
         Ok(pb::DiagnoseResponse {
             error: None,

@@ -6,13 +6,13 @@ use crate::command::file_modes::restrict_new_files;
 use crate::command::local::WithoutMeta;
 use crate::failure::{CONDITION, Failure, UNEXPECTED, UNREACHABLE, USAGE};
 use crate::output::{self, Format};
-use isotherm_meta::recovery::{Findings, MetaRecovery, RecoveryError, RecoveryOptions};
+use isotherm_meta::recovery::{MetaRecovery, RecoveryError, RecoveryOptions, RecoverySummary};
 use isotherm_types::NodeId;
 use serde_json::json;
 use std::path::PathBuf;
 
 /// What was found, and where the former log of the member is.
-type Recovered = (Findings, Option<PathBuf>);
+type Recovered = (RecoverySummary, Option<PathBuf>);
 
 pub async fn run(global: &Global, args: RecoverMeta) -> Result<(), Failure> {
     let RecoverMeta { data_dir, advertise, id, node, dir, yes } = args;
@@ -44,7 +44,7 @@ async fn recover(options: RecoveryOptions, yes: bool) -> Result<Recovered, Failu
     restrict_new_files([options.data_dir.as_path()].into_iter());
     // Boxed: they would be a part of the future of every command.
     let recovery = Box::pin(MetaRecovery::plan(options)).await.map_err(failure)?;
-    let found = recovery.findings().clone();
+    let found = recovery.summary().clone();
     show(&found);
     let member = found.member;
     confirm(
@@ -70,8 +70,8 @@ fn names(nodes: &[NodeId]) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-fn show(found: &Findings) {
-    let Findings { cluster, version, ranges, settings, users, tokens, indexes, .. } = found;
+fn show(found: &RecoverySummary) {
+    let RecoverySummary { cluster, version, ranges, settings, users, tokens, indexes, .. } = found;
     let survivor = if found.has_survivor { "the surviving member and " } else { "" };
     output::stderr_line(&format!(
         "cluster {cluster} at version {version}, from {survivor}{}",

@@ -6,7 +6,7 @@ use crate::command::data::confirm;
 use crate::failure::{CONDITION, Failure, UNEXPECTED, UNREACHABLE, USAGE};
 use crate::output::{self, Format};
 use isotherm_recovery::ranges::{
-    DoubtfulTransaction, LostPart, Piece, Plan, Progress, RangeRecovery, RecoveryError,
+    InDoubtTransaction, LostPart, Piece, Plan, Progress, RangeRecovery, RecoveryError,
 };
 use serde_json::json;
 use std::fs::File;
@@ -102,7 +102,7 @@ pub async fn plan(global: &Global, file: &Path) -> Result<(), Failure> {
 
 fn show_transactions(global: &Global, plan: &Plan, limit: usize) -> Result<(), Failure> {
     let (encoding, count) = (global.encoding(), plan.transactions.len());
-    let row = |transaction: &DoubtfulTransaction| {
+    let row = |transaction: &InDoubtTransaction| {
         let lost = match transaction.lost {
             LostPart::Primary => "primary",
             LostPart::Participant => "participant",

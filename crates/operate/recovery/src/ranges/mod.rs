@@ -23,5 +23,5 @@ mod transactions_tests;
 
 pub use calls::{exclusions_of, history_beginning};
 pub use error::RecoveryError;
-pub use plan::{DamagedCopy, DoubtfulTransaction, LostPart, Piece, Plan, Survivor};
+pub use plan::{DamagedCopy, InDoubtTransaction, LostPart, Piece, Plan, Survivor};
 pub use steps::{Progress, RangeRecovery};

@@ -23,7 +23,7 @@ pub struct Plan {
     /// The damaged replicas that it deletes.
     pub damaged: BTreeSet<DamagedCopy>,
     /// The transactions that it may leave incomplete. Only a report: neither its id nor its validity depends on them.
-    pub transactions: Vec<DoubtfulTransaction>,
+    pub transactions: Vec<InDoubtTransaction>,
     /// Whether there were too many of them to list, or a node could not list its own.
     pub omits_transactions: bool,
 }
@@ -31,7 +31,7 @@ pub struct Plan {
 /// A transaction that may have committed, although some of its keys do not get its writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct DoubtfulTransaction {
+pub struct InDoubtTransaction {
     /// Identifies its attempt.
     pub id: u128,
     /// Why it is in doubt.
@@ -44,7 +44,7 @@ pub struct DoubtfulTransaction {
     pub after: Timestamp,
 }
 
-impl DoubtfulTransaction {
+impl InDoubtTransaction {
     /// [`Self::after`] in RFC 3339.
     pub fn time(&self) -> Option<String> {
         rfc3339(self.after)
@@ -122,14 +122,14 @@ struct File {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     damaged_copies_to_delete: BTreeSet<DamagedCopy>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    transactions_in_doubt: Vec<Doubtful>,
+    transactions_in_doubt: Vec<InDoubtEntry>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     omits_transactions: bool,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Doubtful {
+struct InDoubtEntry {
     id: String,
     lost: LostPart,
     #[serde(rename = "home")]
@@ -138,8 +138,8 @@ struct Doubtful {
     may_have_committed_after: Option<String>,
 }
 
-impl Doubtful {
-    fn of(transaction: &DoubtfulTransaction) -> Self {
+impl InDoubtEntry {
+    fn of(transaction: &InDoubtTransaction) -> Self {
         Self {
             id: format!("{:032x}", transaction.id),
             lost: transaction.lost,
@@ -149,8 +149,8 @@ impl Doubtful {
         }
     }
 
-    fn read(self) -> Result<DoubtfulTransaction, RecoveryError> {
-        Ok(DoubtfulTransaction {
+    fn read(self) -> Result<InDoubtTransaction, RecoveryError> {
+        Ok(InDoubtTransaction {
             id: u128::from_str_radix(&self.id, 16).map_err(unreadable)?,
             lost: self.lost,
             primary: self.primary.key()?,
@@ -229,10 +229,10 @@ impl Plan {
 
     /// Its transactions as the file lists them.
     pub fn transactions_json(&self) -> serde_json::Value {
-        self.transactions.iter().map(|one| serde_json::json!(Doubtful::of(one))).collect()
+        self.transactions.iter().map(|one| serde_json::json!(InDoubtEntry::of(one))).collect()
     }
 
-    fn json_with(&self, transactions: &[DoubtfulTransaction], omits_transactions: bool) -> String {
+    fn json_with(&self, transactions: &[InDoubtTransaction], omits_transactions: bool) -> String {
         let mut file = File {
             format: FORMAT,
             cluster: self.cluster.get().to_string(),
@@ -241,7 +241,7 @@ impl Plan {
             ranges: Vec::new(),
             spans_without_copy: Vec::new(),
             damaged_copies_to_delete: self.damaged.clone(),
-            transactions_in_doubt: transactions.iter().map(Doubtful::of).collect(),
+            transactions_in_doubt: transactions.iter().map(InDoubtEntry::of).collect(),
             omits_transactions,
         };
         for Piece { span, survivor } in &self.pieces {
@@ -305,7 +305,7 @@ impl Plan {
             transactions: file
                 .transactions_in_doubt
                 .into_iter()
-                .map(Doubtful::read)
+                .map(InDoubtEntry::read)
                 .collect::<Result<_, _>>()?,
             omits_transactions: file.omits_transactions,
         })

@@ -3,7 +3,7 @@
 //! After a recovery the leaders resolve every intent as usual: by the committed record at its primary range, or else as aborted. A
 //! transaction that has left neither an intent nor a record on the copies that continue cannot be found.
 
-use super::plan::{DoubtfulTransaction, LostPart, Piece};
+use super::plan::{InDoubtTransaction, LostPart, Piece};
 use isotherm_proto::internal as pb;
 use isotherm_types::{Key, NodeId, RangeId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -83,14 +83,14 @@ impl<'a> Attempts<'a> {
     }
 
     /// The transactions in doubt, the oldest first.
-    pub fn in_doubt(&self) -> Vec<DoubtfulTransaction> {
+    pub fn in_doubt(&self) -> Vec<InDoubtTransaction> {
         let mut all: Vec<_> =
             self.known.iter().filter_map(|(id, known)| self.judge(*id, known)).collect();
         all.sort_by_key(|transaction| transaction.after);
         all
     }
 
-    fn judge(&self, id: u128, known: &Known) -> Option<DoubtfulTransaction> {
+    fn judge(&self, id: u128, known: &Known) -> Option<InDoubtTransaction> {
         let mut keys = BTreeSet::new();
         let mut lost = LostPart::Participant;
         // Also with an intact primary range: it deletes its record once a quorum has the decision, which a survivor can lack.
@@ -111,7 +111,7 @@ impl<'a> Attempts<'a> {
             }
         }
         let before_ms = Timestamp(known.first_ts.saturating_sub(1)).physical_ms();
-        (!keys.is_empty()).then(|| DoubtfulTransaction {
+        (!keys.is_empty()).then(|| InDoubtTransaction {
             id,
             lost,
             primary: known.primary.clone(),
@@ -122,7 +122,7 @@ impl<'a> Attempts<'a> {
 }
 
 /// A survivor has all entries up to its time, but an intent among them can belong to a write below that time.
-pub(super) fn lower_times(pieces: &mut [Piece], transactions: &[DoubtfulTransaction]) {
+pub(super) fn lower_times(pieces: &mut [Piece], transactions: &[InDoubtTransaction]) {
     for transaction in transactions {
         for key in &transaction.keys {
             let Some(at) = piece_of(pieces, key) else { continue };

@@ -1,7 +1,7 @@
 //! Which transactions a recovery reports. Keys with `c` continue on node 1, those with `e` have no copy, and all others
 //! are in an intact range with its latest log on node 2.
 
-use super::plan::{DoubtfulTransaction, LostPart, Piece, Plan, Survivor};
+use super::plan::{InDoubtTransaction, LostPart, Piece, Plan, Survivor};
 use super::transactions::{Attempts, lower_times};
 use isotherm_proto::internal::{AttemptCopy, AttemptPlace};
 use isotherm_types::{ClusterId, Key, KeyRange, NodeId, RangeId, Timestamp};
@@ -39,7 +39,7 @@ fn record(primary: &'static str, other: &'static str, ms: u64) -> AttemptCopy {
 }
 
 /// Each copy is of the same attempt, and comes with the number of its node and range.
-fn in_doubt(copies: &[(u64, AttemptCopy)]) -> Vec<DoubtfulTransaction> {
+fn in_doubt(copies: &[(u64, AttemptCopy)]) -> Vec<InDoubtTransaction> {
     let (pieces, intact) = (pieces(), BTreeMap::from([(RangeId(2), NodeId(2))]));
     let mut attempts = Attempts::new(&pieces, &intact);
     for (node, copy) in copies {
