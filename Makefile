@@ -290,7 +290,7 @@ fix: tools ## Check: format the code and apply lints
 
 # The benchmarks write benches/results/ and the pages of figures (benches/README.md). BASELINE is an older binary.
 # Without PARTS, the set of figures takes a calculated 85 minutes after the build, and parts of it need root.
-bench: DIST_TOOLS = compare disk-sync etcd-sum etcd-transfers expiring-rows open-load port-load postgres-meter rocksdb-scan watch-load
+bench: DIST_TOOLS = compare disk-sync etcd-transfers open-load port-load postgres-meter
 bench: dist ## Test: record the figures for choosing and sizing, or run the benchmarks PARTS
 	@BIN=$(DIST_BIN) benches/run $(or $(PARTS),--figures)
 

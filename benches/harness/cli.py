@@ -51,7 +51,7 @@ def summary(outcomes: list[tuple[str, float, str]]) -> str:
     return "\n".join(f"{name:18}{seconds / 60:5.1f} min  {outcome}".rstrip() for name, seconds, outcome in [*outcomes, total])
 
 
-def run_all(names: list[str], markdown: Path | None, is_set: bool = False) -> None:
+def run_all(names: list[str], is_set: bool = False) -> None:
     """Goes on after a failed benchmark, whose earlier result stays. With `is_set`, members get the variables of the set."""
     folder, binaries = Path(os.environ.get("BENCH_RESULTS") or PUBLISHED).resolve(), find_binaries()
     builds = {build: origin.build(binary, VARIABLES[build], os.environ) for build, binary in binaries.items()}
@@ -60,17 +60,13 @@ def run_all(names: list[str], markdown: Path | None, is_set: bool = False) -> No
         "BIN is not from `make dist`: describe it with BIN_COMMIT and BIN_BUILT, or write elsewhere with BENCH_RESULTS=DIR",
     )
     folder.mkdir(parents=True, exist_ok=True)
-    sections: list[str] = []
     outcomes: list[tuple[str, float, str]] = []
     for name in names:
         started, outcome = time.monotonic(), FAILED
         try:
             result = measure(name, binaries, builds, figures.environment(name, os.environ) if is_set else os.environ)
             results.write(result, folder)
-            sections.append(pages.section(result, DESCRIPTIONS[name]) + "\n")
-            print(sections[-1], flush=True)
-            if markdown:
-                markdown.write_text("\n".join(sections), encoding="utf-8")
+            print(pages.section(result, DESCRIPTIONS[name]) + "\n", flush=True)
             if folder == PUBLISHED:
                 pages.update(ROOT, DESCRIPTIONS)
             outcome = RECORDED
@@ -104,7 +100,6 @@ def main() -> None:
     parser.add_argument("--readme", action="store_true", help="run all benchmarks whose figures the README shows")
     parser.add_argument("--pages", action="store_true", help="generate RESULTS.md and the tables of other pages")
     parser.add_argument("--check", action="store_true", help="fail if those pages are out of date")
-    parser.add_argument("--markdown", type=Path, metavar="FILE", help="also write the tables of this run to a file")
     args = parser.parse_args()
     if args.readme:
         args.names = list(dict.fromkeys([*pages.IN_README, *args.names]))
@@ -118,7 +113,7 @@ def main() -> None:
             signal.signal(number, signal.default_int_handler)
     try:
         if args.names:
-            run_all(args.names, args.markdown, args.figures)
+            run_all(args.names, args.figures)
         else:
             pages.update(ROOT, DESCRIPTIONS, args.check)
     except FAILURES as error:

@@ -7,8 +7,8 @@ import json
 import os
 import signal
 import subprocess
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
+from collections.abc import Sequence
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -138,16 +138,6 @@ def allocated_bytes(folder: Path) -> int:
 def kill(node: Json, how: signal.Signals = signal.SIGKILL) -> None:
     os.kill(node["pid"], how)
     wait_until("the node ends", lambda: has_ended(node["pid"]), 60)
-
-
-@contextmanager
-def paused(nodes: Sequence[Json]) -> Iterator[None]:
-    """Their connections stay open, as those of a machine that stops responding."""
-    with ExitStack() as stack:
-        for node in nodes:
-            stack.callback(os.kill, node["pid"], signal.SIGCONT)
-            os.kill(node["pid"], signal.SIGSTOP)
-        yield
 
 
 def metric_lines(node: Json) -> list[str]:

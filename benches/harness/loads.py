@@ -3,11 +3,10 @@
 import json
 import os
 import signal
-from functools import cache, partial
-from pathlib import Path
+from functools import partial
 
 from harness.cluster import REPLICAS, Cluster, Command, Json, result
-from harness.process import output, require
+from harness.process import require
 from harness.results import Figures
 from harness.run import Variant
 
@@ -20,26 +19,18 @@ FIRST_KEY = "4382487966286006"
 RECORD = json.dumps({"id": 1, "customer": "c000001", "amount": 1999, "status": "shipped", "note": "n" * 45})
 
 
-def checked(load: Json, may_be_busy: bool = False) -> Json:
+def checked(load: Json) -> Json:
     """Fails unless every request of a load succeeded."""
-    refused = sum(count for kind, count in load["errors_by_kind"].items() if may_be_busy and kind.lower() == "busy")
-    require(load["errors"] == refused, f"requests failed: {load['errors_by_kind']}")
+    require(not load["errors"], f"requests failed: {load['errors_by_kind']}")
     require(not load.get("misses"), f"{load.get('misses')} reads did not find their keys")
     require(load["ops"], "no request completed")
     return load
 
 
-@cache
-def has_overwrite(binary: Path) -> bool:
-    """The release that is measured for comparison can lack the flag."""
-    return "--overwrite" in output(binary, "bench", "--help")
-
-
 def start(cluster: Cluster, *args: object, timeout: str = TIMEOUT) -> Command:
     """A load without a prefix spreads over all ranges, and any load may write among the rows of its benchmark."""
     if args[0] not in ("meter", "transfer"):
-        args += () if "--prefix" in args else ("--prefix=",)
-        args += ("--overwrite",) if has_overwrite(cluster.binary) else ()
+        args += ("--overwrite",) if "--prefix" in args else ("--prefix=", "--overwrite")
     # With one seed every round would use the same keys, and find them in the caches.
     return cluster.start("bench", *args, "--seed", next(cluster.seeds), "--timeout", timeout)
 
@@ -48,10 +39,10 @@ def bench(cluster: Cluster, seconds: int, *args: object) -> Json:
     return checked(result(start(cluster, *args, "--seconds", seconds)))
 
 
-def interrupt(load: Command, may_be_busy: bool = False) -> Json:
+def interrupt(load: Command) -> Json:
     """Ends a load, and returns what it has measured so far."""
     load.send_signal(signal.SIGINT)
-    return checked(result(load, 130), may_be_busy)
+    return checked(result(load, 130))
 
 
 def paced(rate: int) -> tuple[object, ...]:
@@ -98,21 +89,3 @@ def variant(name: str, cluster: Cluster, seconds: int, *args: object, reference:
     """Warms a cluster up with a load, which each round then measures."""
     bench(cluster, 1, *args)
     return Variant(name, partial(measure, cluster, seconds, *args), reference)
-
-
-def counting(name: str, cluster: Cluster, seconds: int, prefix: str, *args: object, reference: str = "") -> Variant:
-    """Increments. The counters must rise by as much as was acknowledged."""
-    expected = 0
-
-    def increment() -> Figures:
-        nonlocal expected
-        before = cluster.cpu_seconds()
-        load = bench(cluster, seconds, "incr", "--prefix", prefix, *args)
-        used = cluster.cpu_seconds() - before
-        expected += load["ops"]
-        total = cluster.run("aggregate", "--prefix", prefix, "--fn", "sum")["sum"]
-        require(total == expected, f"the counters add up to {total} after {expected} increments")
-        return speed(load) | {"CPU of the nodes, µs per operation": used * 1e6 / load["ops"]}
-
-    increment()
-    return Variant(name, increment, reference)

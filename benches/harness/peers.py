@@ -1,6 +1,5 @@
-"""Other systems: their installation, and single servers that compute totals."""
+"""Other systems: their installation, and servers of PostgreSQL."""
 
-import json
 import os
 import re
 import shutil
@@ -13,8 +12,6 @@ from statistics import median
 from harness.cluster import REPLICAS
 from harness.process import (
     ROOT,
-    background,
-    cpu_seconds,
     installed,
     output,
     require,
@@ -102,30 +99,4 @@ def postgres(run: Run, rows: Rows) -> Callable[[], Figures]:
 
     query("create table rows (key text primary key, value numeric)", rf"\copy rows from '{rows.path}'")
     query("vacuum analyze rows", "checkpoint")
-    return measure
-
-
-def etcd(run: Run, rows: Rows) -> Callable[[], float]:
-    """Loads the rows into one member. Returns what measures the rows that it reads per CPU second."""
-    port, tool = run.stack.enter_context(run.port()), run.tool("etcd-sum")
-    clients, members = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{port + 1}"
-    flags = ["--data-dir", run.folder(), "--quota-backend-bytes", 8 << 30, "--initial-cluster", f"default={members}"]
-    flags += ["--listen-client-urls", clients, "--advertise-client-urls", clients]
-    flags += ["--listen-peer-urls", members, "--initial-advertise-peer-urls", members]
-    server = run.stack.enter_context(background(installed("etcd"), *flags))
-
-    def serves() -> bool:
-        require(server.poll() is None, f"etcd has ended: is port {port} in use?")
-        return subprocess.run([tool, clients, "sum"], capture_output=True, timeout=60, check=False).returncode == 0
-
-    def measure() -> float:
-        before, read = cpu_seconds(server.pid), 0
-        while (used := cpu_seconds(server.pid) - before) < 0.5:
-            total = json.loads(output(tool, clients, "sum"))
-            rows.check(total["rows"], total["sum"])
-            read += rows.count
-        return read / used
-
-    wait_until("etcd serves", serves, 60)
-    output(tool, clients, "load", rows.path)
     return measure

@@ -2,22 +2,10 @@
 
 import socket
 from collections.abc import Sequence
-from pathlib import Path
 
-from harness.process import Failed, output, require, wait_until
-from harness.results import CURRENT
-from harness.run import Run
+from harness.process import Failed, require, wait_until
 
 MGET_KEYS = 500
-
-
-def has_port(run: Run, binary: Path) -> bool:
-    """Only a baseline may lack it."""
-    found = "--redis" in output(binary, "up", "--help")
-    require(found or binary is not run.binaries[CURRENT], f"{binary} has no Redis port: `make dist` builds a newer one")
-    if not found:
-        run.note("The baseline has no Redis port.")
-    return found
 
 
 def connect(address: str) -> socket.socket:

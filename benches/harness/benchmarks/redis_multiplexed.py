@@ -11,9 +11,8 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from harness import resp
-from harness.benchmarks import redis_port
-from harness.benchmarks.redis_port import Target
+from harness import redis_port
+from harness.redis_port import Target
 from harness.results import Figures
 from harness.run import Run, Variant
 
@@ -51,8 +50,6 @@ def time_first(turn: Callable[[Target], Figures], target: Target) -> Figures:
 
 def variants(run: Run, binary: Path) -> Iterator[Variant]:
     parts = run.choices("BENCH_PARTS", list(LOADS))
-    if not resp.has_port(run, binary):
-        return
     targets = redis_port.with_users(run, binary)
     for part in parts:
         (name, turn), is_skewed = LOADS[part], part.endswith("-skewed")

@@ -10,9 +10,8 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from harness import resp
-from harness.benchmarks import redis_port
-from harness.benchmarks.redis_port import CPU, RANGES, USERS, Target
+from harness import redis_port
+from harness.redis_port import CPU, RANGES, USERS, Target
 from harness.results import Figures
 from harness.run import Run, Variant
 
@@ -44,14 +43,12 @@ def cpu_first(turn: Callable[[Target], Figures], target: Target) -> Figures:
 
 def variants(run: Run, binary: Path) -> Iterator[Variant]:
     parts = run.choices("BENCH_PARTS", list(LOADS))
-    if not resp.has_port(run, binary):
-        return
     usual = redis_port.with_users(run, binary)
     for part in parts:
         (name, turn), targets = LOADS[part], dict(usual)
         if part == "get-default":
             cluster = run.cluster(binary, "--redis", ranges=None)
-            targets["Isotherm"] = redis_port.with_records(redis_port.port_of(run, cluster), cluster)
+            targets["Isotherm"] = redis_port.port_of(run, cluster)
         for system, target in targets.items():
             yield Variant(f"{name}: {system}", partial(cpu_first, turn, target), f"{name}: Redis")
 

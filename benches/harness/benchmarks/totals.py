@@ -4,13 +4,11 @@ One client asks for `count,sum,min,max` of decimals in 64 ranges, without writer
 installed, is one server without replicas, with its default parallel workers. Ratios are of times: lower is faster.
 """
 
-import re
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
-from statistics import median
 
-from harness import chart, peers, rows
+from harness import peers, rows
 from harness.results import CURRENT
 from harness.run import Run, Variant
 
@@ -37,9 +35,3 @@ def variants(run: Run, binary: Path) -> Iterator[Variant]:
 
 def measure(run: Run) -> None:
     run.alternate(variants)
-    lines: dict[str, list[tuple[float, float]]] = {}
-    for series in run.series:
-        if series.build == CURRENT and (match := re.fullmatch(r"([\d,]+) rows, (\w+)", series.variant)):
-            lines.setdefault(match[2], []).append((int(match[1].replace(",", "")), median(series.values())))
-    svg = chart.draw("Total over all rows, p50", "rows", "ms", lines)
-    Path(run.env.get("OUT") or "totals.svg").write_text("\n".join(svg) + "\n", encoding="utf-8")

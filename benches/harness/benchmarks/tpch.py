@@ -17,7 +17,6 @@ from contextlib import ExitStack
 from functools import partial
 
 from harness import pages, peers, stages, stored
-from harness.benchmarks.columns import BUDGET_BYTES_PER_ROW
 from harness.cluster import REPLICAS, Cluster
 from harness.process import require
 from harness.results import BASELINE, CURRENT, Figures, Series
@@ -29,6 +28,8 @@ PARTS = ("import", "repeated", *cold.FAULTS, "budget", "uncached", "updates", "p
 QUIET_TURN_S = 0.5
 ALONE, OLDER = "updates: alone", " of the baseline"
 UPDATED_PART = 16
+# About a tenth of the memory that the columns of `lineitem` need.
+BUDGET_BYTES_PER_ROW = 2
 
 
 class Comparison:

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from harness import cli, pages, results
 from harness.benchmarks import DESCRIPTIONS, compare
-from harness.benchmarks.redis_port import CPU
 from harness.figures import SET
 from harness.process import Failed
+from harness.redis_port import CPU
 from harness.results import CURRENT, Result, Series
 
 

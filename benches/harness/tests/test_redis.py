@@ -6,8 +6,8 @@ from dataclasses import replace
 from unittest.mock import patch
 
 from harness import resp
-from harness.benchmarks.redis_port import Target, check_counters
 from harness.process import Failed
+from harness.redis_port import Target, check_counters
 from harness.run import Run
 
 
@@ -33,17 +33,6 @@ class RedisTest(unittest.TestCase):
         for bad in (b"-ERR busy\r\n", b"$-1\r\n", b""):
             self.assertRaises(Failed, answered, bad)
 
-    def test_a_lost_or_repeated_increment_fails_a_turn(self) -> None:
-        target = Target(Run({}, {}), "redis", ["unused"], [])
-        load = {"acknowledged": 9, "ops_per_s": 4, "cpu_s": 1, "latency_us": {"p50": 1, "p99": 2}, "work": {}}
-        with patch.object(Target, "load", return_value=load), patch.object(resp, "call") as call:
-            for turn in (target.increment, target.limit):
-                call.return_value = "9"
-                self.assertEqual(turn()["operations/s"], 4)
-                for wrong in ("8", "10"):
-                    call.return_value = wrong
-                    self.assertRaisesRegex(Failed, f"is {wrong} after 9", turn)
-
     def test_counters_are_read_in_parts_and_must_all_exist(self) -> None:
         with patch.object(resp, "MGET_KEYS", 1):
             self.assertEqual(counters(b"*1\r\n$1\r\n7\r\n*1\r\n$2\r\n10\r\n"), {"a": 7, "b": 10})
@@ -63,7 +52,7 @@ class RedisTest(unittest.TestCase):
             counted = {"acknowledged": 1, "replies": {f"{0:016}": [stored[f"{0:016}:used"]]}, "work": {"entries": 3}}
             return counted | {"ops_per_s": 4, "cpu_s": 1, "latency_us": {"p50": 1, "p99": 2}}
 
-        users = Target(Run({}, {}), "redis", ["unused"], [], keys=2)
+        users = Target(Run({}, {}), ["unused"], [], keys=2)
         one_key = replace(users, keys=1)
         with patch.object(Target, "load", load), patch.object(Target, "read_counters") as read:
             read.side_effect = lambda keys: {key: stored[key] for key in keys}

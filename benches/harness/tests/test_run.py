@@ -64,10 +64,8 @@ class RunTest(unittest.TestCase):
         good = {"ops": 9, "errors": 0, "errors_by_kind": {}, "misses": 0}
         busy = good | {"errors": 1, "errors_by_kind": {"Busy": 1}}
         self.assertEqual(loads.checked(good), good)
-        self.assertEqual(loads.checked(busy, may_be_busy=True), busy)
         for bad in (busy, good | {"misses": 1}, good | {"ops": 0}):
             self.assertRaises(Failed, loads.checked, bad)
-        self.assertRaises(Failed, loads.checked, busy | {"errors_by_kind": {"NoQuorum": 1}}, may_be_busy=True)
 
     def test_only_the_exact_total_of_the_rows_passes(self) -> None:
         with tempfile.TemporaryDirectory() as folder:

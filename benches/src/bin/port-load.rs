@@ -1,11 +1,10 @@
-//! `port-load`: one closed loop for Redis commands, unary calls of `isotherm.v1`, and etcd.
+//! `port-load`: one closed loop for Redis commands and for puts to etcd.
 //!
 //! It fails with the first error, missing key or wrong value, and otherwise prints its figures as JSON.
 
 use anyhow::{Context, bail, ensure};
 use clap::{Parser, ValueEnum};
 use hdrhistogram::Histogram;
-use isotherm_proto::v1;
 use rand::rngs::SmallRng;
 use rand::{Rng, RngCore, SeedableRng};
 use rand_distr::{Distribution, Zipf};
@@ -30,7 +29,7 @@ const WARM_UP: Duration = Duration::from_millis(300);
 const GRACE: Duration = Duration::from_secs(300);
 /// In a word of a command, this stands for the key of the request.
 const KEY_MARK: &str = "{key}";
-/// That of YCSB.
+/// The exponent that YCSB uses.
 const ZIPF_EXPONENT: f64 = 0.99;
 /// A prime. Multiplying by it permutes the keys, so that the frequent ones are in different ranges.
 const SCATTER: u64 = 2_654_435_761;
@@ -40,7 +39,6 @@ const UNSENT_MAX: usize = 1024;
 #[derive(Clone, Copy, ValueEnum)]
 enum Protocol {
     Redis,
-    Unary,
     Etcd,
 }
 
@@ -70,11 +68,9 @@ struct Args {
     clients: u16,
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     connections: u16,
-    /// Number of keys; a key is the prefix and 16 digits
+    /// Number of keys; a key has 16 digits
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     keys: u32,
-    #[arg(long, default_value = "")]
-    prefix: String,
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
     /// Number of commands that a client sends before it reads their replies
@@ -89,10 +85,6 @@ struct Args {
 }
 
 impl Args {
-    fn key(&self, number: u32) -> String {
-        format!("{}{number:016}", self.prefix)
-    }
-
     fn value(&self, number: u32, rng: &mut SmallRng) -> Vec<u8> {
         if !self.records {
             let mut value = vec![0_u8; VALUE_BYTES];
@@ -120,7 +112,7 @@ impl Args {
 
     /// The command or the block for a key.
     fn request(&self, number: u32) -> redis::Pipeline {
-        let (key, mut request) = (self.key(number), redis::pipe());
+        let (key, mut request) = (key_of(number), redis::pipe());
         for words in self.command.split(|word| word == ";") {
             let mut command = redis::Cmd::new();
             for word in words {
@@ -133,6 +125,10 @@ impl Args {
         }
         request
     }
+}
+
+fn key_of(number: u32) -> String {
+    format!("{number:016}")
 }
 
 fn record_start(number: u32) -> String {
@@ -181,7 +177,6 @@ impl Seen {
 #[allow(clippy::large_enum_variant)]
 enum Client {
     Redis(MultiplexedConnection),
-    Unary(v1::kv_client::KvClient<Channel>),
     Etcd(etcd::kv_client::KvClient<Channel>),
 }
 
@@ -190,7 +185,7 @@ impl Client {
         let endpoint = Channel::from_shared(format!("http://{server}"))?;
         Ok(match protocol {
             Protocol::Redis => {
-                // The gRPC clients have no timer per request either.
+                // The client for etcd has no timer per request either.
                 let config = redis::AsyncConnectionConfig::new()
                     .set_connection_timeout(None)
                     .set_response_timeout(None)
@@ -203,7 +198,6 @@ impl Client {
                     client.get_multiplexed_async_connection_with_config(&config).await?;
                 Self::Redis(connection)
             }
-            Protocol::Unary => Self::Unary(v1::kv_client::KvClient::new(endpoint.connect().await?)),
             Protocol::Etcd => Self::Etcd(etcd::kv_client::KvClient::new(endpoint.connect().await?)),
         })
     }
@@ -213,11 +207,6 @@ impl Client {
             Self::Redis(connection) => {
                 redis::cmd("SET").arg(key).arg(value).exec_async(connection).await?;
             }
-            Self::Unary(client) => {
-                let row =
-                    v1::PutRequest { key: key.into(), value: value.into(), ..Default::default() };
-                client.put(row).await?;
-            }
             Self::Etcd(client) => {
                 client.put(etcd::PutRequest { key: key.into(), value: value.into() }).await?;
             }
@@ -226,20 +215,10 @@ impl Client {
     }
 
     async fn get(&mut self, args: &Args, number: u32) -> anyhow::Result<()> {
-        let key = args.key(number);
-        match self {
-            Self::Redis(connection) => {
-                let value: Option<Vec<u8>> =
-                    redis::cmd("GET").arg(key).query_async(connection).await?;
-                args.check_value(number, &value.unwrap_or_default())
-            }
-            Self::Unary(client) => {
-                let request = v1::GetRequest { key: key.into(), ..Default::default() };
-                let row = client.get(request).await?.into_inner();
-                args.check_value(number, &row.value)
-            }
-            Self::Etcd(_) => bail!("the reads of etcd are measured by `compare`"),
-        }
+        let Self::Redis(connection) = self else { bail!("`compare` measures the reads of etcd") };
+        let value: Option<Vec<u8>> =
+            redis::cmd("GET").arg(key_of(number)).query_async(connection).await?;
+        args.check_value(number, &value.unwrap_or_default())
     }
 
     async fn send(&mut self, request: &redis::Pipeline) -> anyhow::Result<Vec<Value>> {
@@ -258,9 +237,9 @@ impl Client {
             let reads = args.workload == Workload::Get
                 || (args.workload == Workload::Mixed && is_first_of_two);
             if reads {
-                request.cmd("GET").arg(args.key(number));
+                request.cmd("GET").arg(key_of(number));
             } else {
-                request.cmd("SET").arg(args.key(number)).arg(args.value(number, &mut choices.rng));
+                request.cmd("SET").arg(key_of(number)).arg(args.value(number, &mut choices.rng));
             }
             read_keys.push(reads.then_some(number));
         }
@@ -309,7 +288,7 @@ async fn run_client(
             Workload::Get if args.pipeline == 1 => client.get(&args, next).await?,
             Workload::Fill | Workload::Set if args.pipeline == 1 => {
                 let value = args.value(next, &mut choices.rng);
-                client.set(args.key(next), value).await?;
+                client.set(key_of(next), value).await?;
             }
             _ => client.pipeline(&args, &mut choices).await?,
         }
@@ -358,7 +337,7 @@ async fn measure(args: &Args) -> anyhow::Result<serde_json::Value> {
         replies.entry(number).or_default().push(reply);
     }
     let replies: BTreeMap<String, Vec<i64>> =
-        replies.into_iter().map(|(number, own)| (args.key(number), own)).collect();
+        replies.into_iter().map(|(number, own)| (key_of(number), own)).collect();
     Ok(serde_json::json!({
         "acknowledged": warm_up_ops + ops,
         "ops_per_s": ops as f64 / seconds,

@@ -285,8 +285,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 
 /// External libraries, each with the only crates that may use it.
 const EXCLUSIVE: &[(&str, &[&str])] = &[
-    // A benchmark reads the files of a node directly, to compare.
-    ("rocksdb", &["isotherm-storage", "isotherm-benches"]),
+    ("rocksdb", &["isotherm-storage"]),
     ("librocksdb-sys", &["isotherm-storage"]),
     ("openraft", &["isotherm-raft"]),
     ("mlua", &["isotherm-redis"]),

@@ -1,28 +1,18 @@
-"""The Redis port, beside unary gRPC, etcd and Redis.
-
-One load generator drives all systems. Each Redis client has its own connection and uses no pipeline; gRPC clients share
-8 connections unless a row says otherwise. The port and unary gRPC use the same rows of one cluster. `INCR` and the
-limiter, a fixed window in Lua, each use one key, whose value is checked after every turn. etcd has three members and
-cannot increment, so the reference is its puts. Redis is one server with `appendfsync always`: it keeps one copy, not three.
-"""
+"""Loads on the Redis port and on Redis, which the program `port-load` sends."""
 
 import json
-from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
-from functools import partial
 from pathlib import Path
 
-from harness import banks, loads, peers, resp
+from harness import loads, peers, resp
 from harness.cluster import REPLICAS, Cluster, Json, metric
 from harness.process import background, cpu_seconds, installed, output, require
 from harness.results import CURRENT, Figures
-from harness.run import Run, Variant
+from harness.run import Run
 
-CLIENTS, SHARED_CONNECTIONS, KEYS, RANGES = 256, 8, 100_000, 8
-USERS = 20_000
-# Of the rows of database 0.
+CLIENTS, USERS, RANGES = 256, 20_000, 8
+# The prefix of the keys of database 0.
 PREFIX = "redis/0/"
-PORT, UNARY, ETCD_PUTS = "Isotherm, Redis port", "Isotherm, unary", "put: etcd"
 LIMITER = """
 local used = redis.call('INCR', KEYS[1])
 if used == 1 then redis.call('EXPIRE', KEYS[1], ARGV[1]) end
@@ -36,17 +26,14 @@ CPU = "CPU of the servers, µs per operation"
 
 @dataclass
 class Target:
-    """Servers, and a way to reach them."""
+    """Servers that speak the Redis protocol, and the shape of the load that they get."""
 
     run: Run
-    protocol: str
     servers: list[str]
     pids: list[int]
     connections: int = CLIENTS
-    prefix: str = ""
     clients: int = CLIENTS
-    keys: int = KEYS
-    seconds: int = 2
+    keys: int = USERS
     flags: tuple[object, ...] = ()
     cluster: Cluster | None = None
     # The values of the users' counters, or nothing while they are unknown. The copies of a target share this.
@@ -65,12 +52,11 @@ class Target:
 
     def load(self, *workload: object) -> Json:
         flags = ["--servers", ",".join(self.servers), "--clients", self.clients, "--connections", self.connections]
-        flags += ["--keys", self.keys, "--prefix", self.prefix, "--seconds", self.run.seconds(self.seconds)]
-        flags += self.flags
+        flags += ["--keys", self.keys, "--seconds", self.run.seconds(1), "--records", *self.flags]
         # The metrics are read outside of the measured CPU time.
         work = self.work()
         before = sum(map(cpu_seconds, self.pids))
-        load: Json = json.loads(output(self.run.tool("port-load"), *flags, self.protocol, *workload))
+        load: Json = json.loads(output(self.run.tool("port-load"), *flags, "redis", *workload))
         require(load["ops_per_s"], "no request completed")
         used = sum(map(cpu_seconds, self.pids)) - before
         return load | {"cpu_s": used, "work": {name: value - work[name] for name, value in self.work().items()}}
@@ -78,23 +64,9 @@ class Target:
     def measure(self, workload: str) -> Figures:
         return figures(self.load(workload))
 
-    def count(self, key: str, *command: object) -> Figures:
-        """Repeats a command that adds 1 to `key`."""
-        resp.call(self.servers[0], "DEL", key)
-        load = self.load("repeat", *command)
-        value, expected = resp.call(self.servers[-1], "GET", key), load["acknowledged"]
-        require(value == str(expected), f"{key} is {value} after {expected} increments")
-        return figures(load)
-
-    def increment(self) -> Figures:
-        return self.count("counter", "INCR", "counter")
-
     def limiter(self, key: str) -> tuple[object, ...]:
         digests = [resp.call_when_ready(server, "SCRIPT", "LOAD", LIMITER) for server in self.servers]
         return ("EVALSHA", digests[0], 1, key, WINDOW_S)
-
-    def limit(self) -> Figures:
-        return self.count("window", *self.limiter("window"))
 
     def with_flags(self, *flags: object) -> "Target":
         return replace(self, flags=(*self.flags, *flags))
@@ -142,11 +114,11 @@ def figures(load: Json) -> Figures:
     return loads.speed(load) | {CPU: load["cpu_s"] * 1e6 / load["acknowledged"]} | work
 
 
-def split_cluster(run: Run, binary: Path, keys: int = KEYS) -> Cluster:
-    """Each range has as many keys. The first node leads the first range."""
+def split_cluster(run: Run, binary: Path) -> Cluster:
+    """Divides the users equally among the ranges. The first node leads the first range."""
     cluster = run.cluster(binary, "--redis", ranges=1)
     cluster.run("config", "set", "redis.scripts", "true")
-    nodes, starts = cluster.nodes(), [f"{PREFIX}{n * keys // RANGES:016}" for n in range(RANGES)]
+    nodes, starts = cluster.nodes(), [f"{PREFIX}{n * USERS // RANGES:016}" for n in range(RANGES)]
     # The initial ranges of a cluster would have a whole database in one.
     for key in starts[1:]:
         cluster.run("range", "split", key)
@@ -156,90 +128,37 @@ def split_cluster(run: Run, binary: Path, keys: int = KEYS) -> Cluster:
 
 
 def port_of(run: Run, cluster: Cluster) -> Target:
+    """Waits for the Redis ports of a cluster, and writes a JSON record for each user."""
     pids = [process["pid"] for process in cluster.nodes() + cluster.nodes("meta")]
-    port = Target(run, "redis", [node["redis"] for node in cluster.nodes()], pids)
+    port = Target(run, [node["redis"] for node in cluster.nodes()], pids, cluster=cluster)
     for server in port.servers:
         resp.call_when_ready(server, "EXISTS", "counter")
+    port.load("fill")
     return port
 
 
-def start_isotherm(run: Run, binary: Path) -> tuple[Target, Target]:
-    """One cluster, by its Redis ports and by gRPC."""
-    cluster = split_cluster(run, binary)
-    port, addresses = port_of(run, cluster), [node["address"] for node in cluster.nodes()]
-    port.load("fill")
-    return port, Target(run, "unary", addresses, port.pids, SHARED_CONNECTIONS, PREFIX)
-
-
-def start_etcd(run: Run) -> Target:
-    members = banks.Etcd(run)
-    servers = [url.removeprefix("http://") for url in members.urls]
-    etcd = Target(run, "etcd", servers, [server.pid for server in members.servers], SHARED_CONNECTIONS)
-    etcd.load("set")
-    return etcd
-
-
 def start_redis(run: Run) -> Target:
+    """Starts a server that syncs every write, and writes a JSON record for each user."""
     port = run.stack.enter_context(run.port())
     flags = ["--bind", "127.0.0.1", "--port", port, "--dir", run.folder(), "--save", ""]
     flags += ["--appendonly", "yes", "--appendfsync", "always"]
     # A rewrite of its log would go on during the turn of another system.
     flags += ["--auto-aof-rewrite-percentage", 0]
     server = run.stack.enter_context(background(installed("redis-server"), *flags))
-    redis = Target(run, "redis", [f"127.0.0.1:{port}"], [server.pid])
+    redis = Target(run, [f"127.0.0.1:{port}"], [server.pid])
     info = resp.call_when_ready(redis.servers[0], "INFO", "server")
     require(f"process_id:{server.pid}" in info.split(), f"another server uses port {port}: set BENCH_PORT")
+    redis.load("fill")
     return redis
-
-
-def peers_of(run: Run, binary: Path) -> list[str]:
-    """They are started once, and not again for a baseline."""
-    return run.text("PEERS", "etcd,redis").replace(",", " ").split() if binary is run.binaries[CURRENT] else []
-
-
-def with_records(target: Target, cluster: Cluster | None = None) -> Target:
-    """Writes a JSON record for each user. The turns are short, because there are many variants."""
-    target = replace(target, keys=USERS, seconds=1, flags=("--records",), cluster=cluster)
-    target.load("fill")
-    return target
 
 
 def with_users(run: Run, binary: Path) -> dict[str, Target]:
     """A cluster with 8 ranges, and Redis if it is wanted. Each has a record and a counter for each user."""
-    cluster = split_cluster(run, binary, USERS)
-    targets = {"Isotherm": with_records(port_of(run, cluster), cluster)}
-    if "redis" in peers_of(run, binary) and peers.available(run, "redis"):
-        targets["Redis"] = with_records(start_redis(run))
+    targets = {"Isotherm": port_of(run, split_cluster(run, binary))}
+    # Redis is not started again for a baseline.
+    wanted = run.text("PEERS", "redis").replace(",", " ").split() if binary is run.binaries[CURRENT] else []
+    if "redis" in wanted and peers.available(run, "redis"):
+        targets["Redis"] = start_redis(run)
     for target in targets.values():
         target.fill_counters()
     return targets
-
-
-def variants(run: Run, binary: Path) -> Iterator[Variant]:
-    if not resp.has_port(run, binary):
-        return
-    wanted = peers_of(run, binary)
-    etcd = start_etcd(run) if "etcd" in wanted and peers.available(run, "etcd") else None
-    redis = start_redis(run) if "redis" in wanted and peers.available(run, "redis") else None
-    if redis:
-        redis.load("fill")
-    port, unary = start_isotherm(run, binary)
-    unshared = replace(unary, connections=CLIENTS)
-    for name, workload in (("SET", "set"), ("GET", "get")):
-        own, reference = f"{name}: {PORT}", f"{name}: {UNARY}"
-        yield Variant(own, partial(port.measure, workload), reference)
-        yield Variant(reference, partial(unary.measure, workload))
-        yield Variant(f"{reference}, {CLIENTS} connections", partial(unshared.measure, workload), own)
-        if redis:
-            yield Variant(f"{name}: Redis", partial(redis.measure, workload), own)
-    if etcd:
-        yield Variant(ETCD_PUTS, partial(etcd.measure, "set"))
-    for name, turn, reference in (("INCR", Target.increment, ETCD_PUTS), ("limiter", Target.limit, "")):
-        yield Variant(f"{name}: {PORT}", partial(turn, port), reference)
-        if redis:
-            yield Variant(f"{name}: Redis", partial(turn, redis), f"{name}: {PORT}")
-
-
-def measure(run: Run) -> None:
-    run.required_tool("port-load")
-    run.alternate(variants, rounds=3 if run.text("QUICK", "") else 5)
