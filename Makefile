@@ -2,8 +2,8 @@
 #
 # `make help` lists the targets.
 #
-# RocksDB's library is compiled once for all target directories and clones of a user (`make deps`, scripts/rocksdb.sh) and
-# linked from there. check, quick, test and demo share the cargo profile `quick`, which has debug assertions, and links a
+# The libraries of RocksDB and jemalloc are compiled once for all target directories and clones of a user (`make deps`) and
+# linked from there. start, check, quick, test and demo share the cargo profile `quick`, which has debug assertions, and links a
 # prebuilt RocksDB where there is one (scripts/rocksdb-prebuilt.sh).
 # Every cargo call selects the whole workspace: with another selection cargo resolves features differently and
 # compiles half of the dependencies again.
@@ -12,6 +12,7 @@ export ISOTHERM_CACHE ?= $(HOME)/.cache/isotherm
 export CARGO_TARGET_DIR ?= $(ISOTHERM_CACHE)/target
 export ROCKSDB_LIB_DIR := $(shell scripts/rocksdb.sh --dir)
 export ROCKSDB_STATIC := 1
+export JEMALLOC_OVERRIDE := $(shell scripts/jemalloc.sh --path)
 export PATH := $(shell scripts/deps.sh --dir tools):$(PATH)
 BIN := $(CARGO_TARGET_DIR)/release/isotherm
 # With BIN=FILE, many tests use that binary and do not build one.
@@ -48,9 +49,10 @@ RUST_TESTS := test-long $(if $(SUITE),,test)
 
 .PHONY: deps tools env build binary dist dist-binary console demo test check tidy advisories fix bench jepsen seeds abuse negative-controls fuzz clean
 
-# Installs libclang and a C++ compiler if they are missing, and builds RocksDB's library.
-deps: ## Setup: install the compilers and build RocksDB
+# Installs libclang and a C++ compiler if they are missing, and builds the libraries of jemalloc and RocksDB.
+deps: ## Setup: install the compilers, and build jemalloc and RocksDB
 	@scripts/deps.sh
+	@scripts/jemalloc.sh
 	@scripts/rocksdb.sh
 
 # The same for the targets that use the profile `quick`. They must all link one library, or cargo would compile again.
@@ -61,10 +63,11 @@ $(QUICK_TARGETS): test-deps
 .PHONY: test-deps
 test-deps:
 	@scripts/deps.sh >&2
+	@scripts/jemalloc.sh
 	@scripts/rocksdb-prebuilt.sh
 
 # A target is listed if its line ends with two hashes, its group and its description. Those of START come first, in this order.
-START := install demo quick test check tidy fix seeds jepsen bench
+START := start install demo quick test check tidy fix seeds jepsen bench
 .PHONY: help
 help: ## Setup: list the targets
 	@list() { sed -n "s/^\($$1\):.* ## $$2: /\1|/p" Makefile | sort -t '|' -k 1,1 | awk -F '|' '{ printf "  %-24s%s\n", $$1, $$2 }'; }; \
@@ -97,6 +100,7 @@ test-tools: tools
 # Prints the environment for calling cargo without make: `eval "$$(make -s env)"`.
 env: ## Setup: print the environment for calling cargo
 	@echo 'export CARGO_TARGET_DIR=$(CARGO_TARGET_DIR) ROCKSDB_LIB_DIR=$(ROCKSDB_LIB_DIR) ROCKSDB_STATIC=1'
+	@echo 'export JEMALLOC_OVERRIDE=$(JEMALLOC_OVERRIDE)'
 	@echo 'export PATH=$(shell scripts/deps.sh --dir tools):"$$PATH"'
 
 build: deps ## Build: build all programs
@@ -125,18 +129,37 @@ dist: deps ## Build: build the optimized binary
 BUILD = once
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 BINDIR = $(patsubst ~/%,$(HOME)/%,$(PREFIX:/=)/bin)
+REQUIRE_WRITABLE = mkdir -p "$(1)" && [ -w "$(1)" ] || { echo "you cannot write to $(1): choose another PREFIX" >&2; exit 1; }
+ADVISE_PATH = { found=$$(command -v isotherm); [ "$$found" -ef "$(BINDIR)/isotherm" ]; } || \
+  echo "$(BINDIR) is not on your PATH$${found:+ before $$found}. To add it: export PATH=\"$$(cd "$(BINDIR)" && pwd):\$$PATH\""
 .PHONY: install
 install: ## Build: install the optimized binary in PREFIX/bin; BUILD=dist takes longer, and runs faster
 	@case "$(BUILD)" in once | dist | release) ;; *) echo "BUILD must be once, dist or release" >&2; exit 2 ;; esac
-	@mkdir -p "$(DESTDIR)$(BINDIR)" && [ -w "$(DESTDIR)$(BINDIR)" ] || \
-	  { echo "you cannot write to $(DESTDIR)$(BINDIR): choose another PREFIX" >&2; exit 1; }
+	@$(call REQUIRE_WRITABLE,$(DESTDIR)$(BINDIR))
 	@scripts/deps.sh
 	@$(MAKE) --no-print-directory $(if $(filter release,$(BUILD)),binary,dist) $(if $(filter once,$(BUILD)),RECORD_PROFILE=0)
 	install -m 755 "$(if $(filter release,$(BUILD)),$(BIN),$(DIST_BIN))" "$(DESTDIR)$(BINDIR)/isotherm"
 	@[ "$(BUILD)" != once ] || [ -f "$(PROFILE)" ] || \
 	  echo "This source has no recorded profile, so the binary is slower than that of 'make install BUILD=dist'."
-	@[ -n "$(DESTDIR)" ] || { found=$$(command -v isotherm); [ "$$found" -ef "$(BINDIR)/isotherm" ]; } || \
-	  echo "$(BINDIR) is not on your PATH$${found:+ before $$found}. To add it: export PATH=\"$$(cd "$(BINDIR)" && pwd):\$$PATH\""
+	@[ -n "$(DESTDIR)" ] || $(ADVISE_PATH)
+
+# The first command of the README. With BIN=FILE it starts that binary, and compiles nothing.
+# It builds in a second make for the same reason as `install`.
+.PHONY: start
+start: ## Build: build for the tests, link that binary into PREFIX/bin, start a cluster, and show a quota and a total
+	@$(call REQUIRE_WRITABLE,$(BINDIR))
+ifeq ($(GIVEN_BIN),)
+	@scripts/deps.sh
+	@$(MAKE) --no-print-directory quick-binary
+endif
+	@BIN="$(or $(GIVEN_BIN),$(TEST_BIN))" BINDIR="$(BINDIR)" scripts/start.sh
+	@$(ADVISE_PATH)
+
+# Builds only the product, as `make test` does, which then compiles none of its crates again. Only that reuse needs Python.
+.PHONY: quick-binary
+quick-binary: export ROCKSDB_LIB_DIR := $(QUICK_ROCKSDB)
+quick-binary: test-deps
+	$$(scripts/deps.sh python && echo $(SHARED) || echo env) $(COMPILE) build $(CHECKED) --bin isotherm
 
 dist-binary:
 	@echo $(DIST_BIN)
@@ -145,8 +168,7 @@ dist-binary:
 binary: deps ## Build: build only the product
 	$(COMPILE) build $(ALL) --bin isotherm
 
-demo: ## Test: run a real cluster, kill a node, verify every key and an invoice
-	$(COMPILE) build $(CHECKED) --bin isotherm
+demo: quick-binary ## Test: run a real cluster, kill a node, verify every key and an invoice
 	@scripts/deps.sh redis || scripts/skip.sh "redis-cli could not be installed"
 	@echo "The demo runs the build of the tests, which is slower than that of 'make dist'."
 	@BIN=$(TEST_BIN) scripts/demo.sh

@@ -8,6 +8,8 @@ A source that differs from the recorded one always gets a new time, or cargo wou
 Only --adopt moves times back. That would mislead builds in other target directories, so it is for checkouts of CI.
 """
 
+from __future__ import annotations
+
 import fcntl
 import hashlib
 import json

@@ -1,5 +1,5 @@
 name: prepare
-description: Installs the oldest Rust that the project supports, and restores RocksDB's library
+description: Installs the oldest Rust that the project supports, and restores the libraries of jemalloc and RocksDB
 runs:
   using: composite
   steps:
@@ -13,8 +13,9 @@ runs:
     - uses: actions/cache@v5
       with:
         path: |
+          ~/.cache/isotherm/jemalloc
           ~/.cache/isotherm/rocksdb
           ~/.cache/isotherm/tools
           ~/.cargo/registry
-        key: ${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'scripts/rocksdb.sh', 'scripts/tools.txt') }}
+        key: ${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'scripts/jemalloc.sh', 'scripts/rocksdb.sh', 'scripts/tools.txt') }}
         restore-keys: ${{ runner.os }}-${{ runner.arch }}-
