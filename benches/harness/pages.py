@@ -27,83 +27,37 @@ release, or was not built as for production. Where a command has `BASELINE`, an 
 Its figures, and the minor ones of wide tables, are only in the [JSON files](results).
 A description covers all parts and peers of its benchmark, and the parameters say which of them ran.
 The [method](README.md#method) applies to all sections."""
-OFFERED, BURST_RATIO, RECOVERY = "offered, × top rate", "successes, × top rate", "until 99 % succeed, s"
-# The rows of the README: the benchmark, the load, the one system that the row is compared with, and its cases, of which the
-# first is the good one. A case has a label, its variant, and the variant of that system in the same run. In place of the
-# latter it can name a figure of its own that is a ratio already.
+# A label, a variant of Isotherm, and the variant of the other system in the same run.
+Case = tuple[str, str, str]
+# The rows of the README: the benchmark, the load, the system that the row is compared with, a good case and a bad one.
 HEADLINES = [
     (
         "meter",
         "single usage events against quotas",
         "PostgreSQL",
-        [
-            ("with 256 clients, within a range", "256 clients: one-range", "256 clients: PostgreSQL"),
-            ("with one client, across two", "1 client: spread", "1 client: PostgreSQL"),
-        ],
+        ("with 256 clients, in one range", "256 clients: one-range", "256 clients: PostgreSQL"),
+        ("with one client, across two ranges", "1 client: spread", "1 client: PostgreSQL"),
     ),
     (
         "meter",
         "batches of 250 events",
         "PostgreSQL",
-        [
-            ("within a range", "4 clients with batches of 250: one-range", "4 clients with batches of 250: PostgreSQL"),
-            ("across two", "4 clients with batches of 250: spread", "4 clients with batches of 250: PostgreSQL"),
-        ],
-    ),
-    (
-        "overload",
-        "a burst of events",
-        "its peak before",
-        [
-            ("if {offered} times as many arrive", "events × 2, grpc: quotas", BURST_RATIO),
-            ("if {offered} times as many do", "events × 10, grpc: quotas", BURST_RATIO),
-        ],
-    ),
-    (
-        "old-table",
-        "panels on 10 million events",
-        "one million",
-        [
-            ("with kept totals, beside writers", "spread, refresh: 10,000,000 events", "spread, refresh: 1,000,000 events"),
-            ("when first asked", "spread, first refresh: 10,000,000 events", "spread, first refresh: 1,000,000 events"),
-        ],
+        ("in one range", "4 clients with batches of 250: one-range", "4 clients with batches of 250: PostgreSQL"),
+        ("across two ranges", "4 clients with batches of 250: spread", "4 clients with batches of 250: PostgreSQL"),
     ),
     (
         "merging",
         "puts of 64 clients",
         "etcd",
-        [
-            ("batched from Rust, in {ranges}", "64 clients: default cluster", "64 clients: etcd"),
-            ("by single gRPC calls, in {ranges}", "64 clients: 8 kept ranges, unary", "64 clients: etcd"),
-        ],
-    ),
-    (
-        "compare",
-        "gets of 256 clients",
-        "etcd",
-        [
-            ("batched from Rust", "get, 256 clients: Isotherm", "get, 256 clients: etcd"),
-            ("by single gRPC calls", "get, 256 clients: Isotherm, unary", "get, 256 clients: etcd"),
-        ],
+        ("batched from Rust, in {ranges}", "64 clients: default cluster", "64 clients: etcd"),
+        ("by single gRPC calls, in {ranges}", "64 clients: 8 kept ranges, unary", "64 clients: etcd"),
     ),
     (
         "tpch",
         "query 1, derived from TPC-H",
         "DuckDB",
-        [
-            ("from cached columns", "query 1: repeated", "query 1: DuckDB"),
-            ("beside writers", "query 1: beside updates", "query 1: DuckDB again"),
-            ("after updates and a restart", "query 1: first after a restart with patches", "query 1: DuckDB"),
-        ],
-    ),
-    (
-        "redis-pipelines",
-        "pipelines",
-        "Redis without replicas",
-        [
-            ("for `GET`", "GET, pipelines of 16: Isotherm", "GET, pipelines of 16: Redis"),
-            ("for `SET`", "SET, pipelines of 16: Isotherm", "SET, pipelines of 16: Redis"),
-        ],
+        ("from cached columns", "query 1: repeated", "query 1: DuckDB"),
+        ("after updates and a restart", "query 1: first after a restart with patches", "query 1: DuckDB"),
     ),
 ]
 IN_README = list(dict.fromkeys(name for name, *_ in HEADLINES))
@@ -248,39 +202,26 @@ def unmeasured(descriptions: Mapping[str, str], found: Mapping[str, Result]) -> 
     return table(rows) if rows else "Every benchmark has a result."
 
 
-def measure_of(series: Series) -> tuple[str, str]:
-    """The quantity and the unit of its first figure."""
-    name = next(iter(series.rounds[0]))
-    if name.startswith("CPU"):
-        return "CPU time", " µs"
-    return ("time", " ms") if name.endswith(", ms") else ("rate", "/s")
-
-
 def headline_cell(result: Result, label: str, variant: str, reference: str) -> str:
     series = result.find(variant)
-    ratio = (series.values(reference) or ratios(series, result.find(reference))) if series else []
-    if not series or not ratio:
+    factors = ratios(series, result.find(reference)) if series else []
+    if not series or not factors:
         return f"not measured: {variant}"
-    if reference == BURST_RATIO:
-        # The load generator may have offered less than its variant names.
-        label = label.format(offered=f"{median(series.values(OFFERED)):.2g}")
-        return f"**{number(median(ratio))}×** {label} (normal {number(median(series.values(RECOVERY)))} s later)"
+    is_time = next(iter(series.rounds[0])).endswith(", ms")
+    # A ratio of times is inverted, so that a higher factor is better in every row.
+    speed = median(1 / factor if is_time else factor for factor in factors)
     ranges = spread(series.values("ranges afterwards"))
-    label = label.format(ranges=f"{ranges} range{'' if ranges == '1' else 's'}")
-    quantity, unit = measure_of(series)
-    # A bare factor reads as a gain, but more time is a loss.
-    factor = f"{number(median(ratio))}×" + ("" if quantity == "rate" else " as long")
-    return f"**{factor}** {label} ({number(median(series.values()))}{unit}{', one round' if len(ratio) == 1 else ''})"
+    label = label.format(ranges="one range" if ranges == "1" else f"{ranges} ranges")
+    figure = number(median(series.values())) + (" ms" if is_time else "/s")
+    return f"**{number(speed)}×** {label} ({figure}{', one round' if len(factors) == 1 else ''})"
 
 
-def headline(result: Result, load: str, base: str, cases: Sequence[tuple[str, str, str]]) -> dict[str, str]:
-    good, *bad = (headline_cell(result, *case) for case in cases)
-    measured = [series for _, variant, _ in cases if (series := result.find(variant))]
+def headline(result: Result, load: str, base: str, good: Case, bad: Case) -> dict[str, str]:
     return {
         "load": f"[{load}](benches/RESULTS.md#{result.benchmark})",
-        "compared with": f"{measure_of(measured[0])[0]} of {base}" if measured else base,
-        "good case": good,
-        "bad case": ", ".join(bad),
+        "compared with": base,
+        "good case": headline_cell(result, *good),
+        "bad case": headline_cell(result, *bad),
     }
 
 
@@ -296,12 +237,13 @@ def origins(used: Iterable[Result]) -> str:
 
 
 def headlines(found: Mapping[str, Result]) -> str:
-    rows = [headline(found[name], load, base, cases) for name, load, base, cases in HEADLINES if name in found]
+    rows = [headline(found[name], load, base, good, bad) for name, load, base, good, bad in HEADLINES if name in found]
     if not rows:
         return "No figures are recorded. The [benchmarks](benches/README.md) list their commands."
     used = [found[name] for name in IN_README if name in found]
     members = " or ".join(sorted({result.parameters.get("BENCH_META_NODES", "3") for result in used}))
-    method = f"Here 3 nodes, {members} meta members and the clients share one machine. For times, lower is better."
+    method = "Each factor is Isotherm's speed divided by that of the other system, so higher is better.\n"
+    method += f"Here 3 nodes, {members} meta members and the clients share one machine."
     if all(releases := [next_release(result) or 0 for result in used]):
         method += f" The measured code is older than release {max(releases)}."
     return f"{method}\n{origins(used)}\n\n{table(rows)}"

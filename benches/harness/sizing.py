@@ -1,13 +1,12 @@
 """The tables of the manual's page on sizing: what an event costs, and what a service therefore needs."""
 
-import math
 from collections.abc import Mapping
 from statistics import median
 
 from harness.results import Result
 
 Row = dict[str, str]
-# The rows and figures that `soak` records for this page.
+# The rows and figures that `soak` records. The page leaves out the CPU time, because that run can fall behind its load.
 PER_EVENT, NEW_NODE, RESTORE = "per event", "a new node", "restore"
 CPU, DISK, BASE, CHANGES = (
     "CPU of all nodes, µs",
@@ -23,10 +22,10 @@ SENDERS = {
     "4 clients with batches of 250": "in batches of 250",
 }
 LAYOUTS = {"one-range": "counter beside its events", "spread": "counter in another range"}
-# Events per second, and the months for which they are kept.
-SERVICES = ((10, 12), (100, 3), (100, 12), (1000, 3), (1000, 12), (10_000, 3))
+# Events per second, and the months for which they are kept. Larger services would be too far from the measured table.
+SERVICES = ((1, 6), (10, 3), (10, 12), (100, 3))
 DAY_S = 86_400
-MONTH_S, NODES = 30 * DAY_S, 3
+MONTH_S = 30 * DAY_S
 COUNTS = {"": 1, " thousand": 1e3, " million": 1e6, " billion": 1e9}
 BYTES = {" bytes": 1, " kB": 1e3, " MB": 1e6, " GB": 1e9, " TB": 1e12}
 TIMES = {" s": 1, " min": 60, " h": 3600}
@@ -54,7 +53,7 @@ def cpu_times(meter: Result) -> list[Row]:
 
 def costs(soak: Result) -> dict[str, float] | None:
     """Those of one event, if the run has measured them all."""
-    sources = dict.fromkeys((CPU, DISK, BASE, CHANGES), PER_EVENT) | {REPLACED: NEW_NODE, RESTORED: RESTORE, ROWS: RESTORE}
+    sources = dict.fromkeys((DISK, BASE, CHANGES), PER_EVENT) | {REPLACED: NEW_NODE, RESTORED: RESTORE, ROWS: RESTORE}
     found = {name: value for name, variant in sources.items() if (value := figure(soak, variant, name))}
     if len(found) < len(sources):
         return None
@@ -63,7 +62,6 @@ def costs(soak: Result) -> dict[str, float] | None:
 
 def measured(cost: dict[str, float]) -> list[Row]:
     cells = {
-        "CPU time of all nodes": rounded(cost[CPU], {" µs": 1}),
         "disk space of one replica, with its columns": rounded(cost[DISK], BYTES),
         "in the base of a backup": rounded(cost[BASE], BYTES),
         "in the segments of a backup": rounded(cost[CHANGES], BYTES),
@@ -79,7 +77,6 @@ def needs(cost: dict[str, float], rate: int, months: int) -> Row:
         "events/s": f"{rate:,}",
         "months": str(months),
         "events": rounded(events, COUNTS),
-        "cores of a node": str(math.ceil(rate * cost[CPU] / 1e6 / NODES)),
         "disk of a node": rounded(events * cost[DISK], BYTES),
         "one base": rounded(events * cost[BASE], BYTES),
         "segments of a day": rounded(rate * DAY_S * cost[CHANGES], BYTES),

@@ -34,12 +34,17 @@ class PagesTest(unittest.TestCase):
         self.sizing = self.root / pages.SIZING
         self.sizing.write_text(pages.BEGIN + pages.END)
         series = [puts("Isotherm", 100, 900, 200), puts("baseline", 50, 450, 100), puts("etcd", 400, 1000, 250)]
-        gets = {"Isotherm": 300, "Isotherm, unary": 80, "etcd": 100}
-        series += [Series(f"get, 256 clients: {name}", rounds=[{"operations/s": rate}]) for name, rate in gets.items()]
         builds = {CURRENT: {"commit": "abc", "built": "dist"}}
         machine = {"cpu": "a CPU", "cores": "2", "memory_gib": "8"}
         self.result = Result("compare", "2000-01-01", "benches/run compare", {}, builds, machine, [], series)
+        rates = {"default cluster": (300, 1), "8 kept ranges, unary": (80, 8), "etcd": (100, 1)}
+        series = [
+            Series(f"64 clients: {name}", rounds=[{"operations/s": rate, "ranges afterwards": ranges}])
+            for name, (rate, ranges) in rates.items()
+        ]
+        self.headline = replace(self.result, benchmark="merging", series=series)
         results.write(self.result, self.results)
+        results.write(self.headline, self.results)
         pages.update(self.root, DESCRIPTIONS)
         self.page = (self.root / "benches/RESULTS.md").read_text()
 
@@ -51,7 +56,7 @@ class PagesTest(unittest.TestCase):
         self.assertIn("older than release 3.", self.readme.read_text())
         new = replace(self.result, date="2999-01-01")
         self.assertRegex(pages.with_warnings(new, "text"), r'^> \*\*The \[build\].* but "dist"\.\n\ntext$')
-        self.assertNotIn("older", pages.headlines({"compare": new}))
+        self.assertNotIn("older", pages.headlines({"merging": replace(self.headline, date=new.date)}))
         shipped = replace(new, builds={CURRENT: {"commit": "abc", "built": pages.SHIPPED}})
         self.assertEqual(pages.with_warnings(shipped, "text"), "text")
         self.assertEqual(pages.next_release(replace(shipped, date=pages.RELEASE_DATES[4])), 4)
@@ -78,8 +83,8 @@ class PagesTest(unittest.TestCase):
         results.write(replace(self.result, benchmark="soak", series=series), self.results)
         pages.update(self.root, DESCRIPTIONS)
         self.assertIn("| time to copy it to a new node | 2 µs |", self.sizing.read_text())
-        self.assertIn("| 10 | 12 | 310 million | 1 | 31 GB | 12 GB | 43 MB | 10 min | 52 min |", self.sizing.read_text())
-        self.assertIn("| 10,000 | 3 | 78 billion | 2 | 7.8 TB | 3.1 TB | 43 GB | 43 h | 220 h |", self.sizing.read_text())
+        self.assertIn("| 10 | 12 | 310 million | 31 GB | 12 GB | 43 MB | 10 min | 52 min |", self.sizing.read_text())
+        self.assertIn("| 100 | 3 | 780 million | 78 GB | 31 GB | 430 MB | 26 min | 2.2 h |", self.sizing.read_text())
         # A run whose restore has failed gives no table.
         self.assertNotIn("|", pages.event_costs({"soak": replace(self.result, benchmark="soak", series=series[:2])}))
 
@@ -102,17 +107,16 @@ class PagesTest(unittest.TestCase):
         self.assertNotIn("tls", self.page)
 
     def test_another_run_stands_apart_with_its_own_base_and_build(self) -> None:
-        series = [
-            Series("64 clients: 8 kept ranges, unary", rounds=[{"operations/s": 30, "ranges afterwards": 8}]),
-            Series("64 clients: etcd", rounds=[{"operations/s": 60}]),
-        ]
+        rates = {"spread": 30, "PostgreSQL": 60}
+        series = [Series(f"1 client: {name}", rounds=[{"events/s": rate}]) for name, rate in rates.items()]
         builds = {CURRENT: {"commit": "def", "built": "release"}}
-        results.write(replace(self.result, benchmark="merging", builds=builds, series=series), self.results)
+        results.write(replace(self.result, benchmark="meter", builds=builds, series=series), self.results)
         pages.update(self.root, DESCRIPTIONS)
         text = self.readme.read_text()
-        self.assertIn("* `compare`: commit abc (dist)", text)
-        self.assertIn("* `merging`: commit def (release)", text)
-        self.assertIn("| **0.50×** by single gRPC calls, in 8 ranges (30/s, one round) |", text)
+        self.assertIn("* `merging`: commit abc (dist)", text)
+        self.assertIn("* `meter`: commit def (release)", text)
+        self.assertIn("| **0.50×** with one client, across two ranges (30/s, one round) |", text)
+        self.assertIn("| **0.80×** by single gRPC calls, in 8 ranges (80/s, one round) |", text)
 
     def test_other_builds_are_left_out_once_the_whole_set_is_of_one(self) -> None:
         other = replace(self.result, builds={CURRENT: {"commit": "def", "built": "dist"}})
@@ -133,25 +137,16 @@ class PagesTest(unittest.TestCase):
         recorded = {path.stem: results.read(path) for path in cli.PUBLISHED.glob("*.json")}
         self.assertNotIn("not measured", pages.headlines(recorded))
 
-    def test_every_headline_has_a_bad_case_and_keeps_its_base(self) -> None:
-        own = {"overload": pages.BURST_RATIO, "old-table": ": 1,000,000 events"}
-        for name, load, base, cases in pages.HEADLINES:
-            self.assertGreater(len(cases), 1, load)
-            for *_, reference in cases:
-                self.assertIn(own.get(name, f": {base.split()[0]}"), reference)
+    def test_both_cases_of_a_headline_keep_its_base(self) -> None:
+        for _, _, base, good, bad in pages.HEADLINES:
+            for *_, reference in (good, bad):
+                self.assertIn(f": {base}", reference)
 
     def test_a_median_of_several_rounds_has_no_remark(self) -> None:
-        rates = {"Isotherm": (200, 900, 300), "etcd": (100, 100, 100)}
-        series = [Series(f"get, 256 clients: {name}", rounds=[{"operations/s": n} for n in own]) for name, own in rates.items()]
-        self.assertIn("**3×** batched from Rust (300/s) |", pages.headlines({"compare": replace(self.result, series=series)}))
-
-    def test_a_burst_shows_what_was_offered_its_share_of_the_top_rate_and_its_recovery(self) -> None:
-        series = [
-            Series(f"events × {factor}, grpc: quotas", rounds=[{pages.OFFERED: sent, pages.BURST_RATIO: ratio, pages.RECOVERY: took}])
-            for factor, sent, ratio, took in ((2, 2.001, 1.1, 1), (10, 3.84, 0.7, 4))
-        ]
-        text = pages.headlines({"overload": replace(self.result, benchmark="overload", series=series)})
-        self.assertIn("**1.10×** if 2 times as many arrive (normal 1 s later) | **0.70×** if 3.8 times as many do (normal 4 s", text)
+        rates = {"one-range": (200, 900, 300), "PostgreSQL": (100, 100, 100)}
+        series = [Series(f"256 clients: {name}", rounds=[{"events/s": n} for n in own]) for name, own in rates.items()]
+        text = pages.headlines({"meter": replace(self.result, benchmark="meter", series=series)})
+        self.assertIn("**3×** with 256 clients, in one range (300/s) |", text)
 
     def test_the_comparison_shows_ranges_only_for_a_system_that_reports_them(self) -> None:
         measured = {"ops_per_s": 10, "p50_us": 1, "p99_us": 2, "ops_per_server_cpu_s": 4}
@@ -162,21 +157,20 @@ class PagesTest(unittest.TestCase):
         shown = [pages.row(self.result, series).get("ranges afterwards") for series in self.result.series]
         self.assertEqual(shown, ["8", None])
 
-    def test_cpu_time_is_not_shown_as_a_rate(self) -> None:
-        times = {"Isotherm": 20, "Redis": 2}
-        series = [Series(f"GET, pipelines of 16: {name}", rounds=[{CPU: time}]) for name, time in times.items()]
-        results.write(replace(self.result, benchmark="redis-pipelines", series=series), self.results)
-        pages.update(self.root, DESCRIPTIONS)
-        self.assertIn("| CPU time of Redis without replicas | **10× as long** for `GET` (20 µs, one round) |", self.readme.read_text())
+    def test_a_longer_time_is_a_lower_speed(self) -> None:
+        times = {"repeated": 20, "DuckDB": 2}
+        series = [Series(f"query 1: {name}", rounds=[{"time, ms": time}]) for name, time in times.items()]
+        text = pages.headlines({"tpch": replace(self.result, benchmark="tpch", series=series)})
+        self.assertIn("| DuckDB | **0.10×** from cached columns (20 ms, one round) |", text)
 
     def test_the_readme_shows_a_loss_and_keeps_its_other_text(self) -> None:
         text = self.readme.read_text()
-        self.assertIn("| **3×** batched from Rust (300/s, one round) | **0.80×** by single gRPC calls (80/s, one round) |", text)
+        self.assertIn("| **3×** batched from Rust, in one range (300/s, one round) | **0.80×** by single gRPC calls", text)
         self.assertTrue(text.startswith(f"before\n{pages.BEGIN}") and text.endswith(f"{pages.END}\nafter\n"))
 
     def test_the_readme_says_that_a_bad_case_is_missing(self) -> None:
-        self.result.series = [series for series in self.result.series if "unary" not in series.variant]
-        self.assertIn("(300/s, one round) | not measured: ", pages.headlines({"compare": self.result}))
+        self.headline.series = [series for series in self.headline.series if "unary" not in series.variant]
+        self.assertIn("(300/s, one round) | not measured: ", pages.headlines({"merging": self.headline}))
 
     def test_the_check_finds_an_edited_figure_and_writes_nothing(self) -> None:
         pages.update(self.root, DESCRIPTIONS, check=True)

@@ -38,4 +38,4 @@ class SqlTest(unittest.TestCase):
         builds = {CURRENT: {"commit": "abc", "built": "dist"}}
         machine = {"cpu": "a CPU", "cores": "2", "memory_gib": "8"}
         result = Result("tpch", "", "", {"BENCH_SCALE": "1"}, builds, machine, [], [first, base])
-        self.assertIn("**3× as long** after updates and a restart (12 ms, one round)", pages.headlines({"tpch": result}))
+        self.assertIn("**0.33×** after updates and a restart (12 ms, one round)", pages.headlines({"tpch": result}))

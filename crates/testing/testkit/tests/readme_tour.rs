@@ -31,9 +31,12 @@ impl Step {
     }
 }
 
+fn in_repository(name: &str) -> PathBuf {
+    Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../../..").join(name)
+}
+
 fn page(name: &str) -> String {
-    let path = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../../..").join(name);
-    fs::read_to_string(path).unwrap()
+    fs::read_to_string(in_repository(name)).unwrap()
 }
 
 fn code_blocks(text: &str) -> impl Iterator<Item = &str> {
@@ -42,8 +45,12 @@ fn code_blocks(text: &str) -> impl Iterator<Item = &str> {
 }
 
 fn steps(tour: &str) -> Vec<Step> {
+    steps_of(code_blocks(tour).filter(|block| !block.starts_with("rust")))
+}
+
+fn steps_of<'a>(blocks: impl Iterator<Item = &'a str>) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
-    for block in code_blocks(tour).filter(|block| !block.starts_with("rust")) {
+    for block in blocks {
         for line in block.lines().skip(1) {
             match line.strip_prefix("$ ") {
                 Some(command) => {
@@ -214,14 +221,33 @@ fn has_redis_cli() -> bool {
     is_installed
 }
 
+/// The script of `make start` prints the first session, and the later ones use its cluster and its link.
 #[test]
 fn readme_tour_shows_the_output_of_its_commands() {
     let readme = page("README.md");
-    let tour = readme.split_once("\n## A quota and a live total\n").unwrap().1;
-    let steps = steps(tour.split_once("\n## ").unwrap().0);
-    assert!(steps.iter().any(Step::is_refused));
+    let mut sessions = code_blocks(&readme).filter(|block| block.starts_with("console"));
+    let sandbox = Sandbox::new();
+    let bindir = sandbox.root.path().join("bin");
+    fs::remove_file(bindir.join("isotherm")).unwrap();
+    let script = in_repository("scripts/start.sh");
+    let mut start = sandbox.shell(&format!("'{}'", script.display()));
+    start.env("BIN", isotherm_binary().unwrap()).env("BINDIR", &bindir);
+
+    let output = start.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let shown: Vec<_> = sessions.next().unwrap().lines().skip(1).collect();
+    let printed = sandbox.printed(&output);
+    assert_eq!(printed.split(String::is_empty).next().unwrap(), shown);
+    assert!(printed.iter().any(|line| line.contains("test build")), "{printed:?}");
+    assert!(bindir.join("isotherm").is_file());
+
+    let steps = steps_of(sessions);
     assert!(steps.iter().any(|step| step.command.contains("--watch")));
-    assert_prints_as_shown(&steps);
+    assert_prints_as_shown_in(&sandbox, &steps);
+
+    // A second call finds the quota used up, and must not fail on that.
+    let output = start.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
 }
 
 #[test]
@@ -239,6 +265,13 @@ fn commands_sql_and_redis_work_on_one_local_cluster() {
 fn first_cluster_page_shows_the_output_of_its_commands() {
     let steps = steps(&page("docs/book/start/first-cluster.md"));
     assert!(steps.len() > 15, "{} commands", steps.len());
+    assert_prints_as_shown(&steps);
+}
+
+#[test]
+fn single_keys_aggregates_and_ranges_work_on_one_local_cluster() {
+    let steps = steps(&page("crates/testing/testkit/tests/readme_tour/ranges.md"));
+    assert!(steps.iter().any(|step| step.command.starts_with("isotherm range merge")));
     assert_prints_as_shown(&steps);
 }
 
@@ -275,7 +308,10 @@ fn page_on_transactions_quotes_the_ledger_example() {
 }
 
 fn assert_prints_as_shown(steps: &[Step]) {
-    let sandbox = Sandbox::new();
+    assert_prints_as_shown_in(&Sandbox::new(), steps);
+}
+
+fn assert_prints_as_shown_in(sandbox: &Sandbox, steps: &[Step]) {
     let mut wrong = Vec::new();
     let mut background = "";
     for step in steps {
