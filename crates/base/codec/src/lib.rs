@@ -122,7 +122,7 @@ pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) {
         .expect("plain data with known lengths encodes into memory");
 }
 
-/// What [`encode`] makes of a list of so many `items`, which [`append`] has encoded.
+/// What [`encode`] makes of a list of `count` elements, which [`append`] has encoded into `items`.
 pub fn list_of(count: usize, items: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(1 + uint_bytes(count as u64) + items.len());
     out.push(VERSION);

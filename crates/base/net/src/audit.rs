@@ -18,7 +18,7 @@ const QUEUE_BYTES_MAX: usize = 2 << 20;
 const SUMMARIES_MAX: usize = 4096;
 /// Longest text in an event, in bytes. Clients choose some of them.
 const TEXT_BYTES_MAX: usize = 512;
-/// Keys are recorded with at most so many bytes.
+/// Longest key in an event, in bytes.
 const KEY_BYTES_MAX: usize = 128;
 
 static QUEUES: [Mutex<Queue>; AuditKind::ALL.len()] = [const { Mutex::new(Queue::new()) }; _];
@@ -183,7 +183,7 @@ fn shown(key: &[u8]) -> String {
     key.escape_ascii().to_string()
 }
 
-/// The same JSON in printable ASCII. JSON itself allows characters that steer a terminal or reverse the text.
+/// Escapes `json` to printable ASCII. JSON itself allows characters that steer a terminal or reverse the text.
 fn printable(json: &str) -> String {
     let mut text = String::with_capacity(json.len() + 1);
     for c in json.chars() {

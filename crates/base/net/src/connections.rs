@@ -38,7 +38,7 @@ const UNKNOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Connections of PostgreSQL clients beyond the limit. They last as long as unknown ones.
 const SURPLUS_MAX: usize = 64;
 
-/// Silence after which TCP probes the client of a session. Those of a machine that has failed would count for ever.
+/// Silence after which TCP probes the client of a session. Otherwise the sessions of a failed machine would count for ever.
 const KEEPALIVE_AFTER: Duration = Duration::from_secs(120);
 
 /// A connection. It counts towards a limit until it is dropped.
@@ -91,7 +91,7 @@ pub struct Connections<L = Listener> {
     protocol: Protocol,
     /// Handshakes in progress, so that a slow client does not delay the others.
     handshakes: JoinSet<Option<(Stream, Handshake, SocketAddr)>>,
-    /// The same, the oldest first.
+    /// Handles that abort the `handshakes`, the oldest first.
     begun: VecDeque<AbortHandle>,
 }
 

@@ -20,7 +20,7 @@ enum Source {
 }
 
 impl Credentials {
-    /// Those that [`crate::secure`] sets, also if it is called later.
+    /// The credentials that [`crate::secure`] sets, also if it is called later.
     pub fn process() -> Self {
         Self(Source::Process)
     }

@@ -16,7 +16,7 @@ const CHECKS_PER_AGE: u32 = 10;
 /// The certificates that a connection began with.
 #[derive(Debug)]
 pub(crate) struct Lifetime {
-    /// Those of this process. They are dropped when they are replaced.
+    /// The certificates of this process. They are dropped when they are replaced.
     own: Weak<Certificates>,
     /// The chain of the client; empty if it has shown none.
     client: Vec<CertificateDer<'static>>,

@@ -37,7 +37,7 @@ pub(crate) struct Security {
     given_token: Option<String>,
     certificates: ArcSwap<Certificates>,
     renewal: Mutex<Renewal>,
-    /// Of a process of the cluster: the host under which it is reached, and its [`connection_age`].
+    /// The host under which this process is reached, and its [`connection_age`]. Only processes of the cluster set it.
     server: OnceLock<(String, Duration)>,
 }
 
@@ -53,9 +53,9 @@ pub(crate) struct Handshake {
 /// When the files were read.
 struct Renewal {
     checked: Instant,
-    /// Of the files that are in use.
+    /// The stamp of the files that are in use.
     stamp: Stamp,
-    /// Of the files that were in use after the last [`reload_certificates`], or at first.
+    /// The stamp of the files that were in use after the last [`reload_certificates`], or at first.
     reloaded: Stamp,
     /// The last reason why changed files are not used, so that it is logged once.
     refusal: String,

@@ -6,7 +6,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// A user has at most so many bytes in its name.
+/// Longest name of a user, in bytes.
 const NAME_BYTES_MAX: usize = 64;
 
 /// SHA-256 of a token. Tokens are long and random, so a digest does not reveal its token.

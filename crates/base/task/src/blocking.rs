@@ -16,7 +16,7 @@ static WORK_MAX_US: AtomicU64 = AtomicU64::new(0);
 static SYNC_DELAY_US: AtomicU64 = AtomicU64::new(0);
 /// Most work finds what it needs in memory, and takes a small part of the longest duration.
 const QUICK_PART: u64 = 64;
-/// One piece of work in so many waits for the disk.
+/// On average, every 16th piece of work waits for the disk.
 const SLOW_EVERY: u8 = 16;
 
 thread_local! {

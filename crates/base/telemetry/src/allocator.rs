@@ -6,8 +6,8 @@ use tikv_jemalloc_ctl::{Access, AsName, arenas};
 const SMALL_MEMORY_BYTES: u64 = 2 << 30;
 const SHORT_DECAY_MS: isize = 250;
 
-/// Adapts the allocator to a process with so many `memory_bytes`. By default it keeps freed pages for ten seconds, which saves page
-/// faults. But beside large queries those pages take over 100 MiB, which no pool counts.
+/// Adapts the allocator to the memory of the process. By default it keeps freed pages for ten seconds, which saves page faults.
+/// But beside large queries those pages take over 100 MiB, which no pool counts.
 pub fn fit_allocator_to(memory_bytes: u64) {
     if memory_bytes >= SMALL_MEMORY_BYTES {
         return;

@@ -18,7 +18,7 @@ pub(crate) fn cpu_quota() -> Option<f64> {
     cpu_quota_group().map(|(quota, _)| quota)
 }
 
-/// The same with its group. Among equal quotas it is the outermost group, which most processes share.
+/// The lowest CPU quota, and its group. Among equal quotas it is the outermost group, which most processes share.
 pub(crate) fn cpu_quota_group() -> Option<(f64, PathBuf)> {
     let groups = own_groups("cpu").into_iter().rev();
     groups.filter_map(|group| Some((quota_of(&group)?, group))).min_by(|a, b| a.0.total_cmp(&b.0))
@@ -44,7 +44,7 @@ fn groups(memberships: &str, mounts: &str, controller: &str) -> Vec<PathBuf> {
     mounts.filter_map(|mount| groups_in(&mount, &own, controller)).flatten().collect()
 }
 
-/// The same for one mount.
+/// The directories of this process's control groups for `controller` within one mount.
 fn groups_in(mount: &MountInfo, own: &[ProcessCGroup], controller: &str) -> Option<Vec<PathBuf>> {
     let own = match mount.fs_type.as_str() {
         "cgroup2" => own.iter().find(|group| group.controllers.is_empty())?,

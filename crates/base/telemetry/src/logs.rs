@@ -53,8 +53,8 @@ fn subscribe(format: LogFormat, filter: EnvFilter) {
     };
 }
 
-/// The same, and serves tokio-console, by default on port 6669 (`TOKIO_CONSOLE_BIND`). The filter is only for
-/// the log: the console needs the spans of tokio's tasks, which are below DEBUG.
+/// Installs the log, and serves tokio-console, by default on port 6669 (`TOKIO_CONSOLE_BIND`). The filter is only for the log:
+/// the console needs the spans of tokio's tasks, which are below DEBUG.
 #[cfg(feature = "console")]
 fn subscribe(format: LogFormat, filter: EnvFilter) {
     use tracing_subscriber::Layer;

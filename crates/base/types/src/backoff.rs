@@ -20,7 +20,7 @@ impl Backoff {
         Self { first, longest, doublings: 0 }
     }
 
-    /// The first pause after so many `doublings`, for a caller that counts the failures itself.
+    /// The first pause, doubled `doublings` times, for a caller that counts the failures itself.
     pub fn pause(&self, doublings: u32) -> Duration {
         self.first.saturating_mul(2_u32.saturating_pow(doublings)).min(self.longest)
     }

@@ -37,7 +37,7 @@ pub enum Impairment {
 }
 
 impl Impairment {
-    /// Leaders move only to a lower severity. That of a healthy process is 0.
+    /// Leaders move only to a process with a lower severity. A healthy process has severity 0.
     pub fn severity(of: Option<Self>) -> u8 {
         match of {
             None => 0,

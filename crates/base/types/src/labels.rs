@@ -65,7 +65,7 @@ pub struct ZoneRisk<'a> {
 }
 
 impl<'a> ZoneRisk<'a> {
-    /// Adds a group of so many `voters`. `running` has the zone of each one that counts.
+    /// Adds a group whose number of voters is `voters`. `running` has the zone of each voter that counts.
     pub fn add(&mut self, voters: usize, running: &[Option<&'a str>]) {
         let count = |zone: Option<&'a str>| running.iter().filter(|other| **other == zone).count();
         let is_fatal = |lost: usize| running.len() - lost <= voters / 2;

@@ -72,7 +72,7 @@ pub const SQL_PARAMETERS_BYTES_MAX: usize = 64 * 1024;
 pub const SQL_COLUMNS_MAX: usize = 1024;
 /// Longest name of a column of a result, in bytes.
 pub const SQL_NAME_BYTES_MAX: usize = 256;
-/// The text and the user of a running query are each listed and logged with at most so many bytes.
+/// Longest text and longest user name with which a running query is listed and logged, in bytes.
 pub const QUERY_TAG_BYTES_MAX: usize = 1024;
 /// Most running queries that one node lists.
 pub const QUERIES_LISTED_MAX: usize = 1000;
@@ -207,7 +207,7 @@ pub const SAMPLE_BYTES_MAX: usize = 32 * 1024;
 pub const SLEEP_ORDERS_MAX: usize = 1000;
 /// A page of a delete of a span takes no further key at this size in bytes.
 pub const DELETE_PAGE_BYTES: u32 = 256 << 10;
-/// What a move or a snapshot of so many bytes may take beyond its fixed time limit: a second for each 4 MiB.
+/// The time that a move or a snapshot of `bytes` may take beyond its fixed limit: a second for each 4 MiB.
 pub const fn transfer_time(bytes: u64) -> std::time::Duration {
     std::time::Duration::from_secs(bytes >> 22)
 }

@@ -62,7 +62,7 @@ impl KeySample {
     }
 }
 
-/// A key with so many reads that clients share them through all nodes.
+/// A key with too many reads for one node. Clients share them through all nodes.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HotKey {
     /// The key.
@@ -136,7 +136,7 @@ impl RangeCost {
 /// CPU that processes share: the cores of a machine, or the quota of a control group.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CpuPool {
-    /// The same for all processes that share it.
+    /// Identifies the pool. All processes that share it report the same id.
     pub id: u64,
     /// Its size.
     pub cores: f64,

@@ -32,11 +32,11 @@ pub struct Activity {
     pub syncs: Timed,
     /// The time that all requests together have waited for transactions, estimated from samples.
     pub waiting_micros: u64,
-    /// The same for unfinished queries that are older than [`Self::LONG_QUERY_MS`].
+    /// The time of all unfinished queries that are older than [`Self::LONG_QUERY_MS`], also estimated from samples.
     pub long_query_micros: u64,
     /// Periods of the CPU quota in which the process ran.
     pub quota_periods: u64,
-    /// Those in which it was stopped because it had used its quota.
+    /// Periods in which the process was stopped because it had used its quota.
     pub throttled_periods: u64,
     /// The requests that had to wait for their admission, and the work beside them.
     pub overload: Overload,

@@ -99,7 +99,7 @@ pub fn rfc3339(value: &str) -> Result<Option<SystemTime>, humantime::TimestampEr
     (!value.is_empty()).then(|| humantime::parse_rfc3339(value)).transpose()
 }
 
-/// The same, with an example in the error.
+/// Like [`rfc3339`], with an example in the error.
 pub fn time(value: &str) -> Result<Option<SystemTime>, String> {
     rfc3339(value).map_err(|e| format!("{value:?} is not a time such as 2027-01-31T12:00:00Z: {e}"))
 }
