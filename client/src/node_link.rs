@@ -8,7 +8,7 @@
 use crate::call_error::NoResponse;
 use crate::caller_deadline;
 use crate::local_node::LocalNode;
-use crate::throttle::{Lag, Throttle};
+use crate::throttle::{Lag, NodeThrottle};
 use foldhash::HashMap;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
@@ -107,7 +107,7 @@ impl Waiting {
 /// A stream to one node.
 pub(crate) struct NodeLink {
     pub address: String,
-    pub throttle: Arc<Throttle>,
+    pub throttle: Arc<NodeThrottle>,
     /// See [`crate::Client::dedicate_to_bulk_work`].
     pub for_bulk_work: bool,
     requests: QueueSender<RangeRequest>,
@@ -131,7 +131,7 @@ impl NodeLink {
         let (requests, queue) = queue(ByteBudget::new(QUEUE_BYTES_MAX));
         let (waiting, is_down) = (Arc::<Waiting>::default(), Arc::<AtomicBool>::default());
         let (to, table, down) = (address.clone(), waiting.clone(), is_down.clone());
-        let (throttle, next) = (Arc::new(Throttle::new()), Arc::new(AtomicU64::new(1)));
+        let (throttle, next) = (Arc::new(NodeThrottle::new()), Arc::new(AtomicU64::new(1)));
         let (of_node, ids, mut lag) = (throttle.clone(), next.clone(), Lag::default());
         let on_answer = move |id| {
             let now = std::time::Instant::now();

@@ -1,21 +1,21 @@
 //! Limits the retries of all operations of a client together, so that an overloaded cluster gets few more requests than a healthy one.
 
-use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use isotherm_flow::TokenBucket;
 use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::timeout_at;
 
-/// What a retry takes, and what a success adds.
-const RETRY: i64 = 10;
-const EARNED: i64 = 2;
-const MAX: i64 = 1000 * RETRY;
+/// The tokens that a retry takes, and those that a success adds.
+const RETRY: f64 = 10.0;
+const EARNED: f64 = 2.0;
+const MAX: f64 = 1000.0 * RETRY;
 /// An empty budget allows one retry in this time, because only a success can fill it again.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A token bucket that successes fill.
 #[derive(Debug)]
 pub(crate) struct RetryBudget {
-    left: AtomicI64,
+    bucket: parking_lot::Mutex<TokenBucket>,
     /// Held by the first of the retries that wait. The others need no timer and no wake-up. It has the time of the next probe,
     /// because in a long queue no retry stays the first for a whole interval.
     front: Mutex<Instant>,
@@ -24,8 +24,9 @@ pub(crate) struct RetryBudget {
 
 impl RetryBudget {
     pub fn new() -> Self {
+        let full = TokenBucket { level: MAX, rate: 0.0, capacity: MAX, debt_max: 0.0 };
         Self {
-            left: AtomicI64::new(MAX),
+            bucket: parking_lot::Mutex::new(full),
             front: Mutex::new(Instant::now()),
             refilled: Notify::new(),
         }
@@ -33,16 +34,17 @@ impl RetryBudget {
 
     /// A retry from [`Self::acquire`] that succeeds `is_refunded`, so that a backlog drains as fast as the cluster takes it.
     pub fn succeeded(&self, is_refunded: bool) {
-        if self.left.load(Relaxed) < MAX {
-            self.left.fetch_add(if is_refunded { RETRY + EARNED } else { EARNED }, Relaxed);
+        let mut bucket = self.bucket.lock();
+        if bucket.level < MAX {
+            bucket.add(if is_refunded { RETRY + EARNED } else { EARNED });
+            drop(bucket);
             self.refilled.notify_one();
         }
     }
 
     /// Takes one retry; `false` if there is none.
     pub fn take(&self) -> bool {
-        let take = |left| (left >= RETRY).then_some(left - RETRY);
-        self.left.fetch_update(Relaxed, Relaxed, take).is_ok()
+        self.bucket.lock().try_take(RETRY)
     }
 
     /// Waits for one retry, in the order of arrival. Cancel-safe.

@@ -1,101 +1,78 @@
-//! Adaptive throttling: while a node refuses requests as overloaded, or reads them late, it gets only a few more first attempts than it serves.
-//!
-//! A refusal costs a node about as much as a get. So a program that does not wait for answers could keep it busy with refusals.
+//! While a node refuses requests as overloaded, or reads them late, it gets only a few more first attempts than it serves.
 
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use isotherm_flow::{Throttle, TokenBucket};
+use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
-/// What a first attempt takes, and gets back unless it is refused for overload.
-const ATTEMPT: u32 = 10;
-/// What any success adds, so that the rate can rise.
-const EARNED: u32 = 1;
-const INITIAL: u32 = 64 * ATTEMPT;
-const MAX: u32 = 1024 * ATTEMPT;
-/// A node is throttled for so long after its last sign of overload. That has to outlast the growth of its queue, or floods would recur.
-const LASTS_MS: u64 = 3000;
-/// A node lags if so many requests are newer than all that it has answered. A shorter time may be the pause of a CPU quota.
+/// The tokens that a first attempt takes, and gets back unless it is refused for overload.
+const ATTEMPT: f64 = 10.0;
+/// The tokens that any success adds, so that the rate can rise.
+const EARNED: f64 = 1.0;
+const INITIAL: TokenBucket =
+    TokenBucket { level: 64.0 * ATTEMPT, rate: 0.0, capacity: 1024.0 * ATTEMPT, debt_max: 0.0 };
+/// A node lags only if this number of requests are newer than all that it has answered.
 const UNANSWERED_MIN: u64 = 256;
+/// A shorter lag may be the pause of a CPU quota.
 const LAG_MIN: Duration = Duration::from_millis(250);
 /// A node that has been silent for longer is more likely dead than behind.
-const SILENCE_MS: u64 = 500;
+const SILENCE: Duration = Duration::from_millis(500);
 /// One attempt passes in this time despite a lag, which it ends if the others only wait for a key or a range.
-const PROBE_EVERY_MS: u64 = 50;
+const PROBE_EVERY: Duration = Duration::from_millis(50);
 
-/// The token bucket for one node.
-pub(crate) struct Throttle {
-    left: AtomicU32,
-    /// Counted from `created`; 0: the node is not throttled.
-    until_ms: AtomicU64,
-    lag_ms: AtomicU64,
-    answers_until_ms: AtomicU64,
-    probe_at_ms: AtomicU64,
-    created: Instant,
+/// Decides which attempts are sent to one node.
+pub(crate) struct NodeThrottle(Mutex<State>);
+
+struct State {
+    throttle: Throttle,
+    lag: Duration,
+    answers_until: Option<Instant>,
+    probe_at: Option<Instant>,
 }
 
-impl Throttle {
+impl NodeThrottle {
     pub fn new() -> Self {
-        let (left, until_ms, lag_ms, answers_until_ms, probe_at_ms) = Default::default();
-        Self { left, until_ms, lag_ms, answers_until_ms, probe_at_ms, created: Instant::now() }
+        let (throttle, lag) = (Throttle::new(INITIAL), Duration::ZERO);
+        Self(Mutex::new(State { throttle, lag, answers_until: None, probe_at: None }))
     }
 
-    fn ms_at(&self, time: Instant) -> u64 {
-        time.saturating_duration_since(self.created).as_millis() as u64
-    }
-
-    /// Notes that the node has refused an attempt as overloaded, or that it lags.
+    /// Notes that the node has refused an attempt as overloaded.
     pub fn note_overload(&self, now: Instant) {
-        if self.until_ms.swap(self.ms_at(now) + LASTS_MS, Relaxed) == 0 {
-            self.left.store(INITIAL, Relaxed);
-        }
+        self.0.lock().throttle.note_overload(now);
     }
 
     /// Notes any other end of an attempt, which may have waited for a key or a range. A retry has taken no token here.
     pub fn note_end(&self, is_first: bool, has_succeeded: bool) {
-        if self.until_ms.load(Relaxed) != 0 && self.left.load(Relaxed) < MAX {
-            self.left.fetch_add(
-                ATTEMPT * u32::from(is_first) + EARNED * u32::from(has_succeeded),
-                Relaxed,
-            );
-        }
+        let tokens = ATTEMPT * f64::from(is_first) + EARNED * f64::from(has_succeeded);
+        self.0.lock().throttle.earn(tokens);
     }
 
     /// Whether a message of the node has arrived lately.
     pub fn is_answering(&self, now: Instant) -> bool {
-        self.ms_at(now) < self.answers_until_ms.load(Relaxed)
+        Some(now) < self.0.lock().answers_until
     }
 
     /// Notes the result of [`Lag::note`].
     pub fn note_lag(&self, lag: Duration, now: Instant) {
-        self.lag_ms.store(lag.as_millis() as u64, Relaxed);
-        self.answers_until_ms.store(self.ms_at(now) + SILENCE_MS, Relaxed);
+        let mut state = self.0.lock();
+        (state.lag, state.answers_until) = (lag, Some(now + SILENCE));
     }
 
-    /// Whether an attempt with so much time `left` may begin. Otherwise it has to wait for the retry budget.
+    /// Whether an attempt may begin that has the time `left`. Otherwise it has to wait for the retry budget.
     pub fn allows(&self, is_first: bool, left: Duration, now: Instant) -> bool {
+        let mut state = self.0.lock();
         // The node would refuse it by the same rule, if it knew the delay.
-        if Duration::from_millis(self.lag_ms.load(Relaxed)) > (left / 4).max(LAG_MIN)
-            && self.is_answering(now)
-        {
+        if state.lag > (left / 4).max(LAG_MIN) && Some(now) < state.answers_until {
             if is_first {
-                self.note_overload(now);
+                state.throttle.note_overload(now);
             }
-            let now_ms = self.ms_at(now);
-            let next = |due_ms| (due_ms <= now_ms).then_some(now_ms + PROBE_EVERY_MS);
-            return self.probe_at_ms.fetch_update(Relaxed, Relaxed, next).is_ok();
+            let is_probe = state.probe_at <= Some(now);
+            if is_probe {
+                state.probe_at = Some(now + PROBE_EVERY);
+            }
+            return is_probe;
         }
         // Retries have paid already, and those for a dead range would use up the first attempts of all other keys.
-        !is_first || self.take(now)
-    }
-
-    fn take(&self, now: Instant) -> bool {
-        match self.until_ms.load(Relaxed) {
-            0 => true,
-            until if until <= self.ms_at(now) => {
-                let _ = self.until_ms.compare_exchange(until, 0, Relaxed, Relaxed);
-                true
-            }
-            _ => self.left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(ATTEMPT)).is_ok(),
-        }
+        !is_first || state.throttle.allows(ATTEMPT, now)
     }
 }
 
@@ -130,7 +107,7 @@ mod tests {
 
     #[test]
     fn first_attempts_are_held_to_the_served_ones_only_for_a_while_after_a_refusal() {
-        let (throttle, now) = (Throttle::new(), Instant::now());
+        let (throttle, now) = (NodeThrottle::new(), Instant::now());
         let allowed = |at| (0..100).filter(|_| throttle.allows(true, Duration::MAX, at)).count();
         assert_eq!(allowed(now), 100);
         throttle.note_overload(now);
@@ -139,14 +116,14 @@ mod tests {
             [(true, true, 22), (false, true, 2), (true, false, 20)]
         {
             (0..20).for_each(|_| throttle.note_end(is_first, has_succeeded));
-            assert_eq!(allowed(now + Duration::from_millis(LASTS_MS - 1)), earned);
+            assert_eq!(allowed(now + Throttle::LASTS - Duration::from_millis(1)), earned);
         }
-        assert_eq!(allowed(now + Duration::from_millis(LASTS_MS)), 100);
+        assert_eq!(allowed(now + Throttle::LASTS), 100);
     }
 
     #[test]
     fn lag_holds_back_only_hasty_attempts_and_only_while_the_node_answers() {
-        let (throttle, now, second) = (Throttle::new(), Instant::now(), Duration::from_secs(1));
+        let (throttle, now, second) = (NodeThrottle::new(), Instant::now(), Duration::from_secs(1));
         throttle.note_lag(second, now);
         assert!((0..100).all(|_| throttle.allows(true, second * 10, now)));
         assert!(throttle.allows(true, second * 2, now), "a probe");

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `request` | what admission knows of a request, and what it decides |
 //! | `window` | how much may be in progress |
-//! | `fair_queue` | the order in which the rest waits |
+//! | `origin_queue` | the order in which the rest waits |
 //! | `work_queues` | separate windows for the requests that a key or a range holds up |
 //! | `shares` | how much memory one user or connection may fill |
 //! | `state` | all decisions, without a clock or a lock |
@@ -12,7 +12,7 @@
 //! | `pipelines` | how much of a pipeline may begin |
 
 mod controller;
-mod fair_queue;
+mod origin_queue;
 mod pipelines;
 mod request;
 mod shares;

@@ -3,7 +3,7 @@
 //! A resource is *slow* if it is common among overdue requests. Those with the same slow resources share a *work queue*, which
 //! has its own window. A wrong guess does little harm, because every window keeps its own requests to the same target time.
 
-use crate::fair_queue::FairQueue;
+use crate::origin_queue::OriginQueue;
 use crate::request::{Kind, Resources};
 use crate::window::{AdmissionWindow, Moment};
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ fn has_key((_, resources): QueueId) -> bool {
 
 pub(crate) struct WorkQueue<T> {
     pub window: AdmissionWindow,
-    pub waiting: FairQueue<T>,
+    pub waiting: OriginQueue<T>,
 }
 
 pub(crate) struct WorkQueues<T> {
@@ -52,7 +52,7 @@ impl<T: Ord> WorkQueues<T> {
     pub fn get(&mut self, id: QueueId, now: Instant) -> &mut WorkQueue<T> {
         self.queues.entry(id).or_insert_with(|| {
             let floor = if id.1 == 0 { MAIN_FLOOR } else { SIDE_FLOOR };
-            WorkQueue { window: AdmissionWindow::new(floor, now), waiting: FairQueue::new() }
+            WorkQueue { window: AdmissionWindow::new(floor, now), waiting: OriginQueue::new() }
         })
     }
 

@@ -101,6 +101,12 @@ impl ByteBudget {
         Self::with(bytes_max, Some(self.clone()), Vec::new())
     }
 
+    /// An overdraft for this budget (ADR 0069). It has no bytes of its own, so it grants any number to one holder at a time. That
+    /// lets a large request run which might never fit beside small ones. Its bytes count in the same gauges.
+    pub fn overdraft(&self) -> Self {
+        Self::with(0, None, self.0.gauges.clone())
+    }
+
     /// Maximum number of bytes in use.
     pub fn bytes_max(&self) -> usize {
         self.0.bytes_max

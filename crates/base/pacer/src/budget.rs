@@ -3,9 +3,9 @@
 //! On an idle node it always may. Beside foreground work, it needs tokens from one of three sources, and is charged to all of them:
 //! its floor, the reserve of the interactive classes, or the elastic share. An overloaded node has only the floors.
 
-use crate::bucket::Bucket;
 use crate::class::{Class, PerClass};
 use crate::signals::Load;
+use isotherm_flow::TokenBucket;
 use std::time::Duration;
 
 /// The part of the CPU time for interactive classes. Writers fill any time that they get, by smaller batches, so what they leave
@@ -28,34 +28,41 @@ const DEBT_MAX: Duration = Duration::from_millis(500);
 /// … and for the other classes.
 const OWN_DEBT_MAX: Duration = Duration::from_secs(10);
 
+/// An empty bucket that saves the tokens of `saved_max`, and is never closed for longer than `debt_max`. A token is a second of all
+/// cores of the node.
+fn token_bucket(rate: f64, saved_max: Duration, debt_max: Duration) -> TokenBucket {
+    let tokens = |time: Duration| time.as_secs_f64() * rate;
+    TokenBucket { level: 0.0, rate, capacity: tokens(saved_max), debt_max: tokens(debt_max) }
+}
+
 pub struct CpuBudget {
     /// The CPU limit of the process.
     pub cores: f64,
     pub load: Load,
-    floors: PerClass<Bucket>,
-    reserve: Bucket,
-    share: Bucket,
+    floors: PerClass<TokenBucket>,
+    reserve: TokenBucket,
+    share: TokenBucket,
     /// Charged with the time of the whole process.
-    headroom: Bucket,
+    headroom: TokenBucket,
 }
 
 impl CpuBudget {
     pub fn new(cores: f64) -> Self {
         let floor = |class: Class| {
             let debt_max = if class.is_interactive() { DEBT_MAX } else { OWN_DEBT_MAX };
-            Bucket::new(class.floor(), PERIOD, debt_max)
+            token_bucket(class.floor(), PERIOD, debt_max)
         };
         Self {
             cores,
             load: Load::Idle,
             floors: Class::ALL.map(floor),
-            reserve: Bucket::new(RESERVE, BURST * 3, DEBT_MAX),
-            share: Bucket::new(SHARE_FIRST, BURST, DEBT_MAX),
-            headroom: Bucket::new(UTILIZATION_MAX, BURST, PERIOD),
+            reserve: token_bucket(RESERVE, BURST * 3, DEBT_MAX),
+            share: token_bucket(SHARE_FIRST, BURST, DEBT_MAX),
+            headroom: token_bucket(UTILIZATION_MAX, BURST, PERIOD),
         }
     }
 
-    /// Notes that time has `passed`, in which the whole process has `used` so much CPU time.
+    /// Notes that time has `passed`, in which the whole process has taken the CPU time `used`.
     pub fn advance(&mut self, passed: Duration, used: Duration) {
         for bucket in self.floors.iter_mut().chain([&mut self.reserve, &mut self.share]) {
             bucket.advance(passed, 0.0);
@@ -81,8 +88,9 @@ impl CpuBudget {
             true => self.share.rate * SHARE_FACTOR,
             false => self.share.rate + SHARE_STEP,
         };
-        self.share.rate = share.clamp(SHARE_MIN, UTILIZATION_MAX);
-        self.share.rate
+        let rate = share.clamp(SHARE_MIN, UTILIZATION_MAX);
+        self.share = TokenBucket { level: self.share.level, ..token_bucket(rate, BURST, DEBT_MAX) };
+        rate
     }
 
     /// Whether there is foreground work, and `class` has had its floor.

@@ -4,14 +4,15 @@
 //! small ones still leaves the large ones their share.
 
 use crate::class::Class;
-use std::collections::{BTreeMap, VecDeque};
+use isotherm_flow::FairQueue;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The CPU times at which the next level begins.
 const LEVELS_MS: [u128; 3] = [2, 20, 200];
-/// An interactive class gets so many times the share of another.
-const INTERACTIVE_WEIGHT: u32 = 4;
+/// The share of an interactive class, as a multiple of the share of another.
+const INTERACTIVE_WEIGHT: u64 = 4;
 
 pub fn level_of(used: Duration) -> usize {
     LEVELS_MS.partition_point(|from| *from <= used.as_millis())
@@ -25,54 +26,18 @@ pub struct Path {
     pub level: usize,
 }
 
-#[derive(Default)]
-struct Flow<Q> {
-    virtual_time: Duration,
-    waiting: usize,
-    queue: Q,
-}
-
-struct Flows<K, Q> {
-    /// The virtual time of the flow that was served last. No flow saves up time before it.
-    clock: Duration,
-    flows: BTreeMap<K, Flow<Q>>,
-}
-
-impl<K, Q> Default for Flows<K, Q> {
-    fn default() -> Self {
-        Self { clock: Duration::ZERO, flows: BTreeMap::new() }
-    }
-}
-
-impl<K: Ord, Q: Default> Flows<K, Q> {
-    fn update(&mut self, key: K, used: Duration, waiting: isize) -> &mut Q {
-        let flow = self.flows.entry(key).or_default();
-        flow.virtual_time = flow.virtual_time.max(self.clock) + used;
-        flow.waiting = flow.waiting.saturating_add_signed(waiting);
-        &mut flow.queue
-    }
-
-    fn serve(&mut self, may_run: impl Fn(&K) -> bool) -> Option<&mut Q> {
-        self.flows.retain(|_, flow| flow.waiting > 0 || flow.virtual_time >= self.clock);
-        let ready = self.flows.iter_mut().filter(|(key, flow)| flow.waiting > 0 && may_run(key));
-        let (_, flow) = ready.min_by_key(|(_, flow)| flow.virtual_time)?;
-        self.clock = self.clock.max(flow.virtual_time);
-        flow.waiting -= 1;
-        Some(&mut flow.queue)
-    }
-}
-
-type Levels = Flows<usize, VecDeque<u64>>;
+type Levels = FairQueue<usize, VecDeque<u64>>;
 
 /// The numbers of the waiting jobs.
 #[derive(Default)]
-pub struct JobQueue(Flows<Class, Flows<Arc<str>, Levels>>);
+pub struct JobQueue(FairQueue<Class, FairQueue<Arc<str>, Levels>>);
 
 impl JobQueue {
     fn update(&mut self, path: &Path, used: Duration, waiting: isize) -> &mut VecDeque<u64> {
         let weight = if path.class.is_interactive() { INTERACTIVE_WEIGHT } else { 1 };
-        let users = self.0.update(path.class, used / weight, waiting);
-        users.update(path.user.clone(), used, waiting).update(path.level, used, waiting)
+        let used = used.as_nanos() as u64;
+        let users = self.0.update(&path.class, used / weight, waiting);
+        users.update(&path.user, used, waiting).update(&path.level, used, waiting)
     }
 
     pub fn push(&mut self, path: &Path, job: u64, is_first: bool) {
@@ -90,12 +55,12 @@ impl JobQueue {
     }
 
     pub fn pop(&mut self, may_run: impl Fn(&Class) -> bool) -> Option<u64> {
-        self.0.serve(may_run)?.serve(|_| true)?.serve(|_| true)?.pop_front()
+        self.0.pop(may_run)?.pop(|_| true)?.pop(|_| true)?.pop_front()
     }
 
     /// The classes that have waiting jobs.
     pub fn classes(&self) -> impl Iterator<Item = Class> {
-        self.0.flows.iter().filter(|(_, flow)| flow.waiting > 0).map(|(class, _)| *class)
+        self.0.waiting().copied()
     }
 }
 

@@ -8,14 +8,13 @@
 //! | `pacer.rs` | [`Pacer`], and the [`Account`] through which work is submitted |
 //! | `class.rs` | the classes and their floors |
 //! | `signals.rs` | what the foreground reports |
-//! | `budget.rs`, `bucket.rs` | when a class may run |
+//! | `budget.rs` | when a class may run |
 //! | `job_queue.rs` | whose work is next |
 //! | `permits.rs` | how many jobs take turns |
 //! | `pool.rs` | hands out turns and threads |
 //! | `running.rs` | [`checkpoint`], and the rest of what running work can ask |
 //! | `cpu_time.rs` | the clocks |
 
-mod bucket;
 mod budget;
 mod class;
 mod cpu_time;

@@ -29,7 +29,6 @@ pub struct Coordinator<R> {
     memory: ByteBudget,
     /// The half of `memory` that transactions with a failing range may take. They keep it for seconds.
     failing_memory: ByteBudget,
-    /// For one large transaction, which might never fit beside small ones. It has no bytes, so it grants them only to a sole holder.
     overdraft: ByteBudget,
 }
 
@@ -38,7 +37,7 @@ impl<R: Ranges> Coordinator<R> {
     pub fn new(ranges: R, bytes_max: usize) -> Self {
         let memory = Pool::Transactions.budget(bytes_max);
         let failing_memory = memory.share(bytes_max / 2);
-        let overdraft = Pool::Transactions.budget(0);
+        let overdraft = memory.overdraft();
         Self { shared: Arc::new(Shared::new(ranges)), memory, failing_memory, overdraft }
     }
 

@@ -51,7 +51,6 @@ pub struct RequestMemory {
     shares: Arc<Mutex<Shares>>,
     waiting: ByteBudget,
     queue: Arc<Queue>,
-    /// It has no bytes, so it grants them only to a sole holder.
     overdraft: ByteBudget,
     overdraft_waiters: Arc<Semaphore>,
     /// The last call that has begun to run with the overdraft.
@@ -79,16 +78,16 @@ impl RequestMemory {
     /// An unused budget of `bytes_max`.
     pub fn new(bytes_max: usize) -> Self {
         let gauges = [Pool::Requests.gauge(), metrics::gauge!(names::REQUEST_BYTES)];
-        let whole = ByteBudget::with_gauges(bytes_max, gauges.clone());
+        let whole = ByteBudget::with_gauges(bytes_max, gauges);
         metrics::gauge!(names::REQUEST_LIMIT_BYTES).set(bytes_max as f64);
         let (unary, waiting) = (whole.share(bytes_max / 2), whole.share(bytes_max / 8));
         Self {
+            overdraft: whole.overdraft(),
             whole,
             unary,
             waiting,
             shares: Arc::default(),
             queue: Arc::default(),
-            overdraft: ByteBudget::with_gauges(0, gauges),
             overdraft_waiters: Arc::new(Semaphore::new(OVERDRAFT_WAITERS)),
             overdrawn: Arc::default(),
         }

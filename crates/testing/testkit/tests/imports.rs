@@ -11,14 +11,16 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-types", &[]),
     // Runs the tasks of every process.
     ("isotherm-task", &[]),
+    // Has no clock and no lock, so that every kind of flow control can use it.
+    ("isotherm-flow", &[]),
     // Divides the CPU time of a node.
-    ("isotherm-pacer", &["task", "types"]),
+    ("isotherm-pacer", &["flow", "task", "types"]),
     // Divides the memory of a process.
     ("isotherm-memory", &["types"]),
     // Accepts the connections of every server.
     ("isotherm-net", &["types"]),
     // Knows the cost and the origin of a request, and not its content.
-    ("isotherm-admission", &["types"]),
+    ("isotherm-admission", &["flow", "types"]),
     // Does not depend on where the rows come from. The limits on queries are in `types`, because the limits on
     // messages follow from them.
     ("isotherm-plan", &["codec", "types", "values"]),
@@ -65,6 +67,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "isotherm-rangestore",
         &[
+            "flow",
             "aggregate",
             "codec",
             "columns",
@@ -88,6 +91,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "isotherm-client",
         &[
+            "flow",
             "aggregate",
             "index",
             "net",
@@ -103,7 +107,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     // Writes what the client reads into the files of a backup, in a node or in a command.
-    ("isotherm-copier", &["backup", "client", "net", "pacer", "schema", "task", "types"]),
+    ("isotherm-copier", &["flow", "backup", "client", "net", "pacer", "schema", "task", "types"]),
     // Asks the processes directly, and works without routes.
     ("isotherm-recovery", &["proto", "transport", "types"]),
     // Sends steps through a trait, which the node implements. Of `proto` it uses only errors.
@@ -114,6 +118,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "isotherm-gateway",
         &[
+            "flow",
             "admission",
             "aggregate",
             "client",

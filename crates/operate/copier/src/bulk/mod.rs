@@ -6,7 +6,6 @@ mod delete_span;
 mod presplit;
 pub mod row_queue;
 mod send_timer;
-mod throttle;
 mod writer;
 
 pub use delete_span::{DeleteError, DeleteOutcome, delete_span};

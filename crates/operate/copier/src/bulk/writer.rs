@@ -5,10 +5,10 @@
 //! a key replaces the earlier ones. If a response is lost, the client repeats the batch under the same number
 //! and ranges apply it once, so that a repetition does not restore an old value.
 
-use super::throttle::Throttle;
 use bytes::Bytes;
 use isotherm_client::values::{Stored, ValueOp, ValueResult};
 use isotherm_client::{Action, ActionResult, BulkPace, Client, ClientError, ErrorKind};
+use isotherm_flow::RateLimiter;
 use isotherm_types::{Expiry, Key, ValueKind};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::num::NonZeroU32;
@@ -46,6 +46,17 @@ const FAST: BatchLimits = BatchLimits { workers: 8, batch_lines: 4000, batch_byt
 const GENTLE: BatchLimits = BatchLimits { workers: 1, batch_lines: 100, batch_bytes: 32 << 10 };
 /// Batches in flight while the nodes have other clients. More would only wait there.
 const CONTENDED_BATCHES: usize = 3;
+/// The pause after a gentle batch, as a multiple of the time that the batch took. The import then occupies the cluster for a tenth
+/// of the time, and slows down when other clients make the cluster slower. The pause also pays for the flushes and
+/// compactions of the rows, which delay other clients more than the batch does (docs/book/operating/sizing.md).
+const PAUSE_FACTOR: u32 = 9;
+/// A batch that has waited for an election must not cause a much longer pause.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// The end of the pause after a gentle batch that was sent and written during `time`.
+fn end_of_pause(time: Range<Instant>) -> Instant {
+    time.end + ((time.end - time.start) * PAUSE_FACTOR).min(PAUSE_MAX)
+}
 
 type Row = (Key, Bytes, ValueKind, Option<Expiry>);
 
@@ -140,7 +151,8 @@ pub struct BulkWriter {
     client: Client,
     limits: BatchLimits,
     pace: Arc<BulkPace>,
-    throttle: Option<Throttle>,
+    /// Only for [`Speed::Gentle`].
+    limiter: Option<RateLimiter>,
     workers: Vec<Worker>,
     in_flight: JoinSet<Sent>,
     rows: u64,
@@ -150,10 +162,11 @@ pub struct BulkWriter {
 impl BulkWriter {
     /// A writer that sends with `client`.
     pub fn new(client: Client, speed: Speed) -> Self {
-        let (limits, throttle) = match speed {
+        let (limits, limiter) = match speed {
             Speed::Fast => (FAST, None),
             Speed::Gentle { mb_per_s } => {
-                (GENTLE, Some(Throttle::new(mb_per_s.map(NonZeroU32::get), Instant::now())))
+                let rate = mb_per_s.map_or(0, |mb| u64::from(mb.get()) * 1_000_000);
+                (GENTLE, Some(RateLimiter::new(rate, Instant::now().into_std())))
             }
         };
         let workers = (0..limits.workers).map(|_| Worker::default()).collect();
@@ -161,7 +174,7 @@ impl BulkWriter {
             client,
             limits,
             pace: Arc::default(),
-            throttle,
+            limiter,
             workers,
             in_flight: JoinSet::new(),
             rows: 0,
@@ -243,11 +256,13 @@ impl BulkWriter {
         let batch = std::mem::take(&mut worker.next);
         worker.sent = Some(batch.first_line);
         let (client, pace) = (self.client.clone(), self.pace.clone());
-        let start =
-            self.throttle.as_mut().map(|throttle| throttle.reserve(batch.bytes, Instant::now()));
+        let start = self
+            .limiter
+            .as_mut()
+            .map(|limiter| limiter.reserve(batch.bytes, Instant::now().into_std()));
         self.in_flight.spawn(async move {
             if let Some(start) = start {
-                sleep_until(start).await;
+                sleep_until(start.into()).await;
             }
             let (lines, began) = (batch.rows.len(), Instant::now());
             let puts = actions(batch.into_rows());
@@ -289,8 +304,8 @@ impl BulkWriter {
         };
         outcome?;
         self.rows += lines as u64;
-        if let Some(throttle) = &mut self.throttle {
-            throttle.pause_after(time);
+        if let Some(limiter) = &mut self.limiter {
+            limiter.pause_until(end_of_pause(time).into_std());
         }
         if let Some(worker) = self.workers.get_mut(at) {
             worker.sent = None;
@@ -304,6 +319,20 @@ impl BulkWriter {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn slower_batches_cause_longer_pauses_up_to_a_limit() {
+        let zero = Instant::now();
+        let at = |ms| zero + Duration::from_millis(ms);
+        // The limit of the rate alone would start the second batch after 10 ms.
+        for (took, next) in [(1, 10), (5, 50), (100, 1000), (3000, 4000)] {
+            let mut limiter = RateLimiter::new(2_000_000, zero.into_std());
+            limiter.reserve(20_000, zero.into_std());
+            limiter.pause_until(end_of_pause(zero..at(took)).into_std());
+            let start = limiter.reserve(20_000, at(took).into_std());
+            assert_eq!(start, at(next).into_std(), "after {took} ms");
+        }
+    }
 
     #[test]
     fn batch_has_the_last_row_of_each_key_in_the_order_of_the_keys() {

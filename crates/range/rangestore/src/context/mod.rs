@@ -14,7 +14,6 @@
 //! | `write_stall.rs` | whether a write to the data engine may block |
 //! | `span_table.rs`, `claims.rs` | which range owns which keys; who may create or destroy a replica |
 //! | `slices.rs` | runs the slices of long reads |
-//! | `rate_limiter.rs` | rate limit of outgoing snapshots |
 //! | `liveness.rs` | which nodes respond |
 //! | `store_method.rs` | requests between stores, with their numbers on the wire |
 //! | `payload.rs` | the two forms of their payloads |
@@ -40,7 +39,6 @@ mod oracle_lease;
 mod payload;
 mod peer_rooms;
 mod progress;
-mod rate_limiter;
 mod rounds;
 mod safe_point;
 mod slices;
@@ -67,7 +65,6 @@ pub use oracle_client::{OracleClient, OracleError, TimestampSource};
 pub use payload::{Payload, decode_message, decode_payload, encode_payload};
 pub use peer_rooms::PeerRooms;
 pub use progress::Progress;
-pub use rate_limiter::RateLimiter;
 pub use rounds::{BaseTime, Rounds};
 pub use safe_point::{RECORD as SAFE_POINT_RECORD, SafePoint};
 pub use slices::run_slice;

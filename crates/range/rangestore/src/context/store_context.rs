@@ -2,10 +2,11 @@
 
 use super::{
     Claims, Clock, DataFlushes, DiskBudget, DiskRoom, ErasureWatches, Events, Liveness,
-    OracleClient, PeerRooms, RateLimiter, Rounds, SafePoint, SharedTotals, SpanTable, StoreOptions,
-    StoreTuning, TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
+    OracleClient, PeerRooms, Rounds, SafePoint, SharedTotals, SpanTable, StoreOptions, StoreTuning,
+    TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
 };
 use crate::faults::Faults;
+use isotherm_flow::RateLimiter;
 use isotherm_memory::{ByteBudget, Pool};
 use isotherm_pacer::Pacer;
 use isotherm_raft::PeerSender;
@@ -21,6 +22,7 @@ use parking_lot::{Mutex, RwLock};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
+use std::time::Instant;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -105,7 +107,7 @@ pub struct StoreContext {
     /// Slots for outgoing snapshots.
     pub snapshots_out: Arc<Semaphore>,
     /// Rate of all outgoing snapshots together.
-    pub snapshot_rate_limiter: RateLimiter,
+    pub snapshot_rate_limiter: Mutex<RateLimiter>,
     /// The erasures that a snapshot can disturb.
     pub erasure_watches: ErasureWatches,
     /// Held during a step of an erasure. It waits for compactions, so they do not pause then.
@@ -161,7 +163,10 @@ impl StoreContext {
         Arc::new(Self {
             node,
             timing,
-            snapshot_rate_limiter: RateLimiter::new(tuning.snapshot_bytes_per_second),
+            snapshot_rate_limiter: Mutex::new(RateLimiter::new(
+                tuning.snapshot_bytes_per_second,
+                Instant::now(),
+            )),
             snapshots_out: Arc::new(Semaphore::new(tuning.snapshots_at_once)),
             oracle: OracleClient::new(oracle, tuning.oracle_timeout),
             rounds: Rounds::default(),

@@ -1,6 +1,6 @@
 //! Counts gRPC requests toward the memory budget, limits their time, and refuses those of a flood.
 
-use super::throttle::{Ending, Throttle};
+use super::throttle::{ConnectionThrottles, Ending};
 use super::{body, deadline};
 use crate::error::GatewayError;
 use crate::memory::{CallMemory, RequestMemory};
@@ -72,7 +72,7 @@ pub(super) struct AdmittedCall {
     pub origin: Origin,
     pub deadline: Option<Instant>,
     /// It has to be told how the transactions have ended, which no status shows.
-    pub throttle: Arc<Throttle>,
+    pub throttle: Arc<ConnectionThrottles>,
 }
 
 /// A service whose requests take memory from the budget as they arrive, also before they are complete.
@@ -80,7 +80,7 @@ pub(super) struct AdmittedCall {
 pub struct AdmissionService<S> {
     service: S,
     memory: RequestMemory,
-    throttle: Arc<Throttle>,
+    throttle: Arc<ConnectionThrottles>,
     controller: Arc<AdmissionController>,
 }
 

@@ -1,19 +1,16 @@
-//! Adaptive throttling: refuses undecoded what an overloaded leader would refuse anyway.
+//! Refuses undecoded what an overloaded leader would refuse anyway.
 //!
-//! A refusal by a leader costs a good part of a success, so callers without a retry budget could keep all nodes busy with refusals.
-//! Once a call of a connection has failed in that way, the connection may begin only a few more calls than succeed.
+//! Callers may have no retry budget. So once a leader has refused a call as overloaded, the connection of that call is throttled.
 
+use isotherm_flow::{Throttle, TokenBucket};
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+/// A token is a call. Two calls per second need no success.
+const INITIAL: TokenBucket = TokenBucket { level: 1.0, rate: 2.0, capacity: 1024.0, debt_max: 0.0 };
 /// The calls that a success allows. The excess keeps the leaders busy, and shows whether they still refuse.
 const EARNED: f64 = 1.25;
-/// The calls per second that need no success.
-const PROBES: f64 = 2.0;
-const TOKENS_MAX: f64 = 1024.0;
-/// A connection is throttled for so long after its last failure.
-const LASTS: Duration = Duration::from_secs(3);
 
 /// How a call has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -21,50 +18,33 @@ pub(super) enum Ending {
     Answered,
     /// A leader has refused it as overloaded.
     Overloaded,
-    /// That alone throttles nothing, because it may have waited for a key or a range.
+    /// A timeout alone throttles nothing, because the call may have waited for a key or a range.
     TimedOut,
 }
 
-#[derive(Debug)]
-struct Bucket {
-    tokens: f64,
-    refilled: Instant,
-    until: Instant,
-}
-
-/// The token buckets of the throttled connections.
+/// The throttles of the connections that have met overload.
 #[derive(Debug, Default)]
-pub(super) struct Throttle(Mutex<HashMap<u64, Bucket>>);
+pub(super) struct ConnectionThrottles(Mutex<HashMap<u64, Throttle>>);
 
-impl Throttle {
+impl ConnectionThrottles {
     /// Whether `connection` may begin a call.
     pub fn allows(&self, connection: u64, now: Instant) -> bool {
-        let mut buckets = self.0.lock();
-        let Some(bucket) = buckets.get_mut(&connection) else { return true };
-        if bucket.until <= now {
-            buckets.remove(&connection);
-            return true;
-        }
-        let waited = now - std::mem::replace(&mut bucket.refilled, now);
-        bucket.tokens = (bucket.tokens + waited.as_secs_f64() * PROBES).min(TOKENS_MAX);
-        let has_token = bucket.tokens >= 1.0;
-        bucket.tokens -= f64::from(has_token);
-        has_token
+        self.0.lock().get_mut(&connection).is_none_or(|throttle| throttle.allows(1.0, now))
     }
 
     /// Notes the end of a call of `connection`.
     pub fn note(&self, connection: u64, ending: Ending, now: Instant) {
-        let (mut buckets, until) = (self.0.lock(), now + LASTS);
-        match (buckets.get_mut(&connection), ending) {
-            (Some(bucket), Ending::Answered) => bucket.tokens += EARNED,
-            (Some(bucket), Ending::Overloaded) => bucket.until = until,
-            (Some(bucket), Ending::TimedOut) => bucket.tokens += 1.0,
+        let mut all = self.0.lock();
+        match (all.get_mut(&connection), ending) {
+            (Some(throttle), Ending::Answered) => throttle.earn(EARNED),
+            (Some(throttle), Ending::Overloaded) => throttle.note_overload(now),
+            (Some(throttle), Ending::TimedOut) => throttle.earn(1.0),
             (None, Ending::Overloaded) => {
                 // Closed connections are forgotten before the table grows.
-                if buckets.len() == buckets.capacity() {
-                    buckets.retain(|_, bucket| bucket.until > now);
+                if all.len() == all.capacity() {
+                    all.retain(|_, throttle| throttle.is_active(now));
                 }
-                buckets.insert(connection, Bucket { tokens: 1.0, refilled: now, until });
+                all.entry(connection).or_insert(Throttle::new(INITIAL)).note_overload(now);
             }
             (None, _) => {}
         }
@@ -74,10 +54,11 @@ impl Throttle {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
 
     #[test]
     fn only_a_refused_connection_is_held_to_its_successes_and_only_for_a_while() {
-        let (throttle, now) = (Throttle::default(), Instant::now());
+        let (throttle, now) = (ConnectionThrottles::default(), Instant::now());
         let allowed = |connection, at| (0..100).filter(|_| throttle.allows(connection, at)).count();
         throttle.note(1, Ending::Overloaded, now);
         throttle.note(2, Ending::TimedOut, now);
@@ -86,6 +67,6 @@ mod tests {
         assert_eq!(allowed(1, now), 10);
         assert_eq!(allowed(1, now + Duration::from_secs(1)), 2);
         throttle.note(1, Ending::TimedOut, now + Duration::from_secs(2));
-        assert_eq!(allowed(1, now + LASTS), 100);
+        assert_eq!(allowed(1, now + Throttle::LASTS), 100);
     }
 }

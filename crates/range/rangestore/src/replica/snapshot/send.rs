@@ -22,7 +22,7 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -198,7 +198,11 @@ impl Export<'_> {
                 break;
             }
             crc = crc32c::crc32c_append(crc, &buffer[..n]);
-            self.ctx.snapshot_rate_limiter.pass(n);
+            let now = Instant::now();
+            let start = self.ctx.snapshot_rate_limiter.lock().reserve(n, now);
+            if start > now {
+                isotherm_task::pause_thread(start - now);
+            }
             self.send(DATA, &buffer[..n])?;
         }
         self.send(END, &crc.to_be_bytes())
