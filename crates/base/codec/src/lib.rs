@@ -133,7 +133,13 @@ pub fn list_of(count: usize, items: &[u8]) -> Vec<u8> {
 
 /// Encodes `value`.
 pub fn encode<Of, T: Record<Of> + Serialize>(value: &T) -> Vec<u8> {
-    let mut scratch = SCRATCH.take();
+    encode_with_capacity(value, 0)
+}
+
+/// Encodes a `value` of up to about `capacity` bytes. A buffer that grows to megabytes would touch twice that memory.
+pub fn encode_with_capacity<Of, T: Record<Of> + Serialize>(value: &T, capacity: usize) -> Vec<u8> {
+    let mut scratch =
+        if capacity > SCRATCH_BYTES_MAX { Vec::with_capacity(capacity) } else { SCRATCH.take() };
     scratch.push(VERSION);
     append(value, &mut scratch);
     let out = if scratch.capacity() > SCRATCH_BYTES_MAX {

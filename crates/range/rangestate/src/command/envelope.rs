@@ -159,10 +159,21 @@ pub enum EnvelopeError {
     },
 }
 
+/// What an operation usually takes in the log beside its key and its value.
+const OP_HEAD_BYTES: usize = 24;
+/// What a request usually takes in the log beside its operations.
+const WRITE_HEAD_BYTES: usize = 64;
+
 impl Envelope {
     /// Encodes the entry for the log.
     pub fn encode(&self) -> bytes::Bytes {
-        isotherm_codec::encode(self).into()
+        let writes = match &self.body {
+            Body::Writes(entry) => &entry.writes[..],
+            _ => &[],
+        };
+        let sizes = writes.iter().map(|write| write.size_bytes() + write.ops.len() * OP_HEAD_BYTES);
+        let capacity = sizes.sum::<usize>() + (writes.len() + 1) * WRITE_HEAD_BYTES;
+        isotherm_codec::encode_with_capacity(self, capacity).into()
     }
 
     /// Decodes a log entry, and refuses one that this software cannot apply.

@@ -23,6 +23,9 @@ const SPACE_PAUSE: Duration = Duration::from_millis(100);
 /// … for this time. A start needs less space than RocksDB's recovery, so waiting for ever would be worse.
 const SPACE_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Most bytes of a key in a write batch, with its kind and the lengths.
+const ROW_HEAD_BYTES: usize = 40;
+
 /// A message to the writer.
 pub(super) enum Message {
     Op(Seq, LogOp),
@@ -180,7 +183,7 @@ impl Writer {
         let number = self.numbers.written + 1;
         let mark = Mark { secret: self.secret, number, durable: self.numbers.durable };
         while_out_of_space(|| {
-            let mut batch = WriteBatch::default();
+            let mut batch = WriteBatch::with_capacity_bytes(group.batch_bytes());
             mark.begin(&mut batch);
             group.write_to(&mut batch);
             // A group without operations still writes its mark, and the sync then covers earlier unsynced
@@ -252,6 +255,12 @@ fn while_out_of_space(mut write: impl FnMut() -> Result<()>) -> Result<()> {
 impl Group {
     fn is_full(&self, options: &LogOptions) -> bool {
         self.ops.len() >= options.ops_max || self.bytes >= options.bytes_max
+    }
+
+    /// The capacity with which a write batch takes the mark and the operations. Growing would copy a large entry once more.
+    fn batch_bytes(&self) -> usize {
+        const MARK_ROWS: usize = 3;
+        self.bytes + (MARK_ROWS + 2 * self.ops.len() + self.appends as usize) * ROW_HEAD_BYTES
     }
 
     /// Adds the operation of a message. Returns whether the writer must stop.

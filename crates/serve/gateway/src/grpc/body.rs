@@ -84,7 +84,7 @@ pub(super) async fn receive(
             memory.grow(held, bytes, 0, &mut patience).await?;
         }
     }
-    *request.body_mut() = Body::new(Received(Some(read.freeze())));
+    *request.body_mut() = Body::new(Received::new(read.freeze()));
     Ok(())
 }
 
@@ -109,8 +109,17 @@ fn bytes_to_come(read: &[u8]) -> Result<usize, Status> {
     lacking.ok_or_else(|| invalid("the call has several messages: send one request in each call"))
 }
 
-/// A body of one piece.
-struct Received(Option<Bytes>);
+/// A body that has arrived.
+struct Received(std::array::IntoIter<Bytes, 2>);
+
+impl Received {
+    /// The prefix is a piece of its own. On reading it, tonic reserves space for the message, and would move a message that it
+    /// already has.
+    fn new(mut body: Bytes) -> Self {
+        let prefix = body.split_to(body.len().min(PREFIX_BYTES));
+        Self([prefix, body].into_iter())
+    }
+}
 
 impl http_body::Body for Received {
     type Data = Bytes;
@@ -120,7 +129,7 @@ impl http_body::Body for Received {
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        Poll::Ready(self.0.take().map(|bytes| Ok(Frame::data(bytes))))
+        Poll::Ready(self.0.next().map(|bytes| Ok(Frame::data(bytes))))
     }
 }
 
