@@ -184,6 +184,15 @@ impl DataBatch {
         })
     }
 
+    /// Frees the rows that it sets, and keeps their keys.
+    pub(super) fn free_rows(&mut self) {
+        for op in &mut self.ops {
+            if let Op::Put(_, _, row) = op {
+                *row = Vec::new();
+            }
+        }
+    }
+
     /// The rows of the batch that will become garbage.
     pub fn garbage(&self) -> Garbage {
         self.garbage

@@ -316,11 +316,9 @@ impl DataEngine {
     pub fn write(&self, batch: DataBatch) -> Result<()> {
         metrics::counter!(names::DATA_WRITE_BYTES).increment(batch.size_bytes() as u64);
         self.unflushed.note(batch.user_rows());
-        let written = self
-            .chunks
-            .write(&batch, || self.deleted_runs.cut(batch.live_rows().map(|(key, _)| key)));
+        let plain_bytes = batch.size_bytes() as u64 + batch.rows() as u64 * ROW_OVERHEAD_BYTES;
         let bytes =
-            (batch.size_bytes() + written?) as u64 + batch.rows() as u64 * ROW_OVERHEAD_BYTES;
+            plain_bytes + self.chunks.write(batch, |keys| self.deleted_runs.cut(keys))? as u64;
         self.written.fetch_add(bytes, Ordering::SeqCst);
         if bytes > UNCOUNTED_BYTES_MAX {
             // RocksDB stops counting the size of a memtable when it is full, until the next write replaces it.

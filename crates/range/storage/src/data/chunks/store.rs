@@ -233,8 +233,13 @@ impl ChunkStore {
         size.ok().flatten().unwrap_or(0)
     }
 
-    /// Writes a batch with its patches, and returns their size in bytes. No build begins before `reveal` has let scans find its rows.
-    pub(crate) fn write(&self, batch: &DataBatch, reveal: impl FnOnce()) -> Result<usize> {
+    /// Writes a batch with its patches, and returns their size in bytes. No build begins before `reveal` has let scans find the
+    /// rows with the keys that it gets.
+    pub(crate) fn write(
+        &self,
+        mut batch: DataBatch,
+        reveal: impl FnOnce(&mut dyn Iterator<Item = &[u8]>),
+    ) -> Result<usize> {
         let mut encoded = batch.to_rocksdb(&self.db);
         let plain_bytes = encoded.size_in_bytes();
         // Held until the rows are gone, so that no build begins in between.
@@ -250,13 +255,16 @@ impl ChunkStore {
             metrics::counter!(names::COLUMN_PATCHES).increment(patched.patches.len() as u64);
         }
         let bytes = encoded.size_in_bytes() - plain_bytes;
+        let behind = patched.behind;
+        // The memtable is about to copy the rows a third time, and can use this memory.
+        batch.free_rows();
         let written = self.db.write_unlogged(encoded);
-        reveal();
+        reveal(&mut batch.live_rows().map(|(key, _)| key));
         // After an error the claims have rows that the engine lacks.
         written.inspect_err(|_| self.directory.lock().claims.clear())?;
         drop((alone, shared));
         // The batch is written. After an error the chunks are still right, and the next write tries again.
-        let _ = self.drop_chunks(&patched.behind, DropReason::Behind);
+        let _ = self.drop_chunks(&behind, DropReason::Behind);
         Ok(bytes)
     }
 
