@@ -182,9 +182,11 @@ impl FormatTime for SimulatedTime {
 }
 
 /// Ends the process if the life takes far longer than usual: a task waits for a thread, or never waits.
-fn end_if_it_hangs() {
+fn end_if_it_hangs(seed: u64) {
     std::thread::sleep(REAL_TIME_MAX);
-    eprintln!("the life hangs: it took {REAL_TIME_MAX:?} of real time");
+    let why =
+        anyhow::anyhow!("it took {REAL_TIME_MAX:?} of real time: it hangs, or lacks CPU time");
+    runner::report(seed, Err(why));
     std::process::exit(1);
 }
 
@@ -286,7 +288,7 @@ fn main() -> ExitCode {
     log.with_writer(std::io::stderr).with_env_filter(filter).finish().with(errors.clone()).init();
     // It calibrates its clock for a while, which would never end by simulated time.
     system::with_fast_clock(isotherm_telemetry::MetricsHandle::install);
-    std::thread::spawn(end_if_it_hangs);
+    std::thread::spawn(move || end_if_it_hangs(seed));
     let mistake = args.mistakes.map(|kind| kind.unwrap_or(Mistake::of(seed)));
     let loss = args.losses.map(|kind| kind.unwrap_or(Loss::of(seed)));
     let zone_fault = args.zones.map(|kind| kind.unwrap_or(ZoneFault::of(seed)));
