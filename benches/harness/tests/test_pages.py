@@ -9,7 +9,6 @@ from harness import cli, pages, results
 from harness.benchmarks import DESCRIPTIONS, compare
 from harness.figures import SET
 from harness.process import Failed
-from harness.redis_port import CPU
 from harness.results import CURRENT, Result, Series
 
 
