@@ -4,7 +4,7 @@ use super::{aggregate, client, index, live};
 use crate::args::{Aggregate, Global, Span, Top};
 use crate::failure::Failure;
 use crate::output::Format;
-use isotherm_client::aggregate::{Decimal, Figure, GROUPS_MAX, GroupResult, QueryText};
+use isotherm_client::aggregate::{Exact, Figure, GROUPS_MAX, GroupResult, QueryText};
 use isotherm_client::{AggregateOptions, Client};
 use std::cmp::Ordering;
 use std::io::IsTerminal;
@@ -84,7 +84,7 @@ async fn show(global: &Global, client: &Client, top: &Top, is_live: bool) -> Res
 }
 
 /// The value of a result: the nearest double, and the exact number, which decides between equal doubles.
-type Size = (f64, Option<Decimal>);
+type Size = (f64, Option<Exact>);
 
 /// `None`: there is no result.
 fn size(figure: &Figure) -> Option<Size> {
@@ -93,7 +93,7 @@ fn size(figure: &Figure) -> Option<Size> {
         Figure::Number(digits) => digits,
         Figure::Special(special) => *special,
     };
-    Some((text.parse().unwrap_or(f64::NAN), Decimal::parse(text.as_bytes())))
+    Some((text.parse().unwrap_or(f64::NAN), Exact::parse(text.as_bytes())))
 }
 
 /// Groups without a result are the smallest.

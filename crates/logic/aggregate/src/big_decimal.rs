@@ -1,20 +1,14 @@
-//! Decimals of any size.
+//! Decimals as their digits, also beyond the range of [`Exact`]. They are compared, hashed and sent, but never added.
 
-use crate::Decimal;
-use crate::decimal::sign;
+use isotherm_plan::value::Exact;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
-/// Decimals with digits below 10⁻³⁴² are not summable. A double with 17 significant digits has none there.
-pub(crate) const LOWEST: i64 = -342;
-/// Decimals from 10³⁰⁹ on are not summable either: no double is that large.
-pub(crate) const HIGHEST: i64 = 309;
 /// Larger exponents are read as this one.
 const EXPONENT_MAX: i64 = 1 << 60;
 
-/// An exact decimal of any size, for numbers that do not fit into a [`Decimal`].
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(try_from = "Parts", into = "Parts")]
+/// A decimal of any size. The sketch of `distinct` takes its derived hash, and nodes must agree on that.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct BigDecimal {
     negative: bool,
     /// Digits from 0 to 9, the most significant first. Neither the first nor the last is 0; zero has no
@@ -22,28 +16,6 @@ pub(crate) struct BigDecimal {
     digits: Box<[u8]>,
     /// Power of ten of the last digit.
     exponent: i64,
-}
-
-/// Encoded form: sign, digits and exponent.
-type Parts = (bool, Vec<u8>, i64);
-
-impl From<BigDecimal> for Parts {
-    fn from(value: BigDecimal) -> Self {
-        (value.negative, value.digits.into_vec(), value.exponent)
-    }
-}
-
-impl TryFrom<Parts> for BigDecimal {
-    type Error = String;
-
-    fn try_from((negative, digits, exponent): Parts) -> Result<Self, String> {
-        let ends = digits.first().is_none_or(|d| *d != 0) && digits.last().is_none_or(|d| *d != 0);
-        let value = Self { negative, digits: digits.into(), exponent };
-        if !ends || value.digits.iter().any(|digit| *digit > 9) || !value.is_summable() {
-            return Err("a malformed decimal".to_owned());
-        }
-        Ok(value)
-    }
 }
 
 impl BigDecimal {
@@ -80,50 +52,25 @@ impl BigDecimal {
         Self { negative: negative && kept > 0, digits: digits.into(), exponent }
     }
 
-    /// Converts to a [`Decimal`], if the value fits into one.
-    pub fn to_decimal(&self) -> Option<Decimal> {
-        // A `Decimal` has at most 39 digits, 18 of them after the decimal point.
-        if self.exponent < -18 || self.top() > 21 {
-            return self.digits.is_empty().then_some(Decimal(0));
-        }
-        let mut units = 0_i128;
-        for digit in &self.digits {
-            units = units.checked_mul(10)?.checked_add(i128::from(*digit))?;
-        }
-        let shift = u32::try_from(self.exponent + 18).ok()?;
-        let units = units.checked_mul(10_i128.checked_pow(shift)?)?;
-        Some(Decimal(if self.negative { -units } else { units }))
+    fn text(&self) -> Option<String> {
+        let digits = self.digits.iter().map(|digit| char::from_digit((*digit).into(), 10));
+        let (sign, digits) =
+            (if self.negative { "-" } else { "" }, digits.collect::<Option<String>>()?);
+        Some(format!("{sign}0{digits}e{}", self.exponent))
+    }
+
+    /// `None` beyond the range of numbers, and if it was decoded from other bytes than digits.
+    pub fn to_exact(&self) -> Option<Exact> {
+        Exact::parse(self.text()?.as_bytes())
     }
 
     /// The nearest double.
     pub fn to_f64(&self) -> f64 {
-        let digits = self.digits.iter().map(|digit| char::from(digit + b'0'));
-        let sign = self.negative.then_some('-');
-        let text: String = sign.into_iter().chain(digits).collect();
-        if text.is_empty() {
-            return 0.0;
-        }
-        format!("{text}e{}", self.exponent).parse().unwrap_or(f64::NAN)
+        self.text().and_then(|text| text.parse().ok()).unwrap_or(f64::NAN)
     }
 
-    /// Whether it is no larger than the largest double and has no digits below 10⁻³⁴².
-    pub fn is_summable(&self) -> bool {
-        let fits = self.exponent >= LOWEST && self.top() <= HIGHEST;
-        fits && (self.top() < HIGHEST || self.to_f64().is_finite())
-    }
-
-    pub fn is_negative(&self) -> bool {
-        self.negative
-    }
-
-    /// Digits from 0 to 9, the most significant first.
-    pub fn digits(&self) -> &[u8] {
-        &self.digits
-    }
-
-    /// The power of ten of the last digit.
-    pub fn exponent(&self) -> i64 {
-        self.exponent
+    pub fn heap_bytes(&self) -> usize {
+        self.digits.len()
     }
 
     /// One more than the power of ten of the first digit.
@@ -140,11 +87,9 @@ impl BigDecimal {
     }
 }
 
-impl From<Decimal> for BigDecimal {
-    fn from(value: Decimal) -> Self {
-        let digits = value.0.unsigned_abs().to_string();
-        let digits = digits.bytes().map(|b| b - b'0').skip_while(|digit| *digit == 0);
-        Self::new(value.0 < 0, digits.collect(), -18)
+impl From<&Exact> for BigDecimal {
+    fn from(number: &Exact) -> Self {
+        Self::parse(number.to_string().as_bytes()).expect("the text of a number")
     }
 }
 
@@ -161,6 +106,14 @@ impl Ord for BigDecimal {
 impl PartialOrd for BigDecimal {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
+    }
+}
+
+fn sign(text: &[u8]) -> (bool, &[u8]) {
+    match text {
+        [b'-', rest @ ..] => (true, rest),
+        [b'+', rest @ ..] => (false, rest),
+        _ => (false, text),
     }
 }
 
@@ -212,21 +165,7 @@ mod tests {
         }
         assert_eq!(big("1.50e2"), big("150"));
         assert_eq!(big("-0.0"), big("0e5"));
-        assert_eq!(big("00012e+1").to_decimal(), Decimal::parse(b"120"));
-        for bad in ["", "e5", ".", "-", ".e5", "1e", "1e+", "1e5.0", "1.2.3", "0x1", "inf", "1 "] {
-            assert_eq!(BigDecimal::parse(bad.as_bytes()), None, "{bad:?}");
-        }
-        for (text, fits) in [
-            ("1e-342", true),
-            ("1e-343", false),
-            ("1.7976931348623157e308", true),
-            ("1.8e308", false),
-            ("4.9406564584124654e-324", true),
-            ("1e309", false),
-            ("1e999999999999", false),
-        ] {
-            assert_eq!(big(text).is_summable(), fits, "{text}");
-        }
+        assert_eq!(big("00012e+1").to_exact(), Exact::parse(b"120"));
     }
 
     proptest! {
@@ -238,9 +177,8 @@ mod tests {
 
         #[test]
         fn decimals_convert_to_big_decimals_and_back(units in any::<i128>()) {
-            let decimal = Decimal(units.max(-i128::MAX));
-            prop_assert_eq!(BigDecimal::from(decimal).to_decimal(), Some(decimal));
-            prop_assert_eq!(big(&decimal.to_string()).to_decimal(), Some(decimal));
+            let decimal = Exact::new(units, 18);
+            prop_assert_eq!(BigDecimal::from(&decimal).to_exact(), Some(decimal));
         }
 
         #[test]
@@ -248,7 +186,7 @@ mod tests {
             let value = f64::from_bits(bits);
             prop_assume!(value.is_finite());
             let read = big(&format!("{value:e}"));
-            prop_assert!(read.is_summable());
+            prop_assert!(read.to_exact().is_some());
             prop_assert_eq!(read.to_f64(), value);
         }
     }

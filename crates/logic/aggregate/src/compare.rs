@@ -1,14 +1,14 @@
 //! One comparison of a condition, for the rows of a batch.
 
 use crate::input::{Flaw, Place};
-use crate::number::Number;
+use crate::number::{Number, PLACES};
 use crate::reader::{Reader, decimal_places};
 use crate::scalar::{Incomparable, Manner, Scalar};
 use crate::{AggregateError, ValueSource};
 use isotherm_plan::batch::{Batch, Cell, Column, Meaning};
 use isotherm_plan::expr::{Comparison, ExternalFunction, Vector, compare_column};
 use isotherm_plan::spelled;
-use isotherm_plan::value::{Exact, Value};
+use isotherm_plan::value::Value;
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
@@ -151,8 +151,10 @@ impl Compare {
         let Column::Integers(column) = column else { return None };
         let constant = match literal {
             _ if column.has_nulls() => return None,
-            Scalar::Number(Number::Decimal(decimal), _) => {
-                decimal_places(column, source).map(|_| Value::Number(Exact::new(decimal.0, 18)))?
+            Scalar::Number(Number::Decimal(decimal), _)
+                if decimal.small_units(PLACES).is_some() =>
+            {
+                decimal_places(column, source).map(|_| Value::Number(decimal.clone()))?
             }
             Scalar::Text(text) if column.meaning() == Meaning::DateText => Value::text(text),
             _ => return None,

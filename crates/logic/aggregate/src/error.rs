@@ -1,6 +1,7 @@
 //! Errors of aggregates.
 
 use isotherm_plan::PlanError;
+use isotherm_plan::sink::MEMORY_MAX;
 use std::borrow::Cow;
 
 /// Why an aggregate cannot be computed.
@@ -47,6 +48,14 @@ impl AggregateError {
         match error {
             PlanError::Malformed(why) => Self::Partial(why),
             other => Self::Query(other.to_string()),
+        }
+    }
+
+    /// The error of a table of groups, whose only limit is its memory.
+    pub(crate) fn of_groups(error: PlanError) -> Self {
+        match error {
+            PlanError::Limit(_) => Self::TooLarge { max: MEMORY_MAX },
+            other => Self::of_plan(other),
         }
     }
 

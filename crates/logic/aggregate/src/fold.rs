@@ -1,17 +1,15 @@
 //! Folding rows into a partial.
 
+use crate::group::name_of;
 use crate::input::Flaw;
-use crate::number::Number;
-use crate::numbers::Needs;
+use crate::number::{Number, fixed, is_bigint};
 use crate::reader::{Reader, decimal_places};
-use crate::{AggregateError, Decimal, Digest, Partial, Query, Result, distinct};
+use crate::sink::{Numbers, Sink};
+use crate::{AggregateError, Digest, Partial, Query, Result, ValueSource};
 use isotherm_plan::batch::{Batch, BatchBuilder, Cell, Column};
-use isotherm_plan::expr::{Evaluation, Input, Integers};
-use isotherm_plan::spelled::{CellGroups, bare_number};
+use isotherm_plan::expr::{Evaluation, Input};
+use isotherm_plan::spelled::{self, CellGroups, bare_number};
 use isotherm_types::{Timestamp, ValueKind};
-
-/// Neighbours of one group are added at once if there are so many on average.
-const RUN_MIN: usize = 8;
 
 /// Whether a cell has a value, but no `number` that can be added. As in SQL, empty text stands for a missing number.
 #[inline]
@@ -24,12 +22,11 @@ pub(crate) fn is_unusable(cell: Cell<'_>, number: Option<&Number>) -> bool {
 /// Folds rows into a [`Partial`], one after the other. After an error it is of no use.
 pub struct Fold<'q> {
     query: &'q Query,
-    needs: Needs,
     pub(crate) partial: Partial,
     /// The positions of the groups of cells, so that each name is computed once.
     pub(crate) known: Option<Box<CellGroups>>,
-    /// Position of the previous row's group, which neighbours often share.
-    last: Option<usize>,
+    /// The previous row's group, which neighbours often share.
+    last: Option<u32>,
     /// The rows that are not evaluated yet, and their digests if the query has that function.
     pending: BatchBuilder,
     digests: Vec<Digest>,
@@ -39,13 +36,9 @@ pub struct Fold<'q> {
 impl<'q> Fold<'q> {
     /// Creates a fold without rows.
     pub fn new(query: &'q Query) -> Self {
-        let (needs, pending) = (
-            Needs::of(query),
-            BatchBuilder::new(&query.lowered.fields, query.lowered.program.weight()),
-        );
+        let pending = BatchBuilder::new(&query.lowered.fields, query.lowered.program.weight());
         Self {
             query,
-            needs,
             partial: Partial::new(),
             known: None,
             last: None,
@@ -96,10 +89,10 @@ impl<'q> Fold<'q> {
         kind: ValueKind,
         expires_at: Option<Timestamp>,
     ) -> Result<()> {
-        if let Some(skipped) = self.needs.digest {
+        if self.query.layout.digest.is_some() {
             let mut digest = Digest::default();
             digest.add_typed(
-                key.get(skipped as usize..).unwrap_or_default(),
+                key.get(self.query.layout.digest_skips..).unwrap_or_default(),
                 value,
                 kind,
                 expires_at,
@@ -147,55 +140,56 @@ impl<'q> Fold<'q> {
             Some(reader) => self.groups(reader, batch, &rows)?,
             None => vec![self.group(None)?; rows.rows()],
         };
-        if self.needs.digest.is_some() {
-            groups.iter().enumerate().for_each(|(at, group)| {
-                self.partial.groups[*group as usize].digest.merge(self.digests[rows.row(at)])
-            });
+        let (query, layout) = (self.query, &self.query.layout);
+        let mut sink = Sink::new(&mut self.partial, query, groups)?;
+        if layout.digest.is_some() {
+            sink.add_digests(|at| self.digests[rows.row(at)])?;
         }
-        let Some(reader) = &lowered.value else {
-            match &mut self.partial.groups[..] {
-                [only] => only.rows += groups.len() as u64,
-                all => groups.iter().for_each(|group| all[*group as usize].rows += 1),
-            }
-            return Ok(());
+        let Some(reader) = &lowered.value else { return Ok(()) };
+        let (source, column) = (&query.source, &*batch.columns[reader.column]);
+        // `distinct` needs the text of each cell.
+        let is_direct = layout.distinct.is_none() && reader.is_direct(batch);
+        let spells_decimals = match column {
+            Column::Integers(own) | Column::Quoted(own) => decimal_places(own, source).is_some(),
+            _ => matches!(source, ValueSource::Text | ValueSource::Json(..)),
         };
-        let (source, Needs { distinct, squares, quantiles, .. }) = (&self.query.source, self.needs);
-        let is_plain = !(distinct || squares || quantiles || self.query.needs_integers);
-        let (column, is_direct) = (&*batch.columns[reader.column], reader.is_direct(batch));
-        if let Column::Integers(column) | Column::Quoted(column) = column
-            && is_plain
-            && is_direct
-            && let Some(places) = decimal_places(column, source)
+        if is_direct
+            && spells_decimals
+            && !query.needs_integers
+            && let Some(decimals) = spelled::numbers(column, rows.selection())
         {
-            self.add_integers(&groups, &Integers::of(column, rows.selection()), places);
-            return Ok(());
+            return sink.add_packed(&decimals);
         }
-        let mut buffer = Vec::new();
-        for (at, group) in groups.into_iter().enumerate() {
-            let (row, group) = (rows.row(at), group as usize);
-            match bare_number(column, row)
-                .filter(|_| is_direct && !distinct)
-                .and_then(|units| source.number_of_units(units))
-            {
-                Some(Number::Decimal(value)) if is_plain => {
-                    self.partial.groups[group].add_plain(Some(value))
+        let (mut numbers, mut buffer) = (Numbers::with_capacity(layout, rows.rows()), Vec::new());
+        for at in 0..rows.rows() {
+            let row = rows.row(at);
+            let packed = bare_number(column, row).filter(|_| is_direct);
+            let mut number = packed.and_then(|units| source.number_of_units(units));
+            if number.is_none() {
+                let error = |flaw| reader.error(batch, row, flaw);
+                let cell = reader.cell(batch, row, &mut buffer).map_err(error)?;
+                number = cell.bytes().and_then(|part| source.number(part));
+                if layout.has_numbers()
+                    && !reader.input.is_tried
+                    && is_unusable(cell, number.as_ref())
+                {
+                    return Err(error(Flaw::IsNot(source.wanted(number.as_ref()))));
                 }
-                number @ Some(_) => self.accumulate(group, number, None)?,
-                None => {
-                    let error = |flaw| reader.error(batch, row, flaw);
-                    let cell = reader.cell(batch, row, &mut buffer).map_err(error)?;
-                    let number = cell.bytes().and_then(|part| source.number(part));
-                    if self.needs.numbers
-                        && !reader.input.is_tried
-                        && is_unusable(cell, number.as_ref())
-                    {
-                        return Err(error(Flaw::IsNot(source.wanted(number.as_ref()))));
-                    }
-                    self.accumulate(group, number, cell.bytes())?;
+                if let Some(part) = cell.bytes() {
+                    sink.add_distinct(at, number.as_ref(), part)?;
                 }
             }
+            if query.needs_integers
+                && let Some(Number::Decimal(decimal)) = &number
+                && fixed(decimal).is_some_and(|units| !is_bigint(units))
+            {
+                numbers.skip(at);
+            }
+            if layout.has_numbers() {
+                numbers.push(at, number);
+            }
         }
-        Ok(())
+        sink.add_numbers(numbers)
     }
 
     /// Notes the fields of the selected rows. Usually the first row has all, and later batches are not searched.
@@ -210,59 +204,6 @@ impl<'q> Fold<'q> {
                     && visible().any(|row| column.cell(row, &mut buffer) != Cell::Missing)
             });
         }
-    }
-
-    /// Only for counts, sums and extremes.
-    fn add_integers(&mut self, groups: &[u32], integers: &Integers, places: u32) {
-        let (unit, all) = (10_i64.pow(18 - places), &mut self.partial.groups[..]);
-        let decimal = |units: i64| Decimal(i128::from(units).wrapping_mul(unit.into()));
-        let changes = groups.iter().zip(&groups[1..]).filter(|(a, b)| a != b).count();
-        if integers.nulls.is_some() || changes * RUN_MIN > groups.len() {
-            for (row, group) in groups.iter().enumerate() {
-                all[*group as usize].add_plain(integers.get(row).map(decimal));
-            }
-            return;
-        }
-        let mut rows = 0..0;
-        for run in groups.chunk_by(|a, b| changes == 0 || a == b) {
-            rows = rows.end..rows.end + run.len();
-            let (group, values) = (&mut all[run[0] as usize], &integers.values[rows.clone()]);
-            if group.numbers.as_mut().is_some_and(|numbers| numbers.add_multiples(values, unit)) {
-                group.rows += run.len() as u64;
-            } else {
-                values.iter().for_each(|units| group.add_plain(Some(decimal(*units))));
-            }
-        }
-    }
-
-    /// Adds a row to a group. Only `distinct` needs the `part` that the number was read from.
-    #[inline(always)]
-    fn accumulate(
-        &mut self,
-        group: usize,
-        number: Option<Number>,
-        part: Option<&[u8]>,
-    ) -> Result<()> {
-        let (query, group) = (self.query, &mut self.partial.groups[group]);
-        group.rows += 1;
-        let mut grown = 0;
-        if let Some(numbers) = &mut group.numbers {
-            match number.as_ref().and_then(|number| numbers.add(number)) {
-                Some(more) => grown = more,
-                None => group.skipped += 1,
-            }
-            let is_unfit = matches!(number, Some(Number::Decimal(own)) if query.needs_integers && !own.is_bigint());
-            group.skipped += u64::from(is_unfit);
-        }
-        if let (Some(distinct), Some(part)) = (&mut group.distinct, part) {
-            let before = distinct.size_bytes();
-            distinct::add(distinct, number.as_ref(), &query.source, part);
-            grown += distinct.size_bytes().saturating_sub(before);
-        }
-        if grown > 0 {
-            self.partial.grew(grown)?;
-        }
-        Ok(())
     }
 
     fn groups(
@@ -307,13 +248,13 @@ impl<'q> Fold<'q> {
     #[inline]
     fn group(&mut self, name: Option<&[u8]>) -> Result<u32> {
         if let Some(last) = self.last
-            && self.partial.groups[last].name.as_deref() == name
+            && name_of(self.partial.groups.key(last)) == name
         {
-            return Ok(last as u32);
+            return Ok(last);
         }
-        let at = self.partial.find(name, self.needs, self.query.groups_max)?;
-        self.last = Some(at);
-        Ok(at as u32)
+        let group = self.partial.find(name, self.query, &mut self.buffer)?;
+        self.last = Some(group);
+        Ok(group)
     }
 
     /// Returns the partial of all added rows.

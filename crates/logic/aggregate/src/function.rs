@@ -2,6 +2,7 @@
 
 use crate::error::excerpt;
 use crate::{AggregateError, Result};
+use isotherm_plan::value::Exact;
 use isotherm_types::limits::{FUNCTIONS_MAX, KEY_BYTES_MAX, QUERY_TEXT_BYTES_MAX};
 use std::fmt;
 use std::str::FromStr;
@@ -55,18 +56,17 @@ impl FromStr for Function {
                     return Ok(Self::Digest(skipped));
                 }
                 let percent =
-                    text.strip_prefix('p').and_then(|p| crate::Decimal::parse(p.as_bytes()));
-                let percent = percent.filter(|p| {
-                    (0..=100 * 10_i128.pow(18)).contains(&p.0) && p.0 % 10_i128.pow(14) == 0
-                });
-                let Some(percent) = percent else {
+                    text.strip_prefix('p').filter(|percent| !percent.contains(['e', 'E']));
+                let millionths =
+                    percent.and_then(|percent| Exact::parse(percent.as_bytes())?.small_units(4));
+                let Some(millionths @ 0..=1_000_000) = millionths else {
                     let text = excerpt(text);
                     return Err(AggregateError::query(format!(
                         "{text:?} is no function: use count, sum, avg, min, max, stddev, distinct, digest, or a \
                          quantile such as p50 or p99.9"
                     )));
                 };
-                Self::Quantile((percent.0 / 10_i128.pow(14)) as u32)
+                Self::Quantile(millionths as u32)
             }
         })
     }
@@ -85,7 +85,7 @@ impl fmt::Display for Function {
             Self::Digest(0) => "digest",
             Self::Digest(skipped) => return write!(f, "digest:{skipped}"),
             Self::Quantile(millionths) => {
-                let percent = crate::Decimal(i128::from(*millionths) * 10_i128.pow(14));
+                let percent = Exact::new((*millionths).into(), 4);
                 return write!(f, "p{percent}");
             }
         })

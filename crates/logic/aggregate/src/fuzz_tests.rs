@@ -1,9 +1,9 @@
 //! Texts of queries, values, and partial results of other nodes.
 
+use crate::big_decimal::BigDecimal;
+use crate::number::Number;
 use crate::tests::{fold, query};
-use crate::{
-    Decimal, Fold, Functions, GroupBy, Partial, Query, QueryText, SimilarNames, ValueSource,
-};
+use crate::{Fold, Functions, GroupBy, Partial, Query, QueryText, SimilarNames, ValueSource};
 use isotherm_fuzz::fuzz;
 use isotherm_types::ValueKind;
 use std::fmt::{Debug, Display};
@@ -66,12 +66,11 @@ fn query_of_any_text_is_refused_or_computed() {
 fn number_of_any_text_is_refused_or_shown_as_the_same_number() {
     let samples = ["-12.50", "170141183460469231731.687303715884105727", "1.5e-3", "0.1E+2"];
     fuzz("number", samples, |input| {
-        let parsed = [Decimal::parse(input), Decimal::parse_json(input)];
-        for decimal in parsed.into_iter().flatten() {
-            assert_eq!(Decimal::parse(decimal.to_string().as_bytes()), Some(decimal));
-        }
-        if let [Some(text), Some(json)] = parsed {
-            assert_eq!(text, json);
+        let (number, digits) = (Number::decimal(input), BigDecimal::parse(input));
+        assert_eq!(number.is_some(), digits.is_some());
+        if let Some(Number::Decimal(decimal)) = &number {
+            assert_eq!(Number::decimal(decimal.to_string().as_bytes()), number);
+            assert_eq!(Some(BigDecimal::from(decimal)), digits);
         }
         let text = String::from_utf8_lossy(input);
         for source in ["text", "i64", "f64", "i64be", "f64le", "json:a"] {

@@ -5,13 +5,11 @@
 //! JSON, or numbers in quotes, it gives no answer.
 
 use crate::group_by::is_json;
-use crate::numbers::Kind;
-use crate::partial::Group;
 use crate::{GROUPS_MAX, GroupBy, Partial, Query, QueryText};
 use isotherm_plan::batch::{Cell, Field, Step};
 use isotherm_plan::expr::{Expr, ExprId, Op};
-use isotherm_plan::sink::{Aggregate, Function, Summary};
-use isotherm_plan::value::{Exact, Value};
+use isotherm_plan::sink::{Aggregate, Function, Moments, Summary};
+use isotherm_plan::value::Value;
 use isotherm_plan::{Plan, Sink};
 use isotherm_types::ValueKind;
 
@@ -160,8 +158,8 @@ pub(crate) fn convert(
     let mut partial = isotherm_plan::Partial::default();
     let Sink::Groups { keys, .. } = &plan.sink else { return None };
     let (_, steps) = keys.first().and_then(|key| declared_part(plan, *key)).unwrap_or_default();
-    for group in &indexed.groups {
-        let key = match (&query.group_by, group.name.as_deref()) {
+    for group in indexed.iter(query) {
+        let key = match (&query.group_by, group.name()) {
             _ if !query.is_grouped() => None,
             (Some(GroupBy::Split { .. }), name) => {
                 let segment = Value::text(name.unwrap_or_default());
@@ -171,21 +169,13 @@ pub(crate) fn convert(
             (Some(_), Some(name)) if is_json(name) => Some(partial.key_of(Cell::Json(name), plan)?),
             (_, Some(name)) => Some(partial.key_of(Cell::Plain(name), plan)?),
         };
-        if group.skipped > 0 || key == Some(Value::Invalid) {
+        if group.skipped() > 0 || key == Some(Value::Invalid) {
             return None;
         }
-        partial.add_summary(key.as_slice(), &summary(group)?, plan).ok()?;
+        let [min, max] = group.bounds().map(Option::<&_>::cloned);
+        let (sum, squares) = (Some(group.sum()), group.moments().map(Moments::squares));
+        let summary = Summary { rows: group.rows(), sum, squares, min, max };
+        partial.add_summary(key.as_slice(), &summary, plan).ok()?;
     }
     Some(partial)
-}
-
-fn summary(group: &Group) -> Option<Summary> {
-    let Some(numbers) = &group.numbers else {
-        return Some(Summary { rows: group.rows, ..Summary::default() });
-    };
-    let Kind::Decimal { min, max, wide: None, .. } = numbers.kind else { return None };
-    let (sum, squares, exponent) = numbers.decimal_sums()?;
-    let [min, max] = [min, max].map(|units| Some(Exact::new(units, 18)));
-    let squares = squares.map(|squares| Exact::of_big(squares, 2 * exponent));
-    Some(Summary { rows: group.rows, sum: Some(Exact::of_big(sum, exponent)), squares, min, max })
 }

@@ -196,7 +196,7 @@ fn index_answers_a_declared_table_as_a_scan_does() {
                 continue;
             }
             let rows = |partial: &crate::Partial| {
-                partial.groups.iter().map(|group| 100 * group.rows + group.skipped).sum::<u64>()
+                partial.iter(query).map(|group| 100 * group.rows() + group.skipped()).sum::<u64>()
             };
             assert_eq!(rows(&known), rows(&fold.finish()), "{key}");
             scan.add(&plan, &builder.take()).expect("few rows");

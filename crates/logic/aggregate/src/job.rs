@@ -1,17 +1,16 @@
 //! What the executor of a node and the coordinator run: a query of this crate, or a plan of SQL. Not a part of the public API.
 //!
-//! Both use one evaluator. They differ in how they are sent, and in their accumulators.
+//! Both use one evaluator and one set of accumulators. They differ in how they are sent, and in the rows that they refuse.
 
-use crate::numbers::Needs;
 use crate::{AggregateError, Fold, Partial, Query, Result, index_match};
 use isotherm_plan::batch::{Batch, BatchBuilder, Field, Outline};
 use isotherm_plan::spelled::CellGroups;
 use isotherm_plan::{self as plan, Plan, Progress, Sink};
 use isotherm_types::{Timestamp, ValueKind};
 
-/// Partials of plans up to this size take less time to handle than to hand to another thread, …
+/// Partials of plans up to this size take less time to handle than to hand to another thread.
 const SMALL_BYTES: usize = 8 << 10;
-/// … and those above this one are not merged on async threads.
+/// Larger partials of plans are not merged on async threads.
 const INLINE_BYTES_MAX: usize = 128 << 10;
 
 /// What is computed of the rows of a span.
@@ -25,20 +24,20 @@ pub enum Job {
 /// The result of a job over some rows.
 #[derive(Default)]
 pub enum JobPartial {
-    /// Of no rows, under any job.
+    /// No rows, under any job.
     #[default]
     Empty,
-    /// Of [`Job::Totals`].
+    /// The job is a query of this crate.
     Totals(Partial),
-    /// Of [`Job::Select`].
+    /// The job is a plan.
     Select(Box<plan::Partial>),
 }
 
 /// Folds rows under a job.
 pub enum JobFold<'j> {
-    /// Of [`Job::Totals`].
+    /// The job is a query of this crate.
     Totals(Box<Fold<'j>>),
-    /// Of [`Job::Select`].
+    /// The job is a plan.
     Select(&'j Plan, Box<BatchBuilder>, Box<plan::Fold>, &'j Progress<'j>),
 }
 
@@ -48,9 +47,9 @@ pub enum PausedFold {
     /// Without rows, under any job.
     #[default]
     Empty,
-    /// Of [`Job::Totals`].
+    /// The job is a query of this crate.
     Totals(Partial, Option<Box<CellGroups>>),
-    /// Of [`Job::Select`].
+    /// The job is a plan.
     Select(Box<plan::Fold>),
 }
 
@@ -99,7 +98,7 @@ impl Job {
     /// The fields of its batches, and its work per row. `None` if it needs the stored rows, or their order.
     pub fn columns(&self) -> Option<(&[Field], usize)> {
         let (fields, weight) = match self {
-            Self::Totals(query) if Needs::of(query).digest.is_some() => return None,
+            Self::Totals(query) if query.layout.digest.is_some() => return None,
             Self::Totals(query) => (&query.lowered.fields, query.lowered.program.weight()),
             Self::Select(plan, _) => (&plan.fields, plan.weight()),
         };
@@ -111,7 +110,7 @@ impl Job {
         self.fold_within(paused, usize::MAX, &|_| Ok(()))
     }
 
-    /// The same, but a plan evaluates at most `rows_max` pushed rows at once, and reports its `progress`.
+    /// Continues a fold in which a plan evaluates at most `rows_max` pushed rows at once, and reports its `progress`.
     pub fn fold_within<'j>(
         &'j self,
         paused: PausedFold,

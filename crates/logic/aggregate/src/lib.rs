@@ -5,13 +5,13 @@
 //! [`AggregateResult`]. No result depends on how the span was divided or in which order the partials arrived:
 //! sums are exact until they are rounded once, and sketches are estimated only after their union.
 //!
-//! This is a front end of `isotherm_plan`, whose evaluator computes conditions and groups (`lowered.rs`). The accumulators are
-//! here, because released clients decode them.
+//! This is a front end of `isotherm_plan`. Its evaluator computes the conditions (`lowered.rs`), and its accumulators keep the
+//! totals (`layout.rs`). This crate reads the numbers and the names of groups, refuses unusable rows, and encodes partials (`wire.rs`).
 //!
 //! | value | numbers | sum |
 //! |---|---|---|
-//! | `text`, `i64`, `i64le`, `i64be`, `json:PATH`, `field:NAME` | [`Decimal`]: multiples of 10⁻¹⁸ in 128 bits; other decimals digit by digit, from 10⁻³⁴² to the largest double | exact: 192 bits, and decimal limbs for the others |
-//! | `f64`, `f64le`, `f64be`, `json-f64:PATH` | IEEE doubles | [`FloatSum`], exact, rounded once |
+//! | `text`, `i64`, `i64le`, `i64be`, `json:PATH`, `field:NAME` | decimals, with digits from 10⁻³⁴² up to the largest double | exact |
+//! | `f64`, `f64le`, `f64be`, `json-f64:PATH` | IEEE doubles | exact, and then rounded once |
 //!
 //! `field:NAME` reads only hashes, and the other kinds read only strings. A row without the field, or with `null`, is
 //! counted as skipped. A value that is present and cannot be used is an error, unless the query has `try:` (`input.rs`),
@@ -24,8 +24,6 @@
 
 mod big_decimal;
 mod compare;
-mod decimal;
-mod decimal_sum;
 mod digest;
 mod distinct;
 mod error;
@@ -34,12 +32,12 @@ mod exact_tests;
 #[cfg(test)]
 mod field_tests;
 mod filter;
-mod float_sum;
 mod fold;
 mod found;
 mod function;
 #[cfg(test)]
 mod fuzz_tests;
+mod group;
 mod group_by;
 mod index_match;
 #[cfg(test)]
@@ -49,50 +47,49 @@ mod item_reader;
 mod job;
 mod json_path;
 mod key_shape;
+mod layout;
 mod lexer;
 mod live;
 mod lowered;
 mod missing_fields;
 mod number;
-mod numbers;
 #[cfg(test)]
 mod oracle_tests;
 mod partial;
 mod query;
-mod ratio;
 mod reader;
 #[cfg(test)]
 mod refusal_tests;
 mod result;
 mod scalar;
 mod similar_names;
+mod sink;
 mod spellings;
 #[cfg(test)]
 mod tests;
 mod value;
-mod wide_sum;
+mod wire;
 
-pub use decimal::Decimal;
-pub use decimal_sum::DecimalSum;
 pub use digest::Digest;
 #[doc(hidden)]
 pub use error::advise_for_index;
 pub use error::{AggregateError, Result};
 pub use filter::Filter;
-pub use float_sum::FloatSum;
 pub use fold::Fold;
 pub use function::{Function, Functions};
 pub use group_by::GroupBy;
+#[doc(hidden)]
+pub use isotherm_plan::value::Exact;
 #[doc(hidden)]
 pub use job::{Job, JobFold, JobPartial, PausedFold};
 pub use json_path::JsonPath;
 pub use key_shape::{is_value_for_keys, value_for_keys};
 pub use live::{Item, LiveAggregate, LiveResults, Undone};
 pub use partial::Partial;
-#[doc(hidden)]
-pub use partial::RULES;
 pub use query::{GROUPS_MAX, GROUPS_MAX_DEFAULT, Query, QueryText};
 pub use result::{AggregateResult, Figure, Finishing, GroupResult};
 #[doc(hidden)]
 pub use similar_names::SimilarNames;
 pub use value::ValueSource;
+#[doc(hidden)]
+pub use wire::RULES;

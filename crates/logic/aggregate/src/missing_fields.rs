@@ -3,7 +3,6 @@
 use crate::error::excerpt;
 use crate::found::Found;
 use crate::input::{Input, Place};
-use crate::numbers::Needs;
 use crate::similar_names::{SimilarNames, spell_field, spell_path};
 use crate::{AggregateError, Partial, Query, Result};
 
@@ -44,11 +43,12 @@ impl Partial {
             self.found = Found(sent.to_vec());
             return Ok(());
         }
-        let (needs, has_field_groups) = (Needs::of(query), query.group.place.is_field());
+        let (layout, has_field_groups) = (&query.layout, query.group.place.is_field());
         let is_proven = query.filter.is_none()
-            && (needs.numbers || !needs.distinct)
-            && (self.groups.iter())
-                .all(|group| group.skipped == 0 && (group.name.is_some() || !has_field_groups));
+            && (layout.has_numbers() || layout.distinct.is_none())
+            && self
+                .iter(query)
+                .all(|group| group.skipped() == 0 && (group.name().is_some() || !has_field_groups));
         if !is_proven {
             return Err(AggregateError::OlderRules);
         }

@@ -3,11 +3,12 @@
 use crate::filter::{Node, Operand};
 use crate::fold::is_unusable;
 use crate::input::{Input, Place};
-use crate::numbers::Needs;
+use crate::number::Number;
 use crate::scalar::{Manner, Scalar};
+use crate::sink::{Numbers, Sink};
 use crate::tests::query;
 use crate::{
-    AggregateError, Fold, Job, LiveAggregate, Partial, PausedFold, Query, ValueSource, distinct,
+    AggregateError, Digest, Fold, Job, LiveAggregate, Partial, PausedFold, Query, ValueSource,
 };
 use isotherm_plan::batch::{Cell, Extractor, Field, Places, begins_like_object};
 use isotherm_plan::expr::Comparison;
@@ -96,23 +97,34 @@ impl<'r> Row<'r> {
         }
         let name =
             if query.is_grouped() { query.group_name(self.cell(&query.group)?) } else { None };
-        let needs = Needs::of(query);
-        let at = partial.find(name.as_deref(), needs, query.groups_max).expect("few groups");
-        let reads_value = needs.numbers || needs.distinct;
-        let cell = if reads_value { self.cell(&query.value)? } else { Cell::Missing };
-        let (group, number) =
-            (&mut partial.groups[at], cell.bytes().and_then(|part| query.source.number(part)));
-        group.rows += 1;
-        group.digest.add_typed(self.key, self.value, self.kind, None, &mut Vec::new());
-        if let Some(numbers) = &mut group.numbers {
-            if is_unusable(cell, number.as_ref()) && !query.value.is_tried {
-                return None;
-            }
-            group.skipped +=
-                u64::from(number.as_ref().and_then(|number| numbers.add(number)).is_none());
+        let layout = &query.layout;
+        let group = partial.find(name.as_deref(), query, &mut Vec::new()).expect("few groups");
+        let cell =
+            if query.lowered.value.is_some() { self.cell(&query.value)? } else { Cell::Missing };
+        let number = cell.bytes().and_then(|part| query.source.number(part));
+        if layout.has_numbers() && is_unusable(cell, number.as_ref()) && !query.value.is_tried {
+            return None;
         }
-        if let (Some(sketch), Some(part)) = (&mut group.distinct, cell.bytes()) {
-            distinct::add(sketch, number.as_ref(), &query.source, part);
+        if let Some(Number::Decimal(decimal)) = &number {
+            // Decimals take the general function of each accumulator, and none of the typed loops.
+            for (at, function) in layout.of_decimals() {
+                partial
+                    .groups
+                    .add_number(at, function, group, decimal.clone())
+                    .expect("few groups");
+            }
+        }
+        let (mut sink, mut digest) =
+            (Sink::new(partial, query, vec![group]).expect("few groups"), Digest::default());
+        digest.add_typed(self.key, self.value, self.kind, None, &mut Vec::new());
+        sink.add_digests(|_| digest).expect("few groups");
+        if let Some(part) = cell.bytes() {
+            sink.add_distinct(0, number.as_ref(), part).expect("few groups");
+        }
+        if layout.has_numbers() && !matches!(number, Some(Number::Decimal(_))) {
+            let mut numbers = Numbers::with_capacity(layout, 1);
+            numbers.push(0, number);
+            sink.add_numbers(numbers).expect("few groups");
         }
         Some(())
     }
@@ -229,7 +241,7 @@ proptest! {
     fn packed_columns_give_the_bytes_of_the_plain_loop_across_slices(
         (forms, nulls) in ([0..10_usize, 0..10, 0..10], 0..3_usize),
         rows in prop::collection::vec(0..500_u16, 600),
-        functions in select(&["count", "sum", "sum,stddev"]),
+        functions in select(&["count", "sum", "sum,stddev", "min,max"]),
         source in select(&["json:a", "json-f64:a", "field:a", "i64", "f64"]),
         (operator, length, is_text) in (select(&["=", "!=", "<", "<=", ">", ">="]), 3..60_usize, any::<bool>()),
         operand in select(&["json:a", "try:json:a", "value", "key"]),

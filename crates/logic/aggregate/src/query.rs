@@ -3,6 +3,7 @@
 use crate::input::{Input, Place, split_try};
 use crate::item_reader::ItemReader;
 use crate::key_shape;
+use crate::layout::Layout;
 use crate::lowered::Lowered;
 use crate::{AggregateError, Filter, Functions, GroupBy, Result, ValueSource};
 use isotherm_plan::batch::Cell;
@@ -48,6 +49,7 @@ pub struct Query {
     pub(crate) group_by: Option<GroupBy>,
     pub(crate) groups_max: usize,
     pub(crate) items: ItemReader,
+    pub(crate) layout: Layout,
     pub(crate) lowered: Lowered,
 }
 
@@ -86,6 +88,7 @@ impl Query {
         let group = Input { place, name: name.to_owned(), is_tried };
         let query = Self {
             items: ItemReader::new(&functions, &value.place, &group.place),
+            layout: Layout::new(&functions, source.is_float()),
             functions,
             value,
             source,
@@ -110,7 +113,7 @@ impl Query {
             self.keys.as_deref(),
             self.is_grouped().then_some(&self.group),
             (&self.value, &self.source),
-            self.functions.any(|f| f.is_numeric() || f == crate::Function::Distinct),
+            self.layout.has_numbers() || self.layout.distinct.is_some(),
         );
         Self { lowered, ..self }
     }

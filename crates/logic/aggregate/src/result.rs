@@ -1,12 +1,11 @@
 //! Final results of aggregates, as text.
 
-use crate::big_decimal::BigDecimal;
 use crate::function::{Function, Functions};
-use crate::numbers::{Kind, Numbers};
-use crate::partial::Group;
-use crate::{Partial, Query, ratio};
-use isotherm_plan::value::digits::{format, format_digits, quotient, stddev, variance};
-use num_bigint::BigInt;
+use crate::group::Group;
+use crate::layout::Layout;
+use crate::number::double;
+use crate::{Partial, Query};
+use isotherm_plan::sink::{Distinct, Groups};
 
 /// Result of an aggregate.
 #[derive(Debug, Clone, PartialEq)]
@@ -52,14 +51,28 @@ pub struct Finishing {
     /// As in [`AggregateResult`].
     pub skipped: u64,
     functions: Functions,
-    groups: std::vec::IntoIter<Group>,
+    layout: Layout,
+    groups: Groups,
+    /// The numbers of the remaining groups.
+    order: std::vec::IntoIter<u32>,
 }
 
 impl Iterator for Finishing {
     type Item = GroupResult;
 
     fn next(&mut self) -> Option<GroupResult> {
-        self.groups.next().map(|group| finish(&group, &self.functions))
+        let group =
+            Group { groups: &self.groups, layout: &self.layout, number: self.order.next()? };
+        Some(GroupResult {
+            name: group.name().map(<[u8]>::to_vec),
+            rows: group.rows(),
+            skipped: group.skipped(),
+            figures: self
+                .functions
+                .iter()
+                .map(|f| (f, figure(f, group).unwrap_or(Figure::None)))
+                .collect(),
+        })
     }
 }
 
@@ -73,109 +86,47 @@ impl Partial {
     /// Computes the final result group by group.
     pub fn finish_by_group(mut self, query: &Query) -> Finishing {
         if !query.is_grouped() && self.groups() == 0 {
-            let needs = crate::numbers::Needs::of(query);
-            self.find(None, needs, 1).expect("room for one");
+            self.find(None, query, &mut Vec::new()).expect("one group is allowed");
         }
-        // Groups are large, and this moves each only once.
-        self.groups.sort_by_cached_key(|group| group.name.clone());
+        let mut order = Vec::from_iter(0..self.groups() as u32);
+        order.sort_unstable_by_key(|group| self.groups.key(*group));
+        let (rows, skipped) = (self.rows(), self.iter(query).map(Group::skipped).sum());
         Finishing {
-            rows: self.groups.iter().map(|g| g.rows).sum(),
-            skipped: self.groups.iter().map(|g| g.skipped).sum(),
+            rows,
+            skipped,
             functions: query.functions.clone(),
-            groups: self.groups.into_iter(),
+            layout: query.layout.clone(),
+            groups: self.groups,
+            order: order.into_iter(),
         }
     }
 }
 
-fn finish(group: &Group, functions: &Functions) -> GroupResult {
-    let figure = |function| match (function, &group.numbers, &group.distinct) {
-        (Function::Count, ..) => Figure::Number(group.rows.to_string()),
-        (Function::Digest(_), ..) => Figure::Number(group.digest.to_string()),
-        (Function::Distinct, _, Some(distinct)) => Figure::Number(distinct.estimate().to_string()),
-        (_, Some(numbers), _) => number(function, numbers),
-        _ => Figure::None,
-    };
-    GroupResult {
-        name: group.name.clone(),
-        rows: group.rows,
-        skipped: group.skipped,
-        figures: functions.iter().map(|f| (f, figure(f))).collect(),
-    }
-}
-
-fn number(function: Function, numbers: &Numbers) -> Figure {
-    if numbers.count == 0 {
-        // An empty sum is 0.
-        return if function == Function::Sum {
-            Figure::Number("0".to_owned())
-        } else {
-            Figure::None
-        };
-    }
-    if let Function::Quantile(millionths) = function {
-        let quantile = numbers.quantiles.as_ref().and_then(|q| q.quantile(millionths));
-        return quantile.map_or(Figure::None, float);
-    }
-    let n = BigInt::from(numbers.count);
-    match &numbers.kind {
-        Kind::Decimal { .. } => decimal(function, numbers, &n).map_or(Figure::None, Figure::Number),
-        Kind::Float { sum, squares, min, max, infinite } => match function {
-            Function::Min => float(*min),
-            Function::Max => float(*max),
-            Function::Stddev if numbers.count == 1 => Figure::None,
-            Function::Sum | Function::Avg if *infinite != [0, 0] => match infinite {
-                [_, 0] => float(f64::NEG_INFINITY),
-                [0, _] => float(f64::INFINITY),
-                _ => float(f64::NAN),
-            },
-            Function::Sum => float(sum.to_f64()),
-            Function::Avg => {
-                let (sum, exponent) = sum.exact();
-                float(ratio::round(&sum, &n, exponent))
+/// `None` if the group has too few numbers for the function.
+fn figure(function: Function, group: Group<'_>) -> Option<Figure> {
+    let count = group.numbers();
+    let digits = match (function, group.floats()) {
+        (Function::Count, _) => group.rows().to_string(),
+        (Function::Digest(_), _) => group.digest().to_string(),
+        (Function::Distinct, _) => group.distinct().map_or(0, Distinct::estimate).to_string(),
+        (Function::Quantile(millionths), _) => {
+            return group.quantiles()?.quantile(millionths).map(float);
+        }
+        (Function::Min | Function::Max, floats) => {
+            let bound = group.bounds()[usize::from(function == Function::Max)]?;
+            if floats.is_some() {
+                return Some(float(double(bound)));
             }
-            _ if *infinite != [0, 0] => float(f64::NAN),
-            _ => {
-                let Some(squares) = squares else { return Figure::None };
-                // The squared sum has the same unit as the sum of squares.
-                let ((sum, _), (squares, exponent)) = (sum.exact(), squares.exact());
-                let (numerator, denominator) = variance(&n, &sum, squares);
-                float(ratio::round_root(&numerator, &denominator, exponent))
-            }
-        },
-    }
-}
-
-/// Result of a function of `n` decimals, at least one; `None` for the standard deviation of a single one.
-fn decimal(function: Function, numbers: &Numbers, n: &BigInt) -> Option<String> {
-    // The usual case needs no large integers, which allocate.
-    match (function, &numbers.kind) {
-        (Function::Min, Kind::Decimal { min: bound, wide: None, .. })
-        | (Function::Max, Kind::Decimal { max: bound, wide: None, .. }) => {
-            return Some(crate::Decimal(*bound).to_string());
+            bound.to_string()
         }
-        (Function::Sum, Kind::Decimal { sum, wide: None, .. }) if let Some(sum) = sum.small() => {
-            return Some(sum.to_string());
-        }
-        _ => {}
-    }
-    let bounds = || numbers.decimal_bounds().expect("there are numbers");
-    let (sum, squares, exponent) = match function {
-        Function::Min => return Some(shown(&bounds().0)),
-        Function::Max => return Some(shown(&bounds().1)),
-        _ => numbers.decimal_sums().expect("these are decimals"),
+        (Function::Sum, Some(floats)) => return Some(float(floats.quotient(1))),
+        (Function::Avg, Some(floats)) => return Some(float(floats.quotient(count))),
+        (Function::Stddev, Some(floats)) => return floats.stddev(count).map(float),
+        (Function::Sum, None) => group.sum().to_string(),
+        (Function::Avg, None) => group.sum().divided_by(&count.into())?.to_string(),
+        (Function::Stddev, None) => group.moments()?.stddev()?.to_string(),
     };
-    let (units, exponent) = match function {
-        Function::Sum => (sum, exponent),
-        Function::Avg => quotient(&sum, n, exponent),
-        _ if numbers.count == 1 => return None,
-        _ => stddev(n, &sum, squares?, exponent),
-    };
-    Some(format(&units, exponent))
-}
-
-fn shown(value: &BigDecimal) -> String {
-    let digits: String = value.digits().iter().map(|digit| char::from(digit + b'0')).collect();
-    format_digits(&digits, value.exponent(), value.is_negative())
+    Some(Figure::Number(digits))
 }
 
 fn float(value: f64) -> Figure {

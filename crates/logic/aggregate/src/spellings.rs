@@ -19,7 +19,7 @@ impl Partial {
     /// Fails if two groups of a JSON field spell one number or boolean. Strings among themselves are always different.
     #[doc(hidden)]
     pub fn check_groups(&self, query: &Query) -> Result<()> {
-        let names = || self.groups.iter().filter_map(|group| group.name.as_deref());
+        let names = || self.names().flatten();
         let is_quoted = |name: &&[u8]| name.starts_with(b"\"");
         // Whole numbers have only one spelling.
         let may_repeat = |name: &[u8]| name == b"-0" || name.iter().any(|b| b"\".eE".contains(b));

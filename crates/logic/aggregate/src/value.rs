@@ -1,9 +1,9 @@
 //! Formats of values.
 
-use crate::decimal::POWERS;
 use crate::error::excerpt;
-use crate::number::Number;
-use crate::{AggregateError, Decimal, JsonPath, Result};
+use crate::number::{Number, PLACES};
+use crate::{AggregateError, JsonPath, Result};
+use isotherm_plan::value::Exact;
 use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
@@ -52,13 +52,13 @@ impl ValueSource {
     pub(crate) fn number(&self, part: &[u8]) -> Option<Number> {
         let integer = |bytes: [u8; 8], le: bool| {
             let value = if le { i64::from_le_bytes(bytes) } else { i64::from_be_bytes(bytes) };
-            Number::Decimal(Decimal::from_i64(value))
+            Number::Decimal(value.into())
         };
         let text = |part| std::str::from_utf8(part).ok();
         let float = |value: f64| (!value.is_nan()).then_some(Number::Float(value));
         match self {
             Self::Text => Number::decimal(part),
-            Self::I64 => text(part)?.parse().ok().map(|v| Number::Decimal(Decimal::from_i64(v))),
+            Self::I64 => text(part)?.parse().ok().map(|v: i64| Number::Decimal(v.into())),
             Self::I64Le => part.try_into().ok().map(|bytes| integer(bytes, true)),
             Self::I64Be => part.try_into().ok().map(|bytes| integer(bytes, false)),
             Self::F64 => parse_double(part).and_then(float),
@@ -74,15 +74,10 @@ impl ValueSource {
     /// The same for the text of `units / 10^places`. `None`: that text must be read.
     #[inline]
     pub(crate) fn number_of_units(&self, (units, places): (i64, u32)) -> Option<Number> {
-        let decimal = Decimal::of_units(units, places)?;
+        let decimal = Exact::new(units.into(), places);
         match (self, places) {
+            _ if places > PLACES => None,
             (Self::Text | Self::Json(..), _) | (Self::I64, 0) => Some(Number::Decimal(decimal)),
-            // Both are exact as doubles, so only their quotient is rounded.
-            (Self::F64 | Self::JsonF64(..), _)
-                if units.unsigned_abs() < 1 << f64::MANTISSA_DIGITS =>
-            {
-                Some(Number::Float(units as f64 / POWERS[places as usize] as f64))
-            }
             (Self::F64 | Self::JsonF64(..), _) => Some(Number::Float(decimal.to_f64())),
             _ => None,
         }

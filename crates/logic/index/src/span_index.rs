@@ -271,7 +271,7 @@ impl SpanIndex {
             .totals
             .get_or_compute(LiveResults::of(query), block.start, || total(leaves, query))?;
         let Some(total) = total else { return Ok(false) };
-        let merge = |partial: &mut Partial| partial.merge(total.clone(), query).map(|()| true);
+        let merge = |partial: &mut Partial| partial.merge_copy(total, query).map(|()| true);
         answer.add_known(&leaves[0].start, end_of(&self.leaves, &self.span, block.end - 1), merge)
     }
 

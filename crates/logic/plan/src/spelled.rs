@@ -4,7 +4,7 @@ use crate::batch::spellings::{FIRST_NULL, QUOTED};
 use crate::batch::{Cell, Column, Meaning, decimals::SCIENTIFIC};
 use crate::byte_set::ByteSet;
 use crate::error::Result;
-use crate::expr::{Comparison, Integers, Vector, vector::truth};
+use crate::expr::{Comparison, Integers, Vector, Wide, vector::truth};
 use crate::sink::key_finder::{KeyFinder, Tokens, UNKNOWN, offsets, resolve};
 use std::cmp::Ordering;
 
@@ -102,6 +102,22 @@ impl CellGroups {
             self.of_cells.push(group_of(cell));
         }
         self.of_cells[number as usize]
+    }
+}
+
+/// The numbers that ascending `rows` of a packed column spell, or all its rows, in quotes or not. `None` for other columns.
+pub fn numbers(column: &Column, rows: Option<&[u16]>) -> Option<Vector> {
+    match column {
+        Column::Integers(own) | Column::Quoted(own)
+            if matches!(own.meaning(), Meaning::Scaled(_)) =>
+        {
+            Some(Vector::Integers(Integers::of(own, rows)))
+        }
+        Column::Decimals(own) => {
+            let (units, scale) = own.units(rows);
+            Some(Vector::Wide(Wide { units, scale, nulls: own.spellings.nulls(rows) }))
+        }
+        _ => None,
     }
 }
 

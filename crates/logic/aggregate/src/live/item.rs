@@ -26,7 +26,8 @@ impl Item {
     /// Memory in bytes.
     pub fn size_bytes(&self) -> usize {
         let number = match &self.number {
-            Some(Number::Big(big)) => size_of_val(&**big) + big.digits().len(),
+            Some(Number::Decimal(decimal)) => decimal.heap_bytes(),
+            Some(Number::Unsummable(big)) => size_of_val(&**big) + big.heap_bytes(),
             _ => 0,
         };
         size_of::<Self>() + self.group.as_ref().map_or(0, |group| group.len()) + number

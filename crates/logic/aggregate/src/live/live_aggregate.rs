@@ -5,9 +5,7 @@ use super::kept::Kept;
 use super::marks::{Mark, RowCounts};
 use super::tally::Tally;
 use super::undone::Undone;
-use crate::numbers::Needs;
-use crate::partial::Group;
-use crate::{Digest, Function, Partial, Query, Result};
+use crate::{Partial, Query, Result};
 use indexmap::IndexMap;
 
 /// The aggregate of a set of rows, to which rows are added and from which they are removed.
@@ -151,52 +149,26 @@ impl LiveAggregate {
         if self.has_unusable_rows(query, undone) {
             return Ok(false);
         }
-        let needs = Needs::of(query);
-        let bounds =
-            [Function::Min, Function::Max].map(|bound| query.functions.any(|f| f == bound));
-        let group = |name: &Option<Box<[u8]>>, tally: &Tally| {
-            let numbers = match needs.numbers {
-                true => Some(tally.numbers(needs, bounds)?),
-                false => None,
-            };
-            let unfit = if query.needs_integers { tally.non_integers } else { 0 };
-            let skipped = if needs.numbers { tally.skipped + unfit } else { 0 };
-            let name = name.as_ref().map(|name| name.to_vec());
-            Some(Group {
-                name,
-                rows: tally.rows,
-                skipped,
-                numbers,
-                distinct: None,
-                digest: Digest::default(),
-            })
+        let (one, many) = match &self.groups {
+            Groups::One(tally) => (Some((&None, tally)), None),
+            Groups::Many { groups, .. } => (None, Some(groups)),
         };
-        let found: Option<Vec<Group>> = match &self.groups {
-            Groups::One(tally) => {
-                let tally = undone.and_then(|undone| undone.get(&None)).unwrap_or(tally);
-                if tally.rows == 0 {
-                    return Ok(true);
-                }
-                group(&None, tally).map(|group| vec![group])
-            }
-            Groups::Many { groups, .. } => {
-                let is_unchanged = |name| undone.is_none_or(|undone| undone.get(name).is_none());
-                let unchanged = groups.iter().filter(|(name, _)| is_unchanged(name));
-                let changed = undone.iter().flat_map(|undone| undone.iter());
-                let all = unchanged.chain(changed.filter(|(_, tally)| tally.rows > 0));
-                let mut found = Vec::with_capacity(groups.len());
-                for (name, tally) in all {
-                    let Some(group) = group(name, tally) else { return Ok(false) };
-                    found.push(group);
-                }
-                Some(found)
-            }
-        };
-        let Some(found) = found else { return Ok(false) };
-        if !found.is_empty() {
+        let current = one.into_iter().chain(many.into_iter().flatten());
+        let unchanged =
+            current.filter(|(name, _)| undone.is_none_or(|own| own.get(name).is_none()));
+        let all = unchanged.chain(undone.into_iter().flat_map(Undone::iter));
+        let tallies = Vec::from_iter(all.filter(|(_, tally)| tally.rows > 0));
+        if !tallies.iter().all(|(_, tally)| tally.answers(query)) {
+            return Ok(false);
+        }
+        if !tallies.is_empty() {
             self.note_fields(partial, query, undone);
         }
-        partial.merge_groups(found, query)?;
+        let mut key = Vec::new();
+        for (name, tally) in tallies {
+            let group = partial.find(name.as_deref(), query, &mut key)?;
+            tally.merge_into(partial, group, query)?;
+        }
         Ok(true)
     }
 

@@ -248,7 +248,7 @@ impl Vector {
     }
 
     /// Whether each of its `rows` is null or invalid. With `None`, none is.
-    pub(crate) fn nulls(&self, rows: usize) -> Option<Cow<'_, [bool]>> {
+    pub fn nulls(&self, rows: usize) -> Option<Cow<'_, [bool]>> {
         match self {
             Self::Integers(Integers { nulls, .. }) | Self::Wide(Wide { nulls, .. }) => {
                 nulls.as_deref().map(Cow::from)

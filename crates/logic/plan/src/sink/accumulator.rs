@@ -1,7 +1,9 @@
 //! The state of an aggregate function for one group.
 
+use super::float_moments::FloatMoments;
 use super::function::Function;
 use super::limits::COUNT_MAX;
+use super::moments::Moments;
 use super::occurrences::{ENTRY_BYTES, Occurrences};
 use super::sketches::{Distinct, Quantiles};
 use super::value_set::ValueSet;
@@ -21,16 +23,17 @@ pub struct Summary {
     pub max: Option<Exact>,
 }
 
+/// The state of one function for one group. Partials contain the position of a variant, so new ones go to the end.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) enum Accumulator {
+#[allow(missing_docs)]
+pub enum Accumulator {
     /// No value so far.
     Empty,
     Count(u64),
     Sum(Exact),
     /// The best value, and how many were not numbers.
     Extreme(Box<(Value, u64)>),
-    /// Count, sum, and sum of squares.
-    Moments(Box<(u64, Exact, Exact)>),
+    Moments(Box<Moments>),
     /// How often each encoded value occurs.
     Values(Box<Occurrences>),
     Distinct(Box<Distinct>),
@@ -39,11 +42,17 @@ pub(super) enum Accumulator {
     Set(Box<ValueSet>),
     Chosen(Box<Chosen>),
     First(Box<FirstRow>),
+    /// A sum of doubles. SQL has none, so no partial of a plan contains this variant or the next.
+    #[serde(skip)]
+    Floats(Box<FloatMoments>),
+    /// A sum of hashes, modulo 2¹²⁸.
+    #[serde(skip)]
+    Digest(u128),
 }
 
 /// The value with the best ordinal.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Ranked {
+pub struct Ranked {
     ordinal: Value,
     /// Null if it is the ordinal, which a long text would otherwise be sent beside.
     value: Value,
@@ -83,7 +92,7 @@ fn is_better(function: Function, value: &Value, best: &Value) -> bool {
 }
 
 impl Accumulator {
-    /// The state after so many values of one type, of which `value` is the best.
+    /// The state after `count` values of one type, of which `value` is the best.
     pub fn of_extreme(function: Function, value: Value, count: u64) -> Self {
         let others = |value: &Value| if let Value::Number(_) = value { 0 } else { count };
         if let Function::Min | Function::Max = function {
@@ -95,9 +104,9 @@ impl Accumulator {
         Self::Ranked(Box::new(Ranked { others: others(&ordinal), ordinal, value }))
     }
 
-    /// Adds the best of so many values of one type by its ordinal. The value itself is then rarely needed.
+    /// Adds the best of `count` values of one type by its ordinal. The value itself is then rarely needed.
     #[inline]
-    pub fn rank(
+    pub(crate) fn rank(
         &mut self,
         function: Function,
         ordinal: Value,
@@ -111,7 +120,7 @@ impl Accumulator {
         }
     }
 
-    /// Adds the best of so many rows whose ranks have one type. Its value is only read if it can win.
+    /// Adds the best of `count` rows whose ranks have one type. Its value is only read if it can win.
     #[inline]
     pub(super) fn choose(
         &mut self,
@@ -129,7 +138,7 @@ impl Accumulator {
 
     /// The state of [`Function::CountSet`].
     #[inline]
-    pub fn set(&mut self) -> &mut ValueSet {
+    pub(crate) fn set(&mut self) -> &mut ValueSet {
         if !matches!(self, Self::Set(_)) {
             *self = Self::Set(Box::default());
         }
@@ -137,7 +146,7 @@ impl Accumulator {
         set
     }
 
-    pub fn of_summary(function: Function, summary: &Summary) -> Option<Self> {
+    pub(crate) fn of_summary(function: Function, summary: &Summary) -> Option<Self> {
         let extreme = |bound: &Option<Exact>| {
             Some(Self::of_extreme(function, Value::Number(bound.clone()?), 1))
         };
@@ -146,11 +155,10 @@ impl Accumulator {
             Function::Sum => summary.sum.clone().map(Self::Sum),
             Function::Min | Function::MinTyped => extreme(&summary.min),
             Function::Max | Function::MaxTyped => extreme(&summary.max),
-            Function::Stddev => Some(Self::Moments(Box::new((
-                summary.rows,
-                summary.sum.clone()?,
-                summary.squares.clone()?,
-            )))),
+            Function::Stddev => {
+                let sums = (summary.rows, summary.sum.clone()?, summary.squares.clone()?);
+                Some(Self::Moments(Box::new(sums.into())))
+            }
             _ => None,
         }
     }
@@ -171,7 +179,7 @@ impl Accumulator {
                 }
                 Function::Choice(_) | Function::FirstRow => return,
                 Function::CountSet => Self::Set(Box::default()),
-                Function::Stddev => Self::Moments(Box::new((0, Exact::ZERO, Exact::ZERO))),
+                Function::Stddev => Self::Moments(Box::default()),
                 Function::CountDistinct | Function::Median | Function::Statistic(_) => {
                     Self::Values(Box::default())
                 }
@@ -192,19 +200,38 @@ impl Accumulator {
                     extreme.0 = value.clone();
                 }
             }
-            (Self::Moments(sums), Value::Number(number)) => {
-                **sums = (sums.0 + 1, sums.1.plus(number), sums.2.plus(&number.times(number)))
-            }
+            (Self::Moments(sums), Value::Number(number)) => sums.change(number, true),
             (own @ Self::Ranked(_), _) => own.rank(function, value.ordinal(), 1, || value.clone()),
             (Self::Set(set), _) => set.add(value, buffer),
             (Self::Values(values), _) => values.add(buffer, 1),
             (Self::Distinct(sketch), _) => sketch.add(&buffer[..]),
-            (Self::Quantiles(sketch), Value::Number(number)) => drop(sketch.add(number.to_f64())),
+            (Self::Quantiles(sketch), Value::Number(number)) => sketch.add(number.to_f64()),
             _ => {}
         }
     }
 
-    pub fn merge(&mut self, function: Function, other: Self) -> Result<()> {
+    /// Adds `units / 10^scale` to a state of numbers if its memory stays the same; returns whether it did.
+    #[inline]
+    pub(super) fn try_add(&mut self, function: Function, units: i128, scale: u32) -> bool {
+        match self {
+            Self::Sum(sum) => sum.try_add(units, scale),
+            Self::Moments(sums) => sums.try_change(units, scale, true),
+            Self::Extreme(extreme) => match &mut extreme.0 {
+                Value::Number(best) if best.small().is_some() => {
+                    let number = Exact::new(units, scale);
+                    let is_better = if function.is_min() { number < *best } else { number > *best };
+                    if is_better {
+                        *best = number;
+                    }
+                    true
+                }
+                _ => false,
+            },
+            _ => false,
+        }
+    }
+
+    pub(crate) fn merge(&mut self, function: Function, other: Self) -> Result<()> {
         match (self, other) {
             (_, Self::Empty) => {}
             (own @ Self::Empty, other) => *own = other,
@@ -216,9 +243,9 @@ impl Accumulator {
                     own.0 = other.0;
                 }
             }
-            (Self::Moments(own), Self::Moments(other)) => {
-                **own = (own.0 + other.0, own.1.plus(&other.1), own.2.plus(&other.2))
-            }
+            (Self::Moments(own), Self::Moments(other)) => own.merge(&other, true),
+            (Self::Floats(own), Self::Floats(other)) => own.merge(&other),
+            (Self::Digest(own), Self::Digest(other)) => *own = own.wrapping_add(other),
             (Self::Values(own), Self::Values(other)) => {
                 other.counts.iter().for_each(|(value, count)| own.add(value, *count))
             }
@@ -246,7 +273,7 @@ impl Accumulator {
     }
 
     /// Whether a decoded state is one of `function`.
-    pub fn fits(&self, function: Function) -> bool {
+    pub(crate) fn fits(&self, function: Function) -> bool {
         match (self, function) {
             (Self::Empty, _)
             | (Self::Sum(_), Function::Sum)
@@ -259,7 +286,7 @@ impl Accumulator {
                 ranked.others <= COUNT_MAX
             }
             (Self::Chosen(chosen), Function::Choice(_)) => chosen.others <= COUNT_MAX,
-            (Self::Moments(sums), Function::Stddev) => sums.0 <= COUNT_MAX,
+            (Self::Moments(sums), Function::Stddev) => sums.count <= COUNT_MAX,
             (
                 Self::Values(values),
                 Function::CountDistinct | Function::Median | Function::Statistic(_),
@@ -273,7 +300,7 @@ impl Accumulator {
     }
 
     /// States of about `bytes_max` bytes that merge into this one.
-    pub fn split(self, bytes_max: usize) -> Vec<Self> {
+    pub(crate) fn split(self, bytes_max: usize) -> Vec<Self> {
         if let Self::Set(set) = self {
             return set.split(bytes_max).into_iter().map(|part| Self::Set(part.into())).collect();
         }
@@ -288,13 +315,15 @@ impl Accumulator {
         parts.into_iter().map(Self::Values).collect()
     }
 
+    /// Its memory on the heap, in bytes.
     #[inline]
     pub fn heap_bytes(&self) -> usize {
         match self {
-            Self::Empty | Self::Count(_) => 0,
+            Self::Empty | Self::Count(_) | Self::Digest(_) => 0,
             Self::Sum(sum) => sum.heap_bytes(),
             Self::Extreme(extreme) => size_of_val(&**extreme) + extreme.0.heap_bytes(),
-            Self::Moments(sums) => size_of_val(&**sums) + sums.1.heap_bytes() + sums.2.heap_bytes(),
+            Self::Moments(sums) => sums.size_bytes(),
+            Self::Floats(sums) => sums.size_bytes(),
             Self::Ranked(ranked) => {
                 size_of::<Ranked>() + ranked.ordinal.heap_bytes() + ranked.value.heap_bytes()
             }
@@ -309,7 +338,7 @@ impl Accumulator {
     }
 
     /// How many values the result leaves out because of their type.
-    pub fn left_out(&self) -> u64 {
+    pub(crate) fn left_out(&self) -> u64 {
         match self {
             Self::Extreme(extreme) if matches!(extreme.0, Value::Number(_)) => extreme.1,
             Self::Ranked(ranked) if matches!(ranked.ordinal, Value::Number(_)) => ranked.others,
@@ -318,7 +347,7 @@ impl Accumulator {
         }
     }
 
-    pub fn result(&self, function: Function) -> Value {
+    pub(crate) fn result(&self, function: Function) -> Value {
         match (self, function) {
             (
                 Self::Empty,
@@ -333,9 +362,7 @@ impl Accumulator {
             (Self::Ranked(ranked), _) if ranked.value.is_null() => ranked.ordinal.clone(),
             (Self::Ranked(ranked), _) => ranked.value.clone(),
             (Self::Set(set), _) => (set.count() as u64).into(),
-            (Self::Moments(sums), _) => {
-                Exact::stddev(sums.0, &sums.1, &sums.2).map_or(Value::Null, Value::Number)
-            }
+            (Self::Moments(sums), _) => sums.stddev().map_or(Value::Null, Value::Number),
             (Self::Values(values), Function::Median) => {
                 values.median().map_or(Value::Invalid, Value::Number)
             }
@@ -351,7 +378,14 @@ impl Accumulator {
                 text.and_then(|text| Exact::parse(text.as_bytes()))
                     .map_or(Value::Invalid, Value::Number)
             }
-            (Self::Empty | Self::First(_) | Self::Quantiles(_), _) => Value::Null,
+            (
+                Self::Empty
+                | Self::First(_)
+                | Self::Quantiles(_)
+                | Self::Floats(_)
+                | Self::Digest(_),
+                _,
+            ) => Value::Null,
         }
     }
 }

@@ -91,6 +91,12 @@ pub struct Aggregate {
     pub argument: ExprId,
 }
 
+impl From<Aggregate> for Function {
+    fn from(aggregate: Aggregate) -> Self {
+        aggregate.function
+    }
+}
+
 impl Aggregate {
     /// Lets several percentiles of one expression keep its values once.
     pub fn share_values(all: &mut [Self]) {

@@ -1,6 +1,7 @@
 //! Adds the values of a batch to the accumulators of their groups.
 
 use super::accumulator::Accumulator;
+use super::float_moments::FloatMoments;
 use super::function::Function;
 use super::groups::Groups;
 use super::value_set::ValueSet;
@@ -8,13 +9,14 @@ use crate::batch::Meaning;
 use crate::error::Result;
 use crate::expr::{Integers, Vector, Wide};
 use crate::value::{Exact, Value};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Up to so many neighbouring groups are summed in an array, and their accumulators are changed once per batch.
+/// Most neighbouring groups that are summed in an array, so that their accumulators change only once per batch.
 const FEW: usize = 64;
 
 /// The groups of the rows of a batch.
-pub(crate) struct Assignment {
+pub struct Assignment {
     pub(super) of_rows: Vec<u32>,
     /// Contains them all. Rows in the order of time have only the latest groups.
     range: Range<u32>,
@@ -23,6 +25,11 @@ pub(crate) struct Assignment {
 }
 
 impl Assignment {
+    /// The group of each row.
+    pub fn groups(&self) -> &[u32] {
+        &self.of_rows
+    }
+
     /// The rows that can have the best rank of their group, ascending, each with the number of ranked rows that it stands for.
     pub(super) fn candidates(
         &self,
@@ -65,6 +72,7 @@ fn sums(groups: &[u32], values: impl Iterator<Item = i64>) -> [i64; FEW] {
 }
 
 impl Groups {
+    /// Prepares the loops over a batch whose rows are in these groups.
     pub fn assign(&self, of_rows: Vec<u32>) -> Assignment {
         self.prefetch(&of_rows);
         let mut range = 0..self.count() as u32;
@@ -114,6 +122,16 @@ impl Groups {
                 Function::Sum,
                 Vector::Integers(integers @ Integers { meaning: Meaning::Scaled(scale), .. }),
             ) => self.sum(aggregate, rows, integers, *scale),
+            (Function::Min | Function::Max | Function::Stddev, Vector::Wide(wide)) => {
+                self.add_each(aggregate, function, groups, wide.scale, |row| wide.get(row))
+            }
+            (
+                Function::Min | Function::Max | Function::Stddev,
+                Vector::Integers(integers @ Integers { meaning: Meaning::Scaled(scale), .. }),
+            ) if function == Function::Stddev || self.count() > FEW => {
+                let units_of = |row| integers.get(row).map(i128::from);
+                self.add_each(aggregate, function, groups, *scale, units_of)
+            }
             (_, Vector::Integers(integers))
                 if function.is_extreme() && self.count() < groups.len() =>
             {
@@ -206,7 +224,9 @@ impl Groups {
             };
             return self.merge_state(aggregate, range.start, Function::Sum, of(sum));
         }
-        self.sum_each(aggregate, groups, scale, |row| integers.get(row).map(i128::from))
+        self.add_each(aggregate, Function::Sum, groups, scale, |row| {
+            integers.get(row).map(i128::from)
+        })
     }
 
     fn sum_wide(
@@ -224,32 +244,72 @@ impl Groups {
                 Accumulator::Sum(Exact::new(sum, wide.scale)),
             );
         }
-        self.sum_each(aggregate, groups, wide.scale, |row| wide.get(row))
+        self.add_each(aggregate, Function::Sum, groups, wide.scale, |row| wide.get(row))
     }
 
-    fn sum_each(
+    /// Adds numbers of one scale, whose sum has 128 bits. The inner loop ends only where the memory of a state changes.
+    fn add_each(
         &mut self,
         aggregate: usize,
+        function: Function,
         groups: &[u32],
         scale: u32,
         units_of: impl Fn(usize) -> Option<i128>,
     ) -> Result<()> {
         let mut rows =
             groups.iter().enumerate().filter_map(|(row, group)| Some((*group, units_of(row)?)));
+        // Each addition to a sum beyond 128 bits allocates, so such a sum gets one per batch.
+        let mut deferred = BTreeMap::<u32, i128>::new();
         loop {
             let states = &mut self.states[aggregate][..];
-            let needs_more = |(group, units): &(u32, i128)| match &mut states[*group as usize] {
-                Accumulator::Sum(sum) => !sum.try_add(*units, scale),
-                _ => true,
+            let needs_more = |(group, units): &(u32, i128)| {
+                !states[*group as usize].try_add(function, *units, scale)
             };
-            let Some((group, units)) = rows.find(needs_more) else { return Ok(()) };
-            self.merge_state(
-                aggregate,
-                group,
-                Function::Sum,
-                Accumulator::Sum(Exact::new(units, scale)),
-            )?;
+            let Some((group, units)) = rows.find(needs_more) else { break };
+            if matches!(self.state(aggregate, group), Accumulator::Sum(sum) if sum.small().is_none())
+            {
+                *deferred.entry(group).or_default() += units;
+            } else {
+                self.add_number(aggregate, function, group, Exact::new(units, scale))?;
+            }
         }
+        deferred.into_iter().try_for_each(|(group, units)| {
+            self.add_number(aggregate, function, group, Exact::new(units, scale))
+        })
+    }
+
+    /// Adds one number to an aggregate of a group.
+    pub fn add_number(
+        &mut self,
+        aggregate: usize,
+        function: Function,
+        group: u32,
+        number: Exact,
+    ) -> Result<()> {
+        self.change(aggregate, group, |state| {
+            state.add(function, &Value::Number(number), &mut Vec::new());
+            Ok(())
+        })
+    }
+
+    /// Adds each double but NaN to the [`Accumulator::Floats`] of the group of its row.
+    pub fn add_floats(
+        &mut self,
+        aggregate: usize,
+        has_squares: bool,
+        rows: &Assignment,
+        values: &[f64],
+    ) -> Result<()> {
+        for (group, value) in rows.of_rows.iter().zip(values).filter(|(_, value)| !value.is_nan()) {
+            if let Accumulator::Floats(sums) = &mut self.states[aggregate][*group as usize] {
+                sums.change(*value, true);
+            } else {
+                let mut first = Box::new(FloatMoments::new(has_squares));
+                first.change(*value, true);
+                self.merge_state(aggregate, *group, Function::Sum, Accumulator::Floats(first))?;
+            }
+        }
+        Ok(())
     }
 
     fn collect(&mut self, aggregate: usize, groups: &[u32], values: &Vector) -> Result<()> {
@@ -322,10 +382,16 @@ impl Groups {
         integers: &Integers,
     ) -> Result<()> {
         let mut found = vec![(i64::MAX, i64::MIN, 0_u64); self.count()];
-        for (row, group) in groups.iter().enumerate() {
-            if let Some(value) = integers.get(row) {
-                let (min, max, count) = &mut found[*group as usize];
-                (*min, *max, *count) = (value.min(*min), value.max(*max), *count + 1);
+        let step = |(min, max, count): (i64, i64, u64), value: i64| {
+            (value.min(min), value.max(max), count + 1)
+        };
+        if let ([only], None) = (&mut found[..], &integers.nulls) {
+            *only = integers.values.iter().copied().fold(*only, step);
+        } else {
+            for (row, group) in groups.iter().enumerate() {
+                if let Some(value) = integers.get(row) {
+                    found[*group as usize] = step(found[*group as usize], value);
+                }
             }
         }
         for (group, (min, max, count)) in (0..).zip(found).filter(|(_, found)| found.2 > 0) {

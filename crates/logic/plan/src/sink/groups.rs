@@ -12,17 +12,18 @@ use std::hash::BuildHasher;
 
 /// Memory of a group in the table, beside its key and accumulators.
 const GROUP_BYTES: usize = 48;
-/// A pass over the keys asks after so many whether it is still wanted.
+/// The number of keys after which a pass asks whether it is still wanted.
 const ASKED_GROUPS: usize = 256;
-/// So many groups are looked up together in a merge.
+/// The number of groups that a merge looks up together.
 const MERGED_GROUPS: usize = 256;
-/// The states of so many groups stay in the cache of the processor, …
+/// Most groups whose states stay in the cache of the processor.
 const CACHED_GROUPS: usize = 1 << 15;
-/// … and so do those of one batch for so many aggregates.
+/// Most aggregates whose states are prefetched. Those of more would push each other out of the cache.
 const PREFETCHED_MAX: usize = 3;
 
+/// A table of groups, with one accumulator for each aggregate. SQL and `aggregate` both collect their results in it.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Groups {
+pub struct Groups {
     /// The position of an encoded key is the number of its group.
     pub(super) keys: ByteSet,
     /// For each aggregate, the state of each group.
@@ -31,7 +32,7 @@ pub(crate) struct Groups {
     bytes: usize,
     /// Replaces [`MEMORY_MAX`] if it is larger.
     #[serde(skip)]
-    pub allowed_bytes: usize,
+    pub(crate) allowed_bytes: usize,
 }
 
 fn group_bytes(key: &[u8], aggregates: usize) -> usize {
@@ -50,21 +51,36 @@ impl Groups {
         Ok(())
     }
 
+    /// The number of groups.
     pub fn count(&self) -> usize {
         self.keys.count()
     }
 
+    /// Memory in bytes.
     pub fn size_bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The number of the group with this key, which is created with so many accumulators if it is new.
+    /// The key of a group.
+    #[inline]
+    pub fn key(&self, group: u32) -> &[u8] {
+        self.keys.get(group as usize)
+    }
+
+    /// The accumulator of one aggregate for a group.
+    #[inline]
+    pub fn state(&self, aggregate: usize, group: u32) -> &Accumulator {
+        &self.states[aggregate][group as usize]
+    }
+
+    /// The number of the group with this key, which is created if it is new. `aggregates` is their number.
     #[inline]
     pub fn find(&mut self, key: &[u8], aggregates: usize) -> Result<u32> {
         let (group, is_new) = self.keys.insert(key);
         if is_new {
             self.bytes += group_bytes(key, aggregates);
-            self.states.resize_with(aggregates, Vec::new);
+            // Many tables have a single group.
+            self.states.resize_with(aggregates, || Vec::with_capacity(1));
             self.states.iter_mut().for_each(|states| states.push(Accumulator::Empty));
             self.check_memory()?;
         }
@@ -73,7 +89,7 @@ impl Groups {
 
     /// Changes one accumulator, and accounts for its memory.
     #[inline]
-    pub(super) fn change(
+    pub fn change(
         &mut self,
         aggregate: usize,
         group: u32,
@@ -86,7 +102,8 @@ impl Groups {
         self.check_memory()
     }
 
-    pub(super) fn merge_state(
+    /// Adds the state of other values to one accumulator.
+    pub fn merge_state(
         &mut self,
         aggregate: usize,
         group: u32,
@@ -96,7 +113,7 @@ impl Groups {
         self.change(aggregate, group, |state| state.merge(function, other))
     }
 
-    pub fn add_summary(
+    pub(crate) fn add_summary(
         &mut self,
         key: &[Value],
         summary: &Summary,
@@ -113,7 +130,12 @@ impl Groups {
         })
     }
 
-    pub fn merge(&mut self, mut other: Self, aggregates: &[Aggregate]) -> Result<()> {
+    /// Adds the groups of other rows.
+    pub fn merge(
+        &mut self,
+        mut other: Self,
+        aggregates: &[impl Copy + Into<Function>],
+    ) -> Result<()> {
         if self.bytes < other.bytes {
             std::mem::swap(self, &mut other);
         }
@@ -128,7 +150,7 @@ impl Groups {
             self.prefetch(&groups);
             for (at, states) in states.iter_mut().enumerate() {
                 for (group, state) in groups.iter().zip(states) {
-                    self.merge_state(at, *group, aggregates[at].function, state)?;
+                    self.merge_state(at, *group, aggregates[at].into(), state)?;
                 }
             }
         }
@@ -146,7 +168,7 @@ impl Groups {
     }
 
     /// Parts of about `bytes_max` bytes that merge into these groups. A large group is in several of them.
-    pub fn split(mut self, bytes_max: usize, aggregates: &[Aggregate]) -> Result<Vec<Self>> {
+    pub(crate) fn split(mut self, bytes_max: usize, aggregates: &[Aggregate]) -> Result<Vec<Self>> {
         let mut parts: Vec<Self> = Vec::new();
         for (group, key) in self.keys.iter().enumerate() {
             if self.states.iter().all(|states| states[group].heap_bytes() == 0) {
@@ -188,24 +210,37 @@ impl Groups {
         Ok(parts)
     }
 
-    /// So many buckets, by the hash of each key.
-    pub fn into_buckets(mut self, count: usize) -> Vec<Self> {
-        let (mut buckets, hasher) = (vec![Self::default(); count], FixedState::default());
-        for (group, key) in self.keys.iter().enumerate() {
-            let bucket = &mut buckets[hasher.hash_one(key) as usize % count];
-            bucket.keys.insert(key);
-            bucket.bytes += group_bytes(key, self.states.len());
-            bucket.states.resize_with(self.states.len(), Vec::new);
-            for (to, from) in bucket.states.iter_mut().zip(&mut self.states) {
-                bucket.bytes += from[group].heap_bytes();
-                to.push(std::mem::replace(&mut from[group], Accumulator::Empty));
-            }
-        }
+    /// Divides the groups into `count` buckets by the hashes of their keys.
+    pub(crate) fn into_buckets(self, count: usize) -> Vec<Self> {
+        let hasher = FixedState::default();
+        let mut buckets = self.partition(|key, _| hasher.hash_one(key) as usize % count);
+        buckets.resize_with(count, Self::default);
         buckets
     }
 
+    /// Moves each group, whole, to the part whose number `part_of` returns for its key and its memory.
+    pub fn partition(mut self, mut part_of: impl FnMut(&[u8], usize) -> usize) -> Vec<Self> {
+        let mut parts: Vec<Self> = Vec::new();
+        for (group, key) in self.keys.iter().enumerate() {
+            let heap: usize = self.states.iter().map(|states| states[group].heap_bytes()).sum();
+            let bytes = group_bytes(key, self.states.len()) + heap;
+            let at = part_of(key, bytes);
+            if parts.len() <= at {
+                parts.resize_with(at + 1, Self::default);
+            }
+            let part = &mut parts[at];
+            part.keys.insert(key);
+            part.bytes += bytes;
+            part.states.resize_with(self.states.len(), Vec::new);
+            for (to, from) in part.states.iter_mut().zip(&mut self.states) {
+                to.push(std::mem::replace(&mut from[group], Accumulator::Empty));
+            }
+        }
+        parts
+    }
+
     /// Checks decoded groups, and computes their memory.
-    pub fn validate(&mut self, aggregates: &[Aggregate]) -> Result<()> {
+    pub(crate) fn validate(&mut self, aggregates: &[Aggregate]) -> Result<()> {
         let fits = |(states, aggregate): (&Vec<Accumulator>, &Aggregate)| {
             states.len() == self.count()
                 && states.iter().all(|state| state.fits(aggregate.function))
@@ -221,7 +256,7 @@ impl Groups {
     }
 
     /// How many values an aggregate has left out because of their type.
-    pub fn left_out(&self, aggregate: usize) -> u64 {
+    pub(crate) fn left_out(&self, aggregate: usize) -> u64 {
         self.states
             .get(aggregate)
             .into_iter()
@@ -231,20 +266,25 @@ impl Groups {
     }
 
     /// The least value that an aggregate has counted in several spellings.
-    pub fn counted_twin(&self, aggregate: usize) -> Option<Value> {
+    pub(crate) fn counted_twin(&self, aggregate: usize) -> Option<Value> {
         let twin =
             |state: &Accumulator| if let Accumulator::Set(set) = state { set.twin() } else { None };
         self.states.get(aggregate)?.iter().filter_map(twin).min()
     }
 
     /// The encoded keys, for as long as they are wanted.
-    pub fn keys(&self, is_wanted: &dyn Fn() -> bool) -> impl Iterator<Item = &[u8]> + Clone {
+    pub(crate) fn keys(&self, is_wanted: &dyn Fn() -> bool) -> impl Iterator<Item = &[u8]> + Clone {
         let goes_on = move |group: &usize| !group.is_multiple_of(ASKED_GROUPS) || is_wanted();
         (0..self.count()).take_while(goes_on).map(|group| self.keys.get(group))
     }
 
     /// The values of a group's key, and then its results.
-    pub fn row(&self, group: usize, keys: usize, aggregates: &[Aggregate]) -> Result<Vec<Value>> {
+    pub(crate) fn row(
+        &self,
+        group: usize,
+        keys: usize,
+        aggregates: &[Aggregate],
+    ) -> Result<Vec<Value>> {
         let (mut key, mut row) =
             (self.keys.get(group), Vec::with_capacity(keys + aggregates.len()));
         tuple::take_into(&mut key, keys, &mut row)?;

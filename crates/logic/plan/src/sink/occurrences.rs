@@ -63,7 +63,7 @@ pub struct Statistic {
 
 /// How often each encoded value occurs.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Occurrences {
+pub struct Occurrences {
     pub counts: BTreeMap<Box<[u8]>, u64>,
     pub bytes: usize,
 }

@@ -21,10 +21,11 @@ impl Accumulator {
             (_, Self::Empty | Self::Count(0)) => {}
             (Self::Count(own), Self::Count(gone)) if *own >= *gone => *own -= gone,
             (Self::Sum(own), Self::Sum(gone)) => *own = own.plus(&gone.negated()),
-            (Self::Moments(own), Self::Moments(gone)) if own.0 == gone.0 => *self = Self::Empty,
-            (Self::Moments(own), Self::Moments(gone)) if own.0 > gone.0 => {
-                **own =
-                    (own.0 - gone.0, own.1.plus(&gone.1.negated()), own.2.plus(&gone.2.negated()))
+            (Self::Moments(own), Self::Moments(gone)) if own.count == gone.count => {
+                *self = Self::Empty
+            }
+            (Self::Moments(own), Self::Moments(gone)) if own.count > gone.count => {
+                own.merge(gone, false)
             }
             _ => return fault!(TotalsRetractExtremes),
         }
@@ -38,7 +39,7 @@ impl Groups {
     }
 
     /// Takes back the groups of some of its rows. Returns whether it could.
-    pub fn retract(&mut self, gone: &Self, counts: &HiddenCounts) -> Result<bool> {
+    pub(crate) fn retract(&mut self, gone: &Self, counts: &HiddenCounts) -> Result<bool> {
         let (mut is_done, mut has_empty) = (true, false);
         for (number, key) in gone.keys.iter().enumerate() {
             let Some(group) = self.keys.number_of(key) else { return Ok(false) };
@@ -66,7 +67,7 @@ impl Groups {
     }
 
     /// A copy of the groups to which `new_key` gives a key. No two may get the same.
-    pub fn select<'g>(
+    pub(crate) fn select<'g>(
         &'g self,
         new_key: impl Fn(usize, &'g [u8]) -> Option<&'g [u8]>,
     ) -> Result<Self> {
@@ -85,7 +86,7 @@ impl Groups {
     }
 
     /// Drops the states of all but these first `aggregates`.
-    pub fn keep_first(&mut self, aggregates: &[Aggregate]) -> Result<()> {
+    pub(crate) fn keep_first(&mut self, aggregates: &[Aggregate]) -> Result<()> {
         if self.states.len() <= aggregates.len() {
             return Ok(());
         }

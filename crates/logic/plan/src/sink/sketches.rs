@@ -104,9 +104,8 @@ impl Quantiles {
         self.below.max(self.above) <= COUNT_MAX && is_consistent(&self.sketch, Self::config())
     }
 
-    /// Adds a number; returns by how many bytes the sketch has grown.
-    pub fn add(&mut self, value: f64) -> usize {
-        let before = self.sketch.length();
+    /// Adds a number.
+    pub fn add(&mut self, value: f64) {
         if value == f64::INFINITY {
             self.above += 1;
         } else if value == f64::NEG_INFINITY {
@@ -115,7 +114,6 @@ impl Quantiles {
             // Turns −0 into 0, so that the result does not depend on which came first.
             self.sketch.add(value + 0.0);
         }
-        (self.sketch.length() - before) * size_of::<u64>()
     }
 
     /// Adds the numbers of another sketch.

@@ -13,7 +13,7 @@ const OTHER_BYTES: usize = 32;
 
 /// The usual ids are kept as numbers, which takes one access to memory in place of three.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct ValueSet {
+pub struct ValueSet {
     pub integers: HashSet<i64>,
     pub uuids: HashSet<u128>,
     /// As tuples.

@@ -31,7 +31,7 @@ fn integer_ranks(choice: Choice, by: &Vector) -> Option<Integers> {
 
 impl Groups {
     /// Adds rows to an `arg_min` or `arg_max`.
-    pub fn choose(
+    pub(crate) fn choose(
         &mut self,
         aggregate: usize,
         choice: Choice,
@@ -99,7 +99,7 @@ impl Groups {
     }
 
     /// Keeps the first row of each group, as the state of the only aggregate.
-    pub fn keep_firsts<'a>(
+    pub(crate) fn keep_firsts<'a>(
         &mut self,
         (keys, ranking): (&[ExprId], &Ranking),
         groups: &Assignment,
@@ -137,7 +137,11 @@ impl Groups {
     }
 
     /// At most `limit` of the rows that [`Self::keep_firsts`] has kept, in their order.
-    pub fn into_firsts(self, limit: u64, check: &dyn Fn() -> Result<()>) -> Result<Vec<Box<[u8]>>> {
+    pub(crate) fn into_firsts(
+        self,
+        limit: u64,
+        check: &dyn Fn() -> Result<()>,
+    ) -> Result<Vec<Box<[u8]>>> {
         let first = |state| if let Accumulator::First(first) = state { Some(first) } else { None };
         let mut all = Vec::from_iter(self.states.into_iter().flatten().filter_map(first));
         if limit < all.len() as u64 {

@@ -33,7 +33,7 @@ impl Choice {
 
 /// The value with the best rank. As in `min` and `max`, a number beats any other rank.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Chosen {
+pub struct Chosen {
     pub rank: Rank,
     pub value: Value,
     /// How many ranks were not numbers.
@@ -76,7 +76,7 @@ impl Chosen {
 
 /// The row with the least sort key.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct FirstRow {
+pub struct FirstRow {
     pub key: Box<[u8]>,
     /// The encoded outputs.
     pub row: Box<[u8]>,

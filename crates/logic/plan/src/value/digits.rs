@@ -75,6 +75,7 @@ pub(super) fn scaled(numerator: &BigInt, denominator: &BigInt, exponent: i64) ->
 }
 
 /// The shortest text of `units × 10^exponent`.
+#[cfg(test)]
 pub fn format(units: &BigInt, exponent: i64) -> String {
     format_digits(&units.magnitude().to_string(), exponent, units.sign() == Sign::Minus)
 }

@@ -49,6 +49,7 @@ fn power(exponent: u32) -> BigInt {
     BigInt::from(10).pow(exponent)
 }
 
+#[inline]
 fn shifted(units: i128, places: u32) -> Option<i128> {
     if places == 0 { Some(units) } else { units.checked_mul(*POWERS.get(places as usize)?) }
 }
@@ -76,6 +77,12 @@ impl Exact {
     /// Parses a sign, digits with or without a point, and an optional exponent. `None` also beyond the range of numbers.
     pub fn parse(text: &[u8]) -> Option<Self> {
         let unsigned = text.strip_prefix(b"-").or(text.strip_prefix(b"+")).unwrap_or(text);
+        if let Some((units, scale)) = short(unsigned) {
+            return Some(Self::new(
+                i128::from(if text[0] == b'-' { -units } else { units }),
+                scale,
+            ));
+        }
         let (whole, rest) = split_digits(unsigned);
         let (fraction, rest) = rest.strip_prefix(b".").map_or((&[][..], rest), split_digits);
         let exponent: i32 = match rest {
@@ -168,7 +175,24 @@ impl Exact {
         }
     }
 
+    /// The number in units of 10^-scale, if it is a multiple of them.
+    pub fn units(&self, scale: u32) -> Option<BigInt> {
+        let Some(dropped @ 1..) = self.scale().checked_sub(scale) else {
+            return Some(self.units_at(scale));
+        };
+        let (units, divisor) = (self.units_at(self.scale()), power(dropped));
+        (&units % &divisor == BigInt::ZERO).then(|| units / divisor)
+    }
+
+    /// The number in units of 10^-scale, if those have 128 bits, and its own scale is no larger. A parsed number has the least scale.
+    #[inline]
+    pub fn small_units(&self, scale: u32) -> Option<i128> {
+        let (units, own) = self.small()?;
+        shifted(units, scale.checked_sub(own)?)
+    }
+
     /// Units and scale, if the units have 128 bits.
+    #[inline]
     pub fn small(&self) -> Option<(i128, u32)> {
         match self.0 {
             Form::Small(units, scale) => Some((units, scale)),
@@ -270,7 +294,7 @@ impl Exact {
         })
     }
 
-    /// The number with at most so many `places`; negative ones are before the point.
+    /// The number with at most this number of `places`; negative ones are before the point.
     pub fn rounded(&self, places: i64, rounding: Rounding) -> Self {
         let places = places.max(-i64::from(DECODED_DIGITS_MAX));
         let Ok(dropped @ 1..) = u32::try_from(i64::from(self.scale()) - places) else {
@@ -327,11 +351,22 @@ impl Exact {
     }
 
     /// The nearest double.
+    #[inline]
     pub fn to_f64(&self) -> f64 {
         match self.0 {
             // Both are doubles, so that only the division rounds.
             Form::Small(units, scale @ ..=18) if units.unsigned_abs() < 1 << 53 => {
-                units as f64 / 10_u64.pow(scale) as f64
+                units as i64 as f64 / POWERS[scale as usize] as i64 as f64
+            }
+            Form::Small(units, scale @ ..=18) => {
+                // The quotient has at least 67 bits, and its lowest is also set if there is a remainder. So it rounds as the
+                // exact value does, and the division by a power of two is exact.
+                let (magnitude, unit) = (units.unsigned_abs(), POWERS[scale as usize] as u128);
+                let shift = magnitude.leading_zeros();
+                let dividend = magnitude << shift;
+                let quotient = (dividend / unit) | u128::from(!dividend.is_multiple_of(unit));
+                let rounded = quotient as f64 / (1_u128 << shift) as f64;
+                if units < 0 { -rounded } else { rounded }
             }
             _ => self.to_string().parse().expect("the text of a number"),
         }
@@ -341,6 +376,27 @@ impl Exact {
     pub fn heap_bytes(&self) -> usize {
         if self.small().is_some() { 0 } else { DECODED_DIGITS_MAX as usize }
     }
+}
+
+/// The units and the least scale of at most 18 digits, with or without a point between them. Most numbers need only this one pass.
+#[inline]
+fn short(text: &[u8]) -> Option<(i64, u32)> {
+    let (mut units, mut scale) = (0_i64, None);
+    if !(1..=18).contains(&text.len()) {
+        return None;
+    }
+    for (at, byte) in text.iter().enumerate() {
+        match byte {
+            b'0'..=b'9' => units = 10 * units + i64::from(byte - b'0'),
+            b'.' if at > 0 && scale.is_none() => scale = Some((text.len() - at - 1) as u32),
+            _ => return None,
+        }
+    }
+    let mut scale = scale.unwrap_or(0);
+    while scale > 0 && units % 10 == 0 {
+        (units, scale) = (units / 10, scale - 1);
+    }
+    Some((units, scale))
 }
 
 fn split_digits(text: &[u8]) -> (&[u8], &[u8]) {

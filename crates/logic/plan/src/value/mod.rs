@@ -1,6 +1,6 @@
 //! Values. Types belong to values, not to columns, because rows have no schema.
 
-pub mod digits;
+pub(crate) mod digits;
 mod exact;
 mod scalar;
 #[cfg(test)]

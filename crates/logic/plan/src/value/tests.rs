@@ -90,3 +90,36 @@ fn times_are_read_by_iso_8601_and_shown_in_utc() {
         assert_eq!(shown(text), None, "{text}");
     }
 }
+
+#[test]
+fn to_f64_returns_the_nearest_double() {
+    let mut units = 1_i128;
+    for step in 0..2_000_i128 {
+        units = units.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(step) >> (step % 19);
+        for units in [units, !units, units >> 70, units >> 74, i128::MIN, step] {
+            let number = Exact::new(units, (step % 20) as u32);
+            assert_eq!(Ok(number.to_f64()), number.to_string().parse::<f64>(), "{number}");
+        }
+    }
+}
+
+#[test]
+fn short_text_gives_the_units_and_scale_of_a_long_one() {
+    for text in [
+        "0",
+        "-0",
+        "+7",
+        "007",
+        "-12.50",
+        "5.",
+        "100",
+        "100.0",
+        "0.000",
+        "99999999999999999.",
+        "0.0000000000000001",
+    ] {
+        let [short, long] = [text.to_owned(), format!("{text}e0")]
+            .map(|text| Exact::parse(text.as_bytes()).and_then(|number| number.small()));
+        assert!(short.is_some() && short == long, "{text}: {short:?}, {long:?}");
+    }
+}

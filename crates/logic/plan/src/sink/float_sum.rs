@@ -84,40 +84,32 @@ impl FloatSum {
     }
 
     /// Creates an empty sum of values.
-    pub fn of_values() -> Self {
+    pub(crate) fn of_values() -> Self {
         Self::new(Width::Values)
     }
 
     /// Creates an empty sum of squares.
-    pub fn of_squares() -> Self {
+    pub(crate) fn of_squares() -> Self {
         Self::new(Width::Squares)
     }
 
-    pub(crate) fn is_of_squares(&self) -> bool {
+    /// Whether it has the width for squares. Only sums of one width can be merged.
+    pub fn is_of_squares(&self) -> bool {
         self.width == Width::Squares
     }
 
     /// Adds a finite value.
-    pub fn add(&mut self, value: f64) {
+    pub(crate) fn add(&mut self, value: f64) {
         debug_assert!(value.is_finite());
         let (mantissa, exponent) = parts(value);
         self.add_scaled(mantissa.unsigned_abs().into(), exponent, mantissa < 0);
     }
 
-    /// Adds the square of a finite value, without rounding.
-    pub fn add_square(&mut self, value: f64) {
-        self.change_square(value, false);
-    }
-
-    /// Removes the square of a finite value.
-    pub fn remove_square(&mut self, value: f64) {
-        self.change_square(value, true);
-    }
-
-    fn change_square(&mut self, value: f64, negative: bool) {
+    /// Adds or removes the square of a finite value, without rounding.
+    pub(crate) fn change_square(&mut self, value: f64, adds: bool) {
         let (mantissa, exponent) = parts(value);
         let magnitude = u128::from(mantissa.unsigned_abs());
-        self.add_scaled(magnitude * magnitude, exponent * 2, negative);
+        self.add_scaled(magnitude * magnitude, exponent * 2, !adds);
     }
 
     fn add_scaled(&mut self, magnitude: u128, exponent: i32, negative: bool) {
@@ -141,7 +133,7 @@ impl FloatSum {
     }
 
     /// Adds another sum of the same kind.
-    pub fn merge(&mut self, other: &Self) {
+    pub(crate) fn merge(&mut self, other: &Self) {
         debug_assert_eq!(self.width, other.width);
         self.carry();
         let mut other = other.clone();
@@ -167,7 +159,7 @@ impl FloatSum {
     }
 
     /// The sum as an integer, and the exponent of 2 of its unit.
-    pub fn exact(&self) -> (BigInt, i64) {
+    pub(crate) fn exact(&self) -> (BigInt, i64) {
         let mut sum = BigInt::ZERO;
         for limb in self.limbs.iter().rev() {
             sum = (sum << RADIX) + *limb;
@@ -175,10 +167,8 @@ impl FloatSum {
         (sum, self.width.base().into())
     }
 
-    /// The sum as the nearest double.
-    pub fn to_f64(&self) -> f64 {
-        let (sum, exponent) = self.exact();
-        crate::ratio::round(&sum, &1.into(), exponent)
+    pub(super) fn heap_bytes(&self) -> usize {
+        size_of_val(&self.limbs[..])
     }
 }
 
@@ -222,7 +212,7 @@ mod tests {
             let (mut model, mut model_squares) = (BigInt::ZERO, BigInt::ZERO);
             for (i, v) in values.iter().enumerate() {
                 sums[usize::from(i < cut)].add(*v);
-                squares[usize::from(i < cut)].add_square(*v);
+                squares[usize::from(i < cut)].change_square(*v, true);
                 model = exactly(model, *v, false);
                 model_squares = exactly(model_squares, *v, true);
             }
@@ -238,13 +228,13 @@ mod tests {
 
     #[test]
     fn small_values_are_kept_beside_large_ones() {
-        let mut sum = FloatSum::of_values();
+        let mut sum = crate::sink::FloatMoments::new(false);
         for value in [1e308, 1e308, 1.0, -1e308, -1e308, 1e-300] {
-            sum.add(value);
+            sum.change(value, true);
         }
-        assert_eq!(sum.to_f64(), 1.0);
-        sum.add(-1.0);
-        assert_eq!(sum.to_f64(), 1e-300);
+        assert_eq!(sum.quotient(1), 1.0);
+        sum.change(1.0, false);
+        assert_eq!(sum.quotient(1), 1e-300);
     }
 
     #[test]

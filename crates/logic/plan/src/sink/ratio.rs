@@ -82,7 +82,7 @@ mod tests {
         fn doubles_are_unchanged(bits in any::<u64>()) {
             let value = f64::from_bits(bits);
             prop_assume!(value.is_finite());
-            let (mantissa, exponent) = crate::float_sum::parts(value);
+            let (mantissa, exponent) = crate::sink::float_sum::parts(value);
             prop_assert_eq!(round(&mantissa.into(), &1.into(), exponent.into()), value);
         }
 

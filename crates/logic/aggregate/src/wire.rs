@@ -1,0 +1,319 @@
+//! The form in which a partial is sent. Clients and nodes of release 5 read and write the same bytes, so it cannot change.
+//!
+//! It has the format byte, the groups, the decimals that do not fit into the fixed widths of their groups, and the digests.
+
+use crate::big_decimal::BigDecimal;
+use crate::group::Group;
+use crate::layout::Layout;
+use crate::number::{PLACES, double, fixed, ordinal};
+use crate::{AggregateError, Partial, Query, Result};
+use isotherm_codec::decode_prefix;
+use isotherm_plan::sink::{
+    Accumulator, COUNT_MAX, Distinct, FloatMoments, FloatSum, MEMORY_MAX, Moments, Quantiles,
+};
+use isotherm_plan::value::Exact;
+use num_bigint::{BigInt, Sign};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+/// The number of the rules that partials are computed by, and their first byte. A request has to name it, or else a node of
+/// release 5 computes by older rules.
+pub const RULES: u8 = 2;
+
+#[derive(Serialize, Deserialize)]
+struct SentGroup {
+    name: Option<Vec<u8>>,
+    rows: u64,
+    skipped: u64,
+    /// The count of the numbers, their sums and bounds, and their sketch.
+    numbers: Option<(u64, Sums, Option<Box<Quantiles>>)>,
+    distinct: Option<Box<Distinct>>,
+}
+
+/// A bound that the query lacks is the farthest value, which loses against any other.
+#[derive(Serialize, Deserialize)]
+enum Sums {
+    /// In units of 10⁻¹⁸, and squares of those. The lowest bits come first.
+    Decimal {
+        sum: (u128, i64),
+        squares: Option<[u64; 5]>,
+        bounds: [i128; 2],
+    },
+    Float {
+        sum: FloatSum,
+        squares: Option<FloatSum>,
+        bounds: [f64; 2],
+        infinite: [u64; 2],
+    },
+}
+
+const NO_BOUNDS: [i128; 2] = [i128::MAX, i128::MIN];
+
+/// The sums and bounds of `count` of a group's decimals. Its [`Sums`] have the others.
+#[derive(Serialize, Deserialize)]
+struct WideSums {
+    count: u64,
+    sum: Limbs,
+    squares: Option<Limbs>,
+    bounds: [BigDecimal; 2],
+}
+
+/// A decimal in limbs of nine digits. Those that are not 0 are listed with their positions, and the last is −1 for a negative number.
+#[derive(Serialize, Deserialize)]
+struct Limbs {
+    is_of_squares: bool,
+    limbs: Vec<(u8, i64)>,
+}
+
+impl Limbs {
+    const RADIX: i64 = 1_000_000_000;
+
+    /// The decimal places of the first limb, and the position of the last.
+    fn shape(is_of_squares: bool) -> (u32, u8) {
+        if is_of_squares { (684, 147) } else { (342, 75) }
+    }
+
+    fn of(number: &Exact, is_of_squares: bool) -> Option<Self> {
+        let ((places, last), is_negative) = (Self::shape(is_of_squares), number.sign().is_lt());
+        let mut units = number.units(places)?;
+        if is_negative {
+            units += BigInt::from(Self::RADIX).pow(last.into());
+        }
+        let limb =
+            |digits: &[u8]| digits.iter().rfold(0, |limb, digit| 10 * limb + i64::from(*digit));
+        let digits = units.to_biguint()?.to_radix_le(10);
+        let limbs = (0..last).zip(digits.chunks(9).map(limb)).filter(|(_, limb)| *limb != 0);
+        let limbs = limbs.chain(is_negative.then_some((last, -1))).collect();
+        (digits.len() <= 9 * usize::from(last)).then_some(Self { is_of_squares, limbs })
+    }
+
+    fn read(&self, is_of_squares: bool) -> Option<Exact> {
+        let (places, last) = Self::shape(is_of_squares);
+        let mut limbs = vec![0; usize::from(last) + 1];
+        for &(at, limb) in &self.limbs {
+            let allowed = if at == last { -1..1 } else { 0..Self::RADIX };
+            *limbs.get_mut(usize::from(at)).filter(|_| allowed.contains(&limb))? = limb;
+        }
+        let units = limbs.iter().rfold(BigInt::ZERO, |units, limb| units * Self::RADIX + *limb);
+        (self.is_of_squares == is_of_squares).then(|| Exact::of_big(units, -i64::from(places)))
+    }
+}
+
+fn malformed(why: impl ToString) -> AggregateError {
+    AggregateError::Partial(why.to_string())
+}
+
+fn require(holds: bool, otherwise: &str) -> Result<()> {
+    if holds { Ok(()) } else { Err(malformed(otherwise)) }
+}
+
+/// The decimals of a group in the fixed widths. They must take no more bits than as many values of 128 bits could, because
+/// release 5 merges in those widths.
+fn fixed_sums(group: Group<'_>) -> Option<Sums> {
+    let (sum, carries) = (group.sum(), u64::from(group.numbers().max(1).ilog2()));
+    let sum = match sum.small_units(PLACES) {
+        Some(units) => (units as u128, (units >> 127) as i64),
+        None => {
+            let units = sum.units(PLACES).filter(|units| units.bits() <= 127 + carries)?;
+            let low = u128::try_from(&units & BigInt::from(u128::MAX)).ok()?;
+            (low, i64::try_from(units >> 128_u32).ok()?)
+        }
+    };
+    let mut squares = group.layout.has_squares.then_some([0; 5]);
+    if let Some((limbs, moments)) = squares.as_mut().zip(group.moments()) {
+        let fits = |units: &BigInt| units.bits() <= 254 + carries && units.sign() != Sign::Minus;
+        let units = moments.squares().units(2 * PLACES).filter(fits)?;
+        limbs.iter_mut().zip(units.iter_u64_digits()).for_each(|(limb, digit)| *limb = digit);
+    }
+    let mut bounds = NO_BOUNDS;
+    for (sent, bound) in bounds.iter_mut().zip(group.bounds()) {
+        *sent = bound.map_or(Some(*sent), fixed)?;
+    }
+    Some(Sums::Decimal { sum, squares, bounds })
+}
+
+fn wide_sums(group: Group<'_>) -> Option<WideSums> {
+    let squares = match group.moments() {
+        Some(moments) => Some(Limbs::of(&moments.squares(), true)?),
+        None => None,
+    };
+    let bounds = group.bounds().map(|bound| bound.map(BigDecimal::from).unwrap_or_default());
+    Some(WideSums { count: group.numbers(), sum: Limbs::of(&group.sum(), false)?, squares, bounds })
+}
+
+impl SentGroup {
+    /// Decimals that do not fit are added to `wide`.
+    fn of(group: Group<'_>, wide: &mut Vec<(usize, WideSums)>) -> Result<Self> {
+        let layout = group.layout;
+        let sums = if !layout.has_numbers() {
+            None
+        } else if layout.is_float {
+            let FloatMoments { sum, squares, infinite } =
+                group.floats().cloned().unwrap_or_else(|| FloatMoments::new(layout.has_squares));
+            let [min, max] = group.bounds();
+            let bounds = [min.map_or(f64::INFINITY, double), max.map_or(f64::NEG_INFINITY, double)];
+            Some(Sums::Float { sum, squares, bounds, infinite })
+        } else if let Some(sums) = fixed_sums(group) {
+            Some(sums)
+        } else {
+            let sums = wide_sums(group).ok_or_else(|| malformed("a sum has too many digits"))?;
+            wide.push((group.number as usize, sums));
+            let squares = layout.has_squares.then_some([0; 5]);
+            Some(Sums::Decimal { sum: (0, 0), squares, bounds: NO_BOUNDS })
+        };
+        let quantiles =
+            layout.quantiles.map(|_| Box::new(group.quantiles().cloned().unwrap_or_default()));
+        Ok(Self {
+            name: group.name().map(<[u8]>::to_vec),
+            rows: group.rows(),
+            skipped: group.skipped(),
+            numbers: sums.map(|sums| (group.numbers(), sums, quantiles)),
+            distinct: layout
+                .distinct
+                .map(|_| Box::new(group.distinct().cloned().unwrap_or_default())),
+        })
+    }
+
+    /// Whether it has the states of this layout, and they can be merged with others.
+    fn fits(&self, layout: &Layout) -> bool {
+        let has_numbers = |(count, sums, quantiles): &(u64, Sums, Option<Box<Quantiles>>)| {
+            let has_sums = match sums {
+                Sums::Decimal { squares, .. } => {
+                    !layout.is_float
+                        && squares.is_some() == layout.has_squares
+                        && squares.is_none_or(|limbs| limbs[4] < COUNT_MAX)
+                }
+                Sums::Float { sum, squares, infinite, .. } => {
+                    layout.is_float
+                        && !sum.is_of_squares()
+                        && squares.as_ref().map(FloatSum::is_of_squares)
+                            == layout.has_squares.then_some(true)
+                        && infinite.iter().all(|own| own <= count)
+                }
+            };
+            has_sums
+                && self.rows.checked_sub(self.skipped) == Some(*count)
+                && quantiles.as_ref().map(|sketch| sketch.is_valid())
+                    == layout.quantiles.map(|_| true)
+        };
+        self.rows <= COUNT_MAX
+            && self.numbers.as_ref().map(has_numbers) == layout.sums.map(|_| true)
+            && self.distinct.is_some() == layout.distinct.is_some()
+    }
+}
+
+fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T> {
+    let (value, read) = decode_prefix(bytes, MEMORY_MAX).map_err(malformed)?;
+    *bytes = &bytes[read..];
+    Ok(value)
+}
+
+impl Partial {
+    /// The bytes that a node sends.
+    pub fn encode(&self, query: &Query) -> Result<Vec<u8>> {
+        let (mut bytes, mut wide, config) = (vec![RULES], Vec::new(), bincode::config::standard());
+        // A list is its length and its items.
+        bincode::serde::encode_into_std_write(self.groups(), &mut bytes, config)
+            .map_err(malformed)?;
+        for group in self.iter(query) {
+            let sent = SentGroup::of(group, &mut wide)?;
+            bincode::serde::encode_into_std_write(sent, &mut bytes, config).map_err(malformed)?;
+        }
+        bincode::serde::encode_into_std_write(wide, &mut bytes, config).map_err(malformed)?;
+        if query.layout.digest.is_some() {
+            self.iter(query).for_each(|group| bytes.extend(group.digest().to_be_bytes()));
+        }
+        Ok(bytes)
+    }
+
+    /// Decodes a partial, and checks that it belongs to `query`.
+    pub fn decode(bytes: &[u8], query: &Query) -> Result<Self> {
+        let (&format, mut rest) = bytes.split_first().ok_or_else(|| malformed("it is empty"))?;
+        if format != RULES {
+            return Err(malformed(format!("unknown format {format}")));
+        }
+        let (groups, wide): (Vec<SentGroup>, Vec<(usize, WideSums)>) =
+            (take(&mut rest)?, take(&mut rest)?);
+        let (mut partial, mut wide, mut key) =
+            (Self::new(), wide.into_iter().peekable(), Vec::new());
+        for (at, sent) in groups.into_iter().enumerate() {
+            require(
+                sent.fits(&query.layout),
+                "it belongs to another query, or contradicts itself",
+            )?;
+            let group = partial.find(sent.name.as_deref(), query, &mut key)?;
+            require(group as usize == at, "it has a group twice")?;
+            partial.add_counts(group, [sent.rows, sent.skipped], query)?;
+            if let Some((mut count, sums, quantiles)) = sent.numbers {
+                if let Some((_, wide)) =
+                    wide.next_if(|(own, _)| *own == at && !query.layout.is_float)
+                {
+                    require((1..=count).contains(&wide.count), "it has too many decimals")?;
+                    count -= wide.count;
+                    partial.add_wide(group, &wide, query)?;
+                }
+                if count > 0 {
+                    partial.add_sums(group, count, sums, query)?;
+                }
+                let state = quantiles.map_or(Accumulator::Empty, Accumulator::Quantiles);
+                partial.add_state(group, query.layout.quantiles, state, query)?;
+            }
+            let state = sent.distinct.map_or(Accumulator::Empty, Accumulator::Distinct);
+            partial.add_state(group, query.layout.distinct, state, query)?;
+            if query.layout.digest.is_some() {
+                let digest;
+                (digest, rest) = rest
+                    .split_first_chunk()
+                    .ok_or_else(|| malformed("it ends within its digests"))?;
+                let state = Accumulator::Digest(u128::from_be_bytes(*digest));
+                partial.add_state(group, query.layout.digest, state, query)?;
+            }
+        }
+        require(wide.next().is_none(), "it has decimals of an unknown group")?;
+        require(rest.is_empty(), "bytes follow its end").map(|()| partial)
+    }
+
+    fn add_sums(&mut self, group: u32, count: u64, sums: Sums, query: &Query) -> Result<()> {
+        let (state, bounds) = match sums {
+            Sums::Decimal { sum: (low, high), squares, bounds } => {
+                let sum = if (low as i128) >> 127 == i128::from(high) {
+                    Exact::new(low as i128, PLACES)
+                } else {
+                    Exact::of_big((BigInt::from(high) << 128_u32) + low, -i64::from(PLACES))
+                };
+                let state = match squares {
+                    Some(limbs) => {
+                        Accumulator::Moments(Moments::of_limbs(count, sum, limbs, PLACES).into())
+                    }
+                    None => Accumulator::Sum(sum),
+                };
+                (state, bounds.map(|units| Some(Exact::new(units, PLACES))))
+            }
+            Sums::Float { sum, squares, bounds, infinite } => {
+                let state = Accumulator::Floats(FloatMoments { sum, squares, infinite }.into());
+                (state, bounds.map(|bound| Some(Exact::from(ordinal(bound)))))
+            }
+        };
+        self.add_state(group, query.layout.sums, state, query)?;
+        self.add_bounds(group, bounds, query)
+    }
+
+    fn add_wide(&mut self, group: u32, wide: &WideSums, query: &Query) -> Result<()> {
+        let read =
+            |number: Option<Exact>| number.ok_or_else(|| malformed("it has a malformed decimal"));
+        require(
+            wide.squares.is_some() == query.layout.has_squares,
+            "it has decimals of another query",
+        )?;
+        let sum = read(wide.sum.read(false))?;
+        let state = match &wide.squares {
+            Some(squares) => {
+                Accumulator::Moments(Box::new((wide.count, sum, read(squares.read(true))?).into()))
+            }
+            None => Accumulator::Sum(sum),
+        };
+        let [min, max] = wide.bounds.each_ref().map(|bound| read(bound.to_exact()));
+        self.add_state(group, query.layout.sums, state, query)?;
+        self.add_bounds(group, [Some(min?), Some(max?)], query)
+    }
+}

@@ -1,0 +1,171 @@
+//! The exact sums of decimals and of their squares, which give a standard deviation.
+
+use crate::value::Exact;
+use num_bigint::BigInt;
+use serde::{Deserialize, Serialize};
+
+/// The count of some decimals, their sum, and the sum of their squares.
+///
+/// Numbers of one scale are added in fixed widths, because squares soon exceed the 128 bits within which [`Exact`] allocates nothing.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(from = "(u64, Exact, Exact)", into = "(u64, Exact, Exact)")]
+pub struct Moments {
+    pub(super) count: u64,
+    /// In units of 10^-scale.
+    sum: i128,
+    /// In the squares of those units: 320 bits in two's complement, the lowest first. The squares of 2⁶⁴ numbers fit.
+    squares: [u64; 5],
+    scale: u32,
+    /// The part of both sums that had another scale, or would have overflowed.
+    spilled: Option<Box<[Exact; 2]>>,
+}
+
+/// Adds modulo 2³²⁰, or subtracts.
+#[inline]
+fn add_limbs(sum: &mut [u64; 5], other: [u64; 5], adds: bool) {
+    let mut carry = !adds;
+    for (limb, other) in sum.iter_mut().zip(other) {
+        (*limb, carry) = limb.carrying_add(if adds { other } else { !other }, carry);
+    }
+}
+
+#[inline]
+fn square(units: i128) -> [u64; 5] {
+    let (low, high) = units.unsigned_abs().carrying_mul(units.unsigned_abs(), 0);
+    [low as u64, (low >> 64) as u64, high as u64, (high >> 64) as u64, 0]
+}
+
+impl Moments {
+    /// The state of `count` numbers. The `squares` are limbs, the lowest first, in the squares of the unit 10^-scale.
+    pub fn of_limbs(count: u64, sum: Exact, squares: [u64; 5], scale: u32) -> Self {
+        Self { count, sum: 0, squares, scale, spilled: Some(Box::new([sum, Exact::ZERO])) }
+    }
+
+    /// Adds or removes `units / 10^scale` if the fixed widths can take it; returns whether they did.
+    #[inline]
+    pub(super) fn try_change(&mut self, units: i128, scale: u32, adds: bool) -> bool {
+        let Some(units) = Exact::new(units, scale).small_units(self.scale) else { return false };
+        let sum = if adds { self.sum.checked_add(units) } else { self.sum.checked_sub(units) };
+        let Some(sum) = sum else { return false };
+        self.sum = sum;
+        self.count = if adds { self.count + 1 } else { self.count - 1 };
+        add_limbs(&mut self.squares, square(units), adds);
+        true
+    }
+
+    /// Adds a number, or removes one that was added.
+    pub fn change(&mut self, number: &Exact, adds: bool) {
+        if let Some((units, scale)) = number.small() {
+            if self.try_change(units, scale, adds) {
+                return;
+            }
+            if self.sum != 0 || self.squares != [0; 5] {
+                *self = Self::from((self.count, self.sum(), self.squares()));
+            }
+            self.scale = scale;
+            if self.try_change(units, scale, adds) {
+                return;
+            }
+        }
+        self.spill(1, [number.clone(), number.times(number)], adds);
+    }
+
+    fn spill(&mut self, count: u64, sums: [Exact; 2], adds: bool) {
+        self.count = if adds { self.count + count } else { self.count - count };
+        let spilled = self.spilled.get_or_insert_with(|| Box::new([Exact::ZERO, Exact::ZERO]));
+        for (own, other) in spilled.iter_mut().zip(sums) {
+            *own = own.plus(&if adds { other } else { other.negated() });
+        }
+    }
+
+    /// Adds the state of other numbers, or removes that of some of its own.
+    pub fn merge(&mut self, other: &Self, adds: bool) {
+        match self.sum.checked_add(other.sum).filter(|_| adds && self.scale == other.scale) {
+            Some(sum) => {
+                (self.count, self.sum) = (self.count + other.count, sum);
+                add_limbs(&mut self.squares, other.squares, true);
+                if let Some(spilled) = &other.spilled {
+                    self.spill(0, (**spilled).clone(), true);
+                }
+            }
+            None => self.spill(other.count, [other.sum(), other.squares()], adds),
+        }
+    }
+
+    fn with_spilled(&self, fixed: Exact, at: usize) -> Exact {
+        match &self.spilled {
+            Some(spilled) => spilled[at].plus(&fixed),
+            None => fixed,
+        }
+    }
+
+    /// The sum of the numbers.
+    pub fn sum(&self) -> Exact {
+        self.with_spilled(Exact::new(self.sum, self.scale), 0)
+    }
+
+    /// The sum of their squares.
+    pub fn squares(&self) -> Exact {
+        let units = BigInt::from_signed_bytes_le(self.squares.map(u64::to_le_bytes).as_flattened());
+        self.with_spilled(Exact::of_big(units, -2 * i64::from(self.scale)), 1)
+    }
+
+    /// The standard deviation of the numbers as a sample; `None` for fewer than two.
+    pub fn stddev(&self) -> Option<Exact> {
+        Exact::stddev(self.count, &self.sum(), &self.squares())
+    }
+
+    pub(super) fn size_bytes(&self) -> usize {
+        let spilled = self.spilled.iter().flat_map(|both| both.iter());
+        size_of::<Self>() + spilled.map(|sum| size_of_val(sum) + sum.heap_bytes()).sum::<usize>()
+    }
+}
+
+impl From<(u64, Exact, Exact)> for Moments {
+    fn from((count, sum, squares): (u64, Exact, Exact)) -> Self {
+        Self { count, spilled: Some(Box::new([sum, squares])), ..Self::default() }
+    }
+}
+
+impl From<Moments> for (u64, Exact, Exact) {
+    fn from(moments: Moments) -> Self {
+        (moments.count, moments.sum(), moments.squares())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn number() -> impl Strategy<Value = (i128, u32)> {
+        let extreme = prop::sample::select(&[i128::MAX, i128::MIN, 0, 1, -1][..]);
+        let units = prop_oneof![any::<i128>(), any::<i64>().prop_map(i128::from), extreme];
+        (units, prop::sample::select(&[0_u32, 2, 2, 2, 18, 40][..]))
+    }
+
+    proptest! {
+        #[test]
+        fn sums_agree_with_big_integers(
+            numbers in prop::collection::vec((number(), 0..4_usize), 0..50),
+        ) {
+            // The third part is taken back as a whole, and the fourth number by number.
+            let (mut parts, mut all) = (<[Moments; 4]>::default(), Moments::default());
+            let (mut count, mut sum, mut squares) = (0, BigInt::ZERO, BigInt::ZERO);
+            for &((units, scale), part) in &numbers {
+                parts[part].change(&Exact::new(units, scale), true);
+                if part < 2 {
+                    let units = BigInt::from(10).pow(40 - scale) * units;
+                    (count, sum, squares) = (count + 1, sum + &units, squares + &units * &units);
+                }
+            }
+            parts.iter().for_each(|part| all.merge(part, true));
+            all.merge(&parts[2], false);
+            for ((units, scale), _) in numbers.into_iter().filter(|(_, part)| *part == 3) {
+                all.change(&Exact::new(units, scale), false);
+            }
+            let expected = (count, Exact::of_big(sum, -40), Exact::of_big(squares, -80));
+            prop_assert_eq!(<(u64, Exact, Exact)>::from(all), expected);
+        }
+    }
+}
