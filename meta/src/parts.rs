@@ -2,7 +2,7 @@
 
 use crate::can_stop::StopGate;
 use crate::clock_watch::ClockWatch;
-use crate::history::SafePoint;
+use crate::history::SafePointKeeper;
 use crate::member::{DiskWatch, LinkWatch, MemberClient, Meta, Roster, VoterWatch};
 use crate::node_logs::LogPositions;
 use crate::nodes::{HighWaterCheck, NodeDirectory};
@@ -34,7 +34,7 @@ pub(crate) struct Parts {
     pub nodes: Arc<NodeDirectory>,
     pub high_water_check: Arc<HighWaterCheck>,
     pub upgrader: Arc<Upgrader>,
-    pub safe_point: Arc<SafePoint>,
+    pub safe_point: Arc<SafePointKeeper>,
     pub operations: Arc<Driver>,
     pub orphans: Arc<Orphans>,
     pub recorder: Arc<Recorder>,
@@ -43,7 +43,7 @@ pub(crate) struct Parts {
 }
 
 /// How a member reaches other processes.
-pub(crate) struct Connections {
+pub(crate) struct Connectors {
     /// Links to the other members, for the messages of the group.
     pub peers: Peers,
     pub members: Arc<dyn MemberClient>,
@@ -56,10 +56,10 @@ impl Parts {
         meta: Arc<Meta>,
         oracle: Oracle,
         disk: Arc<DiskWatch>,
-        connections: Connections,
+        connections: Connectors,
         zone: Option<String>,
     ) -> Self {
-        let Connections { peers, members, history, nodes } = connections;
+        let Connectors { peers, members, history, nodes } = connections;
         let registry = Arc::new(Registry::new(meta.clone()));
         let roster = Arc::new(Roster::new(meta.clone(), members.clone(), zone));
         let links = Arc::new(LinkWatch::new(meta.clone(), roster.clone()));
@@ -86,7 +86,11 @@ impl Parts {
             )),
             orphans: Arc::new(Orphans { registry: registry.clone(), leaders: leaders.clone() }),
             upgrader: Arc::new(Upgrader::new(meta.clone(), registry.clone(), members)),
-            safe_point: Arc::new(SafePoint::new(meta.clone(), registry.clone(), oracle.clone())),
+            safe_point: Arc::new(SafePointKeeper::new(
+                meta.clone(),
+                registry.clone(),
+                oracle.clone(),
+            )),
             dispatcher: Arc::new(Dispatcher::new(
                 meta.clone(),
                 registry.clone(),

@@ -7,13 +7,13 @@ use crate::activity::{ActivityMeter, stuck_job};
 use crate::catalog::CatalogCopy;
 use crate::disk::Disk;
 use crate::high_water::HighWaterRecord;
-use crate::loads::{Loads, Measured};
+use crate::loads::{LoadReporter, Measured};
 use crate::meta_backup::MetaBackup;
 use crate::policy::PolicyRecord;
 use crate::postgres::PostgresHost;
 use crate::redis::FrontEnd;
 use crate::registration::{StartRecord, is_final};
-use crate::reports::{Collected, ReportedChanges, Reports};
+use crate::reports::{Collected, ReportTracker, ReportedChanges};
 use crate::request_meter::RequestMeter;
 use isotherm_admission::AdmissionController;
 use isotherm_gateway::{Declarations, RunningQueries};
@@ -51,7 +51,7 @@ const GATHER: Duration = Duration::from_millis(5);
 const MORE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The task that sends heartbeats.
-pub struct Heartbeat {
+pub struct HeartbeatTask {
     pub cluster: ClusterId,
     pub node: NodeId,
     pub incarnation: Incarnation,
@@ -91,14 +91,14 @@ pub struct HeartbeatState {
     pub draining: AtomicBool,
 }
 
-impl Heartbeat {
+impl HeartbeatTask {
     /// Sends heartbeats until `stop`, or until the meta service refuses this node for good: the node then
     /// belongs to another cluster, or a newer start has replaced this one, and it must not continue.
     pub async fn run(self, stop: CancellationToken) -> Result<(), NodeError> {
-        let mut reports = Reports::new(&self.store);
+        let mut reports = ReportTracker::new(&self.store);
         let mut interval = FIRST_INTERVAL;
         let mut count = 0;
-        let mut loads = Loads::default();
+        let mut loads = LoadReporter::default();
         let mut catalog = CatalogCopy::default();
         let mut activity =
             ActivityMeter::new(self.requests.clone(), self.admission.clone(), self.running.clone());
@@ -172,7 +172,7 @@ impl Heartbeat {
         &self,
         count: u64,
         measured: &Measured,
-        reports: &Reports,
+        reports: &ReportTracker,
         catalog: &mut CatalogCopy,
         activity: &mut ActivityMeter,
     ) -> Result<(Duration, ReportedChanges), WireError> {

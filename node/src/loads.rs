@@ -4,7 +4,7 @@
 use crate::message_budget::MessageBudget;
 use crate::reports::ReportedSize;
 use isotherm_proto::internal as pb;
-use isotherm_rangestore::{LoadMeter, RangeLoadRates, Store};
+use isotherm_rangestore::{LoadReporter, RangeLoadRates, Store};
 use isotherm_telemetry::{CpuMeter, PoolMeter, cpu_capacity};
 use isotherm_types::limits::{LOADS_BYTES_MAX, SAMPLE_BYTES_MAX};
 use isotherm_types::load::{CpuPool, KeySample, RangeLoad};
@@ -56,10 +56,10 @@ pub struct Measured {
 
 /// Measures the load, and remembers the last acknowledged report of each range.
 #[derive(Debug)]
-pub struct Loads {
+pub struct LoadReporter {
     cpu: CpuMeter,
     pools: PoolMeter,
-    meter: LoadMeter,
+    meter: LoadReporter,
     capacity: (Instant, f64),
     reported: HashMap<RangeId, Reported>,
     middles: HashMap<RangeId, Middle>,
@@ -104,13 +104,13 @@ impl Reported {
     }
 }
 
-impl Default for Loads {
+impl Default for LoadReporter {
     fn default() -> Self {
         let now = Instant::now();
         Self {
             cpu: CpuMeter::default(),
             pools: PoolMeter::default(),
-            meter: LoadMeter::default(),
+            meter: LoadReporter::default(),
             capacity: (now, cpu_capacity()),
             reported: HashMap::new(),
             middles: HashMap::new(),
@@ -122,7 +122,7 @@ impl Default for Loads {
     }
 }
 
-impl Loads {
+impl LoadReporter {
     /// Reports all ranges again with the next measurement.
     pub fn forget_reports(&mut self) {
         // They are kept, because the meta service may also still have a load that must be withdrawn.
@@ -381,7 +381,7 @@ mod tests {
 
     #[test]
     fn cheap_range_is_reported_while_it_has_hot_keys_and_once_more() {
-        let mut loads = Loads::default();
+        let mut loads = LoadReporter::default();
         let is_reported = |is_marked: bool| {
             let hot = HotKey { key: "k".into(), reads: 9_000.0, requests: 300.0 };
             let load = RangeLoadRates {
@@ -413,7 +413,7 @@ mod tests {
 
     #[test]
     fn load_of_a_short_burst_is_lowered_and_then_withdrawn_once() {
-        let (mut loads, begun) = (Loads::default(), Instant::now());
+        let (mut loads, begun) = (LoadReporter::default(), Instant::now());
         let rates = |cores| Rates { cores, ..Rates::default() };
         let load = |fast| RangeLoadRates {
             range: RangeId(7),
@@ -446,7 +446,7 @@ mod tests {
 
     #[test]
     fn large_range_awaits_its_middle_key_until_that_is_acknowledged() {
-        let (mut loads, range) = (Loads::default(), RangeId(7));
+        let (mut loads, range) = (LoadReporter::default(), RangeId(7));
         let size = |version, bytes| [ReportedSize { range, version, term: 3, bytes }];
         let sent = |middle: &'static str| Measured {
             loads: vec![pb::RangeLoad { range_id: 7, middle: middle.into(), ..Default::default() }],

@@ -52,7 +52,7 @@ struct Caller {
 
 /// The source of timestamps for the replicas of the node.
 #[derive(Clone)]
-pub struct Oracle {
+pub struct OracleStream {
     meta: Arc<MetaLink>,
     waiting: mpsc::Sender<Caller>,
     notice: Arc<ExpiryNotice>,
@@ -61,7 +61,7 @@ pub struct Oracle {
     down_since: Arc<Mutex<Instant>>,
 }
 
-impl Oracle {
+impl OracleStream {
     /// Starts the task, which requests timestamps until `stop`. `is_up`: whether the meta
     /// service has just responded to another request.
     pub fn start(
@@ -105,7 +105,7 @@ impl Oracle {
     }
 }
 
-impl TimestampSource for Oracle {
+impl TimestampSource for OracleStream {
     fn timestamp(&self) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
         self.request(false)
     }

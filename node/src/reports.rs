@@ -69,7 +69,7 @@ pub struct Collected {
     pub reports: Vec<RangeReport>,
     /// Whether there are more reports than fit into one heartbeat.
     pub has_more: bool,
-    /// To pass to [`Reports::acknowledge`] when the meta service has responded.
+    /// To pass to [`ReportTracker::acknowledge`] when the meta service has responded.
     pub changes: ReportedChanges,
 }
 
@@ -101,7 +101,7 @@ impl ReportedChanges {
 }
 
 /// Remembers what the meta service has acknowledged, and the splits that it does not know yet.
-pub struct Reports {
+pub struct ReportTracker {
     events: Receiver<StoreEvent>,
     last_event: Instant,
     known: HashMap<RangeId, Known>,
@@ -109,7 +109,7 @@ pub struct Reports {
     splits: HashMap<RangeId, Vec<RangeDescriptor>>,
 }
 
-impl Reports {
+impl ReportTracker {
     /// Nothing is acknowledged yet; the splits are those from now on.
     pub fn new(store: &Store) -> Self {
         Self {

@@ -1,6 +1,6 @@
 //! Sends the steps of transactions to the leaders of their ranges.
 
-use crate::oracle::Oracle;
+use crate::oracle::OracleStream;
 use crate::wire_errors::wire_error;
 use isotherm_client::Client;
 use isotherm_proto::internal::error::Code;
@@ -18,7 +18,7 @@ const ATTEMPT_MAX: Duration = Duration::from_secs(3);
 /// The ranges of the cluster, as the coordinator of this node reaches them.
 pub struct StepSender {
     pub client: Client,
-    pub oracle: Oracle,
+    pub oracle: OracleStream,
     pub store: Arc<Store>,
 }
 

@@ -1,6 +1,6 @@
 //! Aggregates over all keys of a span at one timestamp (`coordinator.rs`).
 
-use super::coordinator::{Coordinator, Outcome, Sum};
+use super::coordinator::{Outcome, QueryCoordinator, Sum};
 use super::partials::off_thread;
 use super::protected_timestamp::Keeper;
 use super::query_memory::{Memory, QueryPool};
@@ -249,7 +249,7 @@ impl Client {
             tag: Some(tag),
             ..AggregateRequest::default()
         };
-        let computed = Coordinator::compute(
+        let computed = QueryCoordinator::compute(
             self,
             (Job::Totals(query.clone().into()), request),
             std::slice::from_ref(&options.span),

@@ -91,7 +91,7 @@ impl Request {
     }
 }
 
-pub(super) struct Coordinator {
+pub(super) struct QueryCoordinator {
     connection: Arc<Connection>,
     /// What every request has beside its parts.
     template: AggregateRequest,
@@ -115,7 +115,7 @@ pub(super) struct Coordinator {
     tracer: Option<Arc<Tracer>>,
 }
 
-impl Coordinator {
+impl QueryCoordinator {
     /// Computes `query` over disjoint `spans`. `template` describes it to the nodes, and has the timestamp. `timeout` applies to each step.
     pub async fn compute(
         client: &Client,

@@ -8,14 +8,14 @@ use crate::{ClientError, ErrorKind};
 use isotherm_types::{REQUEST_SEQ, SessionId, Timestamp, WriteId};
 
 /// The source of the identity of a write.
-pub(super) enum Identity {
+pub(super) enum IdentitySource {
     /// A sequence number in the session of this client.
     Ticket(Ticket),
     /// An id from the caller, which has passed [`Client::check_request`].
     Request(WriteId),
 }
 
-impl Identity {
+impl IdentitySource {
     /// The identity to send with an attempt. The id of a caller has its own `issued_at`.
     pub fn id(&self, issued_at: Timestamp) -> WriteId {
         match self {
@@ -70,7 +70,7 @@ mod tests {
     #[test]
     fn request_id_determines_the_identity_of_a_write() {
         let request = RequestId { id: *b"0123456789abcdef", since: Some(Timestamp(3)) };
-        let id = Identity::Request(write_id(request).unwrap()).id(Timestamp(9));
+        let id = IdentitySource::Request(write_id(request).unwrap()).id(Timestamp(9));
         let [issuer, number] = [*b"01234567", *b"89abcdef"].map(u64::from_be_bytes);
         assert_eq!((id.session, id.issued_at), (SessionId { issuer, number }, Timestamp(3)));
         let undated = write_id(RequestId { since: None, ..request }).unwrap_err();

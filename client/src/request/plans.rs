@@ -1,6 +1,6 @@
 //! Runs plans for the gateway of a node, which has made them from SQL.
 
-use super::coordinator::{Coordinator, Outcome};
+use super::coordinator::{Outcome, QueryCoordinator};
 use super::leader::Target;
 use super::partials::off_thread;
 use super::protected_timestamp::Keeper;
@@ -112,7 +112,7 @@ impl PlanReader {
                 spans = vec![self.within_first_range(first).await?];
             }
             let span = spans.iter().cloned().reduce(|a, b| a.hull(&b)).unwrap_or_default();
-            match Coordinator::compute(
+            match QueryCoordinator::compute(
                 &self.client,
                 (job, request),
                 &spans,

@@ -9,7 +9,7 @@
 
 use super::action::{Action, check_writes};
 use super::bulk::BulkPace;
-use super::identity::Identity;
+use super::identity::IdentitySource;
 use super::leader::{not_applied, retry_routing};
 use super::read::unexpected_response;
 use super::results::{write_results, written};
@@ -218,8 +218,8 @@ impl Client {
     ) -> Result<Sent<range_response::Body>, ClientError> {
         let connection = &*self.connection;
         let identity = match named.request() {
-            Some(request) => Identity::Request(request),
-            None => Identity::Ticket(self.begin(&mut attempts).await?),
+            Some(request) => IdentitySource::Request(request),
+            None => IdentitySource::Ticket(self.begin(&mut attempts).await?),
         };
         let mut sending = RangeWrites {
             connection,
@@ -270,7 +270,7 @@ struct RangeWrites<'a> {
     parts: Vec<Vec<usize>>,
     named: Named<'a>,
     /// The same for all attempts.
-    identity: Identity,
+    identity: IdentitySource,
     /// The timestamp at which writes without an id from the caller are issued, a part of their identity. Changes only while no
     /// attempt can have been applied.
     issued_at: Timestamp,

@@ -8,4 +8,4 @@ mod safe_point;
 
 pub(crate) use beginning::{begin_history, history_beginning, note_acknowledgement};
 pub(crate) use holders::holder_warnings;
-pub(crate) use safe_point::SafePoint;
+pub(crate) use safe_point::SafePointKeeper;

@@ -35,7 +35,7 @@ const STEP_MAX: Duration = Duration::from_secs(10);
 
 /// Decides how much history is kept. Only the leader uses it: on other members the protected timestamps are
 /// left from when the member last led.
-pub(crate) struct SafePoint {
+pub(crate) struct SafePointKeeper {
     meta: Arc<Meta>,
     registry: Arc<Registry>,
     oracle: Oracle,
@@ -53,7 +53,7 @@ pub(crate) struct Protection {
     pub lifetime: Duration,
 }
 
-impl SafePoint {
+impl SafePointKeeper {
     pub(crate) fn new(meta: Arc<Meta>, registry: Arc<Registry>, oracle: Oracle) -> Self {
         let protected = Mutex::new(ProtectedTimestamps::new(Instant::now(), LIFETIME));
         Self { meta, registry, oracle, protected, checked_at: Mutex::default() }

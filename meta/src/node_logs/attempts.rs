@@ -22,7 +22,7 @@ struct Attempt {
 /// The attempts of each process. Its log tells it from other processes that register as the same node: a
 /// process reads the position before it registers, and repeats it.
 #[derive(Debug, Default)]
-pub(super) struct Attempts(HashMap<(NodeId, LogPosition), Attempt>);
+pub(super) struct StartAttempts(HashMap<(NodeId, LogPosition), Attempt>);
 
 /// What is known of a node while another process tries to register as it.
 pub(super) struct Heard {
@@ -32,7 +32,7 @@ pub(super) struct Heard {
     pub listening_since: Instant,
 }
 
-impl Attempts {
+impl StartAttempts {
     /// Notes an attempt. Returns whether `node` runs while another process, whose log ends at `log`, tries to
     /// register as it. `None`: not known yet. Only a heartbeat after the first attempt proves that the node
     /// runs, and only [`DOWN_AFTER`] without one that it does not.
@@ -91,7 +91,7 @@ mod tests {
     fn only_a_heartbeat_after_the_first_attempt_proves_that_a_node_runs() {
         let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);
-        let mut attempts = Attempts::default();
+        let mut attempts = StartAttempts::default();
         // The last heartbeat arrived `last` seconds after the start.
         let mut runs = |last: u64, now: u64| {
             let heard = Heard { last: Some(after(last)), listening_since: start };
@@ -115,7 +115,7 @@ mod tests {
     fn attempt_of_one_process_does_not_count_for_another() {
         let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);
-        let mut attempts = Attempts::default();
+        let mut attempts = StartAttempts::default();
         let mut runs = |synced, last, now| {
             let heard = Heard { last: Some(after(last)), listening_since: start };
             attempts.is_running_elsewhere(N, log(synced), &heard, after(now))

@@ -1,6 +1,6 @@
 //! Finds nodes that restart without writes that they had synced (ADR 0017).
 
-use super::attempts::{Attempts, Heard};
+use super::attempts::{Heard, StartAttempts};
 use super::quorum::Quorum;
 use crate::member::Meta;
 use crate::registry::{NodeState, Registry, View};
@@ -42,7 +42,7 @@ struct Known {
     positions: HashMap<NodeId, LogPosition>,
     /// Nodes that were admitted although their log was behind, because their votes were needed, and when.
     admitted_behind: HashMap<NodeId, Instant>,
-    attempts: Attempts,
+    attempts: StartAttempts,
     /// When the agreed positions were last updated.
     proposed_at: Option<Instant>,
 }

@@ -2,12 +2,12 @@
 
 use super::ages::Ages;
 use super::operation::{Change, Operation};
-use super::plan::{Next, Plan, Work};
+use super::plan::{Next, OperationPlan, Work};
 use super::step_runner::StepRunner;
 use crate::member::Meta;
 use crate::registry::Registry;
-use crate::state::Ledger;
-use crate::steps::{NodeError, RangeLeaders};
+use crate::state::OperationList;
+use crate::steps::{NodeCallError, RangeLeaders};
 use isotherm_task::guarded;
 use isotherm_types::RangeMap;
 use std::collections::HashMap;
@@ -32,8 +32,8 @@ pub(crate) struct Driver {
 }
 
 /// Plans the operations of one kind.
-fn plan<T: Plan>(
-    operations: &Ledger<T>,
+fn plan<T: OperationPlan>(
+    operations: &OperationList<T>,
     ranges: &RangeMap,
     paused: &Paused,
     ages: &mut Ages,
@@ -102,7 +102,7 @@ impl Driver {
     }
 
     /// Runs one round of an operation.
-    async fn run(&self, term: u64, operation: &Operation, next: Next) -> Result<(), NodeError> {
+    async fn run(&self, term: u64, operation: &Operation, next: Next) -> Result<(), NodeCallError> {
         let id = operation.id();
         let change = match next {
             Next::Wait(what) => {

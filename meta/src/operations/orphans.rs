@@ -4,7 +4,7 @@
 //! cancelled operation, and are bound to epochs: one that is based on an outdated report does no harm.
 
 use crate::registry::{Registry, View};
-use crate::steps::{NodeError, RangeLeaders, Step};
+use crate::steps::{NodeCallError, RangeLeaders, RangeStep};
 use isotherm_types::{RangeDescriptor, RangeEpoch, ReplicaId, ReplicaRole};
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,19 +65,19 @@ impl Orphans {
         view.state.ranges().iter().filter_map(|d| orphan_of(d, &view)).take(AT_ONCE_MAX).collect()
     }
 
-    async fn undo(&self, orphan: &Orphan) -> Result<(), NodeError> {
+    async fn undo(&self, orphan: &Orphan) -> Result<(), NodeCallError> {
         let (range, step) = match orphan {
             Orphan::Learner { range, replica } => {
-                (range, Step::RemoveLearner { replica: *replica })
+                (range, RangeStep::RemoveLearner { replica: *replica })
             }
             Orphan::Freeze { right, left, left_epoch } => {
-                let fence = Step::Fence { epoch: *left_epoch, right: right.id };
+                let fence = RangeStep::Fence { epoch: *left_epoch, right: right.id };
                 if self.leaders.execute(left, &fence).await?.has_absorbed {
                     return Ok(());
                 }
                 // The freeze was applied, so there is no epoch before it to end.
                 let epoch = RangeEpoch { version: 0, conf_ver: 0 };
-                (right, Step::Thaw { epoch, into: left.id, into_epoch: *left_epoch })
+                (right, RangeStep::Thaw { epoch, into: left.id, into_epoch: *left_epoch })
             }
         };
         self.leaders.execute(range, &step).await?;

@@ -3,7 +3,7 @@
 use super::merge_round::MergeRound;
 use super::operation::{Change, Operation};
 use crate::state::Tracked;
-use crate::steps::Step;
+use crate::steps::RangeStep;
 use isotherm_types::{RangeDescriptor, RangeMap};
 
 /// The next action for an operation.
@@ -20,7 +20,7 @@ pub(super) enum Next {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Work {
     /// The leader of `range` executes `step`. It refuses if the range has changed since this descriptor.
-    Step { range: RangeDescriptor, step: Step },
+    Step { range: RangeDescriptor, step: RangeStep },
     /// Freeze, wait, absorb.
     RollForward(MergeRound),
     /// Fence, thaw.
@@ -28,7 +28,7 @@ pub(super) enum Work {
 }
 
 /// A kind of operations.
-pub(super) trait Plan: Tracked + Clone + Into<Operation> {
+pub(super) trait OperationPlan: Tracked + Clone + Into<Operation> {
     /// Plans the next action from the map alone, so that a new leader continues where the last one was.
     /// `is_late`: the time limit of the operation is exceeded. `None`: there is nothing to do.
     fn next(&self, ranges: &RangeMap, is_late: bool) -> Option<Next>;

@@ -2,11 +2,11 @@
 
 use super::merge_round::MergeRound;
 use super::operation::Change;
-use super::plan::{Next, Plan, Work};
+use super::plan::{Next, OperationPlan, Work};
 use crate::state::{Merge, OperationState, Undo};
 use isotherm_types::RangeMap;
 
-impl Plan for Merge {
+impl OperationPlan for Merge {
     fn next(&self, ranges: &RangeMap, is_late: bool) -> Option<Next> {
         if self.state.has_ended() {
             return None;

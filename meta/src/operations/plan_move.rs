@@ -1,12 +1,12 @@
 //! Plans the next step of a move from the descriptor of its range.
 
 use super::operation::Change;
-use super::plan::{Next, Plan, Work};
+use super::plan::{Next, OperationPlan, Work};
 use crate::state::{Move, OperationState, Undo};
-use crate::steps::Step;
+use crate::steps::RangeStep;
 use isotherm_types::{RangeDescriptor, RangeMap, ReplicaId, ReplicaRole};
 
-impl Plan for Move {
+impl OperationPlan for Move {
     fn next(&self, ranges: &RangeMap, is_late: bool) -> Option<Next> {
         let d = ranges.get(self.range);
         if self.state.has_ended() {
@@ -20,7 +20,7 @@ fn failed(why: &str) -> Next {
     Next::Change(Change::End(OperationState::Failed(why.to_owned())))
 }
 
-fn step(d: &RangeDescriptor, step: Step) -> Next {
+fn step(d: &RangeDescriptor, step: RangeStep) -> Next {
     Next::Do(Box::new(Work::Step { range: d.clone(), step }))
 }
 
@@ -28,7 +28,7 @@ fn step(d: &RangeDescriptor, step: Step) -> Next {
 fn next(move_: &Move, d: &RangeDescriptor, is_late: bool) -> Next {
     use ReplicaRole::{Incoming, Learner, Outgoing, Voter};
     let Move { added, removed, to, .. } = *move_;
-    let replace = || step(d, Step::ReplaceVoter { promote: added, drop: removed });
+    let replace = || step(d, RangeStep::ReplaceVoter { promote: added, drop: removed });
     let role = |id: ReplicaId| d.replica(id).map(|r| r.role);
     // An addition is planned like a move whose old replica stays a voter until the new one votes.
     let is_addition = removed.get() == 0;
@@ -43,7 +43,9 @@ fn next(move_: &Move, d: &RangeDescriptor, is_late: bool) -> Next {
         // A joint configuration can only be completed.
         (Some(Incoming), _) => replace(),
         (Some(Voter | Outgoing), _) => failed("both replicas vote after another change"),
-        (Some(Learner), _) if undoing.is_some() => step(d, Step::RemoveLearner { replica: added }),
+        (Some(Learner), _) if undoing.is_some() => {
+            step(d, RangeStep::RemoveLearner { replica: added })
+        }
         (None, _) if let Some(why) = undoing => Next::Change(Change::Undone(why)),
         (_, None | Some(Learner)) => Next::Change(Change::Undo(Undo::Obsolete)),
         _ if is_late => Next::Change(Change::Undo(Undo::TimedOut)),
@@ -53,7 +55,7 @@ fn next(move_: &Move, d: &RangeDescriptor, is_late: bool) -> Next {
         (None, _) if d.replica_on(to).is_some() => {
             failed("another change added a replica on the same node")
         }
-        (None, _) => step(d, Step::AddLearner { node: to, replica: added }),
+        (None, _) => step(d, RangeStep::AddLearner { node: to, replica: added }),
         (Some(Learner), Some(Incoming | Outgoing)) => {
             Next::Wait("another change of the range's members")
         }
@@ -64,7 +66,7 @@ fn next(move_: &Move, d: &RangeDescriptor, is_late: bool) -> Next {
 /// flight at the end.
 fn cleanup(ended: &Move, d: &RangeDescriptor) -> Option<Next> {
     let is_leftover = d.replica(ended.added)?.role == ReplicaRole::Learner;
-    is_leftover.then(|| step(d, Step::RemoveLearner { replica: ended.added }))
+    is_leftover.then(|| step(d, RangeStep::RemoveLearner { replica: ended.added }))
 }
 
 #[cfg(test)]
@@ -106,7 +108,7 @@ mod tests {
     }
 
     /// The planned step; `None`: another action is planned.
-    fn step_of(next: Next) -> Option<Step> {
+    fn step_of(next: Next) -> Option<RangeStep> {
         let Next::Do(work) = next else { return None };
         let Work::Step { step, .. } = *work else { panic!("a round of a merge") };
         Some(step)
@@ -123,8 +125,8 @@ mod tests {
         use ReplicaRole::{Incoming, Learner, Outgoing, Voter};
         let move_ = move_in(OperationState::Running);
         let plan = |third, fourth| next(&move_, &range(third, fourth), false);
-        let add = Step::AddLearner { node: NodeId(4), replica: ReplicaId(4) };
-        let replace = Step::ReplaceVoter { promote: ReplicaId(4), drop: ReplicaId(3) };
+        let add = RangeStep::AddLearner { node: NodeId(4), replica: ReplicaId(4) };
+        let replace = RangeStep::ReplaceVoter { promote: ReplicaId(4), drop: ReplicaId(3) };
         assert_eq!(step_of(plan(Some(Voter), None)), Some(add));
         assert_eq!(step_of(plan(Some(Voter), Some(Learner))), Some(replace.clone()));
         assert_eq!(step_of(plan(Some(Outgoing), Some(Incoming))), Some(replace));
@@ -142,8 +144,8 @@ mod tests {
         let mut addition = move_in(OperationState::Running);
         (addition.from, addition.removed) = (NodeId(0), ReplicaId(0));
         let plan = |fourth| next(&addition, &range(None, fourth), false);
-        let add = Step::AddLearner { node: NodeId(4), replica: ReplicaId(4) };
-        let promote = Step::ReplaceVoter { promote: ReplicaId(4), drop: ReplicaId(0) };
+        let add = RangeStep::AddLearner { node: NodeId(4), replica: ReplicaId(4) };
+        let promote = RangeStep::ReplaceVoter { promote: ReplicaId(4), drop: ReplicaId(0) };
         assert_eq!(step_of(plan(None)), Some(add));
         assert_eq!(step_of(plan(Some(Learner))), Some(promote.clone()));
         assert_eq!(step_of(plan(Some(Incoming))), Some(promote));
@@ -159,12 +161,12 @@ mod tests {
         assert_eq!(late(None, Some(Voter)), DONE);
         let undoing = move_in(OperationState::Undoing(Undo::Cancelled));
         let plan = |third, fourth| next(&undoing, &range(third, fourth), false);
-        let remove = Some(Step::RemoveLearner { replica: ReplicaId(4) });
+        let remove = Some(RangeStep::RemoveLearner { replica: ReplicaId(4) });
         assert_eq!(step_of(plan(Some(Voter), Some(Learner))), remove);
         assert_eq!(plan(Some(Voter), None), Next::Change(Change::Undone(Undo::Cancelled)));
         assert!(matches!(
             step_of(plan(Some(Outgoing), Some(Incoming))),
-            Some(Step::ReplaceVoter { .. })
+            Some(RangeStep::ReplaceVoter { .. })
         ));
         let cancelled = move_in(OperationState::Cancelled);
         let leftover = cleanup(&cancelled, &range(Some(Voter), Some(Learner)));
@@ -184,10 +186,10 @@ mod tests {
                     assert_eq!((third, fourth), (None, Some(ReplicaRole::Voter)));
                 }
                 match step_of(planned) {
-                    Some(Step::RemoveLearner { .. }) => {
+                    Some(RangeStep::RemoveLearner { .. }) => {
                         assert_eq!(fourth, Some(ReplicaRole::Learner));
                     }
-                    Some(Step::AddLearner { .. }) => assert_eq!(fourth, None),
+                    Some(RangeStep::AddLearner { .. }) => assert_eq!(fourth, None),
                     _ => {}
                 }
             }

@@ -1,6 +1,6 @@
 //! Lets nodes execute the steps of operations, and keeps notes on them for operators.
 
-use crate::steps::{NodeError, RangeLeaders, Step, StepResult};
+use crate::steps::{NodeCallError, RangeLeaders, RangeStep, StepResult};
 use isotherm_types::{RangeDescriptor, limits};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -42,8 +42,8 @@ impl StepRunner {
         &self,
         id: u64,
         range: &RangeDescriptor,
-        step: &Step,
-    ) -> Result<StepResult, NodeError> {
+        step: &RangeStep,
+    ) -> Result<StepResult, NodeCallError> {
         let what = step.describe(range.id);
         self.note(id, what.clone());
         let result = self.leaders.execute(range, step).await;
@@ -64,7 +64,7 @@ impl StepRunner {
         &self,
         id: u64,
         frozen: &RangeDescriptor,
-    ) -> Result<(), NodeError> {
+    ) -> Result<(), NodeCallError> {
         self.note(id, format!("wait until all replicas of {} are frozen", frozen.id));
         self.leaders.await_frozen(frozen).await
     }

@@ -16,7 +16,7 @@ const SHOWN_SECS_MAX: u64 = 253_402_300_799;
 
 /// What to make of the wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum ClockVerdict {
     /// It is not far ahead, or no row can expire.
     Plausible,
     /// It is far ahead, and the operator says that it is right.
@@ -66,16 +66,16 @@ impl ClockGuard {
     }
 
     /// Compares the wall clock with the time of the timestamps.
-    pub fn judge(&self, physical_us: u64, wall_us: u64) -> Verdict {
+    pub fn judge(&self, physical_us: u64, wall_us: u64) -> ClockVerdict {
         let lead = Duration::from_micros(wall_us.saturating_sub(physical_us));
         let is_near =
             |time: Duration| time.abs_diff(Duration::from_micros(wall_us)) <= CONFIRMED_WITHIN;
         if self.lead_max.is_none_or(|max| lead <= max) {
-            Verdict::Plausible
+            ClockVerdict::Plausible
         } else if self.confirmed.is_some_and(is_near) {
-            Verdict::Confirmed
+            ClockVerdict::Confirmed
         } else {
-            Verdict::Doubtful
+            ClockVerdict::Doubtful
         }
     }
 }

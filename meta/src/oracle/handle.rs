@@ -4,7 +4,7 @@ use super::clock_guard::ClockGuard;
 use super::extender;
 use super::issuer::Issuer;
 use super::physical_clock::wall_us;
-use super::refusal::Refusal;
+use super::refusal::OracleRefusal;
 use super::rounds::{self, Request};
 use super::shared::Shared;
 use crate::metrics as names;
@@ -56,14 +56,14 @@ impl Oracle {
 
     /// Requests `count` (1 to [`COUNT_MAX`]) consecutive timestamps. The request is queued when this
     /// returns; the receiver gets the first timestamp.
-    pub fn request(&self, count: u32) -> oneshot::Receiver<Result<Timestamp, Refusal>> {
+    pub fn request(&self, count: u32) -> oneshot::Receiver<Result<Timestamp, OracleRefusal>> {
         let (reply, response) = oneshot::channel();
         let request = Request { count: count.clamp(1, COUNT_MAX), reply };
         if let Err(refused) = self.queue.try_send(request) {
             let (refusal, request) = match refused {
-                mpsc::error::TrySendError::Full(request) => (Refusal::Busy, request),
+                mpsc::error::TrySendError::Full(request) => (OracleRefusal::Busy, request),
                 mpsc::error::TrySendError::Closed(request) => {
-                    (Refusal::Unavailable("this meta member is stopping"), request)
+                    (OracleRefusal::Unavailable("this meta member is stopping"), request)
                 }
             };
             // Cannot fail: the receiver is returned below.
@@ -88,8 +88,8 @@ impl Oracle {
     }
 
     /// Waits for `count` consecutive timestamps and returns the first.
-    pub async fn timestamps(&self, count: u32) -> Result<Timestamp, Refusal> {
-        let stopping = Err(Refusal::Unavailable("this meta member is stopping"));
+    pub async fn timestamps(&self, count: u32) -> Result<Timestamp, OracleRefusal> {
+        let stopping = Err(OracleRefusal::Unavailable("this meta member is stopping"));
         self.request(count).await.unwrap_or(stopping)
     }
 
@@ -110,9 +110,9 @@ impl Oracle {
     }
 
     /// Fails while timestamps wait for the operator.
-    pub fn check_clock(&self) -> Result<(), Refusal> {
+    pub fn check_clock(&self) -> Result<(), OracleRefusal> {
         let is_waiting = self.shared.issuer.lock().clock.is_waiting();
-        if is_waiting { Err(Refusal::DOUBTFUL_CLOCK) } else { Ok(()) }
+        if is_waiting { Err(OracleRefusal::DOUBTFUL_CLOCK) } else { Ok(()) }
     }
 
     /// What the operator has to do about a wall clock that is not followed, because rows would expire.

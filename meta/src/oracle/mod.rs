@@ -44,4 +44,4 @@ mod shared;
 pub use clock_guard::{ClockGuard, WAITS_FOR_CLOCK, check_confirmation};
 pub use handle::{COUNT_MAX, Oracle};
 pub use physical_clock::wall_us;
-pub use refusal::Refusal;
+pub use refusal::OracleRefusal;

@@ -1,6 +1,6 @@
 //! The clock of the physical part of timestamps.
 
-use super::clock_guard::{ClockGuard, ClockJump, Verdict};
+use super::clock_guard::{ClockGuard, ClockJump, ClockVerdict};
 use isotherm_types::limits::{CLOCK_SKEW_MAX, TIMESTAMP_WINDOW};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -77,7 +77,7 @@ impl PhysicalClock {
             let step = if high_ms == 0 { u64::MAX } else { micros(COLD_STEP_MAX) };
             let target_us = self.guard.without_known_lead(wall_us);
             self.is_waiting =
-                high_ms > 0 && self.guard.judge(high_us, target_us) != Verdict::Plausible;
+                high_ms > 0 && self.guard.judge(high_us, target_us) != ClockVerdict::Plausible;
             let step = if self.is_waiting { 0 } else { step };
             self.physical_us = target_us.clamp(high_us, high_us.saturating_add(step));
             self.updated = now;
@@ -102,19 +102,21 @@ impl PhysicalClock {
         let expected = self.physical_us.saturating_add(elapsed);
         let verdict = self.guard.judge(expected, wall_us);
         self.physical_us = match verdict {
-            Verdict::Doubtful => expected,
-            Verdict::Confirmed if self.is_waiting => {
+            ClockVerdict::Doubtful => expected,
+            ClockVerdict::Confirmed if self.is_waiting => {
                 self.guard.without_known_lead(wall_us).max(expected)
             }
-            Verdict::Confirmed => wall_us,
-            Verdict::Plausible if self.is_waiting => {
+            ClockVerdict::Confirmed => wall_us,
+            ClockVerdict::Plausible if self.is_waiting => {
                 let target_us = self.guard.without_known_lead(wall_us);
                 target_us.clamp(expected, expected.saturating_add(micros(COLD_STEP_MAX)))
             }
-            Verdict::Plausible if wall_us >= expected => expected + elapsed.min(wall_us - expected),
-            Verdict::Plausible => expected - (elapsed / 2).min(expected - wall_us),
+            ClockVerdict::Plausible if wall_us >= expected => {
+                expected + elapsed.min(wall_us - expected)
+            }
+            ClockVerdict::Plausible => expected - (elapsed / 2).min(expected - wall_us),
         };
-        self.is_waiting &= verdict == Verdict::Doubtful;
+        self.is_waiting &= verdict == ClockVerdict::Doubtful;
         self.physical_us / 1000
     }
 
@@ -126,7 +128,7 @@ impl PhysicalClock {
     /// The wall clock of the last update, if it was not followed.
     pub fn jump(&self) -> Option<ClockJump> {
         let Self { physical_us, wall_us, is_waiting, .. } = *self;
-        (self.guard.judge(physical_us, wall_us) == Verdict::Doubtful).then_some(ClockJump {
+        (self.guard.judge(physical_us, wall_us) == ClockVerdict::Doubtful).then_some(ClockJump {
             physical_us,
             wall_us,
             is_waiting,

@@ -10,7 +10,7 @@ const BUSY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Why no timestamp was issued.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Refusal {
+pub enum OracleRefusal {
     /// This member does not lead; the leader, if known.
     NotLeader(Option<NodeId>),
     /// Too many requests wait already.
@@ -19,11 +19,11 @@ pub enum Refusal {
     Unavailable(&'static str),
 }
 
-impl Refusal {
+impl OracleRefusal {
     pub(super) const DOUBTFUL_CLOCK: Self = Self::Unavailable(isotherm_transport::DOUBTFUL_CLOCK);
 }
 
-impl From<GroupError> for Refusal {
+impl From<GroupError> for OracleRefusal {
     fn from(error: GroupError) -> Self {
         match error {
             GroupError::NotLeader { leader } => Self::NotLeader(leader),
@@ -36,16 +36,16 @@ impl From<GroupError> for Refusal {
     }
 }
 
-impl From<Refusal> for RequestError {
-    fn from(refusal: Refusal) -> Self {
+impl From<OracleRefusal> for RequestError {
+    fn from(refusal: OracleRefusal) -> Self {
         match refusal {
-            Refusal::NotLeader(leader) => {
+            OracleRefusal::NotLeader(leader) => {
                 Self::new(Reason::NotLeader(leader), "this meta member does not lead")
             }
-            Refusal::Busy => {
+            OracleRefusal::Busy => {
                 Self::new(Reason::Busy, "too many requests for timestamps").retry_after(BUSY_PAUSE)
             }
-            Refusal::Unavailable(why) => Self::new(Reason::Unavailable, why),
+            OracleRefusal::Unavailable(why) => Self::new(Reason::Unavailable, why),
         }
     }
 }

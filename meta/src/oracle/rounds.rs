@@ -2,7 +2,7 @@
 
 use super::issuer::IssueError;
 use super::physical_clock::wall_us;
-use super::refusal::Refusal;
+use super::refusal::OracleRefusal;
 use super::shared::Shared;
 use crate::metrics as names;
 use crate::state::LeaderId;
@@ -29,7 +29,7 @@ const UNDECIDED_PAUSE: Duration = Duration::from_millis(5);
 /// One request for consecutive timestamps.
 pub(super) struct Request {
     pub(super) count: u32,
-    pub(super) reply: oneshot::Sender<Result<Timestamp, Refusal>>,
+    pub(super) reply: oneshot::Sender<Result<Timestamp, OracleRefusal>>,
 }
 
 /// Collects waiting requests and starts rounds for them, until `stop`.
@@ -88,10 +88,10 @@ async fn round(shared: &Shared, batch: Vec<Request>, previous: oneshot::Receiver
 }
 
 /// Returns the term in which this member leads, confirmed by a quorum round that begins now.
-async fn ensure_leadership(shared: &Shared) -> Result<u64, Refusal> {
+async fn ensure_leadership(shared: &Shared) -> Result<u64, OracleRefusal> {
     if shared.faults.is_on(Fault::TsoSkipConfirm) {
         let leadership = *shared.group.leadership().borrow();
-        let refused = Refusal::NotLeader(leadership.leader);
+        let refused = OracleRefusal::NotLeader(leadership.leader);
         return if leadership.is_leader { Ok(leadership.term) } else { Err(refused) };
     }
     let deadline = Instant::now() + UNDECIDED_TIMEOUT;
@@ -110,7 +110,7 @@ async fn ensure_leadership(shared: &Shared) -> Result<u64, Refusal> {
 
 /// Issues timestamps of this member as the leader of `term`, which was confirmed after the request
 /// had arrived.
-async fn issue(shared: &Shared, term: u64, count: u32) -> Result<Timestamp, Refusal> {
+async fn issue(shared: &Shared, term: u64, count: u32) -> Result<Timestamp, OracleRefusal> {
     let leader_id = LeaderId { term, member: shared.me };
     let deadline = Instant::now() + WINDOW_TIMEOUT;
     loop {
@@ -121,19 +121,19 @@ async fn issue(shared: &Shared, term: u64, count: u32) -> Result<Timestamp, Refu
         match issued {
             Ok(first) => return Ok(first),
             Err(IssueError::Deposed) => {
-                return Err(Refusal::NotLeader(shared.group.leadership().borrow().leader));
+                return Err(OracleRefusal::NotLeader(shared.group.leadership().borrow().leader));
             }
-            Err(IssueError::DoubtfulClock) => return Err(Refusal::DOUBTFUL_CLOCK),
+            Err(IssueError::DoubtfulClock) => return Err(OracleRefusal::DOUBTFUL_CLOCK),
             Err(IssueError::NoWindow) => {}
         }
         shared.extension_requested.notify_one();
         let left = deadline.saturating_duration_since(Instant::now());
         if tokio::time::timeout(left, extended.changed()).await.is_err() {
-            return Err(Refusal::Unavailable("no timestamp window was allocated in time"));
+            return Err(OracleRefusal::Unavailable("no timestamp window was allocated in time"));
         }
         let leadership = *shared.group.leadership().borrow();
         if leadership.term > term || !leadership.is_leader {
-            return Err(Refusal::NotLeader(leadership.leader));
+            return Err(OracleRefusal::NotLeader(leadership.leader));
         }
     }
 }

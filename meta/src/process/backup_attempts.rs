@@ -18,7 +18,7 @@ const PAUSE_MIN: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(1800);
 
 /// The result of an attempt.
-pub(super) enum Outcome {
+pub(super) enum BackupOutcome {
     /// The backup is complete, or was given up.
     Ended,
     /// The attempt failed, and may be repeated after this pause.
@@ -28,7 +28,7 @@ pub(super) enum Outcome {
 /// At most one attempt for each backup, by the name of the backup's setting.
 #[derive(Default)]
 pub(super) struct BackupAttempts<'a> {
-    futures: FuturesUnordered<BoxFuture<'a, (String, Outcome)>>,
+    futures: FuturesUnordered<BoxFuture<'a, (String, BackupOutcome)>>,
     running: HashSet<String>,
     /// When the last attempt failed, the pause after it, and the number of failures.
     failed: HashMap<String, (Instant, Duration, u32)>,
@@ -51,7 +51,7 @@ impl<'a> BackupAttempts<'a> {
     }
 
     /// Adds an attempt, which makes progress only during [`Self::run_for`].
-    pub fn start(&mut self, name: String, attempt: BoxFuture<'a, Outcome>) {
+    pub fn start(&mut self, name: String, attempt: BoxFuture<'a, BackupOutcome>) {
         self.running.insert(name.clone());
         self.futures.push(Box::pin(async move { (name, attempt.await) }));
     }
@@ -66,7 +66,7 @@ impl<'a> BackupAttempts<'a> {
                 () = &mut elapsed => return,
             };
             self.running.remove(&name);
-            if let Outcome::RetryAfter(pause) = outcome {
+            if let BackupOutcome::RetryAfter(pause) = outcome {
                 let failures = self.failures(&name) + 1;
                 self.failed.insert(name, (Instant::now(), pause, failures));
             }
@@ -87,15 +87,15 @@ mod tests {
     #[tokio::test]
     async fn hung_attempt_does_not_block_other_backups() {
         let mut attempts = BackupAttempts::default();
-        attempts.start("hung".to_owned(), Box::pin(pending::<Outcome>()));
+        attempts.start("hung".to_owned(), Box::pin(pending::<BackupOutcome>()));
         attempts.run_for(Duration::ZERO).await;
         assert!(!attempts.may_start("hung") && attempts.may_start("other"));
-        attempts.start("other".to_owned(), Box::pin(ready(Outcome::RetryAfter(PAUSE_MAX))));
+        attempts.start("other".to_owned(), Box::pin(ready(BackupOutcome::RetryAfter(PAUSE_MAX))));
         attempts.run_for(Duration::ZERO).await;
         assert!(!attempts.running.contains("other"));
         assert!(!attempts.may_start("other"), "it pauses after its failure");
         for number in 1..RUNNING_MAX {
-            attempts.start(number.to_string(), Box::pin(pending::<Outcome>()));
+            attempts.start(number.to_string(), Box::pin(pending::<BackupOutcome>()));
         }
         assert!(!attempts.may_start("one too many"));
     }

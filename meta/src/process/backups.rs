@@ -3,7 +3,7 @@
 //! A command renews the registration of its timestamp as long as it runs. A backup whose timestamp only its setting
 //! protects has therefore lost its command.
 
-use super::backup_attempts::{BackupAttempts, Outcome};
+use super::backup_attempts::{BackupAttempts, BackupOutcome};
 use crate::metrics as names;
 use crate::parts::Parts;
 use isotherm_copier::{Registration, resume};
@@ -55,7 +55,7 @@ impl<'a> Backups<'a> {
         })
     }
 
-    async fn complete(&self, name: String, backup: Registration, pause: Duration) -> Outcome {
+    async fn complete(&self, name: String, backup: Registration, pause: Duration) -> BackupOutcome {
         let members =
             self.parts.meta.members().iter().map(|(_, address)| address.clone()).collect();
         let place = backup.address.clone();
@@ -71,17 +71,17 @@ impl<'a> Backups<'a> {
             resumed = resume(members, backup) => resumed,
             () = given_up => {
                 tracing::info!(place, "the backup was given up");
-                return Outcome::Ended;
+                return BackupOutcome::Ended;
             }
         };
         match resumed {
             Ok(rows) => {
                 tracing::info!(place, rows, "backup completed");
-                Outcome::Ended
+                BackupOutcome::Ended
             }
             Err(error) => {
                 tracing::warn!(place, %error, retry_after = ?pause, "the backup was not continued; its command can do that");
-                Outcome::RetryAfter(pause)
+                BackupOutcome::RetryAfter(pause)
             }
         }
     }

@@ -13,7 +13,7 @@ use crate::config::MetaConfig;
 use crate::error::MetaError;
 use crate::member::{DiskWatch, MemberClient, Meta, VoterReadmission, initial_role};
 use crate::oracle::Oracle;
-use crate::parts::{Connections, Parts};
+use crate::parts::{Connectors, Parts};
 use crate::service::{GrpcMembers, GrpcNodes, GrpcPings, Service, routes};
 use crate::state::{Founding, MetaState};
 use axum::Router;
@@ -140,7 +140,7 @@ impl Member {
         let oracle = Oracle::start(me, group.clone(), &tasks, work.clone());
         let disk = Arc::new(DiskWatch::new(group.clone()));
         let (history, nodes) = (Arc::new(GrpcMembers), Arc::new(GrpcNodes(meta.clone())));
-        let connections = Connections { peers: peers.clone(), members: client, history, nodes };
+        let connections = Connectors { peers: peers.clone(), members: client, history, nodes };
         let parts = Parts::new(meta, oracle, disk, connections, config.zone.clone());
         let servers = CancellationToken::new();
         let member =

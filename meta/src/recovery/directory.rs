@@ -1,6 +1,6 @@
 //! The data directory of the member that continues: what it has left, and its new log.
 
-use super::error::{RecoveryError, after_step};
+use super::error::{MetaRecoveryError, after_step};
 use crate::inspect::read_whole_log;
 use crate::process::{clear_removal, close_log};
 use crate::state::MetaState;
@@ -26,13 +26,13 @@ pub(super) struct Remains {
 }
 
 async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, RecoveryError> + Send + 'static,
-) -> Result<T, RecoveryError> {
-    isotherm_task::blocking(work).await.map_err(|e| RecoveryError::Storage(e.to_string()))?
+    work: impl FnOnce() -> Result<T, MetaRecoveryError> + Send + 'static,
+) -> Result<T, MetaRecoveryError> {
+    isotherm_task::blocking(work).await.map_err(|e| MetaRecoveryError::Storage(e.to_string()))?
 }
 
 /// Changes nothing. The directory need not exist.
-pub(super) async fn read(path: PathBuf) -> Result<Remains, RecoveryError> {
+pub(super) async fn read(path: PathBuf) -> Result<Remains, MetaRecoveryError> {
     blocking(move || {
         DataDir::refuse_foreign(&path)?;
         if !path.join("FORMAT").try_exists()? {
@@ -45,7 +45,7 @@ pub(super) async fn read(path: PathBuf) -> Result<Remains, RecoveryError> {
                 path.display(),
                 dir.kind()
             );
-            return Err(RecoveryError::Invalid(why));
+            return Err(MetaRecoveryError::Invalid(why));
         }
         let (state, damage) = match read_whole_log(&dir.raft_dir()) {
             Ok(state) => (state, None),
@@ -60,7 +60,7 @@ pub(super) async fn read(path: PathBuf) -> Result<Remains, RecoveryError> {
 }
 
 /// Creates the directory if needed, and keeps members from starting on it.
-pub(super) async fn lock(path: PathBuf) -> Result<DataDir, RecoveryError> {
+pub(super) async fn lock(path: PathBuf) -> Result<DataDir, MetaRecoveryError> {
     blocking(move || Ok(DataDir::open(path, "meta")?)).await
 }
 
@@ -69,7 +69,7 @@ pub(super) async fn write(
     dir: DataDir,
     identity: Identity,
     state: &MetaState,
-) -> Result<Option<PathBuf>, RecoveryError> {
+) -> Result<Option<PathBuf>, MetaRecoveryError> {
     let (staged, current) = (dir.path().join(STAGED), dir.raft_dir().to_owned());
     let log: RocksLog = blocking(move || {
         if is_empty(&current)? && matches!(read_whole_log(&staged), Ok(Some(_))) {
@@ -103,11 +103,11 @@ pub(super) async fn write(
     .await
 }
 
-fn is_empty(dir: &Path) -> Result<bool, RecoveryError> {
+fn is_empty(dir: &Path) -> Result<bool, MetaRecoveryError> {
     Ok(fs::read_dir(dir)?.next().is_none())
 }
 
-fn move_aside(log: &Path, mut to: PathBuf) -> Result<Option<PathBuf>, RecoveryError> {
+fn move_aside(log: &Path, mut to: PathBuf) -> Result<Option<PathBuf>, MetaRecoveryError> {
     if is_empty(log)? {
         fs::remove_dir(log)?;
         return Ok(None);

@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 
 /// Why the meta service was not recovered. It is always safe to try again.
 #[derive(Debug, Error)]
-pub enum RecoveryError {
+pub enum MetaRecoveryError {
     /// The options are not valid.
     #[error("{0}")]
     Invalid(String),
@@ -23,7 +23,7 @@ pub enum RecoveryError {
     Storage(String),
 }
 
-impl RecoveryError {
+impl MetaRecoveryError {
     pub(super) fn of_node(address: &str, status: &Status) -> Self {
         let why = format!("{address}: {}", status_text(status));
         match status.code() {
@@ -39,14 +39,14 @@ impl RecoveryError {
 }
 
 /// Lets tests end a recovery after each of its steps.
-pub(super) fn after_step(step: u64) -> Result<(), RecoveryError> {
+pub(super) fn after_step(step: u64) -> Result<(), MetaRecoveryError> {
     match Fault::StopAtRecoveryStep.value() == step {
-        true => Err(RecoveryError::Storage("stopped by a fault switch".to_owned())),
+        true => Err(MetaRecoveryError::Storage("stopped by a fault switch".to_owned())),
         false => Ok(()),
     }
 }
 
-impl From<StorageError> for RecoveryError {
+impl From<StorageError> for MetaRecoveryError {
     fn from(error: StorageError) -> Self {
         match &error {
             StorageError::InUse { path } => Self::Refused(format!(
@@ -60,7 +60,7 @@ impl From<StorageError> for RecoveryError {
     }
 }
 
-impl From<std::io::Error> for RecoveryError {
+impl From<std::io::Error> for MetaRecoveryError {
     fn from(error: std::io::Error) -> Self {
         Self::Storage(error.to_string())
     }

@@ -1,6 +1,6 @@
 //! Finds the nodes of a cluster, and the newest copy of the state of its meta service.
 
-use super::error::RecoveryError;
+use super::error::MetaRecoveryError;
 use crate::member::ask_all;
 use crate::service::{GrpcMembers, MetaBackupClient, MetaBackupReport};
 use crate::state::{MetaState, NodeIntent, Revision};
@@ -24,8 +24,8 @@ pub(super) struct RespondingNode {
 }
 
 impl RespondingNode {
-    async fn ask(address: String) -> Result<Self, RecoveryError> {
-        let failed = |status: Status| RecoveryError::of_node(&address, &status);
+    async fn ask(address: String) -> Result<Self, MetaRecoveryError> {
+        let failed = |status: Status| MetaRecoveryError::of_node(&address, &status);
         let client = MetaBackupClient::new(&address).map_err(failed)?;
         let report = client.report().await.map_err(failed)?;
         Ok(Self { address, client, report })
@@ -35,16 +35,16 @@ impl RespondingNode {
     pub async fn require<T>(
         &self,
         request: impl Future<Output = Result<T, Status>>,
-    ) -> Result<T, RecoveryError> {
-        request.await.map_err(|status| match RecoveryError::of_node(&self.address, &status) {
-            RecoveryError::Unreachable(why) => {
-                RecoveryError::Unreachable(format!("{why}. Run the command again"))
+    ) -> Result<T, MetaRecoveryError> {
+        request.await.map_err(|status| match MetaRecoveryError::of_node(&self.address, &status) {
+            MetaRecoveryError::Unreachable(why) => {
+                MetaRecoveryError::Unreachable(format!("{why}. Run the command again"))
             }
             other => other,
         })
     }
 
-    async fn refresh(&mut self) -> Result<(), RecoveryError> {
+    async fn refresh(&mut self) -> Result<(), MetaRecoveryError> {
         self.report = self.require(self.client.report()).await?;
         Ok(())
     }
@@ -71,7 +71,7 @@ impl NodeInventory {
         &mut self,
         mut addresses: Vec<String>,
         cluster: Option<ClusterId>,
-    ) -> Result<(), RecoveryError> {
+    ) -> Result<(), MetaRecoveryError> {
         addresses.retain(|address| self.asked.insert(address.clone()));
         for asked in join_all(addresses.into_iter().map(RespondingNode::ask)).await {
             match asked {
@@ -82,7 +82,7 @@ impl NodeInventory {
                     ));
                 }
                 Ok(node) => self.nodes.push(node),
-                Err(RecoveryError::Unreachable(why)) => self.failures.push(why),
+                Err(MetaRecoveryError::Unreachable(why)) => self.failures.push(why),
                 Err(error) => return Err(error),
             }
         }
@@ -90,16 +90,16 @@ impl NodeInventory {
     }
 
     /// The cluster of all nodes so far.
-    pub fn cluster(&self) -> Result<ClusterId, RecoveryError> {
+    pub fn cluster(&self) -> Result<ClusterId, MetaRecoveryError> {
         let Some(first) = self.nodes.first() else {
-            return Err(RecoveryError::Unreachable(format!(
+            return Err(MetaRecoveryError::Unreachable(format!(
                 "no node responds ({}). Stop all members of the meta service, start the nodes, and name one with --node",
                 self.failures.join("; ")
             )));
         };
         match self.nodes.iter().find(|other| other.report.cluster != first.report.cluster) {
             None => Ok(first.report.cluster),
-            Some(other) => Err(RecoveryError::Invalid(format!(
+            Some(other) => Err(MetaRecoveryError::Invalid(format!(
                 "{} and {} belong to different clusters: name only nodes of one",
                 first.address, other.address
             ))),
@@ -107,7 +107,7 @@ impl NodeInventory {
     }
 
     /// Waits until no node has had a meta service for a while. Fails if one still has.
-    pub async fn wait_for_silence(&mut self) -> Result<(), RecoveryError> {
+    pub async fn wait_for_silence(&mut self) -> Result<(), MetaRecoveryError> {
         let begun = Instant::now();
         loop {
             let waited = begun.elapsed();
@@ -116,7 +116,7 @@ impl NodeInventory {
             let last = reports.min_by_key(|report| report.silence);
             let Some(last) = last.filter(|last| last.silence < SILENCE_MIN) else { return Ok(()) };
             if last.silence + LAST_RESPONSES < waited {
-                return Err(RecoveryError::Refused(format!(
+                return Err(MetaRecoveryError::Refused(format!(
                     "the meta service responds to node {}, so it needs no recovery, and nothing was changed. For a single \
                      lost member use `isotherm meta replace`",
                     last.node
@@ -132,7 +132,7 @@ impl NodeInventory {
         &self,
         mut members: BTreeSet<(NodeId, String)>,
         generation: u64,
-    ) -> Result<(), RecoveryError> {
+    ) -> Result<(), MetaRecoveryError> {
         let cluster = self.cluster()?;
         let mut requests = Vec::new();
         for node in &self.nodes {
@@ -147,7 +147,7 @@ impl NodeInventory {
                 && report.leader == Some(report.member)
                 && !report.is_replaced_by(generation)
             {
-                return Err(RecoveryError::Refused(format!(
+                return Err(MetaRecoveryError::Refused(format!(
                     "member {} leads a quorum, so the meta service needs no recovery, and nothing was changed. Check the \
                      network and the --meta of the nodes, which get no response from it",
                     report.member.get()
@@ -161,7 +161,7 @@ impl NodeInventory {
     pub async fn newest_copy(
         &mut self,
         cluster: ClusterId,
-    ) -> Result<Option<MetaState>, RecoveryError> {
+    ) -> Result<Option<MetaState>, MetaRecoveryError> {
         let (mut newest, mut revision) = (None, Revision::default());
         loop {
             self.wait_for_silence().await?;

@@ -10,5 +10,5 @@ mod inventory;
 mod map;
 mod plan;
 
-pub use error::RecoveryError;
+pub use error::MetaRecoveryError;
 pub use plan::{MetaRecovery, RecoveryOptions, RecoverySummary};

@@ -1,7 +1,7 @@
 //! Decides what the meta service continues with, and carries that out.
 
 use super::directory::{self, Remains};
-use super::error::{RecoveryError, after_step};
+use super::error::{MetaRecoveryError, after_step};
 use super::inventory::{NodeInventory, addresses};
 use super::map;
 use crate::membership::MemberOrder;
@@ -78,7 +78,7 @@ pub struct MetaRecovery {
 
 impl MetaRecovery {
     /// Reads the directory, and asks all nodes with the credentials of this process. Changes nothing.
-    pub async fn plan(options: RecoveryOptions) -> Result<Self, RecoveryError> {
+    pub async fn plan(options: RecoveryOptions) -> Result<Self, MetaRecoveryError> {
         check_options(&options)?;
         let remains = directory::read(options.data_dir.clone()).await?;
         let mut inventory = first_nodes(&options, &remains).await?;
@@ -141,7 +141,7 @@ impl MetaRecovery {
 
     /// Excludes all former members for ever, and writes the directory. The caller then starts the member. Returns where the
     /// former log of the directory is kept, if it had one.
-    pub async fn apply(self) -> Result<Option<PathBuf>, RecoveryError> {
+    pub async fn apply(self) -> Result<Option<PathBuf>, MetaRecoveryError> {
         let Self { options, summary, mut inventory, mut state, ranges, marks } = self;
         let (cluster, number, member) =
             (summary.cluster, summary.generation, NodeId(summary.member));
@@ -162,7 +162,7 @@ impl MetaRecovery {
             .any(|report| report.generation != number || report.copy > state.revision())
         {
             let why = "the nodes have learned of a newer state meanwhile: run the command again";
-            return Err(RecoveryError::Refused(why.to_owned()));
+            return Err(MetaRecoveryError::Refused(why.to_owned()));
         }
         let safe_point = reports.iter().map(|report| report.safe_point).max().unwrap_or_default();
         let marks = marks.join(HighWater { timestamp: safe_point, ..HighWater::default() });
@@ -175,7 +175,7 @@ impl MetaRecovery {
     }
 }
 
-fn check_options(options: &RecoveryOptions) -> Result<(), RecoveryError> {
+fn check_options(options: &RecoveryOptions) -> Result<(), MetaRecoveryError> {
     for address in options.nodes.iter().chain([&options.address]) {
         let checked = if address.len() > ADDRESS_BYTES_MAX {
             Err("it is too long")
@@ -183,20 +183,20 @@ fn check_options(options: &RecoveryOptions) -> Result<(), RecoveryError> {
             check_reachable(address)
         };
         checked.map_err(|why| {
-            RecoveryError::Invalid(format!(
+            MetaRecoveryError::Invalid(format!(
                 "{address:?} is not an address of the form HOST:PORT: {why}"
             ))
         })?;
     }
     let add = Some((NodeId(options.id.unwrap_or(1)), options.address.clone()));
-    MemberOrder { add, remove: None }.check().map_err(RecoveryError::Invalid)
+    MemberOrder { add, remove: None }.check().map_err(MetaRecoveryError::Invalid)
 }
 
 /// Asks the nodes that were named, or else those that the directory knows.
 async fn first_nodes(
     options: &RecoveryOptions,
     remains: &Remains,
-) -> Result<NodeInventory, RecoveryError> {
+) -> Result<NodeInventory, MetaRecoveryError> {
     let (first, cluster) = match &remains.state {
         Some(state) if options.nodes.is_empty() => (addresses(state), state.cluster()),
         _ => (options.nodes.clone(), None),
@@ -206,7 +206,7 @@ async fn first_nodes(
             "{} knows no nodes: name a running one with --node HOST:PORT",
             options.data_dir.display()
         );
-        return Err(RecoveryError::Invalid(why));
+        return Err(MetaRecoveryError::Invalid(why));
     }
     let mut inventory = NodeInventory::default();
     inventory.ask(first, cluster).await?;
@@ -218,7 +218,7 @@ fn check_owner(
     options: &RecoveryOptions,
     remains: &Remains,
     cluster: ClusterId,
-) -> Result<(), RecoveryError> {
+) -> Result<(), MetaRecoveryError> {
     let owner = match &remains.state {
         Some(state) => state.cluster().filter(|_| state.is_bootstrapped()),
         None => {
@@ -227,7 +227,7 @@ fn check_owner(
     };
     match owner.filter(|owner| *owner != cluster) {
         None => Ok(()),
-        Some(other) => Err(RecoveryError::Refused(format!(
+        Some(other) => Err(MetaRecoveryError::Refused(format!(
             "{} belongs to cluster {other}, and the nodes to {cluster}: use an empty directory, or nodes of that cluster",
             options.data_dir.display()
         ))),
@@ -238,7 +238,7 @@ fn check_owner(
 fn newer(
     copy: Option<MetaState>,
     survivor: Option<&MetaState>,
-) -> Result<MetaState, RecoveryError> {
+) -> Result<MetaState, MetaRecoveryError> {
     let state = match (copy, survivor) {
         (Some(mut copy), Some(survivor)) if copy.supersedes(survivor) => {
             copy.complete_from(survivor);
@@ -248,7 +248,7 @@ fn newer(
     };
     let needed = ClusterVersion::META_COPIES;
     state.filter(|state| state.version() >= needed).ok_or_else(|| {
-        RecoveryError::Refused(format!(
+        MetaRecoveryError::Refused(format!(
             "no node has a copy of the state of the meta service, which nodes keep from cluster version {needed} on: start \
              the members from copies of their directories, or restore a backup into a new cluster"
         ))
@@ -261,7 +261,7 @@ fn tiled(
     summary: &RecoverySummary,
     replicas: usize,
     marks: &mut HighWater,
-) -> Result<RangeMap, RecoveryError> {
+) -> Result<RangeMap, MetaRecoveryError> {
     // A descriptor needs a replica. If no node is missing, it names an id that the gap keeps from being issued.
     let mut hosts: Vec<NodeId> =
         summary.missing_nodes.iter().copied().take(replicas.max(1)).collect();
@@ -273,7 +273,7 @@ fn tiled(
         ranges.push(map::placeholder(marks.range, span.clone(), &hosts));
     }
     let mut tiled = RangeMap::default();
-    tiled.apply(&ranges).map_err(|e| RecoveryError::Refused(e.to_string()))?;
+    tiled.apply(&ranges).map_err(|e| MetaRecoveryError::Refused(e.to_string()))?;
     Ok(tiled)
 }
 

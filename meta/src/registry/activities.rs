@@ -1,7 +1,7 @@
 //! What nodes have done in the last seconds, as their heartbeats report it.
 
 use super::heartbeat::Heartbeat;
-use super::nodes::{HEARTBEAT, Nodes};
+use super::nodes::{HEARTBEAT, NodeReports};
 use isotherm_types::NodeId;
 use isotherm_types::activity::{Activity, Figures};
 use std::collections::{BTreeMap, VecDeque};
@@ -53,7 +53,7 @@ impl Activities {
     }
 
     /// What each node has done within [`RECENT`].
-    pub fn recent(&self, nodes: &Nodes, now: Instant) -> Vec<NodeActivity> {
+    pub fn recent(&self, nodes: &NodeReports, now: Instant) -> Vec<NodeActivity> {
         let interval = now.saturating_duration_since(self.elected).min(RECENT);
         let sum = |(node, reported): (&NodeId, &Reported)| {
             let mut sum = Activity::default();
@@ -68,7 +68,7 @@ impl Activities {
     }
 
     /// What each node has done since the last call.
-    pub fn take_unrecorded(&mut self, nodes: &Nodes, now: Instant) -> Vec<NodeActivity> {
+    pub fn take_unrecorded(&mut self, nodes: &NodeReports, now: Instant) -> Vec<NodeActivity> {
         let interval = now.saturating_duration_since(std::mem::replace(&mut self.recorded, now));
         let take = |(node, reported): (&NodeId, &mut Reported)| {
             NodeActivity::during(interval, *node, std::mem::take(&mut reported.unrecorded), nodes)
@@ -88,7 +88,7 @@ impl NodeActivity {
         interval: Duration,
         id: NodeId,
         mut activity: Activity,
-        nodes: &Nodes,
+        nodes: &NodeReports,
     ) -> Option<Self> {
         if activity.micros == 0 {
             return None;
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn every_count_is_recorded_once_and_is_recent_for_five_seconds() {
         let start = Instant::now();
-        let (mut activities, nodes) = (Activities::new(start), Nodes::new(start));
+        let (mut activities, nodes) = (Activities::new(start), NodeReports::new(start));
         let at = |beat: u32| start + Duration::from_millis(100) * beat;
         let report = |errors| Activity { micros: 100_000, errors, ..Activity::default() };
         for beat in 1..=100 {

@@ -33,7 +33,7 @@ struct NodeLiveness {
 
 /// The nodes, as they reported themselves to one leader.
 #[derive(Debug)]
-pub struct Nodes {
+pub struct NodeReports {
     /// When the leadership began.
     elected: Instant,
     /// Since when the leader has received heartbeats without interruption.
@@ -41,7 +41,7 @@ pub struct Nodes {
     by_id: HashMap<NodeId, NodeLiveness>,
 }
 
-impl Nodes {
+impl NodeReports {
     /// For a leader that was elected `now`.
     pub fn new(now: Instant) -> Self {
         Self { elected: now, listening_since: now, by_id: HashMap::new() }
@@ -193,7 +193,7 @@ mod tests {
 
     const N: NodeId = NodeId(1);
 
-    fn beat(nodes: &mut Nodes, incarnation: u64, at: Instant) {
+    fn beat(nodes: &mut NodeReports, incarnation: u64, at: Instant) {
         if !nodes.is_known(N, Incarnation(incarnation)) {
             nodes.register(N, Incarnation(incarnation), at);
         }
@@ -203,7 +203,7 @@ mod tests {
     #[test]
     fn node_is_late_before_it_is_down() {
         let begun = Instant::now();
-        let mut nodes = Nodes::new(begun);
+        let mut nodes = NodeReports::new(begun);
         beat(&mut nodes, 1, begun);
         let after = |beats| {
             (nodes.is_late(N, begun + beats * HEARTBEAT), nodes.state(N, begun + beats * HEARTBEAT))
@@ -214,7 +214,7 @@ mod tests {
     #[test]
     fn node_joins_is_up_and_is_down_without_heartbeats() {
         let start = Instant::now();
-        let mut nodes = Nodes::new(start);
+        let mut nodes = NodeReports::new(start);
         assert_eq!(nodes.state(N, start), NodeState::Unknown);
         assert_eq!(nodes.state(N, start + GRACE), NodeState::Down);
         nodes.register(N, Incarnation(1), start + GRACE);
@@ -231,7 +231,7 @@ mod tests {
     #[test]
     fn restarted_node_is_silent_since_it_registered() {
         let elected = Instant::now();
-        let mut nodes = Nodes::new(elected);
+        let mut nodes = NodeReports::new(elected);
         beat(&mut nodes, 1, elected + HEARTBEAT);
         let (day, second) = (Duration::from_secs(86_400), Duration::from_secs(1));
         let restarted = elected + day;
@@ -253,7 +253,7 @@ mod tests {
     #[test]
     fn heartbeats_that_the_leader_could_not_receive_do_not_count_as_missing() {
         let elected = Instant::now();
-        let mut nodes = Nodes::new(elected);
+        let mut nodes = NodeReports::new(elected);
         beat(&mut nodes, 1, elected);
         let later = elected + DOWN_AFTER * 100;
         assert_eq!(nodes.silent_since(N, later), elected);
@@ -266,7 +266,7 @@ mod tests {
     #[test]
     fn new_leader_lacks_reports_until_a_node_has_reported_all_replicas() {
         let now = Instant::now();
-        let mut nodes = Nodes::new(now);
+        let mut nodes = NodeReports::new(now);
         let heartbeat = Heartbeat { replicas: 2, ..Heartbeat::default() };
         nodes.register(N, Incarnation(1), now);
         nodes.note_heartbeat(N, heartbeat, now);

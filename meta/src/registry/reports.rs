@@ -4,7 +4,7 @@ use super::activities::Activities;
 use super::heartbeat::{Hosted, NodeReport, StuckJob, Waits};
 use super::leaders::Leaders;
 use super::loads::{Load, Loads};
-use super::nodes::Nodes;
+use super::nodes::NodeReports;
 use crate::health::HealthView;
 use crate::metrics as names;
 use isotherm_types::{ClusterVersion, Incarnation, NodeId, RangeId};
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 /// The reports of nodes. In memory only, and only while this member leads.
 #[derive(Debug)]
 pub struct Reports {
-    pub nodes: Nodes,
+    pub nodes: NodeReports,
     pub leaders: Leaders,
     pub loads: Loads,
     pub activities: Activities,
@@ -35,7 +35,7 @@ impl Reports {
     /// For a leader that was elected `now`.
     pub fn new(now: Instant) -> Self {
         Self {
-            nodes: Nodes::new(now),
+            nodes: NodeReports::new(now),
             leaders: Leaders::new(now),
             loads: Loads::default(),
             activities: Activities::new(now),

@@ -1,6 +1,6 @@
 //! The scheduling loop.
 
-use super::execute::{Executor, Outcome};
+use super::execute::{ActionExecutor, ActionOutcome};
 use super::journal::{Journal, JournalEntry};
 use super::view::Views;
 use crate::load_history::LoadEvent;
@@ -29,13 +29,13 @@ const PAUSED_AFTER: Duration = Duration::from_secs(5);
 const WARM_CORES: f64 = 0.005;
 
 /// An action with its outcome; the error says what went wrong.
-type Executed = (Action, Result<Outcome, String>);
+type Executed = (Action, Result<ActionOutcome, String>);
 
 /// Asks the scheduler what to do, lets it be done, and remembers why. Used by the leader only.
 pub(crate) struct Dispatcher {
     meta: Arc<Meta>,
     registry: Arc<Registry>,
-    executor: Arc<Executor>,
+    executor: Arc<ActionExecutor>,
     scheduler: Mutex<Scheduler>,
     journal: Mutex<Journal>,
     recorder: Arc<Recorder>,
@@ -78,7 +78,7 @@ impl Dispatcher {
         Self {
             meta: meta.clone(),
             registry,
-            executor: Arc::new(Executor { meta, leaders, operations }),
+            executor: Arc::new(ActionExecutor { meta, leaders, operations }),
             scheduler: Mutex::default(),
             journal: Mutex::default(),
             recorder,
@@ -183,8 +183,8 @@ impl Dispatcher {
         actions
     }
 
-    fn note_result(&self, action: &Action, result: Result<Outcome, String>, now_ms: u64) {
-        let is_postponed = result == Ok(Outcome::Postponed);
+    fn note_result(&self, action: &Action, result: Result<ActionOutcome, String>, now_ms: u64) {
+        let is_postponed = result == Ok(ActionOutcome::Postponed);
         let result = result.map(|outcome| outcome.to_string());
         if is_postponed {
             tracing::info!(range_id = %action.range(), %action, "scheduled action postponed");

@@ -4,7 +4,7 @@ use crate::operations::now_ms;
 use crate::registry::{HEARTBEAT, NodeState, RangeHealth, Registry, View};
 use crate::state::NodeIntent;
 use isotherm_scheduler::{
-    ClusterView, Intent, Liveness, NodeView, PendingMerge, PendingMove, RangeView,
+    ClusterView, DesiredState, Liveness, NodeView, PendingMerge, PendingMove, RangeView,
 };
 use isotherm_types::{NodeId, RangeDescriptor, RangeId};
 use std::collections::{BTreeMap, HashMap};
@@ -117,9 +117,11 @@ impl Views {
                 NodeState::Joining | NodeState::Unknown => Liveness::Unknown,
             },
             intent: match known.state.intent(id) {
-                NodeIntent::Active => Intent::Active,
-                NodeIntent::Draining => Intent::Draining,
-                NodeIntent::Decommissioning | NodeIntent::Decommissioned => Intent::Decommissioning,
+                NodeIntent::Active => DesiredState::Active,
+                NodeIntent::Draining => DesiredState::Draining,
+                NodeIntent::Decommissioning | NodeIntent::Decommissioned => {
+                    DesiredState::Decommissioning
+                }
             },
             labels: Arc::new(details.labels.clone()),
             capacity_cores: match heartbeat.capacity_cores {
@@ -149,7 +151,7 @@ impl Views {
             id,
             address: None,
             liveness: Liveness::Down { since_ms },
-            intent: Intent::Decommissioning,
+            intent: DesiredState::Decommissioning,
             labels: Arc::default(),
             capacity_cores: CAPACITY_DEFAULT,
             load_cores: 0.0,

@@ -1,7 +1,7 @@
 //! Errors on the wire.
 
 use crate::request_error::{Reason, RequestError};
-use crate::steps::{NodeError, NodeErrorReason};
+use crate::steps::{NodeCallError, NodeErrorReason};
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
@@ -42,7 +42,7 @@ pub(super) fn invalid(why: impl Into<String>) -> WireError {
 }
 
 /// The error in a response of a node.
-pub(super) fn node_error(error: impl Into<WireError>) -> NodeError {
+pub(super) fn node_error(error: impl Into<WireError>) -> NodeCallError {
     let error: WireError = error.into();
     let reason = match error.code() {
         Code::NotLeader => {
@@ -55,14 +55,14 @@ pub(super) fn node_error(error: impl Into<WireError>) -> NodeError {
         _ => NodeErrorReason::Other,
     };
     let descriptors = error.0.descriptors.into_iter().filter_map(|d| d.try_into().ok()).collect();
-    NodeError { reason, message: error.0.message, descriptors }
+    NodeCallError { reason, message: error.0.message, descriptors }
 }
 
 /// The error in the details of a status; `Unavailable` if it has none, because the transport failed.
-pub(super) fn status_error(status: &Status) -> NodeError {
+pub(super) fn status_error(status: &Status) -> NodeCallError {
     match pb::Error::decode(status.details()) {
         Ok(error) if !status.details().is_empty() => node_error(error),
-        _ => NodeError::new(NodeErrorReason::Unavailable, status.message()),
+        _ => NodeCallError::new(NodeErrorReason::Unavailable, status.message()),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::error::{node_error, status_error};
 use crate::member::Meta;
-use crate::steps::{NodeClient, NodeError, NodeErrorReason, Step, StepResult};
+use crate::steps::{NodeCallError, NodeClient, NodeErrorReason, RangeStep, StepResult};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use isotherm_proto::internal as pb;
@@ -23,9 +23,9 @@ pub(crate) struct GrpcNodes(pub Arc<Meta>);
 type Channel = InterceptedService<isotherm_transport::Channel, NameGeneration>;
 
 impl GrpcNodes {
-    fn connect(&self, node: NodeId, address: &str) -> Result<Channel, NodeError> {
+    fn connect(&self, node: NodeId, address: &str) -> Result<Channel, NodeCallError> {
         let channel = channel(address)
-            .map_err(|e| NodeError::new(NodeErrorReason::Unavailable, e.to_string()))?;
+            .map_err(|e| NodeCallError::new(NodeErrorReason::Unavailable, e.to_string()))?;
         let node = Recipient::node(self.0.cluster().map_or(0, ClusterId::get), node);
         Ok(InterceptedService::new(channel.to(node), NameGeneration(self.0.generation())))
     }
@@ -38,7 +38,7 @@ fn received(descriptors: impl IntoIterator<Item = pb::Descriptor>) -> StepResult
 
 async fn change(
     response: impl Future<Output = Result<Response<pb::ChangeMembersResponse>, Status>>,
-) -> Result<StepResult, NodeError> {
+) -> Result<StepResult, NodeCallError> {
     let response = response.await.map_err(|status| status_error(&status))?.into_inner();
     match response.error {
         Some(error) => Err(node_error(error)),
@@ -48,7 +48,7 @@ async fn change(
 
 async fn merge(
     response: impl Future<Output = Result<Response<pb::MergeStepResponse>, Status>>,
-) -> Result<StepResult, NodeError> {
+) -> Result<StepResult, NodeCallError> {
     let response = response.await.map_err(|status| status_error(&status))?.into_inner();
     match response.error {
         Some(error) => Err(node_error(error)),
@@ -59,29 +59,29 @@ async fn merge(
 async fn request(
     channel: Channel,
     range: &RangeDescriptor,
-    step: &Step,
-) -> Result<StepResult, NodeError> {
+    step: &RangeStep,
+) -> Result<StepResult, NodeCallError> {
     let (range_id, current) = (range.id.get(), Some(range.epoch.into()));
     let mut members = ReplicaServiceClient::new(channel.clone());
     let mut ranges = RangeServiceClient::new(channel.clone());
     let mut merges = MergeServiceClient::new(channel);
     match step {
-        Step::AddLearner { node, replica } => {
+        RangeStep::AddLearner { node, replica } => {
             let (epoch, node, replica_id) = (current, node.get(), replica.get());
             let request = pb::AddLearnerRequest { range_id, epoch, node, replica_id };
             change(members.add_learner(request)).await
         }
-        Step::ReplaceVoter { promote, drop } => {
+        RangeStep::ReplaceVoter { promote, drop } => {
             let (epoch, promote, drop) = (current, promote.get(), drop.get());
             let request = pb::ReplaceVoterRequest { range_id, epoch, promote, drop };
             change(members.replace_voter(request)).await
         }
-        Step::RemoveLearner { replica } => {
+        RangeStep::RemoveLearner { replica } => {
             let (epoch, replica_id) = (current, replica.get());
             let request = pb::RemoveLearnerRequest { range_id, epoch, replica_id };
             change(members.remove_learner(request)).await
         }
-        Step::TransferLeader { to, can_wait } => {
+        RangeStep::TransferLeader { to, can_wait } => {
             let request =
                 pb::TransferLeaderRequest { range_id, to_node: to.get(), can_wait: *can_wait };
             let done = ranges.transfer_leader(request).await;
@@ -89,26 +89,26 @@ async fn request(
                 done.map_err(|status| status_error(&status))?.into_inner().is_postponed;
             Ok(StepResult { is_postponed, ..StepResult::default() })
         }
-        Step::Split { keys } => {
+        RangeStep::Split { keys } => {
             let (epoch, keys) = (current, keys.clone());
             let done = ranges.split_range(pb::SplitRangeRequest { range_id, epoch, keys }).await;
             let done = done.map_err(|status| status_error(&status))?;
             Ok(received(done.into_inner().descriptors))
         }
-        Step::Freeze { epoch, into, into_epoch } => {
+        RangeStep::Freeze { epoch, into, into_epoch } => {
             let (epoch, into_epoch) = (Some((*epoch).into()), Some((*into_epoch).into()));
             let request = pb::FreezeRequest { range_id, epoch, into: into.get(), into_epoch };
             merge(merges.freeze(request)).await
         }
-        Step::Absorb { epoch, right } => {
+        RangeStep::Absorb { epoch, right } => {
             let (epoch, right) = (Some((*epoch).into()), right.get());
             merge(merges.absorb(pb::AbsorbRequest { range_id, epoch, right })).await
         }
-        Step::Fence { epoch, right } => {
+        RangeStep::Fence { epoch, right } => {
             let (epoch, right) = (Some((*epoch).into()), right.get());
             merge(merges.fence(pb::FenceRequest { range_id, epoch, right })).await
         }
-        Step::Thaw { epoch, into, into_epoch } => {
+        RangeStep::Thaw { epoch, into, into_epoch } => {
             let (epoch, into_epoch) = (Some((*epoch).into()), Some((*into_epoch).into()));
             let request = pb::ThawRequest { range_id, epoch, into: into.get(), into_epoch };
             merge(merges.thaw(request)).await
@@ -122,8 +122,8 @@ impl NodeClient for GrpcNodes {
         node: NodeId,
         address: &'a str,
         range: &'a RangeDescriptor,
-        step: &'a Step,
-    ) -> BoxFuture<'a, Result<StepResult, NodeError>> {
+        step: &'a RangeStep,
+    ) -> BoxFuture<'a, Result<StepResult, NodeCallError>> {
         async move { request(self.connect(node, address)?, range, step).await }.boxed()
     }
 
@@ -133,7 +133,7 @@ impl NodeClient for GrpcNodes {
         address: &'a str,
         range: RangeId,
         version: u64,
-    ) -> BoxFuture<'a, Result<(), NodeError>> {
+    ) -> BoxFuture<'a, Result<(), NodeCallError>> {
         let request = pb::AwaitFrozenRequest { range_id: range.get(), version };
         async move {
             let mut merges = MergeServiceClient::new(self.connect(node, address)?);

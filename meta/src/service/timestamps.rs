@@ -4,7 +4,7 @@ use super::addresses::cluster_named;
 use super::error::invalid;
 use super::grpc::Service;
 use crate::member::Meta;
-use crate::oracle::{COUNT_MAX, Oracle, Refusal};
+use crate::oracle::{COUNT_MAX, Oracle, OracleRefusal};
 use crate::parts::Parts;
 use crate::request_error::RequestError;
 use futures::future::BoxFuture;
@@ -73,8 +73,8 @@ fn begin(oracle: &Oracle, meta: Arc<Meta>, request: pb::TimestampsRequest) -> Pe
         None => oracle.request(count).right_future(),
     };
     async move {
-        let late = Refusal::Unavailable("the oracle did not answer in time");
-        let stopping = Refusal::Unavailable("this meta member is stopping");
+        let late = OracleRefusal::Unavailable("the oracle did not answer in time");
+        let stopping = OracleRefusal::Unavailable("this meta member is stopping");
         let issued = match tokio::time::timeout(TIMEOUT, response).await {
             Ok(issued) => issued.unwrap_or(Err(stopping)),
             Err(_) => Err(late),

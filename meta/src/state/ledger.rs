@@ -11,15 +11,15 @@ pub(super) const ENDED_MAX: usize = 1000;
 /// All running operations of one kind, and the last [`ENDED_MAX`] that have ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Ledger<T>(BTreeMap<u64, T>);
+pub struct OperationList<T>(BTreeMap<u64, T>);
 
-impl<T> Default for Ledger<T> {
+impl<T> Default for OperationList<T> {
     fn default() -> Self {
         Self(BTreeMap::new())
     }
 }
 
-impl<T: Tracked> Ledger<T> {
+impl<T: Tracked> OperationList<T> {
     /// All operations, by id.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
         self.0.values()

@@ -3,7 +3,7 @@
 use super::catalog::{Catalog, Kind};
 use super::clock_leads::ClockLeads;
 use super::command::Founding;
-use super::ledger::Ledger;
+use super::ledger::OperationList;
 use super::members::MemberTable;
 use super::merges::Merge;
 use super::moves::Move;
@@ -182,12 +182,12 @@ impl MetaState {
     }
 
     /// All moves, by id.
-    pub fn moves(&self) -> &Ledger<Move> {
+    pub fn moves(&self) -> &OperationList<Move> {
         self.operations.moves()
     }
 
     /// All merges, by id.
-    pub fn merges(&self) -> &Ledger<Merge> {
+    pub fn merges(&self) -> &OperationList<Merge> {
         self.operations.merges()
     }
 

@@ -38,7 +38,7 @@ pub use catalog::{Catalog, CatalogCommand, Entry, Kind, StoredGrant};
 pub use clock_leads::ClockLeads;
 pub use command::{Command, Founding};
 pub use copy::NextGeneration;
-pub use ledger::Ledger;
+pub use ledger::OperationList;
 pub use members::MemberTable;
 pub use merges::{Merge, MergeCommand};
 pub use meta_state::{MetaState, SEED_NUMBER};

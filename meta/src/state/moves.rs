@@ -3,7 +3,7 @@
 //! The replicated state has the start and the end of a move. Its progress is in the descriptor of the range,
 //! so that a new leader can continue, and a repeated step has no further effect.
 
-use super::ledger::Ledger;
+use super::ledger::OperationList;
 use super::operation::{OperationState, Progress, Tracked, Undo};
 use isotherm_types::{NodeId, RangeDescriptor, RangeId, RangeMap, ReplicaId};
 use serde::{Deserialize, Serialize};
@@ -52,7 +52,7 @@ impl Tracked for Move {
 /// Invariants: at most one operation per range is running; no replica id is allocated twice.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Moves {
-    pub(super) by_id: Ledger<Move>,
+    pub(super) by_id: OperationList<Move>,
     last_id: u64,
     /// The next replica id of each range in which ids were allocated, unless its descriptor is further.
     replica_ids: BTreeMap<RangeId, ReplicaId>,

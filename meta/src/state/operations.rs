@@ -1,6 +1,6 @@
 //! All moves and merges.
 
-use super::ledger::Ledger;
+use super::ledger::OperationList;
 use super::merges::{Merge, MergeCommand};
 use super::moves::{Move, MoveCommand, Moves};
 use super::nodes::{NodeIntent, Nodes};
@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Operations {
     pub(super) moves: Moves,
-    pub(super) merges: Ledger<Merge>,
+    pub(super) merges: OperationList<Merge>,
 }
 
 /// A move that was ordered, or the addition of a replica if `from` is `None`.
@@ -29,12 +29,12 @@ struct NewMove {
 
 impl Operations {
     /// All moves, by id.
-    pub fn moves(&self) -> &Ledger<Move> {
+    pub fn moves(&self) -> &OperationList<Move> {
         &self.moves.by_id
     }
 
     /// All merges, by id.
-    pub fn merges(&self) -> &Ledger<Merge> {
+    pub fn merges(&self) -> &OperationList<Merge> {
         &self.merges
     }
 

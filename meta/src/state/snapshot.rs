@@ -5,7 +5,7 @@
 use super::catalog::{Catalog, Entry, Kind};
 use super::clock_leads::ClockLeads;
 use super::command::Founding;
-use super::ledger::Ledger;
+use super::ledger::OperationList;
 use super::members::MemberTable;
 use super::merges::Merge;
 use super::meta_state::MetaState;
@@ -59,7 +59,7 @@ pub(super) struct V3 {
 #[derive(Serialize, Deserialize)]
 pub(super) struct V4 {
     base: V3,
-    merges: Ledger<Merge>,
+    merges: OperationList<Merge>,
 }
 
 /// Layout 5, from [`ClusterVersion::BOUNDED_WRITES`] on: adds the cluster version.
@@ -108,7 +108,7 @@ impl From<V4> for V5 {
 
 impl From<V3> for V4 {
     fn from(base: V3) -> Self {
-        Self { base, merges: Ledger::default() }
+        Self { base, merges: OperationList::default() }
     }
 }
 

@@ -4,6 +4,6 @@ mod node_client;
 mod range_leaders;
 mod step;
 
-pub(crate) use node_client::{NodeClient, NodeError, NodeErrorReason, StepResult};
+pub(crate) use node_client::{NodeCallError, NodeClient, NodeErrorReason, StepResult};
 pub(crate) use range_leaders::RangeLeaders;
-pub(crate) use step::Step;
+pub(crate) use step::RangeStep;

@@ -1,6 +1,6 @@
 //! What the meta service asks of nodes.
 
-use super::step::Step;
+use super::step::RangeStep;
 use crate::request_error::RequestError;
 use futures::future::BoxFuture;
 use isotherm_types::{NodeId, RangeDescriptor, RangeId};
@@ -20,7 +20,7 @@ pub(crate) struct StepResult {
 /// Why a node did not do what it was asked for.
 #[derive(Debug, Clone, Error)]
 #[error("{message}")]
-pub(crate) struct NodeError {
+pub(crate) struct NodeCallError {
     pub reason: NodeErrorReason,
     pub message: String,
     /// Newer descriptors of the range, from the response.
@@ -41,14 +41,14 @@ pub(crate) enum NodeErrorReason {
     Other,
 }
 
-impl NodeError {
+impl NodeCallError {
     pub(crate) fn new(reason: NodeErrorReason, message: impl Into<String>) -> Self {
         Self { reason, message: message.into(), descriptors: Vec::new() }
     }
 }
 
 /// This member does not lead any more.
-impl From<RequestError> for NodeError {
+impl From<RequestError> for NodeCallError {
     fn from(error: RequestError) -> Self {
         Self::new(NodeErrorReason::Other, error.message)
     }
@@ -62,8 +62,8 @@ pub(crate) trait NodeClient: Send + Sync {
         node: NodeId,
         address: &'a str,
         range: &'a RangeDescriptor,
-        step: &'a Step,
-    ) -> BoxFuture<'a, Result<StepResult, NodeError>>;
+        step: &'a RangeStep,
+    ) -> BoxFuture<'a, Result<StepResult, NodeCallError>>;
 
     /// Returns when the replica of the frozen `range` on that node has synced `version`.
     fn await_frozen<'a>(
@@ -72,5 +72,5 @@ pub(crate) trait NodeClient: Send + Sync {
         address: &'a str,
         range: RangeId,
         version: u64,
-    ) -> BoxFuture<'a, Result<(), NodeError>>;
+    ) -> BoxFuture<'a, Result<(), NodeCallError>>;
 }

@@ -1,7 +1,7 @@
 //! Finds the leader of a range and lets it execute steps.
 
-use super::node_client::{NodeClient, NodeError, NodeErrorReason, StepResult};
-use super::step::{MERGE_TIMEOUT, Step};
+use super::node_client::{NodeCallError, NodeClient, NodeErrorReason, StepResult};
+use super::step::{MERGE_TIMEOUT, RangeStep};
 use crate::member::Meta;
 use crate::registry::Registry;
 use isotherm_types::{NodeId, RangeDescriptor};
@@ -32,28 +32,29 @@ impl RangeLeaders {
     /// Lets the leader of `range` execute `step`. If the range has changed since this descriptor, the
     /// leader refuses. Descriptors in the response are offered to the map.
     ///
-    /// Follows the leader hints of nodes. Each node has [`Step::timeout`] to respond, and all of them together
+    /// Follows the leader hints of nodes. Each node has [`RangeStep::timeout`] to respond, and all of them together
     /// have twice as long. All changes of the members of a range go through this function.
     pub(crate) async fn execute(
         &self,
         range: &RangeDescriptor,
-        step: &Step,
-    ) -> Result<StepResult, NodeError> {
+        step: &RangeStep,
+    ) -> Result<StepResult, NodeCallError> {
         let (known, voters) = self.candidates(range);
         let limit = step.timeout();
         let deadline = Instant::now() + limit * 2;
         let mut voters = voters.into_iter().cycle();
         let mut target = known.or_else(|| voters.next());
-        let mut last = NodeError::new(NodeErrorReason::Unavailable, "the range has no voters");
+        let mut last = NodeCallError::new(NodeErrorReason::Unavailable, "the range has no voters");
         for _ in 0..HOPS_MAX {
             let left = deadline.saturating_duration_since(Instant::now()).min(limit);
             let Some(node) = target.filter(|_| !left.is_zero()) else { return Err(last) };
             let response = tokio::time::timeout(left, self.request(node, range, step)).await;
-            let late = || NodeError::new(NodeErrorReason::Other, "the node did not answer in time");
+            let late =
+                || NodeCallError::new(NodeErrorReason::Other, "the node did not answer in time");
             match response.unwrap_or_else(|_| Err(late())) {
                 Ok(result) => {
                     // A frozen range is soon absorbed: the map gets the range that absorbs it.
-                    if !matches!(step, Step::Freeze { .. }) {
+                    if !matches!(step, RangeStep::Freeze { .. }) {
                         self.registry.offer(result.descriptors.clone());
                     }
                     return Ok(result);
@@ -89,15 +90,15 @@ impl RangeLeaders {
         &self,
         node: NodeId,
         range: &RangeDescriptor,
-        step: &Step,
-    ) -> Result<StepResult, NodeError> {
+        step: &RangeStep,
+    ) -> Result<StepResult, NodeCallError> {
         let address = self.address(node)?;
         self.client.execute(node, &address, range, step).await
     }
 
     /// Waits until all replicas have synced the freeze. A node that does not host its replica yet, as right
     /// after a split, is asked again until [`MERGE_TIMEOUT`].
-    pub(crate) async fn await_frozen(&self, frozen: &RangeDescriptor) -> Result<(), NodeError> {
+    pub(crate) async fn await_frozen(&self, frozen: &RangeDescriptor) -> Result<(), NodeCallError> {
         let (range, version) = (frozen.id, frozen.epoch.version);
         let confirmed = frozen.replicas.iter().map(|replica| async move {
             let address = self.address(replica.node)?;
@@ -113,19 +114,19 @@ impl RangeLeaders {
             };
             let late = |_| {
                 let why = format!("node {} did not answer in time", replica.node);
-                Err(NodeError::new(NodeErrorReason::Unavailable, why))
+                Err(NodeCallError::new(NodeErrorReason::Unavailable, why))
             };
             tokio::time::timeout(MERGE_TIMEOUT, confirmed).await.unwrap_or_else(late)
         });
         futures::future::try_join_all(confirmed).await.map(drop)
     }
 
-    fn address(&self, node: NodeId) -> Result<String, NodeError> {
+    fn address(&self, node: NodeId) -> Result<String, NodeCallError> {
         let state = self.meta.state();
         let address = state.nodes().get(&node).map(|record| record.details.address.clone());
         address.ok_or_else(|| {
             let why = format!("node {node} is not registered");
-            NodeError::new(NodeErrorReason::Unavailable, why)
+            NodeCallError::new(NodeErrorReason::Unavailable, why)
         })
     }
 }

@@ -10,7 +10,7 @@ pub(super) const MERGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A step that the leader of a range executes. All steps are idempotent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum RangeStep {
     /// Add a replica that does not vote yet.
     AddLearner {
         node: NodeId,
@@ -57,7 +57,7 @@ pub(crate) enum Step {
     },
 }
 
-impl Step {
+impl RangeStep {
     /// The step in words, for operators. `range`: the range whose leader executes it.
     pub(crate) fn describe(&self, range: RangeId) -> String {
         match self {

@@ -5,7 +5,7 @@ use super::fixtures::{bootstrapped, member, register};
 use super::test_member::eventually;
 use crate::service::GrpcNodes;
 use crate::state::{Command, NodeDetails};
-use crate::steps::{RangeLeaders, Step};
+use crate::steps::{RangeLeaders, RangeStep};
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_types::{KeyRange, NodeId, RangeEpoch, RangeId};
@@ -66,8 +66,8 @@ async fn hanging_node_delays_a_step_by_its_timeout_at_most() {
     let range = member.state().ranges().get(RangeId(1)).unwrap().clone();
     let (epoch, other) = (RangeEpoch::FIRST, RangeId(2));
     for step in [
-        Step::Freeze { epoch, into: other, into_epoch: epoch },
-        Step::Fence { epoch, right: other },
+        RangeStep::Freeze { epoch, into: other, into_epoch: epoch },
+        RangeStep::Fence { epoch, right: other },
     ] {
         let started = Instant::now();
         leaders.execute(&range, &step).await.expect_err("the node does not respond");

@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 use super::test_member::{TestMember, eventually};
-use crate::oracle::Refusal;
+use crate::oracle::OracleRefusal;
 use crate::state::Founding;
 use futures::FutureExt;
 use isotherm_local_net::Net;
@@ -109,7 +109,7 @@ async fn isolated_leader_issues_nothing_and_its_successor_issues_higher() {
         let (_, second) = request_any(&members, Some(leader), 1).await;
         assert!(second > first);
         let refused = members[leader].parts.oracle.timestamps(1).await.unwrap_err();
-        assert!(matches!(refused, Refusal::NotLeader(_) | Refusal::Unavailable(_)));
+        assert!(matches!(refused, OracleRefusal::NotLeader(_) | OracleRefusal::Unavailable(_)));
         net.isolate(members[leader].id(), false);
         last = second;
     }
@@ -123,7 +123,7 @@ async fn isolated_leader_issues_nothing_and_its_successor_issues_higher() {
 /// made after that.
 async fn responses_of_a_paused_leader(
     without_rounds: bool,
-) -> (Result<Timestamp, Refusal>, Timestamp, Result<Timestamp, Refusal>) {
+) -> (Result<Timestamp, OracleRefusal>, Timestamp, Result<Timestamp, OracleRefusal>) {
     let dir = tempfile::tempdir().unwrap();
     let net = Arc::new(Net::default());
     let members = three_members(&net, dir.path()).await;
@@ -155,7 +155,10 @@ async fn paused_leader_responds_only_to_requests_that_its_round_covers() {
     // The request was made before the successor responded: both orders are right, but not the same
     // timestamp.
     assert!(covered.is_ok_and(|ts| ts < successor), "the timestamp is from its own window");
-    assert!(matches!(late, Err(Refusal::NotLeader(_) | Refusal::Unavailable(_))), "{late:?}");
+    assert!(
+        matches!(late, Err(OracleRefusal::NotLeader(_) | OracleRefusal::Unavailable(_))),
+        "{late:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used)]
 use crate::member::{DiskWatch, Meta};
 use crate::oracle::Oracle;
-use crate::parts::{Connections, Parts};
+use crate::parts::{Connectors, Parts};
 use crate::process::{Leader, close_log};
 use crate::service::{GrpcMembers, GrpcNodes, Service};
 use crate::state::{Command, Founding, MetaState};
@@ -85,7 +85,7 @@ impl TestMember {
         let meta = Arc::new(Meta::new(me, members, group.clone(), Arc::default()));
         let disk = Arc::new(DiskWatch::new(group.clone()));
         let (members, nodes) = (Arc::new(GrpcMembers), Arc::new(GrpcNodes(meta.clone())));
-        let connections = Connections { peers, members, history: Arc::new(GrpcMembers), nodes };
+        let connections = Connectors { peers, members, history: Arc::new(GrpcMembers), nodes };
         let parts = Parts::new(meta, oracle, disk, connections, None);
         let lead = Leader::new(parts.clone(), configured, false).run(stop.clone());
         tasks.spawn(isotherm_task::until("meta leader", stop.clone(), lead));

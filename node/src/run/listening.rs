@@ -7,9 +7,9 @@ use super::server::Server;
 use crate::NodeError;
 use crate::damage;
 use crate::disk::{self, Disk};
-use crate::heartbeat::Heartbeat;
+use crate::heartbeat::HeartbeatTask;
 use crate::log_check::record_start;
-use crate::oracle::Oracle;
+use crate::oracle::OracleStream;
 use crate::policy::PolicyRecord;
 use crate::port::Port;
 use crate::registration::{NodeStart, Registrar, Registration};
@@ -47,7 +47,7 @@ impl Listening {
             return Err(NodeError::Refused(exclusion_of(identity.node)));
         }
         let high_water = self.registrar.high_water.clone();
-        let oracle = Oracle::start(
+        let oracle = OracleStream::start(
             meta.clone(),
             identity,
             high_water.clone(),
@@ -68,7 +68,7 @@ impl Listening {
         let _ = health.store.set(store.clone());
         services.open(&self.process, identity, &store, oracle, registered.clone());
         let disk = watch_disk(&self.process, &store);
-        let heartbeat = Heartbeat {
+        let heartbeat = HeartbeatTask {
             cluster: identity.cluster,
             node: identity.node,
             incarnation,
@@ -144,7 +144,7 @@ fn watch_disk(process: &Process, store: &Arc<Store>) -> Arc<Disk> {
 /// Sends heartbeats until `stop`. If the node started without the meta service, `registered` is empty, and the
 /// node is registered first.
 async fn report(
-    mut heartbeat: Heartbeat,
+    mut heartbeat: HeartbeatTask,
     registrar: Registrar,
     registered: Arc<OnceLock<Incarnation>>,
     stop: CancellationToken,
@@ -172,7 +172,7 @@ async fn open_store(
     process: &Process,
     identity: Identity,
     peers: &Peers,
-    oracle: Oracle,
+    oracle: OracleStream,
 ) -> Result<Arc<Store>, NodeError> {
     let Process { config, dir, log, disk_plan, .. } = process;
     let tuning = &config.tuning;

@@ -4,7 +4,7 @@ use super::loopback::Loopback;
 use super::process::Process;
 use crate::NodeError;
 use crate::exclusions::Exclusions;
-use crate::oracle::Oracle;
+use crate::oracle::OracleStream;
 use crate::postgres::{PostgresHost, PostgresRpc};
 use crate::redis::FrontEnd;
 use crate::registration::{NodeStart, Registrar, Registration};
@@ -171,7 +171,7 @@ impl Services {
         process: &Process,
         identity: Identity,
         store: &Arc<Store>,
-        oracle: Oracle,
+        oracle: OracleStream,
         registered: Arc<OnceLock<Incarnation>>,
     ) {
         self.inbox.open(store.clone());

@@ -6,7 +6,7 @@ use crate::command::file_modes::restrict_new_files;
 use crate::command::local::WithoutMeta;
 use crate::failure::{CONDITION, Failure, UNEXPECTED, UNREACHABLE, USAGE};
 use crate::output::{self, Format};
-use isotherm_meta::recovery::{MetaRecovery, RecoveryError, RecoveryOptions, RecoverySummary};
+use isotherm_meta::recovery::{MetaRecovery, MetaRecoveryError, RecoveryOptions, RecoverySummary};
 use isotherm_types::NodeId;
 use serde_json::json;
 use std::path::PathBuf;
@@ -56,12 +56,12 @@ async fn recover(options: RecoveryOptions, yes: bool) -> Result<Recovered, Failu
     Ok((found, Box::pin(recovery.apply()).await.map_err(failure)?))
 }
 
-fn failure(error: RecoveryError) -> Failure {
+fn failure(error: MetaRecoveryError) -> Failure {
     let code = match error {
-        RecoveryError::Invalid(_) => USAGE,
-        RecoveryError::Refused(_) => CONDITION,
-        RecoveryError::Unreachable(_) => UNREACHABLE,
-        RecoveryError::Storage(_) => UNEXPECTED,
+        MetaRecoveryError::Invalid(_) => USAGE,
+        MetaRecoveryError::Refused(_) => CONDITION,
+        MetaRecoveryError::Unreachable(_) => UNREACHABLE,
+        MetaRecoveryError::Storage(_) => UNEXPECTED,
     };
     Failure::new(code, error)
 }

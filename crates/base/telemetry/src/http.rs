@@ -1,6 +1,6 @@
 //! HTTP server for `/health`, `/ready`, `/can-stop`, `/metrics` and the console.
 
-use crate::http_access::{Caller, only_known, only_role, sign_out};
+use crate::http_access::{HttpCaller, only_known, only_role, sign_out};
 use crate::incoming::Incoming;
 use crate::{MetricsHandle, build_info};
 use axum::Router;
@@ -122,7 +122,7 @@ async fn serve(
         .with_state(shared)
         .merge(restrict(for_users, Role::Client))
         .merge(restrict(for_administrators, Role::Admin))
-        .into_make_service_with_connect_info::<Caller>();
+        .into_make_service_with_connect_info::<HttpCaller>();
     let server = axum::serve(Incoming::new(listener, CONNECTIONS_MAX), routes);
     match stop.run_until_cancelled(async move { server.await }).await {
         Some(served) => served,

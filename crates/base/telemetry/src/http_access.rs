@@ -21,9 +21,9 @@ const SIGNED_OUT: &str = "Basic c2lnbmVkLW91dDpzaWduZWQtb3V0";
 
 /// The client of a connection.
 #[derive(Debug, Clone)]
-pub struct Caller(isotherm_net::Caller);
+pub struct HttpCaller(isotherm_net::Caller);
 
-impl Connected<IncomingStream<'_, Incoming>> for Caller {
+impl Connected<IncomingStream<'_, Incoming>> for HttpCaller {
     fn connect_info(stream: IncomingStream<'_, Incoming>) -> Self {
         Self(stream.io().caller().clone())
     }
@@ -42,7 +42,7 @@ fn is_address(host: &str) -> bool {
 
 /// The sender of a request; `None` without certificates. The error is the response to a request that does not say who
 /// sends it.
-fn identify(Caller(caller): &Caller, request: &Request) -> Result<Option<Peer>, Response> {
+fn identify(HttpCaller(caller): &HttpCaller, request: &Request) -> Result<Option<Peer>, Response> {
     let authorization = request.headers().get(header::AUTHORIZATION);
     let sender = caller.identify(authorization.and_then(|value| value.to_str().ok()));
     if let Err(Unidentified { why, .. }) = sender {
@@ -67,7 +67,7 @@ pub async fn sign_out(headers: HeaderMap) -> Response {
 
 /// Lets a request pass if its sender has a certificate or a token of this cluster.
 pub async fn only_known(
-    ConnectInfo(caller): ConnectInfo<Caller>,
+    ConnectInfo(caller): ConnectInfo<HttpCaller>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -81,7 +81,7 @@ pub async fn only_known(
 /// Without certificates everyone passes who reaches the port.
 pub async fn only_role(
     State(role): State<Role>,
-    ConnectInfo(caller): ConnectInfo<Caller>,
+    ConnectInfo(caller): ConnectInfo<HttpCaller>,
     mut request: Request,
     next: Next,
 ) -> Response {

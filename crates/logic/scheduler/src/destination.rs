@@ -1,6 +1,6 @@
 //! Picks the node for a replica, with filters that all rules share, and explains why none was eligible.
 
-use crate::Intent;
+use crate::DesiredState;
 use crate::node_state::NodeState;
 use crate::round::{NO_NODE, SchedulingRound};
 use isotherm_types::labels::separation;
@@ -109,7 +109,7 @@ impl SchedulingRound<'_> {
                 refused.down += 1;
             } else if !node_state.view.is_reached {
                 refused.unreached += 1;
-            } else if !node_state.may_receive || node_state.view.intent != Intent::Active {
+            } else if !node_state.may_receive || node_state.view.intent != DesiredState::Active {
                 refused.leaving += 1;
             } else if node_state.is_full_for(bytes, self.settings) {
                 refused.full += 1;

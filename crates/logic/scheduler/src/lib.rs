@@ -29,7 +29,9 @@ pub use domains::FailureDomains;
 pub use isotherm_types::load::{CpuPool, HotKey, KeySample, RangeCost, RangeLoad, Rates};
 pub use scheduler::Scheduler;
 pub use settings::Settings;
-pub use view::{ClusterView, Intent, Liveness, NodeView, PendingMerge, PendingMove, RangeView};
+pub use view::{
+    ClusterView, DesiredState, Liveness, NodeView, PendingMerge, PendingMove, RangeView,
+};
 
 #[cfg(test)]
 mod simulator;

@@ -1,6 +1,6 @@
 //! State of one node, with all ordered actions counted as done.
 
-use crate::{Intent, Liveness, NodeView, Settings};
+use crate::{DesiredState, Liveness, NodeView, Settings};
 use isotherm_types::NodeId;
 
 /// One node in one scheduling round.
@@ -35,7 +35,7 @@ impl<'a> NodeState<'a> {
     /// A node without any ranges.
     pub fn new(view: &'a NodeView) -> Self {
         let is_up = view.liveness == Liveness::Up;
-        let serves = is_up && view.intent == Intent::Active && !view.is_read_only;
+        let serves = is_up && view.intent == DesiredState::Active && !view.is_read_only;
         Self {
             view,
             serves,

@@ -1,6 +1,6 @@
 //! Limits of the scheduler: what is hot, cold, large, dead or uneven.
 
-use crate::{ClusterView, Intent};
+use crate::{ClusterView, DesiredState};
 use isotherm_types::settings;
 use std::collections::BTreeMap;
 
@@ -81,7 +81,7 @@ impl Settings {
         let nodes = view
             .nodes
             .values()
-            .filter(|node| node.intent != Intent::Decommissioning)
+            .filter(|node| node.intent != DesiredState::Decommissioning)
             .count()
             .max(1);
         let rows = view.ranges.iter().map(|range| range.live_bytes()).fold(0, u64::saturating_add);

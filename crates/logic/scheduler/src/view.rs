@@ -22,7 +22,7 @@ pub enum Liveness {
 
 /// The state that the operator wants a node to be in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Intent {
+pub enum DesiredState {
     /// Has leaders and replicas.
     #[default]
     Active,
@@ -43,7 +43,7 @@ pub struct NodeView {
     /// Whether the node is up.
     pub liveness: Liveness,
     /// State that the operator wants.
-    pub intent: Intent,
+    pub intent: DesiredState,
     /// Labels such as `zone` → `a`. Replicas of a range spread over different values of each label.
     pub labels: Arc<BTreeMap<String, String>>,
     /// CPU capacity in cores.

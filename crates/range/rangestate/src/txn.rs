@@ -1,7 +1,7 @@
 //! The steps of a transaction and their replies. `ops` defines them, because a step is an operation and contains others.
 
 pub use crate::ops::attempt::{
-    Age, Attempt, AttemptId, Conflict, GuardFailure, GuardReason, Outcome, Position, Settlement,
+    Age, Attempt, AttemptId, Conflict, GuardFailure, GuardReason, Position, Settlement, TxnOutcome,
 };
 pub use crate::ops::result::StepReply;
 pub use crate::ops::step::{REMOVE_KEYS_MAX, STEP_KEYS_MAX, TxnOp, TxnStep};

@@ -8,7 +8,7 @@ use isotherm_proto::internal::error::Code;
 use isotherm_proto::{Retry, WireError};
 use isotherm_rangestate::ops::{Op, OpResult};
 use isotherm_rangestate::txn::{
-    Attempt, AttemptId, GuardFailure, Outcome, Position, StepReply, TxnOp, TxnStep,
+    Attempt, AttemptId, GuardFailure, Position, StepReply, TxnOp, TxnOutcome, TxnStep,
 };
 use isotherm_types::{Fault, Key, KeyRange, Timestamp};
 use std::time::Duration;
@@ -22,14 +22,14 @@ const SETTLE_MAX: Duration = Duration::from_secs(1);
 
 /// The deadlines of a request. Both precede that of its caller, to whom a missing response is an unknown outcome.
 #[derive(Clone, Copy)]
-pub struct Deadlines {
+pub struct TxnDeadlines {
     /// For Prepare and Commit.
     pub commit: Instant,
     /// For learning the outcome and the results.
     pub response: Instant,
 }
 
-impl Deadlines {
+impl TxnDeadlines {
     pub fn new(began: Instant, timeout: Duration) -> Self {
         let reserve = (timeout / 5).min(RESERVE_MAX);
         Self { commit: began + (timeout - reserve), response: began + (timeout - reserve / 4) }
@@ -48,7 +48,7 @@ pub enum Setback {
 }
 
 /// How an attempt ended.
-pub enum Verdict {
+pub enum AttemptEnd {
     /// The request is committed, `by` this attempt or by another one.
     Committed {
         by: AttemptId,
@@ -63,19 +63,21 @@ pub enum Verdict {
     Error(WireError),
 }
 
-impl Verdict {
+impl AttemptEnd {
     pub fn of(reply: Result<StepReply, StepError>) -> Self {
         match reply {
             Ok(StepReply::Decided { outcome, results }) => match outcome {
-                Outcome::Committed { attempt, at } => Self::Committed { by: attempt, at, results },
-                Outcome::Failed(failure) => match results.into_iter().next() {
+                TxnOutcome::Committed { attempt, at } => {
+                    Self::Committed { by: attempt, at, results }
+                }
+                TxnOutcome::Failed(failure) => match results.into_iter().next() {
                     Some((_, OpResult::Got { value, .. })) => {
                         Self::GuardFailed(failure, Some(value))
                     }
                     _ => Self::GuardFailed(failure, None),
                 },
-                Outcome::Mismatch => Self::Mismatch,
-                Outcome::Aborted => Self::Again(Setback::Aborted),
+                TxnOutcome::Mismatch => Self::Mismatch,
+                TxnOutcome::Aborted => Self::Again(Setback::Aborted),
             },
             Ok(StepReply::GuardFailed(failure)) => Self::GuardFailed(failure, None),
             Ok(StepReply::GuardSaw(failure, seen)) => Self::GuardFailed(failure, Some(seen)),
@@ -105,7 +107,7 @@ fn divide(ops: &[Op], primary: &KeyRange) -> (Vec<TxnOp>, Vec<TxnOp>) {
 pub struct Attempting<'a, R> {
     pub steps: &'a Steps<R>,
     pub transaction: &'a Transaction,
-    pub deadlines: Deadlines,
+    pub deadlines: TxnDeadlines,
     pub attempt: Attempt,
     /// Keys that may have intents. Unless this attempt is the committed one, the verdict permits to remove them.
     pub prepared: Vec<Key>,
@@ -115,14 +117,14 @@ pub struct Attempting<'a, R> {
 
 impl<R: Ranges> Attempting<'_, R> {
     /// Runs the attempt until its outcome is known, or cannot be learned in time.
-    pub async fn decide(&mut self) -> Verdict {
+    pub async fn decide(&mut self) -> AttemptEnd {
         let primary = match self.steps.locate(&self.attempt.primary, self.deadlines.commit).await {
             Ok(primary) => primary,
-            Err(error) => return Verdict::Error(error),
+            Err(error) => return AttemptEnd::Error(error),
         };
         let (own, others) = divide(&self.transaction.ops, &primary);
         if others.is_empty() {
-            return Verdict::of(self.commit(&primary, own, None).await);
+            return AttemptEnd::of(self.commit(&primary, own, None).await);
         }
         let shared = &self.steps.shared;
         let turns = match shared.faults.is_on(Fault::PrepareAllAtOnce) {
@@ -138,7 +140,7 @@ impl<R: Ranges> Attempting<'_, R> {
         }
         let reply = self.commit(&primary, own, before).await;
         let is_decided = matches!(reply, Ok(StepReply::Decided { .. }));
-        let verdict = Verdict::of(reply);
+        let verdict = AttemptEnd::of(reply);
         if is_decided || self.steps.shared.faults.is_on(Fault::AbortWithoutPrimary) {
             self.is_in_doubt = false;
             return verdict;
@@ -151,7 +153,7 @@ impl<R: Ranges> Attempting<'_, R> {
     }
 
     /// Prepares `ops`. Returns the earliest deadline of their guarded rows.
-    async fn prepare(&mut self, ops: Vec<TxnOp>) -> Result<Option<Timestamp>, Verdict> {
+    async fn prepare(&mut self, ops: Vec<TxnOp>) -> Result<Option<Timestamp>, AttemptEnd> {
         let (attempt, prepared) = (&self.attempt, &mut self.prepared);
         let mut earliest: Option<Timestamp> = None;
         let mut obstacles = Vec::new();
@@ -167,12 +169,12 @@ impl<R: Ranges> Attempting<'_, R> {
                     Ok(StepReply::Prepared { before }) => {
                         earliest = earliest.into_iter().chain(before).min();
                     }
-                    other => obstacles.push(Verdict::of(other)),
+                    other => obstacles.push(AttemptEnd::of(other)),
                 }
             },
         );
         preparing.await;
-        obstacles.into_iter().min_by_key(Verdict::rank).map_or(Ok(earliest), Err)
+        obstacles.into_iter().min_by_key(AttemptEnd::rank).map_or(Ok(earliest), Err)
     }
 
     async fn commit(
@@ -200,18 +202,18 @@ impl<R: Ranges> Attempting<'_, R> {
     }
 
     /// Aborts the attempt at the primary range, unless the request has an outcome already.
-    async fn abort(&self, failure: Option<GuardFailure>, until: Instant) -> Verdict {
+    async fn abort(&self, failure: Option<GuardFailure>, until: Instant) -> AttemptEnd {
         let (request, digest) = (Some(self.transaction.request), self.transaction.digest());
         let step = TxnStep::Abort { attempt: self.attempt.clone(), request, digest, failure };
         match self.steps.send(step, until).await.reply {
-            decided @ Ok(StepReply::Decided { .. }) => Verdict::of(decided),
-            other => Verdict::Error(error_of(other)),
+            decided @ Ok(StepReply::Decided { .. }) => AttemptEnd::of(decided),
+            other => AttemptEnd::Error(error_of(other)),
         }
     }
 
     /// After a step that was refused, when this attempt cannot commit. The cause may be that an earlier attempt has
     /// committed, so only the primary range can make a failure final.
-    async fn settle(&self, verdict: Verdict) -> Verdict {
+    async fn settle(&self, verdict: AttemptEnd) -> AttemptEnd {
         if self.steps.shared.faults.is_on(Fault::UnsettledFailure) {
             return verdict;
         }
@@ -220,15 +222,17 @@ impl<R: Ranges> Attempting<'_, R> {
             false => self.deadlines.response.min(Instant::now() + SETTLE_MAX),
         };
         match verdict {
-            Verdict::GuardFailed(failure, seen) => match self.abort(Some(failure), until).await {
-                Verdict::GuardFailed(settled, _) if settled == failure => {
-                    Verdict::GuardFailed(failure, seen)
+            AttemptEnd::GuardFailed(failure, seen) => {
+                match self.abort(Some(failure), until).await {
+                    AttemptEnd::GuardFailed(settled, _) if settled == failure => {
+                        AttemptEnd::GuardFailed(failure, seen)
+                    }
+                    outcome => outcome,
                 }
-                outcome => outcome,
-            },
-            Verdict::Error(error) if error.retry() == Retry::Never => {
+            }
+            AttemptEnd::Error(error) if error.retry() == Retry::Never => {
                 match self.abort(None, until).await {
-                    Verdict::Again(_) | Verdict::Error(_) => Verdict::Error(error),
+                    AttemptEnd::Again(_) | AttemptEnd::Error(_) => AttemptEnd::Error(error),
                     outcome => outcome,
                 }
             }
@@ -237,18 +241,22 @@ impl<R: Ranges> Attempting<'_, R> {
     }
 
     /// After a Commit without a decision. A copy of it could still succeed, so only the primary range can abort.
-    async fn withdraw(&mut self, verdict: Verdict) -> Verdict {
+    async fn withdraw(&mut self, verdict: AttemptEnd) -> AttemptEnd {
         match self.abort(None, self.deadlines.response).await {
-            Verdict::Again(_) => {
+            AttemptEnd::Again(_) => {
                 self.is_in_doubt = false;
                 verdict
             }
             // No Commit can succeed any more. If one did, its record is deleted, and so all its intents are decided.
-            Verdict::Error(error) if error.code() == Code::Expired => Verdict::Error(error),
-            Verdict::Error(error) => {
+            AttemptEnd::Error(error) if error.code() == Code::Expired => AttemptEnd::Error(error),
+            AttemptEnd::Error(error) => {
                 // The leaders of these keys ask the primary range themselves.
                 self.prepared.clear();
-                if matches!(verdict, Verdict::Error(_)) { verdict } else { Verdict::Error(error) }
+                if matches!(verdict, AttemptEnd::Error(_)) {
+                    verdict
+                } else {
+                    AttemptEnd::Error(error)
+                }
             }
             outcome => outcome,
         }

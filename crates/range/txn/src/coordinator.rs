@@ -1,6 +1,6 @@
 //! Admits transactions, and runs each in a task.
 
-use crate::attempt::Deadlines;
+use crate::attempt::TxnDeadlines;
 use crate::metrics as names;
 use crate::ranges::{Ranges, busy};
 use crate::resolver::{self, Abandoned};
@@ -66,7 +66,7 @@ impl<R: Ranges> Coordinator<R> {
         };
         let steps = Steps::of_transaction(self.shared.clone(), transaction.ops.len());
         let began = Instant::now();
-        let run = Run { steps, transaction, began, deadlines: Deadlines::new(began, timeout) };
+        let run = Run { steps, transaction, began, deadlines: TxnDeadlines::new(began, timeout) };
         let (caller, response) = oneshot::channel();
         tokio::spawn(async move {
             run.execute(caller).await;

@@ -10,7 +10,7 @@ use crate::steps::Steps;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use isotherm_proto::WireError;
-use isotherm_rangestate::txn::{Attempt, AttemptId, Outcome, Position, StepReply, TxnStep};
+use isotherm_rangestate::txn::{Attempt, AttemptId, Position, StepReply, TxnOutcome, TxnStep};
 use isotherm_types::Key;
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -149,7 +149,7 @@ async fn decide<R: Ranges>(
     let id = attempt.id;
     let abort = TxnStep::Abort { attempt, request: None, digest: 0, failure: None };
     let commit = match steps.send(abort, Instant::now() + timeout).await.reply {
-        Ok(StepReply::Decided { outcome: Outcome::Committed { attempt, at }, .. }) => {
+        Ok(StepReply::Decided { outcome: TxnOutcome::Committed { attempt, at }, .. }) => {
             (attempt == id).then_some(at)
         }
         Ok(StepReply::Decided { .. }) => None,

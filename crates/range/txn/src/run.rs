@@ -1,6 +1,6 @@
 //! One transaction: its attempts, the response, and what follows it.
 
-use crate::attempt::{Attempting, Deadlines, Setback, Verdict};
+use crate::attempt::{AttemptEnd, Attempting, Setback, TxnDeadlines};
 use crate::metrics as names;
 use crate::ranges::{Ranges, busy};
 use crate::results::Results;
@@ -32,14 +32,14 @@ pub fn reused_id() -> WireError {
     WireError::new(Code::Invalid, why)
 }
 
-pub type Caller = oneshot::Sender<Result<Finished, WireError>>;
+pub type Responder = oneshot::Sender<Result<Finished, WireError>>;
 
 /// A transaction in progress. It has at least one operation.
 pub struct Run<R> {
     pub steps: Steps<R>,
     pub transaction: Transaction,
     pub began: Instant,
-    pub deadlines: Deadlines,
+    pub deadlines: TxnDeadlines,
 }
 
 /// The error to report: every code but `Indeterminate` promises that nothing was written.
@@ -58,7 +58,7 @@ fn with_doubt(error: WireError, is_in_doubt: bool) -> WireError {
 
 impl<R: Ranges> Run<R> {
     /// Makes attempts until one has an outcome, the time is up, or the `caller` has left.
-    pub async fn execute(&self, caller: Caller) {
+    pub async fn execute(&self, caller: Responder) {
         let (mut age, mut backoff, mut is_in_doubt) = (None, BACKOFF, false);
         let error = loop {
             let now = match self.steps.shared.now(self.deadlines.commit).await {
@@ -70,19 +70,19 @@ impl<R: Ranges> Run<R> {
             is_in_doubt |= attempting.is_in_doubt;
             let (id, prepared) = (attempting.attempt.id, attempting.prepared);
             let response = match verdict {
-                Verdict::Committed { by, at, results } if by == id => {
+                AttemptEnd::Committed { by, at, results } if by == id => {
                     return self.finish(caller, by, at, results, prepared).await;
                 }
-                Verdict::Committed { by, at, results } => {
+                AttemptEnd::Committed { by, at, results } => {
                     // At the same time, because the results can be queued behind the intents of this attempt.
                     let finished = self.finish(caller, by, at, results, Vec::new());
                     Box::pin(join(self.release(id, prepared), finished)).await;
                     return;
                 }
-                Verdict::GuardFailed(failure, seen) => Ok(Finished::GuardFailed(failure, seen)),
-                Verdict::Mismatch => Err(reused_id()),
-                Verdict::Error(error) => Err(with_doubt(error, is_in_doubt)),
-                Verdict::Again(setback) => {
+                AttemptEnd::GuardFailed(failure, seen) => Ok(Finished::GuardFailed(failure, seen)),
+                AttemptEnd::Mismatch => Err(reused_id()),
+                AttemptEnd::Error(error) => Err(with_doubt(error, is_in_doubt)),
+                AttemptEnd::Again(setback) => {
                     let until = self.deadlines.response;
                     let _ = self.steps.resolve(id, None, prepared, until).await;
                     let why = self.note(setback);
@@ -150,7 +150,7 @@ impl<R: Ranges> Run<R> {
     /// such keys it has no record, or another coordinator.
     async fn finish(
         &self,
-        caller: Caller,
+        caller: Responder,
         attempt: AttemptId,
         at: Position,
         known: Vec<(u32, OpResult)>,
@@ -190,7 +190,7 @@ impl<R: Ranges> Run<R> {
         }
     }
 
-    fn respond(&self, caller: Caller, response: Result<Finished, WireError>) {
+    fn respond(&self, caller: Responder, response: Result<Finished, WireError>) {
         if self.steps.has_stopped() {
             return;
         }

@@ -2,7 +2,7 @@
 //!
 //! The Commit is the one that a coordinator would send, so a repetition finds the same outcome on either way.
 
-use crate::attempt::Verdict;
+use crate::attempt::AttemptEnd;
 use crate::ranges::busy;
 use crate::results::Results;
 use crate::run::reused_id;
@@ -42,8 +42,8 @@ impl Transaction {
     /// The response after this `reply` to [`Self::lone_commit`]. `None`: results are missing, which a coordinator may still get.
     /// An earlier attempt may have left intents in a range that the primary range has absorbed since.
     pub fn finished_by(&self, reply: StepReply) -> Option<Result<Finished, WireError>> {
-        Some(match Verdict::of(Ok(reply)) {
-            Verdict::Committed { at, results: known, .. } => {
+        Some(match AttemptEnd::of(Ok(reply)) {
+            AttemptEnd::Committed { at, results: known, .. } => {
                 let mut results = Results::new(&self.ops, self.wants_results);
                 results.add(known);
                 if !results.is_complete() {
@@ -51,10 +51,10 @@ impl Transaction {
                 }
                 Ok(Finished::Committed { at, results: results.finish() })
             }
-            Verdict::GuardFailed(failure, seen) => Ok(Finished::GuardFailed(failure, seen)),
-            Verdict::Mismatch => Err(reused_id()),
-            Verdict::Again(_) => Err(busy("the transaction was aborted: try again")),
-            Verdict::Error(error) => Err(error),
+            AttemptEnd::GuardFailed(failure, seen) => Ok(Finished::GuardFailed(failure, seen)),
+            AttemptEnd::Mismatch => Err(reused_id()),
+            AttemptEnd::Again(_) => Err(busy("the transaction was aborted: try again")),
+            AttemptEnd::Error(error) => Err(error),
         })
     }
 }

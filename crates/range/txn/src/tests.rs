@@ -19,7 +19,7 @@ use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_rangestate::ops::{Op, OpResult};
 use isotherm_rangestate::txn::{
-    Age, Attempt, AttemptId, Conflict, GuardFailure, GuardReason, Outcome, Position, StepReply,
+    Age, Attempt, AttemptId, Conflict, GuardFailure, GuardReason, Position, StepReply, TxnOutcome,
     TxnStep,
 };
 use isotherm_types::request::Write;
@@ -90,7 +90,7 @@ impl Calls {
         }
     }
 
-    async fn decide(&mut self, kind: &str, outcome: Outcome) {
+    async fn decide(&mut self, kind: &str, outcome: TxnOutcome) {
         let results = vec![(0, OpResult::Incr { value: 1 })];
         self.reply(kind, StepReply::Decided { outcome, results }).await;
     }
@@ -155,11 +155,11 @@ async fn blocked_commit_is_aborted_at_the_primary_and_retried_with_the_same_age(
     let (response, mut calls) = start_transfer();
     let first = calls.prepare(prepared()).await;
     calls.respond("Commit", Sent { reply: Ok(conflict()), is_in_doubt: true }).await;
-    calls.decide("Abort", Outcome::Aborted).await;
+    calls.decide("Abort", TxnOutcome::Aborted).await;
     calls.resolve(first.id, None).await;
     let second = calls.prepare(prepared()).await;
     assert!(first.id != second.id && first.age == second.age, "{first:?}, {second:?}");
-    calls.decide("Commit", Outcome::Committed { attempt: second.id, at: AT }).await;
+    calls.decide("Commit", TxnOutcome::Committed { attempt: second.id, at: AT }).await;
     calls.resolve(second.id, Some(AT)).await;
     assert_eq!(response.await.unwrap(), Ok(committed()));
 }
@@ -169,7 +169,7 @@ async fn repetition_whose_guard_fails_gets_the_results_of_the_committed_attempt(
     let (response, mut calls) = start_transfer();
     let guard = GuardFailure { number: 1, reason: GuardReason::BelowMin };
     calls.prepare(StepReply::GuardFailed(guard)).await;
-    calls.decide("Abort", Outcome::Committed { attempt: AttemptId(1, 1), at: AT }).await;
+    calls.decide("Abort", TxnOutcome::Committed { attempt: AttemptId(1, 1), at: AT }).await;
     calls.resolve(AttemptId(1, 1), Some(AT)).await;
     assert_eq!(response.await.unwrap(), Ok(committed()));
 }
@@ -181,7 +181,7 @@ async fn lost_commit_is_indeterminate_and_keeps_its_intents_unless_the_primary_a
         let attempt = calls.prepare(prepared()).await;
         calls.respond("Commit", failure(Code::Indeterminate)).await;
         if aborts {
-            calls.decide("Abort", Outcome::Aborted).await;
+            calls.decide("Abort", TxnOutcome::Aborted).await;
             calls.resolve(attempt.id, None).await;
         } else {
             calls.respond("Abort", failure(Code::Busy)).await;
@@ -233,7 +233,7 @@ async fn attempt_of_a_departed_caller_keeps_its_memory_and_is_cleaned_up() {
     assert_eq!(coordinator.transact(transfer(), WAIT).await.unwrap_err().code(), Code::Busy);
     drop(coordinator);
     let attempt = calls.prepare(prepared()).await;
-    calls.decide("Commit", Outcome::Aborted).await;
+    calls.decide("Commit", TxnOutcome::Aborted).await;
     calls.resolve(attempt.id, None).await;
     assert_eq!(calls.take().await.map(|call| call.0), None);
 }

@@ -4,7 +4,7 @@ use anyhow::{Context, bail, ensure};
 use isotherm_jepsen::lives::Counts;
 use isotherm_rangestate::command::{RangeReply, WriteOutcome, WriteReply, WriteRequest};
 use isotherm_rangestate::ops::{Op, OpResult};
-use isotherm_rangestate::txn::{AttemptId, Outcome, Position, StepReply, TxnOp, TxnStep};
+use isotherm_rangestate::txn::{AttemptId, Position, StepReply, TxnOp, TxnOutcome, TxnStep};
 use isotherm_rangestore::AppliedEntry;
 use isotherm_types::Key;
 use std::cell::RefCell;
@@ -165,13 +165,13 @@ impl Journal {
     fn add_decision(
         &mut self,
         step: &TxnStep,
-        outcome: Outcome,
+        outcome: TxnOutcome,
         results: &[(u32, OpResult)],
         here: Position,
     ) -> anyhow::Result<()> {
         let is_of_resolver = matches!(step, TxnStep::Abort { request: None, .. });
         match outcome {
-            Outcome::Committed { attempt, at } => {
+            TxnOutcome::Committed { attempt, at } => {
                 match step {
                     TxnStep::Commit { ops, others, .. } if at == here => {
                         self.add_commit(attempt, ops, others, at)?;
@@ -181,9 +181,9 @@ impl Journal {
                 }
                 self.add_results(attempt, at, results)?;
             }
-            Outcome::Failed(_) => self.count("failed guard"),
-            Outcome::Aborted if is_of_resolver => self.count("abort by a resolver"),
-            Outcome::Aborted | Outcome::Mismatch => {}
+            TxnOutcome::Failed(_) => self.count("failed guard"),
+            TxnOutcome::Aborted if is_of_resolver => self.count("abort by a resolver"),
+            TxnOutcome::Aborted | TxnOutcome::Mismatch => {}
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use crate::network::{HostId, Quality, STRAY_NODE, SimulatedNetwork, address};
 use crate::{space, system};
 use anyhow::{Context, bail, ensure};
 use fastrand::Rng;
-use isotherm_meta::recovery::{MetaRecovery, RecoveryError, RecoveryOptions};
+use isotherm_meta::recovery::{MetaRecovery, MetaRecoveryError, RecoveryOptions};
 use isotherm_meta::{BootstrapConfig, MetaConfig};
 use isotherm_node::{NodeConfig, NodeTuning};
 use isotherm_types::KeyRange;
@@ -129,7 +129,7 @@ pub struct Control {
     events: Arc<Mutex<Vec<Event>>>,
     /// Hosts on which a process that was started wrongly has ended.
     ended: Arc<Mutex<BTreeSet<HostId>>>,
-    recovered: Arc<Mutex<Option<Result<(), RecoveryError>>>>,
+    recovered: Arc<Mutex<Option<Result<(), MetaRecoveryError>>>>,
 }
 
 impl Control {
@@ -140,7 +140,7 @@ impl Control {
     }
 
     /// The result of the last [`Event::RecoverMeta`], once it has ended.
-    pub fn take_recovered(&self) -> Option<Result<(), RecoveryError>> {
+    pub fn take_recovered(&self) -> Option<Result<(), MetaRecoveryError>> {
         self.recovered.lock().take()
     }
 

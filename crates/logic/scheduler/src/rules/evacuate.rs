@@ -9,7 +9,7 @@ use crate::format::Percent;
 use crate::price::CacheWarmth;
 use crate::round::SchedulingRound;
 use crate::rules::repair::by_count;
-use crate::{Action, Intent, Liveness, Rule};
+use crate::{Action, DesiredState, Liveness, Rule};
 use isotherm_types::health::Impairment;
 
 /// Concurrent leadership transfers away from a node that must lose all its leaders.
@@ -41,7 +41,7 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
     let is_up = |n: &crate::node_state::NodeState<'_>| n.view.liveness == Liveness::Up;
     let leaves: Vec<_> = round.nodes.iter().map(|n| is_up(n) && !n.serves).collect();
     let goes: Vec<_> =
-        round.nodes.iter().map(|n| n.view.intent == Intent::Decommissioning).collect();
+        round.nodes.iter().map(|n| n.view.intent == DesiredState::Decommissioning).collect();
     if !leaves.iter().chain(&goes).any(|&any| any) {
         return;
     }
@@ -69,9 +69,11 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
 fn why(round: &SchedulingRound<'_>, n: u32) -> String {
     let name = round.node_id(n);
     match round.node(n).map(|node_state| (node_state.view.intent, node_state.view.is_read_only)) {
-        Some((Intent::Decommissioning, _)) => format!("{name} is decommissioned"),
-        Some((Intent::Draining, _)) => format!("{name} is draining"),
-        Some((Intent::Active, true)) => format!("{name} is read-only: its disk is nearly full"),
+        Some((DesiredState::Decommissioning, _)) => format!("{name} is decommissioned"),
+        Some((DesiredState::Draining, _)) => format!("{name} is draining"),
+        Some((DesiredState::Active, true)) => {
+            format!("{name} is read-only: its disk is nearly full")
+        }
         _ => match round.node(n).and_then(|node_state| node_state.view.impairment) {
             Some(impairment) => format!("{name} {impairment}"),
             None => format!("{name} does not serve"),

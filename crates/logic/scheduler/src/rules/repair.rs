@@ -11,7 +11,7 @@ use crate::format::Seconds;
 use crate::memory::Order;
 use crate::node_state::NodeState;
 use crate::round::{NO_NODE, SchedulingRound};
-use crate::{Action, Intent, PendingMove, Rule};
+use crate::{Action, DesiredState, PendingMove, Rule};
 use isotherm_types::health::Impairment;
 
 /// A move to a node that has been down for this long is cancelled; longer than a restart takes.
@@ -92,7 +92,8 @@ fn why_give_up(
     let target = round.nodes.iter().find(|node_state| node_state.id() == pending.to)?;
     if let Some(silent) = target.silent_ms(round.view.now_ms) {
         // A node that is decommissioned will hardly return: operators do that after they have replaced it.
-        let is_lost = target.view.intent == Intent::Decommissioning || silent >= GIVE_UP_AFTER_MS;
+        let is_lost =
+            target.view.intent == DesiredState::Decommissioning || silent >= GIVE_UP_AFTER_MS;
         return is_lost.then(|| format!("is silent for {}", Seconds(silent)));
     }
     let stalled = Seconds(pending.stalled_ms);

@@ -28,7 +28,7 @@ use crate::rules::split_keys::{self, Cut};
 use crate::rules::{split_targets, trial};
 use crate::settings::SATURATED;
 use crate::trials::{Target, Trial};
-use crate::{Action, Intent, RangeView, Rule};
+use crate::{Action, DesiredState, RangeView, Rule};
 use isotherm_types::Key;
 
 /// Approximate cost of one write in reads: it is replicated, synced and applied.
@@ -118,7 +118,7 @@ fn carry_out(
         let now = round.view.now_ms;
         let source = pending.from.and_then(|from| round.view.nodes.get(&from));
         let must = source.is_none_or(|node| {
-            node.liveness != crate::Liveness::Up || node.intent == Intent::Decommissioning
+            node.liveness != crate::Liveness::Up || node.intent == DesiredState::Decommissioning
         });
         let moving = describe_move(pending, now);
         if must || !plan.is_for_load {

@@ -5,7 +5,7 @@
 //! The view is some seconds old, so the leader of the range checks the replicas again before it removes one.
 
 use crate::round::{NO_NODE, SchedulingRound};
-use crate::{Action, Intent, Liveness, Rule};
+use crate::{Action, DesiredState, Liveness, Rule};
 use isotherm_types::ReplicaDescriptor;
 use std::collections::BTreeMap;
 
@@ -65,9 +65,9 @@ fn condition(round: &SchedulingRound<'_>, i: usize, replica: &ReplicaDescriptor)
         Condition::Silent
     } else if range.catching_up.contains(&replica.id) {
         Condition::Lagging
-    } else if node.intent == Intent::Decommissioning {
+    } else if node.intent == DesiredState::Decommissioning {
         Condition::Leaving
-    } else if node.intent == Intent::Draining || node.is_read_only {
+    } else if node.intent == DesiredState::Draining || node.is_read_only {
         Condition::CannotLead
     } else {
         Condition::Good

@@ -1,6 +1,6 @@
 //! Initial state of a simulated cluster.
 
-use crate::{Intent, Liveness, NodeView, RangeCost, RangeLoad, RangeView};
+use crate::{DesiredState, Liveness, NodeView, RangeCost, RangeLoad, RangeView};
 use isotherm_types::{Key, KeyRange, NodeId, RangeDescriptor, RangeId};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -49,7 +49,7 @@ impl Setup {
             id: NodeId(id),
             address: None,
             liveness: Liveness::Up,
-            intent: Intent::Active,
+            intent: DesiredState::Active,
             labels: Arc::new(BTreeMap::new()),
             capacity_cores: self.capacity,
             load_cores: 0.0,

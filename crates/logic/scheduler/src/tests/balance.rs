@@ -1,7 +1,7 @@
 //! Balance of load, of numbers of leaders and replicas, and of disk usage.
 
 use super::world::{World, expect};
-use crate::{Action, Intent, Rule, Settings};
+use crate::{Action, DesiredState, Rule, Settings};
 use isotherm_types::{NodeId, RangeId};
 
 /// Three nodes that lead ranges with these loads in cores: the first slice for n1, and so on.
@@ -156,7 +156,7 @@ fn a_drain_prefers_stored_columns_among_equals_and_waits_for_none() {
     {
         let mut world = led([&[0.01], &[0.1], &[cores]]);
         set_columns(&mut world, &[1, 3], &[2]);
-        world.node(1).intent = Intent::Draining;
+        world.node(1).intent = DesiredState::Draining;
         let decided = world.decided_by(Rule::Evacuate);
         assert!(decided.contains(wanted), "{decided}");
     }

@@ -1,7 +1,7 @@
 //! Nodes that fail or leave, and replicas that are badly placed.
 
 use super::world::{World, expect};
-use crate::{Action, Intent, Liveness, RangeView, Rule, Settings};
+use crate::{Action, DesiredState, Liveness, RangeView, Rule, Settings};
 use isotherm_types::NodeId;
 
 /// Four nodes, three ranges on the first three.
@@ -72,7 +72,7 @@ fn no_replica_is_rebuilt_on_unknown_full_or_leaving_nodes() {
     world.node(4).liveness = Liveness::Unknown;
     world.node(5).is_read_only = true;
     world.node(6).disk_free_bytes = 4 << 30;
-    world.node(7).intent = Intent::Draining;
+    world.node(7).intent = DesiredState::Draining;
     world.view.ranges.truncate(1);
     world.take_down(3);
     world.wait(300_000);
@@ -104,7 +104,7 @@ fn replicas_that_are_missing_are_added_under_the_limit_of_moves() {
 fn a_draining_node_transfers_its_leaders_and_keeps_its_replicas() {
     let mut world = four();
     world.cores(2, 0.2);
-    world.node(1).intent = Intent::Draining;
+    world.node(1).intent = DesiredState::Draining;
     expect(
         &world.decided_by(Rule::Evacuate),
         r#"
@@ -117,7 +117,7 @@ fn a_draining_node_transfers_its_leaders_and_keeps_its_replicas() {
 fn draining_without_a_candidate_is_explained() {
     let mut world = World::new(3);
     world.range("", &[1, 2, 3]).live.truncate(1);
-    world.node(1).intent = Intent::Draining;
+    world.node(1).intent = DesiredState::Draining;
     expect(
         &world.decided_by(Rule::Evacuate),
         r#"
@@ -129,7 +129,7 @@ fn draining_without_a_candidate_is_explained() {
 #[test]
 fn a_decommissioned_node_loses_its_replicas_too() {
     let mut world = four();
-    world.node(1).intent = Intent::Decommissioning;
+    world.node(1).intent = DesiredState::Decommissioning;
     expect(
         &world.decided_by(Rule::Evacuate),
         r#"
@@ -144,7 +144,7 @@ fn a_decommissioned_node_loses_its_replicas_too() {
 fn a_decommissioned_node_keeps_replicas_that_no_node_can_take() {
     let mut world = World::new(3);
     world.range("", &[2, 1, 3]);
-    world.node(1).intent = Intent::Decommissioning;
+    world.node(1).intent = DesiredState::Decommissioning;
     expect(
         &world.decided_by(Rule::Evacuate),
         r#"
@@ -338,7 +338,7 @@ fn a_move_to_a_decommissioned_node_that_is_down_is_cancelled_at_once() {
     world.moving(1, 3, 4);
     world.take_down(4);
     assert_eq!(world.actions(), "");
-    world.node(4).intent = Intent::Decommissioning;
+    world.node(4).intent = DesiredState::Decommissioning;
     let actions = world.actions();
     assert!(actions.contains("give up the move of r1: n4, where"), "{actions}");
 }
@@ -379,7 +379,7 @@ fn a_replaced_node_takes_over_although_the_range_has_two_of_its_former_ids() {
     world.range("", &[1, 2, 3, 4, 5]);
     for former in [4, 5] {
         world.take_down(former);
-        world.node(former).intent = Intent::Decommissioning;
+        world.node(former).intent = DesiredState::Decommissioning;
     }
     expect(
         &world.actions(),
@@ -390,7 +390,9 @@ fn a_replaced_node_takes_over_although_the_range_has_two_of_its_former_ids() {
 #[test]
 fn a_replaced_node_takes_over_although_another_lost_replica_has_no_place() {
     for (gone, replaced) in [(4, 5), (5, 4)] {
-        for (intent, wait_ms) in [(Intent::Active, 300_000), (Intent::Decommissioning, 0)] {
+        for (intent, wait_ms) in
+            [(DesiredState::Active, 300_000), (DesiredState::Decommissioning, 0)]
+        {
             let mut world = World::new(5);
             world.view.replicas_wanted = 5;
             world.range("", &[1, 2, 3, 4, 5]);

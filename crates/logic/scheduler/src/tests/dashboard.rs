@@ -1,7 +1,7 @@
 //! Leaders with cached columns spread over the nodes, and then stay.
 
 use crate::simulator::{Dashboard, Demand, Setup, Simulation};
-use crate::{Intent, Scheduler, Settings};
+use crate::{DesiredState, Scheduler, Settings};
 use isotherm_types::NodeId;
 
 const TWO_MINUTES_MS: u64 = 120_000;
@@ -31,12 +31,12 @@ fn for_each_table(test: impl Fn(&mut Simulation, &str)) {
 
 fn restart_all(run: &mut Simulation) {
     for id in [1, 2, 3].map(NodeId) {
-        run.view.nodes.get_mut(&id).expect("a node").intent = Intent::Draining;
+        run.view.nodes.get_mut(&id).expect("a node").intent = DesiredState::Draining;
         run.run(3000);
         run.stop(id);
         run.run(3000);
         run.start(id);
-        run.view.nodes.get_mut(&id).expect("a node").intent = Intent::Active;
+        run.view.nodes.get_mut(&id).expect("a node").intent = DesiredState::Active;
         run.run(3000);
     }
 }

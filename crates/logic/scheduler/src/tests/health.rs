@@ -1,7 +1,7 @@
 //! Nodes that run, but are slow or partly cut off.
 
 use super::world::World;
-use crate::{Action, Intent};
+use crate::{Action, DesiredState};
 use isotherm_types::health::Impairment;
 use isotherm_types::{NodeId, RangeId};
 use std::time::Duration;
@@ -40,7 +40,7 @@ fn slow_node_leads_if_the_others_are_worse() {
     (1..=3).for_each(|id| world.node(id).impairment = SLOW);
     assert_eq!(world.run(10_000), []);
     world.node(1).impairment = Some(Impairment::BrokenLink(NodeId(2)));
-    world.node(2).intent = Intent::Draining;
+    world.node(2).intent = DesiredState::Draining;
     assert_eq!(leaders_after_a_minute(&mut world), [0, 0, 6]);
 }
 

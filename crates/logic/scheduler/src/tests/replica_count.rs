@@ -1,7 +1,7 @@
 //! The number of replicas rises and falls.
 
 use super::world::{World, expect};
-use crate::{Intent, Rule};
+use crate::{DesiredState, Rule};
 use isotherm_types::ReplicaId;
 
 /// Five nodes, and one range on `nodes` that should have `count` replicas.
@@ -36,7 +36,7 @@ fn dead_replica_is_removed_before_a_lagging_one_and_that_before_a_leaving_one() 
     ] {
         let mut world = world(&[1, 2, 3, 4, 5], 3);
         world.get(1).catching_up = vec![ReplicaId(3)];
-        world.node(4).intent = Intent::Decommissioning;
+        world.node(4).intent = DesiredState::Decommissioning;
         if is_down {
             world.take_down(2);
         }
@@ -58,7 +58,7 @@ fn no_replica_is_removed_if_the_others_are_no_quorum() {
 #[test]
 fn leader_on_a_leaving_node_transfers_its_leadership_and_is_removed() {
     let mut world = world(&[1, 2], 1);
-    world.node(1).intent = Intent::Decommissioning;
+    world.node(1).intent = DesiredState::Decommissioning;
     assert_eq!(world.run(500).len(), 2);
     assert_eq!(hosts(&mut world), [2]);
 }

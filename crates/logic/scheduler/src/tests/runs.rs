@@ -1,7 +1,7 @@
 //! Whole runs of simulated clusters, several seeds each.
 
 use crate::simulator::{Demand, Setup, Simulation, Spot};
-use crate::{Action, Intent, Rule, Scheduler, Settings};
+use crate::{Action, DesiredState, Rule, Scheduler, Settings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -250,7 +250,7 @@ fn a_decommissioned_node_is_emptied_and_zones_stay_apart() {
             node.labels = Arc::new(BTreeMap::from([("zone".to_owned(), zone)]));
         }
         run.run(5_000);
-        run.view.nodes.get_mut(&2.into()).expect("there").intent = Intent::Decommissioning;
+        run.view.nodes.get_mut(&2.into()).expect("there").intent = DesiredState::Decommissioning;
         let has = |run: &Simulation| {
             run.view.ranges.iter().any(|r| r.descriptor.replica_on(2.into()).is_some())
         };

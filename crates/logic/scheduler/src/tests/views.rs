@@ -1,8 +1,8 @@
 //! Random views, also inconsistent ones: decisions must be valid and made without a panic.
 
 use crate::{
-    Action, ClusterView, CpuPool, Decision, Intent, KeySample, Liveness, NodeView, PendingMerge,
-    PendingMove, RangeCost, RangeLoad, RangeView, Rates, Scheduler, Settings,
+    Action, ClusterView, CpuPool, Decision, DesiredState, KeySample, Liveness, NodeView,
+    PendingMerge, PendingMove, RangeCost, RangeLoad, RangeView, Rates, Scheduler, Settings,
 };
 use isotherm_types::{
     Key, KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole,
@@ -34,9 +34,9 @@ fn node(id: u64) -> impl Strategy<Value = NodeView> {
         1 => Just(Liveness::Unknown),
     ];
     let intent = prop_oneof![
-        8 => Just(Intent::Active),
-        1 => Just(Intent::Draining),
-        1 => Just(Intent::Decommissioning),
+        8 => Just(DesiredState::Active),
+        1 => Just(DesiredState::Draining),
+        1 => Just(DesiredState::Decommissioning),
     ];
     let labels = prop::collection::btree_map("[zr]", "[abc]", 0..3);
     let disk = (bytes(), bytes(), prop::bool::weighted(0.1), prop::bool::weighted(0.1));
@@ -189,7 +189,7 @@ fn view() -> impl Strategy<Value = ClusterView> {
         // A healthy cluster.
         2 => (1..=NODES).map(node).collect::<Vec<_>>().prop_map(|mut nodes| {
             for node in &mut nodes {
-                (node.liveness, node.intent) = (Liveness::Up, Intent::Active);
+                (node.liveness, node.intent) = (Liveness::Up, DesiredState::Active);
                 (node.disk_total_bytes, node.disk_free_bytes) = (1 << 40, 1 << 39);
                 (node.is_read_only, node.capacity_cores) = (false, 1.0);
             }

@@ -1,8 +1,8 @@
 //! A scripted cluster with its own clock, for tests.
 
 use crate::{
-    Action, ClusterView, Decision, Intent, KeySample, Liveness, NodeView, PendingMove, RangeCost,
-    RangeLoad, RangeView, Rates, Rule, Scheduler, Settings,
+    Action, ClusterView, Decision, DesiredState, KeySample, Liveness, NodeView, PendingMove,
+    RangeCost, RangeLoad, RangeView, Rates, Rule, Scheduler, Settings,
 };
 use isotherm_types::{
     Key, KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole,
@@ -44,7 +44,7 @@ impl World {
             id: NodeId(id),
             address: Some(format!("host-{id}:7410")),
             liveness: Liveness::Up,
-            intent: Intent::Active,
+            intent: DesiredState::Active,
             labels: Arc::default(),
             capacity_cores: 1.0,
             load_cores: 0.0,

@@ -63,7 +63,7 @@ pub enum GuardReason {
 
 /// What the primary range has decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Outcome {
+pub enum TxnOutcome {
     /// The request took effect.
     Committed {
         /// The attempt that committed. All others are aborted.
@@ -83,7 +83,7 @@ pub enum Outcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settlement {
     /// Committed or failed.
-    pub outcome: Outcome,
+    pub outcome: TxnOutcome,
     /// Digest of its operations.
     pub digest: u64,
 }

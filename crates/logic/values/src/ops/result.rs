@@ -1,7 +1,7 @@
 //! Results of operations. They are stored by the number of the variant, so a new one comes after the last stored one.
 //! `Earlier` and `Txn` stay behind them all: serde counts a skipped variant when it encodes, but not when it decodes.
 
-use super::attempt::{Conflict, GuardFailure, Outcome, Settlement};
+use super::attempt::{Conflict, GuardFailure, Settlement, TxnOutcome};
 use crate::ValueResult;
 use bytes::Bytes;
 use isotherm_types::Timestamp;
@@ -114,7 +114,7 @@ pub enum StepReply {
     /// The reply to Commit and Abort.
     Decided {
         /// The decision.
-        outcome: Outcome,
+        outcome: TxnOutcome,
         /// Results of the operations of a Commit that wants them, if the request is committed. If a guard of this step has failed,
         /// what that saw as [`OpResult::Got`], as far as it is known.
         results: Vec<(u32, OpResult)>,

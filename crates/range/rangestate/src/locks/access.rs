@@ -4,7 +4,7 @@ use crate::ops::{ConflictClass, Op};
 
 /// Counts the operations on one key by kind. Gets do not count.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Access {
+pub struct OpCounts {
     checks: i32,
     adds: i32,
     increments: i32,
@@ -25,7 +25,7 @@ pub(super) fn amount(op: &Op) -> i128 {
     }
 }
 
-impl Access {
+impl OpCounts {
     /// The access of `ops`, which have the same key.
     pub fn of<'a>(ops: impl IntoIterator<Item = &'a Op>) -> Self {
         let mut access = Self::default();

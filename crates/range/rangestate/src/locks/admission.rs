@@ -4,7 +4,7 @@
 //! each commits below its `before`. Nothing here writes, not even to an expired row: a queued intent may still
 //! execute below the deadline.
 
-use super::access::{Access, amount};
+use super::access::{OpCounts, amount};
 use super::queue::Queue;
 use crate::ops::{Op, Row, counter_value};
 use crate::txn::{GuardFailure, TxnOp};
@@ -32,7 +32,7 @@ pub(crate) fn admit(
     ts: Timestamp,
     incr_ignores_bounds: bool,
 ) -> Verdict {
-    let access = Access::of(ops.iter().map(|op| &op.op));
+    let access = OpCounts::of(ops.iter().map(|op| &op.op));
     let expired_at = row.as_ref().and_then(|row| row.expires_at).filter(|at| *at <= ts);
     let row = row.filter(|_| expired_at.is_none());
     let Some(queue) = queue.filter(|queue| queue.access.may_conflict(&access)) else {
@@ -85,7 +85,7 @@ fn try_guards(mut row: Option<Row>, ops: &[TxnOp], ts: Timestamp) -> Verdict {
 }
 
 /// Admits `ops` if the lowest and the highest value that the counter can reach respect the bounds of every add.
-fn escrow(queue: &Queue, row: Option<&Row>, ops: &[TxnOp], access: &Access) -> Verdict {
+fn escrow(queue: &Queue, row: Option<&Row>, ops: &[TxnOp], access: &OpCounts) -> Verdict {
     let Some(value) = counter_value(row).map(i128::from) else { return Verdict::Blocked };
     let (mut low, mut high) = (value + queue.access.down, value + queue.access.up);
     let (Ok(lowest), Ok(highest)) =

@@ -2,7 +2,7 @@
 //! depends on them. Unlike deduplication records, they include large values.
 
 use crate::command::{OpResult, WriteOutcome, WriteRequest};
-use crate::txn::{AttemptId, Outcome, Position, StepReply, TxnStep};
+use crate::txn::{AttemptId, Position, StepReply, TxnOutcome, TxnStep};
 use isotherm_types::{SessionId, TRANSACTION_SEQ, Timestamp};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -74,7 +74,7 @@ impl Ticket {
                         (StepReply::Resolved { results }, Some(attempt)) => (attempt, results),
                         (
                             StepReply::Decided {
-                                outcome: Outcome::Committed { attempt, .. },
+                                outcome: TxnOutcome::Committed { attempt, .. },
                                 results,
                             },
                             _,
@@ -104,7 +104,7 @@ pub enum Collected {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Awaited {
+pub(crate) struct AwaitedResults {
     /// `Queued` until the operation executes.
     results: BTreeMap<ResultId, OpResult>,
     /// When results became ready, oldest first.
@@ -112,7 +112,7 @@ pub(crate) struct Awaited {
     bytes: usize,
 }
 
-impl Awaited {
+impl AwaitedResults {
     pub fn is_empty(&self) -> bool {
         self.results.is_empty()
     }

@@ -23,7 +23,7 @@ mod stored;
 mod table;
 mod usage;
 
-pub use access::Access;
+pub use access::OpCounts;
 pub(crate) use admission::{Seen, Verdict, admit};
 pub use awaited::{Collected, Ticket};
 pub(crate) use awaited::{RESPONSE_BYTES_MAX, ResultId};

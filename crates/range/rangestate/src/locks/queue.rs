@@ -1,6 +1,6 @@
 //! The intents of one key. Admission reads only totals, so its cost does not grow with the queue.
 
-use super::access::Access;
+use super::access::OpCounts;
 use super::stored::Intent;
 use super::usage::Usage;
 use crate::ops::Op;
@@ -17,7 +17,7 @@ pub(crate) struct Queue {
     intents: BTreeMap<Place, Box<Intent>>,
     /// The intents of transactions.
     places: BTreeMap<AttemptId, Place>,
-    pub(super) access: Access,
+    pub(super) access: OpCounts,
     pub(super) worst_case: Usage,
     /// How many adds have each bound.
     minimums: BTreeMap<i64, i32>,

@@ -1,6 +1,6 @@
 //! The table of a replica, as apply and the store share it.
 
-use super::access::Access;
+use super::access::OpCounts;
 use super::awaited::{Collected, Ticket};
 use super::stored::{LockEntry, TxnRecord};
 use super::table::{LockMemory, Table};
@@ -129,7 +129,7 @@ impl Locks {
     }
 
     /// What the queue of `key` does, if it has one.
-    pub fn access(&self, key: &[u8]) -> Option<Access> {
+    pub fn access(&self, key: &[u8]) -> Option<OpCounts> {
         self.table.lock().queue(key).map(|queue| queue.access)
     }
 

@@ -1,6 +1,6 @@
 //! All queues and records of a range. Apply enforces the limits, so other values need a new cluster version.
 
-use super::awaited::Awaited;
+use super::awaited::AwaitedResults;
 use super::queue::Queue;
 use super::room::Room;
 use super::stored::{Intent, TxnRecord};
@@ -39,7 +39,7 @@ pub(crate) struct Table {
     /// Without the records.
     memory: LockMemory,
     record_bytes: u64,
-    pub awaited: Awaited,
+    pub awaited: AwaitedResults,
     /// Whether an intent was decided or removed since the table was locked.
     pub(super) has_progressed: bool,
 }

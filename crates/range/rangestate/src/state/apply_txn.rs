@@ -1,11 +1,11 @@
 //! The steps of transactions, sweeps of expired rows, and deletes of spans.
 
 use super::bounds::REPLACED_BYTES_MAX;
-use super::entry::Entry;
+use super::entry::OpenEntry;
 use super::evaluate::KEYS_PER_READ;
 use super::intents::{Results, StepDecision};
 use crate::command::{OpResult, WriteOutcome, WriteReply};
-use crate::txn::{Attempt, GuardFailure, Outcome, Position, StepReply, TxnOp, TxnStep};
+use crate::txn::{Attempt, GuardFailure, Position, StepReply, TxnOp, TxnOutcome, TxnStep};
 use isotherm_storage::StorageError;
 use isotherm_types::{Key, Timestamp, WriteId};
 
@@ -23,7 +23,7 @@ struct Commit {
     wants_results: bool,
 }
 
-impl Entry<'_> {
+impl OpenEntry<'_> {
     /// Applies the step that is operation number `index` of the entry. It has a reply only if the entry is awaited.
     pub fn step(&mut self, step: TxnStep, index: u32) -> Result<Option<WriteReply>, StorageError> {
         let at = Position { ts: self.ts, index };
@@ -103,7 +103,7 @@ impl Entry<'_> {
             Ok(outcome) => outcome,
             Err(reply) => return Ok(Err(reply)),
         };
-        if let Outcome::Committed { attempt, .. } = outcome {
+        if let TxnOutcome::Committed { attempt, .. } = outcome {
             results = self.results_of(attempt, &keys, &wanted, results, None);
         }
         Ok(Ok(StepReply::Decided { outcome, results }))
@@ -114,7 +114,7 @@ impl Entry<'_> {
         commit: Commit,
         at: Position,
         results: &mut Results,
-    ) -> Applied<Outcome> {
+    ) -> Applied<TxnOutcome> {
         let Commit { attempt, request, digest, ops, others, before, wants_results } = commit;
         let (has_others, faults) = (!others.is_empty(), self.rules.txn_faults);
         if let Some(earlier) =
@@ -129,7 +129,7 @@ impl Entry<'_> {
             || (has_others && attempt.time_limit <= at.ts && !faults.no_time_limit)
         {
             self.record_abort(&attempt);
-            return Ok(Ok(Outcome::Aborted));
+            return Ok(Ok(TxnOutcome::Aborted));
         }
         if has_others && !self.table.has_room_for_record() {
             return Ok(Err(WriteReply::Busy));
@@ -149,7 +149,7 @@ impl Entry<'_> {
         // After a split and a merge, the attempt can have prepared a key that this Commit contains.
         if has_passed(admitted.before) {
             self.record_abort(&attempt);
-            return Ok(Ok(Outcome::Aborted));
+            return Ok(Ok(TxnOutcome::Aborted));
         }
         for key in &admitted.prepared {
             self.decide(key, attempt.id, Some(at), results)?;
@@ -164,15 +164,15 @@ impl Entry<'_> {
         request: Option<&WriteId>,
         digest: u64,
         failure: Option<GuardFailure>,
-    ) -> Result<Outcome, WriteReply> {
+    ) -> Result<TxnOutcome, WriteReply> {
         Ok(match (self.earlier_outcome(attempt, request, digest, true)?, request.zip(failure)) {
-            (None | Some(Outcome::Aborted), Some((request, failure))) => {
+            (None | Some(TxnOutcome::Aborted), Some((request, failure))) => {
                 self.record_failure(attempt, request, digest, failure, true)
             }
             (Some(outcome), _) => outcome,
             (None, None) => {
                 self.record_abort(attempt);
-                Outcome::Aborted
+                TxnOutcome::Aborted
             }
         })
     }

@@ -1,7 +1,7 @@
 //! Entries with client writes: which writes are evaluated, and which are answered from memory.
 
 use super::digests::Digests;
-use super::entry::Entry;
+use super::entry::OpenEntry;
 use super::entry_results::EntryResults;
 use super::{ApplyRules, ReplicaState, bounds, refused};
 use crate::command::{
@@ -47,7 +47,7 @@ impl ReplicaState {
         let here = EntryResults::new(writes.len());
         let (sessions, floor) = (&self.sessions, self.applied.memory.floor);
         let version = self.applied.apply_version;
-        let mut entry = Entry {
+        let mut entry = OpenEntry {
             ts,
             overlay,
             batch,
@@ -125,7 +125,7 @@ impl ReplicaState {
             }
         }
         self.value_sizes.note_value(entry.overlay.take_largest_set());
-        let Entry { here, batch, .. } = entry;
+        let OpenEntry { here, batch, .. } = entry;
         if here.count() > 0 {
             let key = LocalKey::Dedup { origin: self.descriptor.id, ts };
             batch.put_local(&key, &here.stored());
@@ -142,7 +142,7 @@ impl ReplicaState {
 
     /// The reply to a write that must not be evaluated (again): a retry, or one that is too old. `entry` has
     /// its own results so far, because two attempts of one write can be in the same entry.
-    fn deduplicate(&self, write: &WriteRequest, entry: &mut Entry<'_>) -> Option<WriteReply> {
+    fn deduplicate(&self, write: &WriteRequest, entry: &mut OpenEntry<'_>) -> Option<WriteReply> {
         let (id, rules) = (&write.id, entry.rules);
         if id.seq < id.lowest_outstanding_seq {
             return Some(WriteReply::Stale);
@@ -190,7 +190,7 @@ impl ReplicaState {
         &self,
         write: WriteRequest,
         first: u32,
-        entry: &mut Entry<'_>,
+        entry: &mut OpenEntry<'_>,
     ) -> Result<WriteReply, StorageError> {
         let (ts, rules) = (entry.ts, entry.rules);
         if self.is_expired(&write.id, rules) {

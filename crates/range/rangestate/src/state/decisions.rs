@@ -3,13 +3,13 @@
 //! Invariants: at most one attempt of a request commits while its outcome is kept, and an attempt over several
 //! ranges that was once reported as not committed never commits.
 
-use super::entry::Entry;
+use super::entry::OpenEntry;
 use crate::command::{OpResult, WriteReply};
 use crate::locks::TxnRecord;
-use crate::txn::{Attempt, AttemptId, GuardFailure, Outcome, Position, Settlement};
+use crate::txn::{Attempt, AttemptId, GuardFailure, Position, Settlement, TxnOutcome};
 use isotherm_types::{Key, Timestamp, WriteId};
 
-impl Entry<'_> {
+impl OpenEntry<'_> {
     /// What is decided already. `may_have_intents`: the attempt is not known to be within this range.
     ///
     /// An aborted record comes last. A duplicated Prepare can cause one after the committed record is deleted.
@@ -19,10 +19,10 @@ impl Entry<'_> {
         request: Option<&WriteId>,
         digest: u64,
         may_have_intents: bool,
-    ) -> Result<Option<Outcome>, WriteReply> {
+    ) -> Result<Option<TxnOutcome>, WriteReply> {
         let record = self.table.record(attempt.id).map(|record| record.commit);
         if let Some(Some(at)) = record {
-            return Ok(Some(Outcome::Committed { attempt: attempt.id, at }));
+            return Ok(Some(TxnOutcome::Committed { attempt: attempt.id, at }));
         }
         if let Some(request) = request.filter(|_| !self.rules.no_dedup) {
             let needs_record = self.rules.txn_faults.missing_record_aborts;
@@ -32,7 +32,7 @@ impl Entry<'_> {
                     return self.refuse_mismatch(attempt, request, *first).map(Some);
                 }
                 Some((settled_at, Some(OpResult::Settled(first)))) => match first.outcome {
-                    Outcome::Committed { attempt, .. }
+                    TxnOutcome::Committed { attempt, .. }
                         if needs_record && self.table.record(attempt).is_none() => {}
                     outcome => {
                         if may_have_intents {
@@ -48,7 +48,7 @@ impl Entry<'_> {
                 None => {}
             }
         }
-        Ok(record.map(|_| Outcome::Aborted))
+        Ok(record.map(|_| TxnOutcome::Aborted))
     }
 
     /// Refuses a request whose identity belongs to the transaction `first`.
@@ -57,7 +57,7 @@ impl Entry<'_> {
         attempt: &Attempt,
         request: &WriteId,
         first: Settlement,
-    ) -> Result<Outcome, WriteReply> {
+    ) -> Result<TxnOutcome, WriteReply> {
         // It may have had an outcome of its own, which was forgotten before `first` came.
         if request.issued_at < self.complete_since {
             return Err(WriteReply::Expired);
@@ -66,7 +66,7 @@ impl Entry<'_> {
         // a Commit within one range has no time limit.
         self.settle(request, first.digest, first.outcome);
         self.fence(attempt, request, self.ts);
-        Ok(Outcome::Mismatch)
+        Ok(TxnOutcome::Mismatch)
     }
 
     /// Ensures that a late Commit fails also after the outcome from `settled_at` is forgotten. One that was issued
@@ -92,11 +92,11 @@ impl Entry<'_> {
         digest: u64,
         failure: GuardFailure,
         may_have_intents: bool,
-    ) -> Outcome {
+    ) -> TxnOutcome {
         if may_have_intents {
             self.fence(attempt, request, self.ts);
         }
-        self.settle(request, digest, Outcome::Failed(failure))
+        self.settle(request, digest, TxnOutcome::Failed(failure))
     }
 
     /// Settles a request that has no outcome as committed at `at`.
@@ -107,16 +107,16 @@ impl Entry<'_> {
         digest: u64,
         at: Position,
         others: Vec<Key>,
-    ) -> Outcome {
+    ) -> TxnOutcome {
         if !others.is_empty() {
             // As in `fence`. Only a wrong `issued_at` lies in the future.
             let keep_until = if request.issued_at < at.ts { at.ts } else { attempt.time_limit };
             self.store_record(attempt, keep_until, Some(at), others);
         }
-        self.settle(request, digest, Outcome::Committed { attempt: attempt.id, at })
+        self.settle(request, digest, TxnOutcome::Committed { attempt: attempt.id, at })
     }
 
-    fn settle(&mut self, request: &WriteId, digest: u64, outcome: Outcome) -> Outcome {
+    fn settle(&mut self, request: &WriteId, digest: u64, outcome: TxnOutcome) -> TxnOutcome {
         let settlement = Box::new(Settlement { outcome, digest });
         self.record_result(request.session, request.seq, &OpResult::Settled(settlement));
         outcome

@@ -2,7 +2,7 @@
 
 use super::digests::Digests;
 use super::entry_results::EntryResults;
-use super::{ApplyRules, LargeResults, Sessions, bounds};
+use super::{ApplyRules, DedupRecords, LargeResults, bounds};
 use crate::command::{OpResult, WriteOutcome};
 use crate::locks::{ResultId, Table};
 use isotherm_storage::{DataBatch, Overlay};
@@ -16,13 +16,13 @@ const INTENT_RESULTS_MAX: usize = BATCH_OPS_MAX / 4 * 3;
 const KEPT_BYTES_MAX: usize = 16 << 20;
 
 /// An entry with writes while it is applied.
-pub(super) struct Entry<'a> {
+pub(super) struct OpenEntry<'a> {
     pub ts: Timestamp,
     pub overlay: &'a mut Overlay,
     pub batch: &'a mut DataBatch,
     pub table: &'a mut Table,
     /// Results of earlier entries, which count above `floor`.
-    pub sessions: &'a Sessions,
+    pub sessions: &'a DedupRecords,
     pub floor: Timestamp,
     /// A request without a result is new only if it was issued from this on. Above `floor` after a recovery.
     pub complete_since: Timestamp,
@@ -38,7 +38,7 @@ pub(super) struct Entry<'a> {
     pub is_awaited: bool,
 }
 
-impl Entry<'_> {
+impl OpenEntry<'_> {
     /// What an earlier request has left under an identity, in this entry or before.
     pub fn recall(&self, session: SessionId, seq: u64) -> Option<WriteOutcome> {
         self.here.get(session, seq).or_else(|| self.sessions.get(session, seq, self.floor))

@@ -1,7 +1,7 @@
 //! The intents of a transaction in one range: admitted together, decided, and executed in the order of each queue.
 
 use super::bounds;
-use super::entry::Entry;
+use super::entry::OpenEntry;
 use super::evaluate::{evaluate, met};
 use crate::command::{OpResult, WriteReply};
 use crate::locks::{Intent, RESPONSE_BYTES_MAX, ResultId, Seen, Usage, Verdict, admit};
@@ -40,7 +40,7 @@ pub(super) enum StepDecision {
     Refused(WriteReply),
 }
 
-impl Entry<'_> {
+impl OpenEntry<'_> {
     /// Decides whether all `ops` of the step at `at` may join their queues. It changes nothing.
     pub fn admit_all(
         &mut self,

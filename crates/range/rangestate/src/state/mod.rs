@@ -72,7 +72,7 @@ pub use range_stats::RangeStats;
 pub use replica_state::ReplicaState;
 pub use row_count::CountedRows;
 pub use session_memory::{ORIGINS_MAX, Origin, SessionMemory};
-pub use sessions::Sessions;
+pub use sessions::DedupRecords;
 pub use step::{ApplyRules, Step, Structural, TxnFaults, Work};
 pub use value_sizes::{SMALL_VALUE_BYTES_MAX, ValueSizes};
 

@@ -1,6 +1,6 @@
 //! Ordinary writes that meet the queue of a key. They join it as decided, one intent per operation.
 
-use super::entry::Entry;
+use super::entry::OpenEntry;
 use super::evaluate::{evaluate, evaluate_all, met};
 use crate::command::{OpResult, WriteOp, WriteReply};
 use crate::locks::{Intent, ResultId, Usage, Verdict, admit};
@@ -10,7 +10,7 @@ use isotherm_storage::StorageError;
 use isotherm_types::{Key, SessionId};
 use std::collections::BTreeMap;
 
-impl Entry<'_> {
+impl OpenEntry<'_> {
     /// Evaluates or queues all operations of a request, or refuses all. `first` is the index of the first one.
     #[inline]
     pub fn write(

@@ -1,7 +1,9 @@
 //! The applied state of one replica, in memory and on disk.
 
 use super::members::membership_of;
-use super::{AppliedState, Deadlines, DedupRow, LargeResults, SessionMemory, Sessions, ValueSizes};
+use super::{
+    AppliedState, Deadlines, DedupRecords, DedupRow, LargeResults, SessionMemory, ValueSizes,
+};
 use crate::locks::{Locks, Table};
 use isotherm_codec as codec;
 use isotherm_columns::ColumnCache;
@@ -22,7 +24,7 @@ pub struct ReplicaState {
     /// Progress, persisted with the data.
     pub applied: AppliedState,
     /// Results of writes that took effect.
-    pub sessions: Sessions,
+    pub sessions: DedupRecords,
     /// Gets the results that are too large for `sessions`, once the store has set it.
     pub large_results: Option<Arc<LargeResults>>,
     /// The intents and records of transactions.
@@ -70,10 +72,10 @@ impl ReplicaState {
             frozen: None,
             absorbed: VecDeque::new(),
         };
-        Self::new(descriptor, applied, Sessions::default())
+        Self::new(descriptor, applied, DedupRecords::default())
     }
 
-    fn new(descriptor: RangeDescriptor, applied: AppliedState, sessions: Sessions) -> Self {
+    fn new(descriptor: RangeDescriptor, applied: AppliedState, sessions: DedupRecords) -> Self {
         let indexes = Arc::new(Mutex::new(RangeIndexes::new(descriptor.span.clone())));
         Self {
             generation: 0,
@@ -114,7 +116,7 @@ impl ReplicaState {
         let Some(applied) = data.local(&LocalKey::Applied(range))? else { return Ok(None) };
         let descriptor: RangeDescriptor = codec::decode(&descriptor)?;
         let applied = AppliedState::decode(&applied)?;
-        let mut sessions = Sessions::default();
+        let mut sessions = DedupRecords::default();
         let snapshot = data.snapshot();
         let floor = applied.memory.floor;
         let origins = applied.memory.origins.iter().map(|o| (o.range, o.upto));

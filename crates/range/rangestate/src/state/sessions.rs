@@ -15,12 +15,12 @@ use std::sync::Arc;
 /// Invariant: contains every result with a timestamp above the floor of [`super::SessionMemory`]. Older ones
 /// may remain on some replicas and not on others, so they must not be used (`apply_writes.rs`, `dedup_record`).
 #[derive(Debug, Default)]
-pub struct Sessions {
+pub struct DedupRecords {
     own: ResultQueue,
     frozen: Vec<Arc<ResultQueue>>,
 }
 
-impl Sessions {
+impl DedupRecords {
     /// The deduplication record of `(session, seq)` that is newer than `floor`. Older results are skipped: they
     /// may remain in some layers, and which ones differs between replicas.
     pub fn get(&self, session: SessionId, seq: u64, floor: Timestamp) -> Option<WriteOutcome> {
@@ -54,7 +54,7 @@ impl Sessions {
     }
 
     /// Adds the results of an absorbed range.
-    pub fn absorb(&mut self, mut right: Sessions) {
+    pub fn absorb(&mut self, mut right: DedupRecords) {
         let own = std::mem::take(&mut right.own);
         // Both halves of a split have its layers, which would otherwise double with each split and merge.
         right.frozen.retain(|layer| !self.frozen.iter().any(|known| Arc::ptr_eq(known, layer)));
@@ -65,12 +65,12 @@ impl Sessions {
     }
 
     /// Creates the results of a child of a split. It shares all results so far.
-    pub fn fork(&mut self) -> Sessions {
+    pub fn fork(&mut self) -> DedupRecords {
         let own = std::mem::take(&mut self.own);
         if own.count() > 0 {
             self.frozen.push(Arc::new(own));
         }
-        Sessions { own: ResultQueue::default(), frozen: self.frozen.clone() }
+        DedupRecords { own: ResultQueue::default(), frozen: self.frozen.clone() }
     }
 }
 
@@ -91,13 +91,13 @@ mod tests {
         )]
     }
 
-    fn found(sessions: &Sessions, floor: u64) -> Option<u64> {
+    fn found(sessions: &DedupRecords, floor: u64) -> Option<u64> {
         sessions.get(SESSION, 7, Timestamp(floor)).map(|outcome| outcome.ts.get())
     }
 
     #[test]
     fn newer_result_of_a_write_outlives_the_older_one() {
-        let mut sessions = Sessions::default();
+        let mut sessions = DedupRecords::default();
         sessions.insert(Timestamp(10), at(10));
         assert_eq!((found(&sessions, 9), found(&sessions, 10)), (Some(10), None));
         sessions.insert(Timestamp(30), at(30));
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn splits_and_merges_do_not_multiply_the_results() {
-        let mut parent = Sessions::default();
+        let mut parent = DedupRecords::default();
         parent.insert(Timestamp(10), at(10));
         for _ in 0..5 {
             let child = parent.fork();
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn valid_result_is_found_in_every_layer() {
-        let mut parent = Sessions::default();
+        let mut parent = DedupRecords::default();
         parent.insert(Timestamp(10), at(10));
         let mut child = parent.fork();
         child.insert(Timestamp(30), at(30));

@@ -2,7 +2,7 @@
 
 use crate::command::{NotApplied, OpResult, RangeReply, WriteReply};
 use crate::ops::{Dump, Op};
-use crate::txn::{GuardFailure, Outcome, StepReply};
+use crate::txn::{GuardFailure, StepReply, TxnOutcome};
 use isotherm_types::{RangeDescriptor, RowChange, Timestamp, ValueKind};
 use isotherm_values::{ValueResult, hash};
 
@@ -82,12 +82,12 @@ fn step_reply(reply: &StepReply) -> String {
             return failed(failure);
         }
         StepReply::Decided { outcome, results } => match outcome {
-            Outcome::Committed { attempt, at } => {
+            TxnOutcome::Committed { attempt, at } => {
                 (format!("{} committed @{}", attempt.1, at.ts.physical_ms()), results)
             }
-            Outcome::Failed(failure) => return format!("settled: {}", failed(failure)),
-            Outcome::Mismatch => ("mismatch".to_owned(), results),
-            Outcome::Aborted => ("aborted".to_owned(), results),
+            TxnOutcome::Failed(failure) => return format!("settled: {}", failed(failure)),
+            TxnOutcome::Mismatch => ("mismatch".to_owned(), results),
+            TxnOutcome::Aborted => ("aborted".to_owned(), results),
         },
         StepReply::Resolved { results } => ("resolved".to_owned(), results),
         other => return format!("{other:?}"),

@@ -98,7 +98,7 @@ impl Peer {
 
 /// Liveness of the other nodes, as seen by one store.
 #[derive(Debug)]
-pub struct Liveness {
+pub struct StoreLiveness {
     /// Identifies this start of the store.
     boot: u64,
     silence: Duration,
@@ -107,7 +107,7 @@ pub struct Liveness {
     changes: AtomicU64,
 }
 
-impl Liveness {
+impl StoreLiveness {
     /// The liveness of other nodes, none of which is known yet.
     pub fn new(timing: RaftTiming) -> Self {
         let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
@@ -248,9 +248,9 @@ mod tests {
     const N: NodeId = NodeId(2);
     const BOOT: Ping = Ping { boot: 5, lag_us: 0 };
 
-    fn liveness() -> (Liveness, Instant) {
+    fn liveness() -> (StoreLiveness, Instant) {
         let timing = RaftTiming { heartbeat_ms: 100, election_min_ms: 400, election_max_ms: 700 };
-        (Liveness::new(timing), Instant::now())
+        (StoreLiveness::new(timing), Instant::now())
     }
 
     const fn ms(ms: u64) -> Duration {

@@ -59,7 +59,7 @@ pub use disk_budget::{DiskBudget, Floor, Purpose, Reservation, Shortage, disk_ma
 pub use erasure_watches::{ErasureWatch, ErasureWatches};
 pub use error::{RangeError, StoreError, Wait};
 pub use events::{Events, StoreEvent};
-pub use liveness::{Liveness, LivenessChange, Ping};
+pub use liveness::{LivenessChange, Ping, StoreLiveness};
 pub use options::{DiskRoom, StoreOptions, StoreTuning};
 pub use oracle_client::{OracleClient, OracleError, TimestampSource};
 pub use payload::{Payload, decode_message, decode_payload, encode_payload};

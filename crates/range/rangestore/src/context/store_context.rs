@@ -1,9 +1,9 @@
 //! The services that all replicas of a node share.
 
 use super::{
-    Claims, Clock, DataFlushes, DiskBudget, DiskRoom, ErasureWatches, Events, Liveness,
-    OracleClient, PeerRooms, Rounds, SafePoint, SharedTotals, SpanTable, StoreOptions, StoreTuning,
-    TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
+    Claims, Clock, DataFlushes, DiskBudget, DiskRoom, ErasureWatches, Events, OracleClient,
+    PeerRooms, Rounds, SafePoint, SharedTotals, SpanTable, StoreLiveness, StoreOptions,
+    StoreTuning, TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
 };
 use crate::faults::Faults;
 use isotherm_flow::RateLimiter;
@@ -67,7 +67,7 @@ pub struct StoreContext {
     /// How fast other nodes acknowledge entries.
     pub peer_times: Arc<PeerTimes>,
     /// Which nodes respond.
-    pub liveness: Liveness,
+    pub liveness: StoreLiveness,
     /// How fast they respond, and how fast the disk syncs.
     pub detector: Arc<FailureDetector>,
     /// Requests timestamps.
@@ -159,7 +159,7 @@ impl StoreContext {
     ) -> Arc<Self> {
         let StoreOptions { node, timing, tuning, pacer, .. } = options;
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        let (faults, liveness) = (Faults::default(), Liveness::new(timing.shortened()));
+        let (faults, liveness) = (Faults::default(), StoreLiveness::new(timing.shortened()));
         Arc::new(Self {
             node,
             timing,

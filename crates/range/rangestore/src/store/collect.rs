@@ -234,13 +234,13 @@ fn plan_singly(garbage: &[u64]) -> Vec<Compaction> {
 }
 
 /// Collects the garbage of all ranges on a node.
-pub struct Collector {
+pub struct GarbageCollector {
     ctx: Arc<StoreContext>,
     replicas: Arc<ReplicaTable>,
     found: HashMap<RangeId, RangeGarbage>,
 }
 
-impl Collector {
+impl GarbageCollector {
     /// Collects the garbage of `replicas`.
     pub fn new(ctx: &Arc<StoreContext>, replicas: &Arc<ReplicaTable>) -> Self {
         Self { ctx: ctx.clone(), replicas: replicas.clone(), found: HashMap::new() }

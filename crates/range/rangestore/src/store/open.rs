@@ -4,7 +4,7 @@ use super::Store;
 use super::admin::RangeAdmin;
 use super::admission::BulkAdmission;
 use super::campaign::Campaigner;
-use super::collect::Collector;
+use super::collect::GarbageCollector;
 use super::columns::{
     ColumnKeeper, announce_columns, drop_columns_if_short, trim_columns, watch_column_space,
 };
@@ -145,7 +145,7 @@ impl Store {
         self.spawn_until_stop("purges", purge_logs(ctx.clone(), replicas.clone()));
         self.spawn_until_stop("compaction of the log", shrink_log(ctx.clone()));
         self.spawn_until_stop("reconciliation of ranges", reconcile_ranges(self.admin.clone()));
-        self.spawn_until_stop("garbage collection", Collector::new(ctx, replicas).run());
+        self.spawn_until_stop("garbage collection", GarbageCollector::new(ctx, replicas).run());
         self.spawn_until_stop("removal of old results", Forgetter::new(self).run());
         self.spawn_until_stop("sweeps", Sweeper::new(ctx, replicas).run());
         self.spawn_until_stop("refills of deadlines", Refiller::new(ctx, replicas).run());

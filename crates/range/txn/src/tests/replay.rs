@@ -7,7 +7,7 @@ use crate::{Finished, Transaction};
 use isotherm_proto::internal::error::Code;
 use isotherm_rangestate::command::{WriteOutcome, WriteReply};
 use isotherm_rangestate::ops::OpResult;
-use isotherm_rangestate::txn::{AttemptId, GuardFailure, Outcome, Position, StepReply, TxnStep};
+use isotherm_rangestate::txn::{AttemptId, GuardFailure, Position, StepReply, TxnOutcome, TxnStep};
 use isotherm_storage::Row;
 use isotherm_types::{Key, Timestamp, WriteId};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -29,7 +29,7 @@ pub struct Replay {
     /// The results of the request that committed at each position.
     results: BTreeMap<Position, Vec<OpResult>>,
     plain_writes: HashMap<WriteId, Position>,
-    outcomes: HashMap<WriteId, Outcome>,
+    outcomes: HashMap<WriteId, TxnOutcome>,
     /// What the Prepares have reported.
     failures: Vec<(AttemptId, GuardFailure)>,
 }
@@ -100,7 +100,7 @@ impl Replay {
             (
                 TxnStep::Commit { request, .. } | TxnStep::Abort { request: Some(request), .. },
                 StepReply::Decided { outcome, results },
-            ) if *outcome != Outcome::Aborted => {
+            ) if *outcome != TxnOutcome::Aborted => {
                 match self.outcomes.insert(*request, *outcome) {
                     Some(first) => assert_eq!(*outcome, first, "a second outcome: {event:?}"),
                     None => {
@@ -108,7 +108,7 @@ impl Replay {
                         self.settle(event, step, *outcome, transaction.unwrap());
                     }
                 }
-                let Outcome::Committed { at, .. } = outcome else { return };
+                let TxnOutcome::Committed { at, .. } = outcome else { return };
                 (*at, results)
             }
             (TxnStep::Resolve { commit: Some(at), .. }, StepReply::Resolved { results }) => {
@@ -126,20 +126,20 @@ impl Replay {
         &mut self,
         event: &Event,
         step: &TxnStep,
-        outcome: Outcome,
+        outcome: TxnOutcome,
         transaction: &Transaction,
     ) {
         match (step, outcome) {
-            (TxnStep::Commit { .. }, Outcome::Committed { at, .. }) if at == event.at => {
+            (TxnStep::Commit { .. }, TxnOutcome::Committed { at, .. }) if at == event.at => {
                 for op in &transaction.ops {
                     assert_eq!(self.model.failure(op, at.ts), None, "{op:?} at {event:?}");
                     self.results.entry(at).or_default().push(self.model.execute(op, at));
                 }
             }
-            (TxnStep::Commit { .. }, Outcome::Failed(failure)) => {
+            (TxnStep::Commit { .. }, TxnOutcome::Failed(failure)) => {
                 self.check_failure(event, step, failure)
             }
-            (TxnStep::Abort { attempt, .. }, Outcome::Failed(failure)) => {
+            (TxnStep::Abort { attempt, .. }, TxnOutcome::Failed(failure)) => {
                 assert!(self.failures.contains(&(attempt.id, failure)), "{event:?}");
             }
             _ => panic!("an outcome without a cause: {event:?}"),
@@ -163,7 +163,7 @@ impl Replay {
         let is_right = match (response, outcome) {
             (
                 Ok(Finished::Committed { at, results }),
-                Some(Outcome::Committed { at: real, .. }),
+                Some(TxnOutcome::Committed { at: real, .. }),
             ) => {
                 let wanted = if transaction.wants_results { transaction.ops.len() } else { 0 };
                 (at, results.len()) == (real, wanted)
@@ -171,9 +171,11 @@ impl Replay {
                         .zip(results)
                         .all(|(number, result)| self.permits(*at, number, result, *ts))
             }
-            (Ok(Finished::GuardFailed(failure, _)), Some(Outcome::Failed(real))) => failure == real,
+            (Ok(Finished::GuardFailed(failure, _)), Some(TxnOutcome::Failed(real))) => {
+                failure == real
+            }
             (Ok(_), _) => false,
-            (Err(error), Some(Outcome::Committed { attempt, .. }))
+            (Err(error), Some(TxnOutcome::Committed { attempt, .. }))
                 if attempts.contains(attempt) =>
             {
                 error.code() == Code::Indeterminate

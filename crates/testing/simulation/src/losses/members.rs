@@ -13,7 +13,7 @@ use crate::world::Event;
 use anyhow::{Context, ensure};
 use fastrand::Rng;
 use futures::FutureExt;
-use isotherm_meta::recovery::RecoveryError;
+use isotherm_meta::recovery::MetaRecoveryError;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -49,7 +49,7 @@ pub async fn check_refusal(cluster: &Cluster) -> anyhow::Result<()> {
     cluster.send(Event::AddHost(SPARE, vec![SPARE]));
     let ended = command(cluster, SPARE, &cluster.nodes).await;
     let is_refused =
-        matches!(&ended, Err(RecoveryError::Refused(why)) if why.contains("needs no recovery"));
+        matches!(&ended, Err(MetaRecoveryError::Refused(why)) if why.contains("needs no recovery"));
     ensure!(is_refused, "`recover meta` on a healthy cluster ends with {ended:?}");
     cluster.operator.write().await?;
     cluster.operator.wait_until_healthy().await.context("after a refused recovery")
@@ -109,7 +109,11 @@ impl Drop for PowerCut<'_> {
 }
 
 /// Runs `recover meta` on `host`. Only what it has synced remains, also when it succeeds.
-async fn command(cluster: &Cluster, host: HostId, nodes: &[HostId]) -> Result<(), RecoveryError> {
+async fn command(
+    cluster: &Cluster,
+    host: HostId,
+    nodes: &[HostId],
+) -> Result<(), MetaRecoveryError> {
     let _cut = PowerCut(cluster, host);
     cluster.send(Event::RecoverMeta(host, nodes.to_vec()));
     loop {

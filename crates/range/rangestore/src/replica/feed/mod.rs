@@ -17,7 +17,7 @@ use super::Replica;
 use isotherm_rangestate::state::{ChangeConsumer, ReplicaState};
 use isotherm_types::{KeyRange, RowChange, Timestamp, fault};
 use parking_lot::Mutex;
-use recent::{Batch, Recent};
+use recent::{FeedBatch, Recent};
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -79,7 +79,7 @@ impl Recorder<'_> {
 impl ChangeConsumer for Recorder<'_> {
     fn consume(&mut self, changes: &[RowChange]) {
         let watchers = &self.replica.ctx.watchers;
-        if let Some(batch) = Batch::of(changes, &self.replica.ctx.changed_keys) {
+        if let Some(batch) = FeedBatch::of(changes, &self.replica.ctx.changed_keys) {
             let batch = self.replica.feed.recent.lock().push(batch);
             watchers.notify(batch.upto, |span| batch.concerns(span));
         }

@@ -4,7 +4,7 @@
 //! all that a watch needs: a live one and one that catches up differ only in how the changed keys are found.
 
 use super::quiet::Quiet;
-use super::recent::Batch;
+use super::recent::FeedBatch;
 use crate::context::{RangeError, run_slice};
 use crate::metrics as names;
 use crate::replica::read::WhenAsleep;
@@ -48,7 +48,7 @@ pub struct ChangePage {
 
 /// Keys among which all changed ones are.
 struct Candidates {
-    written: Vec<Arc<Batch>>,
+    written: Vec<Arc<FeedBatch>>,
     /// Ascending.
     expired: Vec<Key>,
     /// No change is below this timestamp.

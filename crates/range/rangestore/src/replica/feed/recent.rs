@@ -14,7 +14,7 @@ const BATCH_BYTES: usize = 160;
 const RUN_KEYS: usize = 4096;
 
 /// The keys of some changes.
-pub struct Batch {
+pub struct FeedBatch {
     /// The lowest timestamp of the changes.
     pub from: Timestamp,
     /// No change of this batch or an earlier one is above it. It was issued.
@@ -26,7 +26,7 @@ pub struct Batch {
     memory: BytesHeld,
 }
 
-impl Batch {
+impl FeedBatch {
     /// `None` without changes.
     pub fn of(changes: &[RowChange], memory: &ByteBudget) -> Option<Self> {
         let times = changes.iter().map(|change| change.ts);
@@ -75,7 +75,7 @@ impl Batch {
 pub struct Recent {
     /// [`Timestamp::MAX`] while rows change that are not recorded.
     since: Timestamp,
-    batches: VecDeque<Arc<Batch>>,
+    batches: VecDeque<Arc<FeedBatch>>,
     /// So many of the first batches are runs.
     runs: usize,
     /// The keys of the others.
@@ -98,7 +98,7 @@ impl Recent {
         self.batches.front().map(|first| first.upto)
     }
 
-    pub fn push(&mut self, mut batch: Batch) -> Arc<Batch> {
+    pub fn push(&mut self, mut batch: FeedBatch) -> Arc<FeedBatch> {
         // A transaction can change a row below the timestamps of earlier entries.
         batch.upto = self.batches.back().map_or(batch.upto, |last| last.upto.max(batch.upto));
         let batch = Arc::new(batch);
@@ -120,8 +120,12 @@ impl Recent {
         let parts: Vec<_> = self.batches.drain(self.runs..end).collect();
         let (last, from) = (&parts[parts.len() - 1], parts.iter().map(|part| part.from).min());
         let keys = parts.iter().flat_map(|part| part.places.iter().map(|place| part.key(*place)));
-        let run =
-            Batch::new(keys.collect(), from.unwrap_or(last.from), last.upto, last.memory.budget());
+        let run = FeedBatch::new(
+            keys.collect(),
+            from.unwrap_or(last.from),
+            last.upto,
+            last.memory.budget(),
+        );
         self.batches.insert(self.runs, Arc::new(run));
         (self.runs, self.fresh_keys) = (self.runs + 1, self.fresh_keys - count);
     }
@@ -143,7 +147,10 @@ impl Recent {
     }
 
     /// The batches that can have changes above `after`. `None`: some of those changes are in no batch.
-    pub fn after(&self, after: Timestamp) -> Option<impl DoubleEndedIterator<Item = &Arc<Batch>>> {
+    pub fn after(
+        &self,
+        after: Timestamp,
+    ) -> Option<impl DoubleEndedIterator<Item = &Arc<FeedBatch>>> {
         let first = self.batches.partition_point(|batch| batch.upto <= after);
         (self.since <= after || fault!(WatchIgnoresGaps)).then(|| self.batches.range(first..))
     }
@@ -155,7 +162,7 @@ mod tests {
     use super::*;
     use isotherm_types::ValueKind;
 
-    fn batch(changes: &[(&[u8], u64)], memory: &ByteBudget) -> Batch {
+    fn batch(changes: &[(&[u8], u64)], memory: &ByteBudget) -> FeedBatch {
         let change = |(key, ts): &(&[u8], u64)| RowChange {
             key: key.to_vec().into(),
             ts: Timestamp(*ts),
@@ -165,7 +172,7 @@ mod tests {
             new_kind: ValueKind::String,
             expires_at: None,
         };
-        Batch::of(&changes.iter().map(change).collect::<Vec<_>>(), memory).unwrap()
+        FeedBatch::of(&changes.iter().map(change).collect::<Vec<_>>(), memory).unwrap()
     }
 
     fn keys_after(recent: &Recent, after: u64, span: &KeyRange) -> Option<Vec<Vec<u8>>> {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
-use watchers::Watchers;
+use watchers::IntentWaiters;
 
 /// After a request has met an intent, others are expected to do so for this time.
 const MET_FOR: Duration = Duration::from_millis(100);
@@ -28,9 +28,9 @@ pub struct Intents {
     /// The newest known timestamp and when it was first seen, for the age of transactions.
     newest_seen: Mutex<(Timestamp, Instant)>,
     /// Wait for writing intents.
-    reads: Mutex<Watchers>,
+    reads: Mutex<IntentWaiters>,
     /// Wait for their own queued operations.
-    results: Mutex<Watchers>,
+    results: Mutex<IntentWaiters>,
     /// Set after something began to wait. Cleared before the proposer looks whether anything does.
     is_active: AtomicBool,
     /// Has the proposer look at the waits.

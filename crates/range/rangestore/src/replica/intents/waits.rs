@@ -1,6 +1,6 @@
 //! Waits for the intents of transactions. The proposer ends them (`proposer/waiting.rs`), so they need no timers.
 
-use super::watchers::Watchers;
+use super::watchers::IntentWaiters;
 use crate::context::{RangeError, Wait};
 use crate::metrics as names;
 use crate::replica::Replica;
@@ -66,7 +66,7 @@ impl Replica {
 
     async fn watch(
         &self,
-        watchers: &Mutex<Watchers>,
+        watchers: &Mutex<IntentWaiters>,
         key: &Key,
         at: Timestamp,
         until: Instant,

@@ -23,13 +23,13 @@ struct Watcher {
 
 /// Watchers by key, timestamp and order of arrival.
 #[derive(Default)]
-pub struct Watchers {
+pub struct IntentWaiters {
     keys: BTreeMap<Key, BTreeMap<(Timestamp, u64), Watcher>>,
     arrived: u64,
     count: usize,
 }
 
-impl Watchers {
+impl IntentWaiters {
     /// Number of watchers.
     pub fn count(&self) -> usize {
         self.count
@@ -88,14 +88,14 @@ mod tests {
 
     #[test]
     fn watchers_of_one_key_leave_room_for_those_of_another() {
-        let (mut watchers, now) = (Watchers::default(), Instant::now());
+        let (mut watchers, now) = (IntentWaiters::default(), Instant::now());
         while watchers.add(b"blocked", Timestamp(1), now).is_ok() {}
         assert!(watchers.add(b"other", Timestamp(1), now).is_ok());
     }
 
     #[test]
     fn hot_key_wakes_only_the_watchers_that_can_go_on() {
-        let (mut watchers, now) = (Watchers::default(), Instant::now());
+        let (mut watchers, now) = (IntentWaiters::default(), Instant::now());
         let mut all: Vec<_> =
             (0..256).map(|at| watchers.add(b"k", Timestamp(at), now).unwrap()).collect();
         let lookups = Cell::new(0);

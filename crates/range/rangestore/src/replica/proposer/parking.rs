@@ -7,7 +7,7 @@
 //! * A transaction over several ranges waits only for younger ones, directly or behind a claim, and yields otherwise
 //!   (wait-die). So no cycle of waits lasts.
 
-use super::proposal::{Retry, Sent, WriteResults};
+use super::proposal::{ParkedRetry, Sent, WriteResults};
 use crate::context::{Progress, RangeError, Wait};
 use crate::metrics as names;
 use futures::FutureExt;
@@ -173,7 +173,7 @@ impl Parking {
         now: Instant,
         oldest_on: impl Fn(&Key) -> Option<Age>,
         refusal: impl Fn(u64) -> Option<RangeError>,
-    ) -> Vec<Retry> {
+    ) -> Vec<ParkedRetry> {
         let (mut retries, mut ended) = (Vec::new(), Vec::new());
         // One lookup per key, however many wait for it.
         let mut queues: HashMap<Key, Option<Age>> = HashMap::new();
@@ -189,7 +189,7 @@ impl Parking {
                 Turn::Propose => {
                     let (response, retry) = oneshot::channel();
                     parked.retry = Some(retry);
-                    retries.push(Retry {
+                    retries.push(ParkedRetry {
                         request: parked.request.clone(),
                         sent: parked.sent,
                         response,

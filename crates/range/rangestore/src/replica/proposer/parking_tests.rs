@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 use super::parking::Parking;
-use super::proposal::{Retry, Sent};
+use super::proposal::{ParkedRetry, Sent};
 use crate::context::{Progress, RangeError, Wait};
 use crate::testing::{attempt, prepare, put, step_reply};
 use futures::FutureExt;
@@ -33,7 +33,7 @@ fn park(
 }
 
 /// Advances a second from now, while the `locked` keys have intents.
-fn advance(parking: &mut Parking, locked: &[&str]) -> Vec<Retry> {
+fn advance(parking: &mut Parking, locked: &[&str]) -> Vec<ParkedRetry> {
     parking.advance(
         Instant::now() + Duration::from_secs(1),
         |key| {

@@ -69,7 +69,7 @@ pub struct Sent {
 }
 
 /// A parked write that is to be proposed again.
-pub struct Retry {
+pub struct ParkedRetry {
     pub request: WriteRequest,
     pub sent: Sent,
     pub response: Response<WriteResults>,
@@ -175,7 +175,7 @@ impl Replica {
     }
 
     /// Queues a parked write again.
-    pub(super) fn queue_retry(&self, Retry { request, sent, response }: Retry) {
+    pub(super) fn queue_retry(&self, ParkedRetry { request, sent, response }: ParkedRetry) {
         let queued = self.proposals.in_flight.queue(1, usize::MAX);
         let (Some(queued), Ok(place)) = (queued, self.proposals.sender.try_reserve()) else {
             let _ = response.send(Err(self.refuse_as_busy(1)));

@@ -8,7 +8,7 @@ use crate::replica::intents::end_of_wait;
 use futures::FutureExt;
 use isotherm_rangestate::command::{OpResult, WriteOutcome, WriteRequest};
 use isotherm_rangestate::locks::{Collected, Ticket};
-use isotherm_rangestate::txn::{Outcome, StepReply, TxnStep};
+use isotherm_rangestate::txn::{StepReply, TxnOutcome, TxnStep};
 use isotherm_types::{Key, Timestamp};
 use std::sync::Arc;
 
@@ -77,7 +77,7 @@ fn places(request: &WriteRequest, outcome: &WriteOutcome) -> Vec<(Key, Timestamp
     let at = match (step, outcome.results.first()) {
         (TxnStep::Resolve { commit: Some(at), .. }, _) => at.ts,
         (_, Some(OpResult::Txn(reply))) => match &**reply {
-            StepReply::Decided { outcome: Outcome::Committed { at, .. }, .. } => at.ts,
+            StepReply::Decided { outcome: TxnOutcome::Committed { at, .. }, .. } => at.ts,
             _ => outcome.ts,
         },
         _ => outcome.ts,

@@ -5,7 +5,7 @@ use crate::testing::{Cluster, attempt, put, step_reply};
 use futures::future::join;
 use isotherm_rangestate::command::{WriteOutcome, WriteRequest};
 use isotherm_rangestate::ops::{Check, Expected, Op};
-use isotherm_rangestate::txn::{Outcome, StepReply, TxnOp, TxnStep};
+use isotherm_rangestate::txn::{StepReply, TxnOp, TxnOutcome, TxnStep};
 use isotherm_types::{RangeId, Timestamp};
 use std::time::{Duration, Instant};
 
@@ -70,7 +70,7 @@ async fn reservation_holds_only_the_writes_of_its_key_until_a_step_checks_it() {
             continue;
         }
         assert!(is_held, "only the write of the reserved key must wait");
-        let StepReply::Decided { outcome: Outcome::Committed { at, .. }, .. } = reply else {
+        let StepReply::Decided { outcome: TxnOutcome::Committed { at, .. }, .. } = reply else {
             panic!("{reply:?}")
         };
         let held = held.unwrap();

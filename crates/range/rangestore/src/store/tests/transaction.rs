@@ -7,7 +7,7 @@ use futures::FutureExt;
 use futures::future::join_all;
 use isotherm_rangestate::command::{OpResult, WriteOutcome, WriteRequest};
 use isotherm_rangestate::ops::{Add, Get, Op, Put, Value};
-use isotherm_rangestate::txn::{Outcome, Position, StepReply, TxnOp, TxnStep};
+use isotherm_rangestate::txn::{Position, StepReply, TxnOp, TxnOutcome, TxnStep};
 use isotherm_storage::Row;
 use isotherm_types::request::Write;
 use isotherm_types::{Expiry, Fault, KeyRange, RangeId, ReplicaId};
@@ -200,7 +200,7 @@ async fn commit_over_several_ranges_does_not_wait_for_its_results() {
         wants_results: true,
     };
     let reply = send(&cluster, WriteRequest::step(commit)).await;
-    let StepReply::Decided { outcome: Outcome::Committed { at, .. }, results } = reply.clone()
+    let StepReply::Decided { outcome: TxnOutcome::Committed { at, .. }, results } = reply.clone()
     else {
         panic!("{reply:?}")
     };
