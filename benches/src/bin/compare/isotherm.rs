@@ -4,7 +4,6 @@ use crate::load;
 use crate::load::Workload;
 use crate::servers::Servers;
 use crate::system::System;
-use crate::unary::Unary;
 use anyhow::{Context, bail, ensure};
 use isotherm_client::aggregate::{Figure, QueryText};
 use isotherm_client::{AggregateOptions, Client, ClientOptions, KeyRange, Write};
@@ -33,10 +32,10 @@ pub enum Layout {
 }
 
 pub struct Isotherm {
-    layout: Layout,
+    pub layout: Layout,
     name: &'static str,
     port: u16,
-    servers: Arc<Servers>,
+    pub servers: Arc<Servers>,
     client: Client,
 }
 
@@ -78,11 +77,10 @@ impl Isotherm {
         Ok(())
     }
 
-    /// The same cluster through its public API.
-    pub fn unary(&self, name: &'static str) -> Unary {
+    /// The URLs of the public API of all nodes.
+    pub fn node_urls(&self) -> Vec<String> {
         let address = |node: u16| format!("http://127.0.0.1:{}", self.port + NODE_PORTS + node);
-        let addresses = (0..MEMBERS).map(address).collect();
-        Unary { layout: self.layout, name, servers: Arc::clone(&self.servers), addresses }
+        (0..MEMBERS).map(address).collect()
     }
 }
 

@@ -120,7 +120,7 @@ async fn start_all(args: &Args, dir: &Path) -> anyhow::Result<Vec<Box<dyn AnySys
         let Some(binary) = binary else { continue };
         let (dir, port) = place(name)?;
         let cluster = isotherm::Isotherm::start(name, layout, binary, &dir, port)?;
-        let public = cluster.unary(unary_name);
+        let public = unary::Unary::new(unary_name, &cluster);
         systems.push(start(cluster).await.with_context(|| format!("start {name}"))?);
         systems.push(Box::new(public));
     }

@@ -1,6 +1,6 @@
 //! Isotherm through unary calls of `isotherm.v1`, as programs in other languages use it.
 
-use crate::isotherm::Layout;
+use crate::isotherm::{Isotherm, Layout};
 use crate::load::Workload;
 use crate::servers::Servers;
 use crate::system::System;
@@ -12,10 +12,17 @@ use tonic::transport::Channel;
 
 /// A second way into a running cluster.
 pub struct Unary {
-    pub layout: Layout,
-    pub name: &'static str,
-    pub servers: Arc<Servers>,
-    pub addresses: Vec<String>,
+    layout: Layout,
+    name: &'static str,
+    servers: Arc<Servers>,
+    addresses: Vec<String>,
+}
+
+impl Unary {
+    pub fn new(name: &'static str, cluster: &Isotherm) -> Self {
+        let servers = Arc::clone(&cluster.servers);
+        Self { layout: cluster.layout, name, servers, addresses: cluster.node_urls() }
+    }
 }
 
 impl System for Unary {

@@ -378,6 +378,20 @@ fn directories() -> BTreeMap<String, PathBuf> {
     packages().iter().map(named).collect()
 }
 
+/// The folders with a tree of modules, each with the name of its crate: libraries, programs, and the scheduler's simulator,
+/// which is compiled only for tests.
+fn source_trees() -> Vec<(String, PathBuf)> {
+    let crates = directories();
+    let scheduler = "isotherm-scheduler";
+    let mut trees = vec![(scheduler.to_owned(), crates[scheduler].join("src/simulator"))];
+    for (name, directory) in crates {
+        let programs = std::fs::read_dir(directory.join("src/bin")).into_iter().flatten();
+        trees.extend(programs.map(|program| (name.clone(), program.unwrap().path())));
+        trees.push((name, directory.join("src")));
+    }
+    trees
+}
+
 #[test]
 fn crates_have_only_allowed_dependencies() {
     let found = dependencies();
@@ -432,7 +446,7 @@ fn modules_of_the_range_store_import_one_way() {
         let found = RANGESTORE_LAYERS.iter().position(|layer| *layer == module);
         found.unwrap_or_else(|| panic!("the module {module} needs a place in RANGESTORE_LAYERS"))
     };
-    let imports = imports_of(&directories()["isotherm-rangestore"]);
+    let imports = imports_of(&directories()["isotherm-rangestore"].join("src"));
     assert!(imports.contains_key(&("store".into(), "replica".into())), "{imports:?}");
     let is_top_level = |module: &str| !module.contains("::");
     for ((importer, imported), files) in imports.iter().filter(|((of, _), _)| is_top_level(of)) {
@@ -446,8 +460,8 @@ fn modules_of_the_range_store_import_one_way() {
 #[test]
 fn modules_import_each_other_only_where_allowed() {
     let mut found = BTreeSet::new();
-    for (name, directory) in directories() {
-        let imports = imports_of(&directory);
+    for (name, src) in source_trees() {
+        let imports = imports_of(&src);
         for cycle in cycles(&imports) {
             let is_allowed =
                 CYCLES.iter().any(|(of, modules)| *of == name && cycle.iter().eq(modules.iter()));
@@ -482,7 +496,7 @@ fn cycles_between_nested_modules_are_found() {
         "parent/d.rs",
         "pub struct D(super::Own); #[cfg(test)] mod tests { use super::super::c; }",
     );
-    let imports = imports_of(package.path());
+    let imports = imports_of(&package.path().join("src"));
     let name = |module: &str| format!("parent::{module}");
     let expected = [("a", "b"), ("b", "a"), ("c", "a"), ("c", "d")];
     assert!(imports.keys().eq(&expected.map(|(a, b)| (name(a), name(b)))), "{imports:?}");

@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 /// Modules have their path from the root of the crate: `replica::proposer`.
 pub type Imports = BTreeMap<(String, String), BTreeSet<String>>;
 
-/// Reads the crate whose root is `src/lib.rs` or `src/main.rs` in `package`. An import from inside of `a::b` of
+/// Reads the modules whose root is `lib.rs`, `main.rs` or `mod.rs` in `src`. An import from inside of `a::b` of
 /// something inside of `a::c` is one of `a::c` by `a::b`. An item that `a` itself defines belongs to neither.
-pub fn imports_of(package: &Path) -> Imports {
-    let reader = read(package);
+pub fn imports_of(src: &Path) -> Imports {
+    let reader = read(src);
     let mut imports = Imports::new();
     for Found { file, module, path } in &reader.found {
         if let Some(import) = reader.import_between_siblings(module, path) {
@@ -24,10 +24,9 @@ pub fn imports_of(package: &Path) -> Imports {
     imports
 }
 
-fn read(package: &Path) -> Reader {
-    let src = package.join("src");
-    let roots = ["lib.rs", "main.rs"].map(|name| src.join(name));
-    let mut reader = Reader { src, ..Reader::default() };
+fn read(src: &Path) -> Reader {
+    let roots = ["lib.rs", "main.rs", "mod.rs"].map(|name| src.join(name));
+    let mut reader = Reader { src: src.to_owned(), ..Reader::default() };
     for root in roots.iter().filter(|root| root.exists()) {
         reader.read_file(root, &[]);
     }
@@ -36,7 +35,7 @@ fn read(package: &Path) -> Reader {
 
 /// Every pair of adjacent names in a path, such as `thread::sleep`, with the files that contain it.
 pub fn name_pairs_of(package: &Path) -> BTreeMap<String, BTreeSet<String>> {
-    read(package).pairs
+    read(&package.join("src")).pairs
 }
 
 /// The sets of modules that import each other in a circle.

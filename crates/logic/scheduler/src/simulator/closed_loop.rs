@@ -2,8 +2,8 @@
 //! and the clients per range decide the writes per entry.
 
 use super::demand::ClosedLoop;
-use super::simulation::{REPORT_MS, Simulation, TICK_MS};
-use super::world::{key, numbers};
+use super::simulation::{REPORT_MS, Simulation};
+use super::world::{TICK_MS, key, numbers};
 use crate::{CpuPool, KeySample, RangeCost, Rates};
 use std::collections::BTreeMap;
 

@@ -1,9 +1,10 @@
 //! Queries of all ranges at a fixed interval: their load comes in bursts, and a new leader first scans its rows,
 //! unless its node has stored the columns.
 
-use super::simulation::{ActualLoad, Simulation, TICK_MS};
+use super::world::{ActualLoad, TICK_MS};
 use crate::RangeView;
-use std::collections::BTreeSet;
+use isotherm_types::{RangeId, ReplicaId};
+use std::collections::{BTreeSet, HashMap};
 
 /// Slower than the scheduler assumes, because it must not depend on a good estimate.
 const SCANNED_BYTES_PER_SECOND: f64 = 40e6;
@@ -41,18 +42,20 @@ impl Dashboard {
         actual.query_seconds -= served;
         served / tick
     }
-}
 
-impl Simulation {
     /// Lets each node store columns for one tick. They outlast a restart, but not their replica.
-    pub(super) fn store_columns(&mut self) {
-        let Some(speed) = self.dashboard.and_then(|d| d.stored_bytes_per_second) else { return };
+    pub(super) fn store_columns(
+        self,
+        ranges: &mut [RangeView],
+        stored_bytes: &mut HashMap<(RangeId, ReplicaId), u64>,
+    ) {
+        let Some(speed) = self.stored_bytes_per_second else { return };
         let mut busy = BTreeSet::new();
-        for range in &mut self.view.ranges {
+        for range in ranges {
             range.stored_on.clear();
             range.storing_on.clear();
             for replica in range.descriptor.replicas.iter().filter(|r| range.live.contains(&r.id)) {
-                let bytes = self.stored_bytes.entry((range.descriptor.id, replica.id)).or_default();
+                let bytes = stored_bytes.entry((range.descriptor.id, replica.id)).or_default();
                 if *bytes >= range.size_bytes {
                     range.stored_on.push(replica.node);
                 } else {

@@ -1,6 +1,7 @@
 //! Effects of ordered actions on the simulated cluster, and failures, restarts and joins of nodes.
 
-use super::simulation::{ActualLoad, Event, Simulation};
+use super::simulation::{Event, Simulation};
+use super::world::ActualLoad;
 use crate::{Action, Liveness, RangeCost, RangeLoad, RangeView};
 use isotherm_types::{Key, KeyRange, NodeId, RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole};
 use std::sync::Arc;

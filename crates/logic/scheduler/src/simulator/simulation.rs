@@ -4,15 +4,13 @@ use super::dashboard::Dashboard;
 use super::demand::{ClosedLoop, Demand};
 use super::metrics::Metrics;
 use super::plan::{Balancing, Plan};
-use super::world::{Setup, key, numbers};
+use super::world::{ActualLoad, Setup, TICK_MS, key, numbers};
 use crate::{
     Action, ClusterView, Decision, KeySample, Liveness, PendingMove, Rates, Rule, Scheduler,
 };
 use isotherm_types::{NodeId, RangeId, ReplicaId};
 use std::collections::{BTreeMap, HashMap};
 
-/// Interval at which loads are measured.
-pub(super) const TICK_MS: u64 = 100;
 /// Interval at which each node reports its loads.
 pub(super) const REPORT_MS: u64 = 500;
 /// Interval between scheduling rounds.
@@ -22,19 +20,6 @@ const SAMPLED: usize = 64;
 /// Rows per second that one core can read or write.
 const READS_PER_CORE: f64 = 200_000.0;
 const WRITES_PER_CORE: f64 = 25_000.0;
-
-/// Actual load of a range, in contrast to the reported one.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct ActualLoad {
-    /// Demand in cores: in total, and the part from appends.
-    pub(super) demand: (f64, f64),
-    /// Averages that the leader measures: over one and over ten seconds.
-    pub(super) measured: (f64, f64),
-    /// Leader that measured them.
-    pub(super) measured_by: Option<NodeId>,
-    /// CPU time that the running query of a dashboard still needs.
-    pub(super) query_seconds: f64,
-}
 
 /// A scheduled event.
 #[derive(Debug, Clone)]
@@ -71,7 +56,7 @@ pub struct Simulation {
     pub(super) index: HashMap<RangeId, usize>,
     pub(super) events: BTreeMap<(u64, u64), Event>,
     /// How much of its range each replica has stored as columns.
-    pub(super) stored_bytes: HashMap<(RangeId, ReplicaId), u64>,
+    stored_bytes: HashMap<(RangeId, ReplicaId), u64>,
     serial: u64,
     pub(super) next_range: u64,
     start_ms: u64,
@@ -169,7 +154,9 @@ impl Simulation {
         if self.demand.changed(before, now) {
             self.reindex();
         }
-        self.store_columns();
+        if let Some(dashboard) = self.dashboard {
+            dashboard.store_columns(&mut self.view.ranges, &mut self.stored_bytes);
+        }
         match self.closed_loop {
             Some(load) => self.serve(load),
             None => self.measure(),

@@ -1,10 +1,26 @@
-//! Initial state of a simulated cluster.
+//! What a simulated cluster is made of: its initial state, its keys, and the actual load of a range.
 
 use crate::{DesiredState, Liveness, NodeView, RangeCost, RangeLoad, RangeView};
 use isotherm_types::{Key, KeyRange, NodeId, RangeDescriptor, RangeId};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+
+/// Interval at which loads are measured.
+pub(super) const TICK_MS: u64 = 100;
+
+/// Actual load of a range, in contrast to the reported one.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct ActualLoad {
+    /// Demand in cores: in total, and the part from appends.
+    pub(super) demand: (f64, f64),
+    /// Averages that the leader measures: over one and over ten seconds.
+    pub(super) measured: (f64, f64),
+    /// Leader that measured them.
+    pub(super) measured_by: Option<NodeId>,
+    /// CPU time that the running query of a dashboard still needs.
+    pub(super) query_seconds: f64,
+}
 
 /// Size and capacity of a simulated cluster.
 #[derive(Debug, Clone)]
