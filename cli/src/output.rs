@@ -12,14 +12,14 @@ static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| std::io::stdout().is_termi
 
 /// Output format of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Format {
+pub enum OutputFormat {
     /// Tables and plain text
     Table,
     /// JSON, for scripts
     Json,
 }
 
-impl Format {
+impl OutputFormat {
     /// The default: tables on a terminal, JSON elsewhere.
     pub fn of_stdout() -> Self {
         if std::io::stdout().is_terminal() { Self::Table } else { Self::Json }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use isotherm_backup::{Place, Plan};
+use isotherm_backup::{BackupPlan, Place};
 use isotherm_client::Client;
-use isotherm_copier::{BegunBackup, Copier, Pace};
+use isotherm_copier::{BegunBackup, Copier, CopyPace};
 use isotherm_types::{KeyRange, Timestamp};
 
 /// Copies the rows that `span`, which is that of a prefix, had at `at`. `id` is that of the plan.
@@ -16,11 +16,11 @@ pub(crate) async fn back_up(
     at: Timestamp,
 ) -> anyhow::Result<()> {
     let _history = client.hold(at).await?;
-    let plan = Plan::new(id, at, span, &[], None);
+    let plan = BackupPlan::new(id, at, span, &[], None);
     place.create()?;
     place.begin(&plan)?;
     let backup = Arc::new(BegunBackup::new(place, plan, Vec::new())?);
     let piece = Copier::new(client.clone(), backup.clone()).piece(0, &|_| true).await?;
-    backup.complete(client, vec![piece], Pace::Fast).await?;
+    backup.complete(client, vec![piece], CopyPace::Fast).await?;
     Ok(())
 }

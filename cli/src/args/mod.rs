@@ -41,7 +41,7 @@ pub use txn::Txn;
 pub use user::{ChangeRight, Right, TokenCommand, UserCommand};
 
 use crate::numbers::{DAY, address, duration, number, time_to_live};
-use crate::output::Format;
+use crate::output::OutputFormat;
 use crate::text::{At, Encoding};
 use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
@@ -138,13 +138,13 @@ impl Global {
     }
 
     /// The format of output that is a table on a terminal, and JSON elsewhere.
-    pub fn format(&self) -> Format {
-        if self.output.is_some() { self.plain() } else { Format::of_stdout() }
+    pub fn format(&self) -> OutputFormat {
+        if self.output.is_some() { self.plain() } else { OutputFormat::of_stdout() }
     }
 
     /// The format of keys, values and other single lines: plain text unless `--output json` is given.
-    pub fn plain(&self) -> Format {
-        if self.output == Some(Output::Json) { Format::Json } else { Format::Table }
+    pub fn plain(&self) -> OutputFormat {
+        if self.output == Some(Output::Json) { OutputFormat::Json } else { OutputFormat::Table }
     }
 }
 

@@ -6,7 +6,7 @@ use super::transaction_waits::{show_waits, waits_json};
 use super::{checksum, client, hot, long_work, operation, zones};
 use crate::args::{ConfigCommand, Global, RangeCommand, RangeName};
 use crate::failure::{Failure, NOT_FOUND, UNHEALTHY};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, ClientError, ClusterHealth, ErrorKind, RangeLocation, ReplicaCount};
 use isotherm_console::json as console;
 use isotherm_types::limits::{HOT_MAX, SETTING_BYTES_MAX};
@@ -25,13 +25,13 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
     let (status, redundancy) = (&health.status, health.redundancy.as_ref());
     let healthy = status.is_healthy();
     match global.format() {
-        Format::Json => {
+        OutputFormat::Json => {
             let mut report = console::status(&health);
             report["transaction_waits"] =
                 health.waits.iter().map(|waits| waits_json(global, waits)).collect();
             output::json(&report)?;
         }
-        Format::Table => {
+        OutputFormat::Table => {
             output::line(if healthy { "healthy" } else { "NOT HEALTHY" })?;
             for problem in &status.problems {
                 output::line(&format!("  ! {problem}"))?;
@@ -161,8 +161,8 @@ const RANGE_HEADER: [&str; 9] =
 
 fn show_ranges(global: &Global, ranges: &[RangeLocation]) -> Result<(), Failure> {
     match global.format() {
-        Format::Json => output::json(&ranges.iter().map(|r| range_json(global, r)).collect()),
-        Format::Table => {
+        OutputFormat::Json => output::json(&ranges.iter().map(|r| range_json(global, r)).collect()),
+        OutputFormat::Table => {
             output::table(&RANGE_HEADER, ranges.iter().map(|r| range_row(global, r)).collect())
         }
     }
@@ -185,7 +185,7 @@ async fn show_hot_ranges(
     ranges.retain(|r| r.load.fast.cores > 0.0 || has_hot_keys(r));
     ranges.sort_by(|a, b| b.load.fast.cores.total_cmp(&a.load.fast.cores));
     ranges.sort_by_cached_key(|r| !has_hot_keys(r));
-    if global.format() == Format::Json {
+    if global.format() == OutputFormat::Json {
         let with_keys = |range: &RangeLocation| {
             let mut object = range_json(global, range);
             object["hot_keys"] = hot_keys_json(global, &keys, range.descriptor.id);
@@ -253,8 +253,8 @@ pub async fn range(global: &Global, command: RangeCommand) -> Result<(), Failure
         RangeCommand::Show(name) => {
             let range = find(global, &client, &name).await?;
             match global.format() {
-                Format::Json => output::json(&range_json(global, &range)),
-                Format::Table => show_ranges(global, &[range]),
+                OutputFormat::Json => output::json(&range_json(global, &range)),
+                OutputFormat::Table => show_ranges(global, &[range]),
             }
         }
         RangeCommand::Split { key } => {
@@ -277,8 +277,8 @@ pub async fn range(global: &Global, command: RangeCommand) -> Result<(), Failure
             let range = parse_id(&id).ok_or_else(wrong)?;
             client.admin().transfer_leader(range, NodeId(to)).await?;
             match global.format() {
-                Format::Json => output::json(&json!({"range": range.get(), "leader": to})),
-                Format::Table => output::line(&format!("{range} is led by n{to}")),
+                OutputFormat::Json => output::json(&json!({"range": range.get(), "leader": to})),
+                OutputFormat::Table => output::line(&format!("{range} is led by n{to}")),
             }
         }
         RangeCommand::Move { id, from, to, within, wait } => {
@@ -328,12 +328,12 @@ pub async fn config(global: &Global, command: ConfigCommand) -> Result<(), Failu
             // Users and tokens have commands of their own.
             let settings = client.admin().settings_without_users().await?;
             match global.format() {
-                Format::Json => {
+                OutputFormat::Json => {
                     let all: Map<String, Value> =
                         settings.into_iter().map(|s| (s.name, s.value.into())).collect();
                     output::json(&all.into())
                 }
-                Format::Table => {
+                OutputFormat::Table => {
                     let row = |mut s: isotherm_client::Setting| {
                         // Every row is as wide as the longest value. JSON has all of it.
                         if s.value.len() > SETTING_BYTES_MAX {

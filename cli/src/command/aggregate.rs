@@ -6,7 +6,7 @@ use super::trace::Traced;
 use super::{client, live, span};
 use crate::args::{Aggregate, Global};
 use crate::failure::{Failure, UNEXPECTED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use indicatif::{ProgressBar, ProgressStyle};
 use isotherm_client::aggregate::{Figure, Function, GroupResult, QueryText};
 use isotherm_client::{AggregateOptions, AggregateProgress, Aggregated, Client, ColumnWork};
@@ -71,7 +71,7 @@ pub async fn run(global: &Global, mut args: Aggregate) -> Result<(), Failure> {
         }
     };
     let took = started.elapsed();
-    if global.format() == Format::Table {
+    if global.format() == OutputFormat::Table {
         traced.print_with(&done);
     }
     print(global, &args, &done, &columns, took, traced.json_of(&done))
@@ -98,7 +98,7 @@ async fn watch(
             }
         };
         let is_first = outages.note_result();
-        if global.format() == Format::Table {
+        if global.format() == OutputFormat::Table {
             live::begin_table(done.at, is_first)?;
         }
         // Only `--explain` shows columns and the duration.
@@ -116,8 +116,8 @@ pub fn print(
     trace: Option<serde_json::Value>,
 ) -> Result<(), Failure> {
     match global.format() {
-        Format::Json => json(global, args, done, columns, took, trace),
-        Format::Table => table(global, args, done, columns, took),
+        OutputFormat::Json => json(global, args, done, columns, took, trace),
+        OutputFormat::Table => table(global, args, done, columns, took),
     }
 }
 
@@ -137,13 +137,13 @@ fn show_progress(bar: &mut Option<ProgressBar>, started: Instant, progress: Aggr
 
 /// A JSON object that keeps the order of its fields and all digits of its numbers.
 #[derive(Default)]
-struct Object {
+struct OrderedObject {
     fields: Vec<(String, Box<RawValue>)>,
     /// `--number-strings`: print numbers as strings of digits.
     has_number_strings: bool,
 }
 
-impl Object {
+impl OrderedObject {
     fn set(&mut self, name: &str, value: impl Serialize) -> Result<(), Failure> {
         let value = to_raw_value(&value).map_err(|e| Failure::new(UNEXPECTED, e))?;
         self.fields.push((name.to_owned(), value));
@@ -165,7 +165,7 @@ impl Object {
     }
 }
 
-impl Serialize for Object {
+impl Serialize for OrderedObject {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(self.fields.len()))?;
         for (name, value) in &self.fields {
@@ -183,7 +183,8 @@ fn json(
     took: Duration,
     trace: Option<serde_json::Value>,
 ) -> Result<(), Failure> {
-    let new = || Object { has_number_strings: args.number_strings, ..Object::default() };
+    let new =
+        || OrderedObject { has_number_strings: args.number_strings, ..OrderedObject::default() };
     let mut object = new();
     object.set("at", output::digits(done.at.get()))?;
     object.set("ranges", done.ranges())?;

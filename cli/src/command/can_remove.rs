@@ -2,7 +2,7 @@
 
 use crate::args::Global;
 use crate::failure::{Failure, UNHEALTHY};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, NodeState, NodeStatus};
 use serde_json::json;
 
@@ -36,9 +36,11 @@ pub async fn run(
     }
     let reason = (!obstacles.is_empty()).then(|| obstacles.join("; "));
     match global.format() {
-        Format::Json => output::json(&json!({"can_remove": reason.is_none(), "reason": reason}))?,
-        Format::Table if reason.is_none() => output::line("the cluster needs no node there")?,
-        Format::Table => {}
+        OutputFormat::Json => {
+            output::json(&json!({"can_remove": reason.is_none(), "reason": reason}))?
+        }
+        OutputFormat::Table if reason.is_none() => output::line("the cluster needs no node there")?,
+        OutputFormat::Table => {}
     }
     reason.map_or(Ok(()), |why| Err(Failure::new(UNHEALTHY, why)))
 }

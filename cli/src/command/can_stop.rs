@@ -4,7 +4,7 @@ use super::healthcheck;
 use super::wait::Wait;
 use crate::args::Global;
 use crate::failure::{Failure, UNHEALTHY, UNREACHABLE};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::Client;
 use isotherm_types::NodeId;
 use serde_json::json;
@@ -28,11 +28,11 @@ pub async fn node(
     };
     let obstacle = last_obstacle(global, wait, ask).await?;
     match global.format() {
-        Format::Json => output::json(
+        OutputFormat::Json => output::json(
             &json!({"node": id.get(), "can_stop": obstacle.is_none(), "reason": obstacle}),
         )?,
-        Format::Table if obstacle.is_none() => output::line(&format!("node {id} can stop"))?,
-        Format::Table => {}
+        OutputFormat::Table if obstacle.is_none() => output::line(&format!("node {id} can stop"))?,
+        OutputFormat::Table => {}
     }
     obstacle.map_or(Ok(()), |why| Err(Failure::new(UNHEALTHY, why)))
 }

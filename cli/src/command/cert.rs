@@ -7,7 +7,7 @@ mod revoke;
 
 use crate::args::{CertCommand, CertRights, Global, NewCert};
 use crate::failure::{CONDITION, Failure, UNEXPECTED, UNHEALTHY};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use authority::Authority;
 use isotherm_net::{Grant, Peer, Role, User};
 use rcgen::{
@@ -51,8 +51,8 @@ pub async fn run(global: &Global, command: CertCommand) -> Result<(), Failure> {
             let own = isotherm_net::check_certificates(&dir);
             let (own, until) = own.map_err(|error| Failure::new(UNHEALTHY, error))?;
             match global.plain() {
-                Format::Json => output::json(&valid_json(global, &own, until)),
-                Format::Table => {
+                OutputFormat::Json => output::json(&valid_json(global, &own, until)),
+                OutputFormat::Table => {
                     let Peer { role, name, grants } = own;
                     let (until, only) = (time_text(until), grants_text(grants.as_deref()));
                     output::line(&format!(
@@ -131,8 +131,8 @@ fn rights_text(grants: &[Grant]) -> String {
 
 fn report(global: &Global, dir: &Path, what: &str) -> Result<(), Failure> {
     match global.plain() {
-        Format::Json => output::json(&json!({"dir": dir})),
-        Format::Table => output::line(&format!("{what} in {}", dir.display())),
+        OutputFormat::Json => output::json(&json!({"dir": dir})),
+        OutputFormat::Table => output::line(&format!("{what} in {}", dir.display())),
     }
 }
 

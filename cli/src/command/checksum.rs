@@ -2,7 +2,7 @@
 
 use crate::args::Global;
 use crate::failure::{Failure, UNHEALTHY};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, ReplicaChecksum};
 use isotherm_types::{Key, RangeId};
 use serde_json::{Value, json};
@@ -13,8 +13,8 @@ pub async fn one(global: &Global, client: &Client, range: RangeId) -> Result<(),
         vec![sum.node.to_string(), sum.applied_index.to_string(), sum.rows.to_string(), text(sum)]
     };
     match global.format() {
-        Format::Json => output::json(&to_json(range, &sums))?,
-        Format::Table => {
+        OutputFormat::Json => output::json(&to_json(range, &sums))?,
+        OutputFormat::Table => {
             output::table(&["NODE", "APPLIED", "ROWS", "CHECKSUM"], sums.iter().map(row).collect())?
         }
     }
@@ -36,12 +36,16 @@ pub async fn all(global: &Global, client: &Client) -> Result<(), Failure> {
         }
         let is_equal = sums.as_deref().is_ok_and(are_equal);
         match (global.format(), sums) {
-            (Format::Json, Ok(sums)) => output::json(&to_json(range, &sums)),
-            (Format::Json, Err(error)) => {
+            (OutputFormat::Json, Ok(sums)) => output::json(&to_json(range, &sums)),
+            (OutputFormat::Json, Err(error)) => {
                 output::json(&json!({"range": range.get(), "equal": false, "error": error.message}))
             }
-            (Format::Table, Ok(sums)) => output::line(&format!("{range}: {}", summary(&sums))),
-            (Format::Table, Err(error)) => output::line(&format!("{range}: not compared: {error}")),
+            (OutputFormat::Table, Ok(sums)) => {
+                output::line(&format!("{range}: {}", summary(&sums)))
+            }
+            (OutputFormat::Table, Err(error)) => {
+                output::line(&format!("{range}: not compared: {error}"))
+            }
         }?;
         (ranges, failed) = (ranges + 1, failed + usize::from(!is_equal));
         next = Some(before.span.end().clone()).filter(|end| !end.is_empty());

@@ -7,7 +7,7 @@ use super::hash;
 use super::trace::Traced;
 use crate::args::Global;
 use crate::failure::{CONDITION, Failure, NOT_FOUND, REFUSED, UNEXPECTED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::text::At;
 use isotherm_client::{Write as KeyWrite, WriteResult};
 use isotherm_types::{ValueKind, limits};
@@ -43,13 +43,13 @@ pub async fn put(
         return Err(other_result());
     };
     match global.plain() {
-        Format::Json => {
+        OutputFormat::Json => {
             let mut object = Map::new();
             object.insert("ts".to_owned(), output::digits(ts.get()));
             object.extend(traced.json().map(|trace| ("trace".to_owned(), trace)));
             output::json(&Value::from(object))
         }
-        Format::Table => {
+        OutputFormat::Table => {
             traced.print();
             Ok(())
         }
@@ -80,7 +80,8 @@ pub async fn get(
     let read_time = ReadTime::resolve(&client, at).await?;
     let traced = Traced::new(client.clone(), trace);
     let row = traced.client.get_entry(bytes.clone(), read_time.at()).await;
-    let is_in_json = matches!(row, Ok(Some(_))) && out.is_none() && global.plain() == Format::Json;
+    let is_in_json =
+        matches!(row, Ok(Some(_))) && out.is_none() && global.plain() == OutputFormat::Json;
     if !is_in_json {
         traced.print();
     }
@@ -91,7 +92,7 @@ pub async fn get(
     let Some(row) = row else {
         return Err(Failure::new(NOT_FOUND, format!("{key}: no such key")));
     };
-    if row.kind == ValueKind::Hash && (out.is_some() || global.plain() == Format::Table) {
+    if row.kind == ValueKind::Hash && (out.is_some() || global.plain() == OutputFormat::Table) {
         let why =
             format!("{key} is a hash: -o json shows its fields, as does HGETALL on the Redis port");
         return Err(Failure::new(CONDITION, why));
@@ -102,7 +103,7 @@ pub async fn get(
             .map_err(|error| Failure::usage(format!("cannot write {shown}: {error}")));
     }
     match global.plain() {
-        Format::Json => {
+        OutputFormat::Json => {
             let mut object = Map::new();
             encoding.field(&mut object, "key", &bytes);
             encoding.field(&mut object, "value", &row.value);
@@ -114,7 +115,7 @@ pub async fn get(
             object.extend(traced.json().map(|trace| ("trace".to_owned(), trace)));
             output::json(&Value::from(object))
         }
-        Format::Table => output::value(encoding, &row.value),
+        OutputFormat::Table => output::value(encoding, &row.value),
     }
 }
 
@@ -146,7 +147,7 @@ pub async fn cas(
     let current = outcome.current.as_deref().unwrap_or_default();
     let kind = hash::kind_of(&client, &bytes, current, outcome.ts, deadline).await;
     match global.plain() {
-        Format::Json => {
+        OutputFormat::Json => {
             let mut object = Map::new();
             object.insert("applied".to_owned(), outcome.applied.into());
             object.insert("ts".to_owned(), output::digits(outcome.ts.get()));
@@ -159,7 +160,7 @@ pub async fn cas(
             }
             output::json(&Value::from(object))?;
         }
-        Format::Table => {
+        OutputFormat::Table => {
             if kind == ValueKind::Hash {
                 output::stderr_line(&format!("{key} is a hash: -o json shows its fields"));
             } else if let Some(current) = &outcome.current {
@@ -198,10 +199,10 @@ pub async fn incr(
         _ => return Err(other_result()),
     };
     match global.plain() {
-        Format::Json => {
+        OutputFormat::Json => {
             output::json(&json!({"value": done.value, "ts": output::digits(done.ts.get())}))
         }
-        Format::Table => output::line(&done.value.to_string()),
+        OutputFormat::Table => output::line(&done.value.to_string()),
     }
 }
 
@@ -209,10 +210,10 @@ pub async fn delete(global: &Global, key: &str) -> Result<(), Failure> {
     let client = client(global)?;
     let done = client.delete(global.encoding().parse(key)?).await?;
     match global.plain() {
-        Format::Json => {
+        OutputFormat::Json => {
             output::json(&json!({"existed": done.existed, "ts": output::digits(done.ts.get())}))
         }
-        Format::Table => Ok(()),
+        OutputFormat::Table => Ok(()),
     }
 }
 

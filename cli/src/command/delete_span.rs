@@ -7,7 +7,7 @@ use super::import::bar;
 use super::signals::stop_signal;
 use crate::args::{Delete, Global};
 use crate::failure::{Failure, UNEXPECTED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::aggregate::QueryText;
 use isotherm_client::{AggregateOptions, Client};
 use isotherm_copier::bulk::{self, DeleteError, DeleteOutcome};
@@ -124,7 +124,7 @@ fn print_dry_run(
     keys: &[Key],
     neighbour: Option<&[u8]>,
 ) -> Result<(), Failure> {
-    if global.plain() == Format::Table {
+    if global.plain() == OutputFormat::Table {
         output::line(&format!("{} to remove", output::count(count as usize, "key")))?;
         listed(global, count, keys).iter().try_for_each(|line| output::line(line))?;
         return output::line("Nothing was removed.");
@@ -142,8 +142,8 @@ fn print_dry_run(
 fn report(global: &Global, prefix: &[u8], outcome: DeleteOutcome) -> Result<(), Failure> {
     let DeleteOutcome { removed, failure } = outcome;
     match global.plain() {
-        Format::Json => output::json(&json!({"deleted": removed, "all": failure.is_none()}))?,
-        Format::Table => output::line(&format!("{removed} keys removed"))?,
+        OutputFormat::Json => output::json(&json!({"deleted": removed, "all": failure.is_none()}))?,
+        OutputFormat::Table => output::line(&format!("{removed} keys removed"))?,
     }
     if let Some(failure) = failure {
         return Err(failure.into());

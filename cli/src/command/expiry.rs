@@ -3,7 +3,7 @@
 use super::client;
 use crate::args::Global;
 use crate::failure::{Failure, NOT_FOUND, UNEXPECTED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Action, ActionResult, Client, ClientError, Ttl, Write, WriteResult};
 use isotherm_types::Timestamp;
 use serde_json::json;
@@ -18,13 +18,15 @@ pub async fn show(global: &Global, key: &str) -> Result<(), Failure> {
         _ => return Err(other_result()),
     };
     match (global.plain(), remaining) {
-        (Format::Json, _) => output::json(&json!({
+        (OutputFormat::Json, _) => output::json(&json!({
             "expires_at": at.map(|at| output::digits(at.get())),
             "expires_time": at.map(date),
             "ttl_ms": remaining.map(|left| left.as_millis() as u64),
         })),
-        (Format::Table, Some(left)) => output::line(&humantime::format_duration(left).to_string()),
-        (Format::Table, None) => output::line("never"),
+        (OutputFormat::Table, Some(left)) => {
+            output::line(&humantime::format_duration(left).to_string())
+        }
+        (OutputFormat::Table, None) => output::line("never"),
     }
 }
 
@@ -38,10 +40,10 @@ pub async fn set(global: &Global, key: &str, ttl: Option<Duration>) -> Result<()
     match client(global)?.execute(action, None).await.map_err(write_failure)? {
         ActionResult::ExpirySet { existed: false, .. } => Err(no_such_key(key)),
         ActionResult::ExpirySet { ts, had_expiry, .. } => match global.plain() {
-            Format::Json => {
+            OutputFormat::Json => {
                 output::json(&json!({"had_deadline": had_expiry, "ts": output::digits(ts.get())}))
             }
-            Format::Table => Ok(()),
+            OutputFormat::Table => Ok(()),
         },
         _ => Err(other_result()),
     }

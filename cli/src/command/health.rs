@@ -3,7 +3,7 @@
 use super::client;
 use crate::args::Global;
 use crate::failure::Failure;
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::ProcessHealth;
 use isotherm_types::NodeId;
 use serde_json::{Value, json};
@@ -13,11 +13,11 @@ pub async fn run(global: &Global) -> Result<(), Failure> {
     let client = client(global)?;
     let view = client.admin().health_view().await?;
     match global.format() {
-        Format::Json => {
+        OutputFormat::Json => {
             let objects = |all: &[ProcessHealth]| all.iter().map(object).collect::<Vec<_>>();
             output::json(&json!({"members": objects(&view.members), "nodes": objects(&view.nodes)}))
         }
-        Format::Table => {
+        OutputFormat::Table => {
             let members = view.members.iter().map(|member| row(member, "member "));
             let nodes = view.nodes.iter().map(|node| row(node, "n"));
             output::table(

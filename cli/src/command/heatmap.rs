@@ -3,7 +3,7 @@
 use super::client;
 use crate::args::{Global, Output};
 use crate::failure::Failure;
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Key, LoadHistory};
 use isotherm_console::{heat_map_page, json as console};
 use std::path::Path;
@@ -32,8 +32,8 @@ pub async fn run(global: &Global, since: Duration, html: Option<&Path>) -> Resul
         return output::line(&heat_map_page(&history, &activity));
     }
     match global.format() {
-        Format::Json => output::json(&console::load_history(&history, &activity)),
-        Format::Table => show(global, &history),
+        OutputFormat::Json => output::json(&console::load_history(&history, &activity)),
+        OutputFormat::Table => show(global, &history),
     }
 }
 

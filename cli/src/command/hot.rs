@@ -5,7 +5,7 @@ use super::transaction_waits::{show_waits, waits_json};
 use super::{client, live};
 use crate::args::Global;
 use crate::failure::Failure;
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, Decision, HotRange, HotReport, RangeLoad, Rule};
 use isotherm_console::json as console;
 use isotherm_types::RangeId;
@@ -137,8 +137,10 @@ async fn show_hot(
     let report = client.admin().hot_report(limit).await?;
     let hot = &report.ranges;
     match global.format() {
-        Format::Json => output::json(&hot.iter().map(|r| hot_json(global, r, &report)).collect())?,
-        Format::Table => {
+        OutputFormat::Json => {
+            output::json(&hot.iter().map(|r| hot_json(global, r, &report)).collect())?
+        }
+        OutputFormat::Table => {
             if is_live {
                 live::clear_screen()?;
             }
@@ -157,14 +159,14 @@ async fn show_hot(
 pub async fn explain(global: &Global, client: &Client, range: RangeId) -> Result<(), Failure> {
     let (explanation, hot_keys) = client.admin().explain_with_hot_keys(range).await?;
     match global.format() {
-        Format::Json => output::json(&json!({
+        OutputFormat::Json => output::json(&json!({
             "range": range.get(),
             "load": console::load(&explanation.load),
             "keys": keys_json(global, &explanation.load),
             "hot_keys": hot_keys_json(global, &hot_keys, range),
             "decisions": explanation.decisions.iter().map(console::decision).collect::<Vec<_>>(),
         })),
-        Format::Table => {
+        OutputFormat::Table => {
             let load = &explanation.load;
             output::line(&format!(
                 "{range}: {:.2} cores over a second, {:.2} over ten; {:.0} reads/s, {:.0} writes/s",

@@ -3,7 +3,7 @@
 use super::{client, span};
 use crate::args::{CreateIndex, Global, IndexCommand};
 use crate::failure::{Failure, NOT_FOUND};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, Index, RangeIndex};
 
 pub async fn run(global: &Global, command: IndexCommand) -> Result<(), Failure> {
@@ -43,7 +43,7 @@ async fn list(global: &Global) -> Result<(), Failure> {
     let sum =
         |ranges: &[RangeIndex], of: fn(&RangeIndex) -> u64| ranges.iter().map(of).sum::<u64>();
     match global.format() {
-        Format::Json => {
+        OutputFormat::Json => {
             let index = |(index, ranges): (Index, &Vec<RangeIndex>)| {
                 let mut fields = serde_json::Map::new();
                 fields.insert("name".to_owned(), index.name.into());
@@ -59,7 +59,7 @@ async fn list(global: &Global) -> Result<(), Failure> {
             };
             output::json(&all.map(index).collect())
         }
-        Format::Table => {
+        OutputFormat::Table => {
             let row = |(index, ranges): (Index, &Vec<RangeIndex>)| {
                 let (from, to) =
                     (encoding.show(index.span.start()), encoding.show(index.span.end()));
@@ -78,7 +78,7 @@ async fn show(global: &Global, name: &str) -> Result<(), Failure> {
     let index = find(&client, name).await?;
     let ranges = client.admin().index_ranges(&[index]).await?.into_iter().flatten();
     match global.format() {
-        Format::Json => {
+        OutputFormat::Json => {
             let range = |range: RangeIndex| {
                 serde_json::json!({
                     "range": range.range.get(),
@@ -91,7 +91,7 @@ async fn show(global: &Global, name: &str) -> Result<(), Failure> {
             };
             output::json(&ranges.map(range).collect())
         }
-        Format::Table => {
+        OutputFormat::Table => {
             let row = |range: RangeIndex| {
                 let (rows, bytes) = (range.rows.to_string(), output::bytes(range.bytes));
                 let (id, node) = (range.range.to_string(), range.node.to_string());

@@ -3,7 +3,7 @@
 use super::at::time;
 use super::signals::stop_signal;
 use crate::failure::Failure;
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_types::Timestamp;
 use serde_json::json;
 use std::io::IsTerminal;
@@ -28,14 +28,16 @@ pub fn begin_table(at: Timestamp, is_first: bool) -> Result<(), Failure> {
 
 /// Shows why there is no result at `at`, in the place of one.
 pub fn show_error(
-    format: Format,
+    format: OutputFormat,
     at: Timestamp,
     message: &str,
     is_first: bool,
 ) -> Result<(), Failure> {
     match format {
-        Format::Json => output::json(&json!({"at": output::digits(at.get()), "error": message}))?,
-        Format::Table => begin_table(at, is_first)?,
+        OutputFormat::Json => {
+            output::json(&json!({"at": output::digits(at.get()), "error": message}))?
+        }
+        OutputFormat::Table => begin_table(at, is_first)?,
     }
     output::stderr_line(&format!("error: {message}"));
     Ok(())

@@ -3,7 +3,7 @@
 use super::{client, zones};
 use crate::args::{Global, MetaAdmin};
 use crate::failure::{CONDITION, Failure};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Admin, ErrorKind, MetaMember};
 use isotherm_types::NodeId;
 use serde_json::json;
@@ -41,11 +41,11 @@ pub async fn run(global: &Global, command: MetaAdmin) -> Result<(), Failure> {
     show(global.plain(), &members)
 }
 
-async fn transfer(admin: &Admin<'_>, format: Format, to: u64) -> Result<(), Failure> {
+async fn transfer(admin: &Admin<'_>, format: OutputFormat, to: u64) -> Result<(), Failure> {
     admin.transfer_meta_leader(NodeId(to)).await?;
     match format {
-        Format::Json => output::json(&json!({"leader": to})),
-        Format::Table => output::line(&format!("the meta service is led by member {to}")),
+        OutputFormat::Json => output::json(&json!({"leader": to})),
+        OutputFormat::Table => output::line(&format!("the meta service is led by member {to}")),
     }
 }
 
@@ -79,9 +79,9 @@ fn state(member: &MetaMember) -> &'static str {
     }
 }
 
-fn show(format: Format, members: &[MetaMember]) -> Result<(), Failure> {
+fn show(format: OutputFormat, members: &[MetaMember]) -> Result<(), Failure> {
     match format {
-        Format::Json => {
+        OutputFormat::Json => {
             let object = |m: &MetaMember| {
                 json!({
                     "id": m.id.get(), "address": m.address, "state": state(m), "leader": m.is_leader,
@@ -90,7 +90,7 @@ fn show(format: Format, members: &[MetaMember]) -> Result<(), Failure> {
             };
             output::json(&members.iter().map(object).collect())
         }
-        Format::Table => {
+        OutputFormat::Table => {
             let row = |m: &MetaMember| {
                 let role = if m.is_leader { "leads" } else { "follows" };
                 let health = m.problem.as_deref().unwrap_or(role);

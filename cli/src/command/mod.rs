@@ -292,8 +292,8 @@ async fn dispatch(global: &Global, command: Command) -> Result<(), Failure> {
         Command::Version => {
             let info = build_info();
             match global.plain() {
-                output::Format::Json => output::json(&serde_json::json!(info)),
-                output::Format::Table => output::line(&format!("isotherm {}", info.version)),
+                output::OutputFormat::Json => output::json(&serde_json::json!(info)),
+                output::OutputFormat::Table => output::line(&format!("isotherm {}", info.version)),
             }
         }
     }

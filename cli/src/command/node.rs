@@ -4,7 +4,7 @@ use super::wait::Wait;
 use super::{can_remove, can_stop, client, hot, zones};
 use crate::args::{Global, NodeAdmin};
 use crate::failure::{Failure, NOT_FOUND};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, NodeIntent, NodeState, NodeStatus, RangeLocation, Rule};
 use isotherm_console::json;
 use isotherm_types::labels::zone_of;
@@ -52,8 +52,8 @@ pub async fn run(global: &Global, command: NodeAdmin) -> Result<(), Failure> {
         NodeAdmin::List => {
             let nodes = client.admin().nodes().await?;
             match global.format() {
-                Format::Json => output::json(&nodes.iter().map(json::node).collect()),
-                Format::Table => show_nodes(&nodes),
+                OutputFormat::Json => output::json(&nodes.iter().map(json::node).collect()),
+                OutputFormat::Table => show_nodes(&nodes),
             }
         }
         NodeAdmin::CanStop { id, wait, no_reserve } => {
@@ -91,8 +91,8 @@ async fn find(client: &Client, id: u64) -> Result<NodeStatus, Failure> {
 
 fn show(global: &Global, node: &NodeStatus) -> Result<(), Failure> {
     match global.format() {
-        Format::Json => output::json(&json::node(node)),
-        Format::Table => show_nodes(std::slice::from_ref(node)),
+        OutputFormat::Json => output::json(&json::node(node)),
+        OutputFormat::Table => show_nodes(std::slice::from_ref(node)),
     }
 }
 
@@ -126,7 +126,7 @@ async fn set_intent(
     };
     let mut wait = Wait::new(global);
     wait.step(order).await?;
-    let mut obstacle = Obstacle::default();
+    let mut obstacle = DrainObstacle::default();
     let mut none_seen = 0;
     loop {
         let node = wait.step(find(client, id)).await?;
@@ -169,13 +169,13 @@ async fn set_intent(
 
 /// Why one of the remaining ranges of a node is held up, as explained by the scheduler.
 #[derive(Default)]
-struct Obstacle {
+struct DrainObstacle {
     range: Option<RangeId>,
     why: Option<String>,
     refreshed: Option<Instant>,
 }
 
-impl Obstacle {
+impl DrainObstacle {
     fn is_due(&self) -> bool {
         self.refreshed.is_none_or(|at| at.elapsed() >= EXPLAIN_EVERY)
     }

@@ -4,7 +4,7 @@ use super::client;
 use super::wait::Wait;
 use crate::args::{Global, OperationCommand};
 use crate::failure::{CONDITION, Failure};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, ClientError, Operation};
 use isotherm_console::json;
 use std::time::Duration;
@@ -35,8 +35,8 @@ pub const HEADER: [&str; 7] = ["OPERATION", "KIND", "RANGE", "FROM -> TO", "STAT
 
 fn show(global: &Global, operation: &Operation) -> Result<(), Failure> {
     match global.format() {
-        Format::Json => output::json(&json::operation(operation)),
-        Format::Table => output::table(&HEADER, vec![operation_row(operation)]),
+        OutputFormat::Json => output::json(&json::operation(operation)),
+        OutputFormat::Table => output::table(&HEADER, vec![operation_row(operation)]),
     }
 }
 
@@ -46,8 +46,10 @@ pub async fn run(global: &Global, command: OperationCommand) -> Result<(), Failu
         OperationCommand::List => {
             let operations = client.admin().operations().await?;
             match global.format() {
-                Format::Json => output::json(&operations.iter().map(json::operation).collect()),
-                Format::Table => {
+                OutputFormat::Json => {
+                    output::json(&operations.iter().map(json::operation).collect())
+                }
+                OutputFormat::Table => {
                     output::table(&HEADER, operations.iter().map(operation_row).collect())
                 }
             }

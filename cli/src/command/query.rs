@@ -3,7 +3,7 @@
 use super::client;
 use crate::args::{Global, QueryCommand};
 use crate::failure::Failure;
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::text::{escape_chars, is_control};
 use isotherm_client::RunningQuery;
 use isotherm_console::json;
@@ -19,15 +19,19 @@ pub async fn run(global: &Global, command: QueryCommand) -> Result<(), Failure> 
                 output::stderr_line(&format!("queries of {node} may be missing: {why}"));
             }
             match global.format() {
-                Format::Json => output::json(&json::queries(&list)),
-                Format::Table => output::table(&HEADER, list.queries.iter().map(row).collect()),
+                OutputFormat::Json => output::json(&json::queries(&list)),
+                OutputFormat::Table => {
+                    output::table(&HEADER, list.queries.iter().map(row).collect())
+                }
             }
         }
         QueryCommand::Cancel { id } => {
             client.admin().cancel_query(id, None).await?;
             match global.format() {
-                Format::Json => output::json(&serde_json::json!({"cancelled": id.to_string()})),
-                Format::Table => output::line(&format!("cancelled the query {id}")),
+                OutputFormat::Json => {
+                    output::json(&serde_json::json!({"cancelled": id.to_string()}))
+                }
+                OutputFormat::Table => output::line(&format!("cancelled the query {id}")),
             }
         }
     }

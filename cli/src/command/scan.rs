@@ -4,7 +4,7 @@ use super::at::ReadTime;
 use super::{client, hash, limit_step, span};
 use crate::args::{Global, Scan};
 use crate::failure::Failure;
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::text::Encoding;
 use isotherm_client::{Entry, ScanOptions};
 use serde_json::{Map, Value};
@@ -40,13 +40,13 @@ pub async fn run(global: &Global, args: Scan) -> Result<(), Failure> {
 fn print(global: &Global, key: &[u8], row: &Entry, keys_only: bool) -> Result<(), Failure> {
     let encoding = global.encoding();
     match global.plain() {
-        Format::Json => {
+        OutputFormat::Json => {
             let mut object = describe(encoding, row, keys_only);
             encoding.field(&mut object, "key", key);
             output::json(&Value::from(object))
         }
-        Format::Table if keys_only => output::values(encoding, &[key]),
-        Format::Table => hash::print_row(encoding, key, row.kind, &row.value),
+        OutputFormat::Table if keys_only => output::values(encoding, &[key]),
+        OutputFormat::Table => hash::print_row(encoding, key, row.kind, &row.value),
     }
 }
 

@@ -3,7 +3,7 @@
 use super::{aggregate, client, index, live};
 use crate::args::{Aggregate, Global, Span, Top};
 use crate::failure::Failure;
-use crate::output::Format;
+use crate::output::OutputFormat;
 use isotherm_client::aggregate::{Exact, Figure, GROUPS_MAX, GroupResult, QueryText};
 use isotherm_client::{AggregateOptions, Client};
 use std::cmp::Ordering;
@@ -77,7 +77,7 @@ async fn show(global: &Global, client: &Client, top: &Top, is_live: bool) -> Res
     sized.sort_by(|(a, _), (b, _)| compare(b, a));
     sized.truncate(top.limit as usize);
     done.response.groups = sized.into_iter().map(|(_, group)| group).collect();
-    if is_live && global.format() == Format::Table {
+    if is_live && global.format() == OutputFormat::Table {
         live::clear_screen()?;
     }
     aggregate::print(global, &args, &done, &[], started.elapsed(), None)

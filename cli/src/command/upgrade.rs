@@ -3,7 +3,7 @@
 use super::client;
 use crate::args::{Global, UpgradeCommand};
 use crate::failure::{CONDITION, Failure};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, ErrorKind, ProcessVersion, UpgradeStatus};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -63,7 +63,7 @@ fn advice(status: &UpgradeStatus) -> String {
 
 fn show(global: &Global, status: &UpgradeStatus) -> Result<(), Failure> {
     match global.format() {
-        Format::Json => output::json(&json!({
+        OutputFormat::Json => output::json(&json!({
             "cluster_version": status.cluster_version.0,
             "supported_by_all": status.supported_by_all.0,
             "replicas_behind": status.replicas_behind,
@@ -72,7 +72,7 @@ fn show(global: &Global, status: &UpgradeStatus) -> Result<(), Failure> {
                 && status.supported_by_all > status.cluster_version,
             "processes": status.processes.iter().map(process_json).collect::<Vec<_>>(),
         })),
-        Format::Table => {
+        OutputFormat::Table => {
             output::line(&format!("cluster version {}", status.cluster_version))?;
             output::line(&advice(status))?;
             let row = |p: &ProcessVersion| {
@@ -113,15 +113,15 @@ async fn finalize(global: &Global, client: &Client) -> Result<(), Failure> {
         }
     };
     match global.plain() {
-        Format::Json => output::json(&json!({
+        OutputFormat::Json => output::json(&json!({
             "from": before.0, "cluster_version": version.0, "replicas_behind": behind,
         })),
-        Format::Table if before == version => {
+        OutputFormat::Table if before == version => {
             output::line(&format!("nothing to do: the cluster is at version {version}"))
         }
-        Format::Table if behind > 0 => output::line(&format!(
+        OutputFormat::Table if behind > 0 => output::line(&format!(
             "the cluster is at version {version}; {behind} replicas have not adopted it yet"
         )),
-        Format::Table => output::line(&format!("the cluster is at version {version}")),
+        OutputFormat::Table => output::line(&format!("the cluster is at version {version}")),
     }
 }

@@ -4,7 +4,7 @@ use super::cert::{grant_json, write_new};
 use super::client;
 use crate::args::{ChangeRight, Global, Right, TokenCommand, UserCommand};
 use crate::failure::{CONDITION, Failure};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, ErrorKind, Grant, Right as UserRight, User, UserToken};
 use serde_json::{Value, json};
 use std::fs;
@@ -21,7 +21,7 @@ pub async fn run(global: &Global, command: UserCommand) -> Result<(), Failure> {
         UserCommand::List => {
             let users = client.admin().users().await?;
             match global.format() {
-                Format::Json => {
+                OutputFormat::Json => {
                     let user = |user: User| {
                         let grants = user.grants.iter().map(|grant| grant_json(global, grant));
                         let grants: Vec<Value> = grants.collect();
@@ -29,7 +29,7 @@ pub async fn run(global: &Global, command: UserCommand) -> Result<(), Failure> {
                     };
                     output::json(&users.into_iter().map(user).collect())
                 }
-                Format::Table => {
+                OutputFormat::Table => {
                     let row = |user: User| vec![user.name.clone(), rights(&user)];
                     output::table(&["USER", "RIGHTS"], users.into_iter().map(row).collect())
                 }
@@ -97,8 +97,8 @@ async fn create_token(
     let token = client.admin().create_token(user, lifetime).await?;
     let delivered = match (out.zip(authority), global.plain()) {
         (Some((out, authority)), _) => write_token(out, &token, &authority),
-        (None, Format::Json) => output::json(&json!({"token": token})),
-        (None, Format::Table) => output::line(&token),
+        (None, OutputFormat::Json) => output::json(&json!({"token": token})),
+        (None, OutputFormat::Table) => output::line(&token),
     };
     if delivered.is_err() {
         let id = UserToken::id_of(&token);
@@ -110,10 +110,10 @@ async fn create_token(
         return delivered;
     }
     match (out, global.plain()) {
-        (Some(out), Format::Json) => {
+        (Some(out), OutputFormat::Json) => {
             output::json(&json!({"user": user, "directory": out.to_string_lossy()}))
         }
-        (Some(out), Format::Table) => {
+        (Some(out), OutputFormat::Table) => {
             output::line(&format!("token of {user} in {}", out.display()))
         }
         (None, _) => Ok(()),
@@ -147,11 +147,11 @@ pub async fn token(global: &Global, command: TokenCommand) -> Result<(), Failure
             let tokens = client.admin().tokens().await?;
             let end = |token: &UserToken| humantime::format_rfc3339_seconds(token.expires);
             match global.format() {
-                Format::Json => {
+                OutputFormat::Json => {
                     let token = |t: UserToken| json!({"id": t.id, "user": t.user, "expires": end(&t).to_string()});
                     output::json(&tokens.into_iter().map(token).collect())
                 }
-                Format::Table => {
+                OutputFormat::Table => {
                     let row = |t: UserToken| {
                         let is_valid = t.expires > SystemTime::now();
                         let end = end(&t).to_string();

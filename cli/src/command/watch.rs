@@ -6,7 +6,7 @@ use super::signals::stop_signal;
 use super::{client, hash, scan, span};
 use crate::args::{Global, Watch};
 use crate::failure::Failure;
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{
     Change, ChangeKind, Changes, Client, ClientError, Entry, ErrorKind, Timestamp, ValueKind,
     WatchOptions,
@@ -93,8 +93,8 @@ impl Printer<'_> {
     fn print(&mut self, message: &Changes) -> Result<(), Failure> {
         let changes = message.changes.iter();
         let lines: Vec<String> = match self.global.plain() {
-            Format::Table => changes.map(|change| self.text(change)).collect(),
-            Format::Json => {
+            OutputFormat::Table => changes.map(|change| self.text(change)).collect(),
+            OutputFormat::Json => {
                 let resolved =
                     message.resolved.map(|ts| json!({"resolved": output::digits(ts.get())}));
                 let changes = changes.map(|change| self.json(change, message.is_snapshot));

@@ -3,7 +3,7 @@
 use super::client;
 use crate::args::Global;
 use crate::failure::Failure;
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Figures, Latency};
 use isotherm_console::activity_json;
 use serde_json::Value;
@@ -23,7 +23,7 @@ const HEADER: [&str; 10] = [
 
 pub async fn run(global: &Global) -> Result<(), Failure> {
     let diagnosis = client(global)?.admin().diagnose().await?;
-    if global.format() == Format::Json {
+    if global.format() == OutputFormat::Json {
         let with_key = |finding: &mut Value, key: &[u8]| {
             finding
                 .as_object_mut()

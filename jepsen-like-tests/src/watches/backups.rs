@@ -9,7 +9,7 @@ use isotherm_backup::Place;
 use isotherm_client::Client;
 use isotherm_client::aggregate::Digest;
 use isotherm_copier::CopyError;
-use isotherm_copier::follow::{Follower, Step};
+use isotherm_copier::follow::{FollowStep, Follower};
 use isotherm_copier::restore::ChosenBackup;
 use isotherm_types::{KeyRange, Timestamp};
 use std::cell::Cell;
@@ -72,7 +72,7 @@ impl Backups {
             let limit = if crashes { INTERVAL.mul_f32(1.2 * rng.f32()) } else { Duration::MAX };
             match timeout(limit, follower.step(interval)).await {
                 Err(_) => follower = start(),
-                Ok(Ok(Step::Reached(at))) => {
+                Ok(Ok(FollowStep::Reached(at))) => {
                     let last: RangeInclusive<_> =
                         covered.pop().context("segments without a backup")?;
                     covered.push(*last.start()..=at);
@@ -80,9 +80,9 @@ impl Backups {
                         return Ok(covered);
                     }
                 }
-                Ok(Ok(Step::Behind | Step::Overtaken)) => {}
-                Ok(Ok(Step::Lost(_))) => plan.count("backup: gap", 1),
-                Ok(Ok(Step::NeedsBackup(_))) => {
+                Ok(Ok(FollowStep::Behind | FollowStep::Overtaken)) => {}
+                Ok(Ok(FollowStep::Lost(_))) => plan.count("backup: gap", 1),
+                Ok(Ok(FollowStep::NeedsBackup(_))) => {
                     attempts += 1;
                     match self.make_backup(attempts).await {
                         Ok(at) => covered.push(at..=at),

@@ -6,7 +6,7 @@
 use super::backup_attempts::{BackupAttempts, BackupOutcome};
 use crate::metrics as names;
 use crate::parts::Parts;
-use isotherm_copier::{Registration, resume};
+use isotherm_copier::{PendingBackup, resume};
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::sleep;
 
@@ -46,16 +46,21 @@ impl<'a> Backups<'a> {
         metrics::gauge!(names::LAST_BACKUP_SECONDS).set(last.unwrap_or_default().as_secs_f64());
     }
 
-    fn next_abandoned(&self, attempts: &BackupAttempts<'_>) -> Option<(String, Registration)> {
+    fn next_abandoned(&self, attempts: &BackupAttempts<'_>) -> Option<(String, PendingBackup)> {
         let protections = self.parts.meta.state().effective_protections();
         protections.iter().find_map(|(name, protection)| {
-            let backup = Registration::of(name, protection)?;
+            let backup = PendingBackup::of(name, protection)?;
             (attempts.may_start(name) && !self.parts.safe_point.has_reader(protection.at))
                 .then(|| (name.clone(), backup))
         })
     }
 
-    async fn complete(&self, name: String, backup: Registration, pause: Duration) -> BackupOutcome {
+    async fn complete(
+        &self,
+        name: String,
+        backup: PendingBackup,
+        pause: Duration,
+    ) -> BackupOutcome {
         let members =
             self.parts.meta.members().iter().map(|(_, address)| address.clone()).collect();
         let place = backup.address.clone();

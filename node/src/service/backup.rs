@@ -159,7 +159,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use futures::StreamExt;
-    use isotherm_backup::{Place, Plan};
+    use isotherm_backup::{BackupPlan, Place};
     use isotherm_client::ClientOptions;
     use isotherm_gateway::grpc::ResponseStream;
     use isotherm_gateway::{StreamLimits, response_channel};
@@ -198,7 +198,7 @@ mod tests {
         );
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().to_str().unwrap();
-        let plan = Plan::new(7, Timestamp(1), &KeyRange::all(), &[], None);
+        let plan = BackupPlan::new(7, Timestamp(1), &KeyRange::all(), &[], None);
         let missing = error(start(&copies, path, 7, 0).unwrap()).await;
         assert_eq!(missing.code(), tonic::Code::NotFound, "{missing}");
         Place::parse(path).unwrap().begin(&plan).unwrap();

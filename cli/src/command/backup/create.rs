@@ -16,13 +16,13 @@ use crate::command::client;
 use crate::command::import::bar;
 use crate::command::signals::stop_signal;
 use crate::failure::{CONDITION, Failure, INTERRUPTED, REFUSED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::text::When;
 use indicatif::ProgressBar;
-use isotherm_backup::{Base, Manifest, Place, Plan};
+use isotherm_backup::{BackupPlan, BaseBackup, Manifest, Place};
 use isotherm_client::{Client, ClientError, ErrorKind, ProtectedTimestamp};
 use isotherm_copier::{
-    BegunBackup, CopyError, Driver, Pace, Pieces, Registration, digest, settings_to_copy,
+    BegunBackup, CopyError, CopyPace, Driver, PendingBackup, Pieces, digest, settings_to_copy,
 };
 use isotherm_types::{Key, KeyRange, Timestamp};
 use serde_json::json;
@@ -43,7 +43,7 @@ pub async fn run(global: &Global, args: CreateBackup) -> Result<(), Failure> {
     if let Some(address) = &args.base {
         new.base_on(address)?;
     }
-    let at = match (begun.as_ref().and_then(Plan::at), read_time.at()) {
+    let at = match (begun.as_ref().and_then(BackupPlan::at), read_time.at()) {
         (Some(at), _) | (None, Some(at)) => at,
         (None, None) => new.client.timestamp().await?,
     };
@@ -70,7 +70,7 @@ pub async fn run(global: &Global, args: CreateBackup) -> Result<(), Failure> {
     if !is_continued && let Err(error) = new.place.begin(&backup.plan) {
         return Err(give_up(&new.client, &backup, error.into()).await);
     }
-    let pace = if args.gentle { Pace::Gentle } else { Pace::Fast };
+    let pace = if args.gentle { CopyPace::Gentle } else { CopyPace::Fast };
     let (manifest, by_nodes) =
         copy(&new.client, Arc::new(backup), &absolute(&args.place), pace).await?;
     protected.release().await;
@@ -83,7 +83,7 @@ async fn copy(
     client: &Client,
     backup: Arc<BegunBackup>,
     address: &str,
-    pace: Pace,
+    pace: CopyPace,
 ) -> Result<(Manifest, usize), Failure> {
     let terminal = Terminal { bar: bar(None, "rows copied"), reported: Once::new() };
     let pieces = Pieces::new(client, backup.clone(), address, &terminal);
@@ -94,7 +94,7 @@ async fn copy(
         let why = format!(
             "interrupted: run the same command again to continue. Otherwise the cluster continues after a minute, if it \
              can write there; `isotherm config set {} \"\"` gives the backup up",
-            Registration::name(&backup.plan)
+            PendingBackup::name(&backup.plan)
         );
         return Err(Failure::new(INTERRUPTED, why));
     };
@@ -117,17 +117,17 @@ async fn give_up(client: &Client, backup: &BegunBackup, failure: Failure) -> Fai
     let note =
         format!("An unfinished copy may be left in {}: --restart discards it.", backup.place);
     let failure = with_note(failure, &note);
-    match client.admin().set_setting(&Registration::name(&backup.plan), "").await {
+    match client.admin().set_setting(&PendingBackup::name(&backup.plan), "").await {
         Ok(()) => failure,
         Err(_) => with_note(failure, &protection_note(&backup.plan)),
     }
 }
 
-fn protection_note(plan: &Plan) -> String {
+fn protection_note(plan: &BackupPlan) -> String {
     format!(
         "The cluster may keep history for this backup until --keep-history has passed: \
          `isotherm config set {} \"\"` releases it.",
-        Registration::name(plan)
+        PendingBackup::name(plan)
     )
 }
 
@@ -157,7 +157,7 @@ struct NewBackup {
     /// All keys with one prefix, which is the start of the span.
     span: KeyRange,
     /// What its manifest will say about the first of `base`.
-    based_on: Option<Base>,
+    based_on: Option<BaseBackup>,
     /// The backups that it is based on.
     base: Vec<(Place, Manifest)>,
 }
@@ -186,14 +186,14 @@ impl NewBackup {
     }
 
     /// The copy that was begun in this directory; `None`: a new one can begin.
-    fn begun(&self, restart: bool) -> Result<Option<Plan>, Failure> {
+    fn begun(&self, restart: bool) -> Result<Option<BackupPlan>, Failure> {
         let place = &self.place;
         let names = place.names()?;
         if names.iter().any(|name| name == "manifest.json") {
             let why = format!("{place} contains a backup already: choose another directory");
             return Err(Failure::new(CONDITION, why));
         }
-        if let Some(other) = names.iter().find(|name| !Plan::is_name(name)) {
+        if let Some(other) = names.iter().find(|name| !BackupPlan::is_name(name)) {
             return Err(Failure::new(CONDITION, format!("{place} is not empty: it has {other}")));
         }
         Ok(if restart { None } else { place.plan()? })
@@ -204,7 +204,7 @@ impl NewBackup {
         // A bucket has no lock, so the cluster can have completed the copy meanwhile.
         self.begun(true)?;
         let is_released = match self.place.plan() {
-            Ok(Some(plan)) => Registration::remove(&self.client, &plan).await,
+            Ok(Some(plan)) => PendingBackup::remove(&self.client, &plan).await,
             Ok(None) => true,
             // The plan is damaged.
             Err(_) => false,
@@ -253,8 +253,8 @@ impl NewBackup {
     ) -> Result<(), Failure> {
         let now_ms = self.client.timestamp().await?.physical_ms();
         let until = Timestamp::from_physical_ms(now_ms + keep.as_millis() as u64);
-        let protection = Registration::value(&absolute(address), backup.at, until);
-        let name = Registration::name(&backup.plan);
+        let protection = PendingBackup::value(&absolute(address), backup.at, until);
+        let name = PendingBackup::name(&backup.plan);
         match self.client.admin().set_setting(&name, &protection).await {
             // The cluster has an older version, or protects too many timestamps. A backup is possible all the same.
             Err(error) if matches!(error.kind, ErrorKind::Invalid | ErrorKind::Condition) => {
@@ -269,9 +269,9 @@ impl NewBackup {
     }
 
     /// The plan of a new copy: each range is a piece.
-    async fn plan(&self, at: Timestamp) -> Result<Plan, Failure> {
+    async fn plan(&self, at: Timestamp) -> Result<BackupPlan, Failure> {
         let cuts = cuts(&self.client, &self.span).await?;
-        Ok(Plan::new(rand::random(), at, &self.span, &cuts, self.based_on.clone()))
+        Ok(BackupPlan::new(rand::random(), at, &self.span, &cuts, self.based_on.clone()))
     }
 
     /// Whether an earlier command has begun `backup` with other keys or another base.
@@ -296,7 +296,7 @@ fn report(
         prefix => format!(" with the prefix {}", global.encoding().show(prefix)),
     };
     match global.format() {
-        Format::Json => output::json(&json!({
+        OutputFormat::Json => output::json(&json!({
             "place": place.to_string(),
             "at": manifest.at,
             "rows": manifest.rows,
@@ -307,7 +307,7 @@ fn report(
             "digest": manifest.digest,
             "seconds": seconds,
         })),
-        Format::Table => output::line(&format!(
+        OutputFormat::Table => output::line(&format!(
             "{} rows{prefix} as of {}, {}; {} written in {}, {seconds:.1} s",
             manifest.rows,
             manifest.time,

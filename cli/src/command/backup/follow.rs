@@ -6,11 +6,11 @@ use crate::args::{CreateBackup, FollowBackup, Global};
 use crate::command::client;
 use crate::command::signals::stop_signal;
 use crate::failure::{CONDITION, Failure, INTERRUPTED, REFUSED, UNHEALTHY, USAGE};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_backup::{BackupError, Place};
 use isotherm_client::Client;
 use isotherm_copier::CopyError;
-use isotherm_copier::follow::{Compactor, Follower, Inspector, Step};
+use isotherm_copier::follow::{Compactor, FollowStep, Follower, Inspector};
 use isotherm_types::{Backoff, Timestamp};
 use serde_json::json;
 use std::convert::Infallible;
@@ -103,7 +103,7 @@ impl Job<'_> {
                 warn(&format!("the protected timestamp or backup.last was not advanced: {error}"));
             }
             let failure = match step {
-                Ok(Step::Reached(at)) if once => {
+                Ok(FollowStep::Reached(at)) if once => {
                     self.repair(INSPECTED_BYTES).await?;
                     self.renew_backup().await?;
                     if self.args.compact {
@@ -111,9 +111,9 @@ impl Job<'_> {
                     }
                     return self.report(at);
                 }
-                Ok(step @ (Step::Reached(_) | Step::Behind)) => {
+                Ok(step @ (FollowStep::Reached(_) | FollowStep::Behind)) => {
                     self.has_position.notify_one();
-                    if let Step::Reached(at) = step {
+                    if let FollowStep::Reached(at) = step {
                         if !is_reported {
                             self.report(at)?;
                         }
@@ -125,12 +125,12 @@ impl Job<'_> {
                     }
                     continue;
                 }
-                Ok(Step::Overtaken) => {
+                Ok(FollowStep::Overtaken) => {
                     // If the cause is not another follower, it must not become a busy loop.
                     sleep(RETRY_PAUSE_MIN).await;
                     continue;
                 }
-                Ok(Step::Lost(at)) => {
+                Ok(FollowStep::Lost(at)) => {
                     warn(&format!(
                         "the cluster no longer has the changes after {}: there is a gap until the next backup. The cause is a \
                          recovery, a nearly full disk, or a pause beyond --keep-history",
@@ -139,11 +139,11 @@ impl Job<'_> {
                     is_reported = false;
                     continue;
                 }
-                Ok(Step::NeedsBackup(after)) => match self.make_backup(after, after).await {
+                Ok(FollowStep::NeedsBackup(after)) => match self.make_backup(after, after).await {
                     Ok(()) => continue,
                     Err(failure) => failure,
                 },
-                Ok(Step::OtherSource) => {
+                Ok(FollowStep::OtherSource) => {
                     let why = format!(
                         "{} has backups of another cluster or prefix: choose another directory",
                         self.place
@@ -167,7 +167,11 @@ impl Job<'_> {
     }
 
     /// Takes no step until the store has shown that it keeps the segments of another follower.
-    async fn step(&self, follower: &mut Follower, interval: Duration) -> Result<Step, Failure> {
+    async fn step(
+        &self,
+        follower: &mut Follower,
+        interval: Duration,
+    ) -> Result<FollowStep, Failure> {
         if !self.is_store_accepted.load(Ordering::Relaxed) {
             if self.inspector.ignores_conditions().await.map_err(step_failure)? {
                 let why = format!(
@@ -205,11 +209,13 @@ impl Job<'_> {
             let now = self.client.timestamp().await?;
             loop {
                 match self.step(follower, Duration::ZERO).await? {
-                    Step::Reached(at) if at >= now && self.is_damaged() => break,
-                    Step::Reached(at) if at >= now => return Ok(at),
-                    Step::Reached(_) | Step::Behind => {}
-                    Step::Overtaken => sleep(RETRY_PAUSE_MIN).await,
-                    Step::Lost(_) | Step::NeedsBackup(_) | Step::OtherSource => break,
+                    FollowStep::Reached(at) if at >= now && self.is_damaged() => break,
+                    FollowStep::Reached(at) if at >= now => return Ok(at),
+                    FollowStep::Reached(_) | FollowStep::Behind => {}
+                    FollowStep::Overtaken => sleep(RETRY_PAUSE_MIN).await,
+                    FollowStep::Lost(_) | FollowStep::NeedsBackup(_) | FollowStep::OtherSource => {
+                        break;
+                    }
                 }
             }
             Err(Failure::new(INTERRUPTED, "the directory needs a new backup"))
@@ -366,10 +372,10 @@ impl Job<'_> {
     /// Says that it has caught up.
     fn report(&self, at: Timestamp) -> Result<(), Failure> {
         match self.global.format() {
-            Format::Json => {
+            OutputFormat::Json => {
                 output::json(&json!({"place": self.place.to_string(), "until": at.to_string()}))
             }
-            Format::Table => {
+            OutputFormat::Table => {
                 output::line(&format!("{} has the changes up to {}", self.place, instant(at)))
             }
         }

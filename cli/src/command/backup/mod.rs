@@ -22,7 +22,7 @@ pub use restore::restore;
 
 use crate::args::{BackupCommand, Global};
 use crate::failure::{CONDITION, Failure, NOT_FOUND, UNEXPECTED, UNHEALTHY, USAGE};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::text::Encoding;
 use isotherm_backup::{BackupError, Coverage, Manifest, Place};
 use isotherm_copier::CopyError;
@@ -163,7 +163,7 @@ fn list(global: &Global, place: &Place) -> Result<(), Failure> {
     {
         output::stderr_line(&line);
     }
-    if global.format() == Format::Json {
+    if global.format() == OutputFormat::Json {
         return found.iter().try_for_each(|(place, manifest)| {
             let mut object = facts(place, manifest);
             if let Some(end) = coverage.as_ref().and_then(|coverage| coverage.end_after(manifest)) {
@@ -193,7 +193,7 @@ fn show(global: &Global, place: &Place) -> Result<(), Failure> {
     warn_of_loss(place, &manifest);
     let encoding = global.encoding();
     let prefix = manifest.prefix();
-    if global.format() == Format::Json {
+    if global.format() == OutputFormat::Json {
         let mut object = facts(place, &manifest);
         if let Value::Object(object) = &mut object {
             encoding.field(object, "prefix", &prefix);

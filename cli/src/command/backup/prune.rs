@@ -4,7 +4,7 @@ use super::with_note;
 use crate::args::Global;
 use crate::command::data::confirm;
 use crate::failure::{CONDITION, Failure, NOT_FOUND};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_backup::{BackupError, Place, Prune, PruneError};
 use serde_json::json;
 
@@ -30,7 +30,7 @@ pub fn run(
     let count = counted(&prune);
     let deleted = if dry_run { 0 } else { places.len() };
     match global.plain() {
-        Format::Json => {
+        OutputFormat::Json => {
             let mut object =
                 json!({"deleted": deleted, "unneeded": places, "damaged": prune.damaged()});
             if let Some(count) = prune.segment_count() {
@@ -38,11 +38,11 @@ pub fn run(
             }
             output::json(&object)
         }
-        Format::Table if dry_run => {
+        OutputFormat::Table if dry_run => {
             places.iter().try_for_each(|place| output::line(place))?;
             output::line(&format!("{count} would be deleted"))
         }
-        Format::Table => output::line(&format!("{count} deleted")),
+        OutputFormat::Table => output::line(&format!("{count} deleted")),
     }
 }
 

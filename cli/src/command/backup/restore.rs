@@ -10,13 +10,14 @@ use crate::command::import::bar;
 use crate::command::signals::stop_signal;
 use crate::command::table::{check_hides_nothing, wait_for_nodes};
 use crate::failure::{CONDITION, Failure, UNREACHABLE};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::text::Encoding;
 use indicatif::ProgressBar;
 use isotherm_backup::{Manifest, Place};
 use isotherm_client::Client;
 use isotherm_copier::restore::{
-    Additions, ChosenBackup, Event, ExistingRows, Notice, RestoreOptions, RestorePlan, Stage,
+    Additions, ChosenBackup, ExistingRows, Notice, RestoreEvent, RestoreOptions, RestorePlan,
+    RestoreStage,
 };
 use isotherm_schema::Table;
 use isotherm_types::KeyRange;
@@ -69,7 +70,7 @@ pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {
     let mut shown = ProgressBar::hidden();
     let restored = plan.run(&stop, |event| show(event, &mut shown)).await;
     let restored = restored.map_err(|error| {
-        let lacks_tables = declares && error.stage == Stage::Comparing;
+        let lacks_tables = declares && error.stage == RestoreStage::Comparing;
         let mut failure = restore_failure::of_run(error, chosen, args.settings);
         if lacks_tables {
             failure = with_note(failure, "The tables were not declared.");
@@ -172,13 +173,13 @@ fn describe(notice: &Notice) -> String {
 }
 
 /// Shows progress and warnings on stderr.
-fn show(event: Event, shown: &mut ProgressBar) {
+fn show(event: RestoreEvent, shown: &mut ProgressBar) {
     match event {
-        Event::Removing => *shown = bar(None, "keys removed"),
-        Event::Writing(rows) => *shown = bar(Some(rows), "rows"),
-        Event::Progress(rows) => shown.set_position(rows),
-        Event::Ended => shown.finish_and_clear(),
-        Event::Warning(warning) => output::stderr_line(&warning.to_string()),
+        RestoreEvent::Removing => *shown = bar(None, "keys removed"),
+        RestoreEvent::Writing(rows) => *shown = bar(Some(rows), "rows"),
+        RestoreEvent::Progress(rows) => shown.set_position(rows),
+        RestoreEvent::Ended => shown.finish_and_clear(),
+        RestoreEvent::Warning(warning) => output::stderr_line(&warning.to_string()),
     }
 }
 
@@ -198,7 +199,7 @@ fn report(
         _ => format!(", without {expired} more that expired"),
     };
     match global.format() {
-        Format::Json => output::json(&json!({
+        OutputFormat::Json => output::json(&json!({
             "place": place.to_string(),
             "at": manifest.at,
             "time": manifest.time,
@@ -209,11 +210,11 @@ fn report(
             "restored": !is_dry,
             "seconds": seconds,
         })),
-        Format::Table if is_dry => output::line(&format!(
+        OutputFormat::Table if is_dry => output::line(&format!(
             "{live} rows as of {}, {bytes}, can be restored{note}",
             manifest.time
         )),
-        Format::Table => output::line(&format!(
+        OutputFormat::Table => output::line(&format!(
             "{live} rows as of {}, {bytes} in {seconds:.1} s{note}; the cluster has computed the same digest",
             manifest.time
         )),

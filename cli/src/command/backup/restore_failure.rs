@@ -7,7 +7,7 @@ use crate::failure::{CONDITION, Failure, INTERRUPTED, NOT_FOUND, UNEXPECTED, UNH
 use crate::output;
 use isotherm_backup::{BackupError, Place};
 use isotherm_copier::bulk::DeleteError;
-use isotherm_copier::restore::{RestoreError, RunError, Stage};
+use isotherm_copier::restore::{RestoreError, RestoreStage, RunError};
 
 impl From<RestoreError> for Failure {
     fn from(error: RestoreError) -> Self {
@@ -163,30 +163,30 @@ pub fn of_run(error: RunError, chosen: &Place, with_settings: bool) -> Failure {
     let RunError { cause, stage } = error;
     let mut failure = match (cause, stage) {
         // The message and the exit code of an interrupted `delete`.
-        (RestoreError::Interrupted, Stage::Removing { .. }) => {
+        (RestoreError::Interrupted, RestoreStage::Removing { .. }) => {
             Failure::from(DeleteError::Interrupted)
         }
         (cause, _) => Failure::from(cause),
     };
     let note = match stage {
-        Stage::Splitting => "No row was changed.".to_owned(),
-        Stage::Removing { removed } => {
+        RestoreStage::Splitting => "No row was changed.".to_owned(),
+        RestoreStage::Removing { removed } => {
             format!("{removed} rows were removed and none restored: run the same command again.")
         }
-        Stage::Writing { removed } => {
+        RestoreStage::Writing { removed } => {
             let removed =
                 removed.map_or_else(String::new, |rows| format!("{rows} rows were removed. "));
             format!(
                 "{removed}The restore of {chosen} is not complete: complete it with --resume, and without --overwrite."
             )
         }
-        Stage::Comparing => {
+        RestoreStage::Comparing => {
             if with_settings {
                 failure.message.push_str("; no setting but the revocations was restored");
             }
             return failure;
         }
-        Stage::Settings => {
+        RestoreStage::Settings => {
             let (what, flag) =
                 if with_settings { ("settings", " --settings") } else { ("tables", "") };
             format!(

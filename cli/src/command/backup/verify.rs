@@ -4,8 +4,8 @@ use super::{segments, size, warn_of_loss};
 use crate::args::Global;
 use crate::command::import::bar;
 use crate::failure::{Failure, UNHEALTHY};
-use crate::output::{self, Format};
-use isotherm_backup::{BackupError, Coverage, Manifest, Place, Replay, Rows, Segments};
+use crate::output::{self, OutputFormat};
+use isotherm_backup::{BackupError, BackupReader, Coverage, Manifest, Place, Replay, Segments};
 use isotherm_client::KeyRange;
 use isotherm_client::aggregate::Digest;
 use isotherm_copier::restore::chain_at;
@@ -26,8 +26,8 @@ pub fn run(global: &Global, place: &Place, deep: bool) -> Result<(), Failure> {
     let objects = || chain.iter().flat_map(|(_, manifest)| &manifest.objects);
     let damage = damage_of(&chain, deep);
     match global.format() {
-        Format::Json => output::json(&json!({"ok": damage.is_empty(), "damage": damage}))?,
-        Format::Table => damage.iter().try_for_each(|why| output::line(why))?,
+        OutputFormat::Json => output::json(&json!({"ok": damage.is_empty(), "damage": damage}))?,
+        OutputFormat::Table => damage.iter().try_for_each(|why| output::line(why))?,
     }
     if !damage.is_empty() {
         let count = output::count(damage.len(), "problem");
@@ -37,8 +37,8 @@ pub fn run(global: &Global, place: &Place, deep: bool) -> Result<(), Failure> {
         ));
     }
     match global.format() {
-        Format::Json => Ok(()),
-        Format::Table => {
+        OutputFormat::Json => Ok(()),
+        OutputFormat::Table => {
             let bytes = chain.iter().map(|(_, manifest)| size(manifest)).sum();
             let (count, bytes) = (output::count(objects().count(), "object"), output::bytes(bytes));
             output::line(&format!("{count} with {} rows, {bytes}: no damage", manifest.rows))
@@ -85,7 +85,7 @@ fn directory(
         }
     }
     match global.format() {
-        Format::Json => {
+        OutputFormat::Json => {
             let gap = |(last, next): (Timestamp, Timestamp)| json!({"after": last.to_string(), "before": next.to_string()});
             let gaps: Vec<_> = coverage.gaps().into_iter().map(gap).collect();
             let count = changes.numbers().len();
@@ -93,7 +93,7 @@ fn directory(
                 &json!({"ok": damage.is_empty(), "damage": damage, "segments": count, "gaps": gaps}),
             )?;
         }
-        Format::Table => {
+        OutputFormat::Table => {
             let lines =
                 [segments::summary(changes, &coverage), segments::gaps(&coverage), damage.clone()];
             lines.iter().flatten().try_for_each(|line| output::line(line))?;
@@ -136,7 +136,7 @@ fn damage_of(chain: &[(Place, Manifest)], deep: bool) -> Vec<String> {
 fn digest_of(chain: &[(Place, Manifest)]) -> isotherm_backup::Result<String> {
     let (mut digest, mut buffer) = (Digest::default(), Vec::new());
     let prefix_len = chain[0].1.prefix().len();
-    for row in Rows::new(chain, &KeyRange::all())? {
+    for row in BackupReader::new(chain, &KeyRange::all())? {
         let row = row?;
         digest.add_typed(
             row.key.get(prefix_len..).unwrap_or_default(),

@@ -143,7 +143,7 @@ impl Shared {
         while let Some(start) = schedule.wait(&self.stop).await {
             let kind = load::pick(*workload, options.read_percent, &mut rng);
             let key = match kind {
-                load::Kind::Insert => self.keys.insert(),
+                load::LoadKind::Insert => self.keys.insert(),
                 _ => self.keys.pick(&mut rng),
             };
             let value = match kind.needs_value() {

@@ -19,7 +19,7 @@ const FILLS_AT_ONCE: usize = 16;
 
 /// The kind of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum LoadKind {
     Put,
     /// A put of a new key.
     Insert,
@@ -33,30 +33,32 @@ pub enum Kind {
     Aggregate,
 }
 
-impl Kind {
+impl LoadKind {
     /// Whether the operation writes a random value.
     pub fn needs_value(self) -> bool {
         matches!(self, Self::Put | Self::Insert | Self::Modify)
     }
 }
 
-pub fn pick(workload: Workload, read_percent: u8, rng: &mut SmallRng) -> Kind {
-    let mut either = |percent: u8, first: Kind, second: Kind| {
+pub fn pick(workload: Workload, read_percent: u8, rng: &mut SmallRng) -> LoadKind {
+    let mut either = |percent: u8, first: LoadKind, second: LoadKind| {
         if rng.random_range(0..100) < percent { first } else { second }
     };
     match workload {
-        Workload::Put | Workload::Append => Kind::Put,
-        Workload::Scan => Kind::Scan,
-        Workload::Aggregate => Kind::Aggregate,
-        Workload::Get | Workload::YcsbC => Kind::Get,
-        Workload::Incr => Kind::Incr,
-        Workload::Cas => Kind::Cas,
-        Workload::Mixed | Workload::HotspotShift => either(read_percent, Kind::Get, Kind::Put),
-        Workload::YcsbA => either(50, Kind::Get, Kind::Put),
-        Workload::YcsbB => either(95, Kind::Get, Kind::Put),
-        Workload::YcsbD => either(95, Kind::Get, Kind::Insert),
-        Workload::YcsbE => either(95, Kind::Scan, Kind::Insert),
-        Workload::YcsbF => either(50, Kind::Get, Kind::Modify),
+        Workload::Put | Workload::Append => LoadKind::Put,
+        Workload::Scan => LoadKind::Scan,
+        Workload::Aggregate => LoadKind::Aggregate,
+        Workload::Get | Workload::YcsbC => LoadKind::Get,
+        Workload::Incr => LoadKind::Incr,
+        Workload::Cas => LoadKind::Cas,
+        Workload::Mixed | Workload::HotspotShift => {
+            either(read_percent, LoadKind::Get, LoadKind::Put)
+        }
+        Workload::YcsbA => either(50, LoadKind::Get, LoadKind::Put),
+        Workload::YcsbB => either(95, LoadKind::Get, LoadKind::Put),
+        Workload::YcsbD => either(95, LoadKind::Get, LoadKind::Insert),
+        Workload::YcsbE => either(95, LoadKind::Scan, LoadKind::Insert),
+        Workload::YcsbF => either(50, LoadKind::Get, LoadKind::Modify),
     }
 }
 
@@ -81,7 +83,7 @@ pub enum Lookup {
 /// of the other operations are small.
 pub async fn execute(
     client: &Client,
-    kind: Kind,
+    kind: LoadKind,
     key: Key,
     value: Bytes,
     load: &LoadOptions,
@@ -89,15 +91,15 @@ pub async fn execute(
     let prefix = &load.prefix;
     let lookup = |found: bool| if found { Lookup::Hit } else { Lookup::Miss };
     match kind {
-        Kind::Put | Kind::Insert => client.put(key, value).await.map(|_| Lookup::Hit),
-        Kind::Modify => {
+        LoadKind::Put | LoadKind::Insert => client.put(key, value).await.map(|_| Lookup::Hit),
+        LoadKind::Modify => {
             let found = client.get(key.clone()).await?.is_some();
             client.put(key, value).await.map(|_| lookup(found))
         }
-        Kind::Cas => increment_with_cas(client, key).await.map(|()| Lookup::Hit),
-        Kind::Get => client.get(key).await.map(|row| lookup(row.is_some())),
-        Kind::Incr => client.incr(key, 1).await.map(|_| Lookup::Hit),
-        Kind::Scan => {
+        LoadKind::Cas => increment_with_cas(client, key).await.map(|()| Lookup::Hit),
+        LoadKind::Get => client.get(key).await.map(|row| lookup(row.is_some())),
+        LoadKind::Incr => client.incr(key, 1).await.map(|_| Lookup::Hit),
+        LoadKind::Scan => {
             let all = KeyRange::prefix(prefix.as_bytes());
             let span = KeyRange::new(key, all.end().clone()).unwrap_or(all);
             let options =
@@ -105,7 +107,7 @@ pub async fn execute(
             let rows = Box::pin(client.scan(options).collect()).await?;
             Ok(lookup(!rows.is_empty()))
         }
-        Kind::Aggregate => {
+        LoadKind::Aggregate => {
             let query = QueryText {
                 functions: load.functions.clone(),
                 group_by: load.group_by.clone().unwrap_or_default(),

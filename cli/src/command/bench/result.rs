@@ -4,7 +4,7 @@ use super::generator::{Load, Measurement};
 use super::recorder::Recorder;
 use crate::args::{Global, Workload};
 use crate::failure::{CONDITION, Failure, NOT_FOUND, UNEXPECTED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use clap::ValueEnum;
 use hdrhistogram::Histogram;
 use serde_json::{Value, json};
@@ -102,7 +102,7 @@ pub fn print(
     environment: &Value,
 ) -> Result<(), Failure> {
     check_success(&measured.recorder)?;
-    if global.format() == Format::Json {
+    if global.format() == OutputFormat::Json {
         let mut numbers = numbers(load, measured);
         numbers["environment"] = environment.clone();
         return output::json(&numbers);

@@ -14,7 +14,7 @@ pub struct Schedule {
 }
 
 /// The start of an operation.
-pub struct Start {
+pub struct ScheduledStart {
     pub scheduled: Instant,
     begun: Instant,
     /// Whether the client was waiting, so that a late start is the fault of this machine.
@@ -30,7 +30,7 @@ impl Schedule {
     }
 
     /// Waits until an operation is due. Returns `None` at the end of the load.
-    pub async fn wait(&mut self, stop: &CancellationToken) -> Option<Start> {
+    pub async fn wait(&mut self, stop: &CancellationToken) -> Option<ScheduledStart> {
         let was_free = self.step.is_some() && Instant::now() < self.due;
         if was_free {
             let until = tokio::time::sleep_until(self.due.min(self.deadline).into());
@@ -42,7 +42,7 @@ impl Schedule {
         }
         let scheduled = if self.step.is_some() { self.due } else { begun };
         self.due += self.step.unwrap_or_default();
-        Some(Start { scheduled, begun, was_free })
+        Some(ScheduledStart { scheduled, begun, was_free })
     }
 
     /// Operations that were due but never started, because the cluster is too slow for the rate.
@@ -52,7 +52,7 @@ impl Schedule {
     }
 }
 
-impl Start {
+impl ScheduledStart {
     /// Records the operation as ending now.
     pub fn record(&self, recorder: &mut Recorder, outcome: Result<Lookup, ClientError>) {
         let now = Instant::now();

@@ -9,7 +9,7 @@ use super::generator::{Generator, Load, Measurement};
 use super::result::{check_success, name, numbers};
 use crate::args::{Global, Sweep};
 use crate::failure::Failure;
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use serde_json::{Value, json};
 
 pub async fn run(global: &Global, sweep: Sweep) -> Result<(), Failure> {
@@ -31,7 +31,7 @@ pub async fn run(global: &Global, sweep: Sweep) -> Result<(), Failure> {
     }
     let knee = knee(&measured);
     let steps: Vec<Value> = measured.into_iter().map(|(numbers, _)| numbers).collect();
-    if global.format() == Format::Json {
+    if global.format() == OutputFormat::Json {
         return output::json(&json!({
             "workload": name(workload),
             "clients": load.options.clients,

@@ -11,7 +11,7 @@ use crate::args::{Global, Transfer};
 use crate::command::signals::stop_signal;
 use crate::command::{client, import};
 use crate::failure::{Failure, INTERRUPTED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::Client;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -145,7 +145,7 @@ impl Bank {
             .map(|count| count.load(Ordering::Relaxed));
         let percent = 100.0 * across as f64 / committed as f64;
         let Transfer { accounts, clients, hot_account, .. } = self.args;
-        if global.format() == Format::Json {
+        if global.format() == OutputFormat::Json {
             let mut numbers = result::numbers_of(NAME, clients, None, measured);
             numbers["environment"] = environment;
             numbers["accounts"] = json!(accounts);

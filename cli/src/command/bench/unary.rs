@@ -1,6 +1,6 @@
 //! Loads by one call of `isotherm.v1` per operation, as programs without the Rust client send them.
 
-use super::load::{Kind, Lookup};
+use super::load::{LoadKind, Lookup};
 use crate::args::Workload;
 use crate::failure::{Failure, UNREACHABLE};
 use bytes::Bytes;
@@ -48,7 +48,7 @@ impl Unary {
     pub async fn execute(
         &self,
         number: usize,
-        kind: Kind,
+        kind: LoadKind,
         key: Key,
         value: Bytes,
     ) -> Result<Lookup, ClientError> {

@@ -3,7 +3,7 @@
 use super::{rights_text, time_text, valid_json};
 use crate::args::Global;
 use crate::failure::{Failure, NOT_FOUND, REFUSED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_net::{Peer, check_certificates};
 use serde_json::json;
 use std::fs;
@@ -26,7 +26,7 @@ pub fn run(global: &Global, dir: &Path) -> Result<(), Failure> {
     let mut checked: Vec<_> = checked.collect();
     // Certificates that cannot be used come first.
     checked.sort_by_key(|(_, own)| own.as_ref().ok().map(|(_, until)| *until));
-    if global.format() == Format::Json {
+    if global.format() == OutputFormat::Json {
         return checked.into_iter().try_for_each(|(dir, own)| {
             let mut object = match own {
                 Ok((own, until)) => valid_json(global, &own, until),

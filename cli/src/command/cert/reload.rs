@@ -4,15 +4,15 @@ use super::time_text;
 use crate::args::Global;
 use crate::command::{client, upgrade};
 use crate::failure::{Failure, UNHEALTHY};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::ReloadedCertificates;
 use serde_json::{Value, json};
 
 pub async fn run(global: &Global) -> Result<(), Failure> {
     let all = client(global)?.admin().reload_certificates().await?;
     match global.format() {
-        Format::Json => all.iter().try_for_each(|one| output::json(&process_json(one)))?,
-        Format::Table => {
+        OutputFormat::Json => all.iter().try_for_each(|one| output::json(&process_json(one)))?,
+        OutputFormat::Table => {
             let header = ["PROCESS", "RESULT", "VALID UNTIL"];
             output::table(&header, all.iter().map(row).collect())?;
         }

@@ -3,7 +3,7 @@
 use super::Object;
 use crate::args::Global;
 use crate::failure::{Failure, UNEXPECTED};
-use crate::output::{self, Format, digits};
+use crate::output::{self, OutputFormat, digits};
 use isotherm_meta::inspect;
 use isotherm_storage::inspect::ReadOnlyDir;
 use serde_json::{Value, json};
@@ -14,12 +14,12 @@ pub fn dump(global: &Global, dir: &ReadOnlyDir, object: &mut Object) -> Result<(
     let Some(state) = inspect::read(dir).map_err(unreadable)? else {
         object.insert("state".to_owned(), Value::Null);
         return match global.format() {
-            Format::Table => output::line("no state: the member never wrote any"),
-            Format::Json => Ok(()),
+            OutputFormat::Table => output::line("no state: the member never wrote any"),
+            OutputFormat::Json => Ok(()),
         };
     };
     let (first, last) = state.window;
-    if global.format() == Format::Table {
+    if global.format() == OutputFormat::Table {
         let rows = [
             ("state as of log index", format!("{} of {}", state.applied_index, state.last_index)),
             ("term", state.term.to_string()),

@@ -7,7 +7,7 @@ use super::at::time;
 use super::process::chain;
 use crate::args::{Dump, Global};
 use crate::failure::{CONDITION, Failure, NOT_FOUND, UNEXPECTED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_storage::StorageError;
 use isotherm_storage::inspect::ReadOnlyDir;
 use serde_json::{Map, Value, json};
@@ -41,8 +41,8 @@ pub fn run(global: &Global, args: &Dump) -> Result<(), Failure> {
         }
     }
     match global.format() {
-        Format::Json => output::json(&object.into()),
-        Format::Table => Ok(()),
+        OutputFormat::Json => output::json(&object.into()),
+        OutputFormat::Table => Ok(()),
     }
 }
 
@@ -56,7 +56,7 @@ fn identity(global: &Global, dir: &ReadOnlyDir) -> Result<Object, Failure> {
     let identity = dir.identity().map_err(|error| unreadable(&error))?;
     let start = dir.last_start().map_err(|error| unreadable(&error))?;
     let damage = dir.damage().map_err(|error| unreadable(&error))?;
-    if global.format() == Format::Table {
+    if global.format() == OutputFormat::Table {
         output::line(&match &identity {
             Some(identity) => {
                 let (kind, id) = (dir.kind(), identity.node.get());

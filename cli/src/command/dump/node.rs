@@ -4,7 +4,7 @@ use super::{Object, unreadable};
 use crate::args::{Dump, Global};
 use crate::command::admin::parse_id;
 use crate::failure::{Failure, NOT_FOUND, UNEXPECTED};
-use crate::output::{self, Format, digits};
+use crate::output::{self, OutputFormat, digits};
 use isotherm_rangestore::inspect::{
     NodeFiles, Preview, StoredEntry, StoredLock, StoredOp, StoredReplica, StoredValue,
 };
@@ -38,7 +38,7 @@ pub fn dump(
     let replicas: Vec<_> =
         keys.into_iter().take(args.limit).map(|key| files.replica(key)).collect();
     match global.format() {
-        Format::Table => {
+        OutputFormat::Table => {
             if let Some(damage) = log_damage {
                 output::line(&format!("DAMAGED LOG: {damage}"))?;
             }
@@ -53,7 +53,7 @@ pub fn dump(
                 output::line(&format!("and {more} more: see --limit and --range"))?;
             }
         }
-        Format::Json => {
+        OutputFormat::Json => {
             let all = replicas.iter().map(|replica| replica_json(global, replica));
             object.insert("log_damage".to_owned(), log_damage.into());
             object.insert("safe_point".to_owned(), safe_point.map(|ts| digits(ts.get())).into());
@@ -91,7 +91,7 @@ fn content(
     let locks = span.map_or(Ok(Vec::new()), |span| files.first_locks(span, args.limit));
     let locks = locks.map_err(|error| unreadable(&error))?;
     match global.format() {
-        Format::Json => {
+        OutputFormat::Json => {
             let entries = entries.iter().map(|entry| entry_json(global, args, entry));
             object.insert("entries".to_owned(), entries.collect());
             let rows = rows.iter().map(|row| value_json(global, args, row));
@@ -100,7 +100,7 @@ fn content(
             object.insert("locks".to_owned(), locks.collect());
             Ok(())
         }
-        Format::Table => {
+        OutputFormat::Table => {
             output::line("")?;
             let header = ["INDEX", "TERM", "KIND", "TIMESTAMP", "OPS", "BYTES", "OPERATIONS"];
             let entries = entries.iter().map(|entry| entry_row(global, args, entry));

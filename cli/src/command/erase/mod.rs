@@ -8,10 +8,10 @@ use super::edge_keys::{Edge, edge_keys, quoted};
 use super::wait::Wait;
 use crate::args::{self, Global};
 use crate::failure::{CONDITION, Failure, REFUSED, UNKNOWN};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, Erasure, ErasureWait, NodeState};
 use isotherm_types::{Key, KeyRange, NodeId, Timestamp};
-use obstacles::Obstacle;
+use obstacles::EraseObstacle;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -21,12 +21,12 @@ const POLL: Duration = Duration::from_secs(1);
 const SLOW_POLL: Duration = Duration::from_secs(5);
 
 /// What the command has found out.
-struct Report {
+struct EraseReport {
     before: Timestamp,
     is_done: bool,
     /// `None` if the rows could not be read.
     has_rows: Option<bool>,
-    obstacles: Vec<Obstacle>,
+    obstacles: Vec<EraseObstacle>,
     decommissioned: Vec<NodeId>,
 }
 
@@ -52,8 +52,13 @@ pub async fn run(global: &Global, args: args::Erase) -> Result<(), Failure> {
         check_rows(global, &args, found)?;
     }
     let has_rows = first.map(|found| !found.is_empty());
-    let mut report =
-        Report { before, is_done: false, has_rows, obstacles: Vec::new(), decommissioned: vec![] };
+    let mut report = EraseReport {
+        before,
+        is_done: false,
+        has_rows,
+        obstacles: Vec::new(),
+        decommissioned: vec![],
+    };
     let nodes = client.admin().nodes().await?;
     let in_state =
         |state: NodeState| nodes.iter().filter(move |node| node.state == state).map(|node| node.id);
@@ -97,7 +102,7 @@ async fn name(
     client: &Client,
     waits: &[(NodeId, ErasureWait)],
     before: Timestamp,
-) -> Result<Vec<Obstacle>, Failure> {
+) -> Result<Vec<EraseObstacle>, Failure> {
     let settings = client.admin().settings_without_users().await?;
     Ok(obstacles::list(&settings, waits, before, client.timestamp().await?))
 }
@@ -107,7 +112,7 @@ async fn erase(
     global: &Global,
     client: &Client,
     span: KeyRange,
-    report: &mut Report,
+    report: &mut EraseReport,
 ) -> Result<(), Failure> {
     let (admin, before) = (client.admin(), report.before);
     let (mut erasure, mut wait) = (Erasure::new(span, before), Wait::new(global));
@@ -131,7 +136,7 @@ async fn erase(
         report.obstacles =
             wait.step(name(client, &progress.waits, before)).await.map_err(stopped)?;
         let texts: Vec<_> = report.obstacles.iter().map(|own| own.text.as_str()).collect();
-        let is_brief = report.obstacles.iter().all(Obstacle::is_brief);
+        let is_brief = report.obstacles.iter().all(EraseObstacle::is_brief);
         // At the first question, even healthy followers lack the entry that their leader has just written.
         if std::mem::replace(&mut has_paused, true) || !is_brief {
             wait.report(texts.join("; "));
@@ -140,9 +145,9 @@ async fn erase(
     }
 }
 
-impl Report {
+impl EraseReport {
     fn print(&self, global: &Global) -> Result<(), Failure> {
-        if let Format::Json = global.format() {
+        if let OutputFormat::Json = global.format() {
             return output::json(&self.to_json());
         }
         let at = format!("{} (timestamp {})", time(self.before.physical_ms()), self.before);
@@ -160,7 +165,7 @@ impl Report {
     }
 
     fn to_json(&self) -> Value {
-        let obstacle = |own: &Obstacle| json!({"kind": own.kind, "node": own.node.map(|node| node.get()), "text": own.text});
+        let obstacle = |own: &EraseObstacle| json!({"kind": own.kind, "node": own.node.map(|node| node.get()), "text": own.text});
         json!({
             "before": self.before.get().to_string(),
             "done": self.is_done,

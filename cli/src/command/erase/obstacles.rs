@@ -11,14 +11,14 @@ const SAFE_POINT_LAG_MS: u64 = 15_000;
 
 /// Something that an erasure waits for.
 #[derive(Debug)]
-pub struct Obstacle {
+pub struct EraseObstacle {
     /// A word for scripts.
     pub kind: &'static str,
     pub node: Option<NodeId>,
     pub text: String,
 }
 
-impl Obstacle {
+impl EraseObstacle {
     /// Whether it usually ends within seconds.
     pub fn is_brief(&self) -> bool {
         self.kind == "work"
@@ -31,14 +31,14 @@ pub fn list(
     waits: &[(NodeId, ErasureWait)],
     before: Timestamp,
     now: Timestamp,
-) -> Vec<Obstacle> {
+) -> Vec<EraseObstacle> {
     let values: BTreeMap<String, String> =
         settings.iter().map(|setting| (setting.name.clone(), setting.value.clone())).collect();
     let retained_until = before.physical_ms() + HISTORY_RETENTION.get(&values).as_millis() as u64;
     let mut all = Vec::new();
     if now.physical_ms() < retained_until {
         let text = format!("history.retention keeps the values until {}", time(retained_until));
-        all.push(Obstacle { kind: "retention", node: None, text });
+        all.push(EraseObstacle { kind: "retention", node: None, text });
     }
     for (name, value) in &values {
         if let Some(own) = HistoryProtection::of_setting(name, value).filter(|own| own.at < before)
@@ -47,7 +47,7 @@ pub fn list(
                 "the values are kept for {}: let it go on, or give it up with `isotherm config set {name} \"\"`",
                 own.owner
             );
-            all.push(Obstacle { kind: "protection", node: None, text });
+            all.push(EraseObstacle { kind: "protection", node: None, text });
         }
     }
     let mut kept_from = None;
@@ -64,19 +64,19 @@ pub fn list(
             ErasureWait::Working(what) => ("work", format!("{node}: {what}")),
             other => ("work", format!("{node}: {other:?}")),
         };
-        all.push(Obstacle { kind, node: Some(*node), text });
+        all.push(EraseObstacle { kind, node: Some(*node), text });
     }
     // Holds have no names, and only the leader of the meta service knows them.
     if let Some(at) = kept_from.filter(|_| !is_explained) {
         all.push(if now.physical_ms() < retained_until + SAFE_POINT_LAG_MS {
             let text = "the nodes are about to give up the history".to_owned();
-            Obstacle { kind: "work", node: None, text }
+            EraseObstacle { kind: "work", node: None, text }
         } else {
             let text = format!(
                 "a hold, a long read or a watch keeps the history from {} (timestamp {at}): if that lasts for minutes, end that program",
                 time(at.physical_ms())
             );
-            Obstacle { kind: "hold", node: None, text }
+            EraseObstacle { kind: "hold", node: None, text }
         });
     }
     all

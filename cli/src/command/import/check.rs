@@ -2,10 +2,10 @@
 
 use super::bad_lines::BadLines;
 use super::declaration::Declaration;
-use super::files::{Files, Place};
+use super::files::{FileLine, Files};
 use super::presplit::Sample;
 use super::source;
-use super::stored_rows::{Row, StoredRows};
+use super::stored_rows::{ImportedRow, StoredRows};
 use crate::args::Import;
 use crate::failure::{CONDITION, Failure, UNEXPECTED};
 use crate::output;
@@ -44,12 +44,12 @@ pub struct CheckReport {
 /// Sends all rows, until the receiver is dropped. Also returns the bad lines.
 fn read_in_batches(
     files: &Files,
-    sender: &SyncSender<Vec<(Line, Place)>>,
+    sender: &SyncSender<Vec<(Line, FileLine)>>,
     note: impl Fn(&str),
 ) -> (io::Result<Summary>, BadLines) {
     let (mut batch, mut bytes, mut bad) =
-        (Vec::<(Line, Place)>::new(), 0_usize, BadLines::default());
-    let send = |line: Line, place: Place| {
+        (Vec::<(Line, FileLine)>::new(), 0_usize, BadLines::default());
+    let send = |line: Line, place: FileLine| {
         if let Line::Bad(number, why) = &line {
             bad.add(*number, why, &note);
             return true;
@@ -135,7 +135,7 @@ impl Check {
             let note = &note;
             let reader = scope.spawn(move || read_in_batches(files, &sender, note));
             let added =
-                batches.into_iter().flatten().try_for_each(|(line, place): (Line, Place)| {
+                batches.into_iter().flatten().try_for_each(|(line, place): (Line, FileLine)| {
                     let is_numbered =
                         matches!(&line, Line::Row(_, key, ..) if files.is_numbered(key));
                     self.add(&line, place, is_numbered, &mut seen)?;
@@ -178,7 +178,7 @@ impl Check {
     fn add(
         &mut self,
         line: &Line,
-        place: Place,
+        place: FileLine,
         is_numbered: bool,
         seen: &mut SeenKeys,
     ) -> Result<(), Failure> {
@@ -192,7 +192,7 @@ impl Check {
         }
         let stored = self.stored.as_mut().filter(|_| !is_numbered || self.resumed.is_some());
         if stored.is_some_and(|own| {
-            own.add(Row { key: key.clone(), value: value.clone(), kind: *kind, place })
+            own.add(ImportedRow { key: key.clone(), value: value.clone(), kind: *kind, place })
         }) {
             self.compare(false)?;
         }
@@ -214,7 +214,7 @@ impl Check {
     /// Only hashes were kept of the rows at these positions, so another reading finds their key and their lines.
     fn repetition(&self, files: &Files, (later, earlier): (u64, u64)) -> Failure {
         let (mut position, mut first, mut why) = (0, String::new(), String::new());
-        let send = |line: Line, place: Place| {
+        let send = |line: Line, place: FileLine| {
             let Line::Row(_, key, ..) = line else { return true };
             if position == earlier {
                 first = place.to_string();

@@ -1,6 +1,6 @@
 //! `--table`: checks the rows against their table, or finds the one that they prove.
 
-use super::files::Place;
+use super::files::FileLine;
 use super::first_query;
 use crate::args::{Global, Import};
 use crate::command::table::{check_hides_nothing, create, declared};
@@ -196,7 +196,7 @@ impl Declaration {
     }
 
     /// Fails for a row that the known table would leave out, or show with another key than its fields have.
-    pub fn add(&mut self, key: &[u8], value: &[u8], place: &Place) -> Result<(), Failure> {
+    pub fn add(&mut self, key: &[u8], value: &[u8], place: &FileLine) -> Result<(), Failure> {
         let Some(table) = &self.known else {
             self.fields.add(value, ValueKind::String, || place.to_string(), |_, _| {});
             return Ok(());

@@ -5,7 +5,7 @@ use super::{repeated, source};
 use crate::args::Global;
 use crate::command::hash;
 use crate::failure::Failure;
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_formats::Line;
 use isotherm_types::ValueKind;
 use serde_json::{Map, Value};
@@ -35,9 +35,13 @@ pub fn report(
 fn show(global: &Global, key: &[u8], value: &[u8], kind: ValueKind) -> Result<(), Failure> {
     let encoding = global.encoding();
     match global.format() {
-        Format::Table if kind == ValueKind::Hash => hash::print_row(encoding, key, kind, value),
-        Format::Table => output::line(&format!("{}\t{}", encoding.show(key), encoding.show(value))),
-        Format::Json => {
+        OutputFormat::Table if kind == ValueKind::Hash => {
+            hash::print_row(encoding, key, kind, value)
+        }
+        OutputFormat::Table => {
+            output::line(&format!("{}\t{}", encoding.show(key), encoding.show(value)))
+        }
+        OutputFormat::Json => {
             let mut object = Map::new();
             encoding.field(&mut object, "key", key);
             encoding.field(&mut object, "value", value);

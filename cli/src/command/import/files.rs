@@ -5,7 +5,7 @@ use super::source;
 use crate::args::Import;
 use crate::failure::Failure;
 use crate::text::Encoding;
-use isotherm_formats::{ColumnType, DataProfile, Line, Options, RowNumber, Sequence, Summary};
+use isotherm_formats::{DataProfile, ImportedType, Line, Options, RowNumber, Sequence, Summary};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{self, Read, Seek};
@@ -38,12 +38,12 @@ impl File {
 }
 
 /// A line of one of the files.
-pub struct Place {
+pub struct FileLine {
     line: u64,
     suffix: Option<Arc<str>>,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for FileLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "line {}{}", self.line, self.suffix.as_deref().unwrap_or_default())
     }
@@ -55,7 +55,7 @@ pub struct Files {
 }
 
 /// Adds the columns of a further file. The profile has given each the same type in all files.
-fn merge_columns(all: &mut Vec<ColumnType>, more: Vec<ColumnType>) {
+fn merge_columns(all: &mut Vec<ImportedType>, more: Vec<ImportedType>) {
     let known = all.len();
     for new in more {
         let Some(old) = all[..known].iter_mut().find(|old| old.name == new.name) else {
@@ -146,7 +146,7 @@ impl Files {
     /// Like [`isotherm_formats::read`]. Of several files, each message names its own.
     pub fn read(
         &self,
-        mut send: impl FnMut(Line, Place) -> bool,
+        mut send: impl FnMut(Line, FileLine) -> bool,
         mut note: impl FnMut(&str),
     ) -> io::Result<Summary> {
         let (mut sequence, mut all, mut said) =
@@ -158,7 +158,7 @@ impl Files {
                     Line::Bad(number, why) => (number, Line::Bad(number, file.named(&why))),
                     Line::Row(number, ..) => (number, line),
                 };
-                is_open = send(line, Place { line: number, suffix: file.suffix.clone() });
+                is_open = send(line, FileLine { line: number, suffix: file.suffix.clone() });
                 is_open
             };
             let note = |text: &str| {

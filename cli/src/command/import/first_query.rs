@@ -1,7 +1,7 @@
 //! A query to try after an import of records.
 
 use crate::args::{Global, Import};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::text::{is_control, shell_word};
 
 /// What all imported keys begin with.
@@ -13,7 +13,7 @@ pub fn prefix(global: &Global, args: &Import) -> Vec<u8> {
 /// Prints the query to stderr, but not for scripts, which may take any message for a problem.
 pub fn suggest(global: &Global, prefix: &[u8], table: Option<&str>) {
     let of_table = |name| format!("isotherm sql 'SELECT * FROM \"{name}\" LIMIT 10'");
-    if global.format() == Format::Table
+    if global.format() == OutputFormat::Table
         && let Some(command) = table.map(of_table).or_else(|| command(prefix))
     {
         output::stderr_line(&format!("Try: {command}"));

@@ -25,7 +25,7 @@ use super::bulk_client;
 use super::signals::stop_signal;
 use crate::args::{Global, Import};
 use crate::failure::{CONDITION, Failure, INTERRUPTED, UNEXPECTED, UNREACHABLE};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use check::{Check, CheckReport};
 use declaration::Declaration;
 use files::Files;
@@ -175,7 +175,7 @@ async fn prepare(global: &Global, mut args: Import) -> Result<Option<Prepared>, 
     if checked.as_ref().is_err_and(|failure| matches!(failure.code, UNEXPECTED | CONDITION)) {
         output::stderr_line("nothing was written");
         // Scripts get the summary, in which the problem counts as a bad line.
-        if global.format() == Format::Json {
+        if global.format() == OutputFormat::Json {
             let mut refused = CheckReport::default();
             refused.bad.count = found.bad.count.max(1);
             print(global, &refused, 0, Duration::ZERO, None)?;
@@ -205,7 +205,7 @@ fn print(
     let (seconds, CheckReport { bad, summary, repeated, .. }) = (elapsed.as_secs_f64(), found);
     let per_s = rows as f64 / seconds.max(1e-6);
     match global.format() {
-        Format::Json => {
+        OutputFormat::Json => {
             let mut object = json!({
                 "rows": rows, "bad_lines": bad.count, "seconds": seconds, "rows_per_s": per_s,
                 "rows_repeated": repeated.count, "rows_repeated_exact": !repeated.may_be_more,
@@ -218,7 +218,7 @@ fn print(
             }
             output::json(&object)
         }
-        Format::Table => {
+        OutputFormat::Table => {
             let repeated = repeated::clause(repeated);
             source::show_types(summary);
             output::line(&format!("{rows} rows in {seconds:.1} s, {per_s:.0} rows/s{repeated}"))

@@ -2,7 +2,7 @@
 
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output;
-use isotherm_formats::{ColumnType, Options, Summary, of_temporary};
+use isotherm_formats::{ImportedType, Options, Summary, of_temporary};
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -46,7 +46,7 @@ fn copied(mut input: impl Read) -> io::Result<File> {
 }
 
 pub fn show_types(summary: &Summary) {
-    if let Some(line) = ColumnType::line(&summary.columns) {
+    if let Some(line) = ImportedType::line(&summary.columns) {
         output::stderr_line(&line);
     }
 }

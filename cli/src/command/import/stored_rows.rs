@@ -14,11 +14,11 @@ const BATCH_BYTES_MAX: usize = 2 << 20;
 /// Number of batches that are compared while the file is read on. Each mostly waits for its round trips.
 const RUNNING_MAX: usize = 4;
 
-pub struct Row {
+pub struct ImportedRow {
     pub key: Key,
     pub value: Bytes,
     pub kind: ValueKind,
-    pub place: super::files::Place,
+    pub place: super::files::FileLine,
 }
 
 #[derive(Clone)]
@@ -31,7 +31,7 @@ struct Comparison {
 
 pub struct StoredRows {
     comparison: Comparison,
-    batch: Vec<Row>,
+    batch: Vec<ImportedRow>,
     bytes: usize,
     /// The oldest comes first, so that an error names an early line.
     running: VecDeque<AbortOnDropHandle<Result<u64, Failure>>>,
@@ -46,7 +46,7 @@ impl StoredRows {
     }
 
     /// Returns whether it is time to [compare](Self::compare).
-    pub fn add(&mut self, row: Row) -> bool {
+    pub fn add(&mut self, row: ImportedRow) -> bool {
         self.bytes += row.key.len() + row.value.len();
         self.batch.push(row);
         self.batch.len() >= BATCH_ROWS_MAX || self.bytes >= BATCH_BYTES_MAX
@@ -70,7 +70,7 @@ impl StoredRows {
 
 impl Comparison {
     /// Returns how many of the keys the cluster has. Reads no single row if it has no key from the lowest to the highest of them.
-    async fn run(self, mut batch: Vec<Row>) -> Result<u64, Failure> {
+    async fn run(self, mut batch: Vec<ImportedRow>) -> Result<u64, Failure> {
         let keys = || batch.iter().map(|row| &row.key);
         let Some((lowest, highest)) = keys().min().zip(keys().max()) else { return Ok(0) };
         let span = KeyRange::new(lowest.clone(), KeyRange::point(highest).end().clone())
@@ -84,7 +84,7 @@ impl Comparison {
         batch.sort_by(|a, b| a.key.cmp(&b.key));
         let keys = batch.iter().map(|row| row.key.clone()).collect();
         let (mut reader, mut found) = (self.client.read_rows(keys, None, None), 0);
-        for Row { key, value, kind, place } in &batch {
+        for ImportedRow { key, value, kind, place } in &batch {
             let Some(stored) = reader.next().await?.flatten() else { continue };
             if !self.overwrites && (stored.value != *value || stored.kind != *kind) {
                 let key = self.encoding.show(key);

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// A port that nodes have on request.
-pub struct Kind {
+pub struct PortKind {
     name: &'static str,
     /// The flags of `up` and of `node`.
     switch: &'static str,
@@ -20,14 +20,14 @@ pub struct Kind {
     address: fn(&mut Process) -> &mut Option<String>,
 }
 
-pub const REDIS: Kind = Kind {
+pub const REDIS: PortKind = PortKind {
     name: "Redis",
     switch: "--redis",
     flag: "--redis-listen",
     block: 1,
     address: |node| &mut node.redis,
 };
-pub const POSTGRES: Kind = Kind {
+pub const POSTGRES: PortKind = PortKind {
     name: "PostgreSQL",
     switch: "--postgres",
     flag: "--postgres-listen",
@@ -36,8 +36,8 @@ pub const POSTGRES: Kind = Kind {
 };
 
 /// Gives every node a port of this `kind`, if that `is_asked` for or another node has one. Saves and starts nothing.
-pub fn assign(cluster: &mut Cluster, kind: &Kind, is_asked: bool) -> Result<(), Failure> {
-    let Kind { name, switch, flag, block, address: address_of } = *kind;
+pub fn assign(cluster: &mut Cluster, kind: &PortKind, is_asked: bool) -> Result<(), Failure> {
+    let PortKind { name, switch, flag, block, address: address_of } = *kind;
     if !is_asked && cluster.nodes.iter_mut().all(|node| address_of(node).is_none()) {
         return Ok(());
     }

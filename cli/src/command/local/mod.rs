@@ -21,13 +21,13 @@ use super::file_modes::restrict_new_files;
 use super::signals::stop_signal_with;
 use crate::args::{Down, Global, Up};
 use crate::failure::{CONDITION, Failure, INTERRUPTED, NOT_FOUND, UNEXPECTED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use cluster::{Cluster, cluster_path, load, save};
 use lock::DirectoryLock;
 use process::Process;
 use rustix::process::Signal;
 use serde_json::json;
-use start::Start;
+use start::ClusterStart;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -75,7 +75,7 @@ pub async fn up(global: &Global, args: Up) -> Result<(), Failure> {
     let absent = |path: &&PathBuf| !path.exists();
     let new_dirs: Vec<_> =
         cluster.processes().map(|p| &p.data_dir).filter(absent).cloned().collect();
-    let mut start = Start { dir: &dir, limit: global.timeout, started: Vec::new() };
+    let mut start = ClusterStart { dir: &dir, limit: global.timeout, started: Vec::new() };
     let result = tokio::select! {
         result = start.run(&mut cluster) => result,
         () = stop.cancelled() => {
@@ -124,7 +124,7 @@ fn print_ready(
         _ => format!("; {name} {}", ports.join(",")),
     };
     match global.plain() {
-        Format::Json => {
+        OutputFormat::Json => {
             let mut ready = json!({
                 "ready": true,
                 "meta": meta,
@@ -146,7 +146,7 @@ fn print_ready(
             }
             output::json(&ready)
         }
-        Format::Table => output::line(&format!(
+        OutputFormat::Table => output::line(&format!(
             "ready: {}, {} meta, {started} started; --meta {}{}{}{}{}; nodes {}; data in {}{}",
             output::count(cluster.nodes.len(), "node"),
             meta.len(),
@@ -288,8 +288,8 @@ pub async fn down(global: &Global, args: Down) -> Result<(), Failure> {
     cluster.note_stopped();
     save(&dir, &cluster)?;
     match global.plain() {
-        Format::Json => output::json(&json!({"stopped": running, "dir": dir})),
-        Format::Table => {
+        OutputFormat::Json => output::json(&json!({"stopped": running, "dir": dir})),
+        OutputFormat::Table => {
             let stopped = output::count(running, "process");
             output::line(&format!("{stopped} stopped; the data stays in {shown}"))
         }

@@ -19,7 +19,7 @@ const READY_TIMEOUT_PER_RANGE: Duration = Duration::from_millis(20);
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// One start of a cluster.
-pub struct Start<'a> {
+pub struct ClusterStart<'a> {
     pub dir: &'a Path,
     /// The time limit, if `--timeout` is given.
     pub limit: Option<Duration>,
@@ -27,7 +27,7 @@ pub struct Start<'a> {
     pub started: Vec<String>,
 }
 
-impl Start<'_> {
+impl ClusterStart<'_> {
     /// Starts the processes that are not running and waits until the cluster is ready.
     ///
     /// The meta service is started first, because it knows which nodes were decommissioned. Nodes are started

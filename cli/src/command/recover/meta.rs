@@ -5,7 +5,7 @@ use crate::command::data::confirm;
 use crate::command::file_modes::restrict_new_files;
 use crate::command::local::WithoutMeta;
 use crate::failure::{CONDITION, Failure, UNEXPECTED, UNREACHABLE, USAGE};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_meta::recovery::{MetaRecovery, MetaRecoveryError, RecoveryOptions, RecoverySummary};
 use isotherm_types::NodeId;
 use serde_json::json;
@@ -99,7 +99,7 @@ fn print(global: &Global, (found, kept): Recovered, next: &str) -> Result<(), Fa
     let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.get()).collect::<Vec<_>>();
     let kept = kept.map(|path| path.display().to_string());
     match global.plain() {
-        Format::Json => output::json(&json!({
+        OutputFormat::Json => output::json(&json!({
             "cluster_id": found.cluster.get().to_string(),
             "generation": found.generation,
             "member": found.member,
@@ -111,7 +111,7 @@ fn print(global: &Global, (found, kept): Recovered, next: &str) -> Result<(), Fa
             "former_log": kept,
             "next": next,
         })),
-        Format::Table => {
+        OutputFormat::Table => {
             let kept = kept.map_or(String::new(), |path| format!("; the former log is in {path}"));
             output::line(&format!("recovered as generation {}{kept}\nnow {next}", found.generation))
         }

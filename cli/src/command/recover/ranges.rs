@@ -4,7 +4,7 @@ use super::restore_advice::RestoreAdvice;
 use crate::args::Global;
 use crate::command::data::confirm;
 use crate::failure::{CONDITION, Failure, UNEXPECTED, UNREACHABLE, USAGE};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_recovery::ranges::{
     InDoubtTransaction, LostPart, Piece, Plan, Progress, RangeRecovery, RecoveryError,
 };
@@ -73,7 +73,7 @@ pub async fn plan(global: &Global, file: &Path) -> Result<(), Failure> {
              them, copy the data directories of their nodes first, while these are stopped."
         ));
     }
-    if global.format() == Format::Json {
+    if global.format() == OutputFormat::Json {
         return report(file, &plan, false, &[]);
     }
     let encoding = global.encoding();
@@ -173,7 +173,7 @@ pub async fn apply(
     let is_due = recovery.check(&plan, allow_empty).await? != Progress::Complete;
     if is_due {
         plan = recovery.refresh(&plan).await?;
-        if global.format() == Format::Table {
+        if global.format() == OutputFormat::Table {
             show_transactions(global, &plan, usize::MAX)?;
         }
         confirm(&effect(&plan), yes)?;
@@ -193,11 +193,11 @@ pub async fn apply(
         RestoreAdvice::default()
     });
     match global.format() {
-        Format::Json => return report(file, &plan, is_due, &advice.commands),
-        Format::Table if is_due => output::line(
+        OutputFormat::Json => return report(file, &plan, is_due, &advice.commands),
+        OutputFormat::Table if is_due => output::line(
             "all ranges have a quorum again; `isotherm status` names the possible loss and the missing replicas",
         )?,
-        Format::Table => output::line("nothing to do: this plan was applied")?,
+        OutputFormat::Table => output::line("nothing to do: this plan was applied")?,
     }
     advice.print()
 }
@@ -205,8 +205,8 @@ pub async fn apply(
 pub async fn acknowledge(global: &Global) -> Result<(), Failure> {
     let had_loss = recovery(global).acknowledge().await?;
     match global.plain() {
-        Format::Json => output::json(&json!({ "acknowledged": had_loss })),
-        Format::Table if had_loss => output::line("the possible loss is acknowledged"),
-        Format::Table => output::line("nothing to do: no possible loss is recorded"),
+        OutputFormat::Json => output::json(&json!({ "acknowledged": had_loss })),
+        OutputFormat::Table if had_loss => output::line("the possible loss is acknowledged"),
+        OutputFormat::Table => output::line("nothing to do: no possible loss is recorded"),
     }
 }

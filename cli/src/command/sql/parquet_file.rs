@@ -4,7 +4,7 @@ use super::layout::{Layout, Row};
 use crate::failure::Failure;
 use crate::output;
 use isotherm_client::{QuerySummary, SqlValue};
-use isotherm_formats::{Cell, ParquetWriter};
+use isotherm_formats::{ParquetValue, ParquetWriter};
 
 pub struct ParquetFile {
     /// What the statement fixes of the types of its columns.
@@ -18,12 +18,14 @@ impl ParquetFile {
     }
 }
 
-fn cell(value: &SqlValue) -> Cell<'_> {
+fn cell(value: &SqlValue) -> ParquetValue<'_> {
     match value {
-        SqlValue::Bool(truth) => Cell::Bool(*truth),
-        SqlValue::Number(digits) => Cell::Number(digits),
-        SqlValue::Text(text) | SqlValue::Date(text) | SqlValue::Timestamp(text) => Cell::Text(text),
-        _ => value.as_bytes().map_or(Cell::Null, Cell::Bytes),
+        SqlValue::Bool(truth) => ParquetValue::Bool(*truth),
+        SqlValue::Number(digits) => ParquetValue::Number(digits),
+        SqlValue::Text(text) | SqlValue::Date(text) | SqlValue::Timestamp(text) => {
+            ParquetValue::Text(text)
+        }
+        _ => value.as_bytes().map_or(ParquetValue::Null, ParquetValue::Bytes),
     }
 }
 

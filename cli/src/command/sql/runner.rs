@@ -4,7 +4,7 @@ use super::csv_rows::CsvRows;
 use super::json_line::JsonLine;
 use super::layout::{Layout, Row};
 use super::parquet_file::ParquetFile;
-use super::table::Table;
+use super::table::TextTable;
 use crate::args::{self, Global, Output};
 use crate::command::at::ReadTime;
 use crate::command::outages::Outages;
@@ -102,7 +102,7 @@ impl<'a> Runner<'a> {
             Some(Output::Json) => Box::new(JsonLine::new(encoding, at)),
             Some(Output::Csv) => Box::new(CsvRows::new(encoding, self.formulas)),
             Some(Output::Parquet) => Box::new(ParquetFile::new(types)),
-            _ => Box::new(Table::new(encoding)),
+            _ => Box::new(TextTable::new(encoding)),
         }
     }
 

@@ -8,7 +8,7 @@ const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Where the next byte is. As in the parser, comments do not nest and a backslash is an ordinary character.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Place {
+enum LexState {
     #[default]
     Code,
     AfterDash,
@@ -20,7 +20,7 @@ enum Place {
     AfterStarInComment,
 }
 
-impl Place {
+impl LexState {
     fn after(self, byte: u8) -> Self {
         match (self, byte) {
             (Self::Quoted(quote), _) if byte == quote => Self::Code,
@@ -43,7 +43,7 @@ impl Place {
 #[derive(Default)]
 pub struct Splitter {
     text: Vec<u8>,
-    place: Place,
+    place: LexState,
 }
 
 impl Splitter {
@@ -55,7 +55,7 @@ impl Splitter {
     /// Returns the statement that `byte` ends. Fails as soon as a statement is too long.
     pub fn push(&mut self, byte: u8) -> Result<Option<String>, Failure> {
         self.place = self.place.after(byte);
-        if self.place == Place::Code && byte == b';' {
+        if self.place == LexState::Code && byte == b';' {
             return self.take();
         }
         if self.text.len() == SQL_BYTES_MAX {
@@ -81,7 +81,7 @@ impl Splitter {
 
     fn is_blank(&self) -> bool {
         match &self.text[..] {
-            [b'-', b'-', ..] | [b'/', b'*', ..] => self.place == Place::Code,
+            [b'-', b'-', ..] | [b'/', b'*', ..] => self.place == LexState::Code,
             [only] => only.is_ascii_whitespace(),
             text => text == BYTE_ORDER_MARK,
         }

@@ -11,7 +11,7 @@ use unicode_width::UnicodeWidthStr;
 const WIDTH_MAX: usize = 100;
 const NULL: &str = "NULL";
 
-pub struct Table {
+pub struct TextTable {
     encoding: Encoding,
     /// They only grow, from one page of rows to the next.
     widths: Vec<usize>,
@@ -20,7 +20,7 @@ pub struct Table {
     out: BufWriter<Stdout>,
 }
 
-impl Table {
+impl TextTable {
     pub fn new(encoding: Encoding) -> Self {
         Self { encoding, widths: Vec::new(), is_numeric: Vec::new(), out: BufWriter::new(stdout()) }
     }
@@ -55,7 +55,7 @@ impl Table {
     }
 }
 
-impl Layout for Table {
+impl Layout for TextTable {
     fn begin(&mut self, columns: &[String], first: &[Row]) -> Result<(), Failure> {
         let name = |(at, name): (usize, &String)| {
             let values = first.iter().filter_map(|row| row.get(at));

@@ -3,7 +3,7 @@
 use crate::args::Global;
 use crate::command::limit_step;
 use crate::failure::{Failure, UNHEALTHY};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, ScanOptions};
 use isotherm_schema::{Misfit, Table};
 use isotherm_types::{Key, KeyRange};
@@ -22,7 +22,7 @@ struct Listed<'t> {
 }
 
 #[derive(Default)]
-struct Report<'t> {
+struct TableReport<'t> {
     rows: usize,
     bad_rows: usize,
     /// Those with its prefix that do not fit its pattern.
@@ -38,7 +38,7 @@ pub async fn run(
 ) -> Result<(), Failure> {
     let (span, started) = (KeyRange::prefix(&table.key().prefix()), Instant::now());
     let mut scan = client.scan(ScanOptions { span, ..ScanOptions::default() });
-    let mut report = Report::default();
+    let mut report = TableReport::default();
     loop {
         limit_step(global, client, started);
         let Some(page) = scan.next_entries().await? else { break };
@@ -72,9 +72,10 @@ pub async fn run(
     if report.bad_rows == 0 { Ok(()) } else { Err(Failure::silent(UNHEALTHY)) }
 }
 
-fn print(global: &Global, report: &Report<'_>) -> Result<(), Failure> {
-    let (encoding, Report { rows, bad_rows, other_keys, listed }) = (global.encoding(), report);
-    if global.format() == Format::Json {
+fn print(global: &Global, report: &TableReport<'_>) -> Result<(), Failure> {
+    let (encoding, TableReport { rows, bad_rows, other_keys, listed }) =
+        (global.encoding(), report);
+    if global.format() == OutputFormat::Json {
         let misfit = |Listed { key, column, expected, value }: &Listed<'_>| {
             let mut fields = Map::new();
             encoding.field(&mut fields, "key", key);

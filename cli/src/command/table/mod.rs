@@ -11,7 +11,7 @@ pub use index::index_of;
 use super::client;
 use crate::args::{Global, TableCommand};
 use crate::failure::{Failure, NOT_FOUND};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_client::{Client, Setting};
 use isotherm_schema::{Column, Table, Tables};
 use serde_json::{Value, json};
@@ -70,8 +70,10 @@ fn describe(name: &str, table: &Table) -> Value {
 fn list(global: &Global, tables: &Tables) -> Result<(), Failure> {
     let all = tables.within(b"");
     match global.format() {
-        Format::Json => output::json(&all.map(|(name, table)| describe(name, &table)).collect()),
-        Format::Table => {
+        OutputFormat::Json => {
+            output::json(&all.map(|(name, table)| describe(name, &table)).collect())
+        }
+        OutputFormat::Table => {
             let row = |(name, table): (&String, Table)| {
                 vec![name.clone(), table.key().to_string(), table.columns().count().to_string()]
             };
@@ -81,7 +83,7 @@ fn list(global: &Global, tables: &Tables) -> Result<(), Failure> {
 }
 
 fn show(global: &Global, name: &str, table: &Table) -> Result<(), Failure> {
-    if global.format() == Format::Json {
+    if global.format() == OutputFormat::Json {
         return output::json(&describe(name, table));
     }
     let rows = table.columns().map(|(Column { name, kind }, part)| {

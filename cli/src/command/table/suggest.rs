@@ -4,7 +4,7 @@ use super::describe;
 use crate::args::Global;
 use crate::command::limit_step;
 use crate::failure::{Failure, NOT_FOUND, UNEXPECTED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::text::shell_word;
 use isotherm_client::{Client, ScanOptions};
 use isotherm_schema::{Column, ColumnType, Suggester, Suggestion};
@@ -60,7 +60,7 @@ pub async fn run(
             "warning: {name} leaves out fields, because there are too many, or their names clash"
         ));
     }
-    if global.format() == Format::Json {
+    if global.format() == OutputFormat::Json {
         let described = |own: &Suggestion| {
             let mut object = describe(&own.name, &own.table);
             (object["command"], object["sampled_rows"]) = (command(own).into(), own.rows.into());

@@ -9,7 +9,7 @@ use super::expiry::{other_result, write_failure};
 use super::{client, hash};
 use crate::args::{Global, Txn};
 use crate::failure::{CONDITION, Failure};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::text::Encoding;
 use isotherm_client::{
     ActionResult, GuardReason, RequestId, TransactOptions, TransactOutcome, WriteResult,
@@ -43,7 +43,7 @@ pub async fn run(global: &Global, args: Txn) -> Result<(), Failure> {
                 typed.push((of, result, kind));
             }
             let mut results = typed.into_iter();
-            if global.plain() == Format::Table {
+            if global.plain() == OutputFormat::Table {
                 return results
                     .try_for_each(|(of, result, kind)| print(of, result, kind, encoding));
             }
@@ -144,7 +144,7 @@ fn guard_failure(global: &Global, guard: &Operation, reason: GuardReason) -> Fai
         GuardReason::AboveMax => ("above_max", "the sum would be above --max"),
         _ => ("other", "the guard failed"),
     };
-    if global.plain() == Format::Json {
+    if global.plain() == OutputFormat::Json {
         let mut object = identify(guard, global.encoding());
         object.insert("reason".to_owned(), reason.into());
         // A closed pipe must not turn the exit code into that of a commit.

@@ -12,8 +12,8 @@ use crate::args::{self, Global};
 use crate::failure::{CONDITION, Failure, INTERRUPTED, REFUSED};
 use crate::output;
 use isotherm_client::{ErrorKind, KeyRange, Timestamp};
-use isotherm_copier::undo::{Tally, Undo, UndoError, Undone};
-use report::Report;
+use isotherm_copier::undo::{Undo, UndoError, UndoTally, Undone};
+use report::UndoReport;
 
 pub async fn run(global: &Global, args: args::Undo) -> Result<(), Failure> {
     let prefix = global.encoding().parse(&args.prefix)?;
@@ -24,7 +24,7 @@ pub async fn run(global: &Global, args: args::Undo) -> Result<(), Failure> {
     let now = client.timestamp().await?;
     let to = timestamp_of(&args.to, now);
     let until = args.until.as_ref().map(|until| timestamp_of(until, now));
-    let mut command = Command { global, args: &args, to, now, needs_history: true };
+    let mut command = UndoCommand { global, args: &args, to, now, needs_history: true };
     let undo = Undo::prepare(&client, KeyRange::prefix(&prefix), to, until).await;
     let undo = undo.map_err(|error| command.failure(error))?;
     let undo = undo.keep_renewed(args.keep_renewed).allow_partial(args.partial);
@@ -43,7 +43,7 @@ pub async fn run(global: &Global, args: args::Undo) -> Result<(), Failure> {
 }
 
 /// The flags, and the timestamps that they stand for.
-struct Command<'a> {
+struct UndoCommand<'a> {
     global: &'a Global,
     args: &'a args::Undo,
     to: Timestamp,
@@ -52,7 +52,7 @@ struct Command<'a> {
     needs_history: bool,
 }
 
-impl Command<'_> {
+impl UndoCommand<'_> {
     async fn run(&mut self, undo: &Undo) -> Result<(), Failure> {
         let (args, to, until) = (self.args, self.to, undo.until());
         let mut tally = self.preview(undo).await?;
@@ -78,7 +78,7 @@ impl Command<'_> {
             done
         };
         let report =
-            Report { done: &done, to, until, is_dry_run, keeps_renewed: args.keep_renewed };
+            UndoReport { done: &done, to, until, is_dry_run, keeps_renewed: args.keep_renewed };
         // A closed pipe must not hide that keys are left.
         let printed = report.print(self.global);
         if matches!(done.failure, Some(UndoError::Conflict)) {
@@ -112,7 +112,7 @@ impl Command<'_> {
         printed
     }
 
-    async fn preview(&mut self, undo: &Undo) -> Result<Tally, Failure> {
+    async fn preview(&mut self, undo: &Undo) -> Result<UndoTally, Failure> {
         let progress = bar(None, "keys compared");
         let tally = undo.preview(|keys| progress.inc(keys)).await;
         progress.finish_and_clear();

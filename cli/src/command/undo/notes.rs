@@ -3,7 +3,7 @@
 use crate::args;
 use crate::output;
 use isotherm_client::Timestamp;
-use isotherm_copier::undo::{CountedKeys, KeptHistory, Tally};
+use isotherm_copier::undo::{CountedKeys, KeptHistory, UndoTally};
 use std::time::Duration;
 
 fn count(keys: &CountedKeys) -> String {
@@ -11,7 +11,7 @@ fn count(keys: &CountedKeys) -> String {
 }
 
 /// Why the undo may not write, with the flags that decide; `None` if it may.
-pub fn refusal(tally: &Tally, args: &args::Undo, until: Timestamp) -> Option<String> {
+pub fn refusal(tally: &UndoTally, args: &args::Undo, until: Timestamp) -> Option<String> {
     let mut reasons = Vec::new();
     if tally.conflicts() > 0 && !args.partial {
         reasons.push(conflict(tally.conflicts(), until));
@@ -36,7 +36,7 @@ pub fn conflict(keys: u64, until: Timestamp) -> String {
 }
 
 /// What the operator confirms.
-pub fn question(tally: &Tally, prefix: &str) -> String {
+pub fn question(tally: &UndoTally, prefix: &str) -> String {
     let (restored, deleted) = (count(&tally.restored), tally.deleted.count);
     let mut what = format!("restore {restored} and delete {deleted} under {prefix:?}");
     if tally.conflicts() > 0 {

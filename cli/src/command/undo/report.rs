@@ -2,16 +2,16 @@
 
 use crate::args::Global;
 use crate::failure::Failure;
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::text::Encoding;
 use isotherm_client::Timestamp;
-use isotherm_copier::undo::{CountedKeys, Tally, Undone};
+use isotherm_copier::undo::{CountedKeys, UndoTally, Undone};
 use serde_json::{Map, Value, json};
 
 /// Number of keys that a dry run shows of each kind of write.
 const EXAMPLES: usize = 5;
 
-pub struct Report<'a> {
+pub struct UndoReport<'a> {
     pub done: &'a Undone,
     pub to: Timestamp,
     pub until: Timestamp,
@@ -19,16 +19,16 @@ pub struct Report<'a> {
     pub keeps_renewed: bool,
 }
 
-impl Report<'_> {
+impl UndoReport<'_> {
     pub fn print(&self, global: &Global) -> Result<(), Failure> {
         match global.plain() {
-            Format::Json => output::json(&self.json(global.encoding())),
-            Format::Table => output::line(&self.lines(global.encoding()).join("\n")),
+            OutputFormat::Json => output::json(&self.json(global.encoding())),
+            OutputFormat::Table => output::line(&self.lines(global.encoding()).join("\n")),
         }
     }
 
     fn json(&self, encoding: Encoding) -> Value {
-        let Tally { restored, deleted, changed, renewed, reverted, equal, expired } =
+        let UndoTally { restored, deleted, changed, renewed, reverted, equal, expired } =
             &self.done.tally;
         let list = |keys: &CountedKeys, most: usize| -> Value {
             let objects = keys.first.iter().take(most).map(|key| {
@@ -62,7 +62,7 @@ impl Report<'_> {
     }
 
     fn lines(&self, encoding: Encoding) -> Vec<String> {
-        let Tally { restored, deleted, changed, renewed, reverted, equal, expired } =
+        let UndoTally { restored, deleted, changed, renewed, reverted, equal, expired } =
             &self.done.tally;
         let count = |n: u64| output::count(n as usize, "key");
         let list = |what: &str, keys: &CountedKeys, most: usize| {

@@ -1,6 +1,6 @@
 //! The bounds of the columns of a segment in memory.
 
-use crate::segment::{Position, Segment};
+use crate::segment::{ColumnSegment, Position};
 use isotherm_plan::batch::Bounds;
 use std::sync::OnceLock;
 
@@ -12,17 +12,17 @@ pub(crate) struct LazyBounds {
 }
 
 impl LazyBounds {
-    pub fn new(segment: &Segment) -> Self {
+    pub fn new(segment: &ColumnSegment) -> Self {
         Self { rows: segment.rows(), columns: vec![OnceLock::new(); segment.columns.len()].into() }
     }
 
     /// The memory once all are computed.
-    pub fn bytes_max(segment: &Segment) -> usize {
+    pub fn bytes_max(segment: &ColumnSegment) -> usize {
         segment.columns.len() * Bounds::BYTES_MAX
     }
 
     /// Takes the segment that it was made for.
-    pub fn get(&self, segment: &Segment, position: Position) -> &Bounds {
+    pub fn get(&self, segment: &ColumnSegment, position: Position) -> &Bounds {
         let Some(at) = position else { return Bounds::MISSING };
         self.columns[at].get_or_init(|| Bounds::of(&segment.columns[at]))
     }

@@ -29,7 +29,7 @@ pub(crate) trait HoldsUnread: Send + Sync {
 
 /// The limits of all caches of a node.
 #[derive(Debug, Default)]
-pub struct Budget {
+pub struct CacheBudget {
     limit: usize,
     pub(crate) chunk_rows: usize,
     /// The fault switch that breaks the caches on purpose.
@@ -54,14 +54,14 @@ pub struct Budget {
 /// Memory that is returned when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Charge {
-    pub budget: Arc<Budget>,
+    pub budget: Arc<CacheBudget>,
     bytes: AtomicUsize,
 }
 
 /// The memory of a summary.
 pub(crate) struct SummaryCharge(Charge);
 
-impl Budget {
+impl CacheBudget {
     /// A budget of `limit` bytes, for chunks of so many rows.
     pub fn new(limit: usize, chunk_rows: usize, fault: Option<Fault>) -> Arc<Self> {
         Arc::new(Self {

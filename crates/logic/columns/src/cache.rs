@@ -1,9 +1,9 @@
 //! The chunks of one replica. Its lock is held only for moments, because apply waits for it.
 
-use crate::budget::{ABANDONED_TICKS, Budget, HoldsUnread, IDLE_TICKS};
-use crate::chunk::{Base, Chunk};
+use crate::budget::{ABANDONED_TICKS, CacheBudget, HoldsUnread, IDLE_TICKS};
+use crate::chunk::{BaseRows, Chunk};
 use crate::demand::{Demand, Want};
-use crate::tail::{Change, Tail};
+use crate::tail::{Tail, TailChange};
 use isotherm_plan::batch::Field;
 use isotherm_types::{Fault, Key, KeyRange, RowChange, Timestamp};
 use parking_lot::Mutex;
@@ -34,20 +34,20 @@ struct State {
 struct Watch {
     /// The span of the read, and the rest of the chunks that it cuts.
     span: KeyRange,
-    budget: Arc<Budget>,
+    budget: Arc<CacheBudget>,
     /// `None` after too many, or if there is no room for a chunk.
     changes: Option<Tail>,
 }
 
 /// Lets one read use chunks and add some.
-pub struct Ticket {
+pub struct ReadTicket {
     pub(crate) cache: Arc<ColumnCache>,
     number: u64,
-    pub(crate) budget: Arc<Budget>,
+    pub(crate) budget: Arc<CacheBudget>,
 }
 
 /// What the cache has at the start of a span.
-pub(crate) enum Found {
+pub(crate) enum CacheLookup {
     /// At least one, and each begins where the last ends.
     Chunks(Vec<Chunk>),
     Gap {
@@ -69,7 +69,7 @@ impl State {
     fn overlapping<'a>(
         &'a self,
         span: &'a KeyRange,
-    ) -> impl DoubleEndedIterator<Item = &'a Arc<Base>> {
+    ) -> impl DoubleEndedIterator<Item = &'a Arc<BaseRows>> {
         self.chunks_in(span).map(|chunk| &chunk.base)
     }
 
@@ -89,7 +89,7 @@ impl State {
         chunk.base.span.is_before_end(key).then_some(chunk)
     }
 
-    fn insert(&mut self, base: Arc<Base>, changes: &Tail) {
+    fn insert(&mut self, base: Arc<BaseRows>, changes: &Tail) {
         let tail: Tail =
             changes.changes().iter().filter(|change| base.span.contains(change.key())).collect();
         if tail.weight() < base.tail_max() {
@@ -99,8 +99,8 @@ impl State {
 
     fn apply(&mut self, change: &RowChange) {
         let mut copy = None;
-        let mut append = |tail: &mut Tail, budget: &Arc<Budget>, max: usize| {
-            let copy = copy.get_or_insert_with(|| Change::copy(change, budget)).clone();
+        let mut append = |tail: &mut Tail, budget: &Arc<CacheBudget>, max: usize| {
+            let copy = copy.get_or_insert_with(|| TailChange::copy(change, budget)).clone();
             copy.map(|copy| tail.push(copy)).is_some() && tail.weight() < max
         };
         for watch in self.watches.values_mut().filter(|watch| watch.span.contains(&change.key)) {
@@ -161,14 +161,14 @@ impl ColumnCache {
     }
 
     /// What queries have read of `span`, here or on the leader. The most recent comes first.
-    pub fn wants(&self, span: &KeyRange, budget: &Budget) -> Vec<Want> {
+    pub fn wants(&self, span: &KeyRange, budget: &CacheBudget) -> Vec<Want> {
         let demand = &mut self.0.lock().demand;
         demand.advance(budget.now());
         demand.within(span)
     }
 
     /// Notes a query of some hours ago. Fields that cannot be stored are left out.
-    pub fn want(&self, span: &KeyRange, fields: &[Field], idle_hours: u32, budget: &Budget) {
+    pub fn want(&self, span: &KeyRange, fields: &[Field], idle_hours: u32, budget: &CacheBudget) {
         let demand = &mut self.0.lock().demand;
         demand.advance(budget.now());
         demand.note(span, fields, idle_hours);
@@ -190,7 +190,7 @@ impl ColumnCache {
     }
 
     /// Drops each column that no query has read lately, and the chunks that none has read.
-    pub fn drop_idle_columns(&self, budget: &Budget) {
+    pub fn drop_idle_columns(&self, budget: &CacheBudget) {
         self.keep_columns_read_since(budget.idle_before());
     }
 
@@ -258,7 +258,7 @@ impl ColumnCache {
         chunks_min: usize,
     ) -> Option<Vec<Key>> {
         let state = self.0.lock();
-        let bases: Vec<&Arc<Base>> = state.overlapping(span).collect();
+        let bases: Vec<&Arc<BaseRows>> = state.overlapping(span).collect();
         // One stands for all, because they were mostly built by the same read.
         bases
             .get(bases.len() / 2)
@@ -275,7 +275,7 @@ impl ColumnCache {
     }
 
     /// Begins a read of `span`. Its snapshot must be taken afterwards, and contain every apply that has found the cache empty.
-    pub fn ticket(self: &Arc<Self>, span: &KeyRange, budget: &Arc<Budget>) -> Ticket {
+    pub fn ticket(self: &Arc<Self>, span: &KeyRange, budget: &Arc<CacheBudget>) -> ReadTicket {
         let mut state = self.0.lock();
         let start = state
             .overlapping(span)
@@ -294,7 +294,7 @@ impl ColumnCache {
                 changes: budget.may_have_room().then(Tail::default),
             },
         );
-        Ticket { cache: self.clone(), number, budget: budget.clone() }
+        ReadTicket { cache: self.clone(), number, budget: budget.clone() }
     }
 }
 
@@ -304,14 +304,14 @@ impl HoldsUnread for ColumnCache {
     }
 }
 
-impl Ticket {
+impl ReadTicket {
     /// A chunk may be younger than the ticket: it still has every change that the snapshot has.
     ///
     /// Apply has to copy a tail that a read holds, so none is taken ahead of its turn, unless the read `is_skipping`.
-    pub(crate) fn find(&self, span: &KeyRange, is_skipping: bool) -> Found {
+    pub(crate) fn find(&self, span: &KeyRange, is_skipping: bool) -> CacheLookup {
         let state = self.cache.0.lock();
         if !state.watches.contains_key(&self.number) {
-            return Found::Gap { span: span.clone(), has_neighbour: false };
+            return CacheLookup::Gap { span: span.clone(), has_neighbour: false };
         }
         let mut chunks = state.chunks_in(span);
         if let Some(first) = chunks.next().filter(|first| first.base.span.start() <= span.start()) {
@@ -320,7 +320,7 @@ impl Ticket {
                 (is_skipping || next.tail.changes().is_empty())
                     && std::mem::replace(&mut end, next.base.span.end()) == next.base.span.start()
             });
-            return Found::Chunks([first].into_iter().chain(further).cloned().collect());
+            return CacheLookup::Chunks([first].into_iter().chain(further).cloned().collect());
         }
         let before = state
             .chunks
@@ -330,7 +330,10 @@ impl Ticket {
         let next = state.overlapping(span).next().map(|base| base.span.start());
         let gap = KeyRange::new(span.start().clone(), next.unwrap_or(span.end()).clone())
             .expect("no chunk has the start");
-        Found::Gap { span: gap, has_neighbour: next.is_some() || before == Some(span.start()) }
+        CacheLookup::Gap {
+            span: gap,
+            has_neighbour: next.is_some() || before == Some(span.start()),
+        }
     }
 
     /// Whether it has all changes that a new chunk of `span` needs.
@@ -341,10 +344,10 @@ impl Ticket {
     }
 
     /// Adds a base of the read's snapshot, in place of the chunks that it covers. It yields to those that it would cut.
-    pub(crate) fn add(&self, base: Arc<Base>) {
+    pub(crate) fn add(&self, base: Arc<BaseRows>) {
         let has_unread = !base.usage.are_all_read_since(0);
         let mut state = self.cache.0.lock();
-        let replaced: Vec<Arc<Base>> = state.overlapping(&base.span).cloned().collect();
+        let replaced: Vec<Arc<BaseRows>> = state.overlapping(&base.span).cloned().collect();
         let watch = state.watches.get(&self.number).filter(|watch| watch.span.covers(&base.span));
         if let Some(changes) = watch.and_then(|watch| watch.changes.clone())
             && replaced.iter().all(|old| base.span.covers(&old.span))
@@ -379,7 +382,7 @@ impl Ticket {
     }
 }
 
-impl Drop for Ticket {
+impl Drop for ReadTicket {
     fn drop(&mut self) {
         let _watch = self.cache.0.lock().watches.remove(&self.number);
     }

@@ -1,9 +1,9 @@
 //! Compares a chunk with the stored rows.
 
 use crate::chunk::Chunk;
-use crate::format::Description;
+use crate::format::ChunkHeader;
 use crate::load::Loaded;
-use crate::source::{DiskChunk, StoredRows};
+use crate::source::{DiskChunk, RowSnapshot};
 use isotherm_plan::batch::{Batch, BatchBuilder, Field, ROWS_MAX};
 use isotherm_types::{KeyRange, Timestamp};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -25,7 +25,7 @@ fn checksum(batch: &Batch) -> Wrapping<u64> {
 }
 
 /// Whether `batches` have exactly the stored rows of `span`.
-pub(crate) fn are_equal<S: StoredRows>(
+pub(crate) fn are_equal<S: RowSnapshot>(
     batches: &[Batch],
     fields: &[Field],
     stored: &S,
@@ -46,7 +46,7 @@ pub(crate) fn are_equal<S: StoredRows>(
 }
 
 /// Whether all columns of a chunk on disk equal the newest rows of its snapshot. `None` if it cannot be read.
-pub fn equals_rows<S: StoredRows>(
+pub fn equals_rows<S: RowSnapshot>(
     chunk: &dyn DiskChunk,
     stored: &S,
 ) -> Result<Option<bool>, S::Error> {
@@ -56,7 +56,7 @@ pub fn equals_rows<S: StoredRows>(
         at = at.max(row.changed_at);
         ControlFlow::Continue(())
     })?;
-    let Some(description) = Description::of(chunk) else { return Ok(None) };
+    let Some(description) = ChunkHeader::of(chunk) else { return Ok(None) };
     let (fields, at) = (description.outline.fields.clone(), at.max(description.valid_from));
     let loaded = Loaded::of(chunk, description, (span, at), ROWS_MAX, |_| true);
     let batches = loaded.and_then(|loaded| loaded.batches(&fields));
@@ -65,7 +65,7 @@ pub fn equals_rows<S: StoredRows>(
 
 impl Chunk {
     /// Whether all its columns equal the rows of a snapshot of the same moment. `at` is not below [`Self::newest`].
-    pub fn equals<S: StoredRows>(&self, stored: &S, at: Timestamp) -> Result<bool, S::Error> {
+    pub fn equals<S: RowSnapshot>(&self, stored: &S, at: Timestamp) -> Result<bool, S::Error> {
         let (fields, span) = (&self.base.segment.fields, &self.base.span);
         let batches = self.batches(fields, &Vec::from_iter((0..fields.len()).map(Some)), at, None);
         self.forget_delta();

@@ -1,11 +1,11 @@
 //! The rows of an interval of keys, at any timestamp from some time on.
 
 use crate::bounds::LazyBounds;
-use crate::budget::{Budget, Charge, IDLE_TICKS};
+use crate::budget::{CacheBudget, Charge, IDLE_TICKS};
 use crate::delta::Delta;
-use crate::segment::{Lookup, Position, Segment};
+use crate::segment::{ColumnLookup, ColumnSegment, Position};
 use crate::tail::{Tail, effect};
-use crate::usage::Usage;
+use crate::usage::ColumnUsage;
 use isotherm_plan::batch::{Batch, Field};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use parking_lot::Mutex;
@@ -19,12 +19,12 @@ const RECENT_MS: u64 = 5000;
 const MERGED_PART: usize = 32;
 
 /// The newest rows that a span had at one moment.
-pub(crate) struct Base {
+pub(crate) struct BaseRows {
     pub span: KeyRange,
     /// No row of the span was written or deleted above this timestamp until that moment.
     pub valid_from: Timestamp,
-    pub segment: Segment,
-    pub usage: Usage,
+    pub segment: ColumnSegment,
+    pub usage: ColumnUsage,
     pub bounds: LazyBounds,
     /// What the last read has made of the tail.
     delta: Mutex<Option<(Arc<Delta>, Charge)>>,
@@ -38,18 +38,18 @@ pub(crate) struct Base {
 /// A base, and all changes of its span since. The first of them may be in the base already, which does no harm.
 #[derive(Clone)]
 pub struct Chunk {
-    pub(crate) base: Arc<Base>,
+    pub(crate) base: Arc<BaseRows>,
     pub(crate) tail: Tail,
 }
 
-impl Base {
+impl BaseRows {
     /// `None` without memory.
     pub fn new(
         span: KeyRange,
         valid_from: Timestamp,
-        mut segment: Segment,
-        usage: Usage,
-        budget: &Arc<Budget>,
+        mut segment: ColumnSegment,
+        usage: ColumnUsage,
+        budget: &Arc<CacheBudget>,
     ) -> Option<Arc<Self>> {
         // The bounds can be parts of a request.
         let span =
@@ -70,7 +70,7 @@ impl Base {
         }))
     }
 
-    fn size_bytes(span: &KeyRange, segment: &Segment, usage: &Usage) -> usize {
+    fn size_bytes(span: &KeyRange, segment: &ColumnSegment, usage: &ColumnUsage) -> usize {
         let ends = span.start().len() + span.end().len();
         let bounds = LazyBounds::bytes_max(segment);
         2 * size_of::<Self>() + ends + bounds + segment.size_bytes() + usage.heap_bytes()
@@ -94,7 +94,7 @@ impl Base {
         }))
     }
 
-    pub fn budget(&self) -> &Arc<Budget> {
+    pub fn budget(&self) -> &Arc<CacheBudget> {
         &self.charge.budget
     }
 
@@ -136,7 +136,7 @@ impl Chunk {
         self.tail.changes().iter().map(|change| change.ts)
     }
 
-    /// Its rows `within` a span at `at`, which is not below [`Base::valid_from`]. The base has the `fields` at `positions`.
+    /// Its rows `within` a span at `at`, which is not below [`BaseRows::valid_from`]. The base has the `fields` at `positions`.
     /// `None` if those of the tail are too large.
     pub(crate) fn batches(
         &self,
@@ -149,7 +149,7 @@ impl Chunk {
         if self.tail.changes().is_empty() {
             return Some(vec![base.batch(positions, at, within, &[])]);
         }
-        let mut lookup = Lookup::new(fields);
+        let mut lookup = ColumnLookup::new(fields);
         let delta = self.delta(&mut lookup, at)?;
         Some(vec![
             base.batch(positions, at, within, &delta.replaced),
@@ -163,7 +163,7 @@ impl Chunk {
     }
 
     /// The effect of the tail at `at`, with the fields of the `lookup`. `None` if they are too large.
-    pub(crate) fn delta(&self, lookup: &mut Lookup<'_>, at: Timestamp) -> Option<Arc<Delta>> {
+    pub(crate) fn delta(&self, lookup: &mut ColumnLookup<'_>, at: Timestamp) -> Option<Arc<Delta>> {
         let (base, tail, fields) = (&self.base.segment, &self.tail, lookup.fields);
         let known = self.base.delta.lock().as_ref().map(|(delta, _)| delta.clone());
         let usable = known.as_ref().filter(|known| lookup.positions(&known.segment).is_some());
@@ -195,13 +195,13 @@ impl Chunk {
     }
 
     /// Bases for the same span that contain the changes up to `until`; several if it has grown. `None` without memory.
-    pub(crate) fn merged(&self, until: Timestamp) -> Option<Vec<Arc<Base>>> {
-        let (Base { span, segment: old, valid_from, usage, .. }, budget) =
+    pub(crate) fn merged(&self, until: Timestamp) -> Option<Vec<Arc<BaseRows>>> {
+        let (BaseRows { span, segment: old, valid_from, usage, .. }, budget) =
             (&*self.base, self.base.budget());
         let (keys, rows) = effect(self.tail.until(until));
         let whole = old.updated(&keys, &rows)?;
         let valid_from = self.times().filter(|ts| *ts <= until).fold(*valid_from, Timestamp::max);
-        let base = |(span, part)| Base::new(span, valid_from, part, usage.clone(), budget);
+        let base = |(span, part)| BaseRows::new(span, valid_from, part, usage.clone(), budget);
         whole.divided(span, budget.chunk_rows)?.into_iter().map(base).collect()
     }
 }

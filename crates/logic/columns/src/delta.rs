@@ -1,7 +1,7 @@
 //! A tail as columns. Each read extends what the last one has parsed, so a dashboard pays only for the changes since its last query.
 
 use crate::bounds::LazyBounds;
-use crate::segment::Segment;
+use crate::segment::ColumnSegment;
 use crate::tail::{Tail, effect};
 use isotherm_plan::batch::Field;
 use isotherm_types::Timestamp;
@@ -14,14 +14,14 @@ pub(crate) struct Delta {
     /// The rows of the base that have changed, ascending.
     pub replaced: Vec<u16>,
     /// Their new versions, and the new rows.
-    pub segment: Segment,
+    pub segment: ColumnSegment,
     pub bounds: LazyBounds,
 }
 
 impl Delta {
     /// Parses `fields` of the whole `tail` of `base`, and the `kept` ones. `None` if they are too large.
     pub fn parse(
-        base: &Segment,
+        base: &ColumnSegment,
         tail: &Tail,
         at: Timestamp,
         fields: &[Field],
@@ -29,11 +29,16 @@ impl Delta {
     ) -> Option<Self> {
         let (keys, rows) = effect(tail.until(at));
         let replaced = keys.iter().filter_map(|key| base.find(key)).collect();
-        Some(Self::new(tail, at, replaced, Segment::parse_for(&rows, fields, kept, &[], false)?))
+        Some(Self::new(
+            tail,
+            at,
+            replaced,
+            ColumnSegment::parse_for(&rows, fields, kept, &[], false)?,
+        ))
     }
 
     /// Adds the changes up to `at` that it lacks. `None` if it may have others, or would be too large.
-    pub fn extended(&self, base: &Segment, tail: &Tail, at: Timestamp) -> Option<Self> {
+    pub fn extended(&self, base: &ColumnSegment, tail: &Tail, at: Timestamp) -> Option<Self> {
         let (seen, arrived) =
             tail.changes().split_at_checked(self.changes).filter(|_| self.times.start <= at)?;
         let lacking = seen.iter().filter(|change| change.ts >= self.times.end).chain(arrived);
@@ -45,7 +50,7 @@ impl Delta {
         Some(Self::new(tail, at, replaced, self.segment.updated(&keys, &rows)?))
     }
 
-    fn new(tail: &Tail, at: Timestamp, replaced: Vec<u16>, segment: Segment) -> Self {
+    fn new(tail: &Tail, at: Timestamp, replaced: Vec<u16>, segment: ColumnSegment) -> Self {
         let times = || tail.changes().iter().map(|change| change.ts);
         let times = times().filter(|ts| *ts <= at).max().unwrap_or_default()
             ..times().filter(|ts| *ts > at).min().unwrap_or(Timestamp::MAX);

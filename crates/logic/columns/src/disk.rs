@@ -1,6 +1,6 @@
 //! Finds out whether a chunk on disk can serve the beginning of a read.
 
-use crate::format::Description;
+use crate::format::ChunkHeader;
 use crate::load::Loaded;
 use crate::source::DiskChunk;
 use isotherm_plan::batch::{Batch, Field};
@@ -15,7 +15,7 @@ pub(crate) enum OnDisk {
 }
 
 /// What a read asks of the disk.
-pub(crate) struct Request<'a> {
+pub(crate) struct DiskRequest<'a> {
     pub span: &'a KeyRange,
     pub at: Timestamp,
     pub fields: &'a [Field],
@@ -26,7 +26,7 @@ pub(crate) struct Request<'a> {
     pub chunk_rows: usize,
 }
 
-impl Request<'_> {
+impl DiskRequest<'_> {
     /// `chunk` is the first that overlaps the span.
     pub fn load(self, chunk: &dyn DiskChunk) -> OnDisk {
         let Self { span, at, fields, further, weight, chunk_rows } = self;
@@ -35,7 +35,7 @@ impl Request<'_> {
             let before = KeyRange::new(span.start().clone(), part.start().clone());
             return OnDisk::Lacking(before.expect("keys ascend"));
         }
-        let Some(description) = Description::of(chunk) else { return OnDisk::Lacking(part) };
+        let Some(description) = ChunkHeader::of(chunk) else { return OnDisk::Lacking(part) };
         let outline = &description.outline;
         // The next chunks will hardly have the fields either, and one long scan is quicker than many short ones.
         let Some(positions) = outline.positions(fields) else {

@@ -1,7 +1,7 @@
 //! Chunks on disk against the rows. [`World::read`] compares every answer with a scan.
 
 use crate::testing::{History, KEYS, World, key, named, second};
-use crate::{Budget, Image, equals_rows, lacks_fields};
+use crate::{CacheBudget, Image, equals_rows, lacks_fields};
 use isotherm_plan::batch::{Field, ROWS_MAX};
 use isotherm_types::KeyRange;
 use std::rc::Rc;
@@ -126,7 +126,7 @@ fn deleted_or_overwritten_value_is_in_no_byte_of_the_successor() {
         "1.#e-7",
         r#""0000000#-0000-4000-8000-000000000000""#,
     ];
-    let budget = Budget::new(0, 32, None);
+    let budget = CacheBudget::new(0, 32, None);
     for form in forms {
         let row = |digit: u8| Some(format!(r#"{{"a":{}}}"#, form.replace('#', &digit.to_string())));
         for (others, new) in [(1, None), (1, row(8)), (9, None), (9, row(8))] {
@@ -149,7 +149,7 @@ fn deleted_or_overwritten_value_is_in_no_byte_of_the_successor() {
 
 #[test]
 fn full_chunk_takes_the_most_patches_and_no_more() {
-    let (mut history, budget) = (History::default(), Budget::new(0, ROWS_MAX, None));
+    let (mut history, budget) = (History::default(), CacheBudget::new(0, ROWS_MAX, None));
     let put = |history: &mut History, number: usize| {
         history.put(format!("{number:05}"), Some(number.to_string())).expires_at =
             Some(second(number as u64 % 7));

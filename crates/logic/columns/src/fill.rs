@@ -1,7 +1,7 @@
 //! Collects stored rows for the next chunk.
 
 use crate::rows::Rows;
-use crate::source::{Consumer, StoredRow};
+use crate::source::{Consumer, SnapshotRow};
 use isotherm_types::{KeyRange, Timestamp};
 
 /// A chunk ends at this cost of reading it, if its rows are large or mostly deleted.
@@ -21,7 +21,7 @@ impl Filling {
     /// If a read of `span` at `at` sees an older version of the row, that goes to `consumer` at once.
     pub fn push(
         &mut self,
-        row: StoredRow<'_>,
+        row: SnapshotRow<'_>,
         span: &KeyRange,
         at: Timestamp,
         consumer: &mut impl Consumer,
@@ -35,7 +35,7 @@ impl Filling {
         self.push_newest(row);
     }
 
-    pub fn push_newest(&mut self, row: StoredRow<'_>) {
+    pub fn push_newest(&mut self, row: SnapshotRow<'_>) {
         if let Some(version) = row.newest {
             self.rows.push(row.key, version);
         }

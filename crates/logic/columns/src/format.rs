@@ -1,6 +1,6 @@
 //! The bytes of a chunk on disk: a section that describes it, and then one for each column.
 
-use crate::segment::{Mixture, Segment};
+use crate::segment::{ColumnSegment, Mixture};
 use crate::source::DiskChunk;
 use isotherm_plan::batch::{Bounds, Column, Field, MemberNames, ROWS_MAX};
 use isotherm_types::Timestamp;
@@ -30,17 +30,17 @@ struct Record {
 type Appendix = (Vec<Bounds>, Option<MemberNames>);
 
 /// What the first section says.
-pub(crate) struct Description {
+pub(crate) struct ChunkHeader {
     /// The chunk has no change above this timestamp.
     pub valid_from: Timestamp,
     pub rows: usize,
     /// It has no columns, so it can only be asked for its fields.
-    pub outline: Segment,
+    pub outline: ColumnSegment,
     /// One for each field; none in the first format.
     pub bounds: Vec<Bounds>,
 }
 
-pub(crate) fn encode(segment: &Segment, valid_from: Timestamp) -> Vec<Vec<u8>> {
+pub(crate) fn encode(segment: &ColumnSegment, valid_from: Timestamp) -> Vec<Vec<u8>> {
     let record = Record {
         valid_from,
         rows: segment.rows(),
@@ -74,7 +74,7 @@ fn decode_section<T>(
     decoded
 }
 
-impl Description {
+impl ChunkHeader {
     pub fn of(chunk: &dyn DiskChunk) -> Option<Self> {
         decode_section(chunk, 0, Self::decode)
     }
@@ -96,12 +96,17 @@ impl Description {
             && deadlines.is_sorted()
             && deadlines.iter().all(|(_, row)| usize::from(*row) < rows);
         let (fields, columns, names) = (fields.into(), Vec::new(), names.map(Arc::new));
-        let outline = Segment { fields, columns, too_large, deadlines, mixture, names, row_bytes };
+        let outline =
+            ColumnSegment { fields, columns, too_large, deadlines, mixture, names, row_bytes };
         is_valid.then_some(Self { valid_from, rows, outline, bounds })
     }
 
     /// Reads the keys, and the columns whose position `is_wanted`.
-    pub fn read(self, chunk: &dyn DiskChunk, is_wanted: impl Fn(usize) -> bool) -> Option<Segment> {
+    pub fn read(
+        self,
+        chunk: &dyn DiskChunk,
+        is_wanted: impl Fn(usize) -> bool,
+    ) -> Option<ColumnSegment> {
         let (mut fields, mut columns) = (Vec::new(), Vec::new());
         for at in (0..self.outline.fields.len()).filter(|at| *at == 0 || is_wanted(*at)) {
             let decode = |bytes: &[u8]| {
@@ -111,6 +116,6 @@ impl Description {
             columns.push(Arc::new(decode_section(chunk, 1 + at, decode)?));
             fields.push(self.outline.fields[at].clone());
         }
-        Some(Segment { fields: fields.into(), columns, ..self.outline })
+        Some(ColumnSegment { fields: fields.into(), columns, ..self.outline })
     }
 }

@@ -1,7 +1,7 @@
 //! Chunks outlive the program that has parsed their rows, so their bytes may change only with [`FORMAT`].
 
-use crate::Budget;
-use crate::format::{Description, FORMAT};
+use crate::CacheBudget;
+use crate::format::{ChunkHeader, FORMAT};
 use crate::testing::{History, named, nested, second};
 use isotherm_plan::batch::{Field, Records, Step};
 use isotherm_types::{KeyRange, ValueKind};
@@ -75,10 +75,10 @@ fn bytes_of_chunks_change_only_with_their_format() {
     ];
     let (mut checksum, mut forms) = (0, HashSet::new());
     for mut history in corpus() {
-        history.store(&KeyRange::all(), &fields, &Budget::new(0, 64, None));
+        history.store(&KeyRange::all(), &fields, &CacheBudget::new(0, 64, None));
         checksum = crc32c::crc32c_append(checksum, &history.files[0].sections.concat());
         let chunk = history.chunk(0);
-        let segment = Description::of(&chunk)
+        let segment = ChunkHeader::of(&chunk)
             .and_then(|own| own.read(&chunk, |_| true))
             .expect("it can be read");
         forms.extend(segment.columns.iter().map(|column| std::mem::discriminant(&**column)));

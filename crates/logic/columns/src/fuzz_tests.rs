@@ -1,13 +1,14 @@
 //! Damaged descriptions of a chunk on disk.
 
 use crate::testing::{History, named, second};
-use crate::{Budget, Image, equals_rows, lacks_fields};
+use crate::{CacheBudget, Image, equals_rows, lacks_fields};
 use isotherm_types::KeyRange;
 use std::rc::Rc;
 
 #[test]
 fn chunk_with_any_description_is_refused_or_read() {
-    let (mut history, budget, fields) = (History::default(), Budget::new(0, 2, None), [named("a")]);
+    let (mut history, budget, fields) =
+        (History::default(), CacheBudget::new(0, 2, None), [named("a")]);
     history.put("1", Some(r#"{"a":1}"#.into())).expires_at = Some(second(1));
     history.put("3", Some(r#"{"A":"x","b":2}"#.into()));
     history.store(&KeyRange::all(), &fields, &budget);

@@ -1,11 +1,11 @@
 //! Makes the chunks that are stored on disk.
 
-use crate::budget::Budget;
+use crate::budget::CacheBudget;
 use crate::fill::Filling;
-use crate::format::{self, Description};
+use crate::format::{self, ChunkHeader};
 use crate::load::Loaded;
-use crate::segment::Segment;
-use crate::source::{DiskChunk, StoredRows};
+use crate::segment::ColumnSegment;
+use crate::source::{DiskChunk, RowSnapshot};
 use isotherm_plan::batch::Field;
 use isotherm_types::{KeyRange, Timestamp};
 use std::ops::ControlFlow;
@@ -23,7 +23,7 @@ pub struct Image {
 
 /// Whether a `chunk` has to be rebuilt for some of the `fields`, or for their bounds.
 pub fn lacks_fields(chunk: &dyn DiskChunk, fields: &[Field]) -> bool {
-    Description::of(chunk).is_none_or(|Description { outline, bounds, .. }| {
+    ChunkHeader::of(chunk).is_none_or(|ChunkHeader { outline, bounds, .. }| {
         // A merge gives a chunk of the first format its bounds, but not its names.
         bounds.is_empty()
             || (outline.names.is_none() && outline.fields.contains(&Field::Broken))
@@ -37,11 +37,11 @@ pub fn lacks_fields(chunk: &dyn DiskChunk, fields: &[Field]) -> bool {
 impl Image {
     /// Parses the first rows of `span`. Beside the `fields` it has those of the chunk that it replaces, and the usual ones,
     /// which cost no query any time here.
-    pub fn of_rows<S: StoredRows>(
+    pub fn of_rows<S: RowSnapshot>(
         stored: &S,
         span: &KeyRange,
         fields: &[Field],
-        budget: &Budget,
+        budget: &CacheBudget,
     ) -> Result<Self, S::Error> {
         let mut filling = Filling::default();
         let next = stored.visit_once(span, Timestamp::MAX, |row| {
@@ -54,17 +54,17 @@ impl Image {
         let (rows, is_last) = (&filling.rows, next.is_none());
         let end = next.unwrap_or_else(|| span.end().clone());
         let span = KeyRange::new(span.start().clone(), end).expect("keys ascend");
-        let former = stored.disk_chunk(&span).and_then(|chunk| Description::of(&*chunk));
+        let former = stored.disk_chunk(&span).and_then(|chunk| ChunkHeader::of(&*chunk));
         let (kept, too_large) = former
             .as_ref()
             .map(|former| (&former.outline.fields[..], &former.outline.too_large[..]))
             .unwrap_or_default();
         let reads_records = fields.iter().any(|field| matches!(field, Field::Path(..)));
         let usual = if reads_records { rows.usual_fields().collect() } else { Vec::new() };
-        let segment = match Segment::parse_for(rows, fields, kept, &usual, true) {
+        let segment = match ColumnSegment::parse_for(rows, fields, kept, &usual, true) {
             Some(segment) => segment.without_large_columns(too_large),
             // The keys alone record that another attempt is useless.
-            None => Segment::parse(rows, [])
+            None => ColumnSegment::parse(rows, [])
                 .expect("no column is too large")
                 .without_large_columns(&[fields, too_large].concat()),
         };
@@ -73,12 +73,12 @@ impl Image {
     }
 
     /// The successors of a `chunk`, which contain its patches. Only those are parsed.
-    pub fn of_patches(chunk: &dyn DiskChunk, budget: &Budget) -> Option<Vec<Self>> {
+    pub fn of_patches(chunk: &dyn DiskChunk, budget: &CacheBudget) -> Option<Vec<Self>> {
         let (whole, chunk_rows) = ((chunk.span(), Timestamp::MAX), budget.chunk_rows);
-        let loaded = Loaded::of(chunk, Description::of(chunk)?, whole, chunk_rows, |_| true)?;
-        let image = |(span, segment): (KeyRange, Segment)| {
+        let loaded = Loaded::of(chunk, ChunkHeader::of(chunk)?, whole, chunk_rows, |_| true)?;
+        let image = |(span, segment): (KeyRange, ColumnSegment)| {
             // A column that has grown is left out but not refused, because only `of_rows` knows how large the rows are now.
-            let segment = Segment {
+            let segment = ColumnSegment {
                 too_large: segment.too_large.clone(),
                 ..segment.without_large_columns(&[])
             };

@@ -56,12 +56,12 @@ mod testing;
 mod tests;
 mod usage;
 
-pub use budget::Budget;
-pub use cache::{ColumnCache, Ticket};
+pub use budget::CacheBudget;
+pub use cache::{ColumnCache, ReadTicket};
 pub use check::equals_rows;
 pub use chunk::Chunk;
 pub use demand::Want;
 pub use image::{Image, lacks_fields};
 pub use miss::Miss;
-pub use read::{Outcome, Read};
-pub use source::{Consumer, DiskChunk, Memo, StoredRow, StoredRows, Version};
+pub use read::{Read, ReadOutcome};
+pub use source::{Consumer, DiskChunk, Memo, RowSnapshot, RowVersion, SnapshotRow};

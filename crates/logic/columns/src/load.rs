@@ -1,8 +1,8 @@
 //! Reads a chunk from disk, and applies its patches.
 
-use crate::format::Description;
+use crate::format::ChunkHeader;
 use crate::rows::Rows;
-use crate::segment::Segment;
+use crate::segment::ColumnSegment;
 use crate::source::DiskChunk;
 use isotherm_plan::batch::{Batch, BatchBuilder, Field};
 use isotherm_types::{Key, KeyRange, Timestamp};
@@ -17,7 +17,7 @@ const PATCHES_MAX: usize = 1 << 15;
 /// The newest rows of a span in a snapshot, as a scan would have left them.
 pub(crate) struct Loaded {
     /// Several if the patches have added many rows.
-    pub parts: Vec<(KeyRange, Segment)>,
+    pub parts: Vec<(KeyRange, ColumnSegment)>,
     pub valid_from: Timestamp,
     at: Timestamp,
     /// The keys that have changed after `at`, and the rows that they had then.
@@ -29,7 +29,7 @@ impl Loaded {
     /// Loads a `part` of a `chunk` for a read at `at`, with the columns whose position `is_wanted`.
     pub fn of(
         chunk: &dyn DiskChunk,
-        description: Description,
+        description: ChunkHeader,
         (part, at): (&KeyRange, Timestamp),
         chunk_rows: usize,
         is_wanted: impl Fn(usize) -> bool,

@@ -1,18 +1,18 @@
 //! Reads a span: from the chunks in memory, else from those on disk, else from the stored rows. What was not in memory stays
 //! there as far as there is room.
 
-use crate::cache::{Found, Ticket};
+use crate::cache::{CacheLookup, ReadTicket};
 use crate::check;
-use crate::chunk::{Base, Chunk};
-use crate::disk::{OnDisk, Request};
+use crate::chunk::{BaseRows, Chunk};
+use crate::disk::{DiskRequest, OnDisk};
 use crate::fill::Filling;
 use crate::load::Loaded;
 use crate::miss::Miss;
-use crate::segment::{Lookup, Segment};
+use crate::segment::{ColumnLookup, ColumnSegment};
 use crate::skip::{Pass, skip_base};
-use crate::source::{Consumer, StoredRow, StoredRows};
+use crate::source::{Consumer, RowSnapshot, SnapshotRow};
 use crate::summary;
-use crate::usage::Usage;
+use crate::usage::ColumnUsage;
 use isotherm_plan::batch::{Batch, Field, Step};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::ops::ControlFlow;
@@ -28,7 +28,7 @@ const SKIP_COST: u64 = 1 << 9;
 /// One read of a snapshot.
 pub struct Read<'a, S, C> {
     /// It was issued before the snapshot was taken.
-    pub ticket: &'a Ticket,
+    pub ticket: &'a ReadTicket,
     /// The snapshot. It has every change of the span up to `at`.
     pub stored: &'a S,
     /// Timestamp to read at.
@@ -42,12 +42,12 @@ pub struct Read<'a, S, C> {
     /// Gets the rows.
     pub consumer: &'a mut C,
     /// What was done so far.
-    pub outcome: Outcome,
+    pub outcome: ReadOutcome,
 }
 
 /// What a read has done.
 #[derive(Debug, Default)]
-pub struct Outcome {
+pub struct ReadOutcome {
     /// Bytes of the visible keys and values that were read from the snapshot.
     pub bytes: u64,
     /// The number of these rows.
@@ -68,15 +68,15 @@ pub struct Outcome {
     pub last_sparse: Option<KeyRange>,
 }
 
-impl Outcome {
+impl ReadOutcome {
     #[inline]
-    fn count(&mut self, row: &StoredRow<'_>) {
+    fn count(&mut self, row: &SnapshotRow<'_>) {
         self.scanned_rows += u64::from(row.visible.is_some());
         self.bytes += row.visible.map_or(0, |version| row.key.len() + version.value.len()) as u64;
     }
 
     /// Gives the stored rows to `consumer` without any cache. Returns the key at which it broke.
-    pub fn scan<S: StoredRows>(
+    pub fn scan<S: RowSnapshot>(
         &mut self,
         stored: &S,
         span: &KeyRange,
@@ -105,15 +105,15 @@ fn after(key: &[u8]) -> Reached {
 struct Former {
     /// Empty in a gap.
     fields: Arc<[Field]>,
-    usage: Usage,
+    usage: ColumnUsage,
     too_large: Vec<Field>,
 }
 
-impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
+impl<S: RowSnapshot, C: Consumer> Read<'_, S, C> {
     /// Reads the beginning of `span` until the consumer breaks, and returns the rest.
     pub fn run(&mut self, span: KeyRange) -> Result<Option<KeyRange>, S::Error> {
         let rest = self.read_span(span.clone())?;
-        let (Outcome { bytes, scanned_rows, cached_rows, skipped_rows, why, .. }, budget) =
+        let (ReadOutcome { bytes, scanned_rows, cached_rows, skipped_rows, why, .. }, budget) =
             (&self.outcome, &self.ticket.budget);
         let is_large = scanned_rows + cached_rows + skipped_rows
             >= budget.chunk_rows.div_ceil(SMALLEST_PART) as u64
@@ -129,19 +129,19 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         let mut pass = Pass::new(self.fields);
         loop {
             let reached = match self.ticket.find(&span, pass.is_skipping) {
-                Found::Chunks(chunks) => self.read_chunks(chunks, &span, &mut pass)?,
-                Found::Gap { span: gap, .. }
+                CacheLookup::Chunks(chunks) => self.read_chunks(chunks, &span, &mut pass)?,
+                CacheLookup::Gap { span: gap, .. }
                     if let Some(reached) = self.skip_disk(&gap, &mut pass.bases)? =>
                 {
                     reached
                 }
-                Found::Gap { span: gap, .. } if self.fields.is_empty() => {
+                CacheLookup::Gap { span: gap, .. } if self.fields.is_empty() => {
                     self.stream(&gap, Miss::NoField)?
                 }
-                Found::Gap { span: gap, .. } if !self.make_room() => {
+                CacheLookup::Gap { span: gap, .. } if !self.make_room() => {
                     self.stream(&gap, Miss::NoMemory)?
                 }
-                Found::Gap { span: gap, has_neighbour } => self.fill(&gap, has_neighbour)?,
+                CacheLookup::Gap { span: gap, has_neighbour } => self.fill(&gap, has_neighbour)?,
             };
             if reached.is_empty() || !span.is_before_end(&reached) {
                 return Ok(None);
@@ -171,7 +171,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
     fn skip_disk(
         &mut self,
         gap: &KeyRange,
-        lookup: &mut Lookup<'_>,
+        lookup: &mut ColumnLookup<'_>,
     ) -> Result<Option<Reached>, S::Error> {
         let (mut rest, mut reached) = (self.consumer.may_skip().then(|| gap.clone()), None);
         while let Some(span) = rest
@@ -195,7 +195,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         let Self { stored, at, fields, weight, .. } = *self;
         let Some(chunk) = stored.disk_chunk(span) else { return Ok(OnDisk::Lacking(span.clone())) };
         let chunk_rows = self.ticket.budget.chunk_rows;
-        let on_disk = Request { span, at, fields, further, weight, chunk_rows }.load(&*chunk);
+        let on_disk = DiskRequest { span, at, fields, further, weight, chunk_rows }.load(&*chunk);
         if let OnDisk::Found(part, _, batches) = &on_disk {
             if !self.verify(batches, part)? {
                 chunk.discard();
@@ -295,9 +295,9 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         &mut self,
         chunk: &Chunk,
         cut: Option<&KeyRange>,
-        lookup: &mut Lookup<'_>,
+        lookup: &mut ColumnLookup<'_>,
     ) -> Result<Option<Miss>, S::Error> {
-        let Base { span: whole, valid_from, segment, .. } = &*chunk.base;
+        let BaseRows { span: whole, valid_from, segment, .. } = &*chunk.base;
         let part = cut.unwrap_or(whole);
         let positions = match lookup.positions(segment) {
             _ if self.at < *valid_from => return Ok(Some(Miss::TooOld)),
@@ -339,7 +339,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
 
     /// Builds a chunk again with further fields, if there is room. The read wants only its `part`.
     fn refill(&mut self, chunk: Chunk, part: &KeyRange) -> Result<Reached, S::Error> {
-        let Base { span, segment, usage, .. } = &*chunk.base;
+        let BaseRows { span, segment, usage, .. } = &*chunk.base;
         let whole = span.clone();
         let former = Former {
             fields: segment.fields.clone(),
@@ -474,7 +474,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         &self,
         span: KeyRange,
         valid_from: Timestamp,
-        segment: Segment,
+        segment: ColumnSegment,
         former: &Former,
         has_served: bool,
     ) {
@@ -487,7 +487,7 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
         {
             usage.note(segment.used_by(&positions), budget.now());
         }
-        if let Some(base) = Base::new(span, valid_from, segment, usage, budget) {
+        if let Some(base) = BaseRows::new(span, valid_from, segment, usage, budget) {
             self.ticket.add(base);
         }
     }
@@ -503,12 +503,12 @@ impl<S: StoredRows, C: Consumer> Read<'_, S, C> {
 
     /// The first query of some rows waits only for its own fields. One that needs others shows that questions vary, so it
     /// adds the usual fields too.
-    fn parse(&self, filling: &Filling, former: &Former) -> Option<Segment> {
+    fn parse(&self, filling: &Filling, former: &Former) -> Option<ColumnSegment> {
         let has_spare_room = self.ticket.budget.has_spare_room();
         let kept = self.kept_fields(former);
         let reads_records = self.fields.iter().any(|field| matches!(field, Field::Path(..)));
         let usual = if reads_records { filling.rows.usual_fields().collect() } else { Vec::new() };
         let adds_usual = has_spare_room && (self.is_warm_up() || !former.fields.is_empty());
-        Segment::parse_for(&filling.rows, self.fields, &kept, &usual, adds_usual)
+        ColumnSegment::parse_for(&filling.rows, self.fields, &kept, &usual, adds_usual)
     }
 }

@@ -1,6 +1,6 @@
 //! Rows before they are parsed.
 
-use crate::source::Version;
+use crate::source::RowVersion;
 use indexmap::IndexMap;
 use isotherm_plan::batch::{Cell, Cells, Field, Records, Step, members};
 use isotherm_types::{Timestamp, ValueKind};
@@ -21,7 +21,7 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
-    pub fn push(&mut self, key: &[u8], version: Version<'_>) {
+    pub fn push(&mut self, key: &[u8], version: RowVersion<'_>) {
         self.keys.push(Cell::Plain(key));
         self.values.push(Cell::Plain(version.value));
         self.traits.push((version.kind, version.expires_at));
@@ -37,15 +37,15 @@ impl Rows {
         self.traits.clear();
     }
 
-    pub fn get(&self, at: usize) -> (&[u8], Version<'_>) {
+    pub fn get(&self, at: usize) -> (&[u8], RowVersion<'_>) {
         let ([key, value], (kind, expires_at)) = (
             [&self.keys, &self.values].map(|cells| cells.get(at).bytes().unwrap_or_default()),
             self.traits[at],
         );
-        (key, Version { value, kind, expires_at })
+        (key, RowVersion { value, kind, expires_at })
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (&[u8], Version<'_>)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&[u8], RowVersion<'_>)> {
         (0..self.count()).map(|at| self.get(at))
     }
 

@@ -23,7 +23,7 @@ const SHORT_BYTES: usize = 64;
 pub(crate) type Position = Option<usize>;
 
 /// Rows in key order. It never changes.
-pub(crate) struct Segment {
+pub(crate) struct ColumnSegment {
     /// The first is [`Field::Key`]. If there is a path, the second is [`Field::Broken`], which SQL reads beside any path.
     pub fields: Arc<[Field]>,
     pub columns: Vec<Arc<Column>>,
@@ -49,7 +49,7 @@ pub(crate) struct Mixture {
 }
 
 /// Finds the columns of the same fields in many segments. Most share their list of fields, so names are rarely compared.
-pub(crate) struct Lookup<'a> {
+pub(crate) struct ColumnLookup<'a> {
     pub fields: &'a [Field],
     /// Then the names of each segment matter too.
     has_star: bool,
@@ -57,13 +57,13 @@ pub(crate) struct Lookup<'a> {
     positions: Option<Vec<Position>>,
 }
 
-impl<'a> Lookup<'a> {
+impl<'a> ColumnLookup<'a> {
     pub fn new(fields: &'a [Field]) -> Self {
         Self { fields, has_star: fields.contains(&Field::Unlisted), last: None, positions: None }
     }
 
-    /// The same as [`Segment::positions`].
-    pub fn positions(&mut self, segment: &Segment) -> Option<&[Position]> {
+    /// The same as [`ColumnSegment::positions`].
+    pub fn positions(&mut self, segment: &ColumnSegment) -> Option<&[Position]> {
         let is_known = self.last.as_ref().is_some_and(|(fields, mixture)| {
             Arc::ptr_eq(fields, &segment.fields) && *mixture == segment.mixture
         });
@@ -130,7 +130,7 @@ impl Mixture {
     }
 }
 
-impl Segment {
+impl ColumnSegment {
     /// Parses exactly these fields. `None` if they are too large.
     pub fn parse(rows: &Rows, fields: impl IntoIterator<Item = Field>) -> Option<Self> {
         let fields =

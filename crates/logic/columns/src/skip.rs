@@ -1,23 +1,27 @@
 //! Offers the chunks in memory to the consumer of a read by the bounds of their columns.
 
-use crate::chunk::{Base, Chunk};
-use crate::segment::{Lookup, Position};
+use crate::chunk::{BaseRows, Chunk};
+use crate::segment::{ColumnLookup, Position};
 use crate::source::Consumer;
 use isotherm_plan::batch::{Field, Outline};
 use isotherm_types::Timestamp;
 
 /// What a read carries from one chunk to the next.
 pub(crate) struct Pass<'a> {
-    pub bases: Lookup<'a>,
+    pub bases: ColumnLookup<'a>,
     /// They have other columns than the bases.
-    deltas: Lookup<'a>,
+    deltas: ColumnLookup<'a>,
     /// Whether the last chunk in memory was skipped.
     pub is_skipping: bool,
 }
 
 impl<'a> Pass<'a> {
     pub fn new(fields: &'a [Field]) -> Self {
-        Self { bases: Lookup::new(fields), deltas: Lookup::new(fields), is_skipping: false }
+        Self {
+            bases: ColumnLookup::new(fields),
+            deltas: ColumnLookup::new(fields),
+            is_skipping: false,
+        }
     }
 
     /// Offers a chunk with its changes, without making batches of them. Returns its visible rows if the consumer has skipped them.
@@ -64,7 +68,7 @@ impl<'a> Pass<'a> {
 
 /// Offers only a `base`, of whose rows so many are `hidden`. Returns whether the consumer has skipped it.
 pub(crate) fn skip_base(
-    base: &Base,
+    base: &BaseRows,
     positions: &[Position],
     hidden: usize,
     consumer: &mut impl Consumer,

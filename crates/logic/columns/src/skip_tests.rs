@@ -2,8 +2,10 @@
 
 use crate::budget::IDLE_TICKS;
 use crate::testing::{History, named, second};
-use crate::{Budget, ColumnCache, Consumer, Miss, Outcome, Read, Version, lacks_fields};
-use crate::{StoredRows, format};
+use crate::{
+    CacheBudget, ColumnCache, Consumer, Miss, Read, ReadOutcome, RowVersion, lacks_fields,
+};
+use crate::{RowSnapshot, format};
 use fastrand::Rng;
 use isotherm_plan::batch::{Batch, Field, Outline};
 use isotherm_plan::expr::{Checks, Comparison, Expr, Op, Program};
@@ -19,7 +21,7 @@ const ROWS: u64 = 80;
 struct Folding<'p>(&'p Plan, Fold);
 
 impl Consumer for Folding<'_> {
-    fn row(&mut self, key: &[u8], version: Version<'_>) {
+    fn row(&mut self, key: &[u8], version: RowVersion<'_>) {
         let mut builder = self.0.builder();
         builder.push(key, version.value, version.kind).expect("a small row");
         self.batch(&builder.take());
@@ -60,14 +62,14 @@ fn since(day: u64, has_star: bool) -> Plan {
 struct Table {
     history: History,
     cache: Arc<ColumnCache>,
-    budget: Arc<Budget>,
+    budget: Arc<CacheBudget>,
 }
 
 impl Table {
     /// Its keys ascend with its days.
     fn new() -> Self {
         let (history, cache) = Default::default();
-        let mut table = Self { history, cache, budget: Budget::new(1 << 20, 8, None) };
+        let mut table = Self { history, cache, budget: CacheBudget::new(1 << 20, 8, None) };
         (0..ROWS).for_each(|day| table.write(day, Some(format!(r#"{{"day":{day}}}"#)), None));
         table
     }
@@ -82,15 +84,15 @@ impl Table {
         self.history.store(&KeyRange::all(), &[named("day"), named("note")], &self.budget);
     }
 
-    fn read(&self, plan: &Plan, span: &KeyRange, at: Timestamp) -> Outcome {
+    fn read(&self, plan: &Plan, span: &KeyRange, at: Timestamp) -> ReadOutcome {
         let [mut quick, mut scan] = [(); 2].map(|()| Folding(plan, Fold::default()));
         let (ticket, stored) = (&self.cache.ticket(span, &self.budget), &self.history);
-        let (fields, consumer, outcome) = (&plan.fields[..], &mut quick, Outcome::default());
+        let (fields, consumer, outcome) = (&plan.fields[..], &mut quick, ReadOutcome::default());
         let mut read =
             Read { ticket, stored, at, fields, weight: 1, verifies: false, consumer, outcome };
         assert_eq!(read.run(span.clone()), Ok(None));
         let outcome = read.outcome;
-        let Ok(_) = Outcome::default().scan(stored, span, at, &mut scan);
+        let Ok(_) = ReadOutcome::default().scan(stored, span, at, &mut scan);
         let [quick, scan] = [quick, scan].map(|Folding(_, fold)| fold.finish());
         let (own, expected) = (quick.report(), scan.report());
         assert_eq!(quick.has_result_of(&scan, plan), Ok(true), "{own:?}, not {expected:?}");

@@ -12,7 +12,7 @@ pub type Memo = OnceLock<Box<dyn Any + Send + Sync>>;
 /// What a row holds at some time.
 #[derive(Debug, Clone, Copy)]
 #[allow(missing_docs)]
-pub struct Version<'a> {
+pub struct RowVersion<'a> {
     pub value: &'a [u8],
     pub kind: ValueKind,
     pub expires_at: Option<Timestamp>,
@@ -20,13 +20,13 @@ pub struct Version<'a> {
 
 /// A key in a snapshot.
 #[derive(Debug, Clone, Copy)]
-pub struct StoredRow<'a> {
+pub struct SnapshotRow<'a> {
     /// The key.
     pub key: &'a [u8],
     /// Its version at the timestamp of the visit, unless that has expired.
-    pub visible: Option<Version<'a>>,
+    pub visible: Option<RowVersion<'a>>,
     /// Its newest version, expired or not; `None` after a delete.
-    pub newest: Option<Version<'a>>,
+    pub newest: Option<RowVersion<'a>>,
     /// When that was written or deleted.
     pub changed_at: Timestamp,
     /// Cost of examining it, in units of one byte read.
@@ -34,7 +34,7 @@ pub struct StoredRow<'a> {
 }
 
 /// A snapshot of rows.
-pub trait StoredRows {
+pub trait RowSnapshot {
     /// Why it cannot be read.
     type Error;
 
@@ -43,7 +43,7 @@ pub trait StoredRows {
         &self,
         span: &KeyRange,
         at: Timestamp,
-        see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+        see: impl FnMut(SnapshotRow<'_>) -> ControlFlow<()>,
     ) -> Result<Option<Key>, Self::Error>;
 
     /// The same for rows that become chunks, which no other cache needs to keep.
@@ -51,7 +51,7 @@ pub trait StoredRows {
         &self,
         span: &KeyRange,
         at: Timestamp,
-        see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+        see: impl FnMut(SnapshotRow<'_>) -> ControlFlow<()>,
     ) -> Result<Option<Key>, Self::Error> {
         self.visit(span, at, see)
     }
@@ -71,12 +71,12 @@ pub trait DiskChunk {
     /// One of the [`Image::sections`](crate::Image::sections).
     fn section(&self, number: usize) -> Option<Vec<u8>>;
 
-    /// Like [`StoredRows::visit`] for those rows of a `part` that have changed since it was built. They are at most 32,768.
+    /// Like [`RowSnapshot::visit`] for those rows of a `part` that have changed since it was built. They are at most 32,768.
     fn patches(
         &self,
         part: &KeyRange,
         at: Timestamp,
-        see: &mut dyn FnMut(StoredRow<'_>),
+        see: &mut dyn FnMut(SnapshotRow<'_>),
     ) -> Option<()>;
 
     /// If not, it has no patch.
@@ -92,7 +92,7 @@ pub trait DiskChunk {
 /// Takes each visible row once, alone, in a batch or in an outline, and in any order.
 pub trait Consumer {
     /// Takes a row.
-    fn row(&mut self, key: &[u8], version: Version<'_>);
+    fn row(&mut self, key: &[u8], version: RowVersion<'_>);
 
     /// Takes the rows of a batch.
     fn batch(&mut self, batch: &Batch);

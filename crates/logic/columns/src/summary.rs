@@ -1,8 +1,8 @@
 //! What a read has to know of a chunk on disk to skip it. It is far smaller than a column, and stays with the chunk.
 
-use crate::budget::{Budget, SummaryCharge};
-use crate::format::Description;
-use crate::segment::{Lookup, Segment};
+use crate::budget::{CacheBudget, SummaryCharge};
+use crate::format::ChunkHeader;
+use crate::segment::{ColumnLookup, ColumnSegment};
 use crate::source::{Consumer, DiskChunk};
 use isotherm_plan::batch::{Bounds, Outline};
 use isotherm_types::Timestamp;
@@ -15,15 +15,15 @@ struct Summary {
     times: Range<Timestamp>,
     rows: usize,
     /// It has neither columns nor deadlines.
-    fields: Segment,
+    fields: ColumnSegment,
     /// Empty in the first format.
     bounds: Vec<Bounds>,
     charge: Option<SummaryCharge>,
 }
 
 impl Summary {
-    fn of(chunk: &dyn DiskChunk, budget: &Arc<Budget>) -> Option<Self> {
-        let Description { valid_from, rows, mut outline, bounds } = Description::of(chunk)?;
+    fn of(chunk: &dyn DiskChunk, budget: &Arc<CacheBudget>) -> Option<Self> {
+        let ChunkHeader { valid_from, rows, mut outline, bounds } = ChunkHeader::of(chunk)?;
         let deadlines = std::mem::take(&mut outline.deadlines);
         let times = valid_from..deadlines.first().map_or(Timestamp::MAX, |(first, _)| *first);
         let of_bounds: usize = bounds.iter().map(Bounds::size_bytes).sum();
@@ -35,7 +35,7 @@ impl Summary {
     fn skip(
         &self,
         at: Timestamp,
-        lookup: &mut Lookup<'_>,
+        lookup: &mut ColumnLookup<'_>,
         consumer: &mut impl Consumer,
     ) -> Option<usize> {
         let is_usable = self.times.contains(&at) && !self.bounds.is_empty();
@@ -49,8 +49,8 @@ impl Summary {
 /// Offers the `consumer` to skip a whole chunk at `at`. Returns the number of its rows if it has.
 pub(crate) fn skip(
     chunk: &dyn DiskChunk,
-    (at, lookup): (Timestamp, &mut Lookup<'_>),
-    budget: &Arc<Budget>,
+    (at, lookup): (Timestamp, &mut ColumnLookup<'_>),
+    budget: &Arc<CacheBudget>,
     consumer: &mut impl Consumer,
 ) -> Option<usize> {
     if chunk.may_have_patches() {

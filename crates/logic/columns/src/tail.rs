@@ -3,16 +3,16 @@
 //! That is not the order of their timestamps: a transaction commits below later writes, and a row expires at its deadline,
 //! whenever it is swept. Only the changes of one key ascend.
 
-use crate::budget::{Budget, Charge};
+use crate::budget::{CacheBudget, Charge};
 use crate::rows::Rows;
-use crate::source::Version;
+use crate::source::RowVersion;
 use isotherm_types::{RowChange, Timestamp, ValueKind};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A copy of a change, because the original can keep a whole message in memory.
 #[derive(Clone)]
-pub(crate) struct Change {
+pub(crate) struct TailChange {
     /// Outside of the row, because each read passes over all timestamps of a tail.
     pub ts: Timestamp,
     row: Arc<NewRow>,
@@ -27,9 +27,9 @@ struct NewRow {
     _charge: Charge,
 }
 
-impl Change {
+impl TailChange {
     /// `None` without memory.
-    pub fn copy(change: &RowChange, budget: &Arc<Budget>) -> Option<Self> {
+    pub fn copy(change: &RowChange, budget: &Arc<CacheBudget>) -> Option<Self> {
         let parts = [&change.key[..], change.new.as_deref().unwrap_or_default()];
         let charge = budget.charge(
             size_of::<NewRow>() + 3 * size_of::<Self>() + parts[0].len() + parts[1].len(),
@@ -53,17 +53,17 @@ impl Change {
 #[derive(Clone, Default)]
 pub(crate) struct Tail {
     /// `None` while it is empty, so that a read of a quiet chunk follows no pointer.
-    changes: Option<Arc<Vec<Change>>>,
+    changes: Option<Arc<Vec<TailChange>>>,
     bytes: usize,
 }
 
 impl Tail {
-    pub fn push(&mut self, change: Change) {
+    pub fn push(&mut self, change: TailChange) {
         self.bytes += change.row.bytes.len();
         Arc::make_mut(self.changes.get_or_insert_default()).push(change);
     }
 
-    pub fn changes(&self) -> &[Change] {
+    pub fn changes(&self) -> &[TailChange] {
         self.changes.as_deref().map_or(&[], Vec::as_slice)
     }
 
@@ -74,27 +74,27 @@ impl Tail {
     }
 
     /// The changes up to `at`.
-    pub fn until(&self, at: Timestamp) -> impl Iterator<Item = &Change> {
+    pub fn until(&self, at: Timestamp) -> impl Iterator<Item = &TailChange> {
         self.changes().iter().filter(move |change| change.ts <= at)
     }
 }
 
 /// The keys of `changes`, in order, and the rows that they have afterwards.
-pub(crate) fn effect<'a>(changes: impl Iterator<Item = &'a Change>) -> (Vec<&'a [u8]>, Rows) {
+pub(crate) fn effect<'a>(changes: impl Iterator<Item = &'a TailChange>) -> (Vec<&'a [u8]>, Rows) {
     let (mut last, mut rows) = (BTreeMap::new(), Rows::default());
     for change in changes {
         last.insert(change.key(), &change.row);
     }
     for (key, row) in &last {
         if let Some((kind, expires_at)) = row.new {
-            rows.push(key, Version { value: &row.bytes[key.len()..], kind, expires_at });
+            rows.push(key, RowVersion { value: &row.bytes[key.len()..], kind, expires_at });
         }
     }
     (last.into_keys().collect(), rows)
 }
 
-impl<'a> FromIterator<&'a Change> for Tail {
-    fn from_iter<I: IntoIterator<Item = &'a Change>>(changes: I) -> Self {
+impl<'a> FromIterator<&'a TailChange> for Tail {
+    fn from_iter<I: IntoIterator<Item = &'a TailChange>>(changes: I) -> Self {
         let mut tail = Self::default();
         changes.into_iter().for_each(|change| tail.push(change.clone()));
         tail

@@ -8,9 +8,9 @@ const NEVER: u64 = u64::MAX;
 
 /// A tick for each column.
 #[derive(Default)]
-pub(crate) struct Usage(Box<[AtomicU64]>);
+pub(crate) struct ColumnUsage(Box<[AtomicU64]>);
 
-impl Usage {
+impl ColumnUsage {
     /// The usage of a chunk with the `new` fields, which succeeds this one with the `old` fields.
     pub fn carried(&self, old: &[Field], new: &[Field]) -> Self {
         let read_at = |field| self.read_at(old.iter().position(|own| own == field)?);
@@ -39,7 +39,7 @@ impl Usage {
     }
 }
 
-impl Clone for Usage {
+impl Clone for ColumnUsage {
     fn clone(&self) -> Self {
         Self(self.0.iter().map(|tick| tick.load(Relaxed).into()).collect())
     }

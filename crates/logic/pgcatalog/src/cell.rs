@@ -5,13 +5,13 @@ use isotherm_plan::value::{Exact, Value};
 use std::cmp::Ordering;
 
 /// What can stand in a row.
-pub(crate) trait Cell {
+pub(crate) trait IntoDatum {
     fn cell(self) -> Datum;
 }
 
 macro_rules! cells {
     ($($($from:ty),+ => $convert:expr;)+) => {
-        $($(impl Cell for $from {
+        $($(impl IntoDatum for $from {
             fn cell(self) -> Datum {
                 let convert: fn(Self) -> Value = $convert;
                 Datum::Scalar(convert(self))
@@ -30,14 +30,14 @@ cells! {
     &Value => Value::clone;
 }
 
-impl<T: Cell> Cell for Option<T> {
+impl<T: IntoDatum> IntoDatum for Option<T> {
     fn cell(self) -> Datum {
         self.map_or(Datum::NULL, T::cell)
     }
 }
 
 /// Reads a value whose type the binder has checked.
-pub(crate) trait Read {
+pub(crate) trait ReadDatum {
     /// Null for an array.
     fn value(&self) -> &Value;
     /// None for a null.
@@ -71,7 +71,7 @@ pub(crate) trait Read {
     }
 }
 
-impl Read for Datum {
+impl ReadDatum for Datum {
     fn value(&self) -> &Value {
         if let Self::Scalar(value) = self { value } else { &Value::Null }
     }

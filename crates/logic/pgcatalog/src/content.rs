@@ -1,6 +1,6 @@
 //! The rows of the relations that have any.
 
-use crate::cell::Cell;
+use crate::cell::IntoDatum;
 use crate::error::Result;
 use crate::kind::Kind;
 use crate::objects::{Objects, ROLE};
@@ -12,7 +12,7 @@ use isotherm_plan::value::Value;
 
 const DATABASE: u32 = 16384;
 
-type Rows = Vec<Vec<Datum>>;
+type RelationRows = Vec<Vec<Datum>>;
 /// Makes the cells for a column of a table, from its position, name and type.
 pub(crate) type ColumnRow = fn(usize, &str, Type) -> Vec<Datum>;
 
@@ -21,7 +21,7 @@ pub(crate) struct Content {
     pub relation: &'static str,
     /// The columns that `rows` returns.
     pub given: &'static str,
-    pub rows: fn(&Objects<'_>) -> Result<Rows>,
+    pub rows: fn(&Objects<'_>) -> Result<RelationRows>,
     /// Those with one value, as in `a,b=0 c=f`.
     pub fixed: &'static str,
     /// For a relation about columns. Each of its `rows` begins with the OID of a table, and is joined with one of these for
@@ -262,7 +262,7 @@ fn database(all: &Objects<'_>) -> Value {
     Value::text(&all.facts.database)
 }
 
-fn owned(all: &Objects<'_>, are_views: bool) -> Result<Rows> {
+fn owned(all: &Objects<'_>, are_views: bool) -> Result<RelationRows> {
     let tables = all.tables().into_iter().filter(|table| table.is_view() == are_views);
     Ok(tables.map(|table| row![table.schema, table.name, &all.facts.user]).collect())
 }
@@ -288,7 +288,7 @@ fn type_row(of: Type) -> Vec<Datum> {
         types::storage(of),
         types::collation(of)
     ];
-    row.extend((types::input(of)..).take(4).map(Cell::cell));
+    row.extend((types::input(of)..).take(4).map(IntoDatum::cell));
     row
 }
 

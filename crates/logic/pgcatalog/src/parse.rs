@@ -3,7 +3,7 @@
 use crate::error::{Result, error, too_complex, unsupported};
 use isotherm_pgtypes::{PgError, SqlState};
 use isotherm_sql::Checkpoint;
-use isotherm_sql::depth::{Attempts, PARSER_DEPTH_MAX, has_deep_brackets, on_stack_for};
+use isotherm_sql::depth::{PARSER_DEPTH_MAX, ParseAttempts, has_deep_brackets, on_stack_for};
 use isotherm_types::limits::SQL_BYTES_MAX;
 use sqlparser::ast::{DataType, Expr, Query};
 use sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
@@ -26,7 +26,7 @@ pub(crate) fn on_own_stack<T>(work: impl FnOnce() -> T) -> T {
 /// PostgreSQL's dialect, which counts the attempts of the parser.
 #[derive(Debug)]
 struct Bounded {
-    attempts: Attempts,
+    attempts: ParseAttempts,
 }
 
 macro_rules! as_postgres {
@@ -109,7 +109,7 @@ pub(crate) fn parse(sql: &str, checkpoint: Checkpoint) -> Result<Box<Query>> {
     if count("isnull") > 0 {
         return Err(unsupported("ISNULL: write IS NULL"));
     }
-    let dialect = Bounded { attempts: Attempts::new(checkpoint) };
+    let dialect = Bounded { attempts: ParseAttempts::new(checkpoint) };
     let mut parser = Parser::new(&dialect)
         .with_recursion_limit(PARSER_DEPTH_MAX)
         .with_tokens_with_locations(tokens);

@@ -2,7 +2,7 @@
 
 use crate::error::{PgError, SqlState};
 use crate::fault::excerpt;
-use crate::format::{Format, escape, quote};
+use crate::format::{WireFormat, escape, quote};
 
 /// The text is repeated for every null, so it multiplies the size of a row.
 const NULL_BYTES_MAX: usize = 64;
@@ -158,8 +158,8 @@ impl CopyOptions {
     }
 
     /// That of the values.
-    pub fn format(&self) -> Format {
-        if self.layout == CopyFormat::Binary { Format::Binary } else { Format::Text }
+    pub fn format(&self) -> WireFormat {
+        if self.layout == CopyFormat::Binary { WireFormat::Binary } else { WireFormat::Text }
     }
 
     pub(crate) fn quote(&self, out: &mut Vec<u8>, start: usize) {

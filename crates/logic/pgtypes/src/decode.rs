@@ -5,7 +5,7 @@ use crate::datum::Datum;
 use crate::error::{PgError, SqlState};
 use crate::fault::{Fault, Result, excerpt};
 use crate::float::Float;
-use crate::format::{Format, whole};
+use crate::format::{WireFormat, whole};
 use crate::interval::Interval;
 use crate::types::{Scalar, Type};
 use crate::zone::Zone;
@@ -17,12 +17,12 @@ use std::num::{IntErrorKind, ParseIntError};
 const ELEMENTS_MAX: usize = 100_000;
 
 /// Reads a value that is not null. A `timestamptz` without an offset is a time in `zone`.
-pub fn decode(kind: Type, format: Format, bytes: &[u8], zone: &Zone) -> Result<Datum, PgError> {
+pub fn decode(kind: Type, format: WireFormat, bytes: &[u8], zone: &Zone) -> Result<Datum, PgError> {
     let element = Type { is_array: false, ..kind };
     let one = |bytes: &[u8]| {
         let value = match format {
-            Format::Text => checked_text(bytes).and_then(|text| parse(element, text, zone)),
-            Format::Binary => receive(element, bytes),
+            WireFormat::Text => checked_text(bytes).and_then(|text| parse(element, text, zone)),
+            WireFormat::Binary => receive(element, bytes),
         };
         value.map_err(|fault| refusal(fault, element, format, bytes))
     };
@@ -43,8 +43,8 @@ pub fn decode(kind: Type, format: Format, bytes: &[u8], zone: &Zone) -> Result<D
         })
     };
     let outcome = match format {
-        Format::Text => array::parse(bytes, &mut read),
-        Format::Binary => array::receive(element.oid(), bytes, &mut read),
+        WireFormat::Text => array::parse(bytes, &mut read),
+        WireFormat::Binary => array::receive(element.oid(), bytes, &mut read),
     };
     outcome.map_err(|fault| cause.unwrap_or_else(|| refusal(fault, kind, format, bytes)))?;
     all.shrink_to_fit();
@@ -126,14 +126,15 @@ fn receive(kind: Type, bytes: &[u8]) -> Result<Value> {
     })
 }
 
-fn refusal(fault: Fault, kind: Type, format: Format, bytes: &[u8]) -> PgError {
-    let shown = if format == Format::Text { excerpt(bytes) } else { "in binary format".to_owned() };
+fn refusal(fault: Fault, kind: Type, format: WireFormat, bytes: &[u8]) -> PgError {
+    let shown =
+        if format == WireFormat::Text { excerpt(bytes) } else { "in binary format".to_owned() };
     let is_time = matches!(kind.scalar, Scalar::Date | Scalar::Timestamp | Scalar::TimestampTz);
     let syntax = |state: SqlState, advice: &str| {
         state.error(format!("invalid input syntax for type {kind}: {shown}{advice}"))
     };
     match fault {
-        Fault::Syntax if format == Format::Binary => SqlState::INVALID_BINARY_REPRESENTATION
+        Fault::Syntax if format == WireFormat::Binary => SqlState::INVALID_BINARY_REPRESENTATION
             .error(format!("incorrect binary data format for type {kind}: declare the type that is sent, or send text")),
         Fault::Syntax if kind.is_array => syntax(SqlState::INVALID_TEXT_REPRESENTATION, ": write it like '{1,2}'"),
         Fault::Syntax if is_time => syntax(SqlState::INVALID_DATETIME_FORMAT, ": write it like '2026-01-31' or '2026-01-31 14:30:00+01', or use now()"),

@@ -5,7 +5,7 @@ use crate::datum::Datum;
 use crate::error::{PgError, SqlState};
 use crate::fault::{Fault, Result, excerpt};
 use crate::float::Float;
-use crate::format::Format::{self, Binary, Text};
+use crate::format::WireFormat::{self, Binary, Text};
 use crate::interval::Interval;
 use crate::numeric::with_digits;
 use crate::types::{Scalar, Type};
@@ -15,12 +15,12 @@ use isotherm_plan::value::Value;
 
 /// A borrowed [`Datum`].
 #[derive(Clone, Copy)]
-pub(crate) enum Cell<'a> {
+pub(crate) enum DatumRef<'a> {
     Scalar(&'a Value),
     Array(&'a [Value]),
 }
 
-impl<'a> From<&'a Datum> for Cell<'a> {
+impl<'a> From<&'a Datum> for DatumRef<'a> {
     fn from(datum: &'a Datum) -> Self {
         match datum {
             Datum::Scalar(value) => Self::Scalar(value),
@@ -32,20 +32,26 @@ impl<'a> From<&'a Datum> for Cell<'a> {
 /// Appends a value that is not null, or nothing if it does not fit the type. Text is converted as in a comparison.
 pub fn encode(
     kind: Type,
-    format: Format,
+    format: WireFormat,
     datum: &Datum,
     zone: &Zone,
     out: &mut Vec<u8>,
 ) -> Result<(), PgError> {
-    let (start, cell) = (out.len(), Cell::from(datum));
+    let (start, cell) = (out.len(), DatumRef::from(datum));
     cell.write(kind, format, zone, out).map_err(|fault| {
         out.truncate(start);
         cell.refusal(fault, kind, None)
     })
 }
 
-impl Cell<'_> {
-    pub fn write(self, kind: Type, format: Format, zone: &Zone, out: &mut Vec<u8>) -> Result<()> {
+impl DatumRef<'_> {
+    pub fn write(
+        self,
+        kind: Type,
+        format: WireFormat,
+        zone: &Zone,
+        out: &mut Vec<u8>,
+    ) -> Result<()> {
         let one = |value: &Value, out: &mut Vec<u8>| write_value(kind, format, value, zone, out);
         match (self, kind.is_array, format) {
             (Self::Scalar(value), false, _) => one(value, out),
@@ -96,7 +102,7 @@ impl Cell<'_> {
 
 fn write_value(
     kind: Type,
-    format: Format,
+    format: WireFormat,
     value: &Value,
     zone: &Zone,
     out: &mut Vec<u8>,
@@ -133,7 +139,7 @@ fn write_value(
     Ok(())
 }
 
-fn write_integer(scalar: Scalar, format: Format, number: i64, out: &mut Vec<u8>) -> Result<()> {
+fn write_integer(scalar: Scalar, format: WireFormat, number: i64, out: &mut Vec<u8>) -> Result<()> {
     let (fits, size) = match scalar {
         Scalar::Int2 => (i16::try_from(number).is_ok(), 2),
         Scalar::Int4 => (i32::try_from(number).is_ok(), 4),
@@ -148,7 +154,7 @@ fn write_integer(scalar: Scalar, format: Format, number: i64, out: &mut Vec<u8>)
     Ok(())
 }
 
-fn write_text(scalar: Scalar, format: Format, text: &[u8], out: &mut Vec<u8>) -> Result<()> {
+fn write_text(scalar: Scalar, format: WireFormat, text: &[u8], out: &mut Vec<u8>) -> Result<()> {
     match (scalar, format) {
         (Scalar::Bytea, Text) => bytes::write_bytea(text, out),
         (Scalar::Bytea, Binary) => out.extend_from_slice(text),

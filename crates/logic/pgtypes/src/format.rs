@@ -5,7 +5,7 @@ use crate::fault::{Fault, Result};
 
 /// How a value is sent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Format {
+pub enum WireFormat {
     /// As psql shows it.
     #[default]
     Text,
@@ -13,7 +13,7 @@ pub enum Format {
     Binary,
 }
 
-impl Format {
+impl WireFormat {
     /// By its number in messages.
     pub fn of_code(code: i16) -> Result<Self, PgError> {
         match code {

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use crate::Format::{Binary, Text};
+use crate::WireFormat::{Binary, Text};
 use crate::tests::{encoded, recorded};
 use crate::{Scalar, Type, Zone, decode, encode};
 use isotherm_plan::value::Value;

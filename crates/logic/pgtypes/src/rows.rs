@@ -2,10 +2,10 @@
 
 use crate::copy::CopyOptions;
 use crate::datum::Datum;
-use crate::encode::Cell;
+use crate::encode::DatumRef;
 use crate::error::{PgError, SqlState};
 use crate::fault::Result;
-use crate::format::{Format, NULL_LENGTH, with_length};
+use crate::format::{NULL_LENGTH, WireFormat, with_length};
 use crate::types::Column;
 use crate::zone::Zone;
 use isotherm_plan::value::Value;
@@ -16,14 +16,14 @@ const BINARY_HEADER: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
 /// Encodes the rows of one result.
 #[derive(Debug, Clone)]
 pub struct RowEncoder {
-    columns: Vec<(Column, Format)>,
+    columns: Vec<(Column, WireFormat)>,
     copy: Option<CopyOptions>,
     zone: Zone,
 }
 
 impl RowEncoder {
     /// Writes `DataRow` messages. Each column has a format.
-    pub fn rows(columns: Vec<Column>, formats: Vec<Format>, zone: Zone) -> Self {
+    pub fn rows(columns: Vec<Column>, formats: Vec<WireFormat>, zone: Zone) -> Self {
         Self { columns: columns.into_iter().zip(formats).collect(), copy: None, zone }
     }
 
@@ -36,20 +36,20 @@ impl RowEncoder {
     /// Appends the message of a row with its tag and length. After an error, `out` is as before.
     pub fn values(&self, row: &[Value], out: &mut Vec<u8>) -> Result<(), PgError> {
         let start = out.len();
-        self.message(row.iter().map(Cell::Scalar), out).inspect_err(|_| out.truncate(start))
+        self.message(row.iter().map(DatumRef::Scalar), out).inspect_err(|_| out.truncate(start))
     }
 
     /// Like [`Self::values`], for a row that can have arrays.
     pub fn datums(&self, row: &[Datum], out: &mut Vec<u8>) -> Result<(), PgError> {
         let start = out.len();
-        self.message(row.iter().map(Cell::from), out).inspect_err(|_| out.truncate(start))
+        self.message(row.iter().map(DatumRef::from), out).inspect_err(|_| out.truncate(start))
     }
 
     /// What precedes the rows of a copy, without a tag or length. It can be empty.
     pub fn copy_header(&self) -> Vec<u8> {
         let mut out = Vec::new();
         match &self.copy {
-            Some(options) if options.format() == Format::Binary => out.extend(BINARY_HEADER),
+            Some(options) if options.format() == WireFormat::Binary => out.extend(BINARY_HEADER),
             Some(options) if options.has_header => {
                 for (at, (column, _)) in self.columns.iter().enumerate() {
                     out.extend((at > 0).then_some(options.delimiter));
@@ -67,14 +67,16 @@ impl RowEncoder {
     /// What follows them, likewise.
     pub fn copy_trailer(&self) -> Vec<u8> {
         match &self.copy {
-            Some(options) if options.format() == Format::Binary => (-1_i16).to_be_bytes().into(),
+            Some(options) if options.format() == WireFormat::Binary => {
+                (-1_i16).to_be_bytes().into()
+            }
             _ => Vec::new(),
         }
     }
 
     fn message<'a>(
         &self,
-        row: impl ExactSizeIterator<Item = Cell<'a>>,
+        row: impl ExactSizeIterator<Item = DatumRef<'a>>,
         out: &mut Vec<u8>,
     ) -> Result<(), PgError> {
         if row.len() != self.columns.len() {
@@ -84,7 +86,7 @@ impl RowEncoder {
         }
         let too_large =
             |_| SqlState::PROGRAM_LIMIT_EXCEEDED.error("a row is too large: select fewer columns");
-        let lines = self.copy.as_ref().filter(|options| options.format() == Format::Text);
+        let lines = self.copy.as_ref().filter(|options| options.format() == WireFormat::Text);
         let start = out.len() + 1;
         out.extend_from_slice(if self.copy.is_some() { b"d\0\0\0\0" } else { b"D\0\0\0\0" });
         if lines.is_none() {
@@ -95,9 +97,9 @@ impl RowEncoder {
             let refusal = |fault| cell.refusal(fault, column.kind, Some(&column.name));
             out.extend(lines.filter(|_| at > 0).map(|options| options.delimiter));
             match (lines, cell) {
-                (None, Cell::Scalar(Value::Null)) => out.extend_from_slice(&NULL_LENGTH),
+                (None, DatumRef::Scalar(Value::Null)) => out.extend_from_slice(&NULL_LENGTH),
                 (None, _) => with_length(out, write).map_err(refusal)?,
-                (Some(options), Cell::Scalar(Value::Null)) => out.extend(options.null.bytes()),
+                (Some(options), DatumRef::Scalar(Value::Null)) => out.extend(options.null.bytes()),
                 (Some(options), _) => {
                     let field = out.len();
                     write(out).map_err(refusal)?;

@@ -2,9 +2,9 @@
 
 #![allow(clippy::unwrap_used)]
 
-use crate::Format::{Binary, Text};
+use crate::WireFormat::{Binary, Text};
 use crate::{
-    Column, CopyOptions, Datum, Format, PgError, RowEncoder, Scalar, Type, Zone, decode, encode,
+    Column, CopyOptions, Datum, PgError, RowEncoder, Scalar, Type, WireFormat, Zone, decode, encode,
 };
 use isotherm_plan::value::{Exact, Value, Zones};
 
@@ -17,7 +17,7 @@ pub(crate) fn recorded() -> Vec<(u32, String, String, Option<String>, String)> {
     fixture("values.jsonl").lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
-pub(crate) fn encoded(kind: Type, format: Format, datum: &Datum, zone: &Zone) -> Vec<u8> {
+pub(crate) fn encoded(kind: Type, format: WireFormat, datum: &Datum, zone: &Zone) -> Vec<u8> {
     let mut out = Vec::new();
     encode(kind, format, datum, zone, &mut out).unwrap();
     out

@@ -83,7 +83,7 @@ impl Scalar {
 
 /// What is known about the places that PostgreSQL gives the numbers of a [`Type`]. Each says more than the one before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Places {
+pub enum DecimalPlaces {
     /// Nothing.
     Unknown,
     /// None ends with a zero beyond the scale.
@@ -104,12 +104,18 @@ pub struct Type {
     /// The places with which a `numeric` is shown at least.
     pub scale: Option<u16>,
     /// Only the planner uses it, so it is unknown in a [`Column`].
-    pub places: Places,
+    pub places: DecimalPlaces,
 }
 
 impl From<Scalar> for Type {
     fn from(scalar: Scalar) -> Self {
-        Self { scalar, is_array: false, precision: None, scale: None, places: Places::Unknown }
+        Self {
+            scalar,
+            is_array: false,
+            precision: None,
+            scale: None,
+            places: DecimalPlaces::Unknown,
+        }
     }
 }
 

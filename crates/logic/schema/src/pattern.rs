@@ -14,12 +14,12 @@ const FORM: &str = "write the key as in 'usage/{customer}/{id}': each name in br
 /// A text such as `usage/{customer}/event/{id}`. A part in braces has at least one byte, and reaches to the next slash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyPattern {
-    segments: Vec<Segment>,
+    segments: Vec<KeySegment>,
 }
 
 /// What lies between two slashes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Segment {
+struct KeySegment {
     literal: String,
     /// The name of what follows the literal.
     part: Option<String>,
@@ -40,7 +40,7 @@ fn keys_of(start: &[u8], is_whole: bool) -> KeyRange {
 
 impl KeyPattern {
     fn parse(text: &str) -> Result<Self, String> {
-        let (mut segments, mut last, mut chars) = (Vec::new(), Segment::default(), text.chars());
+        let (mut segments, mut last, mut chars) = (Vec::new(), KeySegment::default(), text.chars());
         while let Some(c) = chars.next() {
             match c {
                 '/' => segments.push(std::mem::take(&mut last)),
@@ -72,13 +72,13 @@ impl KeyPattern {
     }
 
     fn part(&self, at: usize) -> Option<(&str, Op)> {
-        let Segment { literal, part } = &self.segments[at];
+        let KeySegment { literal, part } = &self.segments[at];
         Some((part.as_deref()?, Op::KeyPart { segment: at as u16, skipped: literal.len() as u16 }))
     }
 
     /// The second argument of [`Op::KeyMatches`].
     pub fn shape(&self) -> Vec<u8> {
-        let of_segment = |Segment { literal, part }: &Segment| {
+        let of_segment = |KeySegment { literal, part }: &KeySegment| {
             Vec::from_iter(literal.bytes().chain(part.as_ref().map(|_| key_shape::PART)))
         };
         Vec::from_iter(self.segments.iter().map(of_segment)).join(&b'/')
@@ -161,7 +161,7 @@ impl FromStr for KeyPattern {
 
 impl fmt::Display for KeyPattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, Segment { literal, part }) in self.segments.iter().enumerate() {
+        for (at, KeySegment { literal, part }) in self.segments.iter().enumerate() {
             write!(f, "{}{}", if at == 0 { "" } else { "/" }, with_doubled_braces(literal))?;
             part.iter().try_for_each(|name| write!(f, "{{{name}}}"))?;
         }

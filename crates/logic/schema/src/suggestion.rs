@@ -30,7 +30,7 @@ pub struct Suggestion {
 }
 
 /// What holds for all keys between two slashes.
-struct Segment {
+struct SegmentStats {
     /// The text that all have there.
     constant: Option<Vec<u8>>,
     are_days: bool,
@@ -39,7 +39,7 @@ struct Segment {
     twins: Vec<(Vec<u8>, u64)>,
 }
 
-impl Segment {
+impl SegmentStats {
     fn add(&mut self, text: &[u8]) {
         let is_date =
             |suffix: &[u8]| Time::parse(&[text, suffix].concat()).is_some_and(Time::is_date);
@@ -63,7 +63,7 @@ impl Segment {
 
 /// The rows whose keys have one number of segments, and which all are records or all are none.
 struct Group {
-    segments: Vec<Segment>,
+    segments: Vec<SegmentStats>,
     fields: Fields,
     rows: u64,
 }
@@ -170,7 +170,7 @@ impl Suggester {
             return;
         }
         let Group { segments, fields, rows } = self.groups.entry(form).or_insert_with(|| {
-            let segment = |text: &&[u8]| Segment {
+            let segment = |text: &&[u8]| SegmentStats {
                 constant: Some(text.to_vec()),
                 are_days: true,
                 are_months: true,

@@ -4,7 +4,7 @@ use isotherm_plan::value::Value;
 
 /// What the values of a time stand for. Where several kinds meet in one column, the greatest counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Clock {
+pub(crate) enum TimeKind {
     /// A `DATE` or a `TIMESTAMP`. It is a local time for `AT TIME ZONE`, and in UTC beside an instant.
     Plain,
     /// The same, but cast from text that may have an offset, so its author may mean an instant.
@@ -14,7 +14,7 @@ pub(crate) enum Clock {
     Instant,
 }
 
-impl Clock {
+impl TimeKind {
     /// That of a constant which is a time or spells one.
     pub fn of(value: &Value) -> Self {
         let is_instant = match value {

@@ -5,7 +5,7 @@
 //! counted before it runs, and it runs on a stack that has room for one level per token. The catalog has another dialect,
 //! and the same guards.
 
-use crate::steps::{Checkpoint, Steps};
+use crate::steps::{Checkpoint, StepCounter};
 use sqlparser::ast::{DataType, Expr};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -47,19 +47,19 @@ pub(crate) fn on_own_stack<T>(work: impl FnOnce() -> T) -> T {
 
 /// Counts the expressions that the parser begins, and sees their errors.
 #[derive(Debug, Default)]
-pub struct Attempts {
+pub struct ParseAttempts {
     /// Also counts the operators and the types that the parser looks for.
-    pub steps: Steps,
+    pub steps: StepCounter,
     count: Cell<usize>,
     /// The next call of `parse_prefix` comes from that function itself.
     is_delegating: Cell<bool>,
     was_too_deep: Cell<bool>,
 }
 
-impl Attempts {
+impl ParseAttempts {
     /// For one statement.
     pub fn new(checkpoint: Checkpoint) -> Self {
-        Self { steps: Steps::new(checkpoint), ..Self::default() }
+        Self { steps: StepCounter::new(checkpoint), ..Self::default() }
     }
 
     /// For the method of this name in a dialect. It only stops a parser that has run out of steps.

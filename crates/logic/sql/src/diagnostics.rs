@@ -3,7 +3,7 @@
 use crate::emit::Labels;
 use crate::error::{Result, SqlError, excerpt};
 use crate::planner::Planned;
-use crate::sample::{Sample, Seen, places};
+use crate::sample::{Sample, SampledField, places};
 use crate::warning::Warning;
 use isotherm_pgtypes::SqlState;
 use isotherm_plan::batch::{Cell, Field};
@@ -246,7 +246,7 @@ impl<'a> Reviewed<'a> {
         })
     }
 
-    fn seen<'s>(&self, field: usize, samples: &'s [Arc<Sample>]) -> Option<&'s Seen> {
+    fn seen<'s>(&self, field: usize, samples: &'s [Arc<Sample>]) -> Option<&'s SampledField> {
         samples.iter().find_map(|sample| sample.seen(self.fields.get(field)?))
     }
 

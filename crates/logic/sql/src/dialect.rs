@@ -1,6 +1,6 @@
 //! The grammar that the library parses.
 
-use crate::depth::Attempts;
+use crate::depth::ParseAttempts;
 use crate::table_name::is_hexadecimal;
 use sqlparser::ast::{DataType, Expr};
 use sqlparser::dialect::{Dialect, DuckDbDialect, Precedence};
@@ -33,12 +33,12 @@ pub(crate) const NO_ALIASES: &[Keyword] = &[
 
 /// The part of DuckDB's dialect that is used here. Unlike PostgreSQL's, it lets a column be called `user`.
 #[derive(Debug, Default)]
-pub(crate) struct Bounded {
+pub(crate) struct BoundedDialect {
     pub is_postgres: bool,
-    pub attempts: Attempts,
+    pub attempts: ParseAttempts,
 }
 
-impl Dialect for Bounded {
+impl Dialect for BoundedDialect {
     fn dialect(&self) -> TypeId {
         TypeId::of::<DuckDbDialect>()
     }

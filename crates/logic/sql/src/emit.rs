@@ -16,7 +16,7 @@ pub(crate) type Labels = HashMap<ExprId, String>;
 
 /// Where a program over rows finds a node that it does not compute.
 #[derive(Clone, Copy)]
-pub(crate) enum Place {
+pub(crate) enum NodeLocation {
     /// In this column of computed rows.
     Column(usize),
     /// In the table of this join.
@@ -41,7 +41,7 @@ pub(crate) struct Emitter<'g> {
     pub converted: Vec<(SourceId, usize)>,
     /// The cells of the fields that have a type.
     cells: HashMap<usize, ExprId>,
-    pub places: HashMap<NodeId, Place>,
+    pub places: HashMap<NodeId, NodeLocation>,
     /// The columns that are needed of the table of each join.
     pub joined: Vec<IndexSet<NodeId>>,
     /// The columns of a union, each with its expression for every table.
@@ -262,8 +262,8 @@ impl<'g> Emitter<'g> {
             return Ok(Expr::Column(key));
         }
         match self.places.get(&id) {
-            Some(&Place::Column(column)) => return Ok(Expr::Column(column)),
-            Some(&Place::Joined(join)) => {
+            Some(&NodeLocation::Column(column)) => return Ok(Expr::Column(column)),
+            Some(&NodeLocation::Joined(join)) => {
                 return Ok(Expr::Joined { join, column: self.joined(join, id) });
             }
             None => {}

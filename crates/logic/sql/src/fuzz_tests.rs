@@ -4,7 +4,7 @@ use crate::tests::described::postgres_with;
 use crate::tests::table::{DIVIDED, Table, WHOLE, fold};
 use crate::{Allowance, Context, Cursor, Samples, Statement};
 use isotherm_fuzz::fuzz;
-use isotherm_pgtypes::{Datum, Format, Type, Zone, decode};
+use isotherm_pgtypes::{Datum, Type, WireFormat, Zone, decode};
 use isotherm_plan::join::JoinKind;
 use isotherm_plan::{Partial, Plan};
 use isotherm_types::KeyRange;
@@ -51,7 +51,7 @@ const TYPED: [&str; 6] = [
 fn parameter(_: usize, kind: Type) -> crate::error::Result<Datum> {
     let texts = ["day", "1", "2026-01-31", "{1,NULL}"].into_iter();
     let mut values =
-        texts.flat_map(|text| decode(kind, Format::Text, text.as_bytes(), &Zone::default()));
+        texts.flat_map(|text| decode(kind, WireFormat::Text, text.as_bytes(), &Zone::default()));
     Ok(values.next().unwrap_or(Datum::NULL))
 }
 

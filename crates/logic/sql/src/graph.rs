@@ -1,9 +1,9 @@
 //! All expressions of a statement. Equal ones are one node, and constant ones are computed at once.
 
-use crate::clock::Clock;
+use crate::clock::TimeKind;
 use crate::kinds::scalar_of;
 pub(crate) use crate::node::{Node, NodeId, Origin, SourceId, Sources, StageId};
-use crate::steps::{Checkpoint, Steps};
+use crate::steps::{Checkpoint, StepCounter};
 use indexmap::IndexSet;
 use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::batch::{Field, Step};
@@ -57,14 +57,14 @@ pub(crate) struct Graph {
     /// How the statement spells the nodes that errors can name.
     pub labels: HashMap<NodeId, String>,
     /// Counts all work of planning.
-    pub steps: Steps,
+    pub steps: StepCounter,
 }
 
 impl Graph {
     pub fn new(has_types: bool, checkpoint: Checkpoint) -> Self {
         Self {
             typing: has_types.then(Typing::default),
-            steps: Steps::new(checkpoint),
+            steps: StepCounter::new(checkpoint),
             ..Self::default()
         }
     }
@@ -130,7 +130,7 @@ impl Graph {
             Node::Call(Op::Concat | Op::Lower | Op::Upper | Op::Substring | Op::SplitPart, _) => {
                 Origin::Text
             }
-            Node::Constant(time @ Value::Time(_)) => Origin::Time(Clock::of(time)),
+            Node::Constant(time @ Value::Time(_)) => Origin::Time(TimeKind::of(time)),
             Node::Clocked(_, clock) => Origin::Time(*clock),
             Node::Call(op, all) if let Some(clock) = self.clock_of(*op, all) => Origin::Time(clock),
             Node::Call(Op::Time(TimeOp::Format), _) => Origin::Bytes,
@@ -151,47 +151,47 @@ impl Graph {
     }
 
     /// That of the results of an operation, if they are times.
-    fn clock_of(&self, op: Op, arguments: &[NodeId]) -> Option<Clock> {
+    fn clock_of(&self, op: Op, arguments: &[NodeId]) -> Option<TimeKind> {
         let (first, last) = (*arguments.first()?, *arguments.last()?);
-        let own = || self.clock(first).or_else(|| self.constant(first).map(Clock::of));
-        let is_local = self.clock(first) == Some(Clock::Local);
+        let own = || self.clock(first).or_else(|| self.constant(first).map(TimeKind::of));
+        let is_local = self.clock(first) == Some(TimeKind::Local);
         Some(match op {
-            Op::Time(TimeOp::Zoned(Conversion::ToLocal)) => Clock::Local,
-            Op::Time(TimeOp::Zoned(Conversion::ToInstant)) | Op::FromEpoch => Clock::Instant,
-            Op::CastDate | Op::Add if is_local => Clock::Local,
+            Op::Time(TimeOp::Zoned(Conversion::ToLocal)) => TimeKind::Local,
+            Op::Time(TimeOp::Zoned(Conversion::ToInstant)) | Op::FromEpoch => TimeKind::Instant,
+            Op::CastDate | Op::Add if is_local => TimeKind::Local,
             Op::Subtract
                 if is_local && self.constant(last).and_then(Value::to_number).is_some() =>
             {
-                Clock::Local
+                TimeKind::Local
             }
-            Op::CastDate | Op::OnlyDate | Op::OnlyLocalTime | Op::ParseTime => Clock::Plain,
+            Op::CastDate | Op::OnlyDate | Op::OnlyLocalTime | Op::ParseTime => TimeKind::Plain,
             Op::CastTimestamp => match own() {
-                Some(Clock::Instant) if self.is_time(first) => Clock::Plain,
-                None if self.origin(first) == Origin::Other => Clock::Plain,
-                Some(Clock::Instant) | None => Clock::Cast,
+                Some(TimeKind::Instant) if self.is_time(first) => TimeKind::Plain,
+                None if self.origin(first) == Origin::Other => TimeKind::Plain,
+                Some(TimeKind::Instant) | None => TimeKind::Cast,
                 Some(clock) => clock,
             },
             Op::Shift(_) | Op::Truncate(_) | Op::Time(TimeOp::Bucket(_) | TimeOp::ShiftBy(_)) => {
                 own().unwrap_or(match self.node(first) {
-                    Node::Call(Op::Add | Op::Subtract, _) => Clock::Plain,
-                    _ => Clock::Instant,
+                    Node::Call(Op::Add | Op::Subtract, _) => TimeKind::Plain,
+                    _ => TimeKind::Instant,
                 })
             }
             _ => return None,
         })
     }
 
-    pub fn clock(&self, id: NodeId) -> Option<Clock> {
+    pub fn clock(&self, id: NodeId) -> Option<TimeKind> {
         if let Origin::Time(clock) = self.origin(id) { Some(clock) } else { None }
     }
 
     /// The node with this meaning, if it has times.
-    pub fn with_clock(&mut self, id: NodeId, clock: Clock) -> NodeId {
+    pub fn with_clock(&mut self, id: NodeId, clock: TimeKind) -> NodeId {
         match *self.node(id) {
             Node::Clocked(inner, _) => self.with_clock(inner, clock),
             _ if self.clock(id).is_none_or(|own| own == clock) => id,
             _ if let Some(own) = self.scalar(id) => match (clock, own) {
-                (Clock::Instant, _) => self.with_type(id, Scalar::TimestampTz),
+                (TimeKind::Instant, _) => self.with_type(id, Scalar::TimestampTz),
                 (_, Scalar::Date) => id,
                 _ => self.with_type(id, Scalar::Timestamp),
             },
@@ -201,7 +201,7 @@ impl Graph {
 
     /// The node as a reader gets it. With a `Z`, a local time would pass for an instant.
     pub fn shown(&mut self, id: NodeId) -> NodeId {
-        if self.clock(id) != Some(Clock::Local) {
+        if self.clock(id) != Some(TimeKind::Local) {
             return id;
         }
         let text = self.call(Op::Time(TimeOp::LocalText), &[id]);
@@ -239,8 +239,8 @@ impl Graph {
                 (Origin::Field, _) | (_, Origin::Field) => Origin::Field,
                 (Origin::Text, _) | (_, Origin::Text) => Origin::Text,
                 (Origin::Time(a), Origin::Time(b)) => Origin::Time(a.max(b)),
-                (local @ Origin::Time(Clock::Local), _)
-                | (_, local @ Origin::Time(Clock::Local)) => local,
+                (local @ Origin::Time(TimeKind::Local), _)
+                | (_, local @ Origin::Time(TimeKind::Local)) => local,
                 _ if a == b => a,
                 _ => Origin::Other,
             })

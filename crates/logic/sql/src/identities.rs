@@ -1,7 +1,7 @@
 //! Finds the fields for which it matters whether `1.10` is a version or the number 1.1.
 
 use crate::graph::{Graph, Node, NodeId, Origin};
-use crate::stages::{Source, Stages, Work, origins};
+use crate::stages::{Source, StageKind, Stages, origins};
 use indexmap::IndexSet;
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Comparison, Op};
@@ -39,7 +39,7 @@ fn is_number(graph: &Graph, id: NodeId) -> bool {
 fn told_apart(Stages { graph, list, .. }: &Stages) -> IndexSet<NodeId> {
     let mut all: Vec<NodeId> = Vec::new();
     for stage in list {
-        if let Work::Select(block) = &stage.work {
+        if let StageKind::Select(block) = &stage.work {
             all.extend(block.keys.iter().flatten().chain(&block.distinct_on));
             all.extend(block.outputs.iter().filter(|_| block.is_distinct));
         }

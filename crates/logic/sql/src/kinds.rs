@@ -1,6 +1,6 @@
 //! How PostgreSQL's types relate to each other.
 
-use isotherm_pgtypes::{Column, Places, Scalar, Type};
+use isotherm_pgtypes::{Column, DecimalPlaces, Scalar, Type};
 use isotherm_plan::expr::{Op, TimeOp};
 use isotherm_plan::sink::{Function, Measure, Statistic};
 use isotherm_plan::value::{Conversion, Value};
@@ -44,11 +44,14 @@ pub(crate) fn numeric(scale: Option<u16>) -> Type {
 pub(crate) fn fixed(scale: Option<i64>) -> Type {
     let scale =
         scale.and_then(|own| u16::try_from(own.max(0)).ok()).filter(|own| *own <= SCALE_MAX);
-    Type { places: scale.map_or(Places::Unknown, |_| Places::Fixed), ..numeric(scale) }
+    Type {
+        places: scale.map_or(DecimalPlaces::Unknown, |_| DecimalPlaces::Fixed),
+        ..numeric(scale)
+    }
 }
 
-pub(crate) fn places(kind: Type) -> Places {
-    if is_integer(kind.scalar) { Places::Fixed } else { kind.places }
+pub(crate) fn places(kind: Type) -> DecimalPlaces {
+    if is_integer(kind.scalar) { DecimalPlaces::Fixed } else { kind.places }
 }
 
 fn scale(kind: Type) -> u16 {
@@ -60,7 +63,7 @@ pub(crate) fn converted(kind: Option<Type>, to: Scalar) -> Type {
     match (kind, to) {
         (Some(own), Scalar::Numeric) => Type { places: places(own), ..numeric(own.scale) },
         (Some(own), Scalar::Float8) => {
-            let most = if scale(own) == 0 { Places::Fixed } else { Places::Padded };
+            let most = if scale(own) == 0 { DecimalPlaces::Fixed } else { DecimalPlaces::Padded };
             Type { places: places(own).min(most), ..to.into() }
         }
         _ => to.into(),
@@ -69,7 +72,7 @@ pub(crate) fn converted(kind: Option<Type>, to: Scalar) -> Type {
 
 /// Its type does not change with what only the planner knows.
 pub(crate) fn column(name: String, kind: Type) -> Column {
-    Column { name, kind: Type { places: Places::Unknown, ..kind } }
+    Column { name, kind: Type { places: DecimalPlaces::Unknown, ..kind } }
 }
 
 /// What makes values of this type of text or of stored cells. `None` if they are text.
@@ -139,7 +142,7 @@ pub(crate) fn of_arithmetic(op: Op, a: Option<Type>, b: Option<Type>) -> Type {
         _ => {}
     }
     let (a, b) = (as_number(a.or(b)), as_number(b.or(a)));
-    let is_fixed = op != Op::Divide && places(a).min(places(b)) == Places::Fixed;
+    let is_fixed = op != Op::Divide && places(a).min(places(b)) == DecimalPlaces::Fixed;
     let scale =
         if op == Op::Multiply { scale(a).saturating_add(scale(b)) } else { scale(a).max(scale(b)) };
     match (common(a, b).unwrap_or(a).scalar, op) {

@@ -7,11 +7,11 @@ use isotherm_plan::expr::{Dictionary, Op};
 use isotherm_plan::join::JoinKind;
 
 #[derive(Clone, Default)]
-pub(crate) struct Layout {
+pub(crate) struct JoinLayout {
     pub probed: Probed,
     /// What its rows have to meet before any join.
     pub conditions: Vec<Condition>,
-    pub lookups: Vec<Lookup>,
+    pub lookups: Vec<LookupJoin>,
 }
 
 /// The input whose rows look for partners in all others.
@@ -28,7 +28,7 @@ pub(crate) enum Probed {
 
 /// A join with a table that the coordinator has.
 #[derive(Clone)]
-pub(crate) struct Lookup {
+pub(crate) struct LookupJoin {
     pub name: String,
     pub sources: Sources,
     pub kind: JoinKind,

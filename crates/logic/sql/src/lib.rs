@@ -58,7 +58,7 @@ pub use parse::Mode;
 pub use redact::without_constants;
 pub use sample::{Sample, Samples};
 pub use statement::{Planning, Statement, check_parameters};
-pub use steps::{Checkpoint, Steps};
+pub use steps::{Checkpoint, StepCounter};
 pub use table_search::TableSearch;
 pub use unknown::Undeclared;
 pub use warning::Warning;

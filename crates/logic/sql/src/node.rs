@@ -1,6 +1,6 @@
 //! One operation of an expression.
 
-use crate::clock::Clock;
+use crate::clock::TimeKind;
 use isotherm_plan::batch::Field;
 use isotherm_plan::expr::{Op, Set};
 use isotherm_plan::sink::Function;
@@ -24,7 +24,7 @@ pub(crate) enum Node {
     /// The stored text of a [`Node::Field`], or of those in a [`Node::Branch`].
     Spelling(NodeId),
     /// The times of a node, with another meaning. It computes nothing.
-    Clocked(NodeId, Clock),
+    Clocked(NodeId, TimeKind),
     Call(Op, Vec<NodeId>),
     Aggregate(Function, NodeId),
     /// A column of the result of a stage.
@@ -90,7 +90,7 @@ pub(crate) enum Origin {
     /// Some can be the unconverted values of a field.
     Field,
     /// All are times or null.
-    Time(Clock),
+    Time(TimeKind),
     /// Some are the results of text functions.
     Text,
     /// All are keys, or were cast to text, so their reader expects the order of bytes.

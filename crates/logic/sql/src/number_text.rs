@@ -3,7 +3,7 @@
 use crate::error::{Result, refuse_feature};
 use crate::graph::{Graph, Node, NodeId};
 use crate::kinds;
-use isotherm_pgtypes::{Places, Type};
+use isotherm_pgtypes::{DecimalPlaces, Type};
 use isotherm_plan::expr::Op;
 use isotherm_plan::value::Value;
 
@@ -11,7 +11,7 @@ impl Graph {
     /// Refuses a number whose value and type do not tell its text.
     pub fn check_places(&self, id: NodeId) -> Result<()> {
         let kind = self.type_of(id).filter(|own| kinds::is_number(own.scalar));
-        if kind.map(kinds::places) == Some(Places::Unknown) {
+        if kind.map(kinds::places) == Some(DecimalPlaces::Unknown) {
             return refuse_feature(
                 "a number whose decimal places vary is not supported as text: choose them, as in round(x::numeric, 2)::text",
             );

@@ -1,7 +1,7 @@
 //! From text to a syntax tree, within limits.
 
-use crate::depth::{Attempts, PARSER_DEPTH_MAX, TOKENS_MAX, TOO_DEEP, has_deep_brackets};
-use crate::dialect::{Bounded, NO_ALIASES};
+use crate::depth::{PARSER_DEPTH_MAX, ParseAttempts, TOKENS_MAX, TOO_DEEP, has_deep_brackets};
+use crate::dialect::{BoundedDialect, NO_ALIASES};
 use crate::error::{Result, SqlError, excerpt, refuse, refuse_as, refuse_feature, unsupported};
 use crate::respell::respell;
 use crate::steps::Checkpoint;
@@ -46,7 +46,7 @@ pub(crate) fn parse(
             format!("the statement has more than {SQL_BYTES_MAX} bytes: shorten it"),
         );
     }
-    let dialect = Bounded { is_postgres, attempts: Attempts::new(checkpoint) };
+    let dialect = BoundedDialect { is_postgres, attempts: ParseAttempts::new(checkpoint) };
     let syntax = |error| match dialect.attempts.were_too_deep() {
         true => SqlError::new(TOO_DEEP.to_owned()),
         false => syntax_error(text, error),

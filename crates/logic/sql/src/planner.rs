@@ -2,10 +2,10 @@
 
 use crate::checks::{note_bounds, text_fields};
 use crate::condition::Condition;
-use crate::emit::{Emitter, Labels, Place};
+use crate::emit::{Emitter, Labels, NodeLocation};
 use crate::error::{Result, SqlError, refuse};
 use crate::graph::{Graph, Node, NodeId, SourceId};
-use crate::layout::{Layout, Lookup, Probed};
+use crate::layout::{JoinLayout, LookupJoin, Probed};
 use crate::stages::{Block, Scan, Source, Stages};
 use crate::zones;
 use indexmap::IndexSet;
@@ -89,7 +89,7 @@ impl Planned {
 }
 
 /// The conditions are taken from the `layout`, and not from the block.
-pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Result<Planned> {
+pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: JoinLayout) -> Result<Planned> {
     if block.outputs.len() > SQL_COLUMNS_MAX {
         return refuse("a join or a subquery has too many columns: select fewer");
     }
@@ -170,13 +170,13 @@ pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: Layout) -> Re
     Ok(planned)
 }
 
-fn emitter<'g>(stages: &'g Stages, layout: &Layout) -> Emitter<'g> {
+fn emitter<'g>(stages: &'g Stages, layout: &JoinLayout) -> Emitter<'g> {
     let mut rows = Emitter::over_rows(&stages.graph, stages.namespace.len());
     if let Probed::Kept(columns) = &layout.probed {
-        rows.places.extend(columns.iter().map(|(id, at)| (*id, Place::Column(*at))));
+        rows.places.extend(columns.iter().map(|(id, at)| (*id, NodeLocation::Column(*at))));
     }
     for (at, lookup) in layout.lookups.iter().enumerate() {
-        rows.places.extend(lookup.columns.keys().map(|id| (*id, Place::Joined(at))));
+        rows.places.extend(lookup.columns.keys().map(|id| (*id, NodeLocation::Joined(at))));
         rows.joined.push(Default::default());
     }
     rows
@@ -247,7 +247,7 @@ fn groups(
 }
 
 /// A table only gets the columns that are read. So this comes after the sink, and later joins come first.
-fn joins(lookups: &[Lookup], rows: &mut Emitter<'_>) -> Result<Vec<Join>> {
+fn joins(lookups: &[LookupJoin], rows: &mut Emitter<'_>) -> Result<Vec<Join>> {
     let mut joins = Vec::new();
     for (at, lookup) in lookups.iter().enumerate().rev() {
         let [on, filter] =

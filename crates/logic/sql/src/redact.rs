@@ -1,12 +1,13 @@
 //! The text of a statement for a log, which must not keep the data of users.
 
-use crate::dialect::Bounded;
+use crate::dialect::BoundedDialect;
 use sqlparser::tokenizer::{Token, Tokenizer};
 
 /// Replaces each constant by `?`, and leaves out comments. The text may be cut, also within a constant.
 pub fn without_constants(text: &str) -> String {
     // This dialect has the most forms of constants.
-    let (dialect, mut tokens) = (Bounded { is_postgres: true, ..Bounded::default() }, Vec::new());
+    let (dialect, mut tokens) =
+        (BoundedDialect { is_postgres: true, ..BoundedDialect::default() }, Vec::new());
     let is_whole =
         Tokenizer::new(&dialect, text).tokenize_with_location_into_buf(&mut tokens).is_ok();
     let mut shown = String::new();

@@ -2,10 +2,10 @@
 //!
 //! There every value has a type of its own. So a column has one only if declarations, casts and functions leave no choice.
 
-use crate::clock::Clock;
+use crate::clock::TimeKind;
 use crate::graph::{Graph, Node, NodeId};
 use crate::kinds::scalar_of;
-use crate::stages::{Source, Stage, Work, origins};
+use crate::stages::{Source, Stage, StageKind, origins};
 use isotherm_pgtypes::{Scalar, Type};
 use isotherm_plan::expr::{Op, TimeOp};
 use isotherm_plan::sink::window::WindowFunction;
@@ -26,9 +26,11 @@ pub(crate) fn result_types(
     for node in graph.nodes() {
         known.types.push(known.of_node(node));
     }
-    let Some(Stage { work: Work::Select(block), .. }) = stages.last() else { return Vec::new() };
+    let Some(Stage { work: StageKind::Select(block), .. }) = stages.last() else {
+        return Vec::new();
+    };
     let of_output = |id: &NodeId| match known.of(*id)? {
-        own if own.scalar == Scalar::TimestampTz && graph.clock(*id) == Some(Clock::Plain) => {
+        own if own.scalar == Scalar::TimestampTz && graph.clock(*id) == Some(TimeKind::Plain) => {
             Some(Type::from(Scalar::Timestamp))
         }
         own => Some(own),
@@ -94,7 +96,7 @@ impl Known<'_> {
 
     fn of_column(&self, stage: usize, at: usize) -> Option<Type> {
         match &self.stages[stage].work {
-            Work::Series { arguments, steps } => {
+            StageKind::Series { arguments, steps } => {
                 let first_and_step = [&arguments[..1], &arguments[2..]].concat();
                 self.of_call(*steps.last()?, &first_and_step)
             }

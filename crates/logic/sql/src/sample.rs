@@ -26,14 +26,14 @@ pub type Samples = HashMap<KeyRange, Arc<Sample>>;
 pub struct Sample {
     rows: u64,
     bytes: usize,
-    keys: Seen,
+    keys: SampledField,
     /// By their path, which is empty for values that are no records.
-    fields: IndexMap<Vec<Vec<u8>>, Seen>,
+    fields: IndexMap<Vec<Vec<u8>>, SampledField>,
     has_left_out: bool,
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Seen {
+pub(crate) struct SampledField {
     /// What the values are or spell. `None` stands for other text.
     pub readings: BTreeSet<Option<Need>>,
     /// The places of the numbers with a point, in hashes.
@@ -50,7 +50,7 @@ pub(crate) fn places(number: &[u8]) -> Option<usize> {
     number.iter().rev().position(|byte| *byte == b'.')
 }
 
-impl Seen {
+impl SampledField {
     pub fn has_only_dates(&self) -> bool {
         self.types.iter().eq(&["date"])
     }
@@ -177,7 +177,7 @@ impl Sample {
     }
 
     /// What it has of a field.
-    pub(crate) fn seen(&self, field: &Field) -> Option<&Seen> {
+    pub(crate) fn seen(&self, field: &Field) -> Option<&SampledField> {
         let steps = if let Field::Path(steps, _) = field { &steps[..] } else { &[] };
         let path: Vec<Vec<u8>> =
             steps.iter().map(|step| step.name().map(<[u8]>::to_vec)).collect::<Option<_>>()?;

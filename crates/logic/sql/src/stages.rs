@@ -18,7 +18,7 @@ use std::sync::Arc;
 pub(crate) struct Stages {
     pub graph: Graph,
     pub sources: Vec<Source>,
-    /// The last is a [`Work::Select`], and gives the result.
+    /// The last is a [`StageKind::Select`], and gives the result.
     pub list: Vec<Stage>,
     pub columns: Vec<String>,
     pub description: Description,
@@ -59,11 +59,11 @@ pub(crate) struct Scan {
 pub(crate) struct Stage {
     /// For messages.
     pub name: String,
-    pub work: Work,
+    pub work: StageKind,
 }
 
 #[derive(Clone)]
-pub(crate) enum Work {
+pub(crate) enum StageKind {
     Select(Box<Block>),
     UnionAll(Vec<StageId>),
     Values(Vec<Vec<NodeId>>),
@@ -83,13 +83,13 @@ pub(crate) enum Work {
 /// The nodes that give a column of a stage.
 pub(crate) fn origins(list: &[Stage], stage: StageId, at: usize) -> Vec<NodeId> {
     match &list[stage].work {
-        Work::Select(block) => Vec::from_iter(block.outputs.get(at).copied()),
-        Work::UnionAll(all) => all.iter().flat_map(|one| origins(list, *one, at)).collect(),
-        Work::Values(rows) => rows.iter().filter_map(|row| row.get(at).copied()).collect(),
-        Work::Windows { columns, calls, .. } => {
+        StageKind::Select(block) => Vec::from_iter(block.outputs.get(at).copied()),
+        StageKind::UnionAll(all) => all.iter().flat_map(|one| origins(list, *one, at)).collect(),
+        StageKind::Values(rows) => rows.iter().filter_map(|row| row.get(at).copied()).collect(),
+        StageKind::Windows { columns, calls, .. } => {
             Vec::from_iter(columns.iter().chain(calls).nth(at).copied())
         }
-        Work::Series { .. } => Vec::new(),
+        StageKind::Series { .. } => Vec::new(),
     }
 }
 
@@ -152,7 +152,7 @@ impl Block {
     }
 }
 
-impl Work {
+impl StageKind {
     pub fn roots_mut(&mut self) -> Vec<&mut NodeId> {
         match self {
             Self::Select(block) => block.roots_mut(),
@@ -180,12 +180,12 @@ impl Stages {
     /// The stages whose rows a stage reads, apart from the subqueries in its expressions.
     pub fn read_by(&self, stage: StageId) -> Vec<StageId> {
         match &self.list[stage].work {
-            Work::Select(block) => {
+            StageKind::Select(block) => {
                 block.inputs.iter().filter_map(|input| self.stage_of(input.source)).collect()
             }
-            Work::UnionAll(all) => all.clone(),
-            Work::Windows { input, .. } => vec![*input],
-            Work::Values(_) | Work::Series { .. } => Vec::new(),
+            StageKind::UnionAll(all) => all.clone(),
+            StageKind::Windows { input, .. } => vec![*input],
+            StageKind::Values(_) | StageKind::Series { .. } => Vec::new(),
         }
     }
 

@@ -23,7 +23,7 @@ impl Default for Checkpoint {
 /// Counts the steps of a pass. Taking a step cannot fail, so that any function can do it. The pass has to [check](Self::check) in its
 /// loops, and before it returns a result.
 #[derive(Debug, Default)]
-pub struct Steps {
+pub struct StepCounter {
     checkpoint: Checkpoint,
     /// Atomic because walks share the graph, which has to stay `Sync`.
     taken: AtomicUsize,
@@ -32,7 +32,7 @@ pub struct Steps {
     is_cancelled: AtomicBool,
 }
 
-impl Steps {
+impl StepCounter {
     /// A count that begins at zero.
     pub fn new(checkpoint: Checkpoint) -> Self {
         Self { checkpoint, ..Self::default() }

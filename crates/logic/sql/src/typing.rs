@@ -1,7 +1,7 @@
 //! The types of nodes in PostgreSQL's dialect. A type is a part of a node's identity, so `1` and `1.0` stay apart although their
 //! values are equal, and whatever looks for a field or a constant still finds it.
 
-use crate::clock::Clock;
+use crate::clock::TimeKind;
 use crate::graph::{Graph, Node, NodeId, Origin, is_result};
 use crate::kinds::{self, scalar_of};
 use isotherm_pgtypes::{Scalar, Type};
@@ -11,8 +11,8 @@ use isotherm_plan::sink::window::WindowFunction;
 impl Origin {
     pub fn of_type(kind: Type) -> Self {
         match kind.scalar {
-            Scalar::TimestampTz => Self::Time(Clock::Instant),
-            Scalar::Date | Scalar::Timestamp => Self::Time(Clock::Plain),
+            Scalar::TimestampTz => Self::Time(TimeKind::Instant),
+            Scalar::Date | Scalar::Timestamp => Self::Time(TimeKind::Plain),
             Scalar::Bool | Scalar::Interval => Self::Other,
             other if kinds::is_number(other) => Self::Other,
             _ => Self::Bytes,

@@ -4,7 +4,7 @@ use crate::limits::{IDLE_MAX, Limits};
 use crate::miss_reason::MissReason;
 use crate::template::Template;
 use crate::total::{Draft, Total};
-use crate::validity::{Validity, distance};
+use crate::valid_values::{ValidValues, distance};
 use isotherm_memory::{ByteBudget, BytesHeld};
 use isotherm_plan::value::Value;
 use isotherm_plan::{Variable, VariableKind};
@@ -27,7 +27,7 @@ pub struct BuildRequest {
     /// Its rows.
     pub span: KeyRange,
     pub(crate) template: Arc<Template>,
-    validities: Vec<Validity>,
+    valid_values: Vec<ValidValues>,
     asked_at: Timestamp,
     made: Instant,
     /// That of the template, and of the total as it grows.
@@ -35,7 +35,7 @@ pub struct BuildRequest {
 }
 
 /// A total that admits a query.
-pub struct Found {
+pub struct FoundTotal {
     /// The total.
     pub total: Arc<Total>,
     /// The query.
@@ -83,7 +83,7 @@ pub(crate) struct Family {
 impl BuildRequest {
     /// The total without rows.
     pub fn draft(&self, limits: Limits) -> Draft {
-        Draft::new(&self.template, self.validities.clone(), limits)
+        Draft::new(&self.template, self.valid_values.clone(), limits)
     }
 
     /// Takes the memory for a total that has grown to so many `bytes`.
@@ -143,7 +143,7 @@ impl Family {
         self.kept.is_empty() && matches!(self.build, Build::None)
     }
 
-    pub fn find(&self, template: &Arc<Template>, at: Timestamp) -> Result<Found, MissReason> {
+    pub fn find(&self, template: &Arc<Template>, at: Timestamp) -> Result<FoundTotal, MissReason> {
         let mut admitting = self.kept.iter().filter(|kept| kept.admits(template)).peekable();
         let why = match self.build {
             _ if admitting.peek().is_some() => MissReason::TooOld,
@@ -152,12 +152,12 @@ impl Family {
         };
         let kept = admitting.find(|kept| kept.total.at() <= at || fault!(TotalsServeThePast));
         let Kept { total, number, .. } = kept.ok_or(why)?;
-        Ok(Found { total: total.clone(), template: template.clone(), number: *number })
+        Ok(FoundTotal { total: total.clone(), template: template.clone(), number: *number })
     }
 
     /// All its totals, each with a query that it admits.
-    pub fn all(&self) -> impl Iterator<Item = Found> {
-        self.kept.iter().map(|Kept { total, template, number, .. }| Found {
+    pub fn all(&self) -> impl Iterator<Item = FoundTotal> {
+        self.kept.iter().map(|Kept { total, template, number, .. }| FoundTotal {
             total: total.clone(),
             template: template.clone(),
             number: *number,
@@ -176,11 +176,11 @@ impl Family {
             return false;
         }
         self.used = now;
-        let validities = self.validities(template, at, now);
+        let valid_values = self.valid_values(template, at, now);
         self.scans.truncate(TOTALS_MAX - 1);
         self.scans.push_front((template.values().cloned().collect(), at));
         // A build request that still waits is replaced, because its bounds may have moved on.
-        let (Some(validities), Build::None | Build::Requested(_)) = (validities, &self.build)
+        let (Some(valid_values), Build::None | Build::Requested(_)) = (valid_values, &self.build)
         else {
             return false;
         };
@@ -196,7 +196,7 @@ impl Family {
         self.build = Build::Requested(BuildRequest {
             span,
             template,
-            validities,
+            valid_values,
             asked_at: at,
             made: now,
             memory,
@@ -205,12 +205,12 @@ impl Family {
     }
 
     /// What a total has to admit to answer this query and the next ones, judged by the most similar earlier query.
-    fn validities(
+    fn valid_values(
         &mut self,
         template: &Template,
         at: Timestamp,
         now: Instant,
-    ) -> Option<Vec<Validity>> {
+    ) -> Option<Vec<ValidValues>> {
         let variables = || template.variables.iter().map(|own| own.kind).zip(template.values());
         let may_group = self.ungrouped_until <= now;
         let distances = |values: Vec<&Value>| {
@@ -228,15 +228,15 @@ impl Family {
         let (nearest, before) = earlier.min_by_key(|(all, _)| all.iter().copied().max())?;
         let elapsed_ms = at.physical_ms().abs_diff(before.physical_ms());
         let each = variables().zip(nearest).zip(&mut self.varied);
-        let validities = each.map(|(((kind, value), (distance, differs)), has_varied)| {
+        let valid_values = each.map(|(((kind, value), (distance, differs)), has_varied)| {
             *has_varied |= differs;
             match kind {
-                VariableKind::Parameter if *has_varied && may_group => Validity::Grouped,
-                VariableKind::Parameter => Validity::Fixed(value.clone()),
-                _ => Validity::of_bound(kind, value, distance, elapsed_ms),
+                VariableKind::Parameter if *has_varied && may_group => ValidValues::Grouped,
+                VariableKind::Parameter => ValidValues::Fixed(value.clone()),
+                _ => ValidValues::of_bound(kind, value, distance, elapsed_ms),
             }
         });
-        Some(validities.collect())
+        Some(valid_values.collect())
     }
 
     /// The caller has to [end the build](Self::end_build) of a build request that it gets.
@@ -266,7 +266,7 @@ impl Family {
     ) -> Result<(), MissReason> {
         self.build = Build::None;
         let total = built.and_then(|total| request.grow_to(total.size_bytes()).map(|()| total));
-        let is_grouped = request.validities.contains(&Validity::Grouped);
+        let is_grouped = request.valid_values.contains(&ValidValues::Grouped);
         let total = Arc::new(total.inspect_err(|why| self.fail(*why, is_grouped, now))?);
         // The total whose margin was used up would otherwise keep its memory until it is idle.
         let is_exhausted = |old: &Kept| {
@@ -305,7 +305,7 @@ impl Family {
     /// Notes what has become of a query at `at`. An error drops its total.
     pub fn end_answer(
         &mut self,
-        found: &Found,
+        found: &FoundTotal,
         at: Timestamp,
         successor: Result<Option<Total>, MissReason>,
         now: Instant,

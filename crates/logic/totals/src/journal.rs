@@ -19,7 +19,7 @@ const AGE_MAX: Duration = Duration::from_secs(10);
 type Row = (Key, Bytes, ValueKind);
 
 /// The difference between the rows of a span at two timestamps.
-pub struct Changes {
+pub struct SpanChanges {
     pub(crate) after: Timestamp,
     /// The later timestamp.
     pub until: Timestamp,
@@ -29,16 +29,16 @@ pub struct Changes {
 }
 
 /// What follows a timestamp.
-pub enum Next {
+pub enum NextChanges {
     /// These changes.
-    Known(Arc<Changes>),
+    Known(Arc<SpanChanges>),
     /// The changes up to this timestamp, which have to be read.
     Unknown(Timestamp),
 }
 
 /// Changes by their earlier timestamp, each with the time at which it was read. They can overlap, and leave gaps.
 #[derive(Default)]
-pub(crate) struct Journal(BTreeMap<Timestamp, (Arc<Changes>, Instant)>);
+pub(crate) struct Journal(BTreeMap<Timestamp, (Arc<SpanChanges>, Instant)>);
 
 /// How far a query at `at` advances a total for later queries.
 pub(crate) fn settled_until(at: Timestamp) -> Timestamp {
@@ -64,7 +64,7 @@ pub(crate) fn in_batches(
     Ok(())
 }
 
-impl Changes {
+impl SpanChanges {
     /// None so far.
     pub fn new(
         after: Timestamp,
@@ -100,16 +100,16 @@ impl Changes {
 
 impl Journal {
     /// The next step from `after` toward a query at `at`, which is later.
-    pub fn next(&self, after: Timestamp, at: Timestamp) -> Next {
+    pub fn next(&self, after: Timestamp, at: Timestamp) -> NextChanges {
         if let Some((known, _)) = self.0.get(&after).filter(|(known, _)| known.until <= at) {
-            return Next::Known(known.clone());
+            return NextChanges::Known(known.clone());
         }
         let known_from = self.0.range(after.next()..).next().map(|(from, _)| *from);
         let lag = Some(settled_until(at)).filter(|lag| *lag > after);
-        Next::Unknown(known_from.into_iter().chain(lag).fold(at, Timestamp::min))
+        NextChanges::Unknown(known_from.into_iter().chain(lag).fold(at, Timestamp::min))
     }
 
-    pub fn add(&mut self, changes: Arc<Changes>, now: Instant) {
+    pub fn add(&mut self, changes: Arc<SpanChanges>, now: Instant) {
         self.0.entry(changes.after).or_insert((changes, now));
     }
 

@@ -7,7 +7,7 @@
 //! | file | what |
 //! |---|---|
 //! | `template.rs` | a plan without the constants that vary |
-//! | `validity.rs` | which values of such a constant a total admits |
+//! | `valid_values.rs` | which values of such a constant a total admits |
 //! | `total.rs`, `residual.rs` | one total: how rows enter and leave it, and how it answers |
 //! | `journal.rs` | changes that were read once for all totals of a span |
 //! | `family.rs` | the totals of one template, and when another is worth building |
@@ -24,12 +24,12 @@ mod template;
 #[cfg(test)]
 mod tests;
 mod total;
-mod validity;
+mod valid_values;
 
-pub use family::{BuildRequest, Found};
-pub use journal::{Changes, Next};
+pub use family::{BuildRequest, FoundTotal};
+pub use journal::{NextChanges, SpanChanges};
 pub use limits::{IDLE_MAX, Limits};
 pub use miss_reason::MissReason;
 pub use range_totals::RangeTotals;
 pub use template::Template;
-pub use total::{Answer, Draft, Total};
+pub use total::{Draft, KeptAnswer, Total};

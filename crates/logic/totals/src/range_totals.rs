@@ -1,7 +1,7 @@
 //! All totals of one replica. Its lock is held only for moments, and never while rows are folded.
 
-use crate::family::{BuildRequest, Family, Found};
-use crate::journal::{Changes, Journal, Next};
+use crate::family::{BuildRequest, Family, FoundTotal};
+use crate::journal::{Journal, NextChanges, SpanChanges};
 use crate::miss_reason::MissReason;
 use crate::template::Template;
 use crate::total::Total;
@@ -61,7 +61,7 @@ impl RangeTotals {
         span: &KeyRange,
         template: &Arc<Template>,
         at: Timestamp,
-    ) -> Result<Found, MissReason> {
+    ) -> Result<FoundTotal, MissReason> {
         self.state.lock().family(span, template).ok_or(MissReason::NotRepeated)?.find(template, at)
     }
 
@@ -69,7 +69,7 @@ impl RangeTotals {
     pub fn end_answer(
         &self,
         span: &KeyRange,
-        (found, at): (&Found, Timestamp),
+        (found, at): (&FoundTotal, Timestamp),
         successor: Result<Option<Total>, MissReason>,
         now: Instant,
     ) -> Result<(), MissReason> {
@@ -79,12 +79,12 @@ impl RangeTotals {
     }
 
     /// The next changes of `span` between `after` and a query at `at`, which is later.
-    pub fn next_changes(&self, span: &KeyRange, after: Timestamp, at: Timestamp) -> Next {
+    pub fn next_changes(&self, span: &KeyRange, after: Timestamp, at: Timestamp) -> NextChanges {
         self.state.lock().journals.get(span).unwrap_or(&Journal::default()).next(after, at)
     }
 
     /// Keeps changes of `span` for its other totals.
-    pub fn add_changes(&self, span: &KeyRange, changes: Arc<Changes>, now: Instant) {
+    pub fn add_changes(&self, span: &KeyRange, changes: Arc<SpanChanges>, now: Instant) {
         let state = &mut *self.state.lock();
         // The span of the family shares no memory with a request.
         if let Some(family) = state.families.iter().find(|family| family.span == *span) {
@@ -135,7 +135,7 @@ impl RangeTotals {
     }
 
     /// One of the totals with its span, chosen by a random number.
-    pub fn any(&self, random: usize) -> Option<(KeyRange, Found)> {
+    pub fn any(&self, random: usize) -> Option<(KeyRange, FoundTotal)> {
         let state = self.state.lock();
         let count = state.families.iter().map(Family::count).sum();
         let of_family = |family| Family::all(family).map(move |own| (family.span.clone(), own));

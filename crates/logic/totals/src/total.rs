@@ -1,11 +1,11 @@
 //! One kept total: how rows enter and leave it, and how it answers.
 
-use crate::journal::{Changes, in_batches, settled_until};
+use crate::journal::{SpanChanges, in_batches, settled_until};
 use crate::limits::{ANSWER_WORK_MAX, Limits};
 use crate::miss_reason::MissReason;
 use crate::residual::ResidualRows;
 use crate::template::Template;
-use crate::validity::Validity;
+use crate::valid_values::ValidValues;
 use isotherm_plan::batch::{Batch, BatchBuilder, Field, Outline};
 use isotherm_plan::{Margins, Partial, RunningPartial, RunningPlan};
 use isotherm_types::{Timestamp, fault};
@@ -26,7 +26,7 @@ const CHANGES_MAX: u64 = 1 << 17;
 pub struct Total {
     at: Timestamp,
     /// One for each variable.
-    validities: Vec<Validity>,
+    valid_values: Vec<ValidValues>,
     /// The rows that add the same for all admitted bounds.
     settled: Arc<RunningPartial>,
     residual: ResidualRows,
@@ -35,7 +35,7 @@ pub struct Total {
 }
 
 /// The result of a query over the span of a total.
-pub struct Answer {
+pub struct KeptAnswer {
     /// What a scan would give.
     pub partial: Partial,
     /// The residual and the changed rows that were folded for it.
@@ -75,33 +75,27 @@ impl Total {
     }
 
     pub(crate) fn is_grouped(&self) -> bool {
-        self.validities.contains(&Validity::Grouped)
+        self.valid_values.contains(&ValidValues::Grouped)
     }
 
     /// For a template that is like its own.
     pub(crate) fn admits(&self, template: &Template) -> bool {
-        self.validities
-            .iter()
-            .zip(template.values())
-            .all(|(validity, value)| validity.admits(value))
+        self.valid_values.iter().zip(template.values()).all(|(valid, value)| valid.admits(value))
     }
 
     /// Whether the queries that would follow an `earlier` one are its own. For a template that is like its own.
     pub(crate) fn succeeds(&self, earlier: &Template) -> bool {
-        self.validities
-            .iter()
-            .zip(earlier.values())
-            .all(|(validity, value)| validity.succeeds(value))
+        self.valid_values.iter().zip(earlier.values()).all(|(valid, value)| valid.succeeds(value))
     }
 
     /// Answers a query that it admits. The `changes` lead from its timestamp to that of the query.
     pub fn answer(
         &self,
         template: &Arc<Template>,
-        changes: &[Arc<Changes>],
+        changes: &[Arc<SpanChanges>],
         limits: Limits,
         is_abandoned: &dyn Fn() -> bool,
-    ) -> Result<Answer, MissReason> {
+    ) -> Result<KeptAnswer, MissReason> {
         let settled = settled_until(changes.last().map_or(self.at, |last| last.until));
         let (early, late) = changes.split_at(changes.partition_point(|own| own.until <= settled));
         let mut successor = None;
@@ -116,7 +110,7 @@ impl Total {
         late.iter().try_for_each(|changes| exact.apply(changes, is_abandoned))?;
         let changed: u64 = changes.iter().map(|changes| changes.rows()).sum();
         let folded_rows = total.residual.rows() as u64 + changed;
-        Ok(Answer { partial: exact.into_partial()?, folded_rows, successor })
+        Ok(KeptAnswer { partial: exact.into_partial()?, folded_rows, successor })
     }
 
     /// The same rows, for only the values of `template`.
@@ -127,8 +121,8 @@ impl Total {
         is_abandoned: &dyn Fn() -> bool,
     ) -> Result<Draft, MissReason> {
         let mut draft = Draft::exact(template, limits);
-        let grouped = template.values().zip(&self.validities);
-        let grouped = grouped.filter(|(_, validity)| **validity == Validity::Grouped);
+        let grouped = template.values().zip(&self.valid_values);
+        let grouped = grouped.filter(|(_, valid)| **valid == ValidValues::Grouped);
         draft.total.at = self.at;
         draft.work_left.set(ANSWER_WORK_MAX);
         draft.total.settled = match &Vec::from_iter(grouped.map(|(value, _)| value))[..] {
@@ -154,16 +148,21 @@ fn without<'b>(batch: &'b Batch, rows: &[u16]) -> Cow<'b, Batch> {
 impl Draft {
     /// One without rows, for only the values of `template`.
     pub fn exact(template: &Arc<Template>, limits: Limits) -> Self {
-        Self::new(template, template.values().cloned().map(Validity::Fixed).collect(), limits)
+        Self::new(template, template.values().cloned().map(ValidValues::Fixed).collect(), limits)
     }
 
-    pub(crate) fn new(template: &Arc<Template>, validities: Vec<Validity>, limits: Limits) -> Self {
-        Self::of(Total { validities, ..Total::default() }, template, limits)
+    pub(crate) fn new(
+        template: &Arc<Template>,
+        valid_values: Vec<ValidValues>,
+        limits: Limits,
+    ) -> Self {
+        Self::of(Total { valid_values, ..Total::default() }, template, limits)
     }
 
     fn of(total: Total, template: &Arc<Template>, limits: Limits) -> Self {
-        let (plan, variables) = (&template.plan, template.variables.iter().zip(&total.validities));
-        let parameters = variables.filter(|(_, validity)| **validity == Validity::Grouped);
+        let (plan, variables) =
+            (&template.plan, template.variables.iter().zip(&total.valid_values));
+        let parameters = variables.filter(|(_, valid)| **valid == ValidValues::Grouped);
         let grouped = total
             .is_grouped()
             .then(|| RunningPlan::new(plan.grouped_by(parameters.map(|(variable, _)| variable))));
@@ -176,9 +175,9 @@ impl Draft {
     }
 
     fn set_margins(&mut self) {
-        let variables = self.template.variables.iter().zip(&self.total.validities);
-        let bounds = Vec::from_iter(variables.filter_map(|(variable, validity)| {
-            let Validity::Sliding(margin) = validity else { return None };
+        let variables = self.template.variables.iter().zip(&self.total.valid_values);
+        let bounds = Vec::from_iter(variables.filter_map(|(variable, valid)| {
+            let ValidValues::Sliding(margin) = valid else { return None };
             Some((variable, margin.ends(variable.kind).expect("a margin only shrinks")))
         }));
         self.margins = (!bounds.is_empty()).then(|| self.template.plan.margins(bounds));
@@ -271,8 +270,8 @@ impl Draft {
 
     /// Makes its margins smaller, and settles the rows that have left them.
     fn narrow(&mut self, is_abandoned: &dyn Fn() -> bool) -> Result<(), MissReason> {
-        let validities = self.total.validities.iter_mut().zip(self.template.values());
-        validities.for_each(|(validity, current)| validity.narrow(current));
+        let valid_values = self.total.valid_values.iter_mut().zip(self.template.values());
+        valid_values.for_each(|(valid, current)| valid.narrow(current));
         self.set_margins();
         let residual = std::mem::take(&mut self.total.residual);
         residual.batches().try_for_each(|batch| self.divide(&batch, is_abandoned))
@@ -298,7 +297,7 @@ impl Draft {
 
     fn apply(
         &mut self,
-        changes: &Changes,
+        changes: &SpanChanges,
         is_abandoned: &dyn Fn() -> bool,
     ) -> Result<(), MissReason> {
         if changes.after != self.total.at {

@@ -2,7 +2,7 @@
 
 use crate::manifest::{CHECKSUM, MANIFEST, checksum};
 use crate::plan::PLAN;
-use crate::{Base, Manifest, ObjectEntry, Piece, Place, Plan, Segment};
+use crate::{BackupPlan, BaseBackup, Manifest, ObjectEntry, Piece, Place, Segment};
 use isotherm_fuzz::fuzz;
 use isotherm_types::{Key, KeyRange, Timestamp};
 use serde::Serialize;
@@ -22,17 +22,17 @@ fn fuzz_file(target: &str, name: &str, samples: Vec<Vec<u8>>, check: impl Fn(&Pl
     });
 }
 
-fn base() -> Base {
-    Base { name: "monday".to_owned(), at: "70".to_owned(), digest: "12".to_owned() }
+fn base() -> BaseBackup {
+    BaseBackup { name: "monday".to_owned(), at: "70".to_owned(), digest: "12".to_owned() }
 }
 
-fn plan(base: Option<Base>) -> Plan {
-    Plan::new(7, Timestamp(77), &KeyRange::prefix(b"k"), &[Key::from("km")], base)
+fn plan(base: Option<BaseBackup>) -> BackupPlan {
+    BackupPlan::new(7, Timestamp(77), &KeyRange::prefix(b"k"), &[Key::from("km")], base)
 }
 
 fn piece() -> Piece {
     let object = |number: usize, start: &str, end: &str| ObjectEntry {
-        name: Plan::object_name(7, number, 0),
+        name: BackupPlan::object_name(7, number, 0),
         start: hex::encode(start),
         end: hex::encode(end),
         rows: 2,
@@ -44,7 +44,7 @@ fn piece() -> Piece {
     Piece { objects, rows: 4, bytes: 60, digest: "1234".to_owned(), is_extended: false }
 }
 
-fn manifest(base: Option<Base>) -> Manifest {
+fn manifest(base: Option<BaseBackup>) -> Manifest {
     let settings = [("history.retention".to_owned(), "10m".to_owned())].into();
     let empty = Manifest { digest: "1234".to_owned(), settings, base, ..Manifest::default() };
     let mut manifest = empty.of(Timestamp(77), &KeyRange::prefix(b"k"), b"k");
@@ -77,11 +77,11 @@ fn damaged_manifest_is_refused_or_read_the_same_again() {
 
 #[test]
 fn damaged_plan_is_refused_or_read_the_same_again() {
-    let empty_cut = Plan::new(7, Timestamp(77), &KeyRange::all(), &[Key::new()], None);
+    let empty_cut = BackupPlan::new(7, Timestamp(77), &KeyRange::all(), &[Key::new()], None);
     let samples = vec![json(&plan(None)), json(&plan(Some(base()))), json(&empty_cut)];
     fuzz_file("backup_plan", PLAN, samples, |place| {
         let Ok(Some(plan)) = place.plan() else { return };
-        assert_eq!(serde_json::from_slice::<Plan>(&json(&plan)).expect("just encoded"), plan);
+        assert_eq!(serde_json::from_slice::<BackupPlan>(&json(&plan)).expect("just encoded"), plan);
         let (Some(_), Some(_), Some(spans)) = (plan.id(), plan.at(), plan.spans()) else { return };
         assert!(!plan.piece_name(0).contains('/'), "a name leads out of the directory");
         assert!(spans.is_sorted_by(|before, after| before.end() == after.start()));

@@ -12,7 +12,7 @@
 //! Every block has a checksum, every object a SHA-256 in the manifest, and the whole backup a digest of its rows
 //! (`isotherm_aggregate::Digest`), which the cluster computes too: at the timestamp of the backup, and again after a restore.
 //!
-//! A backup can be *based* on an earlier one beside it, and then has only the changes since. [`Rows`] reads such a chain.
+//! A backup can be *based* on an earlier one beside it, and then has only the changes since. [`BackupReader`] reads such a chain.
 //!
 //! A directory of backups can also have [`Segments`] with every change, from which a [`Replay`] gives the rows at any instant:
 //!
@@ -46,13 +46,13 @@ mod segment_tests;
 
 pub use coverage::Coverage;
 pub use error::{BackupError, Result};
-pub use manifest::{Base, Manifest};
-pub use object::{Change, ObjectReader, ObjectWriter};
+pub use manifest::{BaseBackup, Manifest};
+pub use object::{ObjectReader, ObjectRow, ObjectWriter};
 pub use piece::{ObjectEntry, Piece};
 pub use place::{Place, Segments};
-pub use plan::Plan;
+pub use plan::BackupPlan;
 pub use prune::{Prune, PruneError};
 pub use recovery::Recovery;
 pub use replay::Replay;
-pub use rows::{Rows, StoredRow};
+pub use rows::{BackupReader, BackupRow};
 pub use segment::{SavedSettings, Segment};

@@ -52,7 +52,7 @@ pub struct Manifest {
     pub settings: BTreeMap<String, String>,
     /// The backup that the objects change. `None`: they have all rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub base: Option<Base>,
+    pub base: Option<BaseBackup>,
     /// The last recovery before its timestamp. Older software ignores this field, and restores the same rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<Recovery>,
@@ -62,7 +62,7 @@ pub struct Manifest {
 
 /// The backup that another one is based on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Base {
+pub struct BaseBackup {
     /// Name of its directory, beside that of the other backup.
     pub name: String,
     /// Its timestamp, in digits.
@@ -71,7 +71,7 @@ pub struct Base {
     pub digest: String,
 }
 
-impl Base {
+impl BaseBackup {
     pub(crate) fn of(name: &str, manifest: &Manifest) -> Self {
         Self { name: name.to_owned(), at: manifest.at.clone(), digest: manifest.digest.clone() }
     }

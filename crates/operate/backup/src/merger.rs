@@ -1,6 +1,6 @@
 //! Reduces any number of changes to the last one of each key, within a bounded memory.
 
-use crate::{Change, Manifest, ObjectWriter, Place, Plan, Result, Rows};
+use crate::{BackupPlan, BackupReader, Manifest, ObjectRow, ObjectWriter, Place, Result};
 use bytes::Bytes;
 use isotherm_types::{Key, KeyRange};
 use std::collections::BTreeMap;
@@ -11,9 +11,9 @@ const FAN_IN: usize = 8;
 /// A reader keeps one object of each layer in memory.
 const OBJECT_BYTES: u64 = 2 << 20;
 
-/// Writes changes as temporary layers, which [`Rows`] reads like a chain of backups.
+/// Writes changes as temporary layers, which [`BackupReader`] reads like a chain of backups.
 pub(crate) struct Merger {
-    table: BTreeMap<Key, Change>,
+    table: BTreeMap<Key, ObjectRow>,
     table_bytes: usize,
     table_bytes_max: usize,
     /// Oldest first, each with the number of merges that its changes have passed.
@@ -27,16 +27,16 @@ impl Merger {
     }
 
     /// Adds a change, which is later than all earlier ones of its key.
-    pub(crate) fn push(&mut self, change: Change) -> Result<()> {
-        let size = |change: &Change| {
-            size_of::<(Key, Change)>()
+    pub(crate) fn push(&mut self, change: ObjectRow) -> Result<()> {
+        let size = |change: &ObjectRow| {
+            size_of::<(Key, ObjectRow)>()
                 + change.key.len()
                 + change.value.as_ref().map_or(0, Bytes::len)
         };
         // Copies, because a small row would keep its whole block in memory.
         let key = Key::copy_from_slice(&change.key);
         let value = change.value.as_deref().map(Bytes::copy_from_slice);
-        let change = Change { key: key.clone(), value, ..change };
+        let change = ObjectRow { key: key.clone(), value, ..change };
         self.table_bytes += size(&change);
         if let Some(replaced) = self.table.insert(key, change) {
             self.table_bytes -= size(&replaced);
@@ -66,18 +66,19 @@ impl Merger {
                 return Ok(());
             }
             let merged: Vec<_> = self.layers.drain(first..).rev().map(|(_, own)| own).collect();
-            let mut rows = Rows::new(&merged, &KeyRange::all())?;
+            let mut rows = BackupReader::new(&merged, &KeyRange::all())?;
             layer = Self::write(iter::from_fn(|| rows.next_change().transpose()))?;
             level += 1;
         }
     }
 
     /// Writes changes with ascending keys as one layer.
-    fn write(changes: impl Iterator<Item = Result<Change>>) -> Result<(Place, Manifest)> {
+    fn write(changes: impl Iterator<Item = Result<ObjectRow>>) -> Result<(Place, Manifest)> {
         let place = Place::temporary(&env::temp_dir())?;
         let (mut objects, mut start) = (Vec::new(), Key::new());
         let mut end_object = |writer: ObjectWriter, end: Key| {
-            let (file, entry) = writer.finish(Plan::object_name(0, 0, objects.len()), &start, &end);
+            let (file, entry) =
+                writer.finish(BackupPlan::object_name(0, 0, objects.len()), &start, &end);
             let written = place.write_object(&entry.name, file);
             objects.push(entry);
             start = end;
@@ -85,7 +86,7 @@ impl Merger {
         };
         let mut writer = ObjectWriter::default();
         for change in changes {
-            let Change { key, ts, value, kind, expires_at } = change?;
+            let ObjectRow { key, ts, value, kind, expires_at } = change?;
             if writer.bytes() >= OBJECT_BYTES {
                 end_object(mem::take(&mut writer), key.clone())?;
             }

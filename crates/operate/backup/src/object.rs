@@ -35,7 +35,7 @@ const REMOVED: u32 = u32::MAX;
 
 /// A row in an object.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct ObjectRow {
     /// Key of the row.
     pub key: Key,
     /// Timestamp of its last write.
@@ -173,7 +173,7 @@ impl ObjectReader {
         Ok(())
     }
 
-    fn next_row(&mut self) -> std::result::Result<Option<Change>, &'static str> {
+    fn next_row(&mut self) -> std::result::Result<Option<ObjectRow>, &'static str> {
         if self.block.is_empty() {
             if self.file.is_empty() {
                 return if self.left == 0 { Ok(None) } else { Err("rows are missing") };
@@ -204,12 +204,12 @@ impl ObjectReader {
         let (key, value) = (self.block.split_to(key), self.block.split_to(value));
         self.left = self.left.checked_sub(1).ok_or("it has more rows than the manifest says")?;
         let value = (!is_removed).then_some(value);
-        Ok(Some(Change { key, ts: Timestamp(ts), value, kind, expires_at }))
+        Ok(Some(ObjectRow { key, ts: Timestamp(ts), value, kind, expires_at }))
     }
 }
 
 impl Iterator for ObjectReader {
-    type Item = Result<Change>;
+    type Item = Result<ObjectRow>;
 
     fn next(&mut self) -> Option<Self::Item> {
         match self.next_row() {
@@ -229,8 +229,8 @@ mod tests {
     use super::*;
 
     /// Rows with values of different lengths, some with deadlines, some hashes, and some removed ones.
-    fn sample(count: u64) -> (Vec<Change>, Vec<u8>, ObjectEntry) {
-        let row = |n: u64| Change {
+    fn sample(count: u64) -> (Vec<ObjectRow>, Vec<u8>, ObjectEntry) {
+        let row = |n: u64| ObjectRow {
             key: format!("p/{n:05}").into(),
             ts: Timestamp(n + 7),
             value: (n % 50 != 49).then(|| vec![n as u8; n as usize % 300].into()),
@@ -262,7 +262,7 @@ mod tests {
         let (rows, file, entry) = sample(20);
         // The recorded inputs include an intact object of the first format.
         let plain: Vec<_> =
-            rows.iter().map(|row| Change { expires_at: None, ..row.clone() }).collect();
+            rows.iter().map(|row| ObjectRow { expires_at: None, ..row.clone() }).collect();
         isotherm_fuzz::fuzz("backup_object", [file.clone()], |input| {
             if input == file {
                 return;

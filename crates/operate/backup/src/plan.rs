@@ -1,6 +1,6 @@
 //! What a backup is made by: pieces that are copied one by one, so that an interrupted backup continues.
 
-use crate::manifest::{Base, MANIFEST};
+use crate::manifest::{BaseBackup, MANIFEST};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -10,21 +10,27 @@ pub(crate) const LOCK: &str = "lock";
 
 /// A backup that was begun.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Plan {
+pub struct BackupPlan {
     /// Another one for every plan, eight hexadecimal digits. The names of the records of pieces begin with it, so that a
     /// command that still copies by a plan that was discarded cannot replace those of the new one.
     id: String,
     /// Timestamp of the copy, in digits.
     at: String,
     /// The backup that it is based on.
-    base: Option<Base>,
+    base: Option<BaseBackup>,
     /// Bounds of the span, and the keys that cut it into pieces, as hexadecimal.
     bounds: Vec<String>,
 }
 
-impl Plan {
+impl BackupPlan {
     /// A copy of `span` at `at`, which `cuts`, ascending keys strictly inside of it, divide into pieces. `id` is random.
-    pub fn new(id: u32, at: Timestamp, span: &KeyRange, cuts: &[Key], base: Option<Base>) -> Self {
+    pub fn new(
+        id: u32,
+        at: Timestamp,
+        span: &KeyRange,
+        cuts: &[Key],
+        base: Option<BaseBackup>,
+    ) -> Self {
         let bounds = [span.start()].into_iter().chain(cuts).chain([span.end()]);
         Self {
             id: format!("{id:08x}"),
@@ -45,7 +51,7 @@ impl Plan {
     }
 
     /// The backup that it is based on.
-    pub fn base(&self) -> Option<&Base> {
+    pub fn base(&self) -> Option<&BaseBackup> {
         self.base.as_ref()
     }
 
@@ -98,12 +104,12 @@ mod tests {
 
     #[test]
     fn files_of_others_are_not_taken_for_those_of_a_copy() {
-        let plan = Plan::new(7, Timestamp(1), &KeyRange::all(), &[], None);
+        let plan = BackupPlan::new(7, Timestamp(1), &KeyRange::all(), &[], None);
         assert_eq!(plan.id(), Some(7));
-        let own = [plan.piece_name(12), Plan::object_name(u32::MAX, 12, 0)];
+        let own = [plan.piece_name(12), BackupPlan::object_name(u32::MAX, 12, 0)];
         let partial = own.each_ref().map(|name| format!("{name}.0a1b2c3d.partial"));
         for own in own.iter().chain(&partial).map(|name| &name[..]).chain(["plan.json", "lock"]) {
-            assert!(Plan::is_name(own), "{own}");
+            assert!(BackupPlan::is_name(own), "{own}");
         }
         for other in [
             "2026-12-24.json",
@@ -114,7 +120,7 @@ mod tests {
             "notes.partial",
             "",
         ] {
-            assert!(!Plan::is_name(other), "{other}");
+            assert!(!BackupPlan::is_name(other), "{other}");
         }
     }
 }

@@ -1,13 +1,13 @@
 //! The rows of a backup, whichever backups of a chain have them.
 
-use crate::object::{Change, ObjectReader};
+use crate::object::{ObjectReader, ObjectRow};
 use crate::{Manifest, ObjectEntry, Place, Result};
 use bytes::Bytes;
 use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 
 /// A row of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StoredRow {
+pub struct BackupRow {
     /// Key of the row.
     pub key: Key,
     /// Value of the row.
@@ -19,13 +19,13 @@ pub struct StoredRow {
 }
 
 /// Reads the rows of a span in key order: of each row the newest version in a chain of backups. Reading blocks the thread.
-pub struct Rows {
+pub struct BackupReader {
     /// The newest backup first.
     layers: Vec<Layer>,
     has_failed: bool,
 }
 
-impl Rows {
+impl BackupReader {
     /// The rows in `span` of a chain that [`Place::chain`] has returned.
     pub fn new(chain: &[(Place, Manifest)], span: &KeyRange) -> Result<Self> {
         let layer = |(place, manifest): &(Place, Manifest)| Layer::new(place, manifest, span);
@@ -34,7 +34,7 @@ impl Rows {
     }
 
     /// The newest change of the next key, which can be a removal.
-    pub(crate) fn next_change(&mut self) -> Result<Option<Change>> {
+    pub(crate) fn next_change(&mut self) -> Result<Option<ObjectRow>> {
         let keys = self.layers.iter().filter_map(|layer| layer.next.as_ref());
         let Some(key) = keys.map(|change| &change.key).min().cloned() else { return Ok(None) };
         let mut newest = None;
@@ -47,18 +47,18 @@ impl Rows {
         Ok(newest)
     }
 
-    fn next_row(&mut self) -> Result<Option<StoredRow>> {
-        while let Some(Change { key, value, kind, expires_at, .. }) = self.next_change()? {
+    fn next_row(&mut self) -> Result<Option<BackupRow>> {
+        while let Some(ObjectRow { key, value, kind, expires_at, .. }) = self.next_change()? {
             if let Some(value) = value {
-                return Ok(Some(StoredRow { key, value, kind, expires_at }));
+                return Ok(Some(BackupRow { key, value, kind, expires_at }));
             }
         }
         Ok(None)
     }
 }
 
-impl Iterator for Rows {
-    type Item = Result<StoredRow>;
+impl Iterator for BackupReader {
+    type Item = Result<BackupRow>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.has_failed {
@@ -77,7 +77,7 @@ struct Layer {
     /// Objects that follow the current one.
     objects: std::vec::IntoIter<ObjectEntry>,
     current: Option<ObjectReader>,
-    next: Option<Change>,
+    next: Option<ObjectRow>,
 }
 
 impl Layer {
@@ -116,7 +116,7 @@ impl Layer {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::{ObjectWriter, Piece, Plan};
+    use crate::{BackupPlan, ObjectWriter, Piece};
 
     /// Writes a backup with one object.
     fn backup(place: &Place, base: Option<&Place>, changes: &[(&str, Option<&str>)]) {
@@ -131,7 +131,7 @@ mod tests {
                 None,
             );
         }
-        let (file, object) = writer.finish(Plan::object_name(1, 0, 0), b"", b"");
+        let (file, object) = writer.finish(BackupPlan::object_name(1, 0, 0), b"", b"");
         place.write_object(&object.name, file).unwrap();
         let (rows, bytes) = (object.rows, object.bytes);
         let base = base.map(|base| place.base(base).unwrap());
@@ -174,8 +174,8 @@ mod tests {
         backup(&second, Some(&first), &[("a", None), ("b", Some("2")), ("d", Some("2"))]);
         backup(&third, Some(&second), &[("a", Some("3")), ("d", None)]);
         let read = |place: &Place, span: KeyRange| -> String {
-            let rows = Rows::new(&place.chain().unwrap(), &span).unwrap();
-            let text = |row: StoredRow| [&row.key[..], &row.value].concat();
+            let rows = BackupReader::new(&place.chain().unwrap(), &span).unwrap();
+            let text = |row: BackupRow| [&row.key[..], &row.value].concat();
             String::from_utf8(rows.map(|row| text(row.unwrap())).collect::<Vec<_>>().concat())
                 .unwrap()
         };

@@ -1,7 +1,9 @@
 //! Segments in a directory: their order, their gaps, and what they restore.
 #![allow(clippy::unwrap_used)]
 
-use crate::{Change, Coverage, Manifest, ObjectWriter, Place, Plan, Replay, Rows, Segment};
+use crate::{
+    BackupPlan, BackupReader, Coverage, Manifest, ObjectRow, ObjectWriter, Place, Replay, Segment,
+};
 use bytes::Bytes;
 use isotherm_types::{KeyRange, Timestamp, ValueKind};
 use std::collections::BTreeMap;
@@ -18,7 +20,11 @@ pub(crate) fn backup(at: u64) -> Manifest {
 }
 
 /// Writes the segment `follows` with those of `changes` that are above `after` and up to `until`.
-pub(crate) fn append(place: &Place, [follows, after, until]: [u64; 3], changes: &[Change]) -> bool {
+pub(crate) fn append(
+    place: &Place,
+    [follows, after, until]: [u64; 3],
+    changes: &[ObjectRow],
+) -> bool {
     let segments = place.segments().unwrap();
     segments.folder().create().unwrap();
     let mut segment = Segment { until, ..Segment::after_backup(&backup(after), follows) };
@@ -41,7 +47,7 @@ pub(crate) fn append(place: &Place, [follows, after, until]: [u64; 3], changes: 
 fn replay_has_the_last_change_of_each_key_at_any_instant() {
     for seed in 0..3_u64 {
         let random = |n: u64| crc32c::crc32c(&((seed << 32) + n).to_be_bytes()) >> 8;
-        let change = |ts: u64| Change {
+        let change = |ts: u64| ObjectRow {
             key: format!("k{}", random(ts) % 23).into(),
             ts: Timestamp(ts),
             value: (random(ts + 500) % 4 > 0).then(|| Bytes::from(ts.to_string())),
@@ -61,7 +67,7 @@ fn replay_has_the_last_change_of_each_key_at_any_instant() {
             last.into_iter().filter_map(|(key, value)| Some((key, value?))).collect::<Vec<_>>()
         };
         let read = |layers: &[(Place, Manifest)]| {
-            let rows = Rows::new(layers, &KeyRange::all()).unwrap().map(Result::unwrap);
+            let rows = BackupReader::new(layers, &KeyRange::all()).unwrap().map(Result::unwrap);
             rows.map(|row| (row.key, row.value)).collect::<Vec<_>>()
         };
         // A table of one byte makes a layer of every change.
@@ -138,7 +144,7 @@ fn backup_is_unfinished_until_it_has_a_manifest() {
     let path = directory.path().join("base");
     let base = Place::parse(path.to_str().unwrap()).unwrap();
     base.create().unwrap();
-    base.begin(&Plan::new(1, Timestamp(7), &KeyRange::all(), &[], None)).unwrap();
+    base.begin(&BackupPlan::new(1, Timestamp(7), &KeyRange::all(), &[], None)).unwrap();
     assert_eq!(place.unfinished_timestamps().unwrap(), [Timestamp(7)]);
     std::fs::write(path.join("manifest.json"), "{}").unwrap();
     assert!(place.unfinished_timestamps().unwrap().is_empty());

@@ -1,7 +1,7 @@
 //! A backup that was begun and is not complete.
 
 use crate::{CopyError, Result};
-use isotherm_backup::{BackupError, Manifest, Place, Plan};
+use isotherm_backup::{BackupError, BackupPlan, Manifest, Place};
 use isotherm_types::{KeyRange, Timestamp};
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ pub struct BegunBackup {
     /// Where its files are.
     pub place: Place,
     /// How it is divided into pieces.
-    pub plan: Plan,
+    pub plan: BackupPlan,
     /// Timestamp of the copy.
     pub at: Timestamp,
     /// The spans of the pieces, in key order.
@@ -21,7 +21,7 @@ pub struct BegunBackup {
 
 impl BegunBackup {
     /// The backup with this plan. `base` is what [`Place::base_chain`] returns for the base of the plan.
-    pub fn new(place: Place, plan: Plan, base: Vec<(Place, Manifest)>) -> Result<Self> {
+    pub fn new(place: Place, plan: BackupPlan, base: Vec<(Place, Manifest)>) -> Result<Self> {
         let spans = plan.spans().filter(|spans| !spans.is_empty());
         let (Some(at), Some(spans), Some(_)) = (plan.at(), spans, plan.id()) else {
             let (name, why) = ("plan.json".to_owned(), "begin again with --restart".to_owned());

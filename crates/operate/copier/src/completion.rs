@@ -1,6 +1,6 @@
 //! Completes a backup whose pieces are copied: proves them by the digest of the cluster, and writes the manifest.
 
-use crate::{BegunBackup, CopyError, Pace, Registration, Result, digest};
+use crate::{BegunBackup, CopyError, CopyPace, PendingBackup, Result, digest};
 use isotherm_backup::{Manifest, Piece};
 use isotherm_client::aggregate::Digest;
 use isotherm_client::{Client, ClientError, ErrorKind};
@@ -27,7 +27,7 @@ impl BegunBackup {
         &self,
         client: &Client,
         pieces: Vec<Piece>,
-        pace: Pace,
+        pace: CopyPace,
     ) -> Result<Manifest> {
         let span = KeyRange::prefix(self.spans[0].start());
         let mut manifest = self.describe(client).await?.of(self.at, &span, span.start());
@@ -39,8 +39,8 @@ impl BegunBackup {
         }
         manifest.digest = sum.to_string();
         let spans = match pace {
-            Pace::Fast => slice::from_ref(&span),
-            Pace::Gentle => &self.spans,
+            CopyPace::Fast => slice::from_ref(&span),
+            CopyPace::Gentle => &self.spans,
         };
         let (rows, digest) = digest(client, spans, Some(self.at), self.prefix_len()).await?;
         if (rows, digest) != (manifest.rows, sum) {
@@ -55,7 +55,7 @@ impl BegunBackup {
             // The backup is good all the same. An older cluster does not know the setting.
             let _ = note_last_backup(client, &manifest.time).await;
         }
-        Registration::remove(client, &self.plan).await;
+        PendingBackup::remove(client, &self.plan).await;
         Ok(manifest)
     }
 

@@ -2,7 +2,7 @@
 
 use crate::piece_writer::PieceWriter;
 use crate::{BegunBackup, CopyError, Result};
-use isotherm_backup::{Piece, StoredRow};
+use isotherm_backup::{BackupRow, Piece};
 use isotherm_client::{Client, Entry, ScanOptions};
 use isotherm_task::blocking;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ impl Copier {
             let rows = page.entries.len() as u64;
             let entries = page.entries.into_iter().map(|(key, entry)| {
                 let Entry { value, kind, expires_at, ts, .. } = entry;
-                (StoredRow { key, value, kind, expires_at }, ts)
+                (BackupRow { key, value, kind, expires_at }, ts)
             });
             // Comparing, compressing and writing rows would delay other tasks.
             writer = isotherm_pacer::run_blocking(move || writer.add(entries)).await??;

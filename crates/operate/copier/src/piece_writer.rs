@@ -1,7 +1,9 @@
 //! Writes the files of one piece.
 
 use crate::BegunBackup;
-use isotherm_backup::{ObjectEntry, ObjectWriter, Piece, Plan, Result, Rows, StoredRow};
+use isotherm_backup::{
+    BackupPlan, BackupReader, BackupRow, ObjectEntry, ObjectWriter, Piece, Result,
+};
 use isotherm_client::aggregate::Digest;
 use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
 use std::iter::Peekable;
@@ -17,8 +19,8 @@ pub struct PieceWriter {
     number: usize,
     span: KeyRange,
     /// Rows of the base that were not compared yet.
-    old: Peekable<Rows>,
-    /// The random number in the names of the objects ([`Plan::object_name`]).
+    old: Peekable<BackupReader>,
+    /// The random number in the names of the objects ([`BackupPlan::object_name`]).
     id: u32,
     objects: Vec<ObjectEntry>,
     /// First key of the current object.
@@ -36,7 +38,7 @@ impl PieceWriter {
     pub fn new(backup: Arc<BegunBackup>, number: usize, span: KeyRange) -> Result<Self> {
         Ok(Self {
             number,
-            old: Rows::new(&backup.base, &span)?.peekable(),
+            old: BackupReader::new(&backup.base, &span)?.peekable(),
             id: rand::random(),
             objects: Vec::new(),
             start: span.start().clone(),
@@ -53,7 +55,7 @@ impl PieceWriter {
 
     /// Adds the next rows of the cluster, each with the timestamp of its last write. Rows that the base has with the same
     /// value, type and deadline are counted, but not written.
-    pub fn add(mut self, rows: impl IntoIterator<Item = (StoredRow, Timestamp)>) -> Result<Self> {
+    pub fn add(mut self, rows: impl IntoIterator<Item = (BackupRow, Timestamp)>) -> Result<Self> {
         let prefix_len = self.backup.prefix_len();
         for (row, ts) in rows {
             let key = &row.key;
@@ -91,15 +93,15 @@ impl PieceWriter {
     }
 
     /// Takes the next row of the base, if its key is not above `last`.
-    fn next_old(&mut self, last: Option<&Key>) -> Result<Option<StoredRow>> {
-        let is_next = |old: &Result<StoredRow>| match (old, last) {
+    fn next_old(&mut self, last: Option<&Key>) -> Result<Option<BackupRow>> {
+        let is_next = |old: &Result<BackupRow>| match (old, last) {
             (Ok(old), Some(last)) => old.key <= *last,
             _ => true,
         };
         self.old.next_if(is_next).transpose()
     }
 
-    fn push(&mut self, key: &Key, ts: Timestamp, row: Option<&StoredRow>) -> Result<()> {
+    fn push(&mut self, key: &Key, ts: Timestamp, row: Option<&BackupRow>) -> Result<()> {
         if self.current.bytes() >= OBJECT_BYTES {
             self.end_object(key)?;
         }
@@ -115,7 +117,7 @@ impl PieceWriter {
 
     /// Writes the current object, which has the keys up to `end`.
     fn end_object(&mut self, end: &Key) -> Result<()> {
-        let name = Plan::object_name(self.id, self.number, self.objects.len());
+        let name = BackupPlan::object_name(self.id, self.number, self.objects.len());
         let start = mem::replace(&mut self.start, end.clone());
         let (file, entry) = mem::take(&mut self.current).finish(name, &start, end);
         self.backup.place.write_object(&entry.name, file)?;
@@ -133,7 +135,8 @@ mod tests {
     fn begin(place: &Place, base: Option<&Place>) -> Arc<BegunBackup> {
         place.create().unwrap();
         let base = base.map(|base| place.base(base).unwrap());
-        let plan = Plan::new(rand::random(), Timestamp(5), &KeyRange::prefix(b"k"), &[], base);
+        let plan =
+            BackupPlan::new(rand::random(), Timestamp(5), &KeyRange::prefix(b"k"), &[], base);
         place.begin(&plan).unwrap();
         let address = place.to_string();
         let id = plan.id().unwrap();
@@ -145,7 +148,7 @@ mod tests {
         let row = |(key, value): &(&str, &str)| {
             let value = value.as_bytes().to_vec().into();
             (
-                StoredRow {
+                BackupRow {
                     key: Key::copy_from_slice(key.as_bytes()),
                     value,
                     kind: ValueKind::String,
@@ -190,7 +193,7 @@ mod tests {
         assert_eq!(piece.digest, earlier.digest);
         complete(&backup, piece);
         assert_eq!(second.names().unwrap().len(), 2, "the manifest and one object");
-        let read = Rows::new(&second.chain().unwrap(), &KeyRange::all()).unwrap();
+        let read = BackupReader::new(&second.chain().unwrap(), &KeyRange::all()).unwrap();
         let read: Vec<_> = read.map(|row| row.unwrap()).collect();
         let text = read.iter().flat_map(|row| [&row.key[..], &row.value]).collect::<Vec<_>>();
         assert_eq!(text.concat(), b"kb1kc2kd2");

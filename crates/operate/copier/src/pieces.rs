@@ -1,6 +1,6 @@
 //! Has the nodes copy the pieces of a backup that they lead.
 
-use crate::{BegunBackup, Copier, CopyError, Pace, Result};
+use crate::{BegunBackup, Copier, CopyError, CopyPace, Result};
 use futures::{StreamExt, TryStreamExt, stream};
 use isotherm_backup::Piece;
 use isotherm_client::{BackupPiece, Client, ClientError, ErrorKind};
@@ -66,15 +66,15 @@ impl<'a> Pieces<'a> {
     }
 
     /// Copies all pieces, except for those that an earlier attempt has copied.
-    pub async fn copy(&self, pace: Pace) -> Result<Vec<Piece>> {
+    pub async fn copy(&self, pace: CopyPace) -> Result<Vec<Piece>> {
         let place = self.backup.place.clone();
         let names: HashSet<_> = blocking(move || place.names()).await??.into_iter().collect();
         let at_once = match pace {
-            Pace::Fast => {
+            CopyPace::Fast => {
                 let nodes = self.client.admin().nodes().await?.len();
                 (REQUESTS_PER_NODE * nodes).clamp(OWN_AT_ONCE, REQUESTS_MAX)
             }
-            Pace::Gentle => GENTLE_AT_ONCE,
+            CopyPace::Gentle => GENTLE_AT_ONCE,
         };
         let piece =
             |number| self.piece(number, names.contains(&self.backup.plan.piece_name(number)));

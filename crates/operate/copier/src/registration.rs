@@ -1,6 +1,6 @@
 //! How the cluster knows of a backup that was begun: by the setting that protects its timestamp.
 
-use isotherm_backup::Plan;
+use isotherm_backup::BackupPlan;
 use isotherm_client::Client;
 use isotherm_types::{HistoryProtection, Timestamp, limits};
 
@@ -9,14 +9,14 @@ const OWNER: &str = "the backup ";
 
 /// A backup that was begun and is not complete.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Registration {
+pub struct PendingBackup {
     /// Id of its plan.
     pub plan: u32,
     /// Its address. One that is too long for a setting is cut, and then leads to no plan with this id.
     pub address: String,
 }
 
-impl Registration {
+impl PendingBackup {
     /// The backup for which the setting `name` protects a timestamp, if there is one.
     pub fn of(name: &str, protection: &HistoryProtection) -> Option<Self> {
         let plan = name.strip_prefix(HistoryProtection::SETTING)?.strip_prefix(NAME)?;
@@ -25,7 +25,7 @@ impl Registration {
     }
 
     /// Name of the setting for the backup with this plan.
-    pub fn name(plan: &Plan) -> String {
+    pub fn name(plan: &BackupPlan) -> String {
         format!("{}{NAME}{:08x}", HistoryProtection::SETTING, plan.id().unwrap_or_default())
     }
 
@@ -37,7 +37,7 @@ impl Registration {
     }
 
     /// Removes the setting. Returns whether that succeeded; otherwise the setting expires.
-    pub async fn remove(client: &Client, plan: &Plan) -> bool {
+    pub async fn remove(client: &Client, plan: &BackupPlan) -> bool {
         client.admin().set_setting(&Self::name(plan), "").await.is_ok()
     }
 }

@@ -1,6 +1,6 @@
 //! Continues a backup whose command has ended.
 
-use crate::{BegunBackup, CopyError, Driver, Pace, Pieces, Registration, Result};
+use crate::{BegunBackup, CopyError, CopyPace, Driver, PendingBackup, Pieces, Result};
 use futures::future::BoxFuture;
 use isotherm_client::{Client, ClientOptions};
 use isotherm_task::blocking;
@@ -20,7 +20,7 @@ impl Driver for OnlyNodes {
 /// number of rows. Boxed, so that the crate which awaits it does not compile it again.
 pub fn resume(
     meta: Vec<String>,
-    Registration { plan, address }: Registration,
+    PendingBackup { plan, address }: PendingBackup,
 ) -> BoxFuture<'static, Result<u64>> {
     Box::pin(async move {
         let client = Client::connect(ClientOptions { meta, ..ClientOptions::default() })?;
@@ -33,7 +33,7 @@ pub fn resume(
         };
         let (backup, _lock) = blocking(open).await??;
         let pieces =
-            Pieces::new(&client, backup.clone(), &address, &OnlyNodes).copy(Pace::Fast).await?;
-        Ok(backup.complete(&client, pieces, Pace::Fast).await?.rows)
+            Pieces::new(&client, backup.clone(), &address, &OnlyNodes).copy(CopyPace::Fast).await?;
+        Ok(backup.complete(&client, pieces, CopyPace::Fast).await?.rows)
     })
 }

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 /// How a column was stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct ColumnType {
+pub struct ImportedType {
     /// Its name in the records.
     pub name: String,
     /// `text`, `number`, `date`, `timestamp`, `boolean`, `json`, `binary`, or `empty` if it had no value.
@@ -18,7 +18,7 @@ pub struct ColumnType {
     pub other_cells: u64,
 }
 
-impl ColumnType {
+impl ImportedType {
     /// A line for a terminal, with the first columns. `None` if there are none.
     pub fn line(columns: &[Self]) -> Option<String> {
         let show = |column: &Self| match (excerpt(&column.name), column.other_cells) {

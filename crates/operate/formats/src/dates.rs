@@ -15,7 +15,7 @@ pub type Order = [u8; 3];
 pub const ORDERS: [Order; 3] = [*b"dmy", *b"mdy", *b"ymd"];
 
 /// The format of a cell, but for the order of day, month and year.
-pub struct Spelling<'t> {
+pub struct DateSpelling<'t> {
     text: &'t str,
     format: Vec<u8>,
     /// Each part of the date, with the position of its letter in `format`.
@@ -43,7 +43,7 @@ fn of_word(word: &str) -> Option<&str> {
     }
 }
 
-impl<'t> Spelling<'t> {
+impl<'t> DateSpelling<'t> {
     pub fn of(text: &'t str) -> Option<Self> {
         if !BYTES.contains(&text.len()) || !text.bytes().any(|byte| byte.is_ascii_digit()) {
             return None;
@@ -159,7 +159,7 @@ pub fn resembles_date(text: &str) -> bool {
         return false;
     }
     if text.contains(':') {
-        return text.rsplit_once(' ').is_some_and(|(start, _)| Spelling::of(start).is_some());
+        return text.rsplit_once(' ').is_some_and(|(start, _)| DateSpelling::of(start).is_some());
     }
     let mut words = text.split([' ', '.', '-']).filter(|word| !word.is_empty());
     words.next().is_some_and(|day| matches!(day.parse(), Ok(1..=31_u32)))

@@ -1,7 +1,7 @@
 //! Counts what the cells of one column look like, and chooses its type from that.
 
 use crate::cell::{Cell, Origin};
-use crate::dates::{ORDERS, Order, Spelling, resembles_date};
+use crate::dates::{DateSpelling, ORDERS, Order, resembles_date};
 use crate::missing::is_placeholder;
 use crate::numbers::{Marks, Numbers, resembles_number};
 use crate::total_names::total_in;
@@ -168,7 +168,7 @@ impl Evidence {
             self.json += 1;
         } else if text.parse::<Ipv4Addr>().is_ok() {
             self.add_word(text);
-        } else if let Some(spelling) = Spelling::of(text) {
+        } else if let Some(spelling) = DateSpelling::of(text) {
             self.add_date(text, spelling);
         } else if numbers.may_have_marks(unsigned) && marks.add(unsigned) {
             self.marked += 1;
@@ -220,7 +220,7 @@ impl Evidence {
         words.count += 1;
     }
 
-    fn add_date(&mut self, text: &str, mut spelling: Spelling<'_>) {
+    fn add_date(&mut self, text: &str, mut spelling: DateSpelling<'_>) {
         let evident = spelling.evident_order();
         let fits = ORDERS
             .map(|order| evident.is_none_or(|own| own == order) && spelling.read(order).is_some());

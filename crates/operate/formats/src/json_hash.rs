@@ -14,7 +14,7 @@ pub const HASH_FIELDS: &str = "hash_fields";
 const JSON_BYTES_MAX: usize = 16 * HASH_BYTES_MAX;
 
 #[derive(Deserialize)]
-struct Field {
+struct HashField {
     name: Option<Box<RawValue>>,
     name_base64: Option<String>,
     value: Option<Box<RawValue>>,
@@ -28,7 +28,7 @@ pub fn parse(json: &str, cells: CellEncoding) -> Result<Vec<u8>, String> {
         return Err(too_large());
     }
     let malformed = || format!("{HASH_FIELDS} must list objects with a name and a value");
-    let items = serde_json::from_str::<Vec<Field>>(json).map_err(|_| malformed())?;
+    let items = serde_json::from_str::<Vec<HashField>>(json).map_err(|_| malformed())?;
     let mut fields = BTreeMap::<Vec<u8>, Vec<u8>>::new();
     for (index, field) in items.into_iter().enumerate() {
         let located = |why: String| format!("item {} of {HASH_FIELDS}: {why}", index + 1);

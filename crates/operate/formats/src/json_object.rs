@@ -110,7 +110,7 @@ impl<'a> Objects<'a> {
         ignores_case: bool,
     ) -> serde_json::Result<Vec<Option<&'t RawValue>>> {
         let mut parser = serde_json::Deserializer::from_slice(text);
-        let found = Fields { names: &self.names, ignores_case }.deserialize(&mut parser)?;
+        let found = NamedFields { names: &self.names, ignores_case }.deserialize(&mut parser)?;
         parser.end().map(|()| found)
     }
 
@@ -192,12 +192,12 @@ fn string(raw: &RawValue) -> Result<String, String> {
 }
 
 /// Deserializes the fields with these names as raw JSON text.
-struct Fields<'n> {
+struct NamedFields<'n> {
     names: &'n [String],
     ignores_case: bool,
 }
 
-impl<'de> DeserializeSeed<'de> for Fields<'_> {
+impl<'de> DeserializeSeed<'de> for NamedFields<'_> {
     type Value = Vec<Option<&'de RawValue>>;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Self::Value, D::Error> {
@@ -205,7 +205,7 @@ impl<'de> DeserializeSeed<'de> for Fields<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Fields<'_> {
+impl<'de> Visitor<'de> for NamedFields<'_> {
     type Value = Vec<Option<&'de RawValue>>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -54,7 +54,7 @@ mod type_flags;
 mod typed;
 mod typing;
 
-pub use column_type::ColumnType;
+pub use column_type::ImportedType;
 pub use duplicates::{Repeated, SeenKeys};
 pub use json_hash::HASH_FIELDS;
 pub use lines::{Sequence, read};
@@ -66,4 +66,4 @@ pub use row_number::RowNumber;
 pub use sink::{Line, Summary};
 pub use template::KeyTemplate;
 pub use type_flags::{DateFormat, Kind, NamedType};
-pub use typed::{Cell, ParquetExport, ParquetWriter, of_temporary};
+pub use typed::{ParquetExport, ParquetValue, ParquetWriter, of_temporary};

@@ -15,9 +15,9 @@ pub enum Thousands {
 const AMBIGUOUS_BYTES_MAX: usize = 64;
 
 /// A decimal mark and a mark between thousands, with the flags for them.
-type Spelling = (char, Option<char>, &'static str);
+type NumberSpelling = (char, Option<char>, &'static str);
 
-const SPELLINGS: [Spelling; 7] = [
+const SPELLINGS: [NumberSpelling; 7] = [
     ('.', None, "--decimal ."),
     (',', None, "--decimal ,"),
     ('.', Some(','), "--thousands ,"),
@@ -148,7 +148,7 @@ impl Marks {
     }
 
     /// The simplest spelling with this decimal mark that all numbers fit.
-    fn with_decimal(self, mark: char) -> Option<Spelling> {
+    fn with_decimal(self, mark: char) -> Option<NumberSpelling> {
         let mut all = SPELLINGS.into_iter().zip(self.excluded);
         all.find(|(spelling, is_excluded)| spelling.0 == mark && !is_excluded).map(|own| own.0)
     }
@@ -210,7 +210,7 @@ impl Numbers {
         }
     }
 
-    fn spelled((decimal, thousands, flags): Spelling, has_semicolons: bool) -> Self {
+    fn spelled((decimal, thousands, flags): NumberSpelling, has_semicolons: bool) -> Self {
         let (is_named, proven, warns, are_points_ambiguous) = (true, Some(flags), true, false);
         Self { decimal, thousands, is_named, proven, warns, has_semicolons, are_points_ambiguous }
     }

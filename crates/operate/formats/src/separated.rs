@@ -25,8 +25,10 @@ pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io:
     }
     let cells =
         Cells::new(&layout, sink).map_err(|why| problem(format!("line {header_line}: {why}")))?;
-    let mut rows =
-        Rows { shape: Shape { layout: &layout, rows: 0, first: None, title: None }, cells };
+    let mut rows = RowLines {
+        shape: ShapeCheck { layout: &layout, rows: 0, first: None, title: None },
+        cells,
+    };
     let (mut fields, mut trailer) = (Fields::default(), Trailer::new());
     let (mut is_apart, mut previous_key) = (false, Vec::new());
     while sink.is_open {
@@ -102,12 +104,12 @@ fn role(fields: &Fields, layout: &Layout, options: &Options, is_apart: bool) -> 
 }
 
 /// Takes the lines that are rows, good or bad.
-struct Rows<'a> {
-    shape: Shape<'a>,
+struct RowLines<'a> {
+    shape: ShapeCheck<'a>,
     cells: Cells<'a>,
 }
 
-impl Rows<'_> {
+impl RowLines<'_> {
     fn send(
         &mut self,
         number: u64,
@@ -135,7 +137,7 @@ impl Rows<'_> {
 }
 
 /// Compares rows with the layout.
-struct Shape<'a> {
+struct ShapeCheck<'a> {
     layout: &'a Layout,
     /// Number of rows that had the right columns.
     rows: u64,
@@ -145,7 +147,7 @@ struct Shape<'a> {
     title: Option<(u64, Vec<u8>)>,
 }
 
-impl Shape<'_> {
+impl ShapeCheck<'_> {
     fn skip_blank(&mut self, fields: &Fields, sink: &mut Sink<'_>) {
         if let Some((number, text)) = self.title.take() {
             let why = format!(

@@ -1,7 +1,7 @@
 //! Checks the rows of all formats, and passes them and the messages to the caller.
 
 use crate::cell::{Cell, NO_BREAK_SPACE};
-use crate::column_type::ColumnType;
+use crate::column_type::ImportedType;
 use crate::message::{NOT_UTF8, problem, quoted};
 use crate::options::{CellEncoding, Charset, Options};
 use crate::profile::DataProfile;
@@ -40,7 +40,7 @@ pub struct Summary {
     /// Whether keys contain the numbers of their rows.
     pub is_numbered: bool,
     /// The types of the columns, if a table was read as records.
-    pub columns: Vec<ColumnType>,
+    pub columns: Vec<ImportedType>,
 }
 
 /// The key without the prefix and the value, or the error of a bad line.
@@ -50,7 +50,7 @@ pub type Parsed = Result<(Vec<u8>, Vec<u8>), String>;
 pub type Typed = Result<(Vec<u8>, Vec<u8>, ValueKind), String>;
 
 /// The kind of a warning, and its column.
-pub type Topic = (&'static str, usize);
+pub type WarningTopic = (&'static str, usize);
 
 pub struct Sink<'a> {
     pub options: &'a Options,
@@ -61,7 +61,7 @@ pub struct Sink<'a> {
     /// Number of lines that were sent, good or bad.
     pub sent: u64,
     recognized: Vec<String>,
-    warned: Vec<Topic>,
+    warned: Vec<WarningTopic>,
     /// Number of the row that is being parsed, from 1. Bad rows count, so that correcting one changes no other key.
     pub row: u64,
     /// Number of the rows of earlier files.
@@ -123,7 +123,7 @@ impl<'a> Sink<'a> {
     }
 
     /// The same for a column, of which there can be too many to name.
-    pub fn recognized_in(&mut self, topic: Topic, what: &str) {
+    pub fn recognized_in(&mut self, topic: WarningTopic, what: &str) {
         if self.is_new(topic) {
             self.warned.push(topic);
             self.recognized(what);
@@ -136,7 +136,7 @@ impl<'a> Sink<'a> {
     }
 
     /// Whether a warning would still be shown.
-    pub fn is_new(&self, topic: Topic) -> bool {
+    pub fn is_new(&self, topic: WarningTopic) -> bool {
         !self.warned.contains(&topic)
             && self.warned.iter().filter(|warned| warned.0 == topic.0).count() < WARNED_COLUMNS_MAX
     }
@@ -161,7 +161,7 @@ impl<'a> Sink<'a> {
     }
 
     /// Warns about `text` in a line, once for each topic. It is only for what is stored as the file has it.
-    pub fn warn(&mut self, topic: Topic, number: u64, text: &[u8], why: &str) {
+    pub fn warn(&mut self, topic: WarningTopic, number: u64, text: &[u8], why: &str) {
         if self.is_new(topic) {
             self.warned.push(topic);
             (self.note)(&format!("warning: line {number}: {} {why}", quoted(text)));

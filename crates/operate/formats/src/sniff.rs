@@ -22,7 +22,7 @@ pub struct Guess {
 }
 
 /// The shape of a row that is not empty.
-struct Row {
+struct RowShape {
     start: Position,
     /// Number of fields; 0 if the row cannot be parsed.
     width: usize,
@@ -51,7 +51,7 @@ pub fn header(
         let Some((count, width)) = usual_width(&rows).filter(|found| *found > best) else {
             continue;
         };
-        let is_title = |row: &Row| row.is_single || (row.is_set_apart && row.width != width);
+        let is_title = |row: &RowShape| row.is_single || (row.is_set_apart && row.width != width);
         let row = rows.iter().find(|row| may_have_title && !is_title(row)).unwrap_or(first);
         // What seems to be a title directly above the table can be the header of a single column.
         let above = rows.iter().rfind(|above| above.start.lines < row.start.lines);
@@ -73,7 +73,7 @@ pub fn header(
 }
 
 /// The number of rows with the most frequent width above 1, and that width. `None` if these rows are exceptions.
-fn usual_width(rows: &[Row]) -> Option<(usize, usize)> {
+fn usual_width(rows: &[RowShape]) -> Option<(usize, usize)> {
     let widths = || rows.iter().map(|row| row.width);
     let counted = |width: usize| (widths().filter(|other| *other == width).count(), width);
     let (count, width) = widths().filter(|width| *width > 1).map(counted).max()?;
@@ -81,15 +81,15 @@ fn usual_width(rows: &[Row]) -> Option<(usize, usize)> {
     (count > 1 && 2 * count > from_first).then_some((count, width))
 }
 
-fn sample(file: &mut FileLines<'_>, dialect: Dialect) -> io::Result<Vec<Row>> {
-    let (mut rows, mut fields) = (Vec::<Row>::new(), Fields::default());
+fn sample(file: &mut FileLines<'_>, dialect: Dialect) -> io::Result<Vec<RowShape>> {
+    let (mut rows, mut fields) = (Vec::<RowShape>::new(), Fields::default());
     while rows.len() < ROWS_MAX && file.position().bytes <= BYTES_MAX {
         let start = file.position();
         let Some(parsed) = fields.read(file, dialect)? else { break };
         let (first, filled) = (fields.get(0), fields.filled());
         if parsed.is_err() || filled > 0 {
             let mut cells = fields.iter().skip_while(|cell| cell.is_empty()).take(filled);
-            rows.push(Row {
+            rows.push(RowShape {
                 start,
                 width: parsed.as_ref().map_or(0, |()| fields.count()),
                 is_single: parsed.is_ok() && filled == 1 && !first.is_empty(),

@@ -1,8 +1,8 @@
 //! Stores each cell as the type of its column says. A cell that does not fit the type ends the import.
 
 use crate::cell::{Cell, Origin};
-use crate::column_type::ColumnType;
-use crate::dates::{ORDERS, Order, Spelling};
+use crate::column_type::ImportedType;
+use crate::dates::{DateSpelling, ORDERS, Order};
 use crate::evidence::{Choice, Wanted, is_code, is_json, without_plus};
 use crate::json_object::compact;
 use crate::missing::{is_formula_error, is_null_among_words, is_placeholder};
@@ -91,7 +91,7 @@ impl TypedColumn {
         self.choice
     }
 
-    pub fn described(self) -> ColumnType {
+    pub fn described(self) -> ImportedType {
         let kind = match self.choice {
             Choice::Open => "empty",
             Choice::Text if self.is_binary => "binary",
@@ -103,7 +103,7 @@ impl TypedColumn {
             Choice::Dates(_) | Choice::Formatted(_) | Choice::Ambiguous(_) => "date",
         };
         let Self { name, date_format, other_cells, .. } = self;
-        ColumnType { name, kind, date_format, other_cells }
+        ImportedType { name, kind, date_format, other_cells }
     }
 
     /// After a refusal, the result has no meaning.
@@ -274,7 +274,7 @@ impl TypedColumn {
         order: Option<Order>,
         sink: &mut Sink<'_>,
     ) -> Result<Stored<'static>, String> {
-        let mut spelling = Spelling::of(text).ok_or_else(|| self.no_date(text))?;
+        let mut spelling = DateSpelling::of(text).ok_or_else(|| self.no_date(text))?;
         let order = spelling.evident_order().or(order).ok_or_else(|| self.no_date(text))?;
         let time = spelling.read(order).ok_or_else(|| self.no_date(text))?;
         let (label, stored) = (&self.label, iso(time, spelling.has_zone()));
@@ -362,6 +362,6 @@ fn names_date(name: &str) -> bool {
 
 /// The formats in which the text is a date.
 fn formats_of(text: &str) -> Vec<String> {
-    let Some(mut spelling) = Spelling::of(text) else { return Vec::new() };
+    let Some(mut spelling) = DateSpelling::of(text) else { return Vec::new() };
     ORDERS.into_iter().filter_map(|order| spelling.format(order)).collect()
 }

@@ -9,9 +9,9 @@ use crate::{
 };
 use crate::{Indexed, ScanReason};
 use isotherm_aggregate::{Job, JobPartial, QueryText};
-use isotherm_columns::{Miss, StoredRow, StoredRows, Version};
+use isotherm_columns::{Miss, RowSnapshot, RowVersion, SnapshotRow};
 use isotherm_memory::ByteBudget;
-use isotherm_totals::{Answer, Found, MissReason};
+use isotherm_totals::{FoundTotal, KeptAnswer, MissReason};
 use isotherm_types::{Key, KeyRange, RangeId, Timestamp};
 use std::cell::Cell;
 use std::ops::{ControlFlow, Range};
@@ -76,14 +76,14 @@ struct Numbered {
     examined: Cell<u64>,
 }
 
-impl StoredRows for Numbered {
+impl RowSnapshot for Numbered {
     type Error = Moved;
 
     fn visit(
         &self,
         span: &KeyRange,
         at: Timestamp,
-        mut see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+        mut see: impl FnMut(SnapshotRow<'_>) -> ControlFlow<()>,
     ) -> Result<Option<Key>, Moved> {
         let last = self
             .rows
@@ -92,12 +92,12 @@ impl StoredRows for Numbered {
             .filter(|(_, key)| span.contains(key))
             .find(|(row, key)| {
                 self.examined.update(|examined| examined + 1);
-                let visible = (self.is_visible)(*row).then_some(Version {
+                let visible = (self.is_visible)(*row).then_some(RowVersion {
                     value: b"1",
                     kind: Default::default(),
                     expires_at: None,
                 });
-                see(StoredRow { key, visible, newest: visible, changed_at: at, cost: 64 })
+                see(SnapshotRow { key, visible, newest: visible, changed_at: at, cost: 64 })
                     .is_break()
             });
         Ok(last.map(|(_, key)| key))
@@ -139,16 +139,16 @@ impl RowSource for Memory {
         Ok(Err("there is no index"))
     }
 
-    fn find_total(&self, _: &Part, _: &Repeatable) -> Result<Found, MissReason> {
+    fn find_total(&self, _: &Part, _: &Repeatable) -> Result<FoundTotal, MissReason> {
         Err(MissReason::NotRepeated)
     }
 
     async fn read_total(
         &self,
         _: &Part,
-        _: (Found, Timestamp),
+        _: (FoundTotal, Timestamp),
         _: Duration,
-    ) -> Result<Result<Answer, MissReason>, Moved> {
+    ) -> Result<Result<KeptAnswer, MissReason>, Moved> {
         unreachable!("it finds no total")
     }
 

@@ -18,7 +18,7 @@ use futures::future::join_all;
 use futures::{FutureExt, StreamExt, stream};
 use isotherm_aggregate::{Job, JobPartial};
 use isotherm_memory::ByteBudget;
-use isotherm_totals::{Found, MissReason};
+use isotherm_totals::{FoundTotal, MissReason};
 use isotherm_types::{KeyRange, Timestamp};
 use parking_lot::Mutex;
 use std::pin::pin;
@@ -164,7 +164,7 @@ impl<S: RowSource> Reader<S> {
     }
 
     /// Sends the answer of a kept total, or the refusal of its range. Fails if the rows have to be read.
-    async fn read_total(&self, part: &Part, found: Found) -> Result<(), MissReason> {
+    async fn read_total(&self, part: &Part, found: FoundTotal) -> Result<(), MissReason> {
         // It counts as one slice.
         let (_permit, mut brief) = (self.reads.acquire().await, self.ticket.slice().await);
         // For the answer, and for the successor of the total.

@@ -3,7 +3,7 @@
 use crate::{Part, Repeatable, ScanReason, Slice, SliceResult};
 use isotherm_aggregate::{Partial, Query};
 use isotherm_plan::batch::Field;
-use isotherm_totals::{Answer, Found, MissReason};
+use isotherm_totals::{FoundTotal, KeptAnswer, MissReason};
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::time::Duration;
 
@@ -74,15 +74,15 @@ pub trait RowSource: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Result<Indexed, ScanReason>, Self::Error>> + Send;
 
     /// The kept total that can answer a query over `part`.
-    fn find_total(&self, part: &Part, query: &Repeatable) -> Result<Found, MissReason>;
+    fn find_total(&self, part: &Part, query: &Repeatable) -> Result<FoundTotal, MissReason>;
 
     /// Advances a total that was found to the timestamp of its query.
     fn read_total(
         &self,
         part: &Part,
-        found: (Found, Timestamp),
+        found: (FoundTotal, Timestamp),
         timeout: Duration,
-    ) -> impl Future<Output = Result<Result<Answer, MissReason>, Self::Error>> + Send;
+    ) -> impl Future<Output = Result<Result<KeptAnswer, MissReason>, Self::Error>> + Send;
 
     /// Notes that a query has read so many `rows` of `part`, because no index and no total has answered it.
     fn note_scanned(&self, part: &Part, query: &Repeatable, rows: u64);

@@ -4,7 +4,7 @@ use crate::results::Work;
 use crate::stride::{Stride, StrideMeter};
 use crate::{Part, SliceBudget};
 use isotherm_aggregate::{AggregateError, Job, JobFold, PausedFold};
-use isotherm_columns::{Consumer, Miss, Outcome, Read, StoredRows, Ticket, Version};
+use isotherm_columns::{Consumer, Miss, Read, ReadOutcome, ReadTicket, RowSnapshot, RowVersion};
 use isotherm_memory::ByteBudget;
 use isotherm_plan::PlanError;
 use isotherm_plan::batch::{Batch, Field, Outline};
@@ -53,13 +53,13 @@ impl Slice {
 
     /// Folds the first rows until the budget is spent. With a `ticket` it uses cached columns and adds to them; if it
     /// `verifies`, it compares them with the stored rows.
-    pub fn read<S: StoredRows>(
+    pub fn read<S: RowSnapshot>(
         &self,
         stored: &S,
-        ticket: Result<&Ticket, Miss>,
+        ticket: Result<&ReadTicket, Miss>,
         verifies: bool,
         budget: &mut SliceBudget<'_>,
-    ) -> Result<(SliceResult, Outcome), S::Error> {
+    ) -> Result<(SliceResult, ReadOutcome), S::Error> {
         let (span, at, started) = (&self.part.span, self.at, Instant::now());
         // It is gone only if the caller has stopped waiting.
         let paused = self.fold.lock().take().unwrap_or_default();
@@ -95,12 +95,12 @@ impl Slice {
                     weight,
                     verifies,
                     consumer: &mut fold,
-                    outcome: Outcome::default(),
+                    outcome: ReadOutcome::default(),
                 };
                 (read.run(span.clone())?, read.outcome)
             }
             None => {
-                let mut outcome = Outcome { why: ticket.err(), ..Outcome::default() };
+                let mut outcome = ReadOutcome { why: ticket.err(), ..ReadOutcome::default() };
                 (
                     outcome.scan(stored, span, at, &mut fold)?.and_then(|last| span.after(&last)),
                     outcome,
@@ -109,7 +109,7 @@ impl Slice {
         };
         let result = fold.wants_more.and_then(|_| fold.fold.pause()).map(|paused| {
             let rest = rest.filter(|_| !paused.is_complete());
-            let (rows, Outcome { bytes, cached_rows, why, .. }) = (fold.rows, &outcome);
+            let (rows, ReadOutcome { bytes, cached_rows, why, .. }) = (fold.rows, &outcome);
             let miss = why.filter(|_| rows > *cached_rows);
             let work = Work {
                 rows,
@@ -151,7 +151,7 @@ impl SliceFold<'_, '_, '_> {
 
 impl Consumer for SliceFold<'_, '_, '_> {
     #[inline]
-    fn row(&mut self, key: &[u8], version: Version<'_>) {
+    fn row(&mut self, key: &[u8], version: RowVersion<'_>) {
         if self.wants_more.is_ok() {
             self.rows += 1;
             self.wants_more = self.fold.push(key, version.value, version.kind, version.expires_at);

@@ -32,7 +32,7 @@ struct Entry {
 }
 
 /// The place of one session, until it is dropped.
-pub(crate) struct Registration {
+pub(crate) struct BackendGuard {
     backends: Arc<Backends>,
     pid: i32,
     user: String,
@@ -55,7 +55,7 @@ impl Backends {
     }
 
     /// `None`: all process ids are in use.
-    pub fn register(self: &Arc<Self>, user: &str, database: &str) -> Option<Registration> {
+    pub fn register(self: &Arc<Self>, user: &str, database: &str) -> Option<BackendGuard> {
         // This generator is cryptographically secure.
         let (secret, terminate) = (rand::random(), CancellationToken::new());
         let mut entries = self.entries.lock();
@@ -69,7 +69,7 @@ impl Backends {
             terminate: terminate.clone(),
         };
         entries.insert(pid, entry);
-        Some(Registration { backends: self.clone(), pid, user: user.to_owned(), secret, terminate })
+        Some(BackendGuard { backends: self.clone(), pid, user: user.to_owned(), secret, terminate })
     }
 
     /// Returns whether the session is at this node, and the proof is right.
@@ -100,7 +100,7 @@ impl Backends {
     }
 }
 
-impl Registration {
+impl BackendGuard {
     pub fn pid(&self) -> i32 {
         self.pid
     }
@@ -128,7 +128,7 @@ impl Registration {
     }
 }
 
-impl Drop for Registration {
+impl Drop for BackendGuard {
     fn drop(&mut self) {
         self.backends.entries.lock().remove(&self.pid);
     }

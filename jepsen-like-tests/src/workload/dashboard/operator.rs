@@ -4,10 +4,12 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::FutureExt;
-use isotherm_backup::{Place, StoredRow};
+use isotherm_backup::{BackupRow, Place};
 use isotherm_client::Client;
 use isotherm_copier::bulk::{BulkWriter, Speed};
-use isotherm_copier::restore::{ChosenBackup, ExistingRows, RestoreOptions, RestorePlan, Stage};
+use isotherm_copier::restore::{
+    ChosenBackup, ExistingRows, RestoreOptions, RestorePlan, RestoreStage,
+};
 use isotherm_copier::undo::Undo;
 use isotherm_types::{Expiry, KeyRange, Timestamp};
 use serde_json::json;
@@ -112,7 +114,7 @@ async fn restore(cluster: &Client, at: Timestamp) -> anyhow::Result<()> {
     let plan = RestorePlan::check(cluster, &backup, options).await?;
     match plan.run(&CancellationToken::new(), |_| {}).await {
         // Beside writers, the table differs from the backup when all rows are written.
-        Err(error) if error.stage != Stage::Comparing => Err(error.into()),
+        Err(error) if error.stage != RestoreStage::Comparing => Err(error.into()),
         _ => Ok(()),
     }
 }
@@ -121,7 +123,7 @@ async fn restore(cluster: &Client, at: Timestamp) -> anyhow::Result<()> {
 async fn write_rows(cluster: &Client, backup: &ChosenBackup) -> anyhow::Result<()> {
     let mut bulk_writer = BulkWriter::new(cluster.clone(), Speed::Fast);
     for (number, row) in (1..).zip(backup.rows()?) {
-        let StoredRow { key, value, kind, expires_at } = row?;
+        let BackupRow { key, value, kind, expires_at } = row?;
         bulk_writer.push_row(number, key, value, kind, expires_at.map(Expiry::At)).await?;
     }
     Ok(bulk_writer.finish(true).await?)

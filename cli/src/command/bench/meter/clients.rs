@@ -10,7 +10,7 @@ use crate::command::bench::recorder::{Recorder, Recorders};
 use crate::command::bench::schedule::Schedule;
 use crate::command::bench::unary::Unary;
 use crate::failure::{Failure, UNKNOWN};
-use crate::output::Format;
+use crate::output::OutputFormat;
 use futures::future::try_join_all;
 use isotherm_client::ClientError;
 use isotherm_load::{Link, RequestIds};
@@ -65,7 +65,7 @@ impl Clients {
     /// Returns the measurements of the events and of the dashboard, and the clients for [`Self::settle`].
     pub async fn measure(
         self: &Arc<Self>,
-        format: Format,
+        format: OutputFormat,
     ) -> (Measurement, Option<Recorder>, Vec<Source>) {
         let started = Instant::now();
         let deadline = started + Duration::from_secs(self.args.seconds);
@@ -87,7 +87,7 @@ impl Clients {
     }
 
     /// Returns what it has taken from the recorders.
-    async fn report_intervals(&self, format: Format, started: Instant) -> Recorder {
+    async fn report_intervals(&self, format: OutputFormat, started: Instant) -> Recorder {
         let mut reported = Recorder::new();
         let Some(step) = self.args.report_seconds else { return reported };
         for from in (0..self.args.seconds).step_by(step as usize) {

@@ -7,7 +7,7 @@ use crate::command::bench::environment::environment;
 use crate::command::client;
 use crate::command::signals::stop_signal;
 use crate::failure::{Failure, INTERRUPTED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_load::{Interval, Links, Metering, Offer, Patience};
 use isotherm_metering::Ledger;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub async fn run(global: &Global, args: Meter) -> Result<(), Failure> {
     };
     let seconds = offer.seconds();
     let mut print = |interval: &Interval| match format {
-        Format::Json => output::stderr_line(&interval.to_json().to_string()),
+        OutputFormat::Json => output::stderr_line(&interval.to_json().to_string()),
         _ => output::stderr_line(&format!("until {} s: {interval}", interval.seconds.end)),
     };
     output::stderr_line(report::SENDING);

@@ -5,7 +5,7 @@ use crate::command::bench::generator::Measurement;
 use crate::command::bench::recorder::Recorder;
 use crate::command::bench::result;
 use crate::failure::{Failure, UNEXPECTED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use isotherm_load::Interval;
 use isotherm_metering::{Answers, Usages};
 use serde_json::{Value, json};
@@ -21,10 +21,10 @@ pub fn disagreement(wrong: String) -> Failure {
 }
 
 /// The deliveries that have ended between two seconds of the measurement.
-pub fn print_interval(format: Format, from: u64, until: u64, recorder: &Recorder) {
+pub fn print_interval(format: OutputFormat, from: u64, until: u64, recorder: &Recorder) {
     let rate = recorder.responses.len() as f64 / (until - from) as f64;
     let errors: u64 = recorder.errors.values().sum();
-    let line = if format == Format::Json {
+    let line = if format == OutputFormat::Json {
         let latency = result::quantiles(&recorder.responses);
         json!({"until_s": until, "ops_per_s": rate, "errors": errors, "latency_us": latency})
             .to_string()
@@ -47,7 +47,7 @@ pub fn print(
     stored: &Usages,
     environment: Value,
 ) -> Result<(), Failure> {
-    if global.format() == Format::Json {
+    if global.format() == OutputFormat::Json {
         let mut numbers = result::numbers_of(NAME, args.clients, args.rate, measured);
         numbers["environment"] = environment;
         add_events(&mut numbers, args, answers, stored);
@@ -82,7 +82,7 @@ pub fn print_offered(
     stored: &Usages,
     environment: Value,
 ) -> Result<(), Failure> {
-    if global.format() == Format::Json {
+    if global.format() == OutputFormat::Json {
         let mut numbers = total.to_json();
         numbers["workload"] = json!(NAME);
         numbers["clients"] = json!(args.clients);

@@ -18,7 +18,7 @@ use isotherm_types::{Expiry, Timestamp};
 use server::{Content, Server};
 use std::path::Path;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
-use tally::Tally;
+use tally::RedisTally;
 
 /// A larger difference between the clocks of Redis and of the cluster is corrected. A smaller one can be the time of a request.
 const CLOCKS_APART_MS: u64 = 5000;
@@ -65,7 +65,7 @@ pub async fn run(global: &Global, args: &Import, url: &str) -> Result<(), Failur
     let mut copy = Copy {
         bulk_writer: client.map(|client| BulkWriter::new(client, args.speed.into())),
         bar: super::bar(server.count().await?, "keys"),
-        tally: Tally::new(global.encoding()),
+        tally: RedisTally::new(global.encoding()),
         prefix,
         now_ms,
         shift_ms,
@@ -107,7 +107,7 @@ struct Copy {
     /// `None` in a dry run.
     bulk_writer: Option<BulkWriter>,
     bar: ProgressBar,
-    tally: Tally,
+    tally: RedisTally,
     prefix: Bytes,
     now_ms: u64,
     /// What makes an expiry time of Redis one of the cluster.

@@ -3,7 +3,7 @@
 use super::server::Content;
 use crate::args::Global;
 use crate::failure::{Failure, UNEXPECTED};
-use crate::output::{self, Format};
+use crate::output::{self, OutputFormat};
 use crate::text::Encoding;
 use isotherm_types::ValueKind;
 use isotherm_types::limits::SHOWN_KEY_BYTES_MAX;
@@ -19,7 +19,7 @@ fn is_hyperloglog(value: &[u8]) -> bool {
     value.len() >= 16 && matches!(value.strip_prefix(b"HYLL"), Some([0 | 1, 0, 0, 0, ..]))
 }
 
-pub struct Tally {
+pub struct RedisTally {
     encoding: Encoding,
     strings: u64,
     hashes: u64,
@@ -30,7 +30,7 @@ pub struct Tally {
     left_out: BTreeMap<String, (u64, String)>,
 }
 
-impl Tally {
+impl RedisTally {
     pub fn new(encoding: Encoding) -> Self {
         Self {
             encoding,
@@ -82,7 +82,7 @@ impl Tally {
         let Self { strings, hashes, expiring, .. } = self;
         let (rows, seconds) = (strings + hashes, took.as_secs_f64());
         match global.format() {
-            Format::Json => {
+            OutputFormat::Json => {
                 let left_out: Map<_, _> = self
                     .left_out
                     .iter()
@@ -98,7 +98,7 @@ impl Tally {
                     .for_each(|object| self.encoding.field(object, "prefix", prefix));
                 output::json(&summary)?;
             }
-            Format::Table => {
+            OutputFormat::Table => {
                 let how = if is_dry_run {
                     "dry run, nothing was written".to_owned()
                 } else {

@@ -1,6 +1,6 @@
 //! A model of storage: rows with all their versions, and chunks with their patches. A clone is a snapshot.
 
-use crate::{Budget, DiskChunk, Image, Memo, StoredRow, StoredRows, Version};
+use crate::{CacheBudget, DiskChunk, Image, Memo, RowSnapshot, RowVersion, SnapshotRow};
 use isotherm_plan::batch::Field;
 use isotherm_types::{Key, KeyRange, RowChange, Timestamp, ValueKind};
 use std::cell::Cell;
@@ -57,7 +57,7 @@ impl History {
     }
 
     /// Covers `span` with new chunks.
-    pub fn store(&mut self, span: &KeyRange, fields: &[Field], budget: &Budget) {
+    pub fn store(&mut self, span: &KeyRange, fields: &[Field], budget: &CacheBudget) {
         let mut left = Some(span.clone());
         while let Some(span) = left {
             let Ok(image) = Image::of_rows(self, &span, fields, budget);
@@ -66,7 +66,7 @@ impl History {
         }
     }
 
-    pub fn merge(&mut self, file: usize, budget: &Budget) {
+    pub fn merge(&mut self, file: usize, budget: &CacheBudget) {
         let images = Image::of_patches(&self.chunk(file), budget).expect("it can be read");
         images.into_iter().for_each(|image| self.add(image));
     }
@@ -109,7 +109,7 @@ impl DiskChunk for View<'_> {
         &self,
         part: &KeyRange,
         at: Timestamp,
-        see: &mut dyn FnMut(StoredRow<'_>),
+        see: &mut dyn FnMut(SnapshotRow<'_>),
     ) -> Option<()> {
         let Ok(_) = self.history.visit(part, at, |row| {
             if self.file.patched.contains(row.key) {
@@ -125,22 +125,22 @@ impl DiskChunk for View<'_> {
     }
 }
 
-fn version(change: &RowChange) -> Option<Version<'_>> {
-    Some(Version {
+fn version(change: &RowChange) -> Option<RowVersion<'_>> {
+    Some(RowVersion {
         value: change.new.as_ref()?,
         kind: change.new_kind,
         expires_at: change.expires_at,
     })
 }
 
-impl StoredRows for History {
+impl RowSnapshot for History {
     type Error = Infallible;
 
     fn visit(
         &self,
         span: &KeyRange,
         at: Timestamp,
-        mut see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+        mut see: impl FnMut(SnapshotRow<'_>) -> ControlFlow<()>,
     ) -> Result<Option<Key>, Infallible> {
         let stopped =
             self.rows.iter().filter(|(key, _)| span.contains(key)).find(|(key, changes)| {
@@ -149,8 +149,14 @@ impl StoredRows for History {
                 let visible = then
                     .and_then(version)
                     .filter(|row| row.expires_at.is_none_or(|deadline| deadline > at));
-                see(StoredRow { key, visible, newest: version(last), changed_at: last.ts, cost: 1 })
-                    .is_break()
+                see(SnapshotRow {
+                    key,
+                    visible,
+                    newest: version(last),
+                    changed_at: last.ts,
+                    cost: 1,
+                })
+                .is_break()
             });
         Ok(stopped.map(|(key, _)| key.clone()))
     }

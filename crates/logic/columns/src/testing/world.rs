@@ -3,7 +3,8 @@
 use super::history::History;
 use crate::budget::IDLE_TICKS;
 use crate::{
-    Budget, ColumnCache, Consumer, Outcome, Read, StoredRows, Ticket, Version, lacks_fields,
+    CacheBudget, ColumnCache, Consumer, Read, ReadOutcome, ReadTicket, RowSnapshot, RowVersion,
+    lacks_fields,
 };
 use fastrand::Rng;
 use isotherm_plan::batch::{Batch, BatchBuilder, Field, Records, Step};
@@ -22,7 +23,7 @@ struct Collector<'a> {
 }
 
 impl Consumer for Collector<'_> {
-    fn row(&mut self, key: &[u8], version: Version<'_>) {
+    fn row(&mut self, key: &[u8], version: RowVersion<'_>) {
         let mut builder = BatchBuilder::new(self.fields, 0);
         builder.push(key, version.value, version.kind).expect("a small row");
         self.batch(&builder.take());
@@ -49,7 +50,7 @@ pub struct World {
     rng: Rng,
     pub history: History,
     pub cache: Arc<ColumnCache>,
-    pub budget: Arc<Budget>,
+    pub budget: Arc<CacheBudget>,
     pub now: u64,
     /// The running reads, below whose timestamps their keys cannot change.
     reads: Vec<(KeyRange, Timestamp)>,
@@ -82,7 +83,7 @@ impl World {
             rng: Rng::with_seed(seed),
             history,
             cache,
-            budget: Budget::new(memory, 8, None),
+            budget: CacheBudget::new(memory, 8, None),
             now: 20,
             reads,
             is_quiet,
@@ -107,7 +108,7 @@ impl World {
             (key.clone(), vec![RowChange { key, new, ..model.clone() }])
         };
         let history = History { rows: (0..rows).map(row).collect(), ..History::default() };
-        Self { history, budget: Budget::new(memory, chunk_rows, None), ..world }
+        Self { history, budget: CacheBudget::new(memory, chunk_rows, None), ..world }
     }
 
     pub fn wait(&self, ticks: u64) {
@@ -241,18 +242,18 @@ impl World {
         KeyRange::new(key(self.rng.u32(..KEYS)), key(self.rng.u32(..KEYS))).unwrap_or_default()
     }
 
-    pub fn random_read(&mut self) -> Outcome {
+    pub fn random_read(&mut self) -> ReadOutcome {
         let (fields, span) = (self.random_fields(), self.random_span());
         let at = second(self.now - self.rng.u64(..9) * self.rng.u64(..2));
         self.read(&span, at, &fields)
     }
 
-    pub fn read(&mut self, span: &KeyRange, at: Timestamp, fields: &[Field]) -> Outcome {
+    pub fn read(&mut self, span: &KeyRange, at: Timestamp, fields: &[Field]) -> ReadOutcome {
         self.reads.push((span.clone(), at));
         let (mut left, mut found, mut outcome) =
-            (Some(span.clone()), Vec::new(), Outcome::default());
+            (Some(span.clone()), Vec::new(), ReadOutcome::default());
         while let Some(span) = left {
-            let ticket: &Ticket = &self.cache.ticket(&span, &self.budget);
+            let ticket: &ReadTicket = &self.cache.ticket(&span, &self.budget);
             let _ = self.step();
             let (stored, verifies) = (&self.history.clone(), self.verifies);
             let consumer = &mut Collector { fields, rows: found, meanwhile: &mut || self.step() };

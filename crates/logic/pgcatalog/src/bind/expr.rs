@@ -3,7 +3,7 @@
 use super::label::trim_name;
 use super::operators::{negated_if, symbol};
 use super::state::{Binder, qualified};
-use crate::cell::Cell;
+use crate::cell::IntoDatum;
 use crate::error::{Result, fail, too_complex, unsupported};
 use crate::kind::{BOOL, INT4, INT8, Kind, NUMERIC, TEXT};
 use crate::schema::functions::is_bare;

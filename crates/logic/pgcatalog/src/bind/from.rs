@@ -2,7 +2,7 @@
 
 use super::join_order::Unordered;
 use super::state::{Binder, Field, qualified, rename};
-use crate::cell::Cell;
+use crate::cell::IntoDatum;
 use crate::content::{CONTENTS, Content, EMPTY, KEYWORD_LIST};
 use crate::error::{Result, fail, unsupported};
 use crate::kind::{BOOL, INT8, Kind, TEXT};
@@ -17,7 +17,7 @@ use std::mem::{replace, swap};
 use std::rc::Rc;
 
 /// What produces the rows of a table, and its columns.
-type Table = (Unordered, Vec<(String, Node)>);
+type FromItem = (Unordered, Vec<(String, Node)>);
 
 impl Binder {
     pub fn joined(&mut self, tables: &TableWithJoins) -> Result<Unordered> {
@@ -148,7 +148,7 @@ impl Binder {
         Ok(join)
     }
 
-    fn table(&mut self, written: &ObjectName) -> Result<Table> {
+    fn table(&mut self, written: &ObjectName) -> Result<FromItem> {
         let (schema, name) = qualified(written)?;
         if let Some(named) = self.named.iter().rfind(|named| schema.is_none() && named.name == name)
         {
@@ -175,7 +175,11 @@ impl Binder {
         }
     }
 
-    fn relation(&mut self, content: &'static Content, columns: &[(&str, Kind)]) -> Result<Table> {
+    fn relation(
+        &mut self,
+        content: &'static Content,
+        columns: &[(&str, Kind)],
+    ) -> Result<FromItem> {
         let slot = self.slot()?;
         let mut join = Unordered::from(Step::new(Source::Relation(content), 1 << slot, 0));
         let cells = |slot, names: &'static str| {
@@ -207,7 +211,7 @@ impl Binder {
     }
 
     /// A source with the columns of `query`.
-    pub fn rows_of(&mut self, query: QueryId, source: Source) -> Result<Table> {
+    pub fn rows_of(&mut self, query: QueryId, source: Source) -> Result<FromItem> {
         let (slot, query) = (self.slot()?, &self.queries[query]);
         let uses = if let Source::Round(round) = source { 1 << round } else { query.uses };
         let columns = query.columns.iter().enumerate();
@@ -223,7 +227,7 @@ impl Binder {
         args: Vec<Node>,
         alias: Option<&TableAlias>,
         is_numbered: bool,
-    ) -> Result<Table> {
+    ) -> Result<FromItem> {
         if name == KEYWORD_LIST.relation && args.is_empty() && !is_numbered {
             return self
                 .relation(&KEYWORD_LIST, &[("word", TEXT), ("catcode", Kind::One(Scalar::Char))]);

@@ -6,7 +6,7 @@ use crate::error::{Result, fail, unsupported};
 use crate::kind::Kind;
 use crate::tree::{Body, Node, QueryId, Tree, uses};
 use isotherm_pgtypes::{Scalar, Type};
-use isotherm_sql::{Checkpoint, Steps};
+use isotherm_sql::{Checkpoint, StepCounter};
 use sqlparser::ast::{self, Cte, SetExpr, SetOperator, SetQuantifier};
 
 pub(crate) fn bind(
@@ -16,7 +16,7 @@ pub(crate) fn bind(
 ) -> Result<Tree> {
     let mut binder = Binder::default();
     binder.parameters = parameters;
-    binder.steps = Steps::new(checkpoint);
+    binder.steps = StepCounter::new(checkpoint);
     let root = binder.query(query)?;
     let parameters =
         binder.parameters.iter().map(|one| one.unwrap_or(Scalar::Text.into())).collect();

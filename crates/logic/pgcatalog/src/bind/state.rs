@@ -1,12 +1,12 @@
 //! The names in scope, the types of parameters, and the limits of the binder.
 
-use crate::cell::Read;
+use crate::cell::ReadDatum;
 use crate::error::{Result, fail, too_complex, unsupported};
 use crate::kind::{BOOL, Kind};
 use crate::schema::functions::Class;
 use crate::tree::{Body, EFFECT, Node, Op, Query, QueryId, Select, Slot, Slots};
-use isotherm_pgtypes::{Format, Type, Zone, decode};
-use isotherm_sql::Steps;
+use isotherm_pgtypes::{Type, WireFormat, Zone, decode};
+use isotherm_sql::StepCounter;
 use sqlparser::ast::{ObjectName, TableAlias};
 use std::rc::Rc;
 
@@ -54,7 +54,7 @@ pub(super) struct Binder {
     pub correlated: Vec<(QueryId, Node)>,
     pub depth: usize,
     /// Lets the caller pause or end the work, whose own limit is lower than that of the steps.
-    pub steps: Steps,
+    pub steps: StepCounter,
     slots: usize,
     work: usize,
 }
@@ -144,7 +144,7 @@ impl Binder {
             {
                 let value = decode(
                     to.announced(),
-                    Format::Text,
+                    WireFormat::Text,
                     value.text().as_bytes(),
                     &Zone::default(),
                 )?;

@@ -1,10 +1,10 @@
 //! Conversions between types.
 
 use super::machine::Machine;
-use crate::cell::{Cell, Read};
+use crate::cell::{IntoDatum, ReadDatum};
 use crate::error::{Result, fail};
 use crate::kind::{BOOL, INT4, INT8, Kind};
-use isotherm_pgtypes::{Datum, Format, Scalar, decode, encode};
+use isotherm_pgtypes::{Datum, Scalar, WireFormat, decode, encode};
 use isotherm_plan::value::{Exact, Rounding, Value};
 
 /// Finding an object by its name, or parsing a value, counts as so many steps.
@@ -69,7 +69,7 @@ impl Machine<'_> {
                 if let Kind::Array(_) = to {
                     self.budget.hold(text.len() * size_of::<Value>())?;
                 }
-                decode(to.announced(), Format::Text, text.as_bytes(), &self.objects.facts.zone)?
+                decode(to.announced(), WireFormat::Text, text.as_bytes(), &self.objects.facts.zone)?
             }
             _ => fail!(DATATYPE_MISMATCH, "cannot cast type {from} to {to}"),
         })
@@ -89,7 +89,13 @@ impl Machine<'_> {
                 // Escapes can double the items of an array, and so can the growth of the buffer.
                 self.budget.hold(4 * value.heap_bytes())?;
                 let mut text = Vec::new();
-                encode(kind.announced(), Format::Text, value, &self.objects.facts.zone, &mut text)?;
+                encode(
+                    kind.announced(),
+                    WireFormat::Text,
+                    value,
+                    &self.objects.facts.zone,
+                    &mut text,
+                )?;
                 String::from_utf8_lossy(&text).into_owned()
             }
         };

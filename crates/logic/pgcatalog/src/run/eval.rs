@@ -3,7 +3,7 @@
 use super::budget::{BYTES_PER_STEP, ROW_BYTES};
 use super::cast::fit;
 use super::machine::Machine;
-use crate::cell::{Cell, Read, compare};
+use crate::cell::{IntoDatum, ReadDatum, compare};
 use crate::error::{Result, fail, too_complex, unsupported};
 use crate::kind::Kind;
 use crate::tree::{Node, Op, QueryId};
@@ -169,7 +169,7 @@ impl Machine<'_> {
                 symbol,
                 a.text(),
                 b.text(),
-                escape.map_or("\\", Read::text),
+                escape.map_or("\\", ReadDatum::text),
                 &mut self.budget,
             )?,
         }))

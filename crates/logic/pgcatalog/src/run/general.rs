@@ -1,7 +1,7 @@
 //! Functions of texts and arrays.
 
 use super::machine::Machine;
-use crate::cell::{Cell, Read, compare};
+use crate::cell::{IntoDatum, ReadDatum, compare};
 use crate::error::{Result, fail, unsupported};
 use crate::kind::TEXT;
 use crate::schema::names::{quote, split};
@@ -54,12 +54,12 @@ impl Machine<'_> {
             "length" | "char_length" => length().cell(),
             "octet_length" => text(0).len().cell(),
             "btrim" | "ltrim" | "rtrim" => {
-                let set = args.get(1).map_or(" ", Read::text);
+                let set = args.get(1).map_or(" ", ReadDatum::text);
                 self.budget.spend(text(0).len() * set.len() / 16)?;
                 let rest = text(0).trim_start_matches(|c| name != "rtrim" && set.contains(c));
                 rest.trim_end_matches(|c| name != "ltrim" && set.contains(c)).cell()
             }
-            "substr" | "substring" => match args.get(2).and_then(Read::integer) {
+            "substr" | "substring" => match args.get(2).and_then(ReadDatum::integer) {
                 Some(..0) => fail!(DATA_EXCEPTION, "negative substring length not allowed"),
                 count => {
                     slice(text(0), number(1), count.map_or(i64::MAX, |count| number(1) + count))

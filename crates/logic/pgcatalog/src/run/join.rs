@@ -2,7 +2,7 @@
 
 use super::budget::ROW_BYTES;
 use super::machine::{Frame, Machine, Rows};
-use crate::cell::{Cell, Read};
+use crate::cell::{IntoDatum, ReadDatum};
 use crate::error::{Result, fail};
 use crate::schema::functions::{Class, FUNCTIONS};
 use crate::tree::{Join, Op, Slot, Source, Step};
@@ -116,10 +116,10 @@ impl<'r> Machine<'r> {
 
     /// The values of a function that returns rows.
     pub fn expand(&mut self, name: &str, args: &[Datum]) -> Result<Vec<Datum>> {
-        let number = |at: usize| args.get(at).and_then(Read::integer).unwrap_or(1);
+        let number = |at: usize| args.get(at).and_then(ReadDatum::integer).unwrap_or(1);
         let (first, last, step) = match name {
             _ if args.iter().any(Datum::is_null) => return Ok(Vec::new()),
-            "unnest" => return Ok(args[0].items().iter().map(Cell::cell).collect()),
+            "unnest" => return Ok(args[0].items().iter().map(IntoDatum::cell).collect()),
             "generate_subscripts" => {
                 (1, if number(1) == 1 { args[0].items().len() as i64 } else { 0 }, 1)
             }

@@ -3,7 +3,7 @@
 use super::budget::{ROW_BYTES, row_bytes};
 use super::eval::array;
 use super::machine::{Frame, Machine, Row};
-use crate::cell::{Cell, Read, compare};
+use crate::cell::{IntoDatum, ReadDatum, compare};
 use crate::error::{Result, fail};
 use crate::tree::{Call, Calls, Node, Order, Select};
 use isotherm_pgtypes::Datum;

@@ -2,7 +2,7 @@
 
 use super::budget::row_bytes;
 use super::machine::Machine;
-use crate::cell::{Cell, Read};
+use crate::cell::{IntoDatum, ReadDatum};
 use crate::error::{Result, fail, unsupported};
 use crate::facts::{Effect, Facts};
 use crate::kind::Reg;
@@ -37,7 +37,7 @@ impl Machine<'_> {
                 Datum::Array(schemas.map(Value::text).collect())
             }
             "current_setting" => {
-                match (self.setting(args[0].text()), args.get(1).and_then(Read::truth)) {
+                match (self.setting(args[0].text()), args.get(1).and_then(ReadDatum::truth)) {
                     (None, None | Some(false)) => fail!(
                         UNDEFINED_OBJECT,
                         "unrecognized configuration parameter \"{}\"",

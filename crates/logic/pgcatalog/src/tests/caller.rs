@@ -1,10 +1,10 @@
 //! Runs statements as the port does.
 
-use crate::cell::Read;
+use crate::cell::ReadDatum;
 use crate::error::Result;
 use crate::kind::Kind;
 use crate::{Backend, Effect, Facts, Outcome, describe, run};
-use isotherm_pgtypes::{Column, Description, Format, decode, encode};
+use isotherm_pgtypes::{Column, Description, WireFormat, decode, encode};
 use isotherm_sql::Checkpoint;
 use std::collections::BTreeMap;
 
@@ -63,7 +63,7 @@ pub(crate) fn ask_about(
     let texts = sql.lines().filter_map(|line| line.strip_prefix("-- bind "));
     let values = texts
         .zip(&description.parameters)
-        .map(|(text, kind)| decode(*kind, Format::Text, text.as_bytes(), &facts.zone));
+        .map(|(text, kind)| decode(*kind, WireFormat::Text, text.as_bytes(), &facts.zone));
     let values = values.collect::<Result<Vec<_>>>()?;
     let Outcome { rows: cells, effects } =
         run(sql, &description.parameters, &values, &facts, Checkpoint::default(), admits)?;
@@ -75,8 +75,8 @@ pub(crate) fn ask_about(
             if cell.is_null() {
                 line.extend(b"NULL");
             } else {
-                encode(column.kind, Format::Binary, cell, &facts.zone, &mut Vec::new())?;
-                encode(column.kind, Format::Text, cell, &facts.zone, &mut line)?;
+                encode(column.kind, WireFormat::Binary, cell, &facts.zone, &mut Vec::new())?;
+                encode(column.kind, WireFormat::Text, cell, &facts.zone, &mut line)?;
             }
             line.push(b'|');
         }

@@ -2,7 +2,7 @@
 
 use crate::condition::Condition;
 use crate::graph::{Graph, Node, NodeId, StageId};
-use crate::stages::{Stages, Work};
+use crate::stages::{StageKind, Stages};
 use isotherm_plan::expr::Op;
 use std::collections::HashMap;
 
@@ -23,9 +23,9 @@ impl Stages {
     pub(super) fn filter_before_windows(&mut self) {
         // A condition can pass several windows, of which the outer ones are later stages.
         for stage in (0..self.list.len()).rev() {
-            let Work::Windows { input, .. } = self.list[stage].work else { continue };
+            let StageKind::Windows { input, .. } = self.list[stage].work else { continue };
             let conditions = self.conditions_on_partitions(stage);
-            if let Work::Select(block) = &mut self.list[input].work
+            if let StageKind::Select(block) = &mut self.list[input].work
                 && block.is_plain()
             {
                 block.conditions.extend(conditions);
@@ -40,7 +40,7 @@ impl Stages {
         let [(reader, _)] = Vec::from_iter(readers.filter(|(_, read)| *read == stage))[..] else {
             return Vec::new();
         };
-        let (Work::Windows { columns, calls, .. }, Work::Select(block)) =
+        let (StageKind::Windows { columns, calls, .. }, StageKind::Select(block)) =
             (&self.list[stage].work, &self.list[reader].work)
         else {
             return Vec::new();

@@ -9,8 +9,8 @@ use crate::kinds;
 use crate::lower::Lowering;
 use crate::result_types::result_types;
 use crate::span::Keys;
-use crate::stages::{Block, Source, Stage, Stages, Work};
-use crate::syntax::{Select, Subquery, Usage};
+use crate::stages::{Block, Source, Stage, StageKind, Stages};
+use crate::syntax::{Select, Subquery, SubqueryUse};
 use isotherm_pgtypes::{Description, SqlState};
 use isotherm_plan::value::Value;
 use std::collections::HashMap;
@@ -116,7 +116,7 @@ impl<'a> Binder<'a> {
             self.subquery_names.insert(*query, bound.names.first().cloned().unwrap_or_default());
             let (name, block) = (format!("the subquery ({})", excerpt(query)), &mut bound.block);
             match usage {
-                Usage::Exists => {
+                SubqueryUse::Exists => {
                     // With `DISTINCT` and `OFFSET`, the other columns decide whether a row is left.
                     block.outputs.retain(|_| block.is_distinct);
                     block.outputs.insert(0, self.lowering.graph.literal(Value::Bool(true)));
@@ -133,9 +133,9 @@ impl<'a> Binder<'a> {
                     );
                 }
                 // The second row is an error.
-                Usage::Value => block.limit = Some(block.limit.unwrap_or(2).min(2)),
-                Usage::In if block.is_plain() => block.keys = Some(block.outputs.clone()),
-                Usage::In => {}
+                SubqueryUse::Value => block.limit = Some(block.limit.unwrap_or(2).min(2)),
+                SubqueryUse::In if block.is_plain() => block.keys = Some(block.outputs.clone()),
+                SubqueryUse::In => {}
             }
             let (output, stage) = (block.outputs[0], self.stage_of(&name, &bound));
             let graph = &mut self.lowering.graph;
@@ -157,7 +157,7 @@ impl<'a> Binder<'a> {
         Ok(self.lowering.sources.len() - 1)
     }
 
-    pub(super) fn stage(&mut self, name: &str, work: Work) -> StageId {
+    pub(super) fn stage(&mut self, name: &str, work: StageKind) -> StageId {
         self.stages.push(Stage { name: name.to_owned(), work });
         self.stages.len() - 1
     }
@@ -167,7 +167,7 @@ impl<'a> Binder<'a> {
             let columns = self.lowering.sample(*table).columns();
             self.lowering.scan(*table).starred = columns.into_iter().map(|own| own.1).collect();
         }
-        self.stage(name, Work::Select(bound.block.clone().into()))
+        self.stage(name, StageKind::Select(bound.block.clone().into()))
     }
 
     /// All rows of a stage. Each was computed by one of these lists of `outputs`.

@@ -6,7 +6,7 @@ use crate::error::{Result, excerpt, refuse, refuse_as, refuse_feature, unsupport
 use crate::graph::NodeId;
 use crate::lower::{Alias, Lowering, is_called};
 use crate::stages::Block;
-use crate::syntax::{FromItem, Item, Select, Table, Term};
+use crate::syntax::{FromItem, Item, Select, TableRef, Term};
 use isotherm_pgtypes::SqlState;
 use isotherm_plan::expr::Op;
 use isotherm_types::limits::{SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX, cut_to};
@@ -22,7 +22,7 @@ impl<'a> Binder<'a> {
         block.limit = lowering.row_count(select.limit, "LIMIT")?;
         // Programs read such a result by names like `t.price`.
         let keeps_paths = self.depth == 1
-            && matches!(select.from[..], [FromItem { table: Table::Stored(_), .. }]);
+            && matches!(select.from[..], [FromItem { table: TableRef::Stored(_), .. }]);
         let mut bound = Bound { block, ..Bound::default() };
         bound.add_outputs(select, lowering, keeps_paths, &self.subquery_names)?;
 

@@ -5,7 +5,7 @@ use crate::condition::Condition;
 use crate::error::{Result, excerpt, refuse};
 use crate::lower::Relation;
 use crate::stages::{Block, Scan, Source};
-use crate::syntax::{FromItem, Select, Table, conjuncts};
+use crate::syntax::{FromItem, Select, TableRef, conjuncts};
 use crate::warning::counted;
 use sqlparser::ast::Expr;
 use std::rc::Rc;
@@ -63,13 +63,13 @@ impl<'a> Binder<'a> {
         let mut relation =
             Relation { name, shared, is_optional: item.is_left, ..Relation::default() };
         let Bound { block, mut names, stars, is_blank, is_sampled, .. } = match &item.table {
-            Table::Stored(table) if let Some((_, declared)) = &self.tables[*table].declared => {
+            TableRef::Stored(table) if let Some((_, declared)) = &self.tables[*table].declared => {
                 let scan = Scan { keys: self.tables[*table].clone(), ..Scan::default() };
                 let source = self.source(Source::Table(scan.into()))?;
                 let conditions = self.lowering.declare(source, declared, &mut relation);
                 return Ok((Block { conditions, ..Block::of(source, Vec::new()) }, relation));
             }
-            Table::Stored(table) => {
+            TableRef::Stored(table) => {
                 let keys = self.tables[*table].clone();
                 let scan = Scan { authorized: keys.span.clone(), keys, ..Scan::default() };
                 let source = self.source(Source::Table(scan.into()))?;
@@ -78,18 +78,18 @@ impl<'a> Binder<'a> {
                 relation.is_sampled = true;
                 return Ok((Block::of(source, Vec::new()), relation));
             }
-            Table::Query(select) => self.derived(select, &shown, item.is_left)?,
-            Table::Common(select, name) => {
+            TableRef::Query(select) => self.derived(select, &shown, item.is_left)?,
+            TableRef::Common(select, name) => {
                 let outer = std::mem::take(&mut self.lowering.outer);
                 let bound = self.derived(select, &excerpt(name), item.is_left)?;
                 self.lowering.outer = outer;
                 bound
             }
-            Table::UnionAll(branches) => self.union_all(branches)?,
-            Table::Values(rows, within) => {
+            TableRef::UnionAll(branches) => self.union_all(branches)?,
+            TableRef::Values(rows, within) => {
                 self.subqueries(within).and_then(|()| self.values(rows))?
             }
-            Table::Series(arguments, within) => {
+            TableRef::Series(arguments, within) => {
                 self.subqueries(within)?;
                 Bound {
                     names: Vec::from_iter(relation.name.clone()),

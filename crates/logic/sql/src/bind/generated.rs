@@ -3,7 +3,7 @@
 use super::binder::{Binder, Bound};
 use crate::error::{Result, refuse_as};
 use crate::graph::NodeId;
-use crate::stages::{Block, Work};
+use crate::stages::{Block, StageKind};
 use isotherm_pgtypes::{Scalar, SqlState};
 use isotherm_plan::expr::Op;
 use sqlparser::ast::Expr;
@@ -22,7 +22,7 @@ impl Binder<'_> {
         for at in 0..width {
             self.lowering.unify(rows.iter_mut().map(|row| &mut row[at]))?;
         }
-        let stage = self.stage("VALUES", Work::Values(rows.clone()));
+        let stage = self.stage("VALUES", StageKind::Values(rows.clone()));
         let block = self.rows_of(stage, &Vec::from_iter(rows.iter().map(Vec::as_slice)))?;
         let names = (1..=width).map(|number| format!("column{number}")).collect();
         Ok(Bound { block, names, ..Bound::default() })
@@ -60,7 +60,7 @@ impl Binder<'_> {
         if steps.len() > 1 {
             arguments.extend(lowering.session_zone().map(|name| lowering.graph.literal(name)));
         }
-        let stage = self.stage("generate_series", Work::Series { arguments, steps });
+        let stage = self.stage("generate_series", StageKind::Series { arguments, steps });
         self.rows_of(stage, &[&[second], &[last]])
     }
 }

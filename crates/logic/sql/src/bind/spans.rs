@@ -5,7 +5,7 @@ use crate::error::Result;
 use crate::lower::{Context, Lowering, Relation};
 use crate::span::Keys;
 use crate::stages::Source;
-use crate::syntax::{Syntax, Table, conjuncts};
+use crate::syntax::{Syntax, TableRef, conjuncts};
 
 /// For each mention of a table, what the conditions of its own `SELECT` leave of it.
 pub(crate) fn spans(syntax: &Syntax<'_>, context: &Context) -> Result<Vec<Keys>> {
@@ -15,7 +15,7 @@ pub(crate) fn spans(syntax: &Syntax<'_>, context: &Context) -> Result<Vec<Keys>>
     let mut lowering = Lowering { sources, ..Lowering::new(context.clone()) };
     for select in &syntax.selects {
         for (at, item) in select.from.iter().enumerate() {
-            let Table::Stored(table) = item.table else { continue };
+            let TableRef::Stored(table) = item.table else { continue };
             // The columns of other tables pass for fields here, and a `_key` that is ambiguous is refused later.
             let name = item.name.map(|name| name.value.clone());
             let mut relation = Relation { name, table: Some(0), ..Relation::default() };

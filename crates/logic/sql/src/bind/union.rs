@@ -4,7 +4,7 @@ use super::binder::{Binder, Bound};
 use crate::condition::Condition;
 use crate::error::{Result, refuse_as, refuse_feature};
 use crate::graph::Node;
-use crate::stages::{Block, Source, Work};
+use crate::stages::{Block, Source, StageKind};
 use crate::syntax::Select;
 use isotherm_pgtypes::SqlState;
 use isotherm_plan::value::Value;
@@ -51,7 +51,7 @@ impl<'a> Binder<'a> {
             return Ok(Bound { names, is_blank, is_sampled, ..self.union_of_tables(all)? });
         }
         let stages = all.iter().map(|one| self.stage_of("a part of a UNION", one)).collect();
-        let stage = self.stage("a UNION", Work::UnionAll(stages));
+        let stage = self.stage("a UNION", StageKind::UnionAll(stages));
         let outputs = Vec::from_iter(all.iter().map(|one| &one.block.outputs[..]));
         let block = self.rows_of(stage, &outputs)?;
         let bound = Bound { block, names, is_blank, is_sampled, ..Bound::default() };

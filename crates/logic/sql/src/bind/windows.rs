@@ -4,7 +4,7 @@ use super::binder::{Binder, Bound};
 use crate::condition::Condition;
 use crate::error::{Result, refuse};
 use crate::graph::{Graph, Node, NodeId};
-use crate::stages::{Block, Work};
+use crate::stages::{Block, StageKind};
 use crate::syntax::Select;
 use indexmap::IndexSet;
 use isotherm_types::limits::SQL_COLUMNS_MAX;
@@ -56,7 +56,7 @@ impl Binder<'_> {
         }
         inner.outputs = columns.iter().copied().collect();
         let input = self.stage_of("the rows for the windows", bound);
-        let stage = self.stage("the windows", Work::Windows { input, columns, calls });
+        let stage = self.stage("the windows", StageKind::Windows { input, columns, calls });
         let (read, graph) = (self.rows_of(stage, &[&all])?, &mut self.lowering.graph);
         let mut replaced = HashMap::new();
         for (old, new) in all.into_iter().zip(read.outputs) {

@@ -2,7 +2,7 @@
 //! and only its tables change. The largest input is probed page by page, so one of its keys can have any number of rows.
 
 use super::allowance::Allowance;
-use super::buckets::{Buckets, Filling};
+use super::buckets::{BucketWriter, Buckets};
 use super::pages::Pages;
 use super::run::Run;
 use super::spool::{BUCKETS, Reader};
@@ -23,12 +23,12 @@ pub(super) struct BucketJoin {
     block: Block,
     /// By the position of their input.
     small: BTreeMap<usize, Side>,
-    waiting: VecDeque<Filling>,
+    waiting: VecDeque<BucketWriter>,
     filled: Vec<Buckets>,
 }
 
 /// A large input that is looked up by one join of the plan.
-struct Table<'b> {
+struct BuildInput<'b> {
     buckets: &'b Buckets,
     join: usize,
     /// What computes those of its columns that the rows do not have.
@@ -52,7 +52,7 @@ impl BucketJoin {
                 side.on.is_none() && space.stages.graph.sources(own.id) & !side.sources == 0
             };
             side.conditions.extend(block.conditions.extract_if(.., is_own));
-            waiting.push_back(Filling::new((at, pages), key, space, allowance)?);
+            waiting.push_back(BucketWriter::new((at, pages), key, space, allowance)?);
         }
         Ok(Self { block, small, waiting, filled: Vec::new() })
     }
@@ -93,7 +93,7 @@ impl BucketJoin {
             let mut tables = Vec::new();
             for (join, sources) in sources.iter().enumerate() {
                 if let Some(buckets) = self.filled.iter().find(|own| own.side.sources == *sources) {
-                    tables.push(Table::new(buckets, (&run, join), space)?);
+                    tables.push(BuildInput::new(buckets, (&run, join), space)?);
                 }
             }
             for part in self.parts() {
@@ -133,7 +133,7 @@ impl BucketJoin {
 
 fn join_part(
     run: &mut Run,
-    (probed, tables): (&Buckets, &mut [Table<'_>]),
+    (probed, tables): (&Buckets, &mut [BuildInput<'_>]),
     part: Range<usize>,
     space: &mut Workspace,
     allowance: Allowance<'_>,
@@ -155,7 +155,7 @@ fn join_part(
     Ok(())
 }
 
-impl<'b> Table<'b> {
+impl<'b> BuildInput<'b> {
     fn new(
         buckets: &'b Buckets,
         (run, join): (&Run, usize),

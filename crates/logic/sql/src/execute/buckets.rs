@@ -4,7 +4,7 @@ use super::allowance::Allowance;
 use super::pages::Pages;
 use super::run::Run;
 use super::spool::{BUCKETS, Spool};
-use super::workspace::{Rows, Side, Workspace};
+use super::workspace::{ComputedRows, Side, Workspace};
 use crate::error::Result;
 use crate::graph::NodeId;
 use isotherm_plan::Sink;
@@ -26,7 +26,7 @@ impl Buckets {
 }
 
 /// [`Buckets`] that are being filled.
-pub(super) struct Filling {
+pub(super) struct BucketWriter {
     pub pages: Pages,
     /// Applies the conditions that the pages have not met yet.
     filter: Option<Run>,
@@ -35,7 +35,7 @@ pub(super) struct Filling {
     buckets: Buckets,
 }
 
-impl Filling {
+impl BucketWriter {
     pub fn new(
         (at, pages): (usize, Pages),
         key: NodeId,
@@ -45,7 +45,7 @@ impl Filling {
         let (mut side, mut filter) = (pages.side.clone(), None);
         if !side.conditions.is_empty() {
             filter = Some(space.projection(&side, side.columns.keys().copied().collect())?);
-            side = side.filtered(Rows::default());
+            side = side.filtered(ComputedRows::default());
         }
         side.bucketed_rows = Some(0);
         let key = space.projection(&side, vec![key])?;
@@ -72,7 +72,7 @@ impl Filling {
         Ok(self.pages.reading().is_none())
     }
 
-    fn add(&mut self, page: &Rows, held: usize, allowance: Allowance<'_>) -> Result<()> {
+    fn add(&mut self, page: &ComputedRows, held: usize, allowance: Allowance<'_>) -> Result<()> {
         let plan = &self.key.planned.plan;
         let Sink::Best(ranking) = &plan.sink else { unreachable!("it is a projection") };
         let progress = |usage| allowance.check_fold(held, 0, usage);

@@ -6,14 +6,14 @@ use super::explain;
 use super::gather::{Gather, Way};
 use super::in_parts::InParts;
 use super::run::Run;
-use super::workspace::{Rows, Workspace};
+use super::workspace::{ComputedRows, Workspace};
 use crate::depth::on_own_stack;
 use crate::error::Result;
 use crate::graph::Node;
-use crate::layout::{Layout, Probed};
+use crate::layout::{JoinLayout, Probed};
 use crate::planner::plan;
 use crate::sample::Samples;
-use crate::stages::{Source, Stages, Work};
+use crate::stages::{Source, StageKind, Stages};
 use crate::unknown::Undeclared;
 use crate::warning::Warning;
 use indexmap::IndexSet;
@@ -44,7 +44,7 @@ enum State {
     Joining(Box<InParts>),
     Bucketing(Box<BucketJoin>),
     /// With what it has given so far, unless it is the last stage.
-    Running(Box<Run>, Rows),
+    Running(Box<Run>, ComputedRows),
     /// The rows of a statement that is no query.
     Listing(Vec<Vec<Value>>),
 }
@@ -80,7 +80,7 @@ impl Cursor {
     /// Plans all stages over no rows, so that a mistake in the last is reported before the first reads anything.
     fn rehearse(&mut self) -> Result<()> {
         for stage in 0..self.space.stages.list.len() {
-            let Work::Select(block) = self.space.work_of(stage, Allowance::default())? else {
+            let StageKind::Select(block) = self.space.work_of(stage, Allowance::default())? else {
                 continue;
             };
             let graph = &mut self.space.stages.graph;
@@ -94,7 +94,7 @@ impl Cursor {
             plan(
                 &mut self.space.stages,
                 &block,
-                Layout { probed, conditions, lookups: Vec::new() },
+                JoinLayout { probed, conditions, lookups: Vec::new() },
             )?;
         }
         Ok(())
@@ -199,13 +199,15 @@ impl Cursor {
             match &mut self.state {
                 State::Between => self.state = self.begin_stage(allowance)?,
                 State::Gathering(gather) => match gather.advance(&mut self.space, allowance)? {
-                    Some(Way::Whole(run)) => self.state = State::Running(run, Rows::default()),
+                    Some(Way::Whole(run)) => {
+                        self.state = State::Running(run, ComputedRows::default())
+                    }
                     Some(Way::InParts(parts)) => self.state = State::Joining(parts),
                     Some(Way::InBuckets(join)) => self.state = State::Bucketing(join),
                     None => break,
                 },
                 State::Bucketing(join) => match join.advance(&mut self.space, allowance)? {
-                    Some(run) => self.state = State::Running(run.into(), Rows::default()),
+                    Some(run) => self.state = State::Running(run.into(), ComputedRows::default()),
                     None => break,
                 },
                 State::Joining(parts) => {
@@ -214,7 +216,7 @@ impl Cursor {
                     }
                     if let State::Joining(parts) = std::mem::take(&mut self.state) {
                         parts.pages.retire(&mut self.space);
-                        self.state = State::Running(parts.join.into(), Rows::default());
+                        self.state = State::Running(parts.join.into(), ComputedRows::default());
                     }
                 }
                 State::Running(run, rows) => {
@@ -241,17 +243,19 @@ impl Cursor {
     fn begin_stage(&mut self, allowance: Allowance<'_>) -> Result<State> {
         let space = &mut self.space;
         let rows = match space.work_of(space.results.len(), allowance)? {
-            Work::Select(block) if block.inputs.is_empty() => {
-                let run = Run::new(plan(&mut space.stages, &block, Layout::default())?);
-                return Ok(State::Running(run.into(), Rows::default()));
+            StageKind::Select(block) if block.inputs.is_empty() => {
+                let run = Run::new(plan(&mut space.stages, &block, JoinLayout::default())?);
+                return Ok(State::Running(run.into(), ComputedRows::default()));
             }
-            Work::Select(block) => return Ok(State::Gathering(Gather::new(*block, space).into())),
-            Work::UnionAll(stages) => space.union_all(&stages, allowance)?,
-            Work::Windows { input, columns, calls } => {
+            StageKind::Select(block) => {
+                return Ok(State::Gathering(Gather::new(*block, space).into()));
+            }
+            StageKind::UnionAll(stages) => space.union_all(&stages, allowance)?,
+            StageKind::Windows { input, columns, calls } => {
                 space.windows(input, &columns, &calls, allowance)?
             }
-            Work::Values(rows) => space.values(rows, allowance)?,
-            Work::Series { arguments, steps } => space.series(arguments, &steps, allowance)?,
+            StageKind::Values(rows) => space.values(rows, allowance)?,
+            StageKind::Series { arguments, steps } => space.series(arguments, &steps, allowance)?,
         };
         space.end_stage(rows);
         Ok(State::Between)

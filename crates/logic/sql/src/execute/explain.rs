@@ -5,7 +5,7 @@ use crate::condition::Condition;
 use crate::graph::{NodeId, SourceId};
 use crate::planner::Planned;
 use crate::span::Keys;
-use crate::stages::{Block, Stages, Work};
+use crate::stages::{Block, StageKind, Stages};
 use isotherm_plan::Sink;
 use isotherm_types::limits::cut_text;
 
@@ -58,14 +58,14 @@ pub(super) fn of_stages(Workspace { stages, notes, .. }: &Workspace) -> Vec<(Str
     let mut lines = Vec::new();
     for (at, stage) in stages.list.iter().enumerate() {
         let mut own = match &stage.work {
-            Work::Select(block) => of_block(stages, block),
+            StageKind::Select(block) => of_block(stages, block),
             _ => stages
                 .read_by(at)
                 .iter()
                 .map(|read| ("from", format!("stage {}", read + 1)))
                 .collect(),
         };
-        if let Work::Windows { calls, .. } = &stage.work {
+        if let StageKind::Windows { calls, .. } = &stage.work {
             let labels = calls.iter().filter_map(|id| stages.graph.labels.get(id));
             own.extend(labels.map(|label| ("window", label.clone())));
             // `avg` consists of two calls.

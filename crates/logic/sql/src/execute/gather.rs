@@ -10,11 +10,11 @@ use super::in_parts::InParts;
 use super::joins::Joiner;
 use super::pages::Pages;
 use super::run::Run;
-use super::workspace::{Rows, Side, Workspace};
+use super::workspace::{ComputedRows, Side, Workspace};
 use crate::condition::Condition;
 use crate::error::{Result, excerpt, refuse};
 use crate::graph::{Graph, Node, NodeId, Sources};
-use crate::layout::{Layout, Lookup, Probed};
+use crate::layout::{JoinLayout, LookupJoin, Probed};
 use crate::planner::plan;
 use crate::stages::Block;
 use crate::warning::counted;
@@ -50,7 +50,7 @@ pub(super) enum Way {
 
 enum State {
     Unread,
-    Reading(Box<Run>, Rows),
+    Reading(Box<Run>, ComputedRows),
     Fetched(Box<Run>, Side),
     /// It is the result of a stage.
     Kept(Side),
@@ -227,7 +227,7 @@ impl Gather {
         if let State::Unread = self.inputs[at].1 {
             let (block, layout) = self.fetched(at, &space.stages.graph);
             let run = Run::new(plan(&mut space.stages, &block, layout)?);
-            self.inputs[at].1 = State::Reading(run.into(), Rows::default());
+            self.inputs[at].1 = State::Reading(run.into(), ComputedRows::default());
         }
         Ok(None)
     }
@@ -306,9 +306,9 @@ impl Gather {
     }
 
     /// What fetches the rows of a stored input.
-    fn fetched(&self, at: usize, graph: &Graph) -> (Block, Layout) {
+    fn fetched(&self, at: usize, graph: &Graph) -> (Block, JoinLayout) {
         let (source, conditions) = (self.block.inputs[at].source, self.inputs[at].0.clone());
-        let layout = Layout { probed: Probed::Stored(source), conditions, lookups: Vec::new() };
+        let layout = JoinLayout { probed: Probed::Stored(source), conditions, lookups: Vec::new() };
         let (leaves, identities) = (self.leaves(at, &[], graph), self.identities(graph));
         let operands = leaves.iter().copied().filter(|id| !identities.contains(id)).collect();
         (Block { operands, ..Block::of(source, leaves) }, layout)
@@ -408,7 +408,7 @@ impl Gather {
         let layout = joiner.for_leaders(&self.block, (at, self.inputs[at].0.clone()), sides)?;
         let fan_out = layout.lookups.iter().map(|one| one.fan_out).fold(1, usize::saturating_mul);
         let mut sent = Vec::from_iter(
-            layout.lookups.iter().map(|Lookup { name, rows, .. }| sized(name, *rows)),
+            layout.lookups.iter().map(|LookupJoin { name, rows, .. }| sized(name, *rows)),
         );
         let mut roots = self.block.roots();
         roots.extend(layout.conditions.iter().map(|condition| condition.id));

@@ -1,10 +1,10 @@
 //! The rows of stages that need no plan of their own.
 
 use super::allowance::Allowance;
-use super::workspace::{Rows, Workspace};
+use super::workspace::{ComputedRows, Workspace};
 use crate::error::{Result, refuse};
 use crate::graph::{NodeId, StageId};
-use crate::layout::Layout;
+use crate::layout::JoinLayout;
 use crate::stages::Block;
 use isotherm_plan::expr::Op;
 use isotherm_plan::value::{Interval, Time, Value};
@@ -13,8 +13,12 @@ const SERIES_ROWS_MAX: usize = 1_000_000;
 const SERIES_PAGE_ROWS: usize = 4096;
 
 impl Workspace {
-    pub fn union_all(&mut self, stages: &[StageId], allowance: Allowance<'_>) -> Result<Rows> {
-        let mut rows = Rows::default();
+    pub fn union_all(
+        &mut self,
+        stages: &[StageId],
+        allowance: Allowance<'_>,
+    ) -> Result<ComputedRows> {
+        let mut rows = ComputedRows::default();
         for stage in stages {
             self.for_pages(&self.results[*stage].clone(), allowance, |space, page| {
                 for row in &page.all {
@@ -26,8 +30,12 @@ impl Workspace {
         Ok(rows)
     }
 
-    pub fn values(&mut self, written: Vec<Vec<NodeId>>, allowance: Allowance<'_>) -> Result<Rows> {
-        let mut rows = Rows::default();
+    pub fn values(
+        &mut self,
+        written: Vec<Vec<NodeId>>,
+        allowance: Allowance<'_>,
+    ) -> Result<ComputedRows> {
+        let mut rows = ComputedRows::default();
         for outputs in written {
             let row = self.row_of(outputs, allowance)?;
             self.push(&mut rows, row, allowance)?;
@@ -44,7 +52,8 @@ impl Workspace {
             return Ok(row);
         }
         let block = Block { outputs, keys: Some(Vec::new()), ..Block::default() };
-        let mut run = self.run(&block, Layout::default(), &Rows::default(), allowance)?;
+        let mut run =
+            self.run(&block, JoinLayout::default(), &ComputedRows::default(), allowance)?;
         let row = run.take_rows()?.swap_remove(0);
         self.retire(run);
         Ok(row)
@@ -55,14 +64,15 @@ impl Workspace {
         arguments: Vec<NodeId>,
         steps: &[Op],
         allowance: Allowance<'_>,
-    ) -> Result<Rows> {
+    ) -> Result<ComputedRows> {
         // A third argument beside times is the name of a zone.
         let (conversion, count) = if steps == [Op::Add] {
             (Op::ToNumber, 3)
         } else {
             (Op::Shift(Interval::default()), 2)
         };
-        let (mut arguments, mut rows) = (self.row_of(arguments, allowance)?, Rows::default());
+        let (mut arguments, mut rows) =
+            (self.row_of(arguments, allowance)?, ComputedRows::default());
         for own in &mut arguments[..count] {
             *own = conversion.apply(std::slice::from_ref(own));
         }

@@ -5,7 +5,7 @@ use super::allowance::Allowance;
 use super::joins::Joiner;
 use super::pages::Pages;
 use super::run::Run;
-use super::workspace::{Rows, Side, Workspace};
+use super::workspace::{ComputedRows, Side, Workspace};
 use crate::error::Result;
 use crate::graph::Sources;
 use crate::layout::Probed;
@@ -73,7 +73,12 @@ impl Workspace {
     }
 
     /// The memory of the `run` counts as that of the workspace, until [`Self::end_pages`].
-    pub fn join_page(&mut self, run: &mut Run, page: Rows, allowance: Allowance<'_>) -> Result<()> {
+    pub fn join_page(
+        &mut self,
+        run: &mut Run,
+        page: ComputedRows,
+        allowance: Allowance<'_>,
+    ) -> Result<()> {
         let partial = self.fold(&run.planned.plan, &page, allowance)?;
         self.bytes -= page.bytes + run.size_bytes();
         run.add(partial, allowance)?;

@@ -2,11 +2,11 @@
 
 use super::allowance::{Allowance, PAIRS_MAX};
 use super::run::Run;
-use super::workspace::{Rows, Side, Workspace};
+use super::workspace::{ComputedRows, Side, Workspace};
 use crate::condition::Condition;
 use crate::error::{Result, refuse};
 use crate::graph::{Node, NodeId, Sources};
-use crate::layout::{Layout, Lookup, LookupKey, Probed};
+use crate::layout::{JoinLayout, LookupJoin, LookupKey, Probed};
 use crate::stages::Block;
 use indexmap::IndexMap;
 use isotherm_plan::ScanReport;
@@ -70,10 +70,10 @@ impl<'a> Joiner<'a> {
         block: &Block,
         (at, conditions): (usize, Vec<Condition>),
         mut sides: Vec<Side>,
-    ) -> Result<Layout> {
+    ) -> Result<JoinLayout> {
         let input = &block.inputs[at];
         let mut layout =
-            Layout { probed: Probed::Stored(input.source), conditions, lookups: Vec::new() };
+            JoinLayout { probed: Probed::Stored(input.source), conditions, lookups: Vec::new() };
         (self.joined, self.roots) = (1 << input.source, block.roots());
         if input.on.is_some() {
             let earlier =
@@ -102,7 +102,7 @@ impl<'a> Joiner<'a> {
             sides[0].conditions.extend(conditions);
             return Ok(sides.remove(0));
         }
-        let (name, mut rows) = (sides[0].name.clone(), Rows::default());
+        let (name, mut rows) = (sides[0].name.clone(), ComputedRows::default());
         let block = Block {
             inputs: sides.iter().flat_map(|side| side.inputs.clone()).collect(),
             outputs: sides.iter().flat_map(|side| side.columns.keys().copied()).collect(),
@@ -126,7 +126,7 @@ impl<'a> Joiner<'a> {
     }
 
     /// Joins next what has a key and multiplies the rows least.
-    fn lookups(&mut self, sides: Vec<Side>) -> Result<Vec<Lookup>> {
+    fn lookups(&mut self, sides: Vec<Side>) -> Result<Vec<LookupJoin>> {
         let (mut waiting, mut lookups) = (Vec::new(), Vec::new());
         for side in sides {
             let kind = if side.on.is_some() { JoinKind::Left } else { JoinKind::Inner };
@@ -212,7 +212,7 @@ impl<'a> Joiner<'a> {
         self.space.project(side, vec![id], self.allowance).map(|(rows, run)| (rows.column(0), run))
     }
 
-    fn lookup(&mut self, candidate: Candidate) -> Result<Lookup> {
+    fn lookup(&mut self, candidate: Candidate) -> Result<LookupJoin> {
         let Candidate { side, kind, known: mut columns, keys, fan_out } = candidate;
         let (mut on, (taken, keys)): (_, (Vec<NodeId>, _)) =
             (side.on.clone(), keys.into_iter().unzip());
@@ -224,7 +224,7 @@ impl<'a> Joiner<'a> {
         }
         let [on, filter] = [on.unwrap_or_default(), filter]
             .map(|parts| Condition::all(&parts, &mut self.space.stages.graph));
-        Ok(Lookup {
+        Ok(LookupJoin {
             name: side.name,
             sources: side.sources,
             kind,

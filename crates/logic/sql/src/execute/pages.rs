@@ -3,9 +3,9 @@
 use super::allowance::Allowance;
 use super::run::Run;
 use super::spool::Reader;
-use super::workspace::{Rows, Side, Workspace};
+use super::workspace::{ComputedRows, Side, Workspace};
 use crate::error::Result;
-use crate::layout::Layout;
+use crate::layout::JoinLayout;
 use crate::planner::plan;
 use crate::stages::{Block, Input};
 use std::sync::Arc;
@@ -13,50 +13,50 @@ use std::sync::Arc;
 pub(super) struct Pages {
     /// Describes the rows, but has none.
     pub side: Side,
-    origin: Origin,
+    origin: PageSource,
 }
 
-enum Origin {
+enum PageSource {
     Stored {
         run: Box<Run>,
-        planned_from: Box<(Block, Layout)>,
+        planned_from: Box<(Block, JoinLayout)>,
         /// Number of rows so far.
         taken: usize,
     },
     /// The spilled result of a stage.
-    Stage(Arc<Rows>, Reader),
+    Stage(Arc<ComputedRows>, Reader),
 }
 
 impl Pages {
     /// The rows of a stored input that this block fetches.
     pub fn stored(
         input: &Input,
-        (block, layout): (Block, Layout),
+        (block, layout): (Block, JoinLayout),
         space: &mut Workspace,
     ) -> Result<Self> {
-        let rows = Rows { width: block.outputs.len() + 1, ..Rows::default() };
+        let rows = ComputedRows { width: block.outputs.len() + 1, ..ComputedRows::default() };
         let side = space.side(input, rows.into(), block.outputs.iter().copied().zip(0..).collect());
         let run = Run::new(plan(&mut space.stages, &block, layout.clone())?).into();
         Ok(Self {
             side,
-            origin: Origin::Stored { run, planned_from: (block, layout).into(), taken: 0 },
+            origin: PageSource::Stored { run, planned_from: (block, layout).into(), taken: 0 },
         })
     }
 
     pub fn of_stage(mut side: Side) -> Self {
-        Self { origin: Origin::Stage(std::mem::take(&mut side.rows), Reader::new(0..1)), side }
+        Self { origin: PageSource::Stage(std::mem::take(&mut side.rows), Reader::new(0..1)), side }
     }
 
     /// What has to read before there is another page, if anything.
     pub fn reading(&self) -> Option<&Run> {
         match &self.origin {
-            Origin::Stored { run, .. } if run.next_read().is_some() => Some(run),
+            PageSource::Stored { run, .. } if run.next_read().is_some() => Some(run),
             _ => None,
         }
     }
 
     pub fn reading_mut(&mut self) -> Option<&mut Run> {
-        if let Origin::Stored { run, .. } = &mut self.origin { Some(run) } else { None }
+        if let PageSource::Stored { run, .. } = &mut self.origin { Some(run) } else { None }
     }
 
     /// `None` at the end, or if a [read](Self::reading) is needed.
@@ -64,15 +64,15 @@ impl Pages {
         &mut self,
         space: &mut Workspace,
         allowance: Allowance<'_>,
-    ) -> Result<Option<Rows>> {
+    ) -> Result<Option<ComputedRows>> {
         match &mut self.origin {
-            Origin::Stored { run, taken, .. } => {
-                let mut page = Rows { first: *taken, ..Rows::default() };
+            PageSource::Stored { run, taken, .. } => {
+                let mut page = ComputedRows { first: *taken, ..ComputedRows::default() };
                 space.collect(run, &mut page, allowance)?;
                 *taken = page.count();
                 Ok((!page.all.is_empty()).then_some(page))
             }
-            Origin::Stage(rows, reader) => {
+            PageSource::Stage(rows, reader) => {
                 let spool = rows.spilled.as_ref().expect("only a spilled result is large");
                 space.read_page(spool, reader, allowance)
             }
@@ -82,18 +82,18 @@ impl Pages {
     /// Begins again with the first page.
     pub fn rewind(&mut self, space: &mut Workspace) -> Result<()> {
         match &mut self.origin {
-            Origin::Stored { run, planned_from, taken } => {
+            PageSource::Stored { run, planned_from, taken } => {
                 let (block, layout) = &**planned_from;
                 (**run, *taken) = (Run::new(plan(&mut space.stages, block, layout.clone())?), 0);
             }
-            Origin::Stage(_, reader) => *reader = Reader::new(0..1),
+            PageSource::Stage(_, reader) => *reader = Reader::new(0..1),
         }
         Ok(())
     }
 
     /// Keeps the scan report of its reads.
     pub fn retire(self, space: &mut Workspace) {
-        if let Origin::Stored { run, .. } = self.origin {
+        if let PageSource::Stored { run, .. } = self.origin {
             space.retire(*run);
         }
     }

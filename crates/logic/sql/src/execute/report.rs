@@ -1,6 +1,6 @@
 //! Decides whether the rows of a plan that has run are right.
 
-use super::run::{Passed, Run};
+use super::run::{PassStats, Run};
 use crate::diagnostics::Reviewed;
 use crate::error::Result;
 use crate::planner::Pass;
@@ -16,17 +16,17 @@ fn sample_of<'s>(span: &Option<KeyRange>, samples: &'s Samples) -> Option<&'s Ar
 }
 
 impl Run {
-    fn passes(&self) -> impl Iterator<Item = (&Pass, &Passed)> {
+    fn passes(&self) -> impl Iterator<Item = (&Pass, &PassStats)> {
         self.planned.passes.iter().zip(&self.passed)
     }
 
     /// Only after the last read is it known what the rows lack.
-    fn ended_passes(&self) -> impl Iterator<Item = (&Pass, &Passed)> {
+    fn ended_passes(&self) -> impl Iterator<Item = (&Pass, &PassStats)> {
         self.passes().filter(|_| self.next_read().is_none())
     }
 
     /// The positions and the names of the fields that no row has.
-    fn unseen(&self, pass: &Pass, passed: &Passed) -> Vec<(usize, &String)> {
+    fn unseen(&self, pass: &Pass, passed: &PassStats) -> Vec<(usize, &String)> {
         let unseen = pass.expected.difference(&passed.seen).filter(|_| passed.rows > 0);
         unseen.filter_map(|at| Some((*at, self.planned.field_names[*at].as_ref()?))).collect()
     }

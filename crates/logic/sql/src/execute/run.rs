@@ -27,7 +27,7 @@ const SKIPPED_ROWS_MAX: u64 = 1024;
 pub(super) struct Run {
     pub planned: Planned,
     /// One for each pass so far.
-    pub passed: Vec<Passed>,
+    pub passed: Vec<PassStats>,
     /// The partials of the earlier passes or pages.
     merged: Option<Partial>,
     /// What has outgrown that.
@@ -46,7 +46,7 @@ pub(super) struct Run {
 }
 
 /// What was read of one table.
-pub(super) struct Passed {
+pub(super) struct PassStats {
     /// The keys that were not read yet.
     pub left: Option<KeyRange>,
     pub rows: u64,
@@ -96,7 +96,7 @@ impl Run {
     /// Returns whether there is another.
     fn begin_pass(&mut self) -> bool {
         let Some(pass) = self.planned.passes.get(self.passed.len()) else { return false };
-        self.passed.push(Passed {
+        self.passed.push(PassStats {
             left: pass.scan.keys.span.clone(),
             rows: 0,
             seen: BTreeSet::new(),
@@ -112,7 +112,7 @@ impl Run {
 
     /// The parts of the keys of the next read that have to be read.
     pub fn next_spans(&self) -> Vec<KeyRange> {
-        let Some((Pass { scan, .. }, Passed { left: Some(left), .. })) =
+        let Some((Pass { scan, .. }, PassStats { left: Some(left), .. })) =
             self.planned.passes.iter().zip(&self.passed).next_back()
         else {
             return Vec::new();
@@ -194,7 +194,7 @@ impl Run {
         self.add(rest.unwrap_or_default(), allowance)
     }
 
-    fn note(&mut self, report: &ScanReport) -> &mut Passed {
+    fn note(&mut self, report: &ScanReport) -> &mut PassStats {
         let passed = self.passed.last_mut().expect("a pass has begun");
         passed.rows = passed.rows.saturating_add(report.rows);
         passed.seen.extend(&report.seen);

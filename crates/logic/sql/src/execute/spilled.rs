@@ -3,9 +3,9 @@
 use super::allowance::Allowance;
 use super::run::Run;
 use super::spool::{Reader, Spool};
-use super::workspace::{Rows, Side, Workspace};
+use super::workspace::{ComputedRows, Side, Workspace};
 use crate::error::Result;
-use crate::stages::Work;
+use crate::stages::StageKind;
 use std::ops::Range;
 
 /// The memory of the rows that are read at once.
@@ -16,7 +16,7 @@ impl Workspace {
     pub fn collect_result(
         &mut self,
         run: &mut Run,
-        rows: &mut Rows,
+        rows: &mut ComputedRows,
         allowance: Allowance<'_>,
     ) -> Result<()> {
         while run.has_rows() {
@@ -27,8 +27,8 @@ impl Workspace {
     }
 
     /// Moves the result of the current stage to its file, if it is large.
-    pub fn spill(&mut self, rows: &mut Rows, allowance: Allowance<'_>) -> Result<()> {
-        let is_of_windows = |work: &Work| matches!(work, Work::Windows { input, .. } if *input == self.results.len());
+    pub fn spill(&mut self, rows: &mut ComputedRows, allowance: Allowance<'_>) -> Result<()> {
+        let is_of_windows = |work: &StageKind| matches!(work, StageKind::Windows { input, .. } if *input == self.results.len());
         match self.stages.list.iter().any(|stage| is_of_windows(&stage.work)) {
             true => Ok(()),
             false => self.spill_rows(rows, allowance),
@@ -37,8 +37,10 @@ impl Workspace {
 
     /// The same side without the rows that fail its conditions. The others may fit into memory.
     pub fn filter_spilled(&mut self, side: &Side, allowance: Allowance<'_>) -> Result<Side> {
-        let (mut filter, mut rows) =
-            (self.projection(side, side.columns.keys().copied().collect())?, Rows::default());
+        let (mut filter, mut rows) = (
+            self.projection(side, side.columns.keys().copied().collect())?,
+            ComputedRows::default(),
+        );
         self.for_pages(&side.rows, allowance, |space, page| {
             filter.pass_on(space.fold(&filter.planned.plan, page, allowance)?.into_page());
             space.collect(&mut filter, &mut rows, allowance)?;
@@ -48,7 +50,7 @@ impl Workspace {
         Ok(side.filtered(rows))
     }
 
-    fn spill_rows(&mut self, rows: &mut Rows, allowance: Allowance<'_>) -> Result<()> {
+    fn spill_rows(&mut self, rows: &mut ComputedRows, allowance: Allowance<'_>) -> Result<()> {
         if rows.spilled.is_none() && rows.all.len() > 1 && allowance.spills(rows.bytes) {
             rows.spilled = Some(Spool::new(allowance)?);
         }
@@ -66,8 +68,8 @@ impl Workspace {
         spool: &Spool,
         reader: &mut Reader,
         allowance: Allowance<'_>,
-    ) -> Result<Option<Rows>> {
-        let mut page = Rows::default();
+    ) -> Result<Option<ComputedRows>> {
+        let mut page = ComputedRows::default();
         while page.bytes < PAGE_BYTES
             && let Some(row) = reader.next_row(spool)?
         {
@@ -81,8 +83,8 @@ impl Workspace {
         spool: &Spool,
         lists: Range<usize>,
         allowance: Allowance<'_>,
-    ) -> Result<Rows> {
-        let (mut rows, mut reader) = (Rows::default(), Reader::new(lists));
+    ) -> Result<ComputedRows> {
+        let (mut rows, mut reader) = (ComputedRows::default(), Reader::new(lists));
         while let Some(row) = reader.next_row(spool)? {
             self.keep(&mut rows, row, allowance)?;
         }
@@ -92,9 +94,9 @@ impl Workspace {
     /// Calls `each` with all `rows`, in one page or in several.
     pub fn for_pages(
         &mut self,
-        rows: &Rows,
+        rows: &ComputedRows,
         allowance: Allowance<'_>,
-        mut each: impl FnMut(&mut Self, &Rows) -> Result<()>,
+        mut each: impl FnMut(&mut Self, &ComputedRows) -> Result<()>,
     ) -> Result<()> {
         let Some(spool) = &rows.spilled else { return each(self, rows) };
         let mut reader = Reader::new(0..1);

@@ -27,7 +27,7 @@ fn failed(error: io::Error) -> SqlError {
     .into()
 }
 
-struct Block {
+struct Extent {
     offset: u64,
     bytes: usize,
     /// A flipped bit must not become a wrong total.
@@ -40,7 +40,7 @@ fn checksum(bytes: &[u8]) -> u64 {
 
 #[derive(Default)]
 struct List {
-    blocks: Vec<Block>,
+    blocks: Vec<Extent>,
     /// Whole records, each after its length.
     unwritten: Vec<u8>,
     records: usize,
@@ -105,7 +105,7 @@ impl Spool {
         if !block.is_empty() {
             self.file.append(&block).map_err(failed)?;
             let (offset, bytes) = (self.file_bytes, block.len());
-            own.blocks.push(Block { offset, bytes, checksum: checksum(&block) });
+            own.blocks.push(Extent { offset, bytes, checksum: checksum(&block) });
             self.file_bytes += bytes as u64;
         }
         Ok(())

@@ -4,7 +4,7 @@ use super::allowance::Allowance;
 use super::workspace::Workspace;
 use crate::error::{Result, refuse, refuse_as};
 use crate::graph::{Graph, Node, NodeId, StageId};
-use crate::stages::Work;
+use crate::stages::StageKind;
 use indexmap::IndexSet;
 use isotherm_pgtypes::SqlState;
 use isotherm_plan::expr::{Comparison, Op, Set};
@@ -35,7 +35,7 @@ fn compare(graph: &mut Graph, op: Op, comparison: Comparison, sides: [NodeId; 2]
 
 impl Workspace {
     /// The work of a stage, without subqueries. One that has not run counts as empty.
-    pub fn work_of(&mut self, stage: StageId, allowance: Allowance<'_>) -> Result<Work> {
+    pub fn work_of(&mut self, stage: StageId, allowance: Allowance<'_>) -> Result<StageKind> {
         let (mut work, mut known) = (self.stages.list[stage].work.clone(), HashMap::new());
         for id in work.roots_mut().into_iter().filter(|_| stage > 0) {
             *id = self.substitute(*id, &mut known, allowance)?;

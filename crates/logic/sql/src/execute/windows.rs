@@ -1,7 +1,7 @@
 //! The stage that appends the results of window functions to rows.
 
 use super::allowance::Allowance;
-use super::workspace::{Rows, Workspace};
+use super::workspace::{ComputedRows, Workspace};
 use crate::diagnostics::Reviewed;
 use crate::emit::Labels;
 use crate::error::Result;
@@ -13,14 +13,14 @@ use isotherm_plan::value::Value;
 use std::sync::Arc;
 
 impl Workspace {
-    /// See [`Work::Windows`](crate::stages::Work::Windows).
+    /// See [`StageKind::Windows`](crate::stages::StageKind::Windows).
     pub fn windows(
         &mut self,
         input: StageId,
         columns: &IndexSet<NodeId>,
         calls: &[NodeId],
         allowance: Allowance<'_>,
-    ) -> Result<Rows> {
+    ) -> Result<ComputedRows> {
         let (graph, held) = (&self.stages.graph, self.size_bytes());
         let call = |id: &NodeId| {
             let Node::Window(window, operands) = graph.node(*id) else {
@@ -50,10 +50,10 @@ impl Workspace {
 
     fn append(
         &mut self,
-        mut rows: Rows,
+        mut rows: ComputedRows,
         mut columns: Vec<Vec<Value>>,
         allowance: Allowance<'_>,
-    ) -> Result<Rows> {
+    ) -> Result<ComputedRows> {
         let value_bytes = columns.len() * rows.all.len() * size_of::<Value>();
         let bytes = value_bytes + columns.iter().flatten().map(Value::heap_bytes).sum::<usize>();
         // The columns are only freed when all rows have grown.

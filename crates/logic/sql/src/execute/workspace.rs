@@ -6,7 +6,7 @@ use super::spool::Spool;
 use crate::condition::Condition;
 use crate::error::Result;
 use crate::graph::{Node, NodeId, Sources, StageId};
-use crate::layout::{Layout, Probed};
+use crate::layout::{JoinLayout, Probed};
 use crate::planner::plan;
 use crate::stages::{Block, Input, Stages};
 use crate::warning::counted;
@@ -23,7 +23,7 @@ const UNCHECKED_BYTES_MAX: usize = 4 << 10;
 
 /// Computed rows. The last value of each is its position.
 #[derive(Default)]
-pub(super) struct Rows {
+pub(super) struct ComputedRows {
     pub all: Vec<Vec<Value>>,
     pub bytes: usize,
     /// The position of the first.
@@ -34,7 +34,7 @@ pub(super) struct Rows {
     pub spilled: Option<Spool>,
 }
 
-impl Rows {
+impl ComputedRows {
     /// With those before the first.
     pub fn count(&self) -> usize {
         self.first + self.all.len()
@@ -52,7 +52,7 @@ pub(super) struct Side {
     pub sources: Sources,
     /// Their positions order its rows.
     pub inputs: Vec<Input>,
-    pub rows: Arc<Rows>,
+    pub rows: Arc<ComputedRows>,
     /// The column of each leaf.
     pub columns: IndexMap<NodeId, usize>,
     /// What its rows still have to meet.
@@ -67,7 +67,7 @@ pub(super) struct Side {
 pub(super) struct Workspace {
     pub stages: Stages,
     /// One for each stage that has ended.
-    pub results: Vec<Arc<Rows>>,
+    pub results: Vec<Arc<ComputedRows>>,
     /// They are kept for their scan reports.
     pub ended: Vec<Run>,
     /// How stages have run, for `EXPLAIN ANALYZE`.
@@ -81,13 +81,13 @@ pub(super) struct Workspace {
 
 impl Side {
     /// With the `rows` that a projection of all its columns has given.
-    pub fn filtered(&self, rows: Rows) -> Self {
+    pub fn filtered(&self, rows: ComputedRows) -> Self {
         let columns = self.columns.keys().copied().zip(0..).collect();
         Self { rows: rows.into(), columns, conditions: Vec::new(), ..self.clone() }
     }
 
-    pub fn layout(&self) -> Layout {
-        Layout {
+    pub fn layout(&self) -> JoinLayout {
+        JoinLayout {
             probed: Probed::Kept(self.columns.clone()),
             conditions: self.conditions.clone(),
             lookups: Vec::new(),
@@ -111,7 +111,7 @@ impl Workspace {
 
     pub fn push(
         &mut self,
-        rows: &mut Rows,
+        rows: &mut ComputedRows,
         mut row: Vec<Value>,
         allowance: Allowance<'_>,
     ) -> Result<()> {
@@ -123,7 +123,7 @@ impl Workspace {
     /// The same for a row that has its position.
     pub fn keep(
         &mut self,
-        rows: &mut Rows,
+        rows: &mut ComputedRows,
         row: Vec<Value>,
         allowance: Allowance<'_>,
     ) -> Result<()> {
@@ -144,7 +144,7 @@ impl Workspace {
     pub fn collect(
         &mut self,
         run: &mut Run,
-        rows: &mut Rows,
+        rows: &mut ComputedRows,
         allowance: Allowance<'_>,
     ) -> Result<()> {
         while run.has_rows() {
@@ -158,7 +158,7 @@ impl Workspace {
     }
 
     /// Keeps the result of the current stage, and drops those that no later one reads.
-    pub fn end_stage(&mut self, rows: Rows) {
+    pub fn end_stage(&mut self, rows: ComputedRows) {
         let stage = self.results.len();
         self.note(format!("it gave {}", counted(rows.count() as u64, "row")));
         self.results.push(rows.into());
@@ -176,7 +176,7 @@ impl Workspace {
     pub fn side(
         &mut self,
         input: &Input,
-        rows: Arc<Rows>,
+        rows: Arc<ComputedRows>,
         mut columns: IndexMap<NodeId, usize>,
     ) -> Side {
         let last = rows.width.saturating_sub(1);
@@ -198,8 +198,8 @@ impl Workspace {
     pub fn run(
         &mut self,
         block: &Block,
-        layout: Layout,
-        rows: &Rows,
+        layout: JoinLayout,
+        rows: &ComputedRows,
         allowance: Allowance<'_>,
     ) -> Result<Run> {
         let (mut run, held) = (Run::new(plan(&mut self.stages, block, layout)?), self.size_bytes());
@@ -210,7 +210,12 @@ impl Workspace {
         Ok(run)
     }
 
-    pub fn fold(&mut self, plan: &Plan, rows: &Rows, allowance: Allowance<'_>) -> Result<Partial> {
+    pub fn fold(
+        &mut self,
+        plan: &Plan,
+        rows: &ComputedRows,
+        allowance: Allowance<'_>,
+    ) -> Result<Partial> {
         let (held, pairs) = (self.size_bytes(), Cell::new(0));
         let progress = |usage: Usage| {
             pairs.set(usage.pairs);
@@ -227,7 +232,7 @@ impl Workspace {
         side: &Side,
         outputs: Vec<NodeId>,
         allowance: Allowance<'_>,
-    ) -> Result<(Rows, Run)> {
+    ) -> Result<(ComputedRows, Run)> {
         let mut run = self.projection(side, outputs)?;
         self.project_page(&mut run, &side.rows, allowance).map(|rows| (rows, run))
     }
@@ -241,10 +246,10 @@ impl Workspace {
     pub fn project_page(
         &mut self,
         projection: &mut Run,
-        page: &Rows,
+        page: &ComputedRows,
         allowance: Allowance<'_>,
-    ) -> Result<Rows> {
-        let mut rows = Rows::default();
+    ) -> Result<ComputedRows> {
+        let mut rows = ComputedRows::default();
         projection.pass_on(self.fold(&projection.planned.plan, page, allowance)?.into_page());
         self.collect(projection, &mut rows, allowance).map(|()| rows)
     }

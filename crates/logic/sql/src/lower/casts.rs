@@ -4,7 +4,7 @@ use super::state::Lowering;
 use crate::error::{Result, excerpt, refuse, refuse_as};
 use crate::graph::{Node, NodeId};
 use crate::kinds::{self, is_float, is_integer, is_number, is_text, is_time};
-use isotherm_pgtypes::{Places, Scalar, SqlState, Type};
+use isotherm_pgtypes::{DecimalPlaces, Scalar, SqlState, Type};
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::{Exact, Rounding, Value};
 use sqlparser::ast::DataType;
@@ -87,7 +87,7 @@ impl Lowering {
             (Scalar::Numeric, [precision] | [precision, _]) => {
                 let scale = numbers.get(1).copied().unwrap_or(0);
                 (kind.precision, kind.scale) = (Some(*precision as u16), Some(scale as u16));
-                kind.places = Places::Fixed;
+                kind.places = DecimalPlaces::Fixed;
                 self.cast_decimal(id, *precision as u64, scale)?
             }
             (Scalar::Text | Scalar::Varchar, []) if is_text(from) => id,

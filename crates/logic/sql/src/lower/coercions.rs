@@ -5,7 +5,7 @@ use super::state::Lowering;
 use crate::error::{Result, refuse_as};
 use crate::graph::{Node, NodeId};
 use crate::kinds::{self, is_number, is_text, is_time};
-use isotherm_pgtypes::{Datum, Format, Scalar, SqlState, Type, Zone, decode};
+use isotherm_pgtypes::{Datum, Scalar, SqlState, Type, WireFormat, Zone, decode};
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::Value;
 use sqlparser::ast::Expr;
@@ -36,7 +36,7 @@ impl Lowering {
     pub(super) fn decoded(&self, text: &[u8], kind: Type) -> Result<Datum> {
         let zone = self.context.postgres.as_ref().and_then(|own| own.zone.as_deref());
         let zone = zone.filter(|_| is_time(kind.scalar)).map(Zone::named).transpose()?;
-        Ok(decode(kind, Format::Text, text, &zone.unwrap_or_default())?)
+        Ok(decode(kind, WireFormat::Text, text, &zone.unwrap_or_default())?)
     }
 
     /// Gives a type to a node that has none.

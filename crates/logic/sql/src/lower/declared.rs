@@ -1,7 +1,7 @@
 //! The columns and the rows of a declared table.
 
 use super::state::{Lowering, Relation};
-use crate::clock::Clock;
+use crate::clock::TimeKind;
 use crate::condition::Condition;
 use crate::error::excerpt;
 use crate::graph::{Node, NodeId, SourceId};
@@ -19,7 +19,7 @@ impl Lowering {
             let text = graph.call(part, &[key]);
             let mut id = column.kind.conversion().map_or(text, |op| graph.call(op, &[text]));
             if column.kind == ColumnType::Timestamptz {
-                id = graph.with_clock(id, Clock::Instant);
+                id = graph.with_clock(id, TimeKind::Instant);
             }
             columns.push((column.name.clone(), graph.with_type(id, scalar_of(column.kind))));
         }

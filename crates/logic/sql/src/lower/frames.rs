@@ -4,7 +4,7 @@ use super::scope::is_called;
 use super::state::Lowering;
 use crate::error::{Result, excerpt, refuse};
 use crate::graph::NodeId;
-use crate::steps::Steps;
+use crate::steps::StepCounter;
 use crate::syntax::sort_key;
 use isotherm_pgtypes::Scalar;
 use isotherm_plan::expr::Op;
@@ -32,7 +32,11 @@ struct Written<'a> {
 
 impl<'a> Written<'a> {
     /// A definition only sees those before it, so there is no cycle.
-    fn named(name: &Ident, known: &'a [NamedWindowDefinition], steps: &Steps) -> Result<Self> {
+    fn named(
+        name: &Ident,
+        known: &'a [NamedWindowDefinition],
+        steps: &StepCounter,
+    ) -> Result<Self> {
         steps.take(known.len());
         let shown = excerpt(name);
         match Vec::from_iter((0..known.len()).filter(|at| is_called(name, &known[*at].0.value)))[..]
@@ -48,7 +52,11 @@ impl<'a> Written<'a> {
         }
     }
 
-    fn of(spec: &'a WindowSpec, known: &'a [NamedWindowDefinition], steps: &Steps) -> Result<Self> {
+    fn of(
+        spec: &'a WindowSpec,
+        known: &'a [NamedWindowDefinition],
+        steps: &StepCounter,
+    ) -> Result<Self> {
         let WindowSpec { window_name, partition_by, order_by, window_frame } = spec;
         let own = Self { partition: partition_by, order: order_by, frame: window_frame.as_ref() };
         let Some(name) = window_name else { return Ok(own) };

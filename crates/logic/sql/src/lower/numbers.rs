@@ -4,7 +4,7 @@ use super::state::Lowering;
 use crate::error::{Result, refuse_as};
 use crate::graph::NodeId;
 use crate::kinds::{self, is_float, is_integer, is_number, is_text};
-use isotherm_pgtypes::{Places, Scalar, SqlState, Type};
+use isotherm_pgtypes::{DecimalPlaces, Scalar, SqlState, Type};
 use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::{Exact, Rounding, Value};
 use sqlparser::ast::{self, Expr};
@@ -107,7 +107,7 @@ impl Lowering {
             Some(own) if is_number(own) && own != Scalar::Numeric => (rounded, Scalar::Float8),
             _ => (rounded, Scalar::Numeric),
         };
-        graph.with_type(rounded, Type { places: Places::Fixed, ..scalar.into() })
+        graph.with_type(rounded, Type { places: DecimalPlaces::Fixed, ..scalar.into() })
     }
 
     /// `round` with places. Only a literal decides the scale, which must not depend on the value of a parameter.

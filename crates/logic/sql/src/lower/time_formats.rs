@@ -1,7 +1,7 @@
 //! Times to text and back. The patterns of PostgreSQL become formats of `strftime`.
 
 use super::state::Lowering;
-use crate::clock::Clock;
+use crate::clock::TimeKind;
 use crate::error::{Result, excerpt, refuse};
 use crate::graph::NodeId;
 use isotherm_pgtypes::Scalar;
@@ -112,7 +112,9 @@ impl Lowering {
         let arguments = [self.text(text)?, self.graph.literal(Value::text(&format))];
         let time = self.graph.call(Op::ParseTime, &arguments);
         let is_instant = function == "to_timestamp" || has_specifier(&format, "zZ");
-        Ok(self.graph.with_clock(time, if is_instant { Clock::Instant } else { Clock::Plain }))
+        Ok(self
+            .graph
+            .with_clock(time, if is_instant { TimeKind::Instant } else { TimeKind::Plain }))
     }
 
     pub(super) fn formatted(
@@ -124,7 +126,7 @@ impl Lowering {
         let (op, format) = (Op::Time(TimeOp::Format), self.format(format, function)?);
         check_written(&format, function)?;
         let arguments = [self.expr(time)?, self.graph.literal(Value::text(&format))];
-        if has_specifier(&format, "zZ") && self.graph.clock(arguments[0]) == Some(Clock::Local) {
+        if has_specifier(&format, "zZ") && self.graph.clock(arguments[0]) == Some(TimeKind::Local) {
             return refuse("a local time has no zone or offset: leave that out of the format");
         }
         Ok(self.graph.call(op, &arguments))

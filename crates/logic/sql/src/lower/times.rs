@@ -3,10 +3,10 @@
 use super::state::Lowering;
 use super::types::time_unit;
 use crate::ambiguity;
-use crate::clock::Clock;
+use crate::clock::TimeKind;
 use crate::error::{Result, excerpt, refuse, unsupported};
 use crate::graph::{Node, NodeId, Origin};
-use crate::sample::Seen;
+use crate::sample::SampledField;
 use isotherm_plan::expr::{Comparison, Op, TimeOp};
 use isotherm_plan::value::{Conversion, HOUR, Interval, SECOND, TimeUnit, Value, Zones};
 use sqlparser::ast::{BinaryOperator as B, Expr};
@@ -133,8 +133,10 @@ impl Lowering {
         self.check_zone(zone)?;
         let graph = &self.graph;
         let op = match (graph.origin(time), graph.constant(time)) {
-            (Origin::Time(Clock::Plain | Clock::Cast | Clock::Local), _) => TO_INSTANT,
-            (_, Some(value)) if value.is_null() || Clock::of(value) == Clock::Instant => TO_LOCAL,
+            (Origin::Time(TimeKind::Plain | TimeKind::Cast | TimeKind::Local), _) => TO_INSTANT,
+            (_, Some(value)) if value.is_null() || TimeKind::of(value) == TimeKind::Instant => {
+                TO_LOCAL
+            }
             (Origin::Other, _) => {
                 return refuse(format!(
                     "{} has no type for AT TIME ZONE: cast it to TIMESTAMP if it is a local time, or to TIMESTAMPTZ if it is an instant",
@@ -144,7 +146,7 @@ impl Lowering {
             _ => TO_LOCAL,
         };
         // These habits from other databases would move a stored instant in the wrong direction.
-        let may_be_instant = graph.clock(time) == Some(Clock::Cast)
+        let may_be_instant = graph.clock(time) == Some(TimeKind::Cast)
             || matches!(graph.node(time), Node::Call(TO_LOCAL, own) if graph.is_field(own[0]) && self.is_utc(own[1]));
         if may_be_instant && !self.is_utc(zone) {
             self.note_ambiguity(ambiguity::local_or_instant(&excerpt(written)));
@@ -189,19 +191,19 @@ impl Lowering {
             return false;
         };
         let Node::Field(table, field) = self.graph.node(all[0]).clone() else { return false };
-        self.sample(table).seen(&field).is_some_and(Seen::has_only_dates)
+        self.sample(table).seen(&field).is_some_and(SampledField::has_only_dates)
     }
 
     /// Notes if a local time meets an instant.
     pub(super) fn check_clocks(&mut self, [a, b]: [NodeId; 2]) {
         let graph = &self.graph;
         let is_mixed = |(local, other): (NodeId, NodeId)| {
-            graph.clock(local) == Some(Clock::Local)
+            graph.clock(local) == Some(TimeKind::Local)
                 && match graph.origin(other) {
-                    Origin::Time(clock) => clock == Clock::Instant,
+                    Origin::Time(clock) => clock == TimeKind::Instant,
                     // A field beside the date of a row usually has dates too.
                     Origin::Field => !matches!(graph.node(local), Node::Call(Op::CastDate, _)),
-                    _ => graph.constant(other).map(Clock::of) == Some(Clock::Instant),
+                    _ => graph.constant(other).map(TimeKind::of) == Some(TimeKind::Instant),
                 }
         };
         if [(a, b), (b, a)].into_iter().any(is_mixed) {
@@ -211,7 +213,7 @@ impl Lowering {
 
     /// The same for values that end up in one column, where a local time would pass for an instant.
     pub fn check_column(&mut self, any: &[NodeId]) {
-        if let Some(local) = any.iter().find(|id| self.graph.clock(**id) == Some(Clock::Local)) {
+        if let Some(local) = any.iter().find(|id| self.graph.clock(**id) == Some(TimeKind::Local)) {
             any.iter().for_each(|other| self.check_clocks([*local, *other]));
         }
     }
@@ -238,7 +240,7 @@ impl Lowering {
     ) -> Result<NodeId> {
         let time = arguments[0];
         self.check_zone(zone)?;
-        if self.graph.clock(time) == Some(Clock::Local) {
+        if self.graph.clock(time) == Some(TimeKind::Local) {
             return refuse("the time is local already: leave out AT TIME ZONE, or the other zone");
         }
         arguments[0] = self.graph.call(TO_LOCAL, &[time, zone]);
@@ -264,7 +266,7 @@ impl Lowering {
     ) -> NodeId {
         let back = self.seconds_between(start, local);
         let start = self.shifted(time, Interval::of_micros(SECOND), Some(back));
-        self.graph.with_clock(start, Clock::Instant)
+        self.graph.with_clock(start, TimeKind::Instant)
     }
 
     /// The `third` argument is an offset, an origin, or with `true` perhaps a zone.

@@ -1,7 +1,7 @@
 //! Casts and units of time.
 
 use super::state::Lowering;
-use crate::clock::Clock;
+use crate::clock::TimeKind;
 use crate::error::{Result, excerpt, refuse};
 use crate::graph::{NodeId, Origin};
 use isotherm_plan::expr::Op;
@@ -71,7 +71,7 @@ impl Lowering {
             T::Date => Op::CastDate,
             T::Timestamp(None | Some(6), TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) => {
                 let time = self.graph.call(Op::CastTimestamp, &[id]);
-                return Ok(self.graph.with_clock(time, Clock::Instant));
+                return Ok(self.graph.with_clock(time, TimeKind::Instant));
             }
             T::Timestamp(None | Some(6), _) | T::Datetime(None) => Op::CastTimestamp,
             T::SmallInt(None) | T::Int2(None) => return Ok(self.cast_integer(id, 16)),

@@ -1,6 +1,6 @@
 //! The tables of `FROM`, and their joins.
 
-use super::tree::{FromItem, Syntax, Table};
+use super::tree::{FromItem, Syntax, TableRef};
 use crate::error::{
     Result, excerpt, refuse, refuse_as, refuse_feature, refuse_present, unsupported,
 };
@@ -24,7 +24,7 @@ impl<'a> FromItem<'a> {
             (at.is_some(), "AT after an alias"),
             (columns.iter().any(|column| column.data_type.is_some()), "a type in an alias"),
             (
-                !columns.is_empty() && matches!(self.table, Table::Stored(_)),
+                !columns.is_empty() && matches!(self.table, TableRef::Stored(_)),
                 "renaming columns of a stored table in FROM",
             ),
         ])?;
@@ -118,7 +118,7 @@ impl<'a> Syntax<'a> {
     fn table(&mut self, relation: &'a TableFactor) -> Result<FromItem<'a>> {
         match relation {
             TableFactor::Derived { lateral: false, subquery, alias, sample: None } => {
-                FromItem::of(Table::Query(self.query(subquery)?)).renamed(alias.as_ref())
+                FromItem::of(TableRef::Query(self.query(subquery)?)).renamed(alias.as_ref())
             }
             TableFactor::Derived { lateral: true, .. }
             | TableFactor::Function { lateral: true, .. } => refuse_feature(
@@ -175,7 +175,7 @@ impl<'a> Syntax<'a> {
             }
             (None, None) => {
                 self.tables.push(name);
-                FromItem::of(Table::Stored(self.tables.len() - 1))
+                FromItem::of(TableRef::Stored(self.tables.len() - 1))
             }
         };
         FromItem { name: Some(name), ..item }.renamed(alias.as_ref())
@@ -216,14 +216,14 @@ impl<'a> Syntax<'a> {
         &mut self,
         name: &Ident,
         TableFunctionArgs { args, settings }: &'a TableFunctionArgs,
-    ) -> Result<Table<'a>> {
+    ) -> Result<TableRef<'a>> {
         let expr = |argument: &'a FunctionArg| match argument {
             FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
             _ => None,
         };
         match (args.iter().map(expr).collect::<Option<Vec<_>>>(), args.len(), settings) {
             (Some(all), 2 | 3, None) if name.value.eq_ignore_ascii_case("generate_series") => {
-                Ok(Table::Series(all.clone(), self.subqueries(all)?))
+                Ok(TableRef::Series(all.clone(), self.subqueries(all)?))
             }
             _ => {
                 refuse_feature("the only function in FROM is generate_series(first, last [, step])")

@@ -8,4 +8,4 @@ mod tree;
 
 pub(crate) use query::sort_key;
 pub(crate) use subqueries::conjuncts;
-pub(crate) use tree::{FromItem, Item, Select, Subquery, Syntax, Table, Term, Usage};
+pub(crate) use tree::{FromItem, Item, Select, Subquery, SubqueryUse, Syntax, TableRef, Term};

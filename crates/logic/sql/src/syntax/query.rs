@@ -1,6 +1,6 @@
 //! `WITH`, `UNION`, `VALUES`, and the clauses that can follow any query.
 
-use super::tree::{FromItem, Select, Syntax, Table, Term};
+use super::tree::{FromItem, Select, Syntax, TableRef, Term};
 use crate::depth::{DEPTH_MAX, TOO_DEEP};
 use crate::error::{
     Result, excerpt, refuse, refuse_as, refuse_feature, refuse_present, refuse_write, unsupported,
@@ -91,8 +91,11 @@ impl<'a> Syntax<'a> {
                 );
             }
             let select = self.query(query)?;
-            let table =
-                if self.depth == 1 { Table::Common(select, name) } else { Table::Query(select) };
+            let table = if self.depth == 1 {
+                TableRef::Common(select, name)
+            } else {
+                TableRef::Query(select)
+            };
             self.common.push(FromItem::of(table).renamed(Some(alias))?);
         }
         Ok(())
@@ -104,7 +107,7 @@ impl<'a> Syntax<'a> {
         }
         match body {
             SetExpr::Select(select) => self.select(select),
-            SetExpr::Query(query) => Ok(Select::all_of(Table::Query(self.query(query)?))),
+            SetExpr::Query(query) => Ok(Select::all_of(TableRef::Query(self.query(query)?))),
             SetExpr::SetOperation { op: SetOperator::Union, set_quantifier, .. } => {
                 self.union(body, *set_quantifier)
             }
@@ -114,7 +117,7 @@ impl<'a> Syntax<'a> {
             SetExpr::Values(Values { explicit_row: _, value_keyword: _, rows }) => {
                 let rows = Vec::from_iter(rows.iter().map(|row| &row.content[..]));
                 let subqueries = self.subqueries(rows.iter().copied().flatten().collect())?;
-                Ok(Select::all_of(Table::Values(rows, subqueries)))
+                Ok(Select::all_of(TableRef::Values(rows, subqueries)))
             }
             SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_) => {
                 refuse_write()
@@ -138,7 +141,7 @@ impl<'a> Syntax<'a> {
         self.depth += 1;
         let branches = [first].into_iter().chain(later.into_iter().rev());
         let branches = branches.map(|branch| self.body(branch).and_then(|own| self.complete(own)));
-        let table = Table::UnionAll(branches.collect::<Result<_>>()?);
+        let table = TableRef::UnionAll(branches.collect::<Result<_>>()?);
         self.depth -= 1;
         Ok(Select { is_distinct, ..Select::all_of(table) })
     }

@@ -1,6 +1,6 @@
 //! Looks into expressions. A subquery that is not found here is refused when its expression is lowered, so it is never read.
 
-use super::tree::{Subquery, Syntax, Usage};
+use super::tree::{Subquery, SubqueryUse, Syntax};
 use crate::error::Result;
 use sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, InTarget,
@@ -38,14 +38,14 @@ impl<'a> Syntax<'a> {
                 && let Expr::Subquery(query) = &**right
             {
                 open.push(left);
-                found.push(Subquery { query, usage: Usage::In, select: self.query(query)? });
+                found.push(Subquery { query, usage: SubqueryUse::In, select: self.query(query)? });
                 continue;
             }
             open.extend(operands(expr).into_iter().rev());
             let (query, usage) = match expr {
-                Expr::Subquery(query) => (query, Usage::Value),
-                Expr::In { target: InTarget::Subquery(query), .. } => (query, Usage::In),
-                Expr::Exists { subquery, .. } => (subquery, Usage::Exists),
+                Expr::Subquery(query) => (query, SubqueryUse::Value),
+                Expr::In { target: InTarget::Subquery(query), .. } => (query, SubqueryUse::In),
+                Expr::Exists { subquery, .. } => (subquery, SubqueryUse::Exists),
                 _ => continue,
             };
             found.push(Subquery { query, usage, select: self.query(query)? });

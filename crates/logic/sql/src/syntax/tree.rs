@@ -56,7 +56,7 @@ pub(crate) enum Term<'a> {
 /// A table, and how it is joined with those before it.
 #[derive(Clone)]
 pub(crate) struct FromItem<'a> {
-    pub table: Table<'a>,
+    pub table: TableRef<'a>,
     /// The name that may precede columns: the alias of the table, or else its name.
     pub name: Option<&'a Ident>,
     pub has_alias: bool,
@@ -70,7 +70,7 @@ pub(crate) struct FromItem<'a> {
 }
 
 #[derive(Clone)]
-pub(crate) enum Table<'a> {
+pub(crate) enum TableRef<'a> {
     /// A position in [`Syntax::tables`].
     Stored(usize),
     Query(Rc<Select<'a>>),
@@ -85,13 +85,13 @@ pub(crate) enum Table<'a> {
 #[derive(Clone)]
 pub(crate) struct Subquery<'a> {
     pub query: &'a Query,
-    pub usage: Usage,
+    pub usage: SubqueryUse,
     pub select: Rc<Select<'a>>,
 }
 
 /// What an expression takes of a subquery.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Usage {
+pub(crate) enum SubqueryUse {
     Value,
     In,
     Exists,
@@ -109,14 +109,14 @@ impl Syntax<'_> {
 }
 
 impl<'a> FromItem<'a> {
-    pub(super) fn of(table: Table<'a>) -> Self {
+    pub(super) fn of(table: TableRef<'a>) -> Self {
         let (name, has_alias, columns, is_left, on, using) = Default::default();
         Self { table, name, has_alias, columns, is_left, is_joined: false, on, using }
     }
 }
 
 impl<'a> Select<'a> {
-    pub(super) fn all_of(table: Table<'a>) -> Self {
+    pub(super) fn all_of(table: TableRef<'a>) -> Self {
         Self { items: vec![Item::Star(None)], from: vec![FromItem::of(table)], ..Self::default() }
     }
 

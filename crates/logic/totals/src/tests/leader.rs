@@ -1,7 +1,9 @@
 //! What a leader does with its totals, over a model of its rows.
 
 use super::rows::History;
-use crate::{BuildRequest, Changes, Draft, Limits, MissReason, Next, RangeTotals, Template, Total};
+use crate::{
+    BuildRequest, Draft, Limits, MissReason, NextChanges, RangeTotals, SpanChanges, Template, Total,
+};
 use isotherm_memory::ByteBudget;
 use isotherm_plan::batch::{Batch, BatchBuilder, Bounds, Outline};
 use isotherm_plan::{Fold, Partial, Plan};
@@ -142,13 +144,13 @@ impl Leader {
         span: &KeyRange,
         mut after: Timestamp,
         at: Timestamp,
-    ) -> Result<Vec<Arc<Changes>>, MissReason> {
+    ) -> Result<Vec<Arc<SpanChanges>>, MissReason> {
         let mut all = Vec::new();
         while after < at {
             let next = match self.totals.next_changes(span, after, at) {
-                Next::Known(changes) => changes,
-                Next::Unknown(until) => {
-                    let mut changes = Changes::new(after, until, &self.memory)?;
+                NextChanges::Known(changes) => changes,
+                NextChanges::Unknown(until) => {
+                    let mut changes = SpanChanges::new(after, until, &self.memory)?;
                     let pairs = self.history.keys(span, after).zip(self.history.keys(span, until));
                     for ((key, old), (_, new)) in pairs.filter(|(old, new)| old != new) {
                         let [old, new] =

@@ -4,7 +4,7 @@
 //! first, because it can be that of a link that has moved since, or of a directory that was renamed.
 
 use super::Place;
-use crate::manifest::{Base, is_name};
+use crate::manifest::{BaseBackup, is_name};
 use crate::{BackupError, Manifest, Result};
 use isotherm_types::KeyRange;
 use std::io::ErrorKind;
@@ -20,7 +20,7 @@ impl Place {
     }
 
     /// The same for `base`, which the backup of `span` in this place is based on. This one need not be complete.
-    pub fn base_chain(&self, base: &Base, span: &KeyRange) -> Result<Vec<(Self, Manifest)>> {
+    pub fn base_chain(&self, base: &BaseBackup, span: &KeyRange) -> Result<Vec<(Self, Manifest)>> {
         Self::chain_from(self.based_on(base, Some(span), &[])?)
     }
 
@@ -44,7 +44,7 @@ impl Place {
     /// timestamp as its base has the same content.
     fn based_on(
         &self,
-        base: &Base,
+        base: &BaseBackup,
         span: Option<&KeyRange>,
         visited: &[String],
     ) -> Result<(Self, Manifest)> {
@@ -90,7 +90,7 @@ impl Place {
 
     /// What the manifest of a new backup in this place says about the backup `base` that it is based on. Fails if they are
     /// not beside each other: a chain of backups is moved as a whole.
-    pub fn base(&self, base: &Self) -> Result<Base> {
+    pub fn base(&self, base: &Self) -> Result<BaseBackup> {
         let chain = base.chain()?;
         let refused = |why: String| Err(BackupError::Address(why));
         if chain.len() >= CHAIN_MAX {
@@ -99,7 +99,7 @@ impl Place {
             ));
         }
         let (real, manifest) = (base.canonical()?, &chain[0].1);
-        let wanted = Base::of(&real.name(), manifest);
+        let wanted = BaseBackup::of(&real.name(), manifest);
         if !is_name(&wanted.name) {
             return refused(format!("the name of a base must not begin with a dot: rename {real}"));
         }
@@ -115,7 +115,7 @@ impl Place {
 
     /// The backups in its subdirectories that are based on another one, each with that base. Includes those that are not
     /// complete. Fails if the base of one is unknown, because it is damaged, unreadable or has a newer format.
-    pub fn bases(&self) -> Result<Vec<(Self, Base)>> {
+    pub fn bases(&self) -> Result<Vec<(Self, BaseBackup)>> {
         let mut bases = Vec::new();
         for place in self.folders()? {
             if place.name().contains(char::REPLACEMENT_CHARACTER) {

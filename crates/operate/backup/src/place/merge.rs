@@ -7,7 +7,7 @@
 use super::listing::{manifest_number, merged_from, merged_object_name, name_of, number_of};
 use super::segments::HOUR_MS;
 use super::{Place, READS_AT_ONCE, Segments};
-use crate::{BackupError, Change, ObjectEntry, ObjectWriter, Result, Segment};
+use crate::{BackupError, ObjectEntry, ObjectRow, ObjectWriter, Result, Segment};
 use isotherm_types::Timestamp;
 use std::io::ErrorKind;
 use std::mem;
@@ -131,7 +131,7 @@ impl Segments {
         };
         let mut writer = ObjectWriter::default();
         for change in changes(self.folder(), originals) {
-            let Change { key, ts, value, kind, expires_at } = change?;
+            let ObjectRow { key, ts, value, kind, expires_at } = change?;
             if writer.bytes() >= OBJECT_BYTES {
                 end_object(mem::take(&mut writer))?;
             }
@@ -210,7 +210,7 @@ fn is_original(name: &str, filed: u64) -> bool {
 fn changes<'a>(
     folder: &'a Place,
     objects: &'a [ObjectEntry],
-) -> impl Iterator<Item = Result<Change>> + 'a {
+) -> impl Iterator<Item = Result<ObjectRow>> + 'a {
     folder.read_objects(objects).flat_map(|object| {
         let (reader, failure) = match object {
             Ok(reader) => (Some(reader), None),

@@ -5,8 +5,8 @@ use super::storage::{Entries, Storage};
 use super::{Place, Segments};
 use crate::segment_tests::{append, backup, directory};
 use crate::{
-    Change, Coverage, Manifest, ObjectWriter, Recovery, Replay, Result, Rows, SavedSettings,
-    Segment,
+    BackupReader, Coverage, Manifest, ObjectRow, ObjectWriter, Recovery, Replay, Result,
+    SavedSettings, Segment,
 };
 use bytes::Bytes;
 use isotherm_types::{KeyRange, Timestamp, ValueKind};
@@ -127,11 +127,11 @@ fn faulty(place: &Place, steps: i64) -> (Place, Arc<Faults>) {
 }
 
 /// A directory with the segments [`BOUNDS`], and their changes.
-fn history(seed: u64) -> (TempDir, Place, Vec<Change>) {
+fn history(seed: u64) -> (TempDir, Place, Vec<ObjectRow>) {
     let random = |n: u64| crc32c::crc32c(&((seed << 32) + n).to_be_bytes()) >> 8;
     let change = |ts: u64| {
         let value = (random(ts + 500) % 4 > 0).then(|| Bytes::from(ts.to_string()));
-        Change {
+        ObjectRow {
             key: format!("k{}", random(ts) % 7).into(),
             ts: Timestamp(ts),
             kind: if value.is_some() && ts % 5 == 1 { ValueKind::Hash } else { ValueKind::String },
@@ -159,12 +159,12 @@ fn files(place: &Place) -> Vec<String> {
 
 /// Checks every instant after a backup at `start`, and that a verification finds them all.
 #[track_caller]
-fn assert_restores(segments: &Segments, start: u64, changes: &[Change]) {
+fn assert_restores(segments: &Segments, start: u64, changes: &[ObjectRow]) {
     for at in start + 1..=40 {
         let own = changes.iter().filter(|row| (start + 1..=at).contains(&row.ts.get()));
         let last: BTreeMap<_, _> = own.map(|row| (row.key.clone(), row.clone())).collect();
         let replay = Replay::new(segments, &backup(start), Timestamp(at)).unwrap().unwrap();
-        let mut rows = Rows::new(&replay.layers, &KeyRange::all()).unwrap();
+        let mut rows = BackupReader::new(&replay.layers, &KeyRange::all()).unwrap();
         let found: Vec<_> = std::iter::from_fn(|| rows.next_change().unwrap()).collect();
         assert_eq!(found, Vec::from_iter(last.into_values()), "at {at}");
     }
@@ -328,7 +328,7 @@ fn merge_that_a_prune_has_overtaken_leaves_no_file() {
 
 /// Adds 100 events at a time to a table of `rows`, until a backup is due. Counts the segments, their merges and that backup.
 fn bytes_per_event(rows: u64) -> u64 {
-    let event = |n: u64| Change {
+    let event = |n: u64| ObjectRow {
         key: format!("event/{n:08}").into(),
         ts: Timestamp(n),
         value: Some(Sha256::digest(n.to_be_bytes())[..].repeat(2).into()),

@@ -19,7 +19,7 @@ pub use segments::Segments;
 
 use crate::manifest::MANIFEST;
 use crate::plan::{LOCK, PLAN};
-use crate::{BackupError, Manifest, ObjectEntry, ObjectReader, Piece, Plan, Result};
+use crate::{BackupError, BackupPlan, Manifest, ObjectEntry, ObjectReader, Piece, Result};
 #[cfg(feature = "s3")]
 use bucket::Bucket;
 use directory::Directory;
@@ -155,7 +155,7 @@ impl Place {
                 plan => plan?,
             };
             // An interruption can leave the plan of a complete backup.
-            if let Some(at) = plan.as_ref().and_then(Plan::at)
+            if let Some(at) = plan.as_ref().and_then(BackupPlan::at)
                 && !place.names()?.iter().any(|name| name == MANIFEST)
             {
                 found.push(at);
@@ -201,7 +201,7 @@ impl Place {
     /// Removes the remains of copies that were begun here.
     pub fn discard(&self) -> Result<()> {
         let mut names = self.names()?;
-        names.retain(|name| Plan::is_name(name) && !matches!(&**name, LOCK | MANIFEST));
+        names.retain(|name| BackupPlan::is_name(name) && !matches!(&**name, LOCK | MANIFEST));
         self.storage.remove(names).map_err(self.at(""))
     }
 
@@ -293,12 +293,12 @@ impl Place {
     }
 
     /// A piece of a backup that was begun, if it was copied already.
-    pub fn piece(&self, plan: &Plan, number: usize) -> Result<Option<Piece>> {
+    pub fn piece(&self, plan: &BackupPlan, number: usize) -> Result<Option<Piece>> {
         self.read_json(&plan.piece_name(number))
     }
 
     /// Records that a piece was copied.
-    pub fn finish_piece(&self, plan: &Plan, number: usize, piece: &Piece) -> Result<()> {
+    pub fn finish_piece(&self, plan: &BackupPlan, number: usize, piece: &Piece) -> Result<()> {
         self.write_json(&plan.piece_name(number), piece, true)
     }
 
@@ -333,17 +333,19 @@ impl Place {
         // Attempts that were interrupted have left objects, too.
         let objects: HashSet<_> = manifest.objects.iter().map(|object| &object.name).collect();
         let mut names = self.names()?;
-        names.retain(|name| Plan::is_name(name) && name != MANIFEST && !objects.contains(name));
+        names.retain(|name| {
+            BackupPlan::is_name(name) && name != MANIFEST && !objects.contains(name)
+        });
         self.storage.remove(names).map_err(self.at(""))
     }
 
     /// The plan of a backup that was begun and is not complete.
-    pub fn plan(&self) -> Result<Option<Plan>> {
+    pub fn plan(&self) -> Result<Option<BackupPlan>> {
         self.read_json(PLAN)
     }
 
     /// Begins a backup.
-    pub fn begin(&self, plan: &Plan) -> Result<()> {
+    pub fn begin(&self, plan: &BackupPlan) -> Result<()> {
         self.write_json(PLAN, plan, false)
     }
 

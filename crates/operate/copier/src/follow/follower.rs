@@ -1,6 +1,6 @@
 //! Finds the end of the segments, and appends to it.
 
-use super::position::{Advance, Position, append, later_by};
+use super::position::{Advance, FollowPosition, append, later_by};
 use crate::completion::{note_last_backup, time_of};
 use crate::{CopyError, Result};
 use isotherm_backup::{Manifest, Place, Segment};
@@ -19,7 +19,7 @@ const BACKUP_HEAD_START_MS: u64 = 60_000;
 
 /// The result of [`Follower::step`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
+pub enum FollowStep {
     /// All changes up to this timestamp are in the directory.
     Reached(Timestamp),
     /// It has found where to continue, or has written a part of the changes. The caller can announce that before the next
@@ -43,7 +43,7 @@ pub struct Follower {
     span: KeyRange,
     /// How long an announcement protects the history.
     keep: Duration,
-    position: Option<Position>,
+    position: Option<FollowPosition>,
     /// A watch cannot begin at this timestamp or before it.
     lost: Timestamp,
     /// The history after this timestamp is needed.
@@ -80,7 +80,7 @@ impl Follower {
 
     /// Writes at most one segment of the changes up to `interval` from now. It can be called again after any result, and
     /// after it was dropped.
-    pub async fn step(&mut self, interval: Duration) -> Result<Step> {
+    pub async fn step(&mut self, interval: Duration) -> Result<FollowStep> {
         let Some(position) = self.position.as_mut().filter(|position| position.is_usable()) else {
             let position = match self.find_position().await? {
                 Ok(position) => position,
@@ -94,7 +94,7 @@ impl Follower {
             (self.needed, self.awaits_backup) = (position.reached(), false);
             self.reached = Some(self.needed);
             self.position = Some(position);
-            return Ok(Step::Behind);
+            return Ok(FollowStep::Behind);
         };
         let before = position.reached();
         match position.advance(interval).await {
@@ -102,26 +102,26 @@ impl Follower {
                 let (reached, is_behind) = (position.reached(), position.is_behind);
                 (self.needed, self.reached) = (reached, Some(reached));
                 if is_behind {
-                    return Ok(Step::Behind);
+                    return Ok(FollowStep::Behind);
                 }
                 if !self.has_caught_up {
                     // The caller may exit now, and has announced only where it began.
                     (self.has_caught_up, self.announced) = (true, None);
                 }
-                Ok(Step::Reached(reached))
+                Ok(FollowStep::Reached(reached))
             }
             Ok(Advance::Partly) => {
                 // This is progress too, so the next announcement renews the protection.
                 self.protected = Timestamp::ZERO;
-                Ok(Step::Behind)
+                Ok(FollowStep::Behind)
             }
-            Ok(Advance::Overtaken) => Ok(Step::Overtaken),
+            Ok(Advance::Overtaken) => Ok(FollowStep::Overtaken),
             Err(CopyError::Client(error)) if error.kind == ErrorKind::SnapshotTooOld => {
                 // Backups before the oldest readable timestamp cannot be continued either.
                 let oldest = error.safe_point.unwrap_or_default();
                 self.lost = before.max(Timestamp(oldest.get().saturating_sub(1)));
                 self.position = None;
-                Ok(Step::Lost(before))
+                Ok(FollowStep::Lost(before))
             }
             Err(error) => Err(error),
         }
@@ -179,7 +179,7 @@ impl Follower {
     }
 
     /// Reads where to continue; the inner error says why that is not possible.
-    async fn find_position(&mut self) -> Result<std::result::Result<Position, Step>> {
+    async fn find_position(&mut self) -> Result<std::result::Result<FollowPosition, FollowStep>> {
         let cluster = self.client.admin().status().await?.cluster_id.get().to_string();
         let place = self.place.clone();
         let read = move || {
@@ -198,14 +198,14 @@ impl Follower {
             None => has_backups && backups.is_empty(),
         };
         if is_foreign {
-            return Ok(Err(Step::OtherSource));
+            return Ok(Err(FollowStep::OtherSource));
         }
         let backup = backups.into_iter().map(|(_, own)| own).max_by_key(Manifest::timestamp);
         let end = newest.as_ref().map_or(0, |segment| segment.until);
         let mut previous = segments.numbers().last().copied();
         if let Some(newest) = newest.filter(|_| end > self.lost.get() && backup.is_some()) {
             let next = if segments.idle().is_some() { newest } else { newest.successor() };
-            return Ok(Ok(Position::new(self.client.clone(), segments, previous, next)));
+            return Ok(Ok(FollowPosition::new(self.client.clone(), segments, previous, next)));
         }
         let too_old = self.lost.max(Timestamp(end));
         let Some(backup) = backup.filter(|backup| backup.timestamp() > too_old) else {
@@ -220,17 +220,17 @@ impl Follower {
                 self.needed = usable.fold(now.minus_ms(BACKUP_HEAD_START_MS), Ord::min);
                 (self.awaits_backup, self.announced) = (true, None);
             }
-            return Ok(Err(Step::NeedsBackup(too_old)));
+            return Ok(Err(FollowStep::NeedsBackup(too_old)));
         };
         // No later segment will cover the idle time before the gap.
         if let Some(idle) = segments.idle().cloned() {
             let follows = idle.follows;
             if !append(&segments, idle, previous).await? {
-                return Ok(Err(Step::Overtaken));
+                return Ok(Err(FollowStep::Overtaken));
             }
             previous = Some(follows);
         }
         let next = Segment::after_backup(&backup, end);
-        Ok(Ok(Position::new(self.client.clone(), segments, previous, next)))
+        Ok(Ok(FollowPosition::new(self.client.clone(), segments, previous, next)))
     }
 }

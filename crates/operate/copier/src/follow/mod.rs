@@ -9,5 +9,5 @@ mod open_segment;
 mod position;
 
 pub use compactor::Compactor;
-pub use follower::{Follower, Step};
+pub use follower::{FollowStep, Follower};
 pub use inspector::{Inspection, Inspector};

@@ -2,7 +2,7 @@
 
 use crate::Result;
 use bytes::Bytes;
-use isotherm_backup::{Change, ObjectWriter, Place, Segment};
+use isotherm_backup::{ObjectRow, ObjectWriter, Place, Segment};
 use isotherm_client::Entry;
 use isotherm_client::aggregate::Digest;
 use isotherm_task::blocking;
@@ -22,10 +22,10 @@ pub(super) struct OpenSegment {
     digest: Digest,
     /// The random number in the names of the objects.
     writer: u32,
-    changes: Vec<Change>,
+    changes: Vec<ObjectRow>,
     bytes: usize,
     /// The changes of the objects that are not written yet.
-    sealed: VecDeque<Arc<Vec<Change>>>,
+    sealed: VecDeque<Arc<Vec<ObjectRow>>>,
     buffer: Vec<u8>,
 }
 
@@ -60,9 +60,9 @@ impl OpenSegment {
                 self.segment.rows += 1;
             }
             self.bytes +=
-                size_of::<Change>() + change.key.len() + new.map_or(0, |row| row.value.len());
+                size_of::<ObjectRow>() + change.key.len() + new.map_or(0, |row| row.value.len());
             // Copies, because a small row would keep its whole response in memory.
-            self.changes.push(Change {
+            self.changes.push(ObjectRow {
                 key: Key::copy_from_slice(&change.key),
                 ts: change.ts,
                 value: new.map(|row| Bytes::copy_from_slice(&row.value)),
@@ -109,7 +109,7 @@ impl OpenSegment {
         Ok(())
     }
 
-    async fn write_object(&mut self, changes: Arc<Vec<Change>>) -> Result<()> {
+    async fn write_object(&mut self, changes: Arc<Vec<ObjectRow>>) -> Result<()> {
         let (folder, name) = (self.folder.clone(), self.segment.next_object_name(self.writer));
         let write = move || {
             let mut changes = Vec::from_iter(changes.iter());

@@ -19,7 +19,7 @@ const SETTINGS_REWRITE_PAUSE: Duration = Duration::from_secs(3600);
 /// After this time a pass returns to its caller, which renews the protection of the history.
 const PASS_SLICE: Duration = Duration::from_secs(30);
 
-/// The result of [`Position::advance`].
+/// The result of [`FollowPosition::advance`].
 pub(super) enum Advance {
     /// It has written a segment.
     Written,
@@ -36,7 +36,7 @@ struct Pass {
 }
 
 /// It keeps a backlog that it has begun when a call fails or is dropped, because that can be hours of work.
-pub(super) struct Position {
+pub(super) struct FollowPosition {
     client: Client,
     segments: Arc<Segments>,
     /// Number of the newest segment.
@@ -54,7 +54,7 @@ pub(super) struct Position {
     rewrite_due: Instant,
 }
 
-impl Position {
+impl FollowPosition {
     pub fn new(
         client: Client,
         segments: Arc<Segments>,

@@ -1,10 +1,12 @@
 //! Finds the backup to restore, and the segments after it.
 
-use super::contents::{Backup, Contents, Covered};
+use super::contents::{Backup, Covered, DirectoryContents};
 use super::error::RestoreError;
 use super::instant::chain_at;
 use super::notice::Notice;
-use isotherm_backup::{BackupError, Manifest, Place, Replay, Rows, SavedSettings, Segments};
+use isotherm_backup::{
+    BackupError, BackupReader, Manifest, Place, Replay, SavedSettings, Segments,
+};
 use isotherm_task::blocking;
 use isotherm_types::{KeyRange, Timestamp};
 use std::collections::BTreeMap;
@@ -31,7 +33,7 @@ impl ChosenBackup {
         let place = place.clone();
         let find = move || -> Result<Self, RestoreError> {
             let Some(at) = at else { return Ok(Self::of(&place)?.with_recovery(None)) };
-            let contents = Contents::read(&place)?;
+            let contents = DirectoryContents::read(&place)?;
             if contents.segments.is_some() {
                 return Self::exactly(contents, at);
             }
@@ -56,7 +58,7 @@ impl ChosenBackup {
     /// The newest state in `place` that is older than `end`.
     pub async fn before(place: &Place, end: Timestamp) -> Result<Self, RestoreError> {
         let (place, limit) = (place.clone(), Timestamp(end.get().saturating_sub(1)));
-        blocking(move || Self::last_until(Contents::read(&place)?, limit)).await?
+        blocking(move || Self::last_until(DirectoryContents::read(&place)?, limit)).await?
     }
 
     /// Where it is. For an instant, where the backup before it is.
@@ -80,8 +82,8 @@ impl ChosenBackup {
     }
 
     /// Its rows. Reading them blocks the thread.
-    pub fn rows(&self) -> Result<Rows, BackupError> {
-        Rows::new(&self.chain, &KeyRange::all())
+    pub fn rows(&self) -> Result<BackupReader, BackupError> {
+        BackupReader::new(&self.chain, &KeyRange::all())
     }
 
     /// Bounds of the ranges that the backup was made from, except for the first.
@@ -109,7 +111,7 @@ impl ChosenBackup {
 
     /// Refuses to choose across an unacknowledged loss: the state before it lacks the later writes, and the state after it may
     /// lack any rows.
-    fn last_until(contents: Contents, limit: Timestamp) -> Result<Self, RestoreError> {
+    fn last_until(contents: DirectoryContents, limit: Timestamp) -> Result<Self, RestoreError> {
         let Covered { at, recovery } = match contents.last_until(limit) {
             Ok(Some(last)) => last,
             Ok(None) if contents.damage().is_none() => {
@@ -133,7 +135,7 @@ impl ChosenBackup {
     }
 
     /// The instant `at`, from the newest intact backup that leads to it.
-    fn exactly(mut contents: Contents, at: Timestamp) -> Result<Self, RestoreError> {
+    fn exactly(mut contents: DirectoryContents, at: Timestamp) -> Result<Self, RestoreError> {
         let mut chosen = loop {
             let last = contents.last_until(at).map_err(|error| contents.gap(at, Some(error)))?;
             let before = last.map(|last| last.at);

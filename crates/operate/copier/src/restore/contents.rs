@@ -10,7 +10,7 @@ use std::time::{Duration, UNIX_EPOCH};
 pub(super) type Backup = (Place, Manifest);
 
 /// What a directory has of one cluster and prefix, or the chain of a backup.
-pub(super) struct Contents {
+pub(super) struct DirectoryContents {
     pub place: Place,
     /// Oldest first.
     pub backups: Vec<Backup>,
@@ -27,7 +27,7 @@ pub(super) struct Covered {
     pub recovery: Option<Recovery>,
 }
 
-impl Contents {
+impl DirectoryContents {
     pub fn read(place: &Place) -> Result<Self, RestoreError> {
         let mut found = Self {
             place: place.clone(),

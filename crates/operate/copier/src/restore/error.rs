@@ -143,12 +143,12 @@ pub struct RunError {
     /// Why it ended.
     pub cause: RestoreError,
     /// What it has left in the cluster.
-    pub stage: Stage,
+    pub stage: RestoreStage,
 }
 
 /// The stage in which a restore ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stage {
+pub enum RestoreStage {
     /// No row was changed.
     Splitting,
     /// No row was restored. A restore with the same options completes it.

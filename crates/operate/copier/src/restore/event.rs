@@ -5,7 +5,7 @@ use isotherm_client::ClientError;
 
 /// Progress of a restore, or a warning.
 #[derive(Debug)]
-pub enum Event {
+pub enum RestoreEvent {
     /// It begins to remove the rows of the target.
     Removing,
     /// It begins to write this number of rows.
@@ -15,12 +15,12 @@ pub enum Event {
     /// The removing or the writing has ended, with or without success. An interrupted restore may leave this out.
     Ended,
     /// Something is not as in the backup. The restore continues.
-    Warning(Warning),
+    Warning(RestoreWarning),
 }
 
 /// A difference between the backup and the restored cluster, other than in rows.
 #[derive(Debug, thiserror::Error)]
-pub enum Warning {
+pub enum RestoreWarning {
     /// This client may not split ranges.
     #[error("the ranges are not divided as in the backup: that needs the role admin")]
     NotAdmin,

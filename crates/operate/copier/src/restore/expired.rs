@@ -2,7 +2,7 @@
 
 use super::error::RestoreError;
 use super::plan::RestorePlan;
-use isotherm_backup::Rows;
+use isotherm_backup::BackupReader;
 use isotherm_client::aggregate::Digest;
 use isotherm_task::blocking;
 use isotherm_types::{KeyRange, Timestamp};
@@ -31,7 +31,7 @@ impl RestorePlan {
         let _guard = stop.clone().drop_guard();
         let read = move || -> Result<(u64, Digest), RestoreError> {
             let (mut rows, mut digest, mut buffer) = (0, Digest::default(), Vec::new());
-            for row in Rows::new(&chain, &KeyRange::all())? {
+            for row in BackupReader::new(&chain, &KeyRange::all())? {
                 if stop.is_cancelled() {
                     return Err(RestoreError::Interrupted);
                 }

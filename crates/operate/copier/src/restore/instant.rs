@@ -1,7 +1,7 @@
 //! The rows at an instant after a backup, and their proof.
 
 use crate::completion::time_of;
-use isotherm_backup::{BackupError, Manifest, Place, Replay, Result, Rows};
+use isotherm_backup::{BackupError, BackupReader, Manifest, Place, Replay, Result};
 use isotherm_client::aggregate::Digest;
 use isotherm_types::{KeyRange, Timestamp};
 
@@ -54,7 +54,7 @@ struct Totals {
 
 fn totals(chain: &[(Place, Manifest)], prefix_len: usize) -> Result<Totals> {
     let (mut totals, mut buffer) = (Totals::default(), Vec::new());
-    for row in Rows::new(chain, &KeyRange::all())? {
+    for row in BackupReader::new(chain, &KeyRange::all())? {
         let row = row?;
         totals.rows += 1;
         totals.bytes += (row.key.len() + row.value.len()) as u64;

@@ -23,10 +23,10 @@ mod settings;
 
 pub use additions::Additions;
 pub use chosen::ChosenBackup;
-pub use error::{RestoreError, RunError, Stage};
-pub use event::{Event, Warning};
+pub use error::{RestoreError, RestoreStage, RunError};
+pub use event::{RestoreEvent, RestoreWarning};
 pub use instant::chain_at;
 pub use notice::Notice;
 pub use options::{ExistingRows, RestoreOptions};
-pub use plan::{Content, RestorePlan};
+pub use plan::{RestorePlan, RestoredRows};
 pub use run::Restored;

@@ -5,14 +5,14 @@ use super::additions::{self, Additions, Choice, TablesOfRows};
 use super::chosen::ChosenBackup;
 use super::empty::is_empty;
 use super::error::RestoreError;
-use super::event::Warning;
+use super::event::RestoreWarning;
 use super::options::{ExistingRows, RestoreOptions};
 use super::settings::{self, Settings};
 use crate::completion::time_of;
 use crate::digest::digest;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use isotherm_backup::{BackupError, Manifest, Place, Rows};
+use isotherm_backup::{BackupError, BackupReader, Manifest, Place};
 use isotherm_client::aggregate::Digest;
 use isotherm_client::{Client, ErrorKind, Write};
 use isotherm_task::blocking;
@@ -60,7 +60,7 @@ impl Target {
 
 /// The rows of a backup that are restored.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Content {
+pub struct RestoredRows {
     /// Their number.
     pub rows: u64,
     /// Size of their keys and values.
@@ -77,7 +77,7 @@ pub struct RestorePlan {
     pub(super) backup: ChosenBackup,
     pub(super) options: RestoreOptions,
     pub(super) target: Target,
-    pub(super) content: Content,
+    pub(super) content: RestoredRows,
     /// The settings to write.
     pub(super) settings: Settings,
     pub(super) additions: Additions,
@@ -152,7 +152,7 @@ impl RestorePlan {
     }
 
     /// The rows that are restored.
-    pub fn content(&self) -> Content {
+    pub fn content(&self) -> RestoredRows {
         self.content
     }
 
@@ -177,14 +177,15 @@ impl RestorePlan {
     }
 
     /// What the restore will leave out, as far as that is known before it runs.
-    pub fn warnings(&self) -> impl Iterator<Item = Warning> {
-        let ranges = (!self.is_admin && !self.bounds.is_empty()).then_some(Warning::NotAdmin);
+    pub fn warnings(&self) -> impl Iterator<Item = RestoreWarning> {
+        let ranges =
+            (!self.is_admin && !self.bounds.is_empty()).then_some(RestoreWarning::NotAdmin);
         let older =
             self.backup.older_settings.filter(|_| self.options.uses_settings()).map(time_of);
         ranges
             .into_iter()
-            .chain(older.map(Warning::OlderSettings))
-            .chain(self.redis_prefixes.clone().map(Warning::RedisPrefixes))
+            .chain(older.map(RestoreWarning::OlderSettings))
+            .chain(self.redis_prefixes.clone().map(RestoreWarning::RedisPrefixes))
     }
 }
 
@@ -250,7 +251,7 @@ async fn check_rows_on_thread(
     backup: ChosenBackup,
     target: Target,
     mut tables: TablesOfRows,
-) -> Result<(Content, TablesOfRows), RestoreError> {
+) -> Result<(RestoredRows, TablesOfRows), RestoreError> {
     let stop = CancellationToken::new();
     let _guard = stop.clone().drop_guard();
     blocking(move || {
@@ -266,10 +267,10 @@ fn check_rows(
     target: &Target,
     tables: &mut TablesOfRows,
     stop: &CancellationToken,
-) -> Result<Content, RestoreError> {
-    let mut content = Content::default();
+) -> Result<RestoredRows, RestoreError> {
+    let mut content = RestoredRows::default();
     let (mut rows, mut sum, mut buffer) = (0_u64, Digest::default(), Vec::new());
-    for row in Rows::new(chain, &KeyRange::all())? {
+    for row in BackupReader::new(chain, &KeyRange::all())? {
         if stop.is_cancelled() {
             return Err(RestoreError::Interrupted);
         }

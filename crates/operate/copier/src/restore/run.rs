@@ -1,15 +1,15 @@
 //! Runs a checked plan: revokes certificates, splits ranges, removes rows, writes rows, compares the digest, and writes settings.
 
 use super::chosen::ChosenBackup;
-use super::error::{RestoreError, RunError, Stage};
-use super::event::{Event, Warning};
+use super::error::{RestoreError, RestoreStage, RunError};
+use super::event::{RestoreEvent, RestoreWarning};
 use super::options::ExistingRows;
 use super::plan::{RestorePlan, Target};
 use super::settings;
 use crate::bulk::{BulkWriter, Speed, delete_span, presplit, row_queue};
 use crate::digest::digest_with_timestamps;
 use bytes::Bytes;
-use isotherm_backup::StoredRow;
+use isotherm_backup::BackupRow;
 use isotherm_client::aggregate::Digest;
 use isotherm_task::blocking;
 use isotherm_types::{Expiry, Timestamp, limits};
@@ -34,18 +34,19 @@ impl RestorePlan {
     pub async fn run(
         self,
         stop: &CancellationToken,
-        mut on_event: impl FnMut(Event),
+        mut on_event: impl FnMut(RestoreEvent),
     ) -> Result<Restored, RunError> {
         // First, so that those certificates cannot read the rows while they arrive.
         if !self.additions.revoked.is_empty() {
-            step(stop, settings::revoke(&self.client, &self.settings), Stage::Splitting).await?;
+            step(stop, settings::revoke(&self.client, &self.settings), RestoreStage::Splitting)
+                .await?;
         }
         let restored = restore_rows(&self, stop, &mut on_event).await?;
         // Last, so that no statement takes a part of a new table for all of it.
         if self.options.settings || !self.additions.tables.is_empty() {
-            let warn = |warning| on_event(Event::Warning(warning));
+            let warn = |warning| on_event(RestoreEvent::Warning(warning));
             let written = settings::write(&self.client, &self.settings, warn);
-            step(stop, written, Stage::Settings).await?;
+            step(stop, written, RestoreStage::Settings).await?;
         }
         Ok(restored)
     }
@@ -54,23 +55,23 @@ impl RestorePlan {
 async fn restore_rows(
     plan: &RestorePlan,
     stop: &CancellationToken,
-    on_event: &mut impl FnMut(Event),
+    on_event: &mut impl FnMut(RestoreEvent),
 ) -> Result<Restored, RunError> {
     let RestorePlan { client, backup, options, target, bounds, content, .. } = plan;
     // Before the first deletion, because it can fail.
     if plan.is_admin {
         let pieces = (bounds.len() + 1).min(limits::BOOTSTRAP_RANGES_MAX);
-        let warn = |warning| on_event(Event::Warning(Warning::Presplit(warning)));
-        step(stop, presplit(client, bounds.clone(), pieces, warn), Stage::Splitting).await?;
+        let warn = |warning| on_event(RestoreEvent::Warning(RestoreWarning::Presplit(warning)));
+        step(stop, presplit(client, bounds.clone(), pieces, warn), RestoreStage::Splitting).await?;
     }
     let mut removed = None;
     if plan.has_rows && options.existing == ExistingRows::Remove {
-        on_event(Event::Removing);
-        let on_removed = |rows| on_event(Event::Progress(rows));
+        on_event(RestoreEvent::Removing);
+        let on_removed = |rows| on_event(RestoreEvent::Progress(rows));
         let outcome = delete_span(client, target.span.clone(), stop, on_removed).await;
-        on_event(Event::Ended);
+        on_event(RestoreEvent::Ended);
         if let Some(failure) = outcome.failure {
-            let stage = Stage::Removing { removed: outcome.removed };
+            let stage = RestoreStage::Removing { removed: outcome.removed };
             return Err(RunError { cause: failure.into(), stage });
         }
         removed = Some(outcome.removed);
@@ -79,7 +80,7 @@ async fn restore_rows(
         // A digest of all ranges at once would delay other clients.
         let one_by_one = target.span.split_at(bounds).filter(|_| options.speed != Speed::Fast);
         let spans = one_by_one.unwrap_or_else(|| vec![target.span.clone()]);
-        on_event(Event::Writing(content.rows));
+        on_event(RestoreEvent::Writing(content.rows));
         // An expired row is written only where it may have to replace another one, which it then deletes.
         let is_empty = !plan.has_rows || removed.is_some();
         let skip_until = match content.first_deadline.is_some() && is_empty {
@@ -94,12 +95,12 @@ async fn restore_rows(
         Ok::<_, RestoreError>((rows, digest, expired))
     };
     let (rows, digest, (expired, mut whole)) =
-        step(stop, restored, Stage::Writing { removed }).await?;
+        step(stop, restored, RestoreStage::Writing { removed }).await?;
     whole.merge(digest);
     let expected = content.rows.saturating_sub(expired);
     if rows != expected || whole != content.digest {
         let cause = RestoreError::Differs { found: rows, expected };
-        return Err(RunError { cause, stage: Stage::Comparing });
+        return Err(RunError { cause, stage: RestoreStage::Comparing });
     }
     Ok(Restored { rows, digest, removed: removed.unwrap_or(0), expired })
 }
@@ -108,7 +109,7 @@ async fn restore_rows(
 async fn step<T, E: Into<RestoreError>>(
     stop: &CancellationToken,
     work: impl Future<Output = Result<T, E>>,
-    stage: Stage,
+    stage: RestoreStage,
 ) -> Result<T, RunError> {
     match stop.run_until_cancelled(Box::pin(work)).await {
         Some(done) => done.map_err(|error| RunError { cause: error.into(), stage }),
@@ -122,9 +123,9 @@ async fn write(
     backup: &ChosenBackup,
     target: &Target,
     skip_until: Timestamp,
-    on_event: &mut impl FnMut(Event),
+    on_event: &mut impl FnMut(RestoreEvent),
 ) -> Result<(), RestoreError> {
-    let (rows, mut queue) = row_queue::channel::<StoredRow>(|row| row.key.len() + row.value.len());
+    let (rows, mut queue) = row_queue::channel::<BackupRow>(|row| row.key.len() + row.value.len());
     let read = backup.clone();
     let reader = blocking(move || {
         for row in read.rows()? {
@@ -132,7 +133,7 @@ async fn write(
             // Copies, because a small row would keep its whole block in memory.
             let (key, value) =
                 (Bytes::copy_from_slice(&row.key), Bytes::copy_from_slice(&row.value));
-            if !rows.send(StoredRow { key, value, kind: row.kind, expires_at: row.expires_at }) {
+            if !rows.send(BackupRow { key, value, kind: row.kind, expires_at: row.expires_at }) {
                 break;
             }
         }
@@ -140,7 +141,7 @@ async fn write(
     });
     let mut number = 0;
     let added = async {
-        while let Some(StoredRow { key, value, kind, expires_at }) = queue.recv().await {
+        while let Some(BackupRow { key, value, kind, expires_at }) = queue.recv().await {
             let key = target.key(&key);
             if !target.span.contains(&key)
                 || expires_at.is_some_and(|deadline| deadline <= skip_until)
@@ -150,7 +151,7 @@ async fn write(
             number += 1;
             bulk_writer.push_row(number, key, value, kind, expires_at.map(Expiry::At)).await?;
             if number % 1000 == 0 {
-                on_event(Event::Progress(bulk_writer.rows()));
+                on_event(RestoreEvent::Progress(bulk_writer.rows()));
             }
         }
         Ok::<_, RestoreError>(())
@@ -158,7 +159,7 @@ async fn write(
     let added = added.await;
     drop(queue);
     let finished = bulk_writer.finish(added.is_ok()).await;
-    on_event(Event::Ended);
+    on_event(RestoreEvent::Ended);
     reader.await??;
     added?;
     Ok(finished?)

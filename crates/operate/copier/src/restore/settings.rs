@@ -1,7 +1,7 @@
 //! Adds the settings of a backup to those of the cluster.
 
 use super::error::RestoreError;
-use super::event::Warning;
+use super::event::RestoreWarning;
 use isotherm_client::{Client, ClientError, ErrorKind};
 use isotherm_net::{Policy, Token, User};
 use isotherm_schema::Table;
@@ -33,13 +33,13 @@ pub async fn revoke(client: &Client, saved: &Settings) -> Result<(), RestoreErro
 pub async fn write(
     client: &Client,
     saved: &Settings,
-    mut warn: impl FnMut(Warning),
+    mut warn: impl FnMut(RestoreWarning),
 ) -> Result<(), RestoreError> {
     // Read again, because restoring the rows can have taken hours.
     let before = current(client).await?;
     let existing = saved.keys().filter(|name| before.contains_key(*name));
     for user in existing.filter_map(|name| name.strip_prefix(User::SETTING)) {
-        warn(Warning::UserExists(user.to_owned()));
+        warn(RestoreWarning::UserExists(user.to_owned()));
     }
     let mut failure = None;
     for (name, value) in changes(&before, saved) {
@@ -53,12 +53,12 @@ pub async fn write(
             let why = format!(
                 "the cluster keeps its own; to change it, run `isotherm config set {name} {value}`"
             );
-            warn(Warning::SettingRefused(name, ClientError::new(ErrorKind::Condition, why)));
+            warn(RestoreWarning::SettingRefused(name, ClientError::new(ErrorKind::Condition, why)));
             continue;
         }
         match client.admin().set_setting(&name, &value).await {
             Err(error) if matches!(error.kind, ErrorKind::Invalid | ErrorKind::Condition) => {
-                warn(Warning::SettingRefused(name.clone(), error));
+                warn(RestoreWarning::SettingRefused(name.clone(), error));
                 if Policy::has_setting(&name) || name.starts_with(Table::SETTING) {
                     failure = Some(RestoreError::PolicyRefused);
                 }

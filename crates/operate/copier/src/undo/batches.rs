@@ -1,6 +1,6 @@
 //! Reads the changes of an undo, in batches that fit into a transaction.
 
-use super::step::{Step, Verdict};
+use super::step::{UndoStep, Verdict};
 use isotherm_client::{Change, ChangeKind, Client, ClientError, ErrorKind, Watch, WatchOptions};
 use isotherm_types::{KeyRange, Timestamp};
 use std::collections::VecDeque;
@@ -27,7 +27,7 @@ impl<'a> Batches<'a> {
     }
 
     /// The next batch; `None` after the last one.
-    pub async fn read(&mut self) -> Result<Option<Vec<Step>>, ClientError> {
+    pub async fn read(&mut self) -> Result<Option<Vec<UndoStep>>, ClientError> {
         while self.left.is_empty() {
             let Some(message) = self.watch.next().await? else { return Ok(None) };
             // In a second round a key could come again, with a previous row that is not the old one.
@@ -52,14 +52,14 @@ impl<'a> Batches<'a> {
 pub(super) async fn compare(
     client: &Client,
     changes: Vec<Change>,
-) -> Result<Vec<Step>, ClientError> {
+) -> Result<Vec<UndoStep>, ClientError> {
     let now = client.timestamp().await?;
     let keys = changes.iter().map(|change| change.key.clone()).collect();
     let mut rows = client.read_rows(keys, Some(now), None);
     let mut steps = Vec::with_capacity(changes.len());
     for change in changes {
         let present = rows.next().await?.flatten();
-        steps.push(Step::new(change, present.as_ref(), now));
+        steps.push(UndoStep::new(change, present.as_ref(), now));
     }
     keep_later_removals(client, &mut steps, now).await?;
     Ok(steps)
@@ -68,10 +68,10 @@ pub(super) async fn compare(
 /// A key that is absent may have been written and removed after its change, which no row shows. Such a key stays absent.
 async fn keep_later_removals(
     client: &Client,
-    steps: &mut [Step],
+    steps: &mut [UndoStep],
     now: Timestamp,
 ) -> Result<(), ClientError> {
-    let mut absent: Vec<&mut Step> =
+    let mut absent: Vec<&mut UndoStep> =
         steps.iter_mut().filter(|step| step.is_write() && step.version.is_none()).collect();
     let (Some(first), Some(last)) = (absent.first(), absent.last()) else { return Ok(()) };
     let span = KeyRange::new(first.key().clone(), KeyRange::point(last.key()).end().clone());

@@ -14,12 +14,12 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How far an undo has come.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Stage {
+pub(super) enum UndoStage {
     Previewing,
     Writing,
 }
 
-impl Stage {
+impl UndoStage {
     fn kept_for(self) -> Duration {
         Duration::from_secs(match self {
             Self::Previewing => 10 * 60,
@@ -80,7 +80,7 @@ impl History {
     }
 
     /// Runs `work`, and writes the setting before and during it, because the process can be killed at any time.
-    pub async fn keep_during<T>(&self, stage: Stage, work: impl Future<Output = T>) -> T {
+    pub async fn keep_during<T>(&self, stage: UndoStage, work: impl Future<Output = T>) -> T {
         // Errors are ignored, because the undo also has a registration while it runs. `leave` reports them.
         let _ = self.extend(stage).await;
         let mut work = pin!(work);
@@ -99,7 +99,7 @@ impl History {
 
     /// Keeps the history after the end of this process, for as long as this user can.
     pub async fn leave(&self) -> KeptHistory {
-        let why = match self.extend(Stage::Previewing).await {
+        let why = match self.extend(UndoStage::Previewing).await {
             Ok(lasts) => return KeptHistory::Setting { name: self.name.clone(), lasts },
             Err(why) => why,
         };
@@ -115,7 +115,7 @@ impl History {
     }
 
     /// Returns the time that the setting has left. Never shortens that: a dry run can follow an interrupted undo.
-    async fn extend(&self, stage: Stage) -> Result<Duration, ClientError> {
+    async fn extend(&self, stage: UndoStage) -> Result<Duration, ClientError> {
         let extended = async {
             let (admin, prefix) = (self.client.admin(), name_prefix());
             let mut undos = admin.settings_without_users().await?;

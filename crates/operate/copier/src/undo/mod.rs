@@ -16,5 +16,5 @@ mod write;
 pub use error::UndoError;
 pub use history::KeptHistory;
 pub use run::Undo;
-pub use tally::{CountedKeys, Tally};
+pub use tally::{CountedKeys, UndoTally};
 pub use undone::Undone;

@@ -2,9 +2,9 @@
 
 use super::batches::Batches;
 use super::error::UndoError;
-use super::history::{History, KeptHistory, Stage};
-use super::step::{Step, Verdict};
-use super::tally::Tally;
+use super::history::{History, KeptHistory, UndoStage};
+use super::step::{UndoStep, Verdict};
+use super::tally::UndoTally;
 use super::undone::Undone;
 use super::write::write;
 use isotherm_client::{Action, Client, ProtectedTimestamp};
@@ -52,7 +52,7 @@ impl Undo {
         })
     }
 
-    /// Whether the keys of [`Tally::renewed`] stay as they are. By default they are deleted.
+    /// Whether the keys of [`UndoTally::renewed`] stay as they are. By default they are deleted.
     pub fn keep_renewed(self, keeps_renewed: bool) -> Self {
         Self { keeps_renewed, ..self }
     }
@@ -68,12 +68,12 @@ impl Undo {
     }
 
     /// Counts what [`Self::run`] would do now, and checks its writes. `on_keys` gets the number of keys of each batch.
-    pub async fn preview(&self, on_keys: impl FnMut(u64)) -> Result<Tally, UndoError> {
-        self.history.keep_during(Stage::Previewing, Box::pin(self.count_all(on_keys))).await
+    pub async fn preview(&self, on_keys: impl FnMut(u64)) -> Result<UndoTally, UndoError> {
+        self.history.keep_during(UndoStage::Previewing, Box::pin(self.count_all(on_keys))).await
     }
 
-    async fn count_all(&self, mut on_keys: impl FnMut(u64)) -> Result<Tally, UndoError> {
-        let (mut batches, mut tally) = (self.batches(), Tally::default());
+    async fn count_all(&self, mut on_keys: impl FnMut(u64)) -> Result<UndoTally, UndoError> {
+        let (mut batches, mut tally) = (self.batches(), UndoTally::default());
         while let Some(steps) = self.read(&mut batches).await? {
             for step in &steps {
                 if step.is_write() {
@@ -90,7 +90,7 @@ impl Undo {
     pub async fn run(&self, stop: &CancellationToken, on_keys: impl FnMut(u64)) -> Undone {
         let mut done = Undone::default();
         let writing = Box::pin(self.write_all(stop, on_keys, &mut done));
-        let failure = self.history.keep_during(Stage::Writing, writing).await.err();
+        let failure = self.history.keep_during(UndoStage::Writing, writing).await.err();
         Undone { failure, ..done }
     }
 
@@ -129,7 +129,7 @@ impl Undo {
         Err(UndoError::Interrupted)
     }
 
-    async fn read(&self, batches: &mut Batches<'_>) -> Result<Option<Vec<Step>>, UndoError> {
+    async fn read(&self, batches: &mut Batches<'_>) -> Result<Option<Vec<UndoStep>>, UndoError> {
         let mut steps = batches.read().await?;
         for step in steps.iter_mut().flatten() {
             if self.keeps_renewed && step.is_renewed() {

@@ -13,12 +13,12 @@ pub(super) enum Verdict {
     Changed,
     Restore,
     Delete,
-    /// It is [renewed](Step::is_renewed), and the caller wants it to stay.
+    /// It is [renewed](UndoStep::is_renewed), and the caller wants it to stay.
     Spared,
 }
 
 /// A change, compared with the present row of its key.
-pub(super) struct Step {
+pub(super) struct UndoStep {
     pub change: Change,
     pub verdict: Verdict,
     /// Whether the deadline of the old row has passed.
@@ -29,7 +29,7 @@ pub(super) struct Step {
     pub version: Option<Timestamp>,
 }
 
-impl Step {
+impl UndoStep {
     /// `present` is the row of the key at `now`.
     pub fn new(change: Change, present: Option<&Entry>, now: Timestamp) -> Self {
         let is_over = |row: &Entry| row.expires_at.is_some_and(|deadline| deadline <= now);

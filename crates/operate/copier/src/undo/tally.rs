@@ -1,6 +1,6 @@
 //! What an undo does with its keys, in numbers.
 
-use super::step::{Step, Verdict};
+use super::step::{UndoStep, Verdict};
 use bytes::Bytes;
 use isotherm_types::Key;
 
@@ -28,7 +28,7 @@ impl CountedKeys {
 
 /// The keys that changed between the two timestamps, by what becomes of them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct UndoTally {
     /// They get their old rows.
     pub restored: CountedKeys,
     /// They are removed.
@@ -46,7 +46,7 @@ pub struct Tally {
     pub expired: u64,
 }
 
-impl Tally {
+impl UndoTally {
     /// Number of keys that are written.
     pub fn writes(&self) -> u64 {
         self.restored.count + self.deleted.count
@@ -58,7 +58,7 @@ impl Tally {
         self.changed.count + if self.writes() > 0 { self.reverted.count } else { 0 }
     }
 
-    pub(super) fn add(&mut self, step: &Step) {
+    pub(super) fn add(&mut self, step: &UndoStep) {
         match step.verdict {
             Verdict::Changed => self.changed.add(step.key()),
             Verdict::Restore => self.restored.add(step.key()),

@@ -1,14 +1,14 @@
 //! The result of an undo.
 
 use super::error::UndoError;
-use super::tally::Tally;
+use super::tally::UndoTally;
 use isotherm_types::Timestamp;
 
 /// The result, also of an undo that ended early.
 #[derive(Debug, Default)]
 pub struct Undone {
     /// The keys so far, without those of a transaction whose outcome is unknown.
-    pub tally: Tally,
+    pub tally: UndoTally,
     /// A timestamp before its first write: an undo to it takes this one back. `None` if it attempted no write.
     pub began: Option<Timestamp>,
     /// The timestamp of its last known write.

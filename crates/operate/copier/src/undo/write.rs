@@ -2,7 +2,7 @@
 
 use super::batches::compare;
 use super::error::UndoError;
-use super::step::{Step, Verdict};
+use super::step::{UndoStep, Verdict};
 use super::undone::Undone;
 use isotherm_client::{Client, ClientError, ErrorKind, TransactOptions, TransactOutcome};
 
@@ -12,14 +12,14 @@ use isotherm_client::{Client, ClientError, ErrorKind, TransactOptions, TransactO
 /// more transactions undone in part.
 pub(super) async fn write(
     client: &Client,
-    steps: Vec<Step>,
+    steps: Vec<UndoStep>,
     may_be_partial: bool,
     done: &mut Undone,
 ) -> Result<(), UndoError> {
     let mut groups = vec![steps];
     while let Some(group) = groups.pop() {
-        let (mut writes, others): (Vec<Step>, Vec<Step>) =
-            group.into_iter().partition(Step::is_write);
+        let (mut writes, others): (Vec<UndoStep>, Vec<UndoStep>) =
+            group.into_iter().partition(UndoStep::is_write);
         for step in &others {
             done.tally.add(step);
         }
@@ -30,7 +30,7 @@ pub(super) async fn write(
         if conflicts > 0 && !may_be_partial && done.last_write.is_none() {
             return Err(UndoError::Conflict);
         }
-        let actions = writes.iter().flat_map(Step::actions).collect();
+        let actions = writes.iter().flat_map(UndoStep::actions).collect();
         let options = TransactOptions::default().without_results();
         match client.transact_with(actions, options).await? {
             TransactOutcome::Committed { ts, .. } => {
@@ -56,7 +56,7 @@ pub(super) async fn write(
 }
 
 /// What a key needs after its guard has failed.
-async fn look_again(client: &Client, failed: Step) -> Result<Vec<Step>, ClientError> {
+async fn look_again(client: &Client, failed: UndoStep) -> Result<Vec<UndoStep>, ClientError> {
     let mut steps = Box::pin(compare(client, vec![failed.change])).await?;
     for step in &mut steps {
         // Only an expiry earns another attempt. A key that is absent again has come and gone, and could do so for ever.

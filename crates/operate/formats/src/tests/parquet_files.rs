@@ -1,7 +1,7 @@
 //! Parquet files of other programs, damaged ones, and our own.
 
 use super::{expect, fixture, outcome_of, piped, record_by, refusal, summary_of};
-use crate::{Cell, Line, Options, ParquetExport, ParquetWriter, read};
+use crate::{Line, Options, ParquetExport, ParquetValue, ParquetWriter, read};
 use isotherm_types::{Timestamp, ValueKind};
 
 #[test]
@@ -93,7 +93,7 @@ fn huge_page_and_deep_schema_are_refused() {
 
 #[test]
 fn later_row_widens_the_type_and_nothing_is_rounded() {
-    use Cell::{Bool, Bytes, Null, Number, Text};
+    use ParquetValue::{Bool, Bytes, Null, Number, Text};
     let cases = [
         ([Number("10"), Number("-0.025")], "10.000 -0.025", "number", ""),
         ([Number("0"), Number("9223372036854775808")], "0 9223372036854775808", "number", ""),
@@ -165,7 +165,14 @@ fn expired_rows_are_left_out_and_counted() {
     let names = ["key", "value", "hash_fields", "expires_at"].map(str::to_owned);
     let (mut writer, mut file) = (ParquetWriter::new(&names).unwrap(), Vec::new());
     for (key, day) in [("a", "2001-01-01"), ("b", "2201-01-01"), ("c", "1960-01-01")] {
-        writer.row([Cell::Text(key), Cell::Text("x"), Cell::Null, Cell::Text(day)]).unwrap();
+        writer
+            .row([
+                ParquetValue::Text(key),
+                ParquetValue::Text("x"),
+                ParquetValue::Null,
+                ParquetValue::Text(day),
+            ])
+            .unwrap();
     }
     writer.finish(&mut file).unwrap();
     expect(piped(), &file, &["b=x"], "(2, the first is \"a\")");

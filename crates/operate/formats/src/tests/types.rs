@@ -1,7 +1,7 @@
 //! The types of columns.
 
 use super::{expect, expect_refusal, outcome_of, record_by, summary_of};
-use crate::{ColumnType, DataProfile, Kind, Options};
+use crate::{DataProfile, ImportedType, Kind, Options};
 use std::sync::Arc;
 
 fn with(flags: &[&str]) -> Options {
@@ -238,5 +238,5 @@ fn summary_has_the_types() {
     let file = "id,a,b\x1b,c,\nx,1,1/13/2024 10:00,,\ny,N/A,,,\n";
     let summary = summary_of(&Options { keeps_missing: true, ..with(&[]) }, file.as_bytes());
     let line = "types: id text, a number (1 as text), b\\u{1b} timestamp, c empty";
-    assert_eq!(ColumnType::line(&summary.columns).unwrap(), line);
+    assert_eq!(ImportedType::line(&summary.columns).unwrap(), line);
 }

@@ -6,7 +6,7 @@ mod rows;
 mod value;
 mod xlsx;
 
-pub use self::parquet::{Cell, ParquetExport, ParquetWriter};
+pub use self::parquet::{ParquetExport, ParquetValue, ParquetWriter};
 pub use damage::of_temporary;
 
 use crate::compression::is_row;

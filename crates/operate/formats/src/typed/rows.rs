@@ -1,6 +1,6 @@
 //! Builds a key and a value from cells that have types.
 
-use super::value::Value;
+use super::value::TypedValue;
 use crate::cell::{Cell, Origin};
 use crate::columns::{Columns, find_column};
 use crate::message::quoted;
@@ -57,26 +57,26 @@ impl Rows {
         self.names.get(at).filter(|name| !name.is_empty()).cloned().unwrap_or_else(|| unnamed(at))
     }
 
-    pub fn row(&mut self, line: u64, mut cells: Vec<Value>, sink: &mut Sink<'_>) -> Parsed {
+    pub fn row(&mut self, line: u64, mut cells: Vec<TypedValue>, sink: &mut Sink<'_>) -> Parsed {
         let (options, selected) = (sink.options, &self.selected);
         if self.names.is_empty() && cells.len() > selected.most {
             return Err("it has further columns: use --key N and --value N, or --record".to_owned());
         }
-        cells.resize(cells.len().max(self.names.len()), Value::Null);
+        cells.resize(cells.len().max(self.names.len()), TypedValue::Null);
         for (at, cell) in cells.iter_mut().enumerate() {
             if self.uses(at) {
                 self.check(line, at, cell, sink)?;
             }
         }
         let cell = |at: usize| {
-            let cell = cells.get(at).filter(|cell| **cell != Value::Null);
+            let cell = cells.get(at).filter(|cell| **cell != TypedValue::Null);
             cell.ok_or_else(|| format!("the column {} has no value", quoted(self.name(at))))
         };
         let bytes = |at: usize| match cell(at)? {
-            Value::Text(text) => options.cells.decode(text),
+            TypedValue::Text(text) => options.cells.decode(text),
             other => Ok(other.bytes().to_vec()),
         };
-        let part = |at: usize| cell(selected.key[at]).map(Value::text);
+        let part = |at: usize| cell(selected.key[at]).map(TypedValue::text);
         let key = match &options.key_template {
             Some(template) => options.cells.decode(&template.fill(part, || sink.row_number())?)?,
             None if selected.key.is_empty() => sink.row_number().into_bytes(),
@@ -92,18 +92,20 @@ impl Rows {
         &self,
         line: u64,
         at: usize,
-        cell: &mut Value,
+        cell: &mut TypedValue,
         sink: &mut Sink<'_>,
     ) -> Result<(), String> {
         match cell {
-            Value::Bad(why) => return Err(format!("the column {} {why}", quoted(self.name(at)))),
-            Value::Ambiguous(_, why) if self.needs_confirmation(at) => {
+            TypedValue::Bad(why) => {
+                return Err(format!("the column {} {why}", quoted(self.name(at))));
+            }
+            TypedValue::Ambiguous(_, why) if self.needs_confirmation(at) => {
                 sink.refuse(line, self.name(at).as_bytes(), why)
             }
-            Value::Text(text) if sink.options.trim == Some(true) => {
+            TypedValue::Text(text) if sink.options.trim == Some(true) => {
                 *text = text.trim_ascii().to_owned()
             }
-            Value::Text(text) if self.records.is_none() || self.selected.key.contains(&at) => {
+            TypedValue::Text(text) if self.records.is_none() || self.selected.key.contains(&at) => {
                 sink.check_padding(line, Cell { text, origin: self.of_text })
             }
             _ => {}
@@ -114,20 +116,20 @@ impl Rows {
     fn record(
         &mut self,
         line: u64,
-        mut cells: Vec<Value>,
+        mut cells: Vec<TypedValue>,
         sink: &mut Sink<'_>,
     ) -> Result<Vec<u8>, String> {
         for (at, cell) in cells.iter_mut().enumerate() {
-            if let Value::Binary(bytes) = cell
+            if let TypedValue::Binary(bytes) = cell
                 && self.named_kind(at).is_some()
             {
                 let why = |_| {
                     format!("the column {} is not UTF-8: leave out its type", quoted(self.name(at)))
                 };
-                *cell = Value::Text(String::from_utf8(std::mem::take(bytes)).map_err(why)?);
+                *cell = TypedValue::Text(String::from_utf8(std::mem::take(bytes)).map_err(why)?);
             }
         }
-        let (texts, of_text) = (Vec::from_iter(cells.iter().map(Value::text)), self.of_text);
+        let (texts, of_text) = (Vec::from_iter(cells.iter().map(TypedValue::text)), self.of_text);
         let cells = cells.iter().zip(&texts);
         let cells = cells.map(|(cell, text)| Ok(Cell { text, origin: cell.origin(of_text) }));
         self.records.as_mut().map_or(Ok(Vec::new()), |records| records.row(line, cells, sink))

@@ -13,7 +13,7 @@ pub const DAY_NS: i128 = 86_400 * SECOND_NS;
 pub const ROW_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Value {
+pub enum TypedValue {
     Null,
     Bool(bool),
     Number(String),
@@ -25,12 +25,12 @@ pub enum Value {
     /// The value of a folder, which has no type.
     Untyped(String),
     /// A number that may not be what the user saw, with the reason. `--type COLUMN=number` confirms it.
-    Ambiguous(Box<Value>, &'static str),
+    Ambiguous(Box<TypedValue>, &'static str),
     /// Why a row that needs this cell is left out.
     Bad(&'static str),
 }
 
-impl Value {
+impl TypedValue {
     pub const TOO_LARGE: Self = Self::Bad("makes the row too large");
 
     /// The shortest digits that identify the number.
@@ -106,8 +106,8 @@ impl Value {
     }
 }
 
-const BEYOND_CALENDAR: Value =
-    Value::Bad("has a date outside the years 0 to 9999: save it as text");
+const BEYOND_CALENDAR: TypedValue =
+    TypedValue::Bad("has a date outside the years 0 to 9999: save it as text");
 
 pub fn json_string(text: &str) -> String {
     serde_json::to_string(text).expect("every text has a JSON form")

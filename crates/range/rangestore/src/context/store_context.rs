@@ -99,7 +99,7 @@ pub struct StoreContext {
     /// Runs long reads and background work.
     pub pacer: Pacer,
     /// The memory for the cached columns of all replicas.
-    pub columns: Arc<isotherm_columns::Budget>,
+    pub columns: Arc<isotherm_columns::CacheBudget>,
     /// The memory and the limits of the kept totals of all replicas.
     pub totals: SharedTotals,
     /// The CPU time that stored columns have taken in the background, in microseconds.
@@ -175,7 +175,7 @@ impl StoreContext {
             lock_share: RwLock::default(),
             timestamp_times: TimedMeter::default(),
             commit_times: TimedMeter::default(),
-            columns: isotherm_columns::Budget::new(
+            columns: isotherm_columns::CacheBudget::new(
                 tuning.column_memory_bytes,
                 tuning.column_chunk_rows,
                 [Fault::ColumnsMissChanges, Fault::ColumnsMissLateChanges]

@@ -1,7 +1,7 @@
 //! A snapshot as columns read it: its rows, and its chunks on disk.
 
 use crate::load::ScannedRows;
-use isotherm_columns::{DiskChunk, Memo, StoredRow, StoredRows, Version};
+use isotherm_columns::{DiskChunk, Memo, RowSnapshot, RowVersion, SnapshotRow};
 use isotherm_storage::{ChunkFile, ChunkView, DataSnapshot, StorageError, Visited};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use rustix::io::Errno;
@@ -36,7 +36,7 @@ impl<'a> Stored<'a> {
         span: &KeyRange,
         at: Timestamp,
         large_bytes: u64,
-        mut see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+        mut see: impl FnMut(SnapshotRow<'_>) -> ControlFlow<()>,
     ) -> Result<Option<Key>, StorageError> {
         let is_large =
             *self.bytes.get_or_init(|| self.snapshot.approximate_size(self.span)) > large_bytes;
@@ -54,14 +54,14 @@ impl<'a> Stored<'a> {
     }
 }
 
-impl StoredRows for Stored<'_> {
+impl RowSnapshot for Stored<'_> {
     type Error = StorageError;
 
     fn visit(
         &self,
         span: &KeyRange,
         at: Timestamp,
-        see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+        see: impl FnMut(SnapshotRow<'_>) -> ControlFlow<()>,
     ) -> Result<Option<Key>, StorageError> {
         self.read(span, at, LARGE_BYTES, see)
     }
@@ -70,7 +70,7 @@ impl StoredRows for Stored<'_> {
         &self,
         span: &KeyRange,
         at: Timestamp,
-        see: impl FnMut(StoredRow<'_>) -> ControlFlow<()>,
+        see: impl FnMut(SnapshotRow<'_>) -> ControlFlow<()>,
     ) -> Result<Option<Key>, StorageError> {
         self.read(span, at, LARGE_CACHED_BYTES, see)
     }
@@ -122,7 +122,7 @@ impl DiskChunk for OnDisk<'_> {
         &self,
         part: &KeyRange,
         at: Timestamp,
-        see: &mut dyn FnMut(StoredRow<'_>),
+        see: &mut dyn FnMut(SnapshotRow<'_>),
     ) -> Option<()> {
         self.or_discard(self.view.visit_patches(part, at, |row| see(stored_row(row)))).map(drop)
     }
@@ -141,9 +141,9 @@ impl DiskChunk for OnDisk<'_> {
 }
 
 #[inline]
-fn stored_row(row: Visited<'_>) -> StoredRow<'_> {
+fn stored_row(row: Visited<'_>) -> SnapshotRow<'_> {
     let Visited { key, value, kind, expires_at, changed_at, newest, cost } = row;
-    let visible = value.map(|value| Version { value, kind, expires_at });
-    let newest = newest.map(|(value, kind, expires_at)| Version { value, kind, expires_at });
-    StoredRow { key, visible, newest, changed_at, cost }
+    let visible = value.map(|value| RowVersion { value, kind, expires_at });
+    let newest = newest.map(|(value, kind, expires_at)| RowVersion { value, kind, expires_at });
+    SnapshotRow { key, visible, newest, changed_at, cost }
 }

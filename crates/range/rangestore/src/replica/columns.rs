@@ -122,7 +122,7 @@ mod tests {
     use super::*;
     use crate::context::StoreTuning;
     use crate::testing::{Cluster, put};
-    use isotherm_columns::{Consumer, Outcome, Read, Version};
+    use isotherm_columns::{Consumer, Read, ReadOutcome, RowVersion};
     use isotherm_plan::batch::Batch;
     use isotherm_types::{RowChange, ValueKind};
     use std::ops::ControlFlow;
@@ -130,7 +130,7 @@ mod tests {
     struct Ignore;
 
     impl Consumer for Ignore {
-        fn row(&mut self, _: &[u8], _: Version<'_>) {}
+        fn row(&mut self, _: &[u8], _: RowVersion<'_>) {}
         fn batch(&mut self, _: &Batch) {}
         fn spend(&mut self, _: u64) -> ControlFlow<()> {
             ControlFlow::Continue(())
@@ -149,7 +149,7 @@ mod tests {
         let ticket = &replica.columns.ticket(&all, &replica.ctx.columns);
         let snapshot = replica.rows.snapshot().unwrap();
         let (stored, fields, outcome) =
-            (&Stored::new(&snapshot, &all), &[Field::Value], Outcome::default());
+            (&Stored::new(&snapshot, &all), &[Field::Value], ReadOutcome::default());
         Read {
             ticket,
             stored,

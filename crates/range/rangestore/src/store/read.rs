@@ -9,7 +9,7 @@ use isotherm_query::{
     ColumnRead, Indexed, Part, Repeatable, RowSource, ScanReason, Slice, SliceBudget, SliceResult,
 };
 use isotherm_storage::Row;
-use isotherm_totals::{Answer, Found, MissReason};
+use isotherm_totals::{FoundTotal, KeptAnswer, MissReason};
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::time::{Duration, Instant};
 use tracing::Instrument;
@@ -208,16 +208,16 @@ impl RowSource for Store {
         read.map_err(|_| replica.span_timed_out())?.map_err(|e| self.with_neighbours(e))
     }
 
-    fn find_total(&self, part: &Part, query: &Repeatable) -> Result<Found, MissReason> {
+    fn find_total(&self, part: &Part, query: &Repeatable) -> Result<FoundTotal, MissReason> {
         self.replicas.find(part.range).map_err(|_| MissReason::NotRepeated)?.find_total(part, query)
     }
 
     async fn read_total(
         &self,
         part: &Part,
-        found: (Found, Timestamp),
+        found: (FoundTotal, Timestamp),
         timeout: Duration,
-    ) -> Result<Result<Answer, MissReason>, RangeError> {
+    ) -> Result<Result<KeptAnswer, MissReason>, RangeError> {
         let replica = self.replicas.find(part.range)?;
         let read =
             replica.read_total(part, found, timeout).instrument(replica.request_span("total"));

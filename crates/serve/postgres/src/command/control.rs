@@ -1,7 +1,7 @@
 //! The commands for transactions and settings.
 
 use super::refusal::{two_phases, unsupported};
-use super::tokens::{Kind, Tokens};
+use super::tokens::{TokenKind, Tokens};
 use crate::settings::{ISOLATION_LEVELS, NAME_BYTES_MAX};
 use isotherm_pgtypes::{PgError, SqlState};
 
@@ -188,7 +188,7 @@ fn set(tokens: &mut Tokens<'_>) -> Result<Control, PgError> {
 fn values(name: &str, tokens: &mut Tokens<'_>) -> Result<String, PgError> {
     let mut list = String::new();
     loop {
-        let is_quoted = tokens.ahead.kind != Kind::Word;
+        let is_quoted = tokens.ahead.kind != TokenKind::Word;
         let value = tokens.value()?;
         let is_plain = value.starts_with(|first: char| !first.is_ascii_digit())
             && value.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'));

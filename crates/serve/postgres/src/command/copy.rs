@@ -1,7 +1,7 @@
 //! `COPY … TO STDOUT`, with both spellings of its options.
 
 use super::refusal::{self, unsupported};
-use super::tokens::{Kind, Tokens};
+use super::tokens::{TokenKind, Tokens};
 use isotherm_pgtypes::{CopyOptions, PgError};
 
 /// More than there are, so that `CopyOptions` gets to name one that is repeated.
@@ -20,7 +20,7 @@ pub(super) fn parse(tokens: &mut Tokens<'_>) -> Result<(String, CopyOptions), Pg
         return Err(refusal::write("COPY FROM"));
     }
     tokens.require("to")?;
-    if tokens.ahead.kind == Kind::Text || tokens.eat("program") {
+    if tokens.ahead.kind == TokenKind::Text || tokens.eat("program") {
         return Err(unsupported(
             "COPY to a file or a program",
             "write TO STDOUT, or use \\copy in psql",
@@ -92,7 +92,7 @@ fn old_option(tokens: &mut Tokens<'_>) -> Result<CopyOption, PgError> {
     } else if let Some(name) = tokens.eat_any(&["delimiter", "null", "quote", "escape", "encoding"])
     {
         tokens.eat("as");
-        if tokens.ahead.kind != Kind::Text {
+        if tokens.ahead.kind != TokenKind::Text {
             return Err(tokens.ahead.is_not("text in single quotes"));
         }
         Ok((name.to_owned(), Some(tokens.value()?)))

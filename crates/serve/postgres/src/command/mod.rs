@@ -15,7 +15,7 @@ mod tokens;
 pub(crate) use control::Control;
 use isotherm_pgtypes::{CopyOptions, PgError, SqlState};
 use isotherm_types::limits::SQL_BYTES_MAX;
-use tokens::{Kind, Tokens};
+use tokens::{TokenKind, Tokens};
 
 /// One statement.
 #[derive(Debug, Clone, PartialEq)]
@@ -54,7 +54,7 @@ pub(crate) fn split(sql: &str) -> Result<Vec<&str>, PgError> {
     let mut statements = Vec::new();
     let (mut start, mut end) = (None, 0);
     for token in Tokens::new(sql) {
-        if token.kind == Kind::Unterminated {
+        if token.kind == TokenKind::Unterminated {
             return Err(token.is_not("the end of this quote or comment"));
         } else if token.is(";") {
             statements.extend(start.take().map(|start| &sql[start..end]));
@@ -150,7 +150,7 @@ fn row_count(tokens: &mut Tokens<'_>) -> Result<Option<u64>, PgError> {
     if tokens.eat("all") {
         return Ok(None);
     }
-    if !tokens.eat("+") && tokens.ahead.kind != Kind::Number {
+    if !tokens.eat("+") && tokens.ahead.kind != TokenKind::Number {
         return Ok(Some(1));
     }
     let count = tokens.ahead.text.parse().map_err(|_| tokens.ahead.is_not("a count of rows"))?;

@@ -4,7 +4,7 @@
 use isotherm_pgtypes::{PgError, SqlState};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum TokenKind {
     Word,
     QuotedName,
     Text,
@@ -17,7 +17,7 @@ pub(super) enum Kind {
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Token<'a> {
-    pub kind: Kind,
+    pub kind: TokenKind,
     /// With its quotes, so that it equals no keyword if it has any.
     pub text: &'a str,
     pub start: usize,
@@ -39,7 +39,7 @@ impl Token<'_> {
     /// The error for a statement in which this token cannot be `expected`.
     pub fn is_not(&self, expected: &str) -> PgError {
         let place = match self.kind {
-            Kind::End => "end of input".to_owned(),
+            TokenKind::End => "end of input".to_owned(),
             _ => format!("or near \"{:.40}\"", self.text),
         };
         SqlState::SYNTAX_ERROR.error(format!("syntax error at {place}: expected {expected}"))
@@ -60,7 +60,7 @@ impl<'a> Iterator for Tokens<'a> {
     type Item = Token<'a>;
 
     fn next(&mut self) -> Option<Token<'a>> {
-        if self.ahead.kind == Kind::End {
+        if self.ahead.kind == TokenKind::End {
             return None;
         }
         self.taken = self.ahead.end();
@@ -92,7 +92,7 @@ impl<'a> Tokens<'a> {
     }
 
     pub fn is_at_end(&self) -> bool {
-        self.ahead.kind == Kind::End
+        self.ahead.kind == TokenKind::End
     }
 
     /// Whether at most one token is left. Most keywords are names in that place.
@@ -103,8 +103,10 @@ impl<'a> Tokens<'a> {
     pub fn name(&mut self) -> Result<String, PgError> {
         let Token { kind, text, .. } = self.ahead;
         let name = match kind {
-            Kind::Word => text.to_ascii_lowercase(),
-            Kind::QuotedName if text.len() > 2 => text[1..text.len() - 1].replace("\"\"", "\""),
+            TokenKind::Word => text.to_ascii_lowercase(),
+            TokenKind::QuotedName if text.len() > 2 => {
+                text[1..text.len() - 1].replace("\"\"", "\"")
+            }
             _ => return Err(self.ahead.is_not("a name")),
         };
         self.next();
@@ -116,11 +118,11 @@ impl<'a> Tokens<'a> {
         let sign = self.eat_any(&["-", "+"]);
         let token = self.ahead;
         let value = match (token.kind, sign) {
-            (Kind::Number, Some("-")) => format!("-{}", token.text),
-            (Kind::Number, _) => token.text.to_owned(),
-            (Kind::Text, None) => unquote(token.text)
+            (TokenKind::Number, Some("-")) => format!("-{}", token.text),
+            (TokenKind::Number, _) => token.text.to_owned(),
+            (TokenKind::Text, None) => unquote(token.text)
                 .ok_or_else(|| token.is_not("escapes that give UTF-8 without a zero byte"))?,
-            (Kind::Word | Kind::QuotedName, None) => return self.name(),
+            (TokenKind::Word | TokenKind::QuotedName, None) => return self.name(),
             _ => return Err(token.is_not("a value")),
         };
         self.next();
@@ -141,7 +143,7 @@ fn token_at(sql: &str, mut start: usize) -> Token<'_> {
     loop {
         start = skip(sql.as_bytes(), start, |byte| byte.is_ascii_whitespace());
         let rest = &sql[start..];
-        let (kind, length) = measure(rest).unwrap_or((Some(Kind::Unterminated), rest.len()));
+        let (kind, length) = measure(rest).unwrap_or((Some(TokenKind::Unterminated), rest.len()));
         match kind {
             Some(kind) => return Token { kind, text: &rest[..length], start },
             None => start += length,
@@ -150,32 +152,32 @@ fn token_at(sql: &str, mut start: usize) -> Token<'_> {
 }
 
 /// The kind and the length of what `text` begins with, if it ends. A comment has no kind.
-fn measure(text: &str) -> Option<(Option<Kind>, usize)> {
+fn measure(text: &str) -> Option<(Option<TokenKind>, usize)> {
     let bytes = text.as_bytes();
     let (kind, length) = match bytes {
-        [] => (Kind::End, 0),
+        [] => (TokenKind::End, 0),
         [b'-', b'-', ..] => return Some((None, text.find(['\n', '\r']).unwrap_or(text.len()))),
         [b'/', b'*', ..] => return Some((None, comment_length(bytes)?)),
-        [b'"', ..] => (Kind::QuotedName, quoted_length(bytes, false)?),
-        [b'\'', ..] => (Kind::Text, quoted_length(bytes, false)?),
-        [b'e' | b'E', b'\'', ..] => (Kind::Text, 1 + quoted_length(&bytes[1..], true)?),
+        [b'"', ..] => (TokenKind::QuotedName, quoted_length(bytes, false)?),
+        [b'\'', ..] => (TokenKind::Text, quoted_length(bytes, false)?),
+        [b'e' | b'E', b'\'', ..] => (TokenKind::Text, 1 + quoted_length(&bytes[1..], true)?),
         [b'$', second, ..] if !second.is_ascii_digit() => {
             let end = skip(bytes, 1, |byte| is_letter(byte) || byte.is_ascii_digit());
             if bytes.get(end) == Some(&b'$') {
                 let (tag, rest) = text.split_at(end + 1);
-                (Kind::Text, rest.find(tag)? + 2 * tag.len())
+                (TokenKind::Text, rest.find(tag)? + 2 * tag.len())
             } else {
-                (Kind::Symbol, 1)
+                (TokenKind::Symbol, 1)
             }
         }
         [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] => {
-            (Kind::Number, skip(bytes, 1, |byte| byte.is_ascii_alphanumeric() || byte == b'.'))
+            (TokenKind::Number, skip(bytes, 1, |byte| byte.is_ascii_alphanumeric() || byte == b'.'))
         }
         [first, ..] if is_letter(*first) => (
-            Kind::Word,
+            TokenKind::Word,
             skip(bytes, 1, |byte| is_letter(byte) || matches!(byte, b'0'..=b'9' | b'$')),
         ),
-        _ => (Kind::Symbol, 1),
+        _ => (TokenKind::Symbol, 1),
     };
     Some((Some(kind), length))
 }

@@ -1,6 +1,6 @@
 //! Runs statements about the catalog, which lists the declared tables that the user may read.
 
-use super::rows::Rows;
+use super::rows::ResultRows;
 use super::state::Session;
 use isotherm_gateway::{Gateway, PACER_CHECKPOINT};
 use isotherm_memory::Pool;
@@ -56,7 +56,7 @@ impl Session {
         sql: &str,
         description: Description,
         values: Vec<Datum>,
-    ) -> Result<Rows, PgError> {
+    ) -> Result<ResultRows, PgError> {
         let (gateway, sender) = (&self.gateway, &self.login.sender);
         let facts = self.facts(gateway.declared_tables(&self.login.namespace, sender).await?);
         let bytes = facts.tables.values().flatten().map(|own| size_of::<Column>() + own.name.len());
@@ -78,7 +78,7 @@ impl Session {
             isotherm_pgcatalog::run(sql, &types, &values, &facts, PACER_CHECKPOINT, &admits)
         };
         let Outcome { rows, effects } = off_thread(gateway, sender, sql, run).await?;
-        let rows = Rows::of_list(gateway, description.columns, rows)?;
+        let rows = ResultRows::of_list(gateway, description.columns, rows)?;
         for effect in effects {
             self.take_effect(effect).await?;
         }

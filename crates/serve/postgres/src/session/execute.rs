@@ -1,14 +1,14 @@
 //! Executes a portal.
 //!
-//! A portal is [spent](Progress::Spent) while it runs. So after an error or a cancel it cannot go on behind rows that were lost.
+//! A portal is [spent](PortalState::Spent) while it runs. So after an error or a cancel it cannot go on behind rows that were lost.
 
 use super::halt::{Halt, while_connected};
-use super::portals::{Lifetime, Portal, Prepared, Progress};
-use super::rows::{Rows, Suspended};
+use super::portals::{Portal, PortalLifetime, PortalState, Prepared};
+use super::rows::{ResultRows, Suspended};
 use super::state::Session;
 use crate::command::{Command, Control};
 use crate::socket::Socket;
-use isotherm_pgtypes::{Column, CopyOptions, Format, PgError, RowEncoder, SqlState};
+use isotherm_pgtypes::{Column, CopyOptions, PgError, RowEncoder, SqlState, WireFormat};
 use isotherm_types::metrics as names;
 use pgwire::messages::copy::{CopyData, CopyDone, CopyOutResponse};
 use pgwire::messages::data::{FieldDescription, NoData, RowDescription};
@@ -20,9 +20,13 @@ use std::sync::Arc;
 /// A limit that no result reaches.
 pub(super) const ALL_ROWS: u64 = u64::MAX;
 
-pub(super) fn describe_rows(socket: &mut Socket, columns: Option<&[Column]>, formats: &[Format]) {
+pub(super) fn describe_rows(
+    socket: &mut Socket,
+    columns: Option<&[Column]>,
+    formats: &[WireFormat],
+) {
     let Some(columns) = columns else { return socket.send(&NoData::new()) };
-    let field = |(Column { name, kind }, format): (&Column, &Format)| {
+    let field = |(Column { name, kind }, format): (&Column, &WireFormat)| {
         // The name of a stored field can have the character that ends a name here.
         let name = name.replace('\0', "\u{fffd}");
         FieldDescription::new(name, 0, 0, kind.oid(), kind.size(), kind.modifier(), format.code())
@@ -47,7 +51,7 @@ impl Session {
     ) -> Result<(), Halt> {
         let portal = self.portals.portal(name)?;
         let (statement, formats) = (portal.statement.clone(), portal.formats.clone());
-        let is_cursor = matches!(portal.progress, Progress::Running(_));
+        let is_cursor = matches!(portal.progress, PortalState::Running(_));
         self.state.admit(&statement.command)?;
         let tag = match &statement.command {
             Command::Empty => {
@@ -80,19 +84,19 @@ impl Session {
     async fn pass_rows(
         &mut self,
         name: &str,
-        formats: Option<&[Format]>,
+        formats: Option<&[WireFormat]>,
         limit: u64,
         socket: &mut Socket,
     ) -> Result<u64, Halt> {
         let portal = self.portals.portal_mut(name)?;
-        let mut rows = match mem::replace(&mut portal.progress, Progress::Spent) {
-            Progress::Running(rows) => rows.map(Suspended::resume).transpose()?,
-            Progress::Fetched(_) | Progress::Spent => return Err(spent(name).into()),
-            Progress::New => {
+        let mut rows = match mem::replace(&mut portal.progress, PortalState::Spent) {
+            PortalState::Running(rows) => rows.map(Suspended::resume).transpose()?,
+            PortalState::Fetched(_) | PortalState::Spent => return Err(spent(name).into()),
+            PortalState::New => {
                 let (statement, values) = (portal.statement.clone(), mem::take(&mut portal.values));
                 let rows = while_connected(socket, self.start(&statement, values)).await?;
                 if statement.is_simple {
-                    describe_rows(socket, Some(&rows.columns), &[Format::Text]);
+                    describe_rows(socket, Some(&rows.columns), &[WireFormat::Text]);
                 }
                 Some(rows)
             }
@@ -106,7 +110,8 @@ impl Session {
             });
             count = rows.send(socket, encoder.as_ref(), limit).await?;
         }
-        self.portals.portal_mut(name)?.progress = Progress::Running(rows.and_then(Rows::suspend));
+        self.portals.portal_mut(name)?.progress =
+            PortalState::Running(rows.and_then(ResultRows::suspend));
         Ok(count)
     }
 
@@ -136,10 +141,10 @@ impl Session {
         if is_simple {
             describe_rows(socket, source.columns.as_deref(), &formats);
         }
-        let before = if let Progress::Fetched(before) = portal.progress { before } else { 0 };
+        let before = if let PortalState::Fetched(before) = portal.progress { before } else { 0 };
         let wanted = limit.min(count.unwrap_or(ALL_ROWS) - before);
         let sent = self.pass_rows(cursor, Some(&formats), wanted, socket).await?;
-        self.portals.portal_mut(name)?.progress = Progress::Fetched(before + sent);
+        self.portals.portal_mut(name)?.progress = PortalState::Fetched(before + sent);
         Ok((sent < limit).then(|| format!("FETCH {}", before + sent)))
     }
 
@@ -151,7 +156,7 @@ impl Session {
         socket: &mut Socket,
     ) -> Result<String, Halt> {
         let portal = self.portals.portal_mut(name)?;
-        let Progress::New = mem::replace(&mut portal.progress, Progress::Spent) else {
+        let PortalState::New = mem::replace(&mut portal.progress, PortalState::Spent) else {
             return Err(spent(name).into());
         };
         let values = mem::take(&mut portal.values);
@@ -167,9 +172,13 @@ impl Session {
                 let rows = while_connected(socket, self.start(statement, values)).await?;
                 let cursor = Portal {
                     columns: Some(rows.columns.clone()),
-                    formats: vec![if *is_binary { Format::Binary } else { Format::Text }],
-                    progress: Progress::Running(rows.suspend()),
-                    lifetime: if *is_held { Lifetime::IfCommitted } else { Lifetime::Transaction },
+                    formats: vec![if *is_binary { WireFormat::Binary } else { WireFormat::Text }],
+                    progress: PortalState::Running(rows.suspend()),
+                    lifetime: if *is_held {
+                        PortalLifetime::IfCommitted
+                    } else {
+                        PortalLifetime::Transaction
+                    },
                     savepoints: self.state.savepoints(),
                     ..Portal::new(statement.clone())
                 };
@@ -235,7 +244,7 @@ impl Session {
     /// Clients take each message for one row. So a line of names is a message, but the binary header is a part of the next one.
     async fn copy(
         &self,
-        mut rows: Rows,
+        mut rows: ResultRows,
         options: &CopyOptions,
         socket: &mut Socket,
     ) -> Result<u64, Halt> {
@@ -253,8 +262,8 @@ impl Session {
             vec![format.code(); width],
         ));
         match format {
-            Format::Text => send(socket, encoder.copy_header()),
-            Format::Binary => rows.preamble = encoder.copy_header(),
+            WireFormat::Text => send(socket, encoder.copy_header()),
+            WireFormat::Binary => rows.preamble = encoder.copy_header(),
         }
         let count = rows.send(socket, Some(&encoder), ALL_ROWS).await?;
         send(socket, [rows.preamble, encoder.copy_trailer()].concat());

@@ -6,7 +6,7 @@ use super::portals::{Portal, Prepared};
 use super::state::Session;
 use crate::command::{Command, split};
 use crate::socket::{End, Socket};
-use isotherm_pgtypes::{Datum, Description, Format, PgError, SqlState, Type, decode};
+use isotherm_pgtypes::{Datum, Description, PgError, SqlState, Type, WireFormat, decode};
 use isotherm_types::metrics as names;
 use pgwire::messages::PgWireFrontendMessage as Message;
 use pgwire::messages::data::ParameterDescription;
@@ -22,11 +22,11 @@ use pgwire::messages::startup::ParameterStatus;
 const UNKNOWN_OIDS: [u32; 2] = [0, 705];
 
 /// One for all of `count` values, or one for each.
-fn formats(codes: &[i16], count: usize) -> Result<Vec<Format>, PgError> {
+fn formats(codes: &[i16], count: usize) -> Result<Vec<WireFormat>, PgError> {
     match codes.len() {
-        0 => Ok(vec![Format::Text]),
+        0 => Ok(vec![WireFormat::Text]),
         given if given == 1 || given == count => {
-            codes.iter().copied().map(Format::of_code).collect()
+            codes.iter().copied().map(WireFormat::of_code).collect()
         }
         given => Err(SqlState::PROTOCOL_VIOLATION
             .error(format!("Bind has {given} formats for {count} values"))),
@@ -134,7 +134,7 @@ impl Session {
                 let columns = self.columns(&statement)?;
                 let oids = statement.description.parameters.iter().map(|kind| kind.oid());
                 socket.send(&ParameterDescription::new(oids.collect()));
-                describe_rows(socket, columns.as_deref(), &[Format::Text]);
+                describe_rows(socket, columns.as_deref(), &[WireFormat::Text]);
             }
             Message::Describe(target) if target.target_type == PORTAL => {
                 let portal = self.portals.portal(&target.name.unwrap_or_default())?;
@@ -210,7 +210,7 @@ impl Session {
         let columns = self.columns(&statement)?;
         let formats = match &columns {
             Some(columns) => formats(&bind.result_column_format_codes, columns.len())?,
-            None => vec![Format::Text],
+            None => vec![WireFormat::Text],
         };
         let portal = Portal {
             values,

@@ -3,7 +3,7 @@
 use super::rows::Suspended;
 use crate::command::Command;
 use isotherm_memory::BytesHeld;
-use isotherm_pgtypes::{Column, Datum, Description, Format, PgError, SqlState, Type};
+use isotherm_pgtypes::{Column, Datum, Description, PgError, SqlState, Type, WireFormat};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -48,14 +48,14 @@ pub(super) struct Portal {
     /// `None` if it returns no rows, or if they are not known yet.
     pub columns: Option<Vec<Column>>,
     /// One for all columns, or one for each.
-    pub formats: Vec<Format>,
-    pub progress: Progress,
-    pub lifetime: Lifetime,
+    pub formats: Vec<WireFormat>,
+    pub progress: PortalState,
+    pub lifetime: PortalLifetime,
     /// The number of the savepoints that are older.
     pub savepoints: usize,
 }
 
-pub(super) enum Progress {
+pub(super) enum PortalState {
     New,
     /// With the rows that are left.
     Running(Option<Suspended>),
@@ -66,7 +66,7 @@ pub(super) enum Progress {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lifetime {
+pub(super) enum PortalLifetime {
     Transaction,
     /// It was declared `WITH HOLD` in the current transaction.
     IfCommitted,
@@ -75,14 +75,14 @@ pub(super) enum Lifetime {
 
 impl Portal {
     pub fn new(statement: Arc<Prepared>) -> Self {
-        let (values, formats) = (Vec::new(), vec![Format::Text]);
+        let (values, formats) = (Vec::new(), vec![WireFormat::Text]);
         Self {
             statement,
             values,
             columns: None,
             formats,
-            progress: Progress::New,
-            lifetime: Lifetime::Transaction,
+            progress: PortalState::New,
+            lifetime: PortalLifetime::Transaction,
             savepoints: 0,
         }
     }
@@ -195,10 +195,9 @@ impl Portals {
                 SqlState::DUPLICATE_CURSOR.error(format!("cursor \"{name:.100}\" already exists"))
             );
         }
-        let unfinished = self
-            .open
-            .iter()
-            .filter(|(_, own)| matches!(own.progress, Progress::New | Progress::Running(Some(_))));
+        let unfinished = self.open.iter().filter(|(_, own)| {
+            matches!(own.progress, PortalState::New | PortalState::Running(Some(_)))
+        });
         check_count(
             unfinished.map(|(name, _)| name),
             &name,
@@ -221,10 +220,10 @@ impl Portals {
 
     pub fn end_transaction(&mut self, is_committed: bool) {
         self.open.retain(|_, portal| {
-            if is_committed && portal.lifetime == Lifetime::IfCommitted {
-                portal.lifetime = Lifetime::Session;
+            if is_committed && portal.lifetime == PortalLifetime::IfCommitted {
+                portal.lifetime = PortalLifetime::Session;
             }
-            portal.lifetime == Lifetime::Session
+            portal.lifetime == PortalLifetime::Session
         });
     }
 }

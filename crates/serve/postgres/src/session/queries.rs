@@ -2,7 +2,7 @@
 
 use super::catalog;
 use super::portals::Prepared;
-use super::rows::Rows;
+use super::rows::ResultRows;
 use super::state::Session;
 use crate::command::Command;
 use crate::socket::STALE_STATEMENT;
@@ -113,7 +113,7 @@ impl Session {
         &mut self,
         statement: &Prepared,
         values: Vec<Datum>,
-    ) -> Result<Rows, PgError> {
+    ) -> Result<ResultRows, PgError> {
         if let Some(rows) = self.started.take() {
             return Ok(*rows);
         }
@@ -149,10 +149,10 @@ impl Session {
         if !is_simple && matches!(command, Command::Query(_)) && !told.eq(found) {
             return Err(SqlState::FEATURE_NOT_SUPPORTED.error(STALE_STATEMENT));
         }
-        Rows::of_query(&self.gateway, result)
+        ResultRows::of_query(&self.gateway, result)
     }
 
-    fn show(&self, name: Option<&str>) -> Result<Rows, PgError> {
+    fn show(&self, name: Option<&str>) -> Result<ResultRows, PgError> {
         let text = |text: String| Datum::from(SqlValue::text(text));
         let (names, rows) = match name.map(|name| self.state.show(name)).transpose()? {
             Some((name, value)) => (vec![name], vec![vec![text(value)]]),
@@ -166,6 +166,6 @@ impl Session {
             }
         };
         let columns = names.into_iter().map(|name| Column { name, kind: Scalar::Text.into() });
-        Rows::of_list(&self.gateway, columns.collect(), rows)
+        ResultRows::of_list(&self.gateway, columns.collect(), rows)
     }
 }

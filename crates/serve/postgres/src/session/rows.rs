@@ -15,7 +15,7 @@ use tokio::time::Instant;
 /// Rows are encoded on an async thread, so other tasks get their turn after so many bytes.
 const TURN_BYTES: usize = 32 << 10;
 
-pub(super) struct Rows {
+pub(super) struct ResultRows {
     pub columns: Vec<Column>,
     pub notices: Vec<String>,
     /// The beginning of the content of the next message.
@@ -32,7 +32,7 @@ pub(super) struct Rows {
     limits: StreamLimits,
 }
 
-impl Rows {
+impl ResultRows {
     pub fn of_list(
         gateway: &Gateway,
         columns: Vec<Column>,
@@ -151,12 +151,12 @@ impl Rows {
 
 /// Rows that turn into an error if their client takes too long, so that an idle portal holds neither history nor memory.
 pub(super) struct Suspended {
-    rows: Arc<Mutex<Result<Rows, PgError>>>,
+    rows: Arc<Mutex<Result<ResultRows, PgError>>>,
     _watcher: AbortOnDropHandle<()>,
 }
 
 impl Suspended {
-    pub fn resume(self) -> Result<Rows, PgError> {
+    pub fn resume(self) -> Result<ResultRows, PgError> {
         std::mem::replace(&mut *self.rows.lock(), Err(SqlState::INVALID_CURSOR_STATE.error("")))
     }
 }

@@ -2,8 +2,8 @@
 
 use super::halt::Interrupts;
 use super::portals::Portals;
-use super::rows::Rows;
-use crate::backends::Registration;
+use super::rows::ResultRows;
+use crate::backends::BackendGuard;
 use crate::login::Login;
 use crate::transaction::State;
 use isotherm_gateway::Gateway;
@@ -15,11 +15,11 @@ use tokio_util::sync::CancellationToken;
 pub(crate) struct Session {
     pub(super) gateway: Gateway,
     pub(super) login: Login,
-    pub(super) backend: Registration,
+    pub(super) backend: BackendGuard,
     pub(super) state: State,
     pub(super) portals: Portals,
     /// The result of [`Self::prepare_and_start`], until its Execute or an error.
-    pub(super) started: Option<Box<Rows>>,
+    pub(super) started: Option<Box<ResultRows>>,
     /// For the messages since the client last waited for responses.
     pub(super) cancel: Option<CancellationToken>,
     /// After an error, messages are skipped up to the next Sync.
@@ -29,7 +29,7 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub fn new(gateway: Gateway, login: Login, backend: Registration) -> Result<Self, PgError> {
+    pub fn new(gateway: Gateway, login: Login, backend: BackendGuard) -> Result<Self, PgError> {
         let (state, portals) =
             (State::new(&login.user, &login.parameters)?, Portals::new(gateway.prepared_memory()));
         Ok(Self {

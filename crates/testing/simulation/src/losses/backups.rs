@@ -5,11 +5,11 @@ use crate::operator::wait_for;
 use anyhow::{Context, bail, ensure};
 use fastrand::Rng;
 use futures::FutureExt;
-use isotherm_backup::{Place, Plan, Prune};
+use isotherm_backup::{BackupPlan, Place, Prune};
 use isotherm_client::Client;
-use isotherm_copier::follow::{Follower, Step};
+use isotherm_copier::follow::{FollowStep, Follower};
 use isotherm_copier::restore::{ChosenBackup, RestoreError};
-use isotherm_copier::{BegunBackup, Copier, CopyError, Pace};
+use isotherm_copier::{BegunBackup, Copier, CopyError, CopyPace};
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -91,15 +91,15 @@ impl<'a> Backups<'a> {
             Follower::new(self.client.clone(), self.continuous.clone(), b"", KEEP_HISTORY);
         loop {
             let step = match follower.step(SEGMENT_INTERVAL).await {
-                Ok(Step::NeedsBackup(_)) => {
-                    self.back_up(&self.continuous).await.map(|()| Step::Behind)
+                Ok(FollowStep::NeedsBackup(_)) => {
+                    self.back_up(&self.continuous).await.map(|()| FollowStep::Behind)
                 }
                 step => step,
             };
             match step {
-                Ok(Step::Reached(at)) => self.reached.set(at),
-                Ok(Step::Behind | Step::Lost(_)) => {}
-                Ok(Step::Overtaken) | Err(CopyError::Client(_)) => sleep(ERROR_PAUSE).await,
+                Ok(FollowStep::Reached(at)) => self.reached.set(at),
+                Ok(FollowStep::Behind | FollowStep::Lost(_)) => {}
+                Ok(FollowStep::Overtaken) | Err(CopyError::Client(_)) => sleep(ERROR_PAUSE).await,
                 other => bail!("the follower ends with {other:?}"),
             }
         }
@@ -181,7 +181,7 @@ impl<'a> Backups<'a> {
         place.create()?;
         let base = base.map(|base| place.base(&base)).transpose()?;
         // Two pieces, so that a loss can come between them.
-        place.begin(&Plan::new(number, at, &KeyRange::all(), &[Key::from("P")], base))?;
+        place.begin(&BackupPlan::new(number, at, &KeyRange::all(), &[Key::from("P")], base))?;
         BegunBackup::open(&address, number, None)
     }
 
@@ -190,7 +190,7 @@ impl<'a> Backups<'a> {
         for number in 0..backup.spans.len() {
             pieces.push(copier.piece(number, &|_| true).boxed_local().await?);
         }
-        backup.complete(&self.client, pieces, Pace::Fast).boxed_local().await.map(drop)
+        backup.complete(&self.client, pieces, CopyPace::Fast).boxed_local().await.map(drop)
     }
 
     /// Compares the rows that a restore would write. Returns how many of them the model was certain of.

@@ -3,7 +3,7 @@
 use super::fixture::Fixture;
 use crate::common::eventually;
 use isotherm_backup::Place;
-use isotherm_copier::restore::{ChosenBackup, Event, RestoreOptions, RestorePlan};
+use isotherm_copier::restore::{ChosenBackup, RestoreEvent, RestoreOptions, RestorePlan};
 use isotherm_types::Timestamp;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -79,8 +79,8 @@ async fn row_may_expire_between_its_restore_and_the_comparison() {
     let backup = ChosenBackup::find(&place(&f, "b"), None).await.unwrap();
     let options = RestoreOptions { into: Some("copy/".into()), ..RestoreOptions::default() };
     let plan = RestorePlan::check(&f.client, &backup, options).await.unwrap();
-    let wait_for_expiry = |event: Event| {
-        if matches!(event, Event::Ended) {
+    let wait_for_expiry = |event: RestoreEvent| {
+        if matches!(event, RestoreEvent::Ended) {
             f.script.until(&["get", "copy/m"], |output| output.code != 0);
         }
     };

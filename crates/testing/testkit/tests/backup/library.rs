@@ -4,7 +4,8 @@ use super::fixture::Fixture;
 use super::scan;
 use isotherm_backup::Place;
 use isotherm_copier::restore::{
-    ChosenBackup, Event, ExistingRows, RestoreError, RestoreOptions, RestorePlan, Stage,
+    ChosenBackup, ExistingRows, RestoreError, RestoreEvent, RestoreOptions, RestorePlan,
+    RestoreStage,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -31,14 +32,14 @@ async fn library_restores_a_backup_and_says_what_a_stopped_run_has_left() {
     assert_eq!(scan(&f.client, None).await, later, "a check changes nothing");
 
     let stop = CancellationToken::new();
-    let stop_at_writing = |event: Event| {
-        if matches!(event, Event::Writing(2)) {
+    let stop_at_writing = |event: RestoreEvent| {
+        if matches!(event, RestoreEvent::Writing(2)) {
             stop.cancel();
         }
     };
     let stopped = plan.run(&stop, stop_at_writing).await.unwrap_err();
     assert!(matches!(stopped.cause, RestoreError::Interrupted), "{stopped:?}");
-    assert_eq!(stopped.stage, Stage::Writing { removed: Some(3) });
+    assert_eq!(stopped.stage, RestoreStage::Writing { removed: Some(3) });
 
     let plan = RestorePlan::check(&f.client, &backup, with(ExistingRows::Resume)).await.unwrap();
     let restored = plan.run(&CancellationToken::new(), drop).await.unwrap();

@@ -1,7 +1,7 @@
 //! `extract` and `date_trunc`.
 
 use super::periods::{DAY, flat};
-use super::places::Place;
+use super::places::ZoneRef;
 use crate::error::{Result, excerpt, refuse_as};
 use crate::graph::{Node, NodeId};
 use crate::kinds::fixed;
@@ -160,7 +160,7 @@ impl Lowering {
         }
         let here = self.here();
         let place = zone.map_or(Ok(here), |zone| self.place(zone))?;
-        if place == Place::Fixed(0) || (zone.is_none() && unit.ends_with("second")) {
+        if place == ZoneRef::Fixed(0) || (zone.is_none() && unit.ends_with("second")) {
             return self
                 .start_of(&unit, time)
                 .map(|id| self.graph.with_type(id, Scalar::TimestampTz));

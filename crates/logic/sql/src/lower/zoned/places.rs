@@ -20,7 +20,7 @@ const ABBREVIATIONS: [(&str, &str); 7] = [
 ];
 
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Place {
+pub(super) enum ZoneRef {
     /// Microseconds ahead of UTC.
     Fixed(i64),
     Named(NodeId),
@@ -49,11 +49,12 @@ impl Lowering {
         self.graph.scalar(id) == Some(Scalar::TimestampTz) && self.session_zone().is_some()
     }
 
-    pub(super) fn here(&mut self) -> Place {
-        self.session_zone().map_or(Place::Fixed(0), |name| Place::Named(self.graph.literal(name)))
+    pub(super) fn here(&mut self) -> ZoneRef {
+        self.session_zone()
+            .map_or(ZoneRef::Fixed(0), |name| ZoneRef::Named(self.graph.literal(name)))
     }
 
-    pub(super) fn place(&mut self, zone: &Expr) -> Result<Place> {
+    pub(super) fn place(&mut self, zone: &Expr) -> Result<ZoneRef> {
         let invalid = |name: String| {
             refuse_as(
                 SqlState::INVALID_PARAMETER_VALUE,
@@ -64,7 +65,7 @@ impl Lowering {
         };
         if self.is_interval(zone) {
             return match self.constant_period(zone)? {
-                [0, 0, micros] => Ok(Place::Fixed(micros)),
+                [0, 0, micros] => Ok(ZoneRef::Fixed(micros)),
                 _ => invalid(excerpt(zone)),
             };
         }
@@ -72,8 +73,8 @@ impl Lowering {
         if let Some(Value::Text(name)) = self.graph.constant(id) {
             let lower = String::from_utf8_lossy(name).to_ascii_lowercase();
             match posix_offset(&lower) {
-                Some(micros) => return Ok(Place::Fixed(micros)),
-                None if matches!(&*lower, "utc" | "z") => return Ok(Place::Fixed(0)),
+                Some(micros) => return Ok(ZoneRef::Fixed(micros)),
+                None if matches!(&*lower, "utc" | "z") => return Ok(ZoneRef::Fixed(0)),
                 None if Zones::bundled().has(name) => {}
                 None => return invalid(format!("'{}'", excerpt(name.escape_ascii()))),
             }
@@ -84,18 +85,20 @@ impl Lowering {
             cases.push(self.graph.literal(Value::text(fixed)));
         }
         cases.push(id);
-        Ok(Place::Named(self.graph.call(Op::Case, &cases)))
+        Ok(ZoneRef::Named(self.graph.call(Op::Case, &cases)))
     }
 
-    pub(super) fn moved(&mut self, time: NodeId, way: Conversion, place: Place) -> NodeId {
+    pub(super) fn moved(&mut self, time: NodeId, way: Conversion, place: ZoneRef) -> NodeId {
         let (sign, kind) = match way {
             Conversion::ToLocal => (1, Scalar::Timestamp),
             Conversion::ToInstant => (-1, Scalar::TimestampTz),
         };
         let id = match place {
-            Place::Fixed(0) => time,
-            Place::Fixed(by) => self.graph.call(Op::Shift(Interval::of_micros(sign * by)), &[time]),
-            Place::Named(zone) => self.graph.call(Op::Time(TimeOp::Zoned(way)), &[time, zone]),
+            ZoneRef::Fixed(0) => time,
+            ZoneRef::Fixed(by) => {
+                self.graph.call(Op::Shift(Interval::of_micros(sign * by)), &[time])
+            }
+            ZoneRef::Named(zone) => self.graph.call(Op::Time(TimeOp::Zoned(way)), &[time, zone]),
         };
         self.retyped(id, kind)
     }

@@ -2,7 +2,9 @@
 
 use crate::tests::table::{Answer, DIVIDED, Division, SPILLED, Table, WHOLE, shown};
 use crate::{Context, Mode, Statement, Warning};
-use isotherm_pgtypes::{Datum, Description, Format, PgError, Scalar, Type, Zone, decode, encode};
+use isotherm_pgtypes::{
+    Datum, Description, PgError, Scalar, Type, WireFormat, Zone, decode, encode,
+};
 
 use isotherm_plan::value::{Exact, Rounding, Value};
 use std::iter::{once, zip};
@@ -56,7 +58,7 @@ impl Case<'_> {
         let zone = self.zone()?;
         table.bind(&self.sql, self.context.clone(), |at, kind| match self.bound.get(at) {
             None | Some(&"NULL") => Ok(Datum::NULL),
-            Some(text) => Ok(decode(kind, Format::Text, text.as_bytes(), &zone)?),
+            Some(text) => Ok(decode(kind, WireFormat::Text, text.as_bytes(), &zone)?),
         })
     }
 
@@ -78,7 +80,7 @@ impl Case<'_> {
             .filter(|(value, _)| !value.is_null())
         {
             let mut text = Vec::new();
-            encode(column.kind, Format::Text, &value.clone().into(), &self.zone()?, &mut text)?;
+            encode(column.kind, WireFormat::Text, &value.clone().into(), &self.zone()?, &mut text)?;
             *value = Value::text(text);
         }
         Ok(answer)

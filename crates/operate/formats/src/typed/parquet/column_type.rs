@@ -11,7 +11,7 @@ const NUMERIC_SCALE: i32 = 18;
 
 /// A value to be written.
 #[derive(Debug, Clone, Copy)]
-pub enum Cell<'a> {
+pub enum ParquetValue<'a> {
     /// No value.
     Null,
     /// True or false.
@@ -24,7 +24,7 @@ pub enum Cell<'a> {
     Bytes(&'a [u8]),
 }
 
-impl<'a> Cell<'a> {
+impl<'a> ParquetValue<'a> {
     pub(super) fn bytes(self) -> Option<&'a [u8]> {
         match self {
             Self::Null => None,
@@ -36,7 +36,7 @@ impl<'a> Cell<'a> {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum ColumnType {
+pub enum ParquetType {
     Bool,
     Integer,
     Decimal {
@@ -54,7 +54,7 @@ pub enum ColumnType {
     Binary,
 }
 
-impl ColumnType {
+impl ParquetType {
     /// The type for one that SQL spells like this.
     pub fn of_sql(name: &str) -> Option<Self> {
         Some(match name {
@@ -75,20 +75,24 @@ impl ColumnType {
     }
 
     /// Whether it holds the value exactly.
-    pub fn holds(self, cell: Cell<'_>) -> bool {
+    pub fn holds(self, cell: ParquetValue<'_>) -> bool {
         let in_units = |text, scale| unscaled(parse_number(text)?, scale);
         match (self, cell) {
-            (_, Cell::Null) | (Self::Text | Self::Binary, _) | (Self::Bool, Cell::Bool(_)) => true,
-            (Self::Integer, Cell::Number(text)) => {
+            (_, ParquetValue::Null)
+            | (Self::Text | Self::Binary, _)
+            | (Self::Bool, ParquetValue::Bool(_)) => true,
+            (Self::Integer, ParquetValue::Number(text)) => {
                 in_units(text, 0).is_some_and(|whole| i64::try_from(whole).is_ok())
             }
-            (Self::Decimal { precision, scale }, Cell::Number(text)) => in_units(text, scale)
-                .is_some_and(|units| units.unsigned_abs() < 10_u128.pow(precision.unsigned_abs())),
-            (Self::Date | Self::Time { .. }, Cell::Text(text)) => {
-                parse_time(text).is_some_and(|(ns, own)| {
-                    (self != Self::Date || own == Self::Date) && ns % 1000 == 0
+            (Self::Decimal { precision, scale }, ParquetValue::Number(text)) => {
+                in_units(text, scale).is_some_and(|units| {
+                    units.unsigned_abs() < 10_u128.pow(precision.unsigned_abs())
                 })
             }
+            (Self::Date | Self::Time { .. }, ParquetValue::Text(text)) => parse_time(text)
+                .is_some_and(|(ns, own)| {
+                    (self != Self::Date || own == Self::Date) && ns % 1000 == 0
+                }),
             _ => false,
         }
     }
@@ -113,7 +117,7 @@ pub fn unscaled((digits, power): (i128, i32), scale: i32) -> Option<i128> {
 }
 
 /// Nanoseconds since 1970, and the kind of time. Parquet has no place for an offset, so a time with one is none.
-pub fn parse_time(text: &str) -> Option<(i128, ColumnType)> {
+pub fn parse_time(text: &str) -> Option<(i128, ParquetType)> {
     const SHAPE: &[u8] = b"0000-00-00T00:00:00.000000000";
     let (plain, is_utc) = text.strip_suffix('Z').map_or((text, false), |plain| (plain, true));
     let fits =
@@ -122,8 +126,8 @@ pub fn parse_time(text: &str) -> Option<(i128, ColumnType)> {
         return None;
     }
     let (time, kind) = match text.len() {
-        10 => (NaiveTime::MIN, ColumnType::Date),
-        19.. => (plain[11..].parse().ok()?, ColumnType::Time { is_utc, has_nanos: false }),
+        10 => (NaiveTime::MIN, ParquetType::Date),
+        19.. => (plain[11..].parse().ok()?, ParquetType::Time { is_utc, has_nanos: false }),
         _ => return None,
     };
     let seconds = text[..10].parse::<NaiveDate>().ok()?.and_time(time).and_utc().timestamp();
@@ -135,11 +139,11 @@ pub fn parse_time(text: &str) -> Option<(i128, ColumnType)> {
 /// What is known about the values of a column.
 #[derive(Default)]
 pub struct Seen {
-    pub if_empty: ColumnType,
+    pub if_empty: ParquetType,
     /// The type, if the values have no say in it.
-    pub fixed: Option<ColumnType>,
+    pub fixed: Option<ParquetType>,
     /// The kind of the first value, and that value in quotes. All numbers count as integers here.
-    first: Option<(ColumnType, String)>,
+    first: Option<(ParquetType, String)>,
     /// A value of another kind.
     other: Option<String>,
     is_binary: bool,
@@ -151,20 +155,20 @@ pub struct Seen {
 }
 
 impl Seen {
-    pub fn add(&mut self, cell: Cell<'_>) {
+    pub fn add(&mut self, cell: ParquetValue<'_>) {
         let shown = || quoted(cell.bytes().unwrap_or_default());
         let (kind, is_fine) = match cell {
-            Cell::Null => return,
-            Cell::Bool(_) => (ColumnType::Bool, false),
-            Cell::Number(text) => (ColumnType::Integer, !self.add_number(text)),
-            Cell::Text(text) => {
+            ParquetValue::Null => return,
+            ParquetValue::Bool(_) => (ParquetType::Bool, false),
+            ParquetValue::Number(text) => (ParquetType::Integer, !self.add_number(text)),
+            ParquetValue::Text(text) => {
                 let (ns, kind) = parse_time(text).unwrap_or_default();
                 self.exceeds_64_bits |= i64::try_from(ns).is_err();
                 (kind, ns % 1000 != 0)
             }
-            Cell::Bytes(bytes) => {
+            ParquetValue::Bytes(bytes) => {
                 self.is_binary |= std::str::from_utf8(bytes).is_err();
-                (ColumnType::Text, false)
+                (ParquetType::Text, false)
             }
         };
         if is_fine {
@@ -189,10 +193,10 @@ impl Seen {
     }
 
     /// The type, and a warning if it is not that of the values.
-    pub fn choose(&self) -> (ColumnType, Option<String>) {
-        let text = if self.is_binary { ColumnType::Binary } else { ColumnType::Text };
+    pub fn choose(&self) -> (ParquetType, Option<String>) {
+        let text = if self.is_binary { ParquetType::Binary } else { ParquetType::Text };
         if let Some(fixed) = self.fixed {
-            return (if fixed == ColumnType::Text { text } else { fixed }, None);
+            return (if fixed == ParquetType::Text { text } else { fixed }, None);
         }
         let Some((kind, first)) = &self.first else { return (self.if_empty, None) };
         if let Some(other) = &self.other {
@@ -202,17 +206,17 @@ impl Seen {
             return (text, Some(why));
         }
         let kind = match (*kind, &self.fine) {
-            (ColumnType::Text, _) => text,
-            (ColumnType::Integer, _) if !self.exceeds_64_bits => ColumnType::Integer,
-            (ColumnType::Integer, _) if self.whole_digits + self.scale <= DIGITS_MAX => {
-                ColumnType::Decimal { precision: DIGITS_MAX, scale: self.scale }
+            (ParquetType::Text, _) => text,
+            (ParquetType::Integer, _) if !self.exceeds_64_bits => ParquetType::Integer,
+            (ParquetType::Integer, _) if self.whole_digits + self.scale <= DIGITS_MAX => {
+                ParquetType::Decimal { precision: DIGITS_MAX, scale: self.scale }
             }
-            (ColumnType::Integer, None) => {
+            (ParquetType::Integer, None) => {
                 let why = "is written as doubles, because a decimal has only 38 digits: round() shortens fractions";
-                return (ColumnType::Double, Some(why.to_owned()));
+                return (ParquetType::Double, Some(why.to_owned()));
             }
-            (ColumnType::Time { is_utc, .. }, Some(_)) if !self.exceeds_64_bits => {
-                ColumnType::Time { is_utc, has_nanos: true }
+            (ParquetType::Time { is_utc, .. }, Some(_)) if !self.exceeds_64_bits => {
+                ParquetType::Time { is_utc, has_nanos: true }
             }
             (_, Some(fine)) => {
                 let why = format!(

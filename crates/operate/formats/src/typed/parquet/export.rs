@@ -1,12 +1,12 @@
 //! The columns of `isotherm export`, in both directions.
 
-use super::column_type::{Cell, ColumnType, parse_time};
+use super::column_type::{ParquetType, ParquetValue, parse_time};
 use super::writer::ParquetWriter;
 use crate::json_hash::{self, HASH_FIELDS};
 use crate::message::utf8;
 use crate::options::{CellEncoding, Options};
 use crate::sink::{Sink, Typed};
-use crate::typed::value::Value;
+use crate::typed::value::TypedValue;
 use isotherm_types::{Timestamp, ValueKind};
 use std::io::{self, Write};
 
@@ -22,8 +22,8 @@ impl ParquetExport {
     /// Fails if no temporary file can be created.
     pub fn new() -> io::Result<Self> {
         let mut writer = ParquetWriter::new(&COLUMNS.map(str::to_owned))?;
-        writer.columns[3].if_empty = ColumnType::Time { is_utc: true, has_nanos: false };
-        writer.columns[4].if_empty = ColumnType::Integer;
+        writer.columns[3].if_empty = ParquetType::Time { is_utc: true, has_nanos: false };
+        writer.columns[4].if_empty = ParquetType::Integer;
         Ok(Self(writer))
     }
 
@@ -36,15 +36,17 @@ impl ParquetExport {
         ts: Timestamp,
         expires_at: Option<Timestamp>,
     ) -> io::Result<()> {
-        let value_if = |wanted| if kind == wanted { Cell::Bytes(value) } else { Cell::Null };
-        let deadline = expires_at.map(|at| Value::time(i128::from(at.physical_ms()) * MS_NS, true));
-        let deadline = deadline.as_ref().map(Value::text);
+        let value_if =
+            |wanted| if kind == wanted { ParquetValue::Bytes(value) } else { ParquetValue::Null };
+        let deadline =
+            expires_at.map(|at| TypedValue::time(i128::from(at.physical_ms()) * MS_NS, true));
+        let deadline = deadline.as_ref().map(TypedValue::text);
         self.0.row([
-            Cell::Bytes(key),
+            ParquetValue::Bytes(key),
             value_if(ValueKind::String),
             value_if(ValueKind::Hash),
-            deadline.as_deref().map_or(Cell::Null, Cell::Text),
-            Cell::Number(&ts.get().to_string()),
+            deadline.as_deref().map_or(ParquetValue::Null, ParquetValue::Text),
+            ParquetValue::Number(&ts.get().to_string()),
         ])
     }
 
@@ -65,14 +67,14 @@ pub fn is_export(names: &[String], options: &Options) -> bool {
 }
 
 /// Sends a row of an export, unless it has expired.
-pub fn send(cells: &[Value], sink: &mut Sink<'_>) {
+pub fn send(cells: &[TypedValue], sink: &mut Sink<'_>) {
     let deadline = deadline(&cells[3]);
     sink.deadline = deadline.clone().unwrap_or_default();
     sink.send_typed(sink.row, deadline.and_then(|_| key_and_value(cells)));
 }
 
-fn deadline(cell: &Value) -> Result<Option<Timestamp>, String> {
-    if *cell == Value::Null {
+fn deadline(cell: &TypedValue) -> Result<Option<Timestamp>, String> {
+    if *cell == TypedValue::Null {
         return Ok(None);
     }
     let (ns, _) = parse_time(&cell.text()).ok_or("expires_at is no time")?;
@@ -80,17 +82,17 @@ fn deadline(cell: &Value) -> Result<Option<Timestamp>, String> {
     Ok(Some(Timestamp::from_physical_ms(ms as u64)))
 }
 
-fn key_and_value(cells: &[Value]) -> Typed {
+fn key_and_value(cells: &[TypedValue]) -> Typed {
     for (cell, name) in cells.iter().zip(NEEDED) {
-        if let Value::Bad(why) = cell {
+        if let TypedValue::Bad(why) = cell {
             return Err(format!("the column {name:?} {why}"));
         }
     }
     let key = cells[0].bytes().to_vec();
     match (&cells[1], &cells[2]) {
-        _ if cells[0] == Value::Null => Err("the key is null".to_owned()),
-        (Value::Null, Value::Null) => Err("the value is null".to_owned()),
-        (value, Value::Null) => Ok((key, value.bytes().to_vec(), ValueKind::String)),
+        _ if cells[0] == TypedValue::Null => Err("the key is null".to_owned()),
+        (TypedValue::Null, TypedValue::Null) => Err("the value is null".to_owned()),
+        (value, TypedValue::Null) => Ok((key, value.bytes().to_vec(), ValueKind::String)),
         (_, hash) => {
             Ok((key, json_hash::parse(utf8(hash.bytes())?, CellEncoding::Text)?, ValueKind::Hash))
         }

@@ -15,7 +15,7 @@ mod scalar;
 mod thrift;
 mod writer;
 
-pub use column_type::Cell;
+pub use column_type::ParquetValue;
 pub use export::ParquetExport;
 pub use reader::read;
 pub use writer::ParquetWriter;

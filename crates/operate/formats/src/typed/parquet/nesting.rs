@@ -1,9 +1,9 @@
 //! Builds the JSON of structures, lists and maps from the values and levels of their columns.
 
-use super::column::Column;
+use super::column::ParquetColumn;
 use crate::message::{problem, quoted};
 use crate::typed::damage::damaged;
-use crate::typed::value::{Value, json_string};
+use crate::typed::value::{TypedValue, json_string};
 use isotherm_types::limits::VALUE_BYTES_MAX;
 use parquet::basic::{ConvertedType, LogicalType, Repetition};
 use parquet::schema::types::Type;
@@ -23,11 +23,11 @@ enum Shape {
     Entry,
 }
 
-pub struct Field {
+pub struct NestedField {
     /// The name as JSON.
     label: String,
     shape: Shape,
-    children: Vec<Field>,
+    children: Vec<NestedField>,
     columns: Range<usize>,
     /// The definition level from which it is present.
     defined: i16,
@@ -38,16 +38,16 @@ pub struct Field {
 #[derive(Default)]
 struct Built {
     json: String,
-    bad: Option<Value>,
+    bad: Option<TypedValue>,
 }
 
 impl Built {
-    fn add(&mut self, value: &Value, json: &str) {
+    fn add(&mut self, value: &TypedValue, json: &str) {
         self.json.push_str(json);
-        if matches!(value, Value::Bad(_)) {
+        if matches!(value, TypedValue::Bad(_)) {
             self.bad = Some(value.clone());
         } else if self.json.len() > VALUE_BYTES_MAX {
-            self.bad = Some(Value::TOO_LARGE);
+            self.bad = Some(TypedValue::TOO_LARGE);
         }
     }
 }
@@ -56,7 +56,7 @@ fn is_repeated(field: &Type) -> bool {
     field.get_basic_info().repetition() == Repetition::REPEATED
 }
 
-impl Field {
+impl NestedField {
     /// The fields of a group that has these levels and begins at this column.
     pub fn all_of(group: &Type, levels: (i16, i16), mut column: usize) -> io::Result<Vec<Self>> {
         let field = |of: &Type, column: usize| -> io::Result<Self> {
@@ -89,7 +89,7 @@ impl Field {
     }
 
     /// The value of a field of the top level in `row`, which is the next one.
-    pub fn read(&self, columns: &mut [Column], row: i64) -> io::Result<Value> {
+    pub fn read(&self, columns: &mut [ParquetColumn], row: i64) -> io::Result<TypedValue> {
         if self.is_scalar() {
             return columns[self.columns.start].take();
         }
@@ -106,8 +106,8 @@ impl Field {
         }
         Ok(match built.bad {
             Some(bad) => bad,
-            None if built.json == "null" => Value::Null,
-            None => Value::Json(built.json),
+            None if built.json == "null" => TypedValue::Null,
+            None => TypedValue::Json(built.json),
         })
     }
 
@@ -115,13 +115,13 @@ impl Field {
         self.shape == Shape::Scalar && self.repeated.is_none()
     }
 
-    fn write(&self, columns: &mut [Column], out: &mut Built) -> io::Result<()> {
+    fn write(&self, columns: &mut [ParquetColumn], out: &mut Built) -> io::Result<()> {
         if out.bad.is_some() {
             return Ok(());
         }
         let brackets = if self.shape == Shape::Entry { "{}" } else { "[]" };
         if columns[self.columns.start].defined < self.defined {
-            out.add(&Value::Null, if self.repeated.is_some() { brackets } else { "null" });
+            out.add(&TypedValue::Null, if self.repeated.is_some() { brackets } else { "null" });
             return columns[self.columns.clone()].iter_mut().try_for_each(|of| of.take().map(drop));
         }
         let Some(level) = self.repeated else { return self.write_item(columns, out) };
@@ -135,7 +135,7 @@ impl Field {
         Ok(())
     }
 
-    fn write_item(&self, columns: &mut [Column], out: &mut Built) -> io::Result<()> {
+    fn write_item(&self, columns: &mut [ParquetColumn], out: &mut Built) -> io::Result<()> {
         match self.shape {
             Shape::Scalar => {
                 let value = columns[self.columns.start].take()?;
@@ -160,7 +160,7 @@ impl Field {
 }
 
 /// Follows the format's rules for the lists of older writers, which lack the middle level.
-fn shape(field: &Type, parent: &Type, children: &[Field]) -> Shape {
+fn shape(field: &Type, parent: &Type, children: &[NestedField]) -> Shape {
     let is_list = |of: &Type| of.get_basic_info().converted_type() == ConvertedType::LIST;
     let is_map = |of: &Type| {
         matches!(

@@ -1,7 +1,7 @@
 //! Reads the rows of a Parquet file.
 
-use super::column::Column;
-use super::nesting::Field;
+use super::column::ParquetColumn;
+use super::nesting::NestedField;
 use super::{bounds, export, pandas};
 use crate::cell::Origin;
 use crate::columns::NO_HEADER;
@@ -11,7 +11,7 @@ use crate::partition::Partition;
 use crate::sink::Sink;
 use crate::typed::damage::{damaged, guarded};
 use crate::typed::rows::Rows;
-use crate::typed::value::{ROW_BYTES_MAX, Value};
+use crate::typed::value::{ROW_BYTES_MAX, TypedValue};
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub fn read(file: File, sink: &mut Sink<'_>) -> io::Result<()> {
     let file = Arc::new(file);
     let footer = guarded(|| bounds::footer(&file))?;
     let schema = footer.file_metadata().schema();
-    let fields = guarded(|| Field::all_of(schema, (0, 0), 0))?;
+    let fields = guarded(|| NestedField::all_of(schema, (0, 0), 0))?;
     if fields.is_empty() {
         return Err(problem("the Parquet file has no columns"));
     }
@@ -46,7 +46,7 @@ pub fn read(file: File, sink: &mut Sink<'_>) -> io::Result<()> {
             group
                 .columns()
                 .iter()
-                .map(|chunk| Column::open(&file, chunk, group.num_rows() as usize))
+                .map(|chunk| ParquetColumn::open(&file, chunk, group.num_rows() as usize))
                 .collect()
         })?;
         for row in 1..=group.num_rows() {
@@ -56,7 +56,7 @@ pub fn read(file: File, sink: &mut Sink<'_>) -> io::Result<()> {
                 export::send(&cells, sink);
             } else {
                 cells.extend(
-                    index.as_ref().map(|index| Value::Number(index.at(sink.row).to_string())),
+                    index.as_ref().map(|index| TypedValue::Number(index.at(sink.row).to_string())),
                 );
                 cells.extend(of_folders.iter().cloned());
                 let parsed = rows.row(sink.row, cells, sink);
@@ -66,7 +66,7 @@ pub fn read(file: File, sink: &mut Sink<'_>) -> io::Result<()> {
                 return Ok(());
             }
         }
-        if !columns.iter().all(Column::has_ended) {
+        if !columns.iter().all(ParquetColumn::has_ended) {
             return Err(damaged("a column has too many values"));
         }
     }
@@ -78,19 +78,27 @@ pub fn read(file: File, sink: &mut Sink<'_>) -> io::Result<()> {
 }
 
 /// The columns that the folders of a file add to those with these `names`.
-fn partition(names: &[String], options: &Options) -> impl Iterator<Item = (String, Value)> + use<> {
+fn partition(
+    names: &[String],
+    options: &Options,
+) -> impl Iterator<Item = (String, TypedValue)> + use<> {
     let of_named_file = || options.path.as_deref().filter(|_| options.record).map(Partition::above);
     let partition = options.partition.clone().or_else(of_named_file).unwrap_or_default();
-    let cell = |(name, text): (_, Option<_>)| (name, text.map_or(Value::Null, Value::Untyped));
+    let cell =
+        |(name, text): (_, Option<_>)| (name, text.map_or(TypedValue::Null, TypedValue::Untyped));
     partition.beside(names).0.into_iter().map(cell)
 }
 
-fn cells(fields: &[Field], columns: &mut [Column], row: i64) -> io::Result<Vec<Value>> {
+fn cells(
+    fields: &[NestedField],
+    columns: &mut [ParquetColumn],
+    row: i64,
+) -> io::Result<Vec<TypedValue>> {
     let mut bytes = 0;
-    let cell = |field: &Field| {
+    let cell = |field: &NestedField| {
         let value = field.read(columns, row)?;
         bytes += value.bytes().len();
-        Ok(if bytes > ROW_BYTES_MAX { Value::TOO_LARGE } else { value })
+        Ok(if bytes > ROW_BYTES_MAX { TypedValue::TOO_LARGE } else { value })
     };
     fields.iter().map(cell).collect()
 }

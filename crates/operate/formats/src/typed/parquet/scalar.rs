@@ -1,7 +1,7 @@
 //! What the stored integers and bytes of a column mean.
 
 use crate::json_object::compact;
-use crate::typed::value::{DAY_NS, Value, clock};
+use crate::typed::value::{DAY_NS, TypedValue, clock};
 use isotherm_types::limits::VALUE_BYTES_MAX;
 use num_bigint::BigInt;
 use parquet::basic::{ConvertedType as Old, LogicalType, TimeUnit};
@@ -12,7 +12,8 @@ use serde::de::IgnoredAny;
 const JULIAN_DAY_OF_1970: i128 = 2_440_588;
 const DECIMAL_BYTES_MAX: usize = 128;
 const SCALE_MAX: usize = 300;
-const LONG_DECIMAL: Value = Value::Bad("has a decimal of more than 300 digits: save it as text");
+const LONG_DECIMAL: TypedValue =
+    TypedValue::Bad("has a decimal of more than 300 digits: save it as text");
 
 fn unit_ns(unit: &TimeUnit) -> i128 {
     match unit {
@@ -23,42 +24,44 @@ fn unit_ns(unit: &TimeUnit) -> i128 {
 }
 
 /// An integer that is stored in this many bits.
-pub fn integer(column: &ColumnDescriptor, number: i128, bits: u32) -> Value {
+pub fn integer(column: &ColumnDescriptor, number: i128, bits: u32) -> TypedValue {
     match (column.logical_type_ref(), column.converted_type()) {
         // DuckDB and PostgreSQL have such times.
         (Some(LogicalType::Timestamp(_)), _) | (_, Old::DATE)
             if number.abs() >= (1 << (bits - 1)) - 1 =>
         {
             let text = if number < 0 { "-infinity" } else { "infinity" };
-            Value::Text(text.to_owned())
+            TypedValue::Text(text.to_owned())
         }
         (Some(LogicalType::Timestamp(of)), _) => {
-            Value::time(number * unit_ns(&of.unit), of.is_adjusted_to_u_t_c)
+            TypedValue::time(number * unit_ns(&of.unit), of.is_adjusted_to_u_t_c)
         }
-        (Some(LogicalType::Time(of)), _) => Value::Text(clock(number * unit_ns(&of.unit))),
-        (_, Old::TIMESTAMP_MILLIS) => Value::time(number * 1_000_000, true),
-        (_, Old::TIMESTAMP_MICROS) => Value::time(number * 1_000, true),
-        (_, Old::TIME_MILLIS) => Value::Text(clock(number * 1_000_000)),
-        (_, Old::TIME_MICROS) => Value::Text(clock(number * 1_000)),
-        (_, Old::DATE) => Value::date(number),
+        (Some(LogicalType::Time(of)), _) => TypedValue::Text(clock(number * unit_ns(&of.unit))),
+        (_, Old::TIMESTAMP_MILLIS) => TypedValue::time(number * 1_000_000, true),
+        (_, Old::TIMESTAMP_MICROS) => TypedValue::time(number * 1_000, true),
+        (_, Old::TIME_MILLIS) => TypedValue::Text(clock(number * 1_000_000)),
+        (_, Old::TIME_MICROS) => TypedValue::Text(clock(number * 1_000)),
+        (_, Old::DATE) => TypedValue::date(number),
         (_, Old::DECIMAL) => decimal(column, &number.to_string()),
-        (_, Old::UINT_32 | Old::UINT_64) => Value::Number(number.rem_euclid(1 << bits).to_string()),
-        _ => Value::Number(number.to_string()),
+        (_, Old::UINT_32 | Old::UINT_64) => {
+            TypedValue::Number(number.rem_euclid(1 << bits).to_string())
+        }
+        _ => TypedValue::Number(number.to_string()),
     }
 }
 
-pub fn int96(time: &Int96) -> Value {
+pub fn int96(time: &Int96) -> TypedValue {
     let part = |at: usize| i128::from(time.data()[at]);
     // Some writers give a time before 1970 a negative part of the day.
     let of_day = i128::from(((part(1) << 32) | part(0)) as i64);
-    Value::time((part(2) - JULIAN_DAY_OF_1970) * DAY_NS + of_day, false)
+    TypedValue::time((part(2) - JULIAN_DAY_OF_1970) * DAY_NS + of_day, false)
 }
 
-pub fn bytes(column: &ColumnDescriptor, bytes: &[u8]) -> Value {
+pub fn bytes(column: &ColumnDescriptor, bytes: &[u8]) -> TypedValue {
     match (column.logical_type_ref(), column.converted_type(), bytes.len()) {
         // The JSON of a hash can be longer than any value.
-        (.., length) if length > 2 * VALUE_BYTES_MAX => Value::TOO_LARGE,
-        (Some(LogicalType::Uuid), _, 16) => Value::Text(
+        (.., length) if length > 2 * VALUE_BYTES_MAX => TypedValue::TOO_LARGE,
+        (Some(LogicalType::Uuid), _, 16) => TypedValue::Text(
             [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex::encode(&bytes[part])).join("-"),
         ),
         (Some(LogicalType::Float16), _, 2) => half(u16::from_le_bytes([bytes[0], bytes[1]])),
@@ -69,35 +72,35 @@ pub fn bytes(column: &ColumnDescriptor, bytes: &[u8]) -> Value {
         (_, Old::INTERVAL, 12) => {
             let [months, days, ms] =
                 [0, 1, 2].map(|at| u32::from_le_bytes(bytes.as_chunks().0[at]));
-            Value::Json(format!(r#"{{"months":{months},"days":{days},"milliseconds":{ms}}}"#))
+            TypedValue::Json(format!(r#"{{"months":{months},"days":{days},"milliseconds":{ms}}}"#))
         }
         (_, kind @ (Old::UTF8 | Old::ENUM | Old::JSON), _) => match std::str::from_utf8(bytes) {
             Ok(text) if kind == Old::JSON && serde_json::from_str::<IgnoredAny>(text).is_ok() => {
-                Value::Json(String::from_utf8_lossy(&compact(text)).into_owned())
+                TypedValue::Json(String::from_utf8_lossy(&compact(text)).into_owned())
             }
-            Ok(text) => Value::Text(text.to_owned()),
-            Err(_) => Value::Bad("has text that is not UTF-8: save it as binary data"),
+            Ok(text) => TypedValue::Text(text.to_owned()),
+            Err(_) => TypedValue::Bad("has text that is not UTF-8: save it as binary data"),
         },
-        _ => Value::Binary(bytes.to_vec()),
+        _ => TypedValue::Binary(bytes.to_vec()),
     }
 }
 
-fn decimal(column: &ColumnDescriptor, unscaled: &str) -> Value {
+fn decimal(column: &ColumnDescriptor, unscaled: &str) -> TypedValue {
     let scale @ ..=SCALE_MAX = column.type_scale().max(0) as usize else { return LONG_DECIMAL };
     let (sign, digits) = unscaled.split_at(usize::from(unscaled.starts_with('-')));
     let mut text = format!("{sign}{digits:0>width$}", width = scale + 1);
     if scale > 0 {
         text.insert(text.len() - scale, '.');
     }
-    Value::Number(text)
+    TypedValue::Number(text)
 }
 
-fn half(bits: u16) -> Value {
+fn half(bits: u16) -> TypedValue {
     let size = match ((bits >> 10) & 31, bits & 1023) {
         (31, 0) => f64::INFINITY,
         (31, _) => f64::NAN,
         (0, fraction) => f64::from(fraction) * 2_f64.powi(-24),
         (exponent, fraction) => f64::from(1024 + fraction) * 2_f64.powi(i32::from(exponent) - 25),
     };
-    Value::float(if bits >> 15 == 1 { -size } else { size })
+    TypedValue::float(if bits >> 15 == 1 { -size } else { size })
 }

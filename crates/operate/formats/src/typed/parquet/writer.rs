@@ -1,6 +1,6 @@
 //! Writes rows as Parquet, also if they have no schema.
 
-use super::column_type::{Cell, ColumnType, Seen, parse_number, parse_time, unscaled};
+use super::column_type::{ParquetType, ParquetValue, Seen, parse_number, parse_time, unscaled};
 use crate::message::quoted;
 use crate::typed::damage::of_temporary;
 use crate::typed::value::DAY_NS;
@@ -51,13 +51,13 @@ impl ParquetWriter {
     /// Fixes the types of the columns for which `sql_types` has a name such as `bigint` or `numeric(18,6)`.
     pub fn with_types(mut self, sql_types: &[String]) -> Self {
         for (column, name) in self.columns.iter_mut().zip(sql_types) {
-            column.fixed = ColumnType::of_sql(name);
+            column.fixed = ParquetType::of_sql(name);
         }
         self
     }
 
     /// Adds a row with one cell for each column. Fails if a fixed type does not hold its cell exactly.
-    pub fn row<'a>(&mut self, cells: impl IntoIterator<Item = Cell<'a>>) -> io::Result<()> {
+    pub fn row<'a>(&mut self, cells: impl IntoIterator<Item = ParquetValue<'a>>) -> io::Result<()> {
         let mut bytes = 0;
         let columns = self.names.iter().zip(&mut self.columns).zip(&mut self.group);
         for (cell, ((name, seen), texts)) in cells.into_iter().zip(columns) {
@@ -130,7 +130,7 @@ impl ParquetWriter {
         warnings
     }
 
-    fn write(&mut self, types: &[ColumnType], out: &mut (dyn Write + Send)) -> Result<()> {
+    fn write(&mut self, types: &[ParquetType], out: &mut (dyn Write + Send)) -> Result<()> {
         let fields =
             self.names.iter().zip(types).map(|(name, kind)| Ok(field(name, *kind)?.into()));
         let schema = Type::group_type_builder("schema")
@@ -160,10 +160,10 @@ impl ParquetWriter {
     }
 }
 
-fn misfit(name: &str, kind: ColumnType, cell: Cell<'_>) -> io::Error {
+fn misfit(name: &str, kind: ParquetType, cell: ParquetValue<'_>) -> io::Error {
     let remedy = match kind {
-        ColumnType::Integer => "INT64: cast the column, as in …::DECIMAL(38, 0)".to_owned(),
-        ColumnType::Decimal { precision, scale } => format!(
+        ParquetType::Integer => "INT64: cast the column, as in …::DECIMAL(38, 0)".to_owned(),
+        ParquetType::Decimal { precision, scale } => format!(
             "DECIMAL({precision}, {scale}): choose the places of the column, as in …::DECIMAL(38, 6), or cast it to TEXT"
         ),
         _ => "its type: cast the column to TEXT".to_owned(),
@@ -175,56 +175,56 @@ fn misfit(name: &str, kind: ColumnType, cell: Cell<'_>) -> io::Error {
     )
 }
 
-fn field(name: &str, kind: ColumnType) -> Result<Type> {
+fn field(name: &str, kind: ParquetType) -> Result<Type> {
     let of =
         |physical, logical| Type::primitive_type_builder(name, physical).with_logical_type(logical);
     let field = match kind {
-        ColumnType::Bool => of(Physical::BOOLEAN, None),
-        ColumnType::Integer => of(Physical::INT64, None),
-        ColumnType::Decimal { precision, scale } => {
+        ParquetType::Bool => of(Physical::BOOLEAN, None),
+        ParquetType::Integer => of(Physical::INT64, None),
+        ParquetType::Decimal { precision, scale } => {
             of(Physical::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::decimal(scale, precision)))
                 .with_length(16)
                 .with_precision(precision)
                 .with_scale(scale)
         }
-        ColumnType::Double => of(Physical::DOUBLE, None),
-        ColumnType::Date => of(Physical::INT32, Some(LogicalType::Date)),
-        ColumnType::Time { is_utc, has_nanos } => {
+        ParquetType::Double => of(Physical::DOUBLE, None),
+        ParquetType::Date => of(Physical::INT32, Some(LogicalType::Date)),
+        ParquetType::Time { is_utc, has_nanos } => {
             let unit = if has_nanos { TimeUnit::NANOS } else { TimeUnit::MICROS };
             of(Physical::INT64, Some(LogicalType::timestamp(is_utc, unit)))
         }
-        ColumnType::Text => of(Physical::BYTE_ARRAY, Some(LogicalType::String)),
-        ColumnType::Binary => of(Physical::BYTE_ARRAY, None),
+        ParquetType::Text => of(Physical::BYTE_ARRAY, Some(LogicalType::String)),
+        ParquetType::Binary => of(Physical::BYTE_ARRAY, None),
     };
     field.with_repetition(Repetition::OPTIONAL).build()
 }
 
 fn write_column(
     out: &mut SerializedColumnWriter<'_>,
-    kind: ColumnType,
+    kind: ParquetType,
     texts: Bytes,
 ) -> Result<()> {
     let number = |text: &[u8], scale| unscaled(parse_number(str::from_utf8(text).ok()?)?, scale);
     let time = |text: &[u8], unit: i128| Some(parse_time(str::from_utf8(text).ok()?)?.0 / unit);
     match kind {
-        ColumnType::Bool => write::<BoolType>(out, texts, &|text| Some(text == b"true")),
-        ColumnType::Integer => {
+        ParquetType::Bool => write::<BoolType>(out, texts, &|text| Some(text == b"true")),
+        ParquetType::Integer => {
             write::<Int64Type>(out, texts, &|text| number(text, 0)?.try_into().ok())
         }
-        ColumnType::Decimal { scale, .. } => write::<FixedLenByteArrayType>(out, texts, &|text| {
+        ParquetType::Decimal { scale, .. } => write::<FixedLenByteArrayType>(out, texts, &|text| {
             Some(number(text, scale)?.to_be_bytes().to_vec().into())
         }),
-        ColumnType::Double => {
+        ParquetType::Double => {
             write::<DoubleType>(out, texts, &|text| str::from_utf8(text).ok()?.parse().ok())
         }
-        ColumnType::Date => {
+        ParquetType::Date => {
             write::<Int32Type>(out, texts, &|text| time(text, DAY_NS)?.try_into().ok())
         }
-        ColumnType::Time { has_nanos, .. } => write::<Int64Type>(out, texts, &|text| {
+        ParquetType::Time { has_nanos, .. } => write::<Int64Type>(out, texts, &|text| {
             time(text, if has_nanos { 1 } else { 1000 })?.try_into().ok()
         }),
         // A copy, because the statistics in the footer would keep the whole group in memory through a slice of it.
-        ColumnType::Text | ColumnType::Binary => {
+        ParquetType::Text | ParquetType::Binary => {
             write::<ByteArrayType>(out, texts, &|text| Some(text.to_vec().into()))
         }
     }
@@ -262,9 +262,9 @@ mod tests {
     #[test]
     fn later_row_group_changes_the_type_of_an_earlier_one() -> Result<()> {
         let mut writer = ParquetWriter::new(&["a".to_owned(), "a".to_owned()])?;
-        writer.row([Cell::Number("1"), Cell::Number("2")])?;
+        writer.row([ParquetValue::Number("1"), ParquetValue::Number("2")])?;
         writer.set_aside()?;
-        writer.row([Cell::Number("1.5"), Cell::Text("x")])?;
+        writer.row([ParquetValue::Number("1.5"), ParquetValue::Text("x")])?;
         let mut file = tempfile::tempfile()?;
         assert_eq!(writer.finish(&mut file)?.len(), 2);
         let rows = SerializedFileReader::new(file)?.into_iter();
@@ -276,13 +276,13 @@ mod tests {
     #[test]
     fn fixed_type_holds_a_value_exactly_or_refuses_it() -> Result<()> {
         for (kind, cell, expected) in [
-            ("numeric(5,2)", Cell::Number("-999.5"), Ok("-999.50")),
-            ("numeric", Cell::Number("2"), Ok("2.000000000000000000")),
-            ("text", Cell::Text("2026-03-01"), Ok(r#""2026-03-01""#)),
-            ("numeric(5,2)", Cell::Number("1000"), Err("DECIMAL(5, 2)")),
-            ("numeric", Cell::Number("1e-19"), Err("DECIMAL(38, 18)")),
-            ("bigint", Cell::Number("9223372036854775808"), Err("INT64")),
-            ("date", Cell::Text("2026-03-01T10:00:00Z"), Err("TEXT")),
+            ("numeric(5,2)", ParquetValue::Number("-999.5"), Ok("-999.50")),
+            ("numeric", ParquetValue::Number("2"), Ok("2.000000000000000000")),
+            ("text", ParquetValue::Text("2026-03-01"), Ok(r#""2026-03-01""#)),
+            ("numeric(5,2)", ParquetValue::Number("1000"), Err("DECIMAL(5, 2)")),
+            ("numeric", ParquetValue::Number("1e-19"), Err("DECIMAL(38, 18)")),
+            ("bigint", ParquetValue::Number("9223372036854775808"), Err("INT64")),
+            ("date", ParquetValue::Text("2026-03-01T10:00:00Z"), Err("TEXT")),
         ] {
             let mut writer = ParquetWriter::new(&["a".to_owned()])?.with_types(&[kind.to_owned()]);
             match (writer.row([cell]), expected) {

@@ -10,7 +10,7 @@ use crate::columns::position_of;
 use crate::message::{listed, problem, quoted};
 use crate::sink::Sink;
 use crate::typed::damage::{damaged, guarded};
-use crate::typed::value::Value;
+use crate::typed::value::TypedValue;
 use archive::Ambiguities;
 use calamine::{Reader, SheetType};
 use sheet::{Sheet, Workbook};
@@ -57,9 +57,10 @@ fn choose(book: &mut Workbook, wanted: Option<&str>) -> io::Result<Option<String
     for name in names {
         let (mut count, mut is_note) = (0, true);
         for row in Sheet::open(book, &name, Ambiguities::default())?.take(NOTE_ROWS_MAX + 1) {
-            let cells = Vec::from_iter(row?.cells.into_iter().filter(|cell| *cell != Value::Null));
+            let cells =
+                Vec::from_iter(row?.cells.into_iter().filter(|cell| *cell != TypedValue::Null));
             count += 1;
-            is_note &= count <= NOTE_ROWS_MAX && matches!(cells[..], [Value::Text(_)]);
+            is_note &= count <= NOTE_ROWS_MAX && matches!(cells[..], [TypedValue::Text(_)]);
             has_wide_rows |= cells.len() > 1;
         }
         tables.extend((!is_note).then(|| name.clone()));

@@ -4,7 +4,7 @@ use super::archive::Ambiguities;
 use super::number_formats::has_bare_unit;
 use super::sums::adds_own_column;
 use crate::typed::damage::{damaged, guarded};
-use crate::typed::value::{DAY_NS, ROW_BYTES_MAX, Value, clock};
+use crate::typed::value::{DAY_NS, ROW_BYTES_MAX, TypedValue, clock};
 use calamine::{DataRef, ExcelDateTime, Xlsx, XlsxCellReader, XlsxFormulaMetadata};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -19,7 +19,7 @@ pub struct Row {
     /// From 1.
     pub number: u64,
     /// From column A up to the last filled cell.
-    pub cells: Vec<Value>,
+    pub cells: Vec<TypedValue>,
     pub bytes: usize,
     /// Whether a formula adds up the cells above it.
     pub is_sum: bool,
@@ -72,7 +72,7 @@ impl<'a> Sheet<'a> {
             && let Some(cell) = reader.next_cell_with_formula_metadata().map_err(damaged)?
         {
             let value = self.value(cell.value, cell.pos.1, cell.formula.is_some());
-            if value == Value::Null {
+            if value == TypedValue::Null {
                 continue;
             }
             if self.previous.replace(cell.pos) >= Some(cell.pos) || cell.pos.1 >= COLUMNS_MAX {
@@ -90,8 +90,8 @@ impl<'a> Sheet<'a> {
                 row.is_sum |= adds_own_column(formula, cell.pos);
             }
             row.bytes += value.bytes().len();
-            row.cells.resize(cell.pos.1 as usize, Value::Null);
-            row.cells.push(if row.bytes > ROW_BYTES_MAX { Value::TOO_LARGE } else { value });
+            row.cells.resize(cell.pos.1 as usize, TypedValue::Null);
+            row.cells.push(if row.bytes > ROW_BYTES_MAX { TypedValue::TOO_LARGE } else { value });
             if complete.is_some() {
                 return Ok(complete);
             }
@@ -100,43 +100,43 @@ impl<'a> Sheet<'a> {
         Ok(self.row.take())
     }
 
-    fn value(&self, data: DataRef<'_>, column: u32, is_formula: bool) -> Value {
+    fn value(&self, data: DataRef<'_>, column: u32, is_formula: bool) -> TypedValue {
         match data {
-            DataRef::Empty if is_formula => Value::Bad("has a formula without a result: open the file in a spreadsheet, and save it"),
+            DataRef::Empty if is_formula => TypedValue::Bad("has a formula without a result: open the file in a spreadsheet, and save it"),
             // XlsxWriter saves this result for every formula.
-            DataRef::Float(0.0) if is_formula && self.ambiguities.is_uncalculated => Value::float(0.0)
+            DataRef::Float(0.0) if is_formula && self.ambiguities.is_uncalculated => TypedValue::float(0.0)
                 .ambiguous("has a formula whose result 0 may be a placeholder: recalculate the file in a spreadsheet, or confirm it with --type COLUMN=number"),
-            DataRef::Empty | DataRef::SharedString("") => Value::Null,
-            DataRef::String(text) if text.is_empty() => Value::Null,
-            DataRef::Int(number) => Value::Number(number.to_string()),
-            DataRef::Float(number) if number.abs() >= 1e15 => Value::float(number)
+            DataRef::Empty | DataRef::SharedString("") => TypedValue::Null,
+            DataRef::String(text) if text.is_empty() => TypedValue::Null,
+            DataRef::Int(number) => TypedValue::Number(number.to_string()),
+            DataRef::Float(number) if number.abs() >= 1e15 => TypedValue::float(number)
                 .ambiguous("has a number of more than 15 digits, which may be rounded: save long ids as text, or confirm it with --type COLUMN=number"),
-            DataRef::Float(number) => Value::float(number),
-            DataRef::Bool(truth) => Value::Bool(truth),
-            DataRef::SharedString(text) => Value::Text(text.to_owned()),
-            DataRef::String(text) | DataRef::DurationIso(text) => Value::Text(text),
-            DataRef::DateTimeIso(text) => Value::Time(text),
+            DataRef::Float(number) => TypedValue::float(number),
+            DataRef::Bool(truth) => TypedValue::Bool(truth),
+            DataRef::SharedString(text) => TypedValue::Text(text.to_owned()),
+            DataRef::String(text) | DataRef::DurationIso(text) => TypedValue::Text(text),
+            DataRef::DateTimeIso(text) => TypedValue::Time(text),
             DataRef::DateTime(time) => match self.amounts.get(&column) {
-                Some([true, false]) => Value::float(time.as_f64()),
-                Some([true, true]) => Value::Bad("has both times and amounts whose format has a unit without quotes: write that as in 0.00 \"EUR\""),
+                Some([true, false]) => TypedValue::float(time.as_f64()),
+                Some([true, true]) => TypedValue::Bad("has both times and amounts whose format has a unit without quotes: write that as in 0.00 \"EUR\""),
                 _ => self.time(&time),
             },
-            DataRef::Error(error) => Value::Text(error.to_string()),
+            DataRef::Error(error) => TypedValue::Text(error.to_string()),
         }
     }
 
-    fn time(&self, time: &ExcelDateTime) -> Value {
+    fn time(&self, time: &ExcelDateTime) -> TypedValue {
         // Spreadsheets show milliseconds at most, and further digits are errors of rounding.
         let ns = i128::from((time.as_f64() * 86_400_000.0).round() as i64) * 1_000_000;
         let day_of_1970 = match ns.div_euclid(DAY_NS) {
-            day if day == 0 || time.is_duration() => return Value::Text(clock(ns)),
+            day if day == 0 || time.is_duration() => return TypedValue::Text(clock(ns)),
             _ if self.is_1904 => 24_107,
             // Excel counts a 29 February 1900.
             1..60 => 25_568,
             _ => 25_569,
         };
         let ns = ns - day_of_1970 * DAY_NS;
-        if ns % DAY_NS == 0 { Value::date(ns / DAY_NS) } else { Value::time(ns, false) }
+        if ns % DAY_NS == 0 { TypedValue::date(ns / DAY_NS) } else { TypedValue::time(ns, false) }
     }
 }
 

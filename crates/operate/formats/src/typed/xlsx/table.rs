@@ -11,19 +11,19 @@ use crate::sink::Sink;
 use crate::total_names::total_in;
 use crate::trailer::{Role, Trailer};
 use crate::typed::rows::{Rows, columns_of};
-use crate::typed::value::{ROW_BYTES_MAX, Value};
+use crate::typed::value::{ROW_BYTES_MAX, TypedValue};
 use std::collections::BTreeSet;
 use std::io;
 
 /// How far the header is searched for.
 const SAMPLE_ROWS_MAX: usize = 50;
 
-fn filled(row: &Row) -> impl Iterator<Item = &Value> {
-    row.cells.iter().filter(|cell| **cell != Value::Null)
+fn filled(row: &Row) -> impl Iterator<Item = &TypedValue> {
+    row.cells.iter().filter(|cell| **cell != TypedValue::Null)
 }
 
 fn first(row: &Row) -> &[u8] {
-    filled(row).next().map_or(b"", Value::bytes)
+    filled(row).next().map_or(b"", TypedValue::bytes)
 }
 
 fn names(row: &Row) -> Vec<String> {
@@ -31,7 +31,7 @@ fn names(row: &Row) -> Vec<String> {
 }
 
 fn is_text(row: &Row) -> bool {
-    filled(row).all(|cell| matches!(cell, Value::Text(_)))
+    filled(row).all(|cell| matches!(cell, TypedValue::Text(_)))
 }
 
 /// `continued` has the lines into which a merged cell reaches from the line above.
@@ -61,7 +61,7 @@ pub fn read(sheet: Sheet<'_>, continued: &BTreeSet<u64>, sink: &mut Sink<'_>) ->
     let mut timed = BTreeSet::new();
     sample.iter_mut().for_each(|row| add_midnights(row, &mut timed));
     let (mut trailer, mut has_rows, mut has_more_than_text) = (Trailer::new(), false, false);
-    let mut send = |number: u64, cells: Vec<Value>, sink: &mut Sink<'_>| {
+    let mut send = |number: u64, cells: Vec<TypedValue>, sink: &mut Sink<'_>| {
         sink.row += 1;
         let parsed = rows.row(number, cells, sink);
         sink.send(number, parsed);
@@ -72,7 +72,7 @@ pub fn read(sheet: Sheet<'_>, continued: &BTreeSet<u64>, sink: &mut Sink<'_>) ->
         let (is_apart, number) = (has_rows && row.number > line + 1, row.number);
         line = number;
         let names = header.iter().map(String::as_bytes);
-        if is_repeated_header(number, row.cells.iter().map(Value::bytes), names, sink) {
+        if is_repeated_header(number, row.cells.iter().map(TypedValue::bytes), names, sink) {
             trailer.end(sink);
             continue;
         }
@@ -114,9 +114,9 @@ pub fn read(sheet: Sheet<'_>, continued: &BTreeSet<u64>, sink: &mut Sink<'_>) ->
 fn add_midnights(row: &mut Row, timed: &mut BTreeSet<usize>) {
     for (at, cell) in row.cells.iter_mut().enumerate() {
         match cell {
-            Value::Time(_) => timed.extend([at]),
-            Value::Date(date) if timed.contains(&at) => {
-                *cell = Value::Time(format!("{date}T00:00:00"))
+            TypedValue::Time(_) => timed.extend([at]),
+            TypedValue::Date(date) if timed.contains(&at) => {
+                *cell = TypedValue::Time(format!("{date}T00:00:00"))
             }
             _ => {}
         }

@@ -10,7 +10,9 @@ use crate::replica::Replica;
 use isotherm_pacer::Class;
 use isotherm_query::{Part, SliceBudget};
 use isotherm_storage::{Change, ChangeWindow, Row};
-use isotherm_totals::{Answer, Changes, Found, IDLE_MAX, MissReason, Next, Total};
+use isotherm_totals::{
+    FoundTotal, IDLE_MAX, KeptAnswer, MissReason, NextChanges, SpanChanges, Total,
+};
 use isotherm_types::Timestamp;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,9 +22,9 @@ impl Replica {
     pub(crate) async fn read_total(
         self: &Arc<Self>,
         part: &Part,
-        (found, at): (Found, Timestamp),
+        (found, at): (FoundTotal, Timestamp),
         timeout: Duration,
-    ) -> Result<Result<Answer, MissReason>, RangeError> {
+    ) -> Result<Result<KeptAnswer, MissReason>, RangeError> {
         self.record_for(IDLE_MAX);
         let mut answer = match self.changes_since(&found.total, (part, at), timeout).await? {
             Ok(changes) => self.answer(&found, changes, Class::Queries).await?,
@@ -48,10 +50,10 @@ impl Replica {
     /// `class` applies if the caller has no account.
     pub(super) async fn answer(
         &self,
-        found: &Found,
-        changes: Vec<Arc<Changes>>,
+        found: &FoundTotal,
+        changes: Vec<Arc<SpanChanges>>,
         class: Class,
-    ) -> Result<Result<Answer, MissReason>, RangeError> {
+    ) -> Result<Result<KeptAnswer, MissReason>, RangeError> {
         let (total, template) = (found.total.clone(), found.template.clone());
         let limits = self.ctx.totals.limits;
         let answer = move |budget: &mut SliceBudget<'_>| {
@@ -66,12 +68,12 @@ impl Replica {
         total: &Total,
         (part, at): (&Part, Timestamp),
         timeout: Duration,
-    ) -> Result<Result<Vec<Arc<Changes>>, MissReason>, RangeError> {
+    ) -> Result<Result<Vec<Arc<SpanChanges>>, MissReason>, RangeError> {
         let (mut all, mut after, mut allowed) = (Vec::new(), total.at(), total.changes_max());
         while after < at {
             let changes = match self.totals.next_changes(&part.span, after, at) {
-                Next::Known(changes) => changes,
-                Next::Unknown(until) => {
+                NextChanges::Known(changes) => changes,
+                NextChanges::Unknown(until) => {
                     match self.read_difference(part, [after, until], &mut allowed, timeout).await {
                         Ok(Ok(changes)) => changes,
                         Ok(Err(why)) => return Ok(Err(why)),
@@ -96,7 +98,7 @@ impl Replica {
         [after, until]: [Timestamp; 2],
         allowed: &mut u64,
         timeout: Duration,
-    ) -> Result<Result<Arc<Changes>, MissReason>, RangeError> {
+    ) -> Result<Result<Arc<SpanChanges>, MissReason>, RangeError> {
         let window =
             ChangeWindow { after, until, coalesce: true, with_previous: true, keys_only: false };
         let taken = self.take_changes(part.version, &part.span, window);
@@ -105,7 +107,7 @@ impl Replica {
         if taken.as_ref().is_some_and(|taken| taken.needs_scan()) {
             return Ok(Err(MissReason::UnknownChanges));
         }
-        let mut changes = match Changes::new(after, until, &self.ctx.totals.memory) {
+        let mut changes = match SpanChanges::new(after, until, &self.ctx.totals.memory) {
             Ok(changes) => changes,
             Err(why) => return Ok(Err(why)),
         };

@@ -6,12 +6,12 @@ use crate::metrics as names;
 use crate::replica::Replica;
 use crate::replica::column_source::Stored;
 use crate::replica::read::WhenAsleep;
-use isotherm_columns::{Consumer, Outcome, Read, StoredRows, Ticket, Version};
+use isotherm_columns::{Consumer, Read, ReadOutcome, ReadTicket, RowSnapshot, RowVersion};
 use isotherm_pacer::Class;
 use isotherm_plan::Partial;
 use isotherm_plan::batch::{Batch, BatchBuilder, Outline};
 use isotherm_query::SliceBudget;
-use isotherm_totals::{BuildRequest, Draft, Found, IDLE_MAX, MissReason, Total};
+use isotherm_totals::{BuildRequest, Draft, FoundTotal, IDLE_MAX, MissReason, Total};
 use isotherm_types::{KeyRange, Timestamp};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -49,14 +49,14 @@ impl Drafting<'_, '_> {
     }
 
     /// Reads the first rows of `span`. Returns the rest, and whether columns have differed from the rows.
-    fn read<S: StoredRows>(
+    fn read<S: RowSnapshot>(
         &mut self,
         stored: &S,
         (span, at): (&KeyRange, Timestamp),
-        ticket: Option<&Ticket>,
+        ticket: Option<&ReadTicket>,
         verifies: bool,
     ) -> Result<(Option<KeyRange>, bool), S::Error> {
-        let mut outcome = Outcome::default();
+        let mut outcome = ReadOutcome::default();
         let Some(ticket) = ticket else {
             let last = outcome.scan(stored, span, at, self)?;
             return Ok((last.and_then(|last| span.after(&last)), false));
@@ -69,7 +69,7 @@ impl Drafting<'_, '_> {
 }
 
 impl Consumer for Drafting<'_, '_> {
-    fn row(&mut self, key: &[u8], version: Version<'_>) {
+    fn row(&mut self, key: &[u8], version: RowVersion<'_>) {
         if self.outcome.is_ok() {
             match self.pending.push(key, version.value, version.kind) {
                 Ok(true) => self.flush(),
@@ -190,7 +190,7 @@ impl Replica {
     pub(super) async fn verify_answer(
         self: &Arc<Self>,
         span: &KeyRange,
-        (found, at): (&Found, Timestamp),
+        (found, at): (&FoundTotal, Timestamp),
         answer: &Partial,
         class: Class,
     ) -> Result<Option<bool>, RangeError> {

@@ -11,7 +11,7 @@ mod build;
 use super::Replica;
 use crate::metrics as names;
 use isotherm_query::{Part, Repeatable};
-use isotherm_totals::{Found, MissReason};
+use isotherm_totals::{FoundTotal, MissReason};
 use std::time::{Duration, Instant};
 
 fn count_failure(outcome: Result<(), MissReason>) {
@@ -22,7 +22,11 @@ fn count_failure(outcome: Result<(), MissReason>) {
 
 impl Replica {
     /// The total that can answer a query over `part`.
-    pub(crate) fn find_total(&self, part: &Part, query: &Repeatable) -> Result<Found, MissReason> {
+    pub(crate) fn find_total(
+        &self,
+        part: &Part,
+        query: &Repeatable,
+    ) -> Result<FoundTotal, MissReason> {
         if !self.totals.knows(&part.span) {
             return Err(MissReason::NotRepeated);
         }

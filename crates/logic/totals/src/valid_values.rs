@@ -14,7 +14,7 @@ const STEPS_BEHIND: u64 = 4;
 const STEPS_SUCCEEDED: u64 = 64;
 
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Validity {
+pub(crate) enum ValidValues {
     /// Only this value.
     Fixed(Value),
     /// Any bound within the margin. The rows that lie there are residual.
@@ -67,7 +67,7 @@ fn behind(position: i64, step: u64) -> i64 {
     position.saturating_sub_unsigned(step.saturating_mul(STEPS_BEHIND))
 }
 
-impl Validity {
+impl ValidValues {
     /// For a bound that has moved by some `distance` within so many milliseconds.
     pub fn of_bound(kind: VariableKind, bound: &Value, distance: u64, elapsed_ms: u64) -> Self {
         let step = distance.saturating_mul((STEP_MS / elapsed_ms.max(1)).max(1));
