@@ -4,7 +4,7 @@
 //! down for `dead_after_ms`, so that a restart does not count as a loss. Ranges with the fewest live
 //! replicas are repaired first. A move whose target goes down or cannot be reached is cancelled, so that the range
 //! is free for another one. So is a stalled move that a repair waits for, or whose target waits to repair a damaged file: that
-//! may in turn wait for this range to get its replica elsewhere.
+//! lasts for as long as a range in the file has no intact leader.
 
 use crate::destination::Spread;
 use crate::format::Seconds;

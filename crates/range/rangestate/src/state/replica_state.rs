@@ -140,12 +140,11 @@ impl ReplicaState {
     /// entry. The rest is empty, so no entry may be applied to this state.
     pub fn load_log_position(
         data: &DataEngine,
-        range: RangeId,
+        descriptor: RangeDescriptor,
     ) -> Result<Option<Self>, StorageError> {
-        let Some(descriptor) = data.local(&LocalKey::Descriptor(range))? else { return Ok(None) };
-        let Some(applied) = data.local(&LocalKey::Applied(range))? else { return Ok(None) };
+        let Some(applied) = data.local(&LocalKey::Applied(descriptor.id))? else { return Ok(None) };
         let AppliedState { log_id, membership, .. } = AppliedState::decode(&applied)?;
-        let mut state = Self::empty(codec::decode(&descriptor)?);
+        let mut state = Self::empty(descriptor);
         (state.applied.log_id, state.applied.membership) = (log_id, membership);
         Ok(Some(state))
     }

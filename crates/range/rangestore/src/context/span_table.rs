@@ -3,6 +3,7 @@
 use isotherm_types::{Key, KeyRange, RangeId};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use thiserror::Error;
 
 /// The spans of all replicas on this node, including spans that are reserved for snapshots and new replicas.
@@ -15,6 +16,8 @@ pub struct SpanTable {
     by_start: Mutex<BTreeMap<Key, (KeyRange, RangeId)>>,
     /// No range may gain a part of these, because a damaged file has lost their rows. Locked after `by_start`.
     closed: Mutex<Vec<KeyRange>>,
+    /// Whether a range was refused a closed span since all were last open.
+    has_refused: AtomicBool,
 }
 
 /// A span that was added for a replica which does not exist yet. Releases it on drop, unless it is kept.
@@ -124,7 +127,14 @@ impl SpanTable {
 
     /// Replaces the closed spans. From then on, one without [`SpanTable::owners`] gets none.
     pub fn set_closed(&self, spans: Vec<KeyRange>) {
-        *self.closed.lock() = spans;
+        let mut closed = self.closed.lock();
+        self.has_refused.fetch_and(!spans.is_empty(), Ordering::Relaxed);
+        *closed = spans;
+    }
+
+    /// Whether a range may wait for a closed span to open.
+    pub fn has_refused(&self) -> bool {
+        self.has_refused.load(Ordering::Relaxed)
     }
 
     /// Whether a part of `span` is closed.
@@ -139,15 +149,12 @@ impl SpanTable {
         span: &KeyRange,
     ) -> Result<(), SpanOverlap> {
         let is_own = spans.get(span.start()).is_some_and(|(own, _)| own.covers(span));
-        match self.closed.lock().iter().find(|closed| !is_own && closed.overlaps(span)) {
-            Some(closed) => Err(SpanOverlap {
-                range,
-                span: span.clone(),
-                local: None,
-                local_span: closed.clone(),
-            }),
-            None => Ok(()),
-        }
+        let closed = self.closed.lock();
+        let Some(local_span) = closed.iter().find(|closed| !is_own && closed.overlaps(span)) else {
+            return Ok(());
+        };
+        self.has_refused.store(true, Ordering::Relaxed);
+        Err(SpanOverlap { range, span: span.clone(), local: None, local_span: local_span.clone() })
     }
 
     /// The range whose span ends at `key`. From the moment at which a split is applied that is a child, although its
@@ -284,12 +291,15 @@ mod tests {
         table.reserve(RangeId(1), &span("", "g")).expect("free");
         table.set_closed(vec![span("f", "h")]);
         table.reserve(RangeId(1), &span("", "g")).expect("a snapshot of its owner");
+        assert!(!table.has_refused());
         assert!(table.reserve(RangeId(1), &span("", "m")).is_err());
         assert!(table.reserve_new(RangeId(2), &span("g", "m")).is_err());
         table.reserve(RangeId(3), &span("m", "")).expect("beside it");
         table.release(RangeId(1));
         assert!(table.reserve_new(RangeId(1), &span("", "g")).is_err());
+        assert!(table.has_refused());
         table.set_closed(Vec::new());
+        assert!(!table.has_refused());
         table.reserve(RangeId(1), &span("", "g")).expect("open again");
     }
 }

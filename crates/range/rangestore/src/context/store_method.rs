@@ -44,6 +44,8 @@ pub enum StoreMethod {
     ReportLogLoss = 132,
     /// Orders a lossy replica to vote again, because the range has no quorum without it.
     EnableVoting = 133,
+    /// Whether the replica has an intact copy of its rows. The response is a byte, 1 if it is also the confirmed leader.
+    CheckCopy = 134,
     /// Whether the disk of the node responds.
     Probe = 141,
     /// Whether the node has clients to which bulk writes yield.
@@ -59,7 +61,7 @@ pub enum StoreMethod {
 }
 
 impl StoreMethod {
-    const ALL: [Self; 21] = [
+    const ALL: [Self; 22] = [
         Self::Ready,
         Self::Campaign,
         Self::Create,
@@ -75,6 +77,7 @@ impl StoreMethod {
         Self::DisableVoting,
         Self::ReportLogLoss,
         Self::EnableVoting,
+        Self::CheckCopy,
         Self::Probe,
         Self::Contention,
         Self::Replicated,
@@ -110,8 +113,8 @@ mod tests {
         assert_eq!(
             numbers,
             [
-                101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 131, 132, 133, 141,
-                161, 151, 171, 172, 181
+                101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 131, 132, 133, 134,
+                141, 161, 151, 171, 172, 181
             ]
         );
         let found = numbers.map(StoreMethod::from_number);

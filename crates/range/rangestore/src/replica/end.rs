@@ -61,6 +61,13 @@ impl Replica {
         }
     }
 
+    /// Keeps the left neighbour from absorbing the rows of this replica, which has ended. Returns `false` if it has done so
+    /// already. Blocking.
+    pub(crate) fn refuse_merge(&self) -> bool {
+        self.state.blocking_lock().applied.frozen = None;
+        !self.is_retired()
+    }
+
     /// Ends a withdrawn replica whose rows belong to another range after a merge, and deletes its log. A crash
     /// before that is repaired when the store opens: the range that absorbed this one lists its id.
     pub(super) async fn retire(self: Arc<Self>) {

@@ -4,7 +4,9 @@
 use super::{Instance, Replica, finish_install, is_install_error};
 use crate::context::{StoreError, StoreEvent};
 use crate::metrics as names;
+use isotherm_codec as codec;
 use isotherm_rangestate::state::ReplicaState;
+use isotherm_storage::{LocalKey, StorageError};
 use isotherm_types::Backoff;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -95,8 +97,10 @@ impl Replica {
                 Err(error) if error.is_damage() => {
                     replica.found_damage(&error);
                     replica.stop_applying();
-                    ReplicaState::load_log_position(&replica.ctx.data, replica.range)
+                    replica.load_log_position()
                 }
+                // A log-only replica has no descriptor row.
+                Ok(None) if replica.cannot_apply() => replica.load_log_position(),
                 loaded => loaded,
             }
             .map_err(StoreError::from),
@@ -111,5 +115,14 @@ impl Replica {
         isotherm_task::blocking(move || replica.reload(loaded)).await.map_err(failed)?;
         self.finish_merges().await?;
         self.build_instance(true).await
+    }
+
+    /// Blocking.
+    fn load_log_position(&self) -> Result<Option<ReplicaState>, StorageError> {
+        let descriptor = match self.ctx.data.local(&LocalKey::Descriptor(self.range))? {
+            Some(row) => codec::decode(&row)?,
+            None => (*self.descriptor()).clone(),
+        };
+        ReplicaState::load_log_position(&self.ctx.data, descriptor)
     }
 }

@@ -8,13 +8,14 @@
 //! rows, and in the same batch its descriptor row → flush → delete its log and vote → mark the tombstone →
 //! release the span. After a crash the next start continues from the tombstone, before any replica starts.
 //! The descriptor row says which rows belong to the replica: the two change in one batch, so that they agree
-//! after a crash.
+//! after a crash. The applied row does that for a log-only replica.
 //!
 //! The tombstone is kept: the replica id is never used again, and messages to it are refused. Deduplication
 //! records are not deleted with the replica, because children on the same node may need them; the next start
 //! deletes those that no range needs.
 
 use super::Store;
+use super::file_repair::log_only_descriptor;
 use crate::context::{StoreContext, StoreError, StoreEvent};
 use crate::metrics as names;
 use crate::replica::{
@@ -73,15 +74,20 @@ impl Store {
     /// is above the epoch of the freeze, a snapshot has brought it there or it was fenced, and the meta service orders no
     /// other merge before the replicas on this node are frozen for the new epoch.
     fn may_absorb(&self, frozen: &Frozen, start: &Key) -> bool {
-        let is_behind = |left: &RangeDescriptor| left.epoch.version <= frozen.into_epoch.version;
+        let may_apply = |left: &Replica, descriptor: &RangeDescriptor| {
+            descriptor.epoch.version <= frozen.into_epoch.version && !self.is_log_only(left)
+        };
         let neighbour = self.ctx.spans.ending_at(start);
         let neighbour = neighbour.filter(|_| !self.ctx.faults.is_on(Fault::ForgetPendingSplits));
         let neighbour_may = neighbour.is_some_and(|range| {
             // Without a replica that ends there, one starts or changes right now. The meta service repeats its descriptor.
-            let left = self.replica(range).map(|replica| replica.descriptor());
-            left.is_none_or(|left| left.span.end() != start || is_behind(&left))
+            let Some(left) = self.replica(range) else { return true };
+            // One descriptor for both checks, because a split changes the end and the version together.
+            let descriptor = left.descriptor();
+            descriptor.span.end() != start || may_apply(&left, &descriptor)
         });
-        neighbour_may || self.replica(frozen.into).is_some_and(|left| is_behind(&left.descriptor()))
+        neighbour_may
+            || self.replica(frozen.into).is_some_and(|left| may_apply(&left, &left.descriptor()))
     }
 
     /// Destroys the replica of `range` on this node if `newer` proves that it was removed. Returns whether it
@@ -130,8 +136,11 @@ impl Store {
 fn erase(ctx: &StoreContext, key: ReplicaKey, conf_ver: u64) -> Result<(), StorageError> {
     let range = key.range;
     let mut batch = DataBatch::new();
-    if let Some(bytes) = ctx.data.local(&LocalKey::Descriptor(range))? {
-        let descriptor: RangeDescriptor = codec::decode(&bytes)?;
+    let descriptor: Option<RangeDescriptor> = match ctx.data.local(&LocalKey::Descriptor(range))? {
+        Some(bytes) => Some(codec::decode(&bytes)?),
+        None => log_only_descriptor(ctx, key)?,
+    };
+    if let Some(descriptor) = descriptor {
         if is_noted_lossy(ctx, key)? {
             // Drops whole files unread: a compaction would fail on the damaged blocks.
             ctx.data.drop_files(&descriptor.span)?;

@@ -7,6 +7,7 @@
 
 use super::create::CreationRecord;
 use super::destroy::finish_destructions;
+use super::file_repair::log_only_descriptor;
 use crate::context::{StoreContext, StoreError};
 use crate::replica::{
     DAMAGED, InstallMarker, clear_away, has_tombstone, is_install_error, roll_forward,
@@ -44,6 +45,7 @@ pub fn find_replicas(ctx: &StoreContext) -> Result<Vec<Found>, StoreError> {
             search.find_in_data(range)?;
         }
     }
+    search.find_log_only()?;
     search.find_created()?;
     Ok(search.found.into_values().collect())
 }
@@ -105,7 +107,7 @@ impl Search<'_> {
                 let row =
                     row.ok_or_else(|| StoreError::Corrupt(format!("{range} has no descriptor")))?;
                 let descriptor: RangeDescriptor = codec::decode(&row)?;
-                let position = ReplicaState::load_log_position(&self.ctx.data, range);
+                let position = ReplicaState::load_log_position(&self.ctx.data, descriptor.clone());
                 let state =
                     position.ok().flatten().unwrap_or_else(|| ReplicaState::empty(descriptor));
                 return match self.own_id(&state.descriptor)? {
@@ -140,6 +142,20 @@ impl Search<'_> {
             }
         }
         Ok(ids.into_iter().max())
+    }
+
+    /// Finds the damaged replicas that keep only their log (`file_repair/log_only.rs`).
+    fn find_log_only(&mut self) -> Result<(), StoreError> {
+        let keys = self.in_log.values().flatten().copied();
+        let keys: Vec<_> = keys.filter(|key| !self.found.contains_key(&key.range)).collect();
+        for key in keys {
+            if let Some(descriptor) = log_only_descriptor(self.ctx, key)?
+                && let Some(state) = ReplicaState::load_log_position(&self.ctx.data, descriptor)?
+            {
+                self.add_damaged(key.replica, state, &"it keeps only its log")?;
+            }
+        }
+        Ok(())
     }
 
     /// Finds replicas that were created and have no data yet, and deletes the logs of merged ones.

@@ -141,7 +141,7 @@ impl Store {
         });
         let (ctx, replicas) = (&self.ctx, &self.replicas);
         self.spawn_until_stop("flushes", Flusher::new(ctx, replicas).run());
-        self.spawn_until_stop("repair of files", FileRepairer::new(ctx, replicas).run());
+        self.spawn_until_stop("repair of files", FileRepairer::new(self).run());
         self.spawn_until_stop("purges", purge_logs(ctx.clone(), replicas.clone()));
         self.spawn_until_stop("compaction of the log", shrink_log(ctx.clone()));
         self.spawn_until_stop("reconciliation of ranges", reconcile_ranges(self.admin.clone()));

@@ -3,6 +3,7 @@
 use super::Store;
 use super::admin::{disable_voting, enable_voting, take_log_loss_report};
 use super::columns::answer_wanted_columns;
+use super::file_repair::answer_copy_check;
 use super::purge::answer_replicated;
 use crate::context::{DiskRoom, StoreMethod, answer_vote_checks};
 use crate::replica::{Instance, Replica};
@@ -85,6 +86,7 @@ impl Store {
                 let replica = self.named(header)?;
                 enable_voting(&self.ctx, &replica, header.from_replica).await.map(done)
             }
+            StoreMethod::CheckCopy => answer_copy_check(&self.ctx, &self.named(header)?).await,
             StoreMethod::Contention => Ok(self.admission.report()),
             StoreMethod::Replicated => answer_replicated(&self.replicas, payload),
             StoreMethod::WantedColumns => {

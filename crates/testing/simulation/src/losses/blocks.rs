@@ -1,6 +1,5 @@
 //! Bad blocks on up to two nodes, beside other faults. Every range keeps all its logs and one good copy of its rows, so it
-//! must serve again without an operator. It must also be repaired. That can need a fourth node if two nodes have bad blocks
-//! with rows of several ranges (ADR 0068).
+//! must serve again without an operator. It must also be repaired on the nodes that there are (ADR 0068).
 
 use super::WRITE_PAUSE;
 use super::cluster::Cluster;
@@ -48,11 +47,8 @@ pub async fn run(cluster: &mut Cluster, rng: &mut Rng) -> anyhow::Result<usize> 
             }
             _ => beside_random_faults(cluster, block, rng).await.context("beside random faults")?,
         }
-        if situation != 0 && block == SHARED_BLOCK {
-            sleep(REPORTED_AFTER).await;
-            write_to_all_ranges(cluster).await.context("during the repairs")?;
-            cluster.add_nodes(4).await?;
-        }
+        sleep(REPORTED_AFTER).await;
+        write_to_all_ranges(cluster).await.context("during the repairs")?;
         wait_until_repaired(cluster).await
     };
     tokio::select! {

@@ -69,7 +69,7 @@ impl Replica {
     }
 
     /// Marks the replica as damaged, so that its timer starts no election any more. Returns whether that is new.
-    pub(super) fn set_damaged(&self) -> bool {
+    pub(crate) fn set_damaged(&self) -> bool {
         let is_new = !self.damage.damaged.swap(true, Ordering::AcqRel);
         // A recovery can replace the range from now on, without waking it or excluding this node.
         self.ctx.wakes.note(self.range);
@@ -155,7 +155,10 @@ impl Replica {
         let Some(host) = self.host() else { return };
         let replica = self.clone();
         self.ctx.tasks.spawn(async move {
-            if !replica.is_voting_disabled() {
+            // A record of lost entries counts for more. At a start it may not have been read yet.
+            if !is_noted_lossy(&replica.ctx, replica.key()).unwrap_or(false)
+                && !replica.is_voting_disabled()
+            {
                 let noted = replica.ctx.put_record(replica.key(), StateKind::Lost, vec![DAMAGED]);
                 if let Err(error) = noted.await {
                     // The next read of the block finds the damage again.

@@ -10,7 +10,7 @@ mod split;
 mod transfer_leader;
 
 pub use remove_lossy_replica::{
-    disable_voting, enable_voting, spawn_lossy_reconciliation, take_log_loss_report,
+    disable_voting, enable_voting, known_voters, spawn_lossy_reconciliation, take_log_loss_report,
 };
 
 use super::replica_table::ReplicaTable;

@@ -112,7 +112,7 @@ async fn report_log_loss(admin: &RangeAdmin, replica: &Arc<Replica>) {
 }
 
 /// The voters of the descriptor and of the log. A replica that cannot apply finds only there those that have joined since.
-fn known_voters(replica: &Replica) -> Vec<ReplicaDescriptor> {
+pub fn known_voters(replica: &Replica) -> Vec<ReplicaDescriptor> {
     let descriptor = replica.descriptor();
     let mut voters: Vec<_> = descriptor.voters().copied().collect();
     let Some(instance) = replica.instance() else { return voters };

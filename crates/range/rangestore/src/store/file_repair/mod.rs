@@ -5,15 +5,18 @@
 //! (`replica/damage/mod.rs`) → the damage is removed → the span opens, and the ranges get new replicas.
 //!
 //! Only an intact leader removes a replica, and only if all others follow it. So nothing on disk changes while a range needs this copy, and
-//! no replica is left that could read what the removal uncovers.
+//! no replica is left that could read what the removal uncovers. If the removal of a replica takes long and another range waits
+//! for this node, the replica becomes log-only instead (`log_only.rs`).
 
+mod log_only;
 mod record;
 mod start_over;
 
+pub(super) use log_only::{answer_copy_check, log_only_descriptor};
 pub(crate) use record::{DamageRecord, RECORDED_MAX};
 pub use start_over::start_over;
 
-use super::replica_table::ReplicaTable;
+use super::Store;
 use crate::context::{Repairs, StoreContext};
 use crate::metrics as names;
 use crate::replica::Replica;
@@ -28,7 +31,7 @@ use std::time::{Duration, Instant};
 const INTERVAL: Duration = Duration::from_millis(250);
 /// A file whose repair waits is read again after this time, because it may be gone, or readable again.
 const EXAMINE_AFTER: Duration = Duration::from_secs(60);
-/// A repair that takes longer is reported.
+/// A repair that takes longer is reported, and may make replicas log-only.
 const WAITS_AFTER: Duration = Duration::from_secs(10);
 /// The pause after an error that says nothing about the file.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
@@ -41,20 +44,34 @@ struct Repair {
     closed: Vec<KeyRange>,
 }
 
+impl Repair {
+    fn is_waiting(&self) -> bool {
+        self.found.elapsed() > WAITS_AFTER
+    }
+}
+
+/// The ranges whose rows in `span` this node may still read, in the order of their keys.
+fn dependent_ranges(store: &Store, span: &KeyRange) -> Vec<RangeId> {
+    let mut owners = store.ctx.spans.owners(span);
+    owners.retain(|range| store.replica(*range).is_none_or(|replica| !store.is_log_only(&replica)));
+    owners
+}
+
 /// Repairs the data engine of a node.
 pub struct FileRepairer {
     ctx: Arc<StoreContext>,
-    replicas: Arc<ReplicaTable>,
+    store: Arc<Store>,
     record: DamageRecord,
     repairs: BTreeMap<TableNumber, Repair>,
 }
 
 impl FileRepairer {
     /// Continues the repairs that a restart has interrupted.
-    pub fn new(ctx: &Arc<StoreContext>, replicas: &Arc<ReplicaTable>) -> Self {
+    pub fn new(store: &Arc<Store>) -> Self {
+        let ctx = &store.ctx;
         let record = DamageRecord::load(&*ctx.log);
         record.tables().for_each(|table| ctx.data.suspect(table));
-        Self { ctx: ctx.clone(), replicas: replicas.clone(), record, repairs: BTreeMap::new() }
+        Self { ctx: ctx.clone(), store: store.clone(), record, repairs: BTreeMap::new() }
     }
 
     /// Runs until the store stops.
@@ -87,7 +104,7 @@ impl FileRepairer {
         let total = losses.find(|loss| loss.extent == Extent::Everything);
         let state = Repairs {
             damaged_files: self.record.recent() as u64,
-            is_waiting: self.repairs.values().any(|repair| repair.found.elapsed() > WAITS_AFTER),
+            is_waiting: self.repairs.values().any(Repair::is_waiting),
             total_loss: total
                 .filter(|_| !self.record.is_exhausted())
                 .map(|loss| loss.error.clone()),
@@ -168,8 +185,8 @@ impl FileRepairer {
         let (touched, are_all_known) = match &extent {
             Extent::Rows(span) => {
                 self.close(table, span.clone());
-                let owners = self.ctx.spans.owners(span);
-                let hosted = owners.iter().filter_map(|range| self.replicas.get(*range));
+                let owners = dependent_ranges(&self.store, span);
+                let hosted = owners.iter().filter_map(|range| self.store.replica(*range));
                 (hosted.collect(), owners.is_empty())
             }
             Extent::Results(origins) => self.consulting(origins.clone()).await,
@@ -182,25 +199,30 @@ impl FileRepairer {
             }
         };
         touched.iter().for_each(|replica| self.close(table, replica.descriptor().span.clone()));
-        // One at a time, in the order of their keys: two nodes that each took one of two ranges would wait for each other. Without
-        // two other voters it cannot be removed, and would only stop leading.
-        if let Some(first) = touched.first()
-            && !first.is_damaged()
-            && first.descriptor().voters().filter(|voter| voter.id != first.id).count() >= 2
-        {
+        // One at a time, in the order of their keys, so that two nodes seldom each lose a replica that the other one waits for.
+        let Some(first) = touched.first() else { return are_all_known };
+        // Without two other voters it cannot be removed, and would only stop leading.
+        let other_voters = first.descriptor().voters().filter(|voter| voter.id != first.id).count();
+        if !first.is_damaged() && other_voters >= 2 {
             first.found_damage(&error);
+        } else if self.ctx.spans.has_refused()
+            && self.repairs[&table].is_waiting()
+            && !self.record.is_exhausted()
+            && let Err(error) = self.store.step_to_log_only(first.clone(), &error).await
+        {
+            tracing::warn!(range_id = %first.range, %error, "cannot make a damaged replica log-only yet");
         }
-        are_all_known && touched.is_empty()
+        false
     }
 
     /// The replicas that consult the deduplication records of `origins`, and whether that is known of all others.
     async fn consulting(&self, origins: RangeInclusive<RangeId>) -> (Vec<Arc<Replica>>, bool) {
-        let (ctx, replicas) = (self.ctx.clone(), self.replicas.clone());
+        let store = self.store.clone();
         let find = move || {
-            let (owners, mut touched) = (ctx.spans.owners(&KeyRange::all()), Vec::new());
+            let (owners, mut touched) = (dependent_ranges(&store, &KeyRange::all()), Vec::new());
             let mut are_all_known = true;
             for range in &owners {
-                let replica = replicas.get(*range);
+                let replica = store.replica(*range);
                 // One that is damaged may not have loaded its origins.
                 let needed =
                     replica.as_ref().filter(|r| !r.is_damaged()).and_then(|r| r.needed_results());
@@ -216,7 +238,7 @@ impl FileRepairer {
                 }
             }
             // A split or a merge meanwhile can have passed origins to a range that was not asked, or was asked before.
-            (touched, are_all_known && owners == ctx.spans.owners(&KeyRange::all()))
+            (touched, are_all_known && owners == dependent_ranges(&store, &KeyRange::all()))
         };
         isotherm_task::blocking(find).await.unwrap_or_default()
     }
@@ -250,7 +272,7 @@ mod tests {
         cluster.split("g", 7).await;
         let store = cluster.store(1);
         cluster.wait_for("the child runs", || store.replica(RangeId(7)).is_some()).await;
-        let repairer = FileRepairer::new(&store.ctx, &store.replicas);
+        let repairer = FileRepairer::new(store);
         let touched = loop {
             if let (touched, true) = repairer.consulting(RangeId(1)..=RangeId(1)).await {
                 break touched.iter().map(|replica| replica.range.get()).collect::<Vec<_>>();

@@ -235,6 +235,65 @@ async fn repair_of_a_file_waits_for_the_range_and_continues_after_a_crash() {
     cluster.stop().await;
 }
 
+/// Waits until `range` has removed its replica on `node`, and has that node destroy it.
+async fn destroy_when_removed(cluster: &Cluster, range: RangeId, node: u64) {
+    let descriptor = || cluster.store(3).replica(range).unwrap().descriptor();
+    let is_removed = || descriptor().replica_on(NodeId(node)).is_none();
+    cluster.wait_for("the replica is removed from the range", is_removed).await;
+    cluster.store(node).take_newer(vec![(*descriptor()).clone()]);
+    let is_destroyed = || !cluster.store(node).ctx.spans.owners(&KeyRange::all()).contains(&range);
+    cluster.wait_for("the replica is destroyed", is_destroyed).await;
+}
+
+/// Nodes 1 and 2 each have a bad block with the rows of both ranges, and each range has removed the replica of a different one.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_nodes_end_repairs_that_wait_for_each_other() {
+    let mut cluster = Cluster::start(3, without_background_work()).await;
+    cluster.seed(&[("", "m"), ("m", "")]).await;
+    // A range with its key, the node that loses it first, and the one that loses it second.
+    let ranges = [(RangeId(1), "a", 1, 2), (RangeId(2), "z", 2, 1)];
+    for (range, key, first, _) in ranges {
+        cluster.lead(range, 3).await;
+        cluster
+            .write(vec![put(key, "a value that is long enough to fill the start of a block")])
+            .await;
+        cluster.assert_replicas_agree(key).await;
+        cluster.store(first).replica(range).unwrap().found_damage(&"a bad block");
+        let is_removed = || cluster.locate(key.as_bytes()).replicas.len() == 2;
+        cluster.wait_for("the first replica is removed from the range", is_removed).await;
+    }
+    for (range, _, node, _) in ranges {
+        cluster.stop_node(node).await;
+        assert_eq!(flip_bits(&cluster.path(node).join("data")), 1, "the rows are not in one file");
+        cluster.start_node(node).await;
+        let store = cluster.store(node);
+        Scrubber::new(&store.ctx, &store.replicas).scrub(&store.replica(range).unwrap()).await;
+        let is_closed = |key: &[u8]| store.ctx.spans.is_closed(&KeyRange::point(key));
+        cluster.wait_for("both spans are closed", || is_closed(b"a") && is_closed(b"z")).await;
+        destroy_when_removed(&cluster, range, node).await;
+    }
+    let mut learners = Vec::new();
+    for (range, _, first, _) in ranges {
+        learners.push(cluster.add_learner(range, first).await);
+    }
+    for (range, key, _, second) in ranges {
+        let store = cluster.store(second);
+        cluster.wait_for("the damage is removed", || store.ctx.data.suspects().is_empty()).await;
+        assert!(store.is_log_only(&store.replica(range).unwrap()));
+        assert_eq!(cluster.locate(key.as_bytes()).voters().count(), 2);
+        cluster.write(vec![put(key, "needs the log-only replica")]).await;
+    }
+    for ((range, key, _, second), learner) in ranges.into_iter().zip(learners) {
+        cluster.promote(range, learner, ReplicaId(0)).await;
+        destroy_when_removed(&cluster, range, second).await;
+        let added = cluster.add_learner(range, second).await;
+        assert_eq!(cluster.promote(range, added, ReplicaId(0)).await.voters().count(), 3);
+        assert_eq!(cluster.get(key).await.unwrap(), "needs the log-only replica");
+        cluster.assert_replicas_agree(key).await;
+    }
+    cluster.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replica_that_cannot_apply_reports_to_a_leader_that_has_joined_since() {
     let cluster = Cluster::start(4, without_background_work()).await;
