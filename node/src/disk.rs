@@ -11,7 +11,7 @@
 use crate::disk_growth::DiskGrowth;
 use crate::disk_usage::allocated_bytes;
 use crate::metrics as names;
-use isotherm_rangestore::{DiskRoom, Store, disk_margin};
+use isotherm_rangestore::{FreeSpace, Store, disk_margin};
 use isotherm_storage::{COMPACTION_BYTES_MAX, DataDir, DataOptions, DiskSpace, free_space};
 use parking_lot::Mutex;
 use std::path::Path;
@@ -85,7 +85,7 @@ pub struct Disk {
     free_bytes: AtomicU64,
     used_bytes: AtomicU64,
     growth: Mutex<DiskGrowth>,
-    level: Mutex<DiskRoom>,
+    level: Mutex<FreeSpace>,
 }
 
 impl Disk {
@@ -126,11 +126,11 @@ impl Disk {
 
     /// Whether the node refuses writes because of too little free space.
     pub fn is_full(&self) -> bool {
-        *self.level.lock() != DiskRoom::Enough
+        *self.level.lock() != FreeSpace::Enough
     }
 
     /// Measures the free space once. Returns the level of `available` if it is a new one.
-    fn measure(&self, dir: &Path, available: u64, reserve: u64) -> Option<DiskRoom> {
+    fn measure(&self, dir: &Path, available: u64, reserve: u64) -> Option<FreeSpace> {
         let space = match free_space(dir) {
             Ok(space) => space,
             Err(error) => {
@@ -150,17 +150,17 @@ impl Disk {
 }
 
 /// The level of `free` bytes when the last level was `before`. A `reserve` of 0 disables the check.
-fn level_of(free: u64, reserve: u64, before: DiskRoom) -> DiskRoom {
+fn level_of(free: u64, reserve: u64, before: FreeSpace) -> FreeSpace {
     // Hysteresis: a level is left above the watermark below which it was entered. The lowest one ends where deletes fit.
-    let is_below = |level: DiskRoom, entered: u64, left: u64| {
+    let is_below = |level: FreeSpace, entered: u64, left: u64| {
         free < if before >= level { left } else { entered }
     };
-    if is_below(DiskRoom::None, reserve / LAST_RESERVE_DIVISOR, reserve / 3) {
-        DiskRoom::None
-    } else if is_below(DiskRoom::Little, reserve, reserve.saturating_add(reserve / 2)) {
-        DiskRoom::Little
+    if is_below(FreeSpace::None, reserve / LAST_RESERVE_DIVISOR, reserve / 3) {
+        FreeSpace::None
+    } else if is_below(FreeSpace::Little, reserve, reserve.saturating_add(reserve / 2)) {
+        FreeSpace::Little
     } else {
-        DiskRoom::Enough
+        FreeSpace::Enough
     }
 }
 
@@ -191,20 +191,20 @@ pub async fn watch(
         if let Some(level) = changed {
             let free_bytes = disk.space().free_bytes;
             match level {
-                DiskRoom::Enough => {
+                FreeSpace::Enough => {
                     tracing::info!(free_bytes, "disk has enough free space: writes are accepted");
                 }
-                DiskRoom::Little => tracing::error!(
+                FreeSpace::Little => tracing::error!(
                     free_bytes,
                     "disk nearly full: only deletes are accepted until space is freed"
                 ),
-                DiskRoom::None => tracing::error!(
+                FreeSpace::None => tracing::error!(
                     free_bytes,
                     "disk full except for the last reserve: nothing is accepted until space is freed"
                 ),
             }
-            store.set_disk_room(level);
-            if level != DiskRoom::Enough {
+            store.set_free_space(level);
+            if level != FreeSpace::Enough {
                 store.admin().transfer_all_away(TRANSFER_TIMEOUT).await;
             }
         }
@@ -220,20 +220,20 @@ mod tests {
 
     #[test]
     fn disk_level_has_hysteresis() {
-        let mut level = DiskRoom::Enough;
+        let mut level = FreeSpace::Enough;
         let mut after = |free| {
             level = level_of(free, 100, level);
             level
         };
-        assert_eq!(after(100), DiskRoom::Enough);
-        assert_eq!(after(99), DiskRoom::Little);
-        assert_eq!(after(149), DiskRoom::Little);
-        assert_eq!(after(24), DiskRoom::None);
-        assert_eq!(after(32), DiskRoom::None);
-        assert_eq!(after(33), DiskRoom::Little);
-        assert_eq!(after(150), DiskRoom::Enough);
-        assert_eq!(after(24), DiskRoom::None);
-        assert_eq!(after(500), DiskRoom::Enough);
-        assert_eq!(level_of(0, 0, DiskRoom::Enough), DiskRoom::Enough);
+        assert_eq!(after(100), FreeSpace::Enough);
+        assert_eq!(after(99), FreeSpace::Little);
+        assert_eq!(after(149), FreeSpace::Little);
+        assert_eq!(after(24), FreeSpace::None);
+        assert_eq!(after(32), FreeSpace::None);
+        assert_eq!(after(33), FreeSpace::Little);
+        assert_eq!(after(150), FreeSpace::Enough);
+        assert_eq!(after(24), FreeSpace::None);
+        assert_eq!(after(500), FreeSpace::Enough);
+        assert_eq!(level_of(0, 0, FreeSpace::Enough), FreeSpace::Enough);
     }
 }

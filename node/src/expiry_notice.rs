@@ -36,7 +36,7 @@ impl ExpiryNotice {
     }
 
     async fn send(&self) -> Result<(), String> {
-        let _in_turn = self.sending.lock().await;
+        let _guard = self.sending.lock().await;
         if self.is_stored.load(Ordering::Acquire) {
             return Ok(());
         }

@@ -50,7 +50,7 @@ impl StepSender {
     async fn deliver(&self, step: &TxnStep, mut timeout: Duration) -> Replied {
         let ((lowest, highest), mut is_in_doubt) = (bounds(step), false);
         let holds_keys =
-            step.spanning().is_some() && !fault!(PrepareAllAtOnce) && !fault!(WaitForRoom);
+            step.spanning().is_some() && !fault!(PrepareAllAtOnce) && !fault!(WaitForCapacity);
         let range = self.client.known_range_between(lowest, highest);
         if let Some(range) = range.filter(|(range, _)| self.store.serves(*range)) {
             let began = Instant::now();

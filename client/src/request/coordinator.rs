@@ -151,7 +151,7 @@ impl QueryCoordinator {
             let outcome =
                 coordinator.run(keeper, timeout, memory, incoming, &mut *progress).await?;
             if let Some(outcome) = outcome {
-                memory.end_turn();
+                memory.end_grant();
                 return Ok(outcome);
             }
             if memory.keeps_stages() {

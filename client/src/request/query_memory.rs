@@ -1,10 +1,10 @@
 //! The memory of the merged results of queries.
 //!
 //! No query knows its size in advance, so each takes memory as its groups arrive. When the pool is full, one query at a time has the
-//! *turn*, and waits for more. The other large ones drop what they have, and begin again when it is their turn. So they cannot wait for
+//! *grant*, and waits for more. The other large ones drop what they have, and begin again when they get the grant. So they cannot wait for
 //! each other, and one always advances.
 //!
-//! A statement with stages also drops the rows of its earlier stages, and keeps the turn until it has rows for its client.
+//! A statement with stages also drops the rows of its earlier stages, and keeps the grant until it has rows for its client.
 
 use crate::{ClientError, ErrorKind};
 use futures::FutureExt;
@@ -32,13 +32,13 @@ const LOOK_EVERY: u32 = 256;
 pub struct QueryPool {
     tiers: Tiers,
     /// Has one unit.
-    turn: ByteBudget,
+    grant: ByteBudget,
 }
 
 #[doc(hidden)]
 impl QueryPool {
     pub fn new(bytes: usize) -> Self {
-        Self { tiers: Tiers::new(Pool::Queries, bytes, SMALL_BYTES), turn: ByteBudget::new(1) }
+        Self { tiers: Tiers::new(Pool::Queries, bytes, SMALL_BYTES), grant: ByteBudget::new(1) }
     }
 
     /// What large queries wait for.
@@ -58,7 +58,7 @@ pub(super) enum Memory {
 pub(super) struct Pooled {
     pool: QueryPool,
     charge: Charge,
-    turn: Option<BytesHeld>,
+    grant: Option<BytesHeld>,
     /// How often the groups exist while the query is finished.
     copies: usize,
     phase: Phase,
@@ -120,7 +120,7 @@ impl Memory {
         Self::Pooled(Pooled {
             pool: pool.clone(),
             charge: pool.tiers.charge(),
-            turn: None,
+            grant: None,
             copies: 1,
             phase: Phase::OnePlan,
             kept: 0,
@@ -149,13 +149,13 @@ impl Memory {
                     None => *taken = Some(more),
                 }
             }
-            Self::Pooled(Pooled { pool, charge, turn, copies, phase, kept, .. }) => {
+            Self::Pooled(Pooled { pool, charge, grant, copies, phase, kept, .. }) => {
                 let all = *kept + bytes * *copies;
                 if *phase == Phase::Returning {
                     charge.set(all.max(charge.bytes()));
                 } else if bytes > FREE_BYTES && !charge.try_grow_to(all) {
-                    *turn = turn.take().or_else(|| pool.turn.try_take(1));
-                    if turn.is_none() {
+                    *grant = grant.take().or_else(|| pool.grant.try_take(1));
+                    if grant.is_none() {
                         return Ok(false);
                     }
                     timeout(limit, charge.grow_to(all)).await.map_err(|_| busy())?;
@@ -172,9 +172,9 @@ impl Memory {
             sleep_until(since + STALL_MAX).await;
         };
         match self {
-            Self::Pooled(own) if own.turn.is_some() => {
+            Self::Pooled(own) if own.grant.is_some() => {
                 stalled.await;
-                own.pool.turn.wanted().await;
+                own.pool.grant.wanted().await;
             }
             Self::Pooled(own) if own.charge.is_large() => {
                 if own.phase == Phase::Returning {
@@ -191,27 +191,27 @@ impl Memory {
         matches!(self, Self::Pooled(own) if own.kept > FREE_BYTES)
     }
 
-    /// Releases everything, and waits for the turn.
+    /// Releases everything, and waits for the grant.
     pub async fn queue(&mut self, until: Instant) -> Result<(), ClientError> {
         let Self::Pooled(own) = self else { return Ok(()) };
         own.release();
         if own.phase == Phase::Returning {
             return Err(busy());
         }
-        if own.lacked.is_none() || own.turn.is_none() {
-            own.turn = None;
-            let turn = timeout_at(until, own.pool.turn.acquire(1)).await;
-            own.turn = Some(turn.ok().filter(|_| Instant::now() < until).ok_or_else(busy)?);
+        if own.lacked.is_none() || own.grant.is_none() {
+            own.grant = None;
+            let grant = timeout_at(until, own.pool.grant.acquire(1)).await;
+            own.grant = Some(grant.ok().filter(|_| Instant::now() < until).ok_or_else(busy)?);
         }
         Ok(())
     }
 
-    /// Passes the turn on, when the query has all its results.
-    pub fn end_turn(&mut self) {
+    /// Passes the grant on, when the query has all its results.
+    pub fn end_grant(&mut self) {
         if let Self::Pooled(own) = self
             && own.phase == Phase::OnePlan
         {
-            own.turn = None;
+            own.grant = None;
         }
     }
 
@@ -275,8 +275,8 @@ impl StatementMemory {
         let Memory::Pooled(own) = &mut self.memory else { return };
         own.has_returned_rows |= has_rows;
         if has_rows && own.phase == Phase::Stages {
-            // A slow client must not keep the turn.
-            (own.phase, own.turn, own.reserved) = (Phase::Returning, None, 0);
+            // A slow client must not keep the grant.
+            (own.phase, own.grant, own.reserved) = (Phase::Returning, None, 0);
         }
         own.charge.set(bytes.max(own.reserved));
     }

@@ -22,7 +22,7 @@ fn long_ago() -> Option<Instant> {
 }
 
 #[tokio::test]
-async fn statement_with_the_turn_displaces_another_and_keeps_it_until_it_has_rows() {
+async fn statement_with_the_grant_displaces_another_and_keeps_it_until_it_has_rows() {
     let (mut first, mut second) = rivals();
     let mut waiting = Box::pin(second.queue(LIMIT));
     assert!(waiting.as_mut().now_or_never().is_none());
@@ -35,9 +35,9 @@ async fn statement_with_the_turn_displaces_another_and_keeps_it_until_it_has_row
     second.keep(60 * MIB);
     let read = second.for_read(3);
     assert!(read.grow_to(MIB, LIMIT).await.unwrap(), "it does not wait for itself");
-    read.end_turn();
+    read.end_grant();
     assert!(read.wanted(None).now_or_never().is_none());
-    timeout(LIMIT, read.wanted(long_ago())).await.expect("a dead range costs it the turn");
+    timeout(LIMIT, read.wanted(long_ago())).await.expect("a dead range costs it the grant");
     second.settle(0, true);
     displaced.await.unwrap();
 }

@@ -3,7 +3,7 @@
 //! Changes can be read again. So a watch asks for memory only when they have arrived, and drops them if there is none, or if another
 //! watch needs it while this one waits.
 //!
-//! A backlog is scanned once for each part that fits into memory. So watches with a long one take turns: all at once they would each get
+//! A backlog is scanned once for each part that fits into memory. So watches with a long one need a grant: all at once they would each get
 //! little memory, and keep it from the others for a whole scan.
 
 use isotherm_memory::{ByteBudget, BytesHeld, Charge, Pool, Tiers};
@@ -14,25 +14,25 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 /// How long a watch may wait for a range or its consumer before it gives way.
 const PATIENCE: Duration = Duration::from_millis(200);
-/// A turn ends if a range takes this long for a page.
-const TURN_PATIENCE: Duration = Duration::from_secs(2);
-/// The pool has one turn for so many of its bytes.
-const TURN_BYTES: usize = 32 << 20;
+/// A grant ends if a range takes this long for a page.
+const GRANT_PATIENCE: Duration = Duration::from_secs(2);
+/// The bytes of the pool for each grant.
+const GRANT_BYTES: usize = 32 << 20;
 
 /// The pool that the watches of a node share. For the client inside of a node; not a stable API.
 #[doc(hidden)]
 #[derive(Clone)]
 pub struct WatchPool {
     tiers: Tiers,
-    turns: ByteBudget,
+    grants: ByteBudget,
 }
 
 #[doc(hidden)]
 impl WatchPool {
     /// Rounds of up to `small_max` do not wait for larger ones.
     pub fn new(bytes: usize, small_max: usize) -> Self {
-        let turns = ByteBudget::new(bytes.div_ceil(TURN_BYTES));
-        Self { tiers: Tiers::new(Pool::Watches, bytes, small_max), turns }
+        let grants = ByteBudget::new(bytes.div_ceil(GRANT_BYTES));
+        Self { tiers: Tiers::new(Pool::Watches, bytes, small_max), grants }
     }
 
     /// What large rounds wait for.
@@ -46,8 +46,8 @@ impl WatchPool {
 pub(super) struct RoundMemory {
     pool: Option<(WatchPool, Charge)>,
     /// Empty after it has ended early: the round goes on without it.
-    turn: Option<BytesHeld>,
-    needs_turn: bool,
+    grant: Option<BytesHeld>,
+    needs_grant: bool,
     /// Changes were dropped, so the next read first waits for the memory of a page.
     has_lacked: bool,
     /// The longest read after which the round had to begin again. It may take that long the next time.
@@ -61,9 +61,9 @@ impl RoundMemory {
 
     /// To be called before a read.
     pub async fn prepare(&mut self) {
-        if let Some((pool, _)) = self.pool.as_ref().filter(|_| self.needs_turn) {
-            self.turn = Some(pool.turns.acquire(1).await);
-            (self.needs_turn, self.has_lacked) = (false, true);
+        if let Some((pool, _)) = self.pool.as_ref().filter(|_| self.needs_grant) {
+            self.grant = Some(pool.grants.acquire(1).await);
+            (self.needs_grant, self.has_lacked) = (false, true);
         }
         if let Some((_, charge)) = self.pool.as_mut().filter(|_| self.has_lacked) {
             charge.grow_to(CHANGE_PAGE_BYTES).await;
@@ -79,11 +79,11 @@ impl RoundMemory {
     }
 
     /// Whether it may go on with a long backlog. Otherwise the changes have to be read again.
-    pub fn take_turn(&mut self) -> bool {
+    pub fn take_grant(&mut self) -> bool {
         let Some((pool, _)) = &self.pool else { return true };
-        self.turn = self.turn.take().or_else(|| pool.turns.try_take(1));
-        self.needs_turn = self.turn.is_none();
-        !self.needs_turn
+        self.grant = self.grant.take().or_else(|| pool.grants.try_take(1));
+        self.needs_grant = self.grant.is_none();
+        !self.needs_grant
     }
 
     /// Returns whether it has `bytes` now. It leaves half of the pool for the first pages of others.
@@ -93,7 +93,7 @@ impl RoundMemory {
     }
 
     /// Whether it may ask for a page beside so many `pending` ones. Once a round is large, full pages are likely.
-    pub fn has_room_beside(&self, pending: usize) -> bool {
+    pub fn has_capacity_beside(&self, pending: usize) -> bool {
         self.pool.as_ref().is_none_or(|(pool, charge)| {
             !charge.is_large() || pending * CHANGE_PAGE_BYTES <= pool.budget().spare()
         })
@@ -101,14 +101,14 @@ impl RoundMemory {
 
     /// Keeps exactly the `bytes` that a round has ended with.
     pub fn keep(&mut self, bytes: usize) {
-        (self.slowest, self.turn) = (Duration::ZERO, None);
+        (self.slowest, self.grant) = (Duration::ZERO, None);
         if let Some((_, charge)) = &mut self.pool {
             charge.set(bytes);
         }
     }
 
     pub fn release(&mut self) {
-        self.turn = None;
+        self.grant = None;
         if let Some((pool, charge)) = &mut self.pool {
             *charge = pool.tiers.charge();
         }
@@ -132,10 +132,10 @@ impl RoundMemory {
         free: impl FnOnce(),
     ) -> Result<T, E> {
         let (began, mut read) = (Instant::now(), std::pin::pin!(read));
-        if let Some(turn) = &mut self.turn {
-            match timeout(TURN_PATIENCE, &mut read).await {
+        if let Some(grant) = &mut self.grant {
+            match timeout(GRANT_PATIENCE, &mut read).await {
                 Ok(done) => return done,
-                Err(_) => turn.shrink_to(0),
+                Err(_) => grant.shrink_to(0),
             }
         }
         tokio::select! {

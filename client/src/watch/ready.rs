@@ -32,9 +32,9 @@ impl Ready {
     pub fn take(&mut self, bytes_max: usize) -> Changes {
         let mut bytes = 0;
         let fits = |change: &&Change| {
-            let has_room = bytes < bytes_max;
+            let has_capacity = bytes < bytes_max;
             bytes += change.size_bytes();
-            has_room
+            has_capacity
         };
         let (mut count, mut resolved) = (self.changes.iter().take_while(fits).count(), None);
         match self.changes.get(count) {

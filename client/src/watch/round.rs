@@ -97,9 +97,9 @@ impl Round<'_> {
         let mut open: Vec<_> = spans.into_iter().map(|span| (span, self.after)).collect();
         let (mut requests, mut halvings) = (FuturesUnordered::new(), 0);
         loop {
-            while let Some((span, after)) = open
-                .pop_if(|_| requests.len() < REQUESTS_MAX && memory.has_room_beside(requests.len()))
-            {
+            while let Some((span, after)) = open.pop_if(|_| {
+                requests.len() < REQUESTS_MAX && memory.has_capacity_beside(requests.len())
+            }) {
                 let route = self.connection.router.cached(span.start());
                 let part = route.and_then(|route| route.descriptor.span.intersect(&span));
                 let part = part.unwrap_or_else(|| span.clone());
@@ -130,7 +130,7 @@ impl Round<'_> {
                     return Ok(Gathered::TooMany(median));
                 }
                 halvings += 1;
-                if halvings > HALVINGS_FEW && !memory.take_turn() {
+                if halvings > HALVINGS_FEW && !memory.take_grant() {
                     return Ok(Gathered::Dropped);
                 }
                 sorted.lower(Timestamp(median.get() - 1));

@@ -103,7 +103,7 @@ async fn run_cells(options: &SessionOptions) -> anyhow::Result<()> {
         .take_while(is_in_time)
         .map(|pair| async move {
             // Overload takes all cores, and its rates follow from a measurement.
-            let _turn = match pair.faults.contains(&Fault::Overload) {
+            let _guard = match pair.faults.contains(&Fault::Overload) {
                 true => (None, Some(machine.write().await)),
                 false => (Some(machine.read().await), None),
             };

@@ -31,7 +31,7 @@ pub(super) fn last_recovery(state: &MetaState) -> Option<Timestamp> {
 
 async fn set_to_now(meta: &Meta, oracle: &Oracle, name: &str) -> Result<(), RequestError> {
     // In turn and under one leadership, so that an earlier timestamp cannot replace a later one.
-    let _in_turn = meta.lock_settings().await;
+    let _guard = meta.lock_settings().await;
     let term = meta.leading()?;
     let (name, value) = (name.into(), oracle.timestamps(1).await?.get().to_string());
     meta.propose(Command::SetSetting { name, value }, Some(term)).await?;

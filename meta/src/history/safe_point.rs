@@ -164,7 +164,7 @@ impl SafePointKeeper {
             return Ok(());
         }
         // A backup that is continued may be extending its protection.
-        let _in_turn = self.meta.lock_settings().await;
+        let _guard = self.meta.lock_settings().await;
         for (name, HistoryProtection { until, owner, .. }) in ended() {
             if until <= now {
                 tracing::info!(name, "the protection of a timestamp has expired");

@@ -110,7 +110,7 @@ impl HighWaterCheck {
     ) -> Result<(), RequestError> {
         let term = self.meta.leading()?;
         if self.is_ahead(term, node, marks) {
-            let _in_turn = self.skipping.lock().await;
+            let _guard = self.skipping.lock().await;
             // A deposed leader is behind its nodes, too.
             self.meta.check_term(term).await?;
             if self.is_ahead(term, node, marks) {

@@ -303,7 +303,7 @@ impl NodeDirectory {
         intent: NodeIntent,
         allows_zone_risk: bool,
     ) -> Result<(), RequestError> {
-        let _in_turn = self.intents.lock().await;
+        let _guard = self.intents.lock().await;
         self.check_intent(node, intent, allows_zone_risk)?;
         match self.meta.propose(Command::SetIntent { node, intent }, None).await? {
             Reply::Done => {

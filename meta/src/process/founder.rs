@@ -164,7 +164,7 @@ impl Founder {
 
     /// Stores the setting, because another default would also change the clusters that exist.
     async fn allow_scripts(&self, term: u64) -> Result<(), RequestError> {
-        let _in_turn = self.meta.lock_settings().await;
+        let _guard = self.meta.lock_settings().await;
         let is_set = self.meta.state().settings().contains_key(REDIS_SCRIPTS.name);
         if !is_set {
             let (name, value) =

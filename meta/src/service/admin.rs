@@ -96,7 +96,7 @@ impl Service {
             check_confirmation(&value, wall_us())
                 .map_err(|why| WireError::new(pb::error::Code::Invalid, why))?;
         }
-        let in_turn = self.parts.meta.lock_settings().await;
+        let guard = self.parts.meta.lock_settings().await;
         // A caller that names the current list has seen what it drops.
         if name == Policy::REVOKED && expected.is_none() {
             let current = self.parts.meta.state().catalog().text(&name);
@@ -112,7 +112,7 @@ impl Service {
             Command::SetSetting { name: name.clone(), value: value.clone() }
         };
         // The state machine checks these, so many can be proposed at once.
-        let _in_turn = (!kind.is_some_and(Kind::is_of_users)).then_some(in_turn);
+        let _guard = (!kind.is_some_and(Kind::is_of_users)).then_some(guard);
         if let Some(HistoryProtection { at, .. }) = HistoryProtection::of_setting(&name, &value) {
             // Until the state contains the setting: see `history/safe_point.rs`.
             self.parts.safe_point.protect(0, at).await?;

@@ -111,7 +111,7 @@ impl Service {
         let name = User::setting(&request.user);
         let (command, what) = user_command(request)?;
         // In turn, so that the audit log has the values that result.
-        let _in_turn = self.parts.meta.lock_settings().await;
+        let _guard = self.parts.meta.lock_settings().await;
         let planned = self.parts.meta.state().catalog().plan(command.clone());
         let changed = async {
             // Before the change: a client that disconnects ends this future, but not the proposal.

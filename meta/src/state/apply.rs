@@ -168,8 +168,8 @@ impl MetaState {
         if self.automatic.len() >= RANGES_MAX.min(2 * self.ranges.len() + 1000) {
             self.automatic.retain(|range| self.ranges.get(*range).is_some());
         }
-        let room = RANGES_MAX.saturating_sub(self.automatic.len());
-        self.automatic.extend(ranges.into_iter().take(room));
+        let capacity = RANGES_MAX.saturating_sub(self.automatic.len());
+        self.automatic.extend(ranges.into_iter().take(capacity));
         Reply::Done
     }
 

@@ -2,10 +2,10 @@
 //!
 //! Such a sender is never refused. It begins only a batch of its requests, so that all batches together fit into a window. One
 //! that stays behind for the target time *lags*: it is either patient, or its requests are about to be given up. It waits for the
-//! room that the others leave, so that those keep up, and stop repeating their requests.
+//! capacity that the others leave, so that those keep up, and stop repeating their requests.
 //!
-//! Senders that keep up get a small batch even without room, so that all are served equally. With enough of them, all are equally
-//! late. So while clients leave a crowded port without their replies, it is *strict*: every sender needs room, and the newest gets it first.
+//! Senders that keep up get a small batch even without capacity, so that all are served equally. With enough of them, all are equally
+//! late. So while clients leave a crowded port without their replies, it is *strict*: every sender needs capacity, and the newest gets it first.
 
 use crate::window::{AdmissionWindow, Moment, target};
 use parking_lot::Mutex;
@@ -27,13 +27,13 @@ const LAGGING_PART: u32 = 8;
 const CROWDED_FOR: Duration = Duration::from_secs(1);
 /// The port is strict for so long after a client has left, …
 const STRICT_FOR: Duration = Duration::from_secs(3);
-/// … a sender then lags only after so many target times, because it also waits for room, …
+/// … a sender then lags only after so many target times, because it also waits for capacity, …
 const STRICT_PATIENCE: u32 = 3;
 /// … and its minimum is smaller, because it is probably served in vain.
 const STRICT_LAGGING_SIZE: u32 = 16;
 /// A sender that waits begins one request in this time. Only the response shows whether its client has left.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
-/// Room also appears when batches become overdue.
+/// Capacity also appears when batches become overdue.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// How far one sender is behind.
@@ -43,8 +43,8 @@ pub struct Backlog {
     since: Option<Instant>,
     /// Whether its last batch has left some of them.
     has_rest: bool,
-    /// Its place among those that wait, which it keeps during a probe.
-    place: Option<u64>,
+    /// Its position among those that wait, which it keeps during a probe.
+    position: Option<u64>,
 }
 
 impl Backlog {
@@ -54,7 +54,7 @@ impl Backlog {
         } else if !self.has_rest {
             self.since = None;
         }
-        (self.has_rest, self.place) = (taken < waiting, None);
+        (self.has_rest, self.position) = (taken < waiting, None);
     }
 }
 
@@ -68,7 +68,7 @@ struct State {
     window: AdmissionWindow,
     /// The sizes of the batches that are not overdue.
     recent: BTreeMap<BatchId, u32>,
-    /// The senders that wait, by their place.
+    /// The senders that wait, by their position.
     queue: BTreeMap<u64, Arc<Notify>>,
     /// The latest batch of a lagging sender.
     lagging: Option<BatchId>,
@@ -95,28 +95,29 @@ impl State {
             self.window.set_floor(FLOOR);
         }
         if self.strict_until.is_some() {
-            // A batch for a dead range must leave room for others.
-            let room = self.window.room(1, at).min(self.window.limit(at) / 2);
-            return (if room == 0 { 0 } else { room.max(SIZE_MIN) }, at.target * STRICT_PATIENCE);
+            // A batch for a dead range must leave capacity for others.
+            let free = self.window.free_capacity(1, at).min(self.window.limit(at) / 2);
+            return (if free == 0 { 0 } else { free.max(SIZE_MIN) }, at.target * STRICT_PATIENCE);
         }
         // Together they may fill the window twice.
         let share = 2 * self.window.limit(at) / (self.recent.len() as u32 + 1);
-        (share.min(self.window.room(2, at)).max(SIZE_MIN), at.target)
+        (share.min(self.window.free_capacity(2, at)).max(SIZE_MIN), at.target)
     }
 
-    /// The size of a batch for a lagging sender with this `place`, if it is its turn.
-    fn lagging_size(&mut self, place: Option<u64>, waiting: u32, at: Moment) -> Option<u32> {
-        let (size, room) = match at.now < self.crowded_until {
+    /// The size of a batch for a lagging sender with this `position`, if it may begin.
+    fn lagging_size(&mut self, position: Option<u64>, waiting: u32, at: Moment) -> Option<u32> {
+        let (size, free) = match at.now < self.crowded_until {
             true if self.strict_until.is_some() => (STRICT_LAGGING_SIZE, 0),
             true => (SIZE_MIN, 0),
-            false => {
-                ((self.window.limit(at) / LAGGING_PART).max(SIZE_MIN), self.window.room(1, at))
-            }
+            false => (
+                (self.window.limit(at) / LAGGING_PART).max(SIZE_MIN),
+                self.window.free_capacity(1, at),
+            ),
         };
-        let is_first = self.queue.keys().next().is_none_or(|first| Some(*first) == place);
+        let is_first = self.queue.keys().next().is_none_or(|first| Some(*first) == position);
         // One batch always runs, so that they do not starve.
         let is_one_running = self.lagging.is_some_and(|id| self.recent.contains_key(&id));
-        (is_first && (room >= size.min(waiting) || !is_one_running)).then_some(size)
+        (is_first && (free >= size.min(waiting) || !is_one_running)).then_some(size)
     }
 }
 
@@ -165,9 +166,9 @@ impl PipelineAdmission {
         let woken = Arc::new(Notify::new());
         let _queued = {
             let mut state = self.0.lock();
-            let place = *backlog.place.get_or_insert_with(|| state.next_number());
-            state.queue.insert(place, woken.clone());
-            Queued(self, place)
+            let position = *backlog.position.get_or_insert_with(|| state.next_number());
+            state.queue.insert(position, woken.clone());
+            Queued(self, position)
         };
         loop {
             let at = Moment { now: Instant::now(), target };
@@ -226,8 +227,8 @@ impl PipelineAdmission {
             backlog.note(share.min(wanted) as usize, waiting, || at.now);
             return Some(self.begin(state, share.min(wanted), false, at));
         }
-        let size = state.lagging_size(backlog.place, wanted, at)?.min(wanted);
-        (backlog.has_rest, backlog.place) = (size < wanted, None);
+        let size = state.lagging_size(backlog.position, wanted, at)?.min(wanted);
+        (backlog.has_rest, backlog.position) = (size < wanted, None);
         let batch = self.begin(state, size, true, at);
         state.lagging = Some(batch.id);
         Some(batch)
@@ -241,7 +242,7 @@ impl PipelineAdmission {
     }
 }
 
-/// Requests in progress. Dropping it gives their room to others.
+/// Requests in progress. Dropping it gives their capacity to others.
 pub struct AdmittedBatch<'a> {
     pipelines: &'a PipelineAdmission,
     id: BatchId,
@@ -256,7 +257,7 @@ impl AdmittedBatch<'_> {
         self.size as usize
     }
 
-    /// Gives back the room for all but so many `requests`.
+    /// Gives back the capacity for all but so many `requests`.
     pub fn shrink_to(&mut self, requests: usize) {
         if requests < self.size() {
             let State { window, recent, .. } = &mut *self.pipelines.0.lock();
@@ -337,7 +338,7 @@ mod tests {
     fn lagging_sender_waits_behind_those_that_keep_up_but_does_not_starve() {
         let start = Instant::now();
         let (pipelines, now) = (PipelineAdmission::new(start), start + TARGET * 2);
-        let lagging = || Backlog { since: Some(start), has_rest: true, place: None };
+        let lagging = || Backlog { since: Some(start), has_rest: true, position: None };
         assert_eq!(begin(&pipelines, &mut Backlog::default(), 1000, now), Some(1000));
         assert_eq!(begin(&pipelines, &mut lagging(), 1000, now), Some(128));
         assert_eq!(begin(&pipelines, &mut lagging(), 1000, now), None);
@@ -351,14 +352,19 @@ mod tests {
     async fn room_that_a_batch_does_not_use_goes_to_others() {
         let (pipelines, round) =
             (PipelineAdmission::new(Instant::now()), || Duration::from_secs(1));
-        let room =
-            || pipelines.0.lock().window.room(1, Moment { now: Instant::now(), target: TARGET });
+        let free = || {
+            pipelines
+                .0
+                .lock()
+                .window
+                .free_capacity(1, Moment { now: Instant::now(), target: TARGET })
+        };
         let mut batch = pipelines.take(&mut Backlog::default(), 1000, round).await.unwrap();
         batch.shrink_to(10);
         let rest = pipelines.resume(20, round);
-        assert_eq!(room(), FLOOR - 30);
+        assert_eq!(free(), FLOOR - 30);
         drop((batch, rest));
-        assert_eq!(room(), FLOOR);
+        assert_eq!(free(), FLOOR);
     }
 
     #[tokio::test]
@@ -367,13 +373,13 @@ mod tests {
         let (pipelines, round) = (PipelineAdmission::new(start), || Duration::from_secs(1));
         let since = Some(start - Duration::from_secs(3));
         let [mut running, mut first, mut second] =
-            [(); 3].map(|()| Backlog { since, has_rest: true, place: None });
+            [(); 3].map(|()| Backlog { since, has_rest: true, position: None });
         let _window = pipelines.take(&mut Backlog::default(), 2000, round).await;
         let _minimum = pipelines.take(&mut running, 1000, round).await;
         for backlog in [&mut first, &mut second] {
             assert_eq!(pipelines.take(backlog, 1000, round).await.unwrap().size(), 1);
         }
-        assert!(first.place.is_some() && first.place < second.place);
+        assert!(first.position.is_some() && first.position < second.position);
         assert!(pipelines.0.lock().queue.is_empty());
     }
 

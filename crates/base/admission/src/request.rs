@@ -22,7 +22,7 @@ impl Kind {
     }
 }
 
-/// Hashes of the first few keys and ranges for which a request may have to wait. 0 is a free place.
+/// Hashes of the first few keys and ranges for which a request may have to wait. 0 is a free slot.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Resources([u64; 6]);
 
@@ -30,7 +30,7 @@ impl Resources {
     /// Set in the hashes of keys.
     pub(crate) const KEY_BIT: u64 = 1;
 
-    /// Adds a key, unless all places are taken.
+    /// Adds a key, unless all slots are taken.
     pub fn add_key(&mut self, key: impl Hash) {
         self.add(FixedState::default().hash_one(key) | Self::KEY_BIT);
     }
@@ -41,8 +41,8 @@ impl Resources {
     }
 
     fn add(&mut self, hash: u64) {
-        if let Some(place) = self.0.iter_mut().find(|place| [0, hash].contains(place)) {
-            *place = hash;
+        if let Some(slot) = self.0.iter_mut().find(|slot| [0, hash].contains(slot)) {
+            *slot = hash;
         }
     }
 

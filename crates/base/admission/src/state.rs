@@ -18,14 +18,14 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 /// The end of a wait, and a unique number.
 type WaiterId = (Instant, u64);
 /// The time of the first attempt, by which the requests of a connection are ordered.
-type Place = (Instant, WaiterId);
+type Position = (Instant, WaiterId);
 
 struct Waiter {
     stream: u64,
     id: u64,
     origin: Origin,
     queue: QueueId,
-    place: Place,
+    position: Position,
     arrived: Instant,
     timeout: Duration,
     cost: u32,
@@ -51,7 +51,7 @@ struct Mailbox {
 }
 
 pub(crate) struct AdmissionState {
-    queues: WorkQueues<Place>,
+    queues: WorkQueues<Position>,
     /// By stream and id.
     in_progress: HashMap<(u64, u64), InProgress>,
     waiters: BTreeMap<WaiterId, Waiter>,
@@ -99,7 +99,7 @@ impl AdmissionState {
         let Arrival { id, kind, user, connection, cost, bytes, resources, timeout, age } = *request;
         let (at, queue) = (self.at(now), self.queues.choose(kind, resources));
         let chosen = self.queues.get(queue, now);
-        if chosen.waiting.is_empty() && chosen.window.has_room(at) {
+        if chosen.waiting.is_empty() && chosen.window.has_capacity(at) {
             self.begin((stream, id), queue, cost, resources, timeout, now);
             return Some(Ok(()));
         }
@@ -115,21 +115,21 @@ impl AdmissionState {
             return Some(Err(self.refuse(queue, &origin, cost, Duration::ZERO, at)));
         }
         self.bytes += bytes;
-        let place = (now.checked_sub(age).unwrap_or(now), (now + wait, self.next_number()));
-        self.queues.get(queue, now).waiting.push(&origin, place, cost, age >= PAUSE_MIN);
+        let position = (now.checked_sub(age).unwrap_or(now), (now + wait, self.next_number()));
+        self.queues.get(queue, now).waiting.push(&origin, position, cost, age >= PAUSE_MIN);
         let waiter = Waiter {
             stream,
             id,
             origin,
             queue,
-            place,
+            position,
             arrived: now,
             timeout,
             cost,
             bytes,
             resources,
         };
-        self.waiters.insert(place.1, waiter);
+        self.waiters.insert(position.1, waiter);
         None
     }
 
@@ -195,11 +195,11 @@ impl AdmissionState {
                 if queue != waiter.queue {
                     self.queues.get(waiter.queue, now).waiting.remove(
                         &waiter.origin,
-                        &waiter.place,
+                        &waiter.position,
                         0,
                     );
                     let waiting = &mut self.queues.get(queue, now).waiting;
-                    waiting.push(&waiter.origin, waiter.place, waiter.cost, false);
+                    waiting.push(&waiter.origin, waiter.position, waiter.cost, false);
                     waiter.queue = queue;
                 }
             }
@@ -207,7 +207,7 @@ impl AdmissionState {
         self.advance(at);
     }
 
-    /// Refuses the waiters whose time is over, and admits those for which there is room.
+    /// Refuses the waiters whose time is over, and admits those for which there is capacity.
     fn advance(&mut self, at: Moment) {
         let now = at.now;
         while let Some(id) = self.waiters.keys().next().copied().filter(|(end, _)| *end <= now) {
@@ -219,7 +219,7 @@ impl AdmissionState {
         for id in self.queues.with_waiters() {
             loop {
                 let queue = self.queues.get(id, now);
-                let next = queue.waiting.first().copied().filter(|_| queue.window.has_room(at));
+                let next = queue.waiting.first().copied().filter(|_| queue.window.has_capacity(at));
                 let Some((_, next)) = next else { break };
                 let waiter = self.dequeue(next, true, now);
                 self.admit(&waiter, at);
@@ -227,10 +227,10 @@ impl AdmissionState {
         }
     }
 
-    fn dequeue(&mut self, id: WaiterId, has_turn: bool, now: Instant) -> Waiter {
+    fn dequeue(&mut self, id: WaiterId, is_admitted: bool, now: Instant) -> Waiter {
         let waiter = self.waiters.remove(&id).expect("the queues have only requests that wait");
-        let served = if has_turn { waiter.cost } else { 0 };
-        self.queues.get(waiter.queue, now).waiting.remove(&waiter.origin, &waiter.place, served);
+        let served = if is_admitted { waiter.cost } else { 0 };
+        self.queues.get(waiter.queue, now).waiting.remove(&waiter.origin, &waiter.position, served);
         self.shares.release(&waiter.origin, waiter.bytes);
         self.bytes -= waiter.bytes;
         waiter

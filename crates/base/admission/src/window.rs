@@ -1,17 +1,17 @@
 //! How much work may be in progress: as much as has succeeded within the target time, and a little more.
 //!
 //! By Little's law, requests then take about the target time, whether processors, disks or other nodes limit them. While they
-//! are faster, each success makes room for two, so the window doubles with every round trip.
+//! are faster, each success admits two more, so the window doubles with every round trip.
 
 use std::time::{Duration, Instant};
 
-/// How long admitted requests should take. It leaves room for full batches and for the pauses of a CPU quota, and is well below
+/// How long admitted requests should take. It leaves time for full batches and for the pauses of a CPU quota, and is well below
 /// the second after which a transaction counts as abandoned.
 pub(crate) const TARGET: Duration = Duration::from_millis(250);
 /// The target grows by so many unloaded rounds of replication, so that distance is not taken for overload.
 const ROUNDS: u32 = 8;
 const TARGET_MAX: Duration = Duration::from_secs(2);
-/// The most that one request counts. A large one must leave room for others.
+/// The most that one request counts. A large one must leave capacity for others.
 const COST_MAX: u32 = 32;
 
 /// The target time, if a `round` of replication takes so long without load.
@@ -83,14 +83,14 @@ impl AdmissionWindow {
 
     /// What is left of so many `times` the limit. Overdue requests count only if the others are slow too. Otherwise they wait
     /// for a key or a range, and take nothing from those.
-    pub fn room(&mut self, times: u32, at: Moment) -> u32 {
+    pub fn free_capacity(&mut self, times: u32, at: Moment) -> u32 {
         let overdue = if self.overdue > 0 && self.is_slow(at) { self.overdue } else { 0 };
         (times * self.limit(at)).saturating_sub(self.recent + overdue)
     }
 
     /// One request is always let through, to find out whether the overdue ones make others slow.
-    pub fn has_room(&mut self, at: Moment) -> bool {
-        self.recent == 0 || self.room(1, at) > 0
+    pub fn has_capacity(&mut self, at: Moment) -> bool {
+        self.recent == 0 || self.free_capacity(1, at) > 0
     }
 
     /// The time that a request will probably take. A stall that has passed must not make it seem hopeless.

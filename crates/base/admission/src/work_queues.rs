@@ -105,8 +105,8 @@ impl<T: Ord> WorkQueues<T> {
         for ((queue, resource), (count, weight)) in sums {
             let window = &mut self.get(queue, at.now).window;
             let is_common = weight * OVERDUE_PART >= window.limit(at).max(window.overdue());
-            let has_place = self.slow.len() < SLOW_MAX || self.slow.contains_key(&resource);
-            if count >= OVERDUE_MIN && is_common && has_place {
+            let fits = self.slow.len() < SLOW_MAX || self.slow.contains_key(&resource);
+            if count >= OVERDUE_MIN && is_common && fits {
                 self.slow.insert(resource, at.now + SLOW_FOR);
             }
         }

@@ -46,7 +46,7 @@ impl Queue {
         Self { lines: String::new(), bytes: BTreeMap::new(), summaries: BTreeMap::new() }
     }
 
-    fn has_room_for(&self, peer: Option<&Peer>) -> bool {
+    fn has_capacity_for(&self, peer: Option<&Peer>) -> bool {
         let own = self.bytes.get(&peer.map(|peer| peer.name.clone())).copied().unwrap_or(0);
         own < QUEUE_BYTES_MAX.saturating_sub(self.lines.len())
     }
@@ -109,7 +109,7 @@ impl AuditKind {
 
     /// Records an event that `peer` has caused from `address`, as far as they are known.
     pub fn record(self, peer: Option<&Peer>, address: Option<SocketAddr>, fields: &[(&str, &str)]) {
-        if !self.queue().has_room_for(peer) {
+        if !self.queue().has_capacity_for(peer) {
             return self.count_dropped(1);
         }
         let line = self.line(peer, address, fields);
@@ -126,7 +126,7 @@ impl AuditKind {
     ) {
         let kind = Self::Data;
         let [from, to] = [start, end].map(|key| &key[..key.len().min(KEY_BYTES_MAX)]);
-        if !kind.queue().has_room_for(Some(peer)) {
+        if !kind.queue().has_capacity_for(Some(peer)) {
             kind.queue().summarize(peer, access, from, to);
             return kind.count_dropped(1);
         }

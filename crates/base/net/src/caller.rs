@@ -22,7 +22,7 @@ pub struct Caller {
 struct Shown {
     /// Users by the digests of their tokens, with their rights at that time.
     users: Vec<(TokenDigest, Peer)>,
-    /// Places for connections whose client is known. Without a certificate, the first token takes one.
+    /// Permits for connections whose client is known. Without a certificate, the first token takes one.
     free: Option<Arc<Semaphore>>,
     counted: Option<OwnedSemaphorePermit>,
     /// A refusal was logged.
@@ -39,7 +39,7 @@ pub struct Unidentified {
 }
 
 impl Unidentified {
-    /// All places for connections are taken.
+    /// All permits for connections are taken.
     pub const TOO_MANY: Self = Self { why: "too many connections", is_temporary: true };
 }
 
@@ -49,7 +49,7 @@ impl Caller {
         Self { address, certificate, shown: Arc::default(), inflow: Arc::default() }
     }
 
-    /// A client that must show a token, and then takes one of the `free` places.
+    /// A client that must show a token, and then takes one of the `free` permits.
     pub(crate) fn unknown(address: SocketAddr, free: Arc<Semaphore>) -> Self {
         let shown = Shown { free: Some(free), ..Shown::default() };
         Self {

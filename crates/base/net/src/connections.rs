@@ -169,9 +169,9 @@ impl<L: Accept> Connections<L> {
     ) -> Option<Connection> {
         let is_known = peer.is_some() || security().is_none();
         let free = if is_known { &self.free } else { &self.free_unknown };
-        let place = free.clone().try_acquire_owned();
-        let is_surplus = place.is_err();
-        let counted = Some(place.or_else(|_| self.free_surplus.clone().try_acquire_owned()).ok()?);
+        let permit = free.clone().try_acquire_owned();
+        let is_surplus = permit.is_err();
+        let counted = Some(permit.or_else(|_| self.free_surplus.clone().try_acquire_owned()).ok()?);
         if !is_surplus && peer.as_ref().is_some_and(|peer| peer.role < Role::Node) {
             AuditKind::Login.record(peer.as_ref(), Some(address), &[("by", "certificate")]);
         }

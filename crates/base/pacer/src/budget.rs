@@ -121,17 +121,17 @@ mod tests {
     fn percent(class: Class, load: Load, foreground: f64, has_queued: bool) -> u32 {
         let (mut budget, step) =
             (CpuBudget { load, ..CpuBudget::new(0.5) }, Duration::from_millis(1));
-        let mut slots = 0;
+        let mut grants = 0;
         for ms in 0..100_000 {
             let runs = u32::from(budget.closed_for(class).is_zero());
             budget.advance(step, step * runs + step.mul_f64(foreground * 0.5));
             budget.charge(class, step * runs);
-            slots += runs;
+            grants += runs;
             if ms % 10 == 0 {
                 budget.adapt(has_queued);
             }
         }
-        (slots + 250) / 500
+        (grants + 250) / 500
     }
 
     #[test]

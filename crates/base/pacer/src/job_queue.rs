@@ -68,29 +68,29 @@ impl JobQueue {
 mod tests {
     use super::*;
 
-    /// How many of 1,000 turns each kind of endless jobs gets, given its class, user, level and number.
-    fn slots(kinds: [(Class, &str, usize, usize); 2]) -> [u32; 2] {
+    /// How many of 1,000 grants each kind of endless jobs gets, given its class, user, level and number.
+    fn grants(kinds: [(Class, &str, usize, usize); 2]) -> [u32; 2] {
         let paths = kinds.map(|(class, user, level, _)| Path { class, user: user.into(), level });
-        let (mut queue, mut slots) = (JobQueue::default(), [0; 2]);
+        let (mut queue, mut grants) = (JobQueue::default(), [0; 2]);
         // The second kind arrives late, which must give it no credit.
         for kind in 0..2 {
             (0..kinds[kind].3).for_each(|_| queue.push(&paths[kind], kind as u64, false));
-            slots = [0; 2];
+            grants = [0; 2];
             for _ in 0..1000 {
                 let next = queue.pop(|_| true).expect("jobs wait");
-                slots[next as usize] += 1;
+                grants[next as usize] += 1;
                 queue.charge(&paths[next as usize], Duration::from_millis(1));
                 queue.push(&paths[next as usize], next, false);
             }
         }
-        slots
+        grants
     }
 
     #[test]
     fn shares_of_classes_users_and_levels_do_not_depend_on_their_number_of_jobs() {
         let joins = (Class::Queries, "ada", 3, 48);
-        assert_eq!(slots([joins, (Class::Queries, "bob", 3, 1)]), [500, 500]);
-        assert_eq!(slots([joins, (Class::Queries, "ada", 0, 1)])[1] / 10, 50);
-        assert_eq!(slots([joins, (Class::Scrubs, "", 3, 1)]), [800, 200]);
+        assert_eq!(grants([joins, (Class::Queries, "bob", 3, 1)]), [500, 500]);
+        assert_eq!(grants([joins, (Class::Queries, "ada", 0, 1)])[1] / 10, 50);
+        assert_eq!(grants([joins, (Class::Scrubs, "", 3, 1)]), [800, 200]);
     }
 }

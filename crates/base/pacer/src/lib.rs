@@ -1,7 +1,7 @@
 //! The pacer: shares the CPU time that point requests and replication leave among all other work of a node (ADR 0057).
 //!
-//! Work is charged to an [`Account`], and runs on a thread of the pacer while it has a *turn*. There is one turn per core. Long work
-//! calls [`checkpoint`] often, which pauses its thread between two turns.
+//! Work is charged to an [`Account`], and runs on a thread of the pacer while it has a *slot*. There is one slot per core, and a
+//! job gets it for the few milliseconds of a *grant*. Long work calls [`checkpoint`] often, which pauses its thread between two grants.
 //!
 //! | file | what |
 //! |---|---|
@@ -10,8 +10,8 @@
 //! | `signals.rs` | what the foreground reports |
 //! | `budget.rs` | when a class may run |
 //! | `job_queue.rs` | whose work is next |
-//! | `permits.rs` | how many jobs take turns |
-//! | `pool.rs` | hands out turns and threads |
+//! | `permits.rs` | how many jobs compete for slots |
+//! | `pool.rs` | hands out slots and threads |
 //! | `running.rs` | [`checkpoint`], and the rest of what running work can ask |
 //! | `cpu_time.rs` | the clocks |
 

@@ -150,12 +150,12 @@ impl Account {
         ACCOUNT.scope(Some(self), future)
     }
 
-    /// Whether one of its jobs runs or waits for a turn.
+    /// Whether one of its jobs runs or waits for a slot.
     pub fn has_jobs(&self) -> bool {
         self.jobs.load(Relaxed) > 0
     }
 
-    /// Runs `work` in turns. If the future is dropped before the first turn, it does not run.
+    /// Runs `work` on a thread of the pacer. If the future is dropped before the first grant, it does not run.
     pub async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -178,7 +178,7 @@ impl Account {
         }
     }
 
-    /// Charges CPU time that was used outside of a turn.
+    /// Charges CPU time that was used outside of a grant.
     pub fn charge(&self, used: Duration) {
         self.pacer.0.pool.charge(self.class, used);
     }
@@ -247,7 +247,7 @@ pub async fn run<T: Send + 'static>(
     }
 }
 
-/// As [`run`], for work that can wait long for a file or the network. It waits for the share of its class, but holds no turn.
+/// As [`run`], for work that can wait long for a file or the network. It waits for the share of its class, but holds no slot.
 pub async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, tokio::task::JoinError> {

@@ -1,4 +1,4 @@
-//! Bounds the jobs that take turns, each of which can have a thread. Further ones wait in the order of their arrival.
+//! Bounds the jobs that compete for slots, each of which can have a thread. Further ones wait in the order of their arrival.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ const JOBS_MAX: usize = 384;
 /// One user cannot keep the others from beginning.
 const USER_JOBS_MAX: usize = 256;
 
-/// The places of one class.
+/// The permits of one class.
 pub struct JobPermits {
     all: Arc<Semaphore>,
     users: Mutex<BTreeMap<Arc<str>, Weak<Semaphore>>>,
@@ -44,7 +44,7 @@ mod tests {
     use futures::FutureExt;
 
     #[test]
-    fn one_user_leaves_places_to_others() {
+    fn one_user_leaves_permits_to_others() {
         let permits = JobPermits::new();
         let take_all = |user: &str| {
             Vec::from_iter(std::iter::from_fn(|| permits.take(&user.into()).now_or_never()))

@@ -1,4 +1,4 @@
-//! Hands out turns, and the threads on which jobs run. A job keeps its thread from its first turn until its end.
+//! Hands out slots, and the threads on which jobs run. A job keeps its thread from its first grant until its end.
 
 use crate::budget::CpuBudget;
 use crate::class::{Class, PerClass};
@@ -15,7 +15,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 
-/// The length of a turn beside foreground work, and without it.
+/// The length of a grant beside foreground work, and without it.
 const SHORT_GRANT: Duration = Duration::from_millis(1);
 const LONG_GRANT: Duration = Duration::from_millis(4);
 /// A job that reaches no checkpoint for so long probably waits for the disk. Another may run beside it, up to two per core.
@@ -40,27 +40,27 @@ pub struct Grant {
     pub others_wait: bool,
 }
 
-/// What a job has used in a turn.
+/// What a job has used in a grant.
 pub struct Usage {
     pub job: u64,
     pub path: Path,
     pub used: Duration,
 }
 
-/// A job that keeps its turn, because it reaches no checkpoint.
+/// A job that keeps its slot, because it reaches no checkpoint.
 #[derive(Debug)]
 pub struct StuckJob {
     /// The class of its account.
     pub class: Class,
     /// The user of its account; empty for the node's own work, and without certificates.
     pub user: Arc<str>,
-    /// How long it has had its turn.
+    /// How long it has had its slot.
     pub held: Duration,
-    /// Whether stuck jobs hold all turns, so that no other job runs.
+    /// Whether stuck jobs hold all slots, so that no other job runs.
     pub blocks_all: bool,
 }
 
-/// A whole job, which returns the usage of its last turn.
+/// A whole job, which returns the usage of its last grant.
 pub type Work = Box<dyn FnOnce(u64, Grant) -> Usage + Send>;
 type Order = (Work, u64, Grant);
 
@@ -75,7 +75,7 @@ struct State {
     advanced: (Instant, Duration),
     queue: JobQueue,
     waiting: BTreeMap<u64, (Path, Waiter)>,
-    /// When each running job got its turn, and whose it is.
+    /// When each running job got its slot, and whose it is.
     running: BTreeMap<u64, (Instant, Path)>,
     submitted: u64,
     totals: PerClass<Duration>,
@@ -207,7 +207,7 @@ impl ThreadPool {
         }
     }
 
-    /// Reports `used`, charges the part `counted` of it, and blocks until `class` may run. It takes no turn, because the jobs that
+    /// Reports `used`, charges the part `counted` of it, and blocks until `class` may run. It takes no slot, because the jobs that
     /// have them may wait for this thread.
     pub fn pause(self: &Arc<Self>, class: Class, used: Duration, counted: f64) {
         let (mut state, end) = (self.current(), Instant::now() + FOREIGN_PAUSE_MAX);
@@ -231,7 +231,7 @@ impl ThreadPool {
         }
     }
 
-    /// Drops a job that has not begun. One that is paused goes on without a turn, to free what it holds.
+    /// Drops a job that has not begun. One that is paused goes on without a slot, to free what it holds.
     pub fn withdraw(&self, job: u64) {
         let mut state = self.state.lock();
         if let Some((path, _waiter)) = state.waiting.remove(&job) {
@@ -240,7 +240,7 @@ impl ThreadPool {
         }
     }
 
-    /// Ends a turn, and blocks until the next one. The job stays the first of its queue, unless it `moves_to` the end of that of a
+    /// Ends a grant, and blocks until the next one. The job stays the first of its queue, unless it `moves_to` the end of that of a
     /// level. `None`: it was abandoned.
     pub fn next_grant(
         self: &Arc<Self>,
@@ -276,7 +276,7 @@ impl ThreadPool {
         state
     }
 
-    /// Gives away the free turns.
+    /// Gives away the free slots.
     fn dispatch(self: &Arc<Self>, mut guard: MutexGuard<'_, State>) {
         let (state, now) = (&mut *guard, Instant::now());
         let length = if state.budget.load == Load::Idle { LONG_GRANT } else { SHORT_GRANT };

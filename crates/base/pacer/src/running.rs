@@ -48,7 +48,7 @@ struct Running {
 }
 
 impl Job {
-    /// Runs `work` on this thread, and returns the usage of its last turn.
+    /// Runs `work` on this thread, and returns the usage of its last grant.
     pub fn run(self, number: u64, grant: Grant, work: impl FnOnce()) -> Usage {
         let (now, charged) = (Instant::now(), thread_time());
         RUNNING.set(Some(Running {
@@ -105,7 +105,7 @@ impl Running {
     }
 }
 
-/// Runs `work` without turns. It counts as abandoned once the `caller` is gone.
+/// Runs `work` without pacing. It counts as abandoned once the `caller` is gone.
 pub fn run_unpaced<T>(caller: Weak<()>, work: impl FnOnce() -> T) -> T {
     UNPACED_CALLER.set(Some(caller));
     // The thread goes on with other work, also after a panic.
@@ -118,7 +118,7 @@ fn with_running<T: Default>(ask: impl FnOnce(&mut Running) -> T) -> T {
     RUNNING.with_borrow_mut(|running| running.as_mut().map(ask).unwrap_or_default())
 }
 
-/// Blocks until the next turn if this one is over. Call it several times per millisecond, and hold no lock that others need.
+/// Blocks until the next grant if this one is over. Call it several times per millisecond, and hold no lock that others need.
 pub fn checkpoint() {
     with_running(Running::check);
 }
@@ -135,7 +135,7 @@ pub fn is_slice_over() -> bool {
     with_running(|running| running.is_slice_over)
 }
 
-/// How long the job has waited between its turns.
+/// How long the job has waited between its grants.
 pub fn paused_time() -> Duration {
     with_running(|running| running.paused)
 }

@@ -70,7 +70,7 @@ async fn slice_ends_under_overload_and_is_charged_to_its_class() {
 }
 
 #[tokio::test]
-async fn foreign_thread_pays_its_debt_while_all_turns_are_blocked() {
+async fn foreign_thread_pays_its_debt_while_all_slots_are_blocked() {
     let (pacer, (note, mut begun)) = (Pacer::new(1.0), unbounded_channel());
     let (scans, mut blocked) = (pacer.account(Class::Scans), Vec::new());
     for note in std::iter::repeat_n(note, 2) {

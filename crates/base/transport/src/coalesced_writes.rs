@@ -48,7 +48,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for CoalescedWrites<S> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        ready!(self.reads.poll_turn(cx));
+        ready!(self.reads.poll_slot(cx));
         let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
         self.reads.note_read(read.is_pending());
         read
@@ -95,7 +95,7 @@ mod tests {
 
     #[tokio::test]
     async fn each_write_pauses_once() {
-        let reads = YieldingReads::new(Default::default(), crate::yielding_reads::turns());
+        let reads = YieldingReads::new(Default::default(), crate::yielding_reads::slots());
         let mut connection = CoalescedWrites::new(Vec::<u8>::new(), reads);
         let written = ["a", "ab", "c", "cd"]
             .map(|text| connection.write_all(text.as_bytes()).now_or_never().is_some());

@@ -4,7 +4,7 @@ use crate::channel::{CONNECTION_WINDOW_BYTES, KEEPALIVE_INTERVAL, STREAM_WINDOW_
 use crate::coalesced_writes::CoalescedWrites;
 use crate::dispatch::Dispatch;
 use crate::rights::Guarded;
-use crate::yielding_reads::{YieldingReads, turns};
+use crate::yielding_reads::{YieldingReads, slots};
 use futures::future::BoxFuture;
 use futures::stream;
 use isotherm_net::{Connections, Listener, Protocol};
@@ -51,10 +51,10 @@ fn serve_dispatch(
 ) -> BoxFuture<'static, Result<(), tonic::transport::Error>> {
     let service = Guarded::new(routes);
     let connections = Connections::new(listener, connections_max, Protocol::Grpc);
-    let incoming = stream::unfold((connections, turns()), |(mut connections, turns)| async move {
+    let incoming = stream::unfold((connections, slots()), |(mut connections, slots)| async move {
         let (connection, _) = connections.next().await;
-        let reads = YieldingReads::new(connection.caller().inflow().clone(), turns.clone());
-        Some((Ok::<_, io::Error>(CoalescedWrites::new(connection, reads)), (connections, turns)))
+        let reads = YieldingReads::new(connection.caller().inflow().clone(), slots.clone());
+        Some((Ok::<_, io::Error>(CoalescedWrites::new(connection, reads)), (connections, slots)))
     });
     // Without a grace period: after one, tonic would close the connection without announcing it first.
     let server = isotherm_net::connection_age()

@@ -142,9 +142,9 @@ catalogue! {
         Counter SCRUB_BYTES = "isotherm_scrub_bytes_total",
             "Bytes read by scrubs";
         Histogram PACER_CPU_SECONDS = "isotherm_pacer_cpu_seconds",
-            "CPU time of one turn of queries and background work, by class";
+            "CPU time of one grant to queries and background work, by class";
         Gauge PACER_JOBS = "isotherm_pacer_jobs",
-            "Jobs that run or wait for a turn, by class";
+            "Jobs that run or wait for a slot, by class";
         Gauge PACER_SHARE_RATIO = "isotherm_pacer_share_ratio",
             "Elastic share of the CPU time when jobs last ran beside point requests";
         Gauge DEDUP_RECORDS = "isotherm_remembered_results",

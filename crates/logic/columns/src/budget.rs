@@ -118,12 +118,12 @@ impl CacheBudget {
     }
 
     /// Whether columns should be built that no query has asked for.
-    pub(crate) fn has_spare_room(&self) -> bool {
+    pub(crate) fn has_spare_capacity(&self) -> bool {
         !self.is_full() && self.tight_until.load(Relaxed) <= self.now()
     }
 
     /// Whether [`Self::make_room`] can succeed. It never waits.
-    pub(crate) fn may_have_room(&self) -> bool {
+    pub(crate) fn may_have_capacity(&self) -> bool {
         self.holders.try_lock().is_none_or(|holders| !holders.is_empty()) || !self.is_full()
     }
 

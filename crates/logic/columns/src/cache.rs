@@ -291,7 +291,7 @@ impl ColumnCache {
             Watch {
                 span: watched,
                 budget: budget.clone(),
-                changes: budget.may_have_room().then(Tail::default),
+                changes: budget.may_have_capacity().then(Tail::default),
             },
         );
         ReadTicket { cache: self.clone(), number, budget: budget.clone() }

@@ -232,7 +232,7 @@ impl<S: RowSnapshot, C: Consumer> Read<'_, S, C> {
     /// Whether it should build another chunk.
     fn make_room(&self) -> bool {
         let budget = &self.ticket.budget;
-        if self.is_warm_up() { budget.has_spare_room() } else { budget.make_room() }
+        if self.is_warm_up() { budget.has_spare_capacity() } else { budget.make_room() }
     }
 
     /// Reads neighbouring chunks from the start of `span`, until one cannot serve the read or the consumer breaks.
@@ -494,9 +494,9 @@ impl<S: RowSnapshot, C: Consumer> Read<'_, S, C> {
 
     /// The fields that the successor of a chunk should have too.
     fn kept_fields(&self, former: &Former) -> Vec<Field> {
-        let has_spare_room = self.ticket.budget.has_spare_room();
+        let has_spare_capacity = self.ticket.budget.has_spare_capacity();
         (0..former.fields.len())
-            .filter(|column| has_spare_room || former.usage.read_at(*column).is_some())
+            .filter(|column| has_spare_capacity || former.usage.read_at(*column).is_some())
             .map(|column| former.fields[column].clone())
             .collect()
     }
@@ -504,11 +504,11 @@ impl<S: RowSnapshot, C: Consumer> Read<'_, S, C> {
     /// The first query of some rows waits only for its own fields. One that needs others shows that questions vary, so it
     /// adds the usual fields too.
     fn parse(&self, filling: &Filling, former: &Former) -> Option<ColumnSegment> {
-        let has_spare_room = self.ticket.budget.has_spare_room();
+        let has_spare_capacity = self.ticket.budget.has_spare_capacity();
         let kept = self.kept_fields(former);
         let reads_records = self.fields.iter().any(|field| matches!(field, Field::Path(..)));
         let usual = if reads_records { filling.rows.usual_fields().collect() } else { Vec::new() };
-        let adds_usual = has_spare_room && (self.is_warm_up() || !former.fields.is_empty());
+        let adds_usual = has_spare_capacity && (self.is_warm_up() || !former.fields.is_empty());
         ColumnSegment::parse_for(&filling.rows, self.fields, &kept, &usual, adds_usual)
     }
 }

@@ -120,7 +120,7 @@ fn unread_columns_of_any_replica_make_room_at_once() {
 fn missing_field_gets_its_place_in_a_budget_full_of_unread_columns() {
     let mut world = World::with_rows(1000, 100, 35_000, wide_row);
     world.warm_up();
-    assert!(!world.budget.has_spare_room());
+    assert!(!world.budget.has_spare_capacity());
     assert_eq!(["other"; 2].map(|field| world.cached_rows(field)), [0, 1000]);
 }
 

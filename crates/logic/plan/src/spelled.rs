@@ -94,9 +94,9 @@ impl CellGroups {
 
     #[inline]
     fn of_cell(&mut self, cell: Cell<'_>, group_of: impl FnOnce(Cell<'_>) -> u32) -> u32 {
-        let has_room =
+        let has_capacity =
             |bytes: &&[u8]| bytes.len() <= CELL_BYTES_MAX && self.cells.count() < CELLS_MAX;
-        let Some(bytes) = cell.bytes().filter(has_room) else { return group_of(cell) };
+        let Some(bytes) = cell.bytes().filter(has_capacity) else { return group_of(cell) };
         let (number, is_new) = self.cells.insert(bytes);
         if is_new {
             self.of_cells.push(group_of(cell));

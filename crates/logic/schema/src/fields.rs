@@ -213,10 +213,10 @@ impl Fields {
         }
         self.by_name.get_index_of(name).or_else(|| {
             let named = self.named.iter().find(|own| own.name.as_bytes() == name);
-            let has_room = named.is_some() || self.by_name.len() < FIELDS_MAX;
-            self.has_too_many |= !has_room;
+            let has_capacity = named.is_some() || self.by_name.len() < FIELDS_MAX;
+            self.has_too_many |= !has_capacity;
             let seen = Seen { named: named.map(|own| own.kind), ..Seen::default() };
-            has_room.then(|| self.by_name.insert_full(name.to_vec(), seen).0)
+            has_capacity.then(|| self.by_name.insert_full(name.to_vec(), seen).0)
         })
     }
 

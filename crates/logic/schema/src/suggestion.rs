@@ -165,8 +165,8 @@ impl Suggester {
         let rest = key.strip_prefix(self.prefix.as_bytes()).unwrap_or_default();
         let texts = Vec::from_iter(rest.split(|byte| *byte == b'/'));
         let form = (texts.len(), members(value, kind, |_, _| {}));
-        let has_room = self.groups.len() < GROUPS_MAX || self.groups.contains_key(&form);
-        if !has_room || texts.iter().any(|own| own.is_empty()) {
+        let has_capacity = self.groups.len() < GROUPS_MAX || self.groups.contains_key(&form);
+        if !has_capacity || texts.iter().any(|own| own.is_empty()) {
             return;
         }
         let Group { segments, fields, rows } = self.groups.entry(form).or_insert_with(|| {

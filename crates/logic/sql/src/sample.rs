@@ -138,11 +138,11 @@ impl Sample {
 
     fn add_field(&mut self, path: Vec<Vec<u8>>, cell: Cell<'_>) {
         // Nested fields leave room for the top-level ones, which `*` needs.
-        let has_room = self.fields.len() < FIELDS_MAX / path.len().clamp(1, 2)
+        let has_capacity = self.fields.len() < FIELDS_MAX / path.len().clamp(1, 2)
             && path.iter().all(|name| name.len() <= SQL_NAME_BYTES_MAX);
         let seen = match self.fields.get_index_of(&path) {
             Some(at) => &mut self.fields[at],
-            None if has_room => self.fields.entry(path.clone()).or_default(),
+            None if has_capacity => self.fields.entry(path.clone()).or_default(),
             None => {
                 self.has_left_out = true;
                 return;

@@ -1,6 +1,6 @@
 //! Admission control: how many queries are read at the same time, and how many wait.
 //!
-//! Indexes and rows have separate places, and a query takes one only when it needs it. So a total from an index never waits for scans.
+//! Indexes and rows have separate permits, and a query takes one only when it needs it. So a total from an index never waits for scans.
 
 use crate::UserShare;
 use crate::limits::{ACTIVE_MAX, BRIEF_SLICES_MAX, BRIEF_TIME, WAITING_MAX};
@@ -12,13 +12,13 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, OnceCell, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
-/// Places, and the queue for them.
+/// Permits, and the queue for them.
 struct Queue {
     active: Arc<Semaphore>,
     waiting: Semaphore,
 }
 
-/// The places of a node, or the share that one user has in them.
+/// The permits of a node, or the share that one user has in them.
 struct Limits {
     indexes: Queue,
     rows: Queue,
@@ -37,7 +37,7 @@ impl Limits {
 /// The queues of all queries.
 pub struct QueryAdmission {
     all: Arc<Limits>,
-    /// By user and number of places, so that a changed share applies to the next query.
+    /// By user and number of permits, so that a changed share applies to the next query.
     users: Mutex<HashMap<(String, usize), Weak<Limits>>>,
     brief: Arc<Semaphore>,
 }
@@ -49,7 +49,7 @@ impl QueryAdmission {
         Self { all: Limits::new(ACTIVE_MAX), users: Mutex::default(), brief }
     }
 
-    /// The turn of a new query, which has no place yet.
+    /// The ticket of a new query, which has no permit yet.
     pub fn ticket(&self, share: Option<UserShare>) -> QueryTicket {
         let own = share.map(|share| self.limits_of(share));
         QueryTicket {
@@ -76,9 +76,9 @@ impl QueryAdmission {
     }
 }
 
-/// The places of one query. If a queue is full, a wait for it never ends, and [`Self::refused`] returns.
+/// The permits of one query. If a queue is full, a wait for it never ends, and [`Self::refused`] returns.
 pub struct QueryTicket {
-    /// Those of the user come first, so that a query beyond the share keeps no place from others.
+    /// The limits of the user come first, so that a query beyond the share keeps no permit from others.
     limits: Vec<Arc<Limits>>,
     brief: Arc<Semaphore>,
     /// Leaves some of `brief` to other queries.
@@ -92,24 +92,24 @@ pub struct QueryTicket {
 }
 
 impl QueryTicket {
-    /// Waits for a place to read indexes, which the parts that do so at the same time share.
+    /// Waits for a permit to read indexes, which the parts that do so at the same time share.
     pub async fn indexes(&self) -> Arc<ReadPermit> {
         let mut shared = self.for_indexes.lock().await;
-        if let Some(place) = shared.upgrade() {
-            return place;
+        if let Some(permit) = shared.upgrade() {
+            return permit;
         }
-        let place = Arc::new(self.admit(self.limits.iter().map(|of| &of.indexes).collect()).await);
-        *shared = Arc::downgrade(&place);
-        place
+        let permit = Arc::new(self.admit(self.limits.iter().map(|of| &of.indexes).collect()).await);
+        *shared = Arc::downgrade(&permit);
+        permit
     }
 
-    /// Waits for a place to read rows, which the query keeps until its end.
+    /// Waits for a permit to read rows, which the query keeps until its end.
     pub async fn rows(&self) {
         let admit = || self.admit(self.limits.iter().map(|of| &of.rows).collect());
         self.for_rows.get_or_init(admit).await;
     }
 
-    /// Takes that place if one is free, without joining the queue. Returns whether the query has it.
+    /// Takes that permit if one is free, without joining the queue. Returns whether the query has it.
     pub fn try_rows(&self) -> bool {
         if self.for_rows.initialized() {
             return true;
@@ -119,7 +119,7 @@ impl QueryTicket {
         free.is_some_and(|permits| self.for_rows.set(self.admitted(permits)).is_ok())
     }
 
-    /// Waits until a slice may be read. For [`BRIEF_TIME`], a query without a place gets a [`Pass`] for each slice.
+    /// Waits until a slice may be read. For [`BRIEF_TIME`], a query without a permit gets a [`Pass`] for each slice.
     pub async fn slice(&self) -> Option<Pass<'_>> {
         if self.try_rows() {
             return None;
@@ -150,7 +150,7 @@ impl QueryTicket {
         *self.brief_time.lock() += time;
     }
 
-    /// Whether it lacks the place that it has asked for last.
+    /// Whether it lacks the permit that it has asked for last.
     pub fn is_waiting(&self) -> bool {
         self.is_waiting.load(Ordering::Relaxed)
     }
@@ -188,7 +188,7 @@ pub struct ReadPermit {
     _permits: Vec<OwnedSemaphorePermit>,
 }
 
-/// The right to read and send one slice without a place.
+/// The right to read and send one slice without a permit.
 pub struct Pass<'a> {
     reading: Option<[SemaphorePermit<'a>; 2]>,
     _passing: Vec<SemaphorePermit<'a>>,
@@ -224,7 +224,7 @@ mod tests {
     use futures::FutureExt;
 
     #[test]
-    fn user_gets_only_a_share_of_the_places() {
+    fn user_gets_only_a_share_of_the_permits() {
         let admission = QueryAdmission::new();
         let ticket =
             |user: &str| admission.ticket(Some(UserShare { user: user.into(), share: 0.25 }));

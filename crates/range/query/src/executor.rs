@@ -55,7 +55,7 @@ impl<S: RowSource> Executor<S> {
             () = keep_alive(sink, &ticket) => return,
             () = ticket.refused() => {}
         }
-        // A slow caller must not keep a place.
+        // A slow caller must not keep a permit.
         drop(ticket);
         sink.fail(QueryError::Busy { retry_after: BUSY_PAUSE }).await;
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 pub const ACTIVE_MAX: usize = 16;
 /// Most queries that wait to be read; more are refused as busy.
 pub const WAITING_MAX: usize = 256;
-/// While all places are taken, so many further slices read cached columns or the rows that an index lacks, …
+/// While all permits are taken, so many further slices read cached columns or the rows that an index lacks, …
 pub const BRIEF_SLICES_MAX: usize = 4;
 /// … each for a query that has had less than this time on the threads.
 pub const BRIEF_TIME: Duration = Duration::from_millis(100);
@@ -53,7 +53,7 @@ pub const PIECE_SPANS_BYTES: usize = 8 << 10;
 pub const SMALL_PIECE_BYTES: usize = 128 << 10;
 /// Most that one slice adds to a piece. With the pieces that it is merged with, it must stay within the limit of a result.
 pub const GROWTH_BYTES_MAX: usize = 8 << 20;
-/// A piece of [`PIECE_BYTES`] or more can wait this long, while small ones are sent in its place.
+/// A piece of [`PIECE_BYTES`] or more can wait this long, while small ones are sent instead.
 pub const LARGE_SEND_EVERY: Duration = Duration::from_secs(4);
 /// A plan's pieces with many groups are merged up to this size, because those of several threads have mostly the same groups.
 pub const LARGE_MERGED_BYTES: usize = 16 << 20;

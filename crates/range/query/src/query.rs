@@ -14,15 +14,15 @@ pub struct Query {
     pub no_index: bool,
     /// Disjoint parts. Each has its own result, or is refused.
     pub parts: Vec<Part>,
-    /// `None`: it may take any place.
+    /// `None`: it may take any permit.
     pub share: Option<UserShare>,
 }
 
-/// Limits the places that the queries of one user take together.
+/// Limits the permits that the queries of one user take together.
 pub struct UserShare {
     /// The name of the user.
     pub user: String,
-    /// From 0 to 1. Every user gets at least one place.
+    /// From 0 to 1. Every user gets at least one permit.
     pub share: f64,
 }
 

@@ -201,10 +201,10 @@ impl<S: RowSource> Reader<S> {
     /// Reads a part of one range: what an index has and the rows of the rest, or else a kept total, or else all rows.
     async fn read_part(&self, part: Part) {
         let asks_indexes = !self.no_index && !self.aggregate.index_queries().is_empty();
-        let place = if asks_indexes { Some(self.ticket.indexes().await) } else { None };
+        let permit = if asks_indexes { Some(self.ticket.indexes().await) } else { None };
         let whole = part.clone();
         let (rest, why) = self.read_index(part).await;
-        drop(place);
+        drop(permit);
         if rest != std::slice::from_ref(&whole) {
             let why = Reasons(why, None);
             join_all(rest.into_iter().map(|part| self.read_rest(part, &whole.span, why))).await;
@@ -230,7 +230,7 @@ impl<S: RowSource> Reader<S> {
     }
 
     /// Reads what no index has of the span `whole`, and returns the number of these rows. Those that are likely to be quick need
-    /// not wait for a place.
+    /// not wait for a permit.
     async fn read_rest(&self, part: Part, whole: &KeyRange, why: Reasons) -> u64 {
         if !self.ticket.try_rows() && (part.span != *whole || self.begins_in_columns(&part)) {
             // Boxed, so that other parts do not pay for its size.
@@ -293,7 +293,7 @@ impl<S: RowSource> Reader<S> {
         while let Some(span) = left.take() {
             let mut brief = self.ticket.slice().await;
             let oversized = if stride == Stride::Oversized {
-                self.room_for_oversized(brief.as_mut()).await
+                self.memory_for_oversized(brief.as_mut()).await
             } else {
                 None
             };
@@ -339,7 +339,7 @@ impl<S: RowSource> Reader<S> {
             if let Some(stand_in) = &mut stand_in {
                 self.send(stand_in).await;
             }
-            // A page has only neighbours, and a query without a place must keep no memory while it waits.
+            // A page has only neighbours, and a query without a permit must keep no memory while it waits.
             if brief.is_some()
                 || partial.is_due()
                 || (left.is_none() && self.aggregate.is_paged())
@@ -356,7 +356,7 @@ impl<S: RowSource> Reader<S> {
         Some(Vec::new())
     }
 
-    async fn room_for_oversized(
+    async fn memory_for_oversized(
         &self,
         brief: Option<&mut Pass<'_>>,
     ) -> Option<SemaphorePermit<'_>> {

@@ -35,7 +35,7 @@ impl<'a> SliceBudget<'a> {
         if self.is_spent { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
-    /// Whether the caller has stopped waiting for the slice. Like [`Self::spend`], it can block until the next turn of the pacer.
+    /// Whether the caller has stopped waiting for the slice. Like [`Self::spend`], it can block until the next grant of the pacer.
     pub fn is_abandoned(&self) -> bool {
         isotherm_pacer::checkpoint();
         (self.is_abandoned)()

@@ -111,10 +111,13 @@ impl StrideMeter {
 
     /// Whether rows like these would fit into the next longer stride.
     pub fn is_light(&self) -> bool {
-        let room = self.held.budget().spare().min(self.bytes_max / 2).max(STRIDE_FREE_BYTES);
+        let capacity = self.held.budget().spare().min(self.bytes_max / 2).max(STRIDE_FREE_BYTES);
         match self.stride {
-            Stride::Oversized => self.peak_bytes <= room,
-            _ => self.peak_work * FACTOR <= STRIDE_WORK_MAX / 2 && self.peak_bytes * FACTOR <= room,
+            Stride::Oversized => self.peak_bytes <= capacity,
+            _ => {
+                self.peak_work * FACTOR <= STRIDE_WORK_MAX / 2
+                    && self.peak_bytes * FACTOR <= capacity
+            }
         }
     }
 }

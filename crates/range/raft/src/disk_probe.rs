@@ -27,23 +27,23 @@ const RECORD: &str = "probe";
 pub struct DiskProbe {
     log: Arc<dyn LogEngine>,
     /// Allows one probe at a time, because a hanging probe blocks a thread.
-    turn: Arc<Semaphore>,
+    permit: Arc<Semaphore>,
 }
 
 impl DiskProbe {
     /// A probe of the disk of `log`.
     pub fn new(log: Arc<dyn LogEngine>) -> Self {
-        Self { log, turn: Arc::new(Semaphore::new(1)) }
+        Self { log, permit: Arc::new(Semaphore::new(1)) }
     }
 
     /// Writes and syncs a small record. Returns whether that succeeded within [`PROBE_TIMEOUT`].
     pub async fn is_responding(&self) -> bool {
         let probe = async {
-            let turn = self.turn.clone().acquire_owned().await.ok()?;
+            let permit = self.permit.clone().acquire_owned().await.ok()?;
             let log = self.log.clone();
             let write = move || {
                 // Released when the write returns, however long that takes.
-                let _turn = turn;
+                let _permit = permit;
                 log.put_node_state(RECORD, Vec::new()).is_ok()
             };
             isotherm_task::blocking(write).await.ok()

@@ -29,7 +29,7 @@ mod store;
 mod testing;
 
 pub use context::{
-    DiskRoom, OracleError, Progress, RangeError, Repairs, SpanOverlap, StoreError, StoreEvent,
+    FreeSpace, OracleError, Progress, RangeError, Repairs, SpanOverlap, StoreError, StoreEvent,
     StoreOptions, StoreTuning, TimestampSource, Wait, WakePosition, disk_margin,
 };
 pub use isotherm_rangestate::command::{OpResult, Refusal, WriteOp, WriteOutcome, WriteRequest};

@@ -59,7 +59,7 @@ impl DeadlineFile {
     }
 
     /// Whether it takes another run.
-    pub fn has_room(&self) -> bool {
+    pub fn has_capacity(&self) -> bool {
         self.bytes < self.bytes_max && self.runs.len() < RUNS_MAX
     }
 

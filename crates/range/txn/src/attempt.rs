@@ -127,12 +127,12 @@ impl<R: Ranges> Attempting<'_, R> {
             return AttemptEnd::of(self.commit(&primary, own, None).await);
         }
         let shared = &self.steps.shared;
-        let turns = match shared.faults.is_on(Fault::PrepareAllAtOnce) {
+        let phases = match shared.faults.is_on(Fault::PrepareAllAtOnce) {
             true => [Vec::new(), others],
             false => shared.failing.partition(others, |op| op.op.key()),
         };
         let mut before: Option<Timestamp> = None;
-        for ops in turns.into_iter().filter(|ops| !ops.is_empty()) {
+        for ops in phases.into_iter().filter(|ops| !ops.is_empty()) {
             match self.prepare(ops).await {
                 Ok(earliest) => before = before.into_iter().chain(earliest).min(),
                 Err(verdict) => return self.settle(verdict).await,

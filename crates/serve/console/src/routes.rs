@@ -199,7 +199,7 @@ async fn live(State(console): Shared) -> Response {
 }
 
 async fn load(State(console): Shared, Path(after_ms): Path<u64>) -> Answer {
-    let _turn = console.histories.acquire().await;
+    let _permit = console.histories.acquire().await;
     let admin = console.client.admin();
     let (history, activity) =
         tokio::join!(admin.load_history(after_ms), admin.activity_history(after_ms));
@@ -208,7 +208,7 @@ async fn load(State(console): Shared, Path(after_ms): Path<u64>) -> Answer {
 }
 
 async fn activity(State(console): Shared, Path(after_ms): Path<u64>) -> Response {
-    let _turn = console.histories.acquire().await;
+    let _permit = console.histories.acquire().await;
     match console.client.admin().activity_history(after_ms).await {
         Ok(history) => {
             ([(header::CONTENT_TYPE, "application/json")], activity_json::history(&history))
@@ -305,7 +305,7 @@ async fn sorted_totals(
 }
 
 async fn largest_groups(console: &Console, name: &str, position: Option<usize>) -> Answer {
-    let _turn = console.totals.acquire().await;
+    let _permit = console.totals.acquire().await;
     let found = async {
         let index =
             console.client.admin().indexes().await?.into_iter().find(|index| index.name == name);
@@ -390,13 +390,13 @@ fn restricted_to(request: &Extensions) -> Option<Arc<str>> {
 }
 
 async fn running(State(console): Shared, request: Extensions) -> Answer {
-    let _turn = console.lists.acquire().await;
+    let _permit = console.lists.acquire().await;
     let list = console.client.admin().queries(restricted_to(&request).as_deref()).await;
     Answer(list.map(|list| json::queries(&list)))
 }
 
 async fn statements(State(console): Shared, request: Extensions) -> Answer {
-    let _turn = console.lists.acquire().await;
+    let _permit = console.lists.acquire().await;
     let list = console.client.admin().statement_costs(restricted_to(&request).as_deref()).await;
     Answer(list.map(|mut list| {
         list.statements.truncate(STATEMENTS_LISTED_MAX);

@@ -144,7 +144,7 @@ impl RequestMemory {
         origin: &Origin,
         time: Duration,
     ) -> Result<CallMemory, GatewayError> {
-        let turn = async {
+        let queued = async {
             let _front = self.queue.front.lock().await;
             loop {
                 match self.try_call(origin) {
@@ -154,7 +154,7 @@ impl RequestMemory {
                 }
             }
         };
-        timeout(time, turn).await.or_else(|_| self.call(origin))
+        timeout(time, queued).await.or_else(|_| self.call(origin))
     }
 
     /// Adds `bytes` of the request of `call`, which has announced `to_come` more. Unless it is small, a call that finds no room waits
@@ -176,7 +176,7 @@ impl RequestMemory {
         if call.held.bytes() + bytes + to_come <= SMALL_BYTES {
             return Err(no_memory());
         }
-        let _place = self.overdraft_waiters.try_acquire().map_err(|_| no_memory())?;
+        let _permit = self.overdraft_waiters.try_acquire().map_err(|_| no_memory())?;
         let began = Instant::now();
         let grown = timeout(*patience, Box::pin(self.overdraw(call, bytes, to_come))).await;
         *patience = patience.saturating_sub(began.elapsed());
@@ -185,14 +185,14 @@ impl RequestMemory {
 
     /// Moves the request of `call` to the overdraft and adds `bytes`, unless these find room first.
     async fn overdraw(&self, call: &mut CallMemory, bytes: usize, to_come: usize) {
-        let mut turn = pin!(self.overdraft.acquire(call.held.bytes() - CALL_BYTES + bytes));
+        let mut granted = pin!(self.overdraft.acquire(call.held.bytes() - CALL_BYTES + bytes));
         loop {
             // The holder may be waiting for a range, and would not notice that its rest has room by now.
             let holder = self.overdrawn.lock().upgrade();
             if let Some(holder) = holder {
                 holder.lock().release(0);
             }
-            if let Ok(overdraft) = timeout(BUSY_PAUSE, &mut turn).await {
+            if let Ok(overdraft) = timeout(BUSY_PAUSE, &mut granted).await {
                 call.overdraft = Some(overdraft);
                 call.held.shrink_to(CALL_BYTES);
                 return;

@@ -324,7 +324,7 @@ impl<T: Send + 'static, E: From<GatewayError> + Send + 'static> ResponseSender<T
     }
 
     /// Whether a small message fits into the queue without waiting.
-    pub fn has_room(&self) -> bool {
+    pub fn has_capacity(&self) -> bool {
         self.items.capacity() > 0 && self.bytes.available_permits() >= SMALL_BYTES
     }
 

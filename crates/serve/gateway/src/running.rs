@@ -223,7 +223,7 @@ impl Running {
         &self.entry.tag.user
     }
 
-    /// Its user and that user's share of the places, if there is a limit.
+    /// Its user and that user's share of the permits, if there is a limit.
     pub fn share(&self) -> Option<(String, f64)> {
         let user = &self.entry.tag.user;
         self.user_share.filter(|_| !user.is_empty()).map(|share| (user.clone(), share))

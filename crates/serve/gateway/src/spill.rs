@@ -51,9 +51,9 @@ impl SpillSpace {
     /// Adds so many `bytes` to what a file has `held`.
     fn reserve(&self, held: &mut BytesHeld, bytes: usize) -> io::Result<()> {
         let disk = rustix::fs::statvfs(&*self.dir)?;
-        let room = disk.f_bavail.saturating_mul(disk.f_frsize) / FREE_PART;
+        let capacity = disk.f_bavail.saturating_mul(disk.f_frsize) / FREE_PART;
         let all = self.budget.used() + bytes;
-        let fits = all as u64 <= room && all <= self.budget.bytes_max() && held.try_grow(bytes);
+        let fits = all as u64 <= capacity && all <= self.budget.bytes_max() && held.try_grow(bytes);
         fits.then_some(()).ok_or(io::ErrorKind::StorageFull.into())
     }
 

@@ -284,7 +284,7 @@ impl SqlRun {
     /// The text, the timestamp and the samples are the same, and so are the authorized keys and the columns.
     async fn begin_again(&mut self, mut memory: StatementMemory) -> Result<(), GatewayError> {
         self.reader.queue(&mut memory).await?;
-        // Only the statement with the turn gets here, and it must not wait for those that wait for the turn.
+        // Only the statement with the grant gets here, and it must not wait for those that wait for the grant.
         let tree = self.memory.budget().take(self.text.bytes(TREE_BYTES_PER_CHARACTER));
         let (statement, _tree) = self.text.clone().parse(tree).await?;
         let cursor = self.plan(statement).await?;

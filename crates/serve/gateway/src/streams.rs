@@ -115,7 +115,7 @@ pub(crate) async fn send_aggregate<M: AggregateMessage>(
             progress = next_progress(&mut tick, &mut latest) => progress,
         };
         // Skip the progress message if the client reads slowly: waiting would delay the aggregate.
-        if !messages.has_room() {
+        if !messages.has_capacity() {
             continue;
         }
         if !std::mem::replace(&mut has_header, true) && !send(M::header(progress.at)).await {

@@ -14,7 +14,7 @@ pub(crate) const STREAMS_MAX: usize = 1024;
 /// The sending half of a watch or a live total.
 pub(crate) struct WatchSender<M: StreamMessage> {
     pub responses: ResponseSender<M, M::Error>,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl<M: StreamMessage> WatchSender<M> {
@@ -22,11 +22,11 @@ impl<M: StreamMessage> WatchSender<M> {
         watches: &Arc<Semaphore>,
         limits: StreamLimits,
     ) -> Result<(Self, ResponseStream<M, M::Error>), GatewayError> {
-        let place = watches.clone().try_acquire_owned();
-        let _place = place
+        let permit = watches.clone().try_acquire_owned();
+        let _permit = permit
             .map_err(|_| GatewayError::busy("this node has too many watches: use another node"))?;
         let (responses, stream) = response_channel(limits);
-        Ok((Self { responses, _place }, stream))
+        Ok((Self { responses, _permit }, stream))
     }
 
     /// Returns whether the client still reads.

@@ -93,7 +93,7 @@ impl Backends {
             return true;
         }
         let forwarded = async {
-            let _place = self.forwards.acquire().await;
+            let _permit = self.forwards.acquire().await;
             self.host.forward(signal).await
         };
         tokio::time::timeout(FORWARD_TIMEOUT, forwarded).await.unwrap_or(false)

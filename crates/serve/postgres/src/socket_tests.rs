@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const LOGIN: &[u8] = b"\0\x03\0\0user\0ada\0\0";
 
-/// A port with one place.
+/// A port for one connection.
 struct Port(Connections, ByteBudget);
 
 impl Port {

@@ -45,7 +45,7 @@ pub struct Host {
     /// What each sync of its log takes in addition.
     pub sync_delay: Duration,
     /// Time of the next turn at the latest.
-    next_turn: Duration,
+    next_run: Duration,
     /// Difference of its wall clock from that of the other hosts, in nanoseconds.
     pub wall_offset_ns: i64,
     /// The process is stopped, as by SIGSTOP.
@@ -62,7 +62,7 @@ impl Host {
             timers_every,
             work_max,
             sync_delay: Duration::ZERO,
-            next_turn: Duration::ZERO,
+            next_run: Duration::ZERO,
             wall_offset_ns: 0,
             is_paused: false,
         }
@@ -89,10 +89,10 @@ impl Host {
     pub fn run_if_due(&mut self) {
         let Some(process) = self.process.as_ref().filter(|_| !self.is_paused) else { return };
         let has_work = process.runtime.metrics().global_queue_depth() > 0;
-        if !has_work && system::now() < self.next_turn {
+        if !has_work && system::now() < self.next_run {
             return;
         }
-        self.next_turn = system::now() + self.timers_every;
+        self.next_run = system::now() + self.timers_every;
         set_current(self.id);
         isotherm_task::simulate(self.work_max);
         isotherm_task::simulate_sync_delay(self.sync_delay);

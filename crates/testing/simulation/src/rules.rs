@@ -141,7 +141,7 @@ const RULES: &[Rule] = &[
     Rule { name: INTERIM_LEADER, switches: &[(Fault::NoInterimLeader, 1)] },
     Rule { name: PRIMARY_QUORUM, switches: &[(Fault::IntentsNeedPrimary, 1)] },
     Rule { name: FAILED_FIRST, switches: &[(Fault::PrepareAllAtOnce, 1)] },
-    Rule { name: ROOM_YIELD, switches: &[(Fault::WaitForRoom, 1), (Fault::AdmitAll, 1)] },
+    Rule { name: ROOM_YIELD, switches: &[(Fault::WaitForCapacity, 1), (Fault::AdmitAll, 1)] },
     Rule { name: DISK_BUDGET, switches: &[(Fault::NoDiskBudget, 1)] },
     Rule { name: SUSPICION, switches: &[(Fault::FollowSuspects, 1)] },
     Rule { name: IMPAIRMENTS, switches: &[(Fault::NoImpairments, 1)] },

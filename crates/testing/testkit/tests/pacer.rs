@@ -20,7 +20,7 @@ async fn many_joins_occupy_few_threads_and_let_writes_and_small_statements_pass(
     let options = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
     let operator = Operated::start_empty(options).await;
     let (node, client) = (operator.cluster.process(Member::Node(0)), client(&operator.cluster));
-    // For each core an async thread and two turns, and then those of the storage.
+    // For each core an async thread and two slots, and then those of the storage.
     let threads_max = 3 * std::thread::available_parallelism().unwrap().get() + 8;
     client.put("calls/0", "1").await.unwrap();
 

@@ -118,7 +118,7 @@ impl StreamAdmission {
         messages
     }
 
-    /// Gives the room of the requests with these `responses` to others.
+    /// Gives the capacity of the requests with these `responses` to others.
     pub fn finish(&self, responses: &[RangeResponse]) {
         let is_error = |r: &RangeResponse| matches!(r.body, Some(range_response::Body::Error(_)));
         self.handle.finish(responses.iter().map(|r| (r.id, !is_error(r))));
@@ -225,7 +225,7 @@ fn failure(id: u64, error: WireError) -> RangeResponse {
     RangeResponse { id, body, ..Default::default() }
 }
 
-/// The response to a request for which the node has no room. Its retry needs the client's budget, and a `pause` before it.
+/// The response to a request for which the node has no capacity. Its retry needs the client's budget, and a `pause` before it.
 pub(super) fn overloaded(stream: &Served, id: u64, pause: Duration) -> RangeResponse {
     let why = format!(
         "{} is overloaded, and did not begin this attempt: send less at a time, or see \

@@ -28,12 +28,12 @@ impl Pages {
         let mut ranges = self.ranges.lock();
         // Only now and then, because it visits all ranges.
         if !ranges.contains_key(&range) && ranges.len().is_power_of_two() {
-            ranges.retain(|_, places| Arc::strong_count(places) > 1);
+            ranges.retain(|_, permits| Arc::strong_count(permits) > 1);
         }
         ranges.entry(range).or_insert_with(|| Arc::new(Semaphore::new(RANGE_PAGES_MAX))).clone()
     }
 
-    /// Begins `page` when there is a place for it.
+    /// Begins `page` when there is a permit for it.
     pub async fn read<T>(&self, range: RangeId, page: impl Future<Output = T>) -> T {
         let _of_range = self.of(range).acquire_owned().await;
         let (of_all, mut page) = (self.all.acquire().await, std::pin::pin!(page));

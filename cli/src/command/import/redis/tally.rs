@@ -54,9 +54,10 @@ impl RedisTally {
                 }
             }
             Content::LeftOut(why) => {
-                let has_room = self.left_out.len() < REASONS_MAX || self.left_out.contains_key(why);
+                let has_capacity =
+                    self.left_out.len() < REASONS_MAX || self.left_out.contains_key(why);
                 self.left_out
-                    .entry(if has_room { why.clone() } else { "other".to_owned() })
+                    .entry(if has_capacity { why.clone() } else { "other".to_owned() })
                     .or_insert_with(first)
                     .0 += 1;
             }

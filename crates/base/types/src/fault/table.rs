@@ -217,8 +217,8 @@ faults! {
     IntentsNeedPrimary = INTENTS_NEED_PRIMARY;
     /// All ranges are prepared at once and until the time is up, also those that have just failed.
     PrepareAllAtOnce = PREPARE_ALL_AT_ONCE;
-    /// Intents count their worst case, and a step waits for room while it holds room in other ranges.
-    WaitForRoom = WAIT_FOR_ROOM;
+    /// Intents count their worst case, and a step waits for capacity while it holds capacity in other ranges.
+    WaitForCapacity = WAIT_FOR_CAPACITY;
     /// Every request begins at once, without admission.
     AdmitAll = ADMIT_ALL, found by quiet_connection_does_not_wait_behind_a_loud_one;
     /// A recovered range takes a request from before the recovery for a new one, unless it has its result.

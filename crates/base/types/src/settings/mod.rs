@@ -144,7 +144,7 @@ settings! {
         name: "query.user_share",
         default: "1",
         parse: |value| number(value, 0.05..=1.0),
-        help: "The share that one user may take of a node's 16 places for queries, and of their queue; from 0.05 \
+        help: "The share that one user may take of a node's 16 permits for queries, and of their queue; from 0.05 \
                to 1. Needs certificates.",
     }
     REPLICA_DEAD_AFTER_MS: u64 {

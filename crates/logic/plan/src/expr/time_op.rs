@@ -63,9 +63,10 @@ impl TimeOp {
     pub(super) fn culprit(self, arguments: &[Value]) -> Option<(Need, &Value)> {
         let [first, second] = arguments else { return None };
         let Some(time) = first.to_time() else { return Some((Need::Time, first)) };
-        let has_room = [-DAY, DAY].iter().all(|by| Time::of_micros(time.micros() + by).is_some());
+        let has_capacity =
+            [-DAY, DAY].iter().all(|by| Time::of_micros(time.micros() + by).is_some());
         let need = match self {
-            Self::Zoned(_) if has_room => Need::Zone,
+            Self::Zoned(_) if has_capacity => Need::Zone,
             Self::Bucket(_) | Self::EpochOfDifference if second.to_time().is_none() => Need::Time,
             Self::ShiftBy(_) if second.to_number().is_none() => Need::Number,
             _ => return None,

@@ -89,10 +89,10 @@ impl OpResult {
     }
 
     /// Subtracts the size of its value from `room`, or drops the value if it does not fit.
-    pub fn within(self, room: &mut usize) -> Self {
-        match room.checked_sub(self.value_bytes()) {
+    pub fn within(self, capacity: &mut usize) -> Self {
+        match capacity.checked_sub(self.value_bytes()) {
             Some(left) => {
-                *room = left;
+                *capacity = left;
                 self
             }
             None if matches!(self, Self::Cas { .. }) => Self::CasLost,

@@ -30,11 +30,11 @@ impl<T> Sender<T> {
     /// Blocks the thread until there is room. `false`: the receiver was dropped.
     pub fn send(&self, row: T) -> bool {
         let bytes = (self.size)(&row).min(LARGE_BYTES_MAX);
-        let room = match bytes > SMALL_BYTES {
+        let capacity = match bytes > SMALL_BYTES {
             true => block_on(self.free.clone().acquire_many_owned(bytes as u32)).ok(),
             false => None,
         };
-        self.rows.blocking_send((row, room)).is_ok()
+        self.rows.blocking_send((row, capacity)).is_ok()
     }
 }
 

@@ -86,8 +86,13 @@ impl Schedule {
         ))
     }
 
-    /// The turn of `me` by its `state`. An election that has begun gets `election_timeout` to end.
-    fn turn(&self, me: u64, state: &RaftState<TypeConfig>, election_timeout: Duration) -> Turn {
+    /// When `me` campaigns, by its `state`. An election that has begun gets `election_timeout` to end.
+    fn campaign_times(
+        &self,
+        me: u64,
+        state: &RaftState<TypeConfig>,
+        election_timeout: Duration,
+    ) -> CampaignTimes {
         let vote = state.vote_ref();
         let since = state.vote_last_modified().map_or(self.origin, |at| at.0);
         let mut candidates: Vec<u64> = state.membership_state.effective().voter_ids().collect();
@@ -99,12 +104,12 @@ impl Schedule {
         } else {
             election_timeout
         };
-        Turn { leaderless_at: since + wait, head_start: self.head_start(me, &candidates) }
+        CampaignTimes { leaderless_at: since + wait, head_start: self.head_start(me, &candidates) }
     }
 }
 
 /// When a follower campaigns.
-struct Turn {
+struct CampaignTimes {
     leaderless_at: Instant,
     /// How long it then waits for others.
     head_start: Duration,
@@ -230,9 +235,10 @@ impl Timer {
                 continue;
             }
             let vote_requests = self.vote_requests.load(Ordering::Relaxed);
-            let turn = self.raft.with_raft_state(move |state| schedule.turn(me, state, timeout));
-            let Turn { leaderless_at, head_start } = turn.await?;
-            // The turn may be older than a vote for another candidate. A campaign now would depose it just as it wins,
+            let campaign_times =
+                self.raft.with_raft_state(move |state| schedule.campaign_times(me, state, timeout));
+            let CampaignTimes { leaderless_at, head_start } = campaign_times.await?;
+            // These times may be older than a vote for another candidate. A campaign now would depose it just as it wins,
             // and the group would wait out its lease.
             if self.vote_requests.load(Ordering::Relaxed) != vote_requests {
                 continue;

@@ -134,8 +134,8 @@ impl AwaitedResults {
     /// Drops the oldest results beyond the limits. Their requests have probably given up.
     pub fn trim(&mut self, now: Timestamp) {
         while let Some(&(ts, id)) = self.ready.front() {
-            let has_room = self.bytes <= READY_BYTES_MAX && self.ready.len() <= READY_MAX;
-            if has_room && ts >= now.minus_ms(READY_MS_MAX) && self.results.contains_key(&id) {
+            let has_capacity = self.bytes <= READY_BYTES_MAX && self.ready.len() <= READY_MAX;
+            if has_capacity && ts >= now.minus_ms(READY_MS_MAX) && self.results.contains_key(&id) {
                 return;
             }
             self.ready.pop_front();
@@ -149,8 +149,8 @@ impl AwaitedResults {
     }
 
     pub fn collect(&mut self, ticket: &Ticket, outcome: &mut WriteOutcome) -> Collected {
-        let (mut room, mut all) = (RESPONSE_BYTES_MAX, Collected::Complete);
-        ticket.visit(outcome, |_, result| room = room.saturating_sub(result.value_bytes()));
+        let (mut capacity, mut all) = (RESPONSE_BYTES_MAX, Collected::Complete);
+        ticket.visit(outcome, |_, result| capacity = capacity.saturating_sub(result.value_bytes()));
         ticket.visit(outcome, |id, result| {
             if *result != OpResult::Queued {
                 return;
@@ -158,7 +158,7 @@ impl AwaitedResults {
             if self.results.get(&id) == Some(&OpResult::Queued) {
                 all = all.max(Collected::Waiting);
             } else if let Some(ready) = self.take(id) {
-                *result = ready.within(&mut room);
+                *result = ready.within(&mut capacity);
             } else {
                 all = Collected::Lost;
             }

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `shared.rs` | the table behind its mutex, and what the store asks of it |
 //! | `table.rs` | all queues and records |
-//! | `room.rs` | how many intents a range admits |
+//! | `capacity.rs` | how many intents a range admits |
 //! | `awaited.rs` | results of queued operations that a request on this node waits for |
 //! | `admission.rs` | whether operations may join a queue |
 //! | `queue.rs` | the intents of one key, in the order of their positions |
@@ -16,8 +16,8 @@
 mod access;
 mod admission;
 mod awaited;
+mod capacity;
 mod queue;
-mod room;
 mod shared;
 mod stored;
 mod table;

@@ -1,8 +1,8 @@
 //! All queues and records of a range. Apply enforces the limits, so other values need a new cluster version.
 
 use super::awaited::AwaitedResults;
+use super::capacity::IntentCapacity;
 use super::queue::Queue;
-use super::room::Room;
 use super::stored::{Intent, TxnRecord};
 use crate::txn::{AttemptId, Conflict};
 use isotherm_types::{Key, KeyRange, Timestamp};
@@ -35,7 +35,7 @@ pub(crate) struct Table {
     /// None is empty.
     pub(super) queues: BTreeMap<Key, Box<Queue>>,
     pub(super) records: BTreeMap<AttemptId, TxnRecord>,
-    pub room: Room,
+    pub capacity: IntentCapacity,
     /// Without the records.
     memory: LockMemory,
     record_bytes: u64,
@@ -51,7 +51,7 @@ impl Table {
     }
 
     pub fn has_large_queues(&self) -> bool {
-        self.room.all.bytes >= LARGE_INTENT_BYTES
+        self.capacity.all.bytes >= LARGE_INTENT_BYTES
     }
 
     pub fn queue(&self, key: &[u8]) -> Option<&Queue> {
@@ -85,7 +85,7 @@ impl Table {
         LockMemory { open_bytes: self.memory.open_bytes + self.record_bytes, ..self.memory }
     }
 
-    pub fn has_room_for_record(&self) -> bool {
+    pub fn has_capacity_for_record(&self) -> bool {
         self.record_bytes < RECORD_BYTES_MAX
     }
 
@@ -97,7 +97,7 @@ impl Table {
 
     pub fn insert(&mut self, key: Key, intent: Box<Intent>) {
         *self.memory.part_of(&intent) += intent.memory_bytes();
-        self.room.insert(self.queues.entry(key).or_default(), intent);
+        self.capacity.insert(self.queues.entry(key).or_default(), intent);
     }
 
     /// Removes the intent of `attempt`, unless it is decided. Also returns whether it was the last one of its key.
@@ -119,7 +119,7 @@ impl Table {
         let Entry::Occupied(mut found) = self.queues.entry(key.clone()) else { return None };
         let queue = found.get_mut();
         let place = choose(queue).map(|intent| (intent.position(), intent.admitted))?;
-        let intent = self.room.remove(queue, place)?;
+        let intent = self.capacity.remove(queue, place)?;
         let is_last = queue.count() == 0;
         if is_last {
             found.remove();

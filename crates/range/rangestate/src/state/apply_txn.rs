@@ -131,7 +131,7 @@ impl OpenEntry<'_> {
             self.record_abort(&attempt);
             return Ok(Ok(TxnOutcome::Aborted));
         }
-        if has_others && !self.table.has_room_for_record() {
+        if has_others && !self.table.has_capacity_for_record() {
             return Ok(Err(WriteReply::Busy));
         }
         let admitted = match self.admit_all(&attempt, ops, at, true)? {

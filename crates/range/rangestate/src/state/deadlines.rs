@@ -108,7 +108,7 @@ impl Set {
         }
     }
 
-    /// The next refill would wait for the room of these members.
+    /// The next refill would wait for the memory of these members.
     fn pass_on_beyond_horizon(&mut self) {
         while self.members.last().is_some_and(|last| last.0 > self.horizon) {
             self.pass_on_last();
@@ -159,7 +159,7 @@ pub struct DeadlinesStatus {
     /// All deadlines below it are in memory.
     pub horizon: Timestamp,
     /// Whether half of the memory is free, so that a refill is worth its scan.
-    pub has_room: bool,
+    pub has_capacity: bool,
     /// All deadlines below it are in memory, or have overflowed. `None` without an overflow.
     pub overflow_horizon: Option<Timestamp>,
     /// Further memory, of those that have overflowed.
@@ -169,9 +169,9 @@ pub struct DeadlinesStatus {
 }
 
 /// The memory that a set has left for a refill.
-pub struct DeadlineRoom(usize);
+pub struct DeadlineCapacity(usize);
 
-impl DeadlineRoom {
+impl DeadlineCapacity {
     /// Counts the deadline of `key`. Returns whether there is room for another.
     pub fn take(&mut self, key: &[u8]) -> bool {
         self.0 = self.0.saturating_sub(member_bytes(key));
@@ -227,13 +227,13 @@ impl Deadlines {
     /// Size and reach of the set.
     pub fn status(&self) -> DeadlinesStatus {
         let set = self.set.lock();
-        let has_room = set.bytes <= set.bytes_max / 2;
+        let has_capacity = set.bytes <= set.bytes_max / 2;
         let (overflow_horizon, overflow_bytes) =
             set.overflow.as_ref().map_or((None, 0), |own| (Some(own.horizon), own.bytes));
         DeadlinesStatus {
             bytes: set.bytes,
             horizon: set.horizon,
-            has_room,
+            has_capacity,
             overflow_horizon,
             overflow_bytes,
             is_restored: set.is_restored,
@@ -241,9 +241,9 @@ impl Deadlines {
     }
 
     /// The memory that is left now.
-    pub fn room(&self) -> DeadlineRoom {
+    pub fn capacity(&self) -> DeadlineCapacity {
         let set = self.set.lock();
-        DeadlineRoom(set.bytes_max.saturating_sub(set.bytes))
+        DeadlineCapacity(set.bytes_max.saturating_sub(set.bytes))
     }
 
     /// Begins a new overflow, right after a refill that will read all rows has begun.

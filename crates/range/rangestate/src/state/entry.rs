@@ -44,9 +44,9 @@ impl OpenEntry<'_> {
         self.here.get(session, seq).or_else(|| self.sessions.get(session, seq, self.floor))
     }
 
-    /// Whether undecided intents and shared queues have separate budgets (`locks/room.rs`).
-    pub fn divides_room(&self) -> bool {
-        self.version >= ClusterVersion::CONTAINMENT && !self.rules.txn_faults.wait_for_room
+    /// Whether undecided intents and shared queues have separate budgets (`locks/capacity.rs`).
+    pub fn divides_capacity(&self) -> bool {
+        self.version >= ClusterVersion::CONTAINMENT && !self.rules.txn_faults.wait_for_capacity
     }
 
     /// Whether a request without a result may have taken effect nevertheless.

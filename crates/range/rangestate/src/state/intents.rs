@@ -56,7 +56,7 @@ impl OpenEntry<'_> {
         ops.sort_by(|a, b| a.op.key().cmp(b.op.key()));
         let ignores_bounds = self.rules.txn_faults.incr_ignores_bounds;
         let (mut all, mut claim) =
-            (AdmittedOps::default(), self.table.room.claim(self.divides_room()));
+            (AdmittedOps::default(), self.table.capacity.claim(self.divides_capacity()));
         let (mut failures, mut blocked, mut first_blocked) = (Vec::new(), Vec::new(), u32::MAX);
         for ops in ops.chunk_by(|a, b| a.op.key() == b.op.key()) {
             let key = ops[0].op.key();
@@ -242,7 +242,7 @@ impl OpenEntry<'_> {
             known.extend(intent.ops.iter().map(|op| (op.number, op.op.queued_result())));
         }
         known.sort_by_key(|(number, _)| *number);
-        let (mut results, mut room) = (Vec::with_capacity(wanted.len()), RESPONSE_BYTES_MAX);
+        let (mut results, mut capacity) = (Vec::with_capacity(wanted.len()), RESPONSE_BYTES_MAX);
         for &number in wanted {
             let id = ResultId { owner, number };
             let result = match known.binary_search_by_key(&number, |(number, _)| *number) {
@@ -250,7 +250,7 @@ impl OpenEntry<'_> {
                 Err(_) => self.recall_result(id).or_else(|| missing.cloned()),
             };
             if let Some(result) = result {
-                results.push((number, self.replied(id, result.within(&mut room))));
+                results.push((number, self.replied(id, result.within(&mut capacity))));
             }
         }
         results

@@ -79,15 +79,15 @@ impl LargeResults {
         }
         // The caller has rights to the keys that it names, but it can choose the identity of another request.
         let named: BTreeSet<&Key> = request.keys().collect();
-        let (ticket, mut room) = (Ticket::of(request), RESPONSE_BYTES_MAX);
-        ticket.visit(outcome, |_, result| room = room.saturating_sub(result.value_bytes()));
+        let (ticket, mut capacity) = (Ticket::of(request), RESPONSE_BYTES_MAX);
+        ticket.visit(outcome, |_, result| capacity = capacity.saturating_sub(result.value_bytes()));
         let kept = self.kept.lock();
         ticket.visit(outcome, |id, result| {
             if has_forgotten(result)
                 && let Some((key, whole)) = kept.results.get(&id)
                 && named.contains(key)
             {
-                *result = whole.clone().within(&mut room);
+                *result = whole.clone().within(&mut capacity);
             }
         });
     }

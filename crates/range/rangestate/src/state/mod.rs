@@ -63,7 +63,7 @@ pub use applied_entry::{AppliedEntry, observe_applied_entries};
 pub use apply_merge::lacks_frozen_range;
 pub use bounds::{DEDUP_OP_BYTES, REPLACED_BYTES_MAX};
 pub use changes::ChangeConsumer;
-pub use deadlines::{DeadlineRoom, Deadlines, DeadlinesStatus};
+pub use deadlines::{DeadlineCapacity, Deadlines, DeadlinesStatus};
 pub use deadlines_stored::EarliestDeadline;
 pub use entry_results::{DedupRow, EntryResults};
 pub use large_results::LargeResults;

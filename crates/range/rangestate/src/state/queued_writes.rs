@@ -51,7 +51,8 @@ impl OpenEntry<'_> {
             by_key.entry(op.key()).or_default().push(TxnOp { number: 0, op: op.write.clone() });
         }
         let ignores_bounds = self.rules.txn_faults.incr_ignores_bounds;
-        let (mut blocked, mut claim) = (Vec::new(), self.table.room.claim(self.divides_room()));
+        let (mut blocked, mut claim) =
+            (Vec::new(), self.table.capacity.claim(self.divides_capacity()));
         for (key, ops) in by_key {
             let (queue, row) = (self.table.queue(key), self.overlay.get(key)?);
             // Each operation becomes an intent that has met the value.

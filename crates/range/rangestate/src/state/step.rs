@@ -73,8 +73,8 @@ pub struct TxnFaults {
     pub commit_after_expiry: bool,
     /// [`Fault::SweepIgnoresIntents`].
     pub sweep_ignores_intents: bool,
-    /// [`Fault::WaitForRoom`].
-    pub wait_for_room: bool,
+    /// [`Fault::WaitForCapacity`].
+    pub wait_for_capacity: bool,
 }
 
 impl TxnFaults {
@@ -87,7 +87,7 @@ impl TxnFaults {
         check_without_intent: false,
         commit_after_expiry: false,
         sweep_ignores_intents: false,
-        wait_for_room: false,
+        wait_for_capacity: false,
     };
 
     /// The switches that are on in `faults`.
@@ -100,7 +100,7 @@ impl TxnFaults {
             check_without_intent: faults.is_on(Fault::CheckWithoutIntent),
             commit_after_expiry: faults.is_on(Fault::CommitAfterExpiry),
             sweep_ignores_intents: faults.is_on(Fault::SweepIgnoresIntents),
-            wait_for_room: faults.is_on(Fault::WaitForRoom),
+            wait_for_capacity: faults.is_on(Fault::WaitForCapacity),
         }
     }
 }

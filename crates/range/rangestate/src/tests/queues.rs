@@ -90,15 +90,15 @@ fn full_range_admits_older_transactions_up_to_twice_its_limit() {
 
 #[test]
 fn writes_behind_blocked_keys_leave_room_for_transactions_on_other_keys() {
-    for (version, has_room) in [("version=9", false), ("version=10", true)] {
+    for (version, has_capacity) in [("version=9", false), ("version=10", true)] {
         let mut ranges = Ranges::new(vec![version]);
         run(&mut ranges, "write prepare 1 put a 1 , put b 1 , put c 1 , put d 1 , put e 1");
         let queued = ["a", "b", "c", "d", "e"].map(|key| {
             let write = format!("write put {key} x*1000000");
             (0..40).take_while(|_| run(&mut ranges, &write)[0].ends_with("put")).count()
         });
-        assert_eq!(queued, if has_room { [8, 8, 8, 8, 1] } else { [34, 0, 0, 0, 0] });
-        assert_eq!(prepare_many(&mut ranges, 2, "put", 10), has_room, "{version}");
+        assert_eq!(queued, if has_capacity { [8, 8, 8, 8, 1] } else { [34, 0, 0, 0, 0] });
+        assert_eq!(prepare_many(&mut ranges, 2, "put", 10), has_capacity, "{version}");
     }
 }
 

@@ -1,6 +1,6 @@
 //! Decides whether RocksDB may start compactions by itself. One that has started cannot be stopped.
 
-use super::{DiskRoom, Floor, StoreContext};
+use super::{Floor, FreeSpace, StoreContext};
 use isotherm_storage::{COMPACTION_BYTES_MAX, StorageError};
 use std::sync::Arc;
 
@@ -30,12 +30,12 @@ impl StoreContext {
         // In the order in which rows move, so that none is missed.
         let (_alone, writing) = self.disk.begin_adjustment();
         let needed = writing + self.data.pending_bytes() + self.note_compaction()?;
-        let room = self.disk.above(Floor::Margin).saturating_sub(writing);
-        // Below the reserve they would keep deletes waiting. Above it, a pause would let level 0 grow beyond all room.
-        let factor = if self.disk_room() == DiskRoom::Enough { 1 } else { 2 };
-        if needed * factor <= room {
-            // A write both takes room and makes the next compaction larger.
-            self.disk.set_headroom(Some((room - needed) / 2));
+        let capacity = self.disk.above(Floor::Margin).saturating_sub(writing);
+        // Below the reserve they would keep deletes waiting. Above it, a pause would let level 0 grow beyond the free space.
+        let factor = if self.free_space() == FreeSpace::Enough { 1 } else { 2 };
+        if needed * factor <= capacity {
+            // A write both takes space and makes the next compaction larger.
+            self.disk.set_headroom(Some((capacity - needed) / 2));
             return self.data.set_compacts(true);
         }
         let paused = self.data.set_compacts(false);

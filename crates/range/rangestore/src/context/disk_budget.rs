@@ -207,14 +207,14 @@ impl DiskBudget {
             self.measure(&mut account);
         }
         if !fits(&account, account.spent) {
-            let room = account.settled.saturating_sub(self.bytes_of(floor));
+            let capacity = account.settled.saturating_sub(self.bytes_of(floor));
             // The garbage of a running write is not noted yet.
             let is_early =
                 purpose == Purpose::Proposal && account.reserved[Purpose::Write as usize] > 0;
-            return Err(if bytes <= room || is_early {
+            return Err(if bytes <= capacity || is_early {
                 Shortage::Passing
             } else {
-                Shortage::Lasting(room)
+                Shortage::Lasting(capacity)
             });
         }
         account.reserved[purpose as usize] += bytes;

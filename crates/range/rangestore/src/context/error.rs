@@ -107,7 +107,7 @@ pub enum Wait {
         "a key is held by an unfinished transaction: try again, and see `isotherm status` if this lasts"
     )]
     Transaction,
-    /// Room among the intents or the waiting requests of the range.
+    /// Capacity among the intents or the waiting requests of the range.
     #[error("too many requests wait for unfinished transactions in this range: try again later")]
     TooMany,
     /// A timestamp for a read.

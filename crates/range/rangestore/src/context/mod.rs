@@ -10,7 +10,7 @@
 //! | `clock.rs` | time since the store was opened, and whether leases can be trusted |
 //! | `safe_point.rs` | the oldest timestamp that can be read |
 //! | `data_flushes.rs` | flushes of the data engine, numbered to detect lost ones |
-//! | `disk_budget.rs`, `peer_rooms.rs` | the free disk space of this node, and of others |
+//! | `disk_budget.rs`, `peer_free_space.rs` | the free disk space of this node, and of others |
 //! | `write_stall.rs` | whether a write to the data engine may block |
 //! | `span_table.rs`, `claims.rs` | which range owns which keys; who may create or destroy a replica |
 //! | `slices.rs` | runs the slices of long reads |
@@ -37,7 +37,7 @@ mod options;
 mod oracle_client;
 mod oracle_lease;
 mod payload;
-mod peer_rooms;
+mod peer_free_space;
 mod progress;
 mod rounds;
 mod safe_point;
@@ -60,10 +60,10 @@ pub use erasure_watches::{ErasureWatch, ErasureWatches};
 pub use error::{RangeError, StoreError, Wait};
 pub use events::{Events, StoreEvent};
 pub use liveness::{LivenessChange, Ping, StoreLiveness};
-pub use options::{DiskRoom, StoreOptions, StoreTuning};
+pub use options::{FreeSpace, StoreOptions, StoreTuning};
 pub use oracle_client::{OracleClient, OracleError, TimestampSource};
 pub use payload::{Payload, decode_message, decode_payload, encode_payload};
-pub use peer_rooms::PeerRooms;
+pub use peer_free_space::PeerFreeSpace;
 pub use progress::Progress;
 pub use rounds::{BaseTime, Rounds};
 pub use safe_point::{RECORD as SAFE_POINT_RECORD, SafePoint};

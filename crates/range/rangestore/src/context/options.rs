@@ -21,7 +21,7 @@ pub struct StoreOptions {
 
 /// How much disk space a node has left. Nodes send each other the numbers of the variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub enum DiskRoom {
+pub enum FreeSpace {
     /// Enough: no restrictions.
     #[default]
     Enough,

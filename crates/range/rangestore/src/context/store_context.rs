@@ -1,8 +1,8 @@
 //! The services that all replicas of a node share.
 
 use super::{
-    Claims, Clock, DataFlushes, DiskBudget, DiskRoom, ErasureWatches, Events, OracleClient,
-    PeerRooms, Rounds, SafePoint, SharedTotals, SpanTable, StoreLiveness, StoreOptions,
+    Claims, Clock, DataFlushes, DiskBudget, ErasureWatches, Events, FreeSpace, OracleClient,
+    PeerFreeSpace, Rounds, SafePoint, SharedTotals, SpanTable, StoreLiveness, StoreOptions,
     StoreTuning, TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
 };
 use crate::faults::Faults;
@@ -129,9 +129,9 @@ pub struct StoreContext {
     /// The free disk space.
     pub disk: DiskBudget,
     /// The other nodes that are short of disk space.
-    pub peer_rooms: PeerRooms,
+    pub peer_free_space: PeerFreeSpace,
     /// How much disk space is left.
-    disk_room: RwLock<DiskRoom>,
+    free_space: RwLock<FreeSpace>,
     /// The cluster setting; `tuning.read_quorum` can only make it stricter.
     pub read_quorum: AtomicBool,
     /// The bits of the cores beyond which the reads of one key make it hot.
@@ -187,7 +187,7 @@ impl StoreContext {
                 tuning.session_retention.as_millis() as u64,
             )),
             disk: DiskBudget::new(staging.clone(), data.clone(), &tuning),
-            peer_rooms: PeerRooms::default(),
+            peer_free_space: PeerFreeSpace::default(),
             changed_keys: Pool::ChangedKeys.budget(tuning.changed_keys_bytes),
             totals: SharedTotals::new(&tuning),
             tuning,
@@ -218,7 +218,7 @@ impl StoreContext {
             damage: watch::Sender::new(None),
             repairs: Mutex::default(),
             cluster_version: AtomicU16::new(ClusterVersion::FIRST.0),
-            disk_room: RwLock::default(),
+            free_space: RwLock::default(),
             read_quorum: AtomicBool::new(false),
             hot_cores: AtomicU64::new(f64::INFINITY.to_bits()),
         })
@@ -230,13 +230,13 @@ impl StoreContext {
     }
 
     /// How much disk space is left.
-    pub fn disk_room(&self) -> DiskRoom {
-        if self.disk.is_starved() { DiskRoom::None } else { *self.disk_room.read() }
+    pub fn free_space(&self) -> FreeSpace {
+        if self.disk.is_starved() { FreeSpace::None } else { *self.free_space.read() }
     }
 
     /// Sets how much disk space is left.
-    pub fn set_disk_room(&self, room: DiskRoom) {
-        *self.disk_room.write() = room;
+    pub fn set_free_space(&self, free_space: FreeSpace) {
+        *self.free_space.write() = free_space;
     }
 
     /// Whether every read needs a quorum round instead of a lease.

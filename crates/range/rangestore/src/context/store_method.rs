@@ -52,8 +52,8 @@ pub enum StoreMethod {
     Contention = 161,
     /// Up to which entry all members of some ranges have the log (`store/purge.rs`).
     Replicated = 151,
-    /// Announces the sender's [`DiskRoom`](super::DiskRoom), as one byte.
-    DiskRoom = 171,
+    /// Announces the sender's [`FreeSpace`](super::FreeSpace), as one byte.
+    FreeSpace = 171,
     /// Asks the leader for a snapshot of at most so many bytes, a big-endian `u64`.
     SmallerSnapshot = 172,
     /// Tells followers which columns to store (`store/columns/announce.rs`). From cluster version 11 on.
@@ -81,7 +81,7 @@ impl StoreMethod {
         Self::Probe,
         Self::Contention,
         Self::Replicated,
-        Self::DiskRoom,
+        Self::FreeSpace,
         Self::SmallerSnapshot,
         Self::WantedColumns,
     ];

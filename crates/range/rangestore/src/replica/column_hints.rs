@@ -58,7 +58,7 @@ impl ColumnPeers {
     }
 
     /// Whether a member is due. If so, it counts as told.
-    pub fn take_turn(&self, id: ReplicaId) -> bool {
+    pub fn take_if_due(&self, id: ReplicaId) -> bool {
         let mut told = self.0.lock();
         let peer = told.peers.entry(id).or_default();
         let is_due = peer.rounds_left == 0;
@@ -200,7 +200,7 @@ mod tests {
             peers.note(id, answer);
             (1..100).find(|_| {
                 peers.begin_round(term, &[want("a", end)], &range);
-                peers.take_turn(id)
+                peers.take_if_due(id)
             })
         };
         let stored = Some(ColumnState::Stored);

@@ -6,7 +6,7 @@
 use super::Replica;
 use super::state_machine::decode;
 use super::write_cost::Footprint;
-use crate::context::{DiskRoom, Floor, Purpose, RangeError, Reservation, Shortage};
+use crate::context::{Floor, FreeSpace, Purpose, RangeError, Reservation, Shortage};
 use isotherm_raft::types::{Entry, EntryPayload};
 use isotherm_rangestate::command::{TooLarge, WriteRequest};
 use isotherm_rangestate::state::Work;
@@ -44,7 +44,7 @@ impl Replica {
     /// Whether this follower appends `entries`. A full disk still takes those that clean up, and the last ones that a new
     /// leader has inherited: it serves no reads until they are committed.
     pub(super) fn has_space_for(&self, entries: &[Entry]) -> bool {
-        if self.ctx.disk_room() != DiskRoom::None {
+        if self.ctx.free_space() != FreeSpace::None {
             return true;
         }
         // A new leader sends old entries again while it searches for the end of this log.
@@ -71,21 +71,23 @@ impl Replica {
         self: &Arc<Self>,
         requests: &[WriteRequest],
     ) -> Result<Option<Reservation<'_>>, RangeError> {
-        let room = self.ctx.disk_room().max(self.quorum_room());
-        if requests.iter().all(ends_transaction) && (room != DiskRoom::None || self.has_margin()) {
+        let free_space = self.ctx.free_space().max(self.quorum_free_space());
+        if requests.iter().all(ends_transaction)
+            && (free_space != FreeSpace::None || self.has_margin())
+        {
             return Ok(None);
         }
-        if room == DiskRoom::Enough
+        if free_space == FreeSpace::Enough
             && let Some(reserved) = self.reserve_bound(requests.iter(), Purpose::Proposal)
         {
             return Ok(Some(reserved));
         }
         let (disk, busy) = (&self.ctx.disk, RangeError::Busy { retry_after: PAUSE });
         let only_removes = requests.iter().all(WriteRequest::frees_disk_space);
-        let floor = match (room, only_removes) {
-            (DiskRoom::Enough, false) => Floor::Growth,
-            (DiskRoom::Enough | DiskRoom::Little, true) => Floor::Removal,
-            (DiskRoom::None, true) if disk.hasten_collection() => return Err(busy),
+        let floor = match (free_space, only_removes) {
+            (FreeSpace::Enough, false) => Floor::Growth,
+            (FreeSpace::Enough | FreeSpace::Little, true) => Floor::Removal,
+            (FreeSpace::None, true) if disk.hasten_collection() => return Err(busy),
             _ => return Err(RangeError::DiskFull),
         };
         let cost = self.cost(requests.iter().map(Footprint::of).collect(), Timestamp::MAX).await;

@@ -6,7 +6,7 @@
 //! apply while the members change.
 
 use super::{Instance, Replica};
-use crate::context::{DiskRoom, RangeError};
+use crate::context::{FreeSpace, RangeError};
 use futures::future::join_all;
 use isotherm_raft::consensus::{ChangeMembersError, Confirmation};
 use isotherm_raft::types::{CommittedLeaderId, Host, LogId, Membership};
@@ -156,7 +156,7 @@ impl MembershipChange {
     ) -> Result<Arc<RangeDescriptor>, RangeError> {
         let ctx = &self.replica.ctx;
         let full =
-            next.nodes().filter(|(_, host)| ctx.peer_rooms.of(host.node()) == DiskRoom::None);
+            next.nodes().filter(|(_, host)| ctx.peer_free_space.of(host.node()) == FreeSpace::None);
         let confirmation = Confirmation {
             patience: Duration::from_millis(ctx.timing.election_max_ms),
             unable: full.map(|(id, _)| *id).collect(),

@@ -3,7 +3,7 @@
 use super::Replica;
 use super::host::AppliedSplit;
 use super::tombstone::has_tombstone;
-use crate::context::{DiskRoom, StoreContext, StoreEvent};
+use crate::context::{FreeSpace, StoreContext, StoreEvent};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use isotherm_rangestate::state::{Frozen, ReplicaState};
 use isotherm_storage::{DataBatch, ReplicaKey, StorageError};
@@ -53,9 +53,9 @@ impl Replica {
         self.published.frozen.load().as_deref().copied()
     }
 
-    /// The room of the followers that this replica needs for a quorum.
-    pub(crate) fn quorum_room(&self) -> DiskRoom {
-        self.ctx.peer_rooms.of_quorum(&self.published.descriptor.load())
+    /// The free space of the followers that this replica needs for a quorum.
+    pub(crate) fn quorum_free_space(&self) -> FreeSpace {
+        self.ctx.peer_free_space.of_quorum(&self.published.descriptor.load())
     }
 
     /// Publishes the applied descriptor if its epoch has changed; returns whether it has. Called under the

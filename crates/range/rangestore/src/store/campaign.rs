@@ -19,14 +19,14 @@ pub struct Campaigner {
     ctx: Arc<StoreContext>,
     replicas: Arc<ReplicaTable>,
     /// New ranges that may campaign concurrently.
-    turns: Semaphore,
+    permits: Semaphore,
 }
 
 impl Campaigner {
     /// Campaigns for ranges that `replicas` contains.
     pub fn new(ctx: &Arc<StoreContext>, replicas: &Arc<ReplicaTable>) -> Self {
-        let turns = Semaphore::new(CAMPAIGNS_AT_ONCE);
-        Self { ctx: ctx.clone(), replicas: replicas.clone(), turns }
+        let permits = Semaphore::new(CAMPAIGNS_AT_ONCE);
+        Self { ctx: ctx.clone(), replicas: replicas.clone(), permits }
     }
 
     /// Campaigns for a new range if the range id selects this replica.
@@ -47,7 +47,7 @@ impl Campaigner {
         let timeout = Duration::from_millis(self.ctx.timing.election_max_ms * 4);
         let campaign = async {
             // Limits the concurrent campaigns of thousands of new ranges.
-            let Ok(_turn) = self.turns.acquire().await else { return };
+            let Ok(_permit) = self.permits.acquire().await else { return };
             let (deadline, mut backoff) = (Instant::now() + timeout, BACKOFF);
             while Instant::now() < deadline {
                 // Concurrent requests, so that an unreachable replica does not delay the election.

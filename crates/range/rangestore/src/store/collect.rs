@@ -21,7 +21,7 @@
 //! drops hidden values at once. Reads find these in the history, so a delete then only moves its bytes.
 
 use super::replica_table::ReplicaTable;
-use crate::context::{DiskRoom, Floor, Purpose, StoreContext};
+use crate::context::{Floor, FreeSpace, Purpose, StoreContext};
 use crate::metrics as names;
 use crate::replica::Replica;
 use isotherm_pacer::Class;
@@ -174,15 +174,15 @@ fn compact(
     span: &KeyRange,
 ) -> Result<bool, StorageError> {
     wait_for_automatic_compactions(ctx);
-    let room = ctx.disk.above(Floor::Collection);
-    if room == 0 {
+    let capacity = ctx.disk.above(Floor::Collection);
+    if capacity == 0 {
         return Ok(false);
     }
-    if room < COMPACTION_BYTES_MAX {
+    if capacity < COMPACTION_BYTES_MAX {
         ctx.data.flush()?;
     }
     // The log goes on meanwhile.
-    let bytes_max = ctx.disk.above(Floor::Margin).max(room / 4 * 3);
+    let bytes_max = ctx.disk.above(Floor::Margin).max(capacity / 4 * 3);
     let (compactions, mut is_complete) = sizer.fit(span, bytes_max)?;
     for compaction in compactions {
         match ctx.disk.reserve(compaction.bytes(), Floor::Collection, Purpose::Compaction) {
@@ -253,7 +253,7 @@ impl GarbageCollector {
         let ctx = self.ctx.clone();
         let next = || tokio::time::timeout(interval, ctx.disk.collection_wanted());
         while let Some(wanted) = stop.run_until_cancelled(next()).await {
-            let is_urgent = wanted.is_ok() || ctx.disk_room() != DiskRoom::Enough;
+            let is_urgent = wanted.is_ok() || ctx.free_space() != FreeSpace::Enough;
             let uncollected = if is_urgent { ctx.disk.uncollected() } else { 0 };
             stop.run_until_cancelled(self.round(is_urgent)).await;
             ctx.disk.note_collected(uncollected);
@@ -303,7 +303,7 @@ impl GarbageCollector {
 
     /// Whether the next step waits for the pacer. Space can become short during a round.
     fn may_wait(&self, round: Round) -> bool {
-        !round.is_urgent && self.ctx.disk_room() == DiskRoom::Enough
+        !round.is_urgent && self.ctx.free_space() == FreeSpace::Enough
     }
 
     /// The garbage from before the start, if it was stored.

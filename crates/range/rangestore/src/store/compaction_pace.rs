@@ -3,7 +3,7 @@
 //! Compactions need a small part of a node on average, but a whole core for seconds, and on all replicas at about the same time.
 //! So they wait for the pacer, but the less the further they fall behind: RocksDB would end up stalling the writes.
 
-use crate::context::{DiskRoom, StoreContext};
+use crate::context::{FreeSpace, StoreContext};
 use isotherm_pacer::{Account, Class, thread_time};
 use std::cell::Cell;
 use std::time::Duration;
@@ -53,7 +53,7 @@ impl CompactionPace {
 
 /// The part of its CPU time that a compaction is charged.
 pub(super) fn counted_part(ctx: &StoreContext) -> f64 {
-    if ctx.disk_room() != DiskRoom::Enough
+    if ctx.free_space() != FreeSpace::Enough
         || ctx.erasure_step.is_locked()
         || ctx.data.compaction_backlog_bytes() >= BACKLOG_BYTES_MAX
     {

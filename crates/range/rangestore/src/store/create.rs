@@ -6,7 +6,7 @@
 //! empty replica, which then receives a snapshot.
 
 use super::Store;
-use crate::context::{DiskRoom, Payload, StoreMethod, decode_payload, encode_payload};
+use crate::context::{FreeSpace, Payload, StoreMethod, decode_payload, encode_payload};
 use crate::replica::{Replica, has_tombstone};
 use isotherm_codec as codec;
 use isotherm_proto::{ConvertError, internal as pb};
@@ -69,7 +69,7 @@ impl Store {
                 Err(format!("this node still has replica {here} of {range}"))
             };
         }
-        if self.ctx.disk_room() != DiskRoom::Enough {
+        if self.ctx.free_space() != FreeSpace::Enough {
             return Err("the disk of this node is nearly full".into());
         }
         let record: CreationRecord = decode_payload(payload)?;

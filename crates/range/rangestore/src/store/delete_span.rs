@@ -5,7 +5,7 @@
 //! transactions, and are divided to fit a nearly full disk.
 
 use super::Store;
-use crate::context::{DiskRoom, RangeError};
+use crate::context::{FreeSpace, RangeError};
 use crate::replica::{Page, PageRead};
 use isotherm_rangestate::command::{OpResult, WriteRequest};
 use isotherm_rangestate::txn::{REMOVE_KEYS_MAX, StepReply, TxnStep};
@@ -65,8 +65,9 @@ impl Store {
         let Page { covered, rows, .. } = self.scan(range, version, read, timeout / 2).await?;
         let left: Vec<_> = rows.into_iter().map(|(key, row)| (key, row.ts)).collect();
         let page = DeletedPage { covered, removed: 0, absent: 0, left };
-        let has_room = self.ctx.disk_room().max(replica.quorum_room()) == DiskRoom::Enough;
-        if page.left.is_empty() || !has_room {
+        let has_capacity =
+            self.ctx.free_space().max(replica.quorum_free_space()) == FreeSpace::Enough;
+        if page.left.is_empty() || !has_capacity {
             return Ok(page);
         }
         let keys = page.left.iter().map(|(key, _)| key.clone()).collect();

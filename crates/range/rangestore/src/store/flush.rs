@@ -6,7 +6,7 @@
 
 use super::feed::trim_changed_keys;
 use super::replica_table::ReplicaTable;
-use crate::context::{DiskRoom, StoreContext, StoreTuning};
+use crate::context::{FreeSpace, StoreContext, StoreTuning};
 use crate::replica::Replica;
 use isotherm_storage::{DataBatch, DataEngine};
 use isotherm_types::{RangeId, Timestamp};
@@ -54,7 +54,7 @@ impl Flusher {
                 let _ = isotherm_task::blocking(move || ctx.note_memory()).await;
             }
             trim_changed_keys(&self.ctx, &self.replicas);
-            let is_disk_low = self.ctx.disk_room() != DiskRoom::Enough;
+            let is_disk_low = self.ctx.free_space() != FreeSpace::Enough;
             if is_disk_low && !std::mem::replace(&mut was_disk_low, is_disk_low) {
                 self.flush_and_purge().await;
                 continue;
@@ -127,12 +127,12 @@ impl Flusher {
 
     async fn purge(&self, replicas: Vec<Arc<Replica>>) {
         let catching_up = replicas.iter().filter(|replica| replica.has_catch_ups()).count();
-        let (keep, catch_up) = match self.ctx.disk_room() {
-            DiskRoom::Enough => {
+        let (keep, catch_up) = match self.ctx.free_space() {
+            FreeSpace::Enough => {
                 retention(&self.ctx.tuning, replicas.len() as u64, catching_up as u64)
             }
             // Disk space is scarce: slow followers may need a snapshot.
-            DiskRoom::Little | DiskRoom::None => (LOG_BYTES_DISK_LOW, LOG_BYTES_DISK_LOW),
+            FreeSpace::Little | FreeSpace::None => (LOG_BYTES_DISK_LOW, LOG_BYTES_DISK_LOW),
         };
         for replica in replicas {
             replica.purge_log(keep, catch_up).await;

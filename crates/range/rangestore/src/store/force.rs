@@ -45,7 +45,7 @@ async fn blocking<T: Send + 'static>(
 impl Store {
     /// Describes the next replicas with a range id above `after`, in ascending order.
     pub async fn copies(&self, after: RangeId) -> Result<Vec<pb::ReplicaCopy>, RangeError> {
-        let _turn = self.forcing.lock().await;
+        let _guard = self.forcing.lock().await;
         let mut replicas = self.replicas.select(|replica| replica.range > after);
         replicas.sort_by_key(|replica| replica.range);
         replicas.truncate(RECOVERY_RANGES_MAX);
@@ -57,7 +57,7 @@ impl Store {
         &self,
         after: pb::AttemptPlace,
     ) -> Result<Vec<pb::AttemptCopy>, RangeError> {
-        let _turn = self.forcing.lock().await;
+        let _guard = self.forcing.lock().await;
         let (first, last_id) = (RangeId(after.range_id), AttemptId(after.high, after.low));
         let mut replicas = self.replicas.select(|replica| replica.range >= first);
         replicas.sort_by_key(|replica| replica.range);
@@ -101,7 +101,7 @@ impl Store {
     }
 
     async fn force_in_turn(self: Arc<Self>, ranges: Vec<ForcedRange>) -> Result<(), RangeError> {
-        let _turn = self.forcing.lock().await;
+        let _guard = self.forcing.lock().await;
         let taken: Arc<[KeyRange]> =
             ranges.iter().map(|range| range.descriptor.span.clone()).collect();
         let sources = self.check_forced(&ranges).await?;

@@ -5,7 +5,7 @@
 
 use super::Store;
 use super::leader_search::{LeaderSearches, names_a_leader, serves};
-use crate::context::DiskRoom;
+use crate::context::FreeSpace;
 use crate::replica::Replica;
 use isotherm_types::RangeId;
 use std::sync::Arc;
@@ -98,7 +98,7 @@ impl Store {
     fn follows_elections(&self, replica: &Replica) -> bool {
         let descriptor = replica.descriptor();
         let is_voter = descriptor.voters().any(|voter| voter.id == replica.id);
-        let has_disk = !replica.has_yielded() && self.ctx.disk_room() != DiskRoom::None;
+        let has_disk = !replica.has_yielded() && self.ctx.free_space() != FreeSpace::None;
         is_voter && has_disk && replica.may_lead()
     }
 

@@ -5,7 +5,7 @@ use super::admin::{disable_voting, enable_voting, take_log_loss_report};
 use super::columns::answer_wanted_columns;
 use super::file_repair::answer_copy_check;
 use super::purge::answer_replicated;
-use crate::context::{DiskRoom, StoreMethod, answer_vote_checks};
+use crate::context::{FreeSpace, StoreMethod, answer_vote_checks};
 use crate::replica::{Instance, Replica};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -92,7 +92,7 @@ impl Store {
             StoreMethod::WantedColumns => {
                 answer_wanted_columns(&self.ctx, &self.replicas, payload).await
             }
-            StoreMethod::DiskRoom => self.admin.take_disk_room(from, payload).map(done),
+            StoreMethod::FreeSpace => self.admin.take_free_space(from, payload).map(done),
             StoreMethod::SmallerSnapshot => {
                 let leader = self.named(header)?;
                 self.admin
@@ -109,7 +109,7 @@ impl Store {
 
     /// Requests a timestamp, because a node without writes does not notice that the meta service is unreachable.
     async fn check_accepts_writes(&self) -> Result<(), String> {
-        if self.ctx.disk_room() != DiskRoom::Enough {
+        if self.ctx.free_space() != FreeSpace::Enough {
             return Err("the disk of this node is full".into());
         }
         self.ctx.oracle.timestamp().await.map(drop).map_err(|error| error.to_string())
@@ -137,7 +137,7 @@ impl Store {
     }
 
     fn check_accepts_snapshot(&self, replica: &Replica) -> Result<(), String> {
-        if self.ctx.disk_room() != DiskRoom::Enough && !replica.expects_smaller_snapshot() {
+        if self.ctx.free_space() != FreeSpace::Enough && !replica.expects_smaller_snapshot() {
             return Err("the disk of this node is nearly full".into());
         }
         // It would wait behind the entry that cannot be applied, and keep its slot.

@@ -1,7 +1,7 @@
 //! Settings of the whole node, which change while the store runs.
 
 use super::Store;
-use crate::context::{DiskRoom, StoreError};
+use crate::context::{FreeSpace, StoreError};
 use isotherm_index::IndexDefinition;
 use isotherm_task::PauseGate;
 use isotherm_types::{ClusterVersion, Timestamp};
@@ -10,11 +10,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 impl Store {
-    /// Sets how much disk space is left. [`DiskRoom::Little`]: writes other than deletes are refused with
-    /// [`RangeError::DiskFull`](crate::RangeError::DiskFull). [`DiskRoom::None`]: deletes and entries from
+    /// Sets how much disk space is left. [`FreeSpace::Little`]: writes other than deletes are refused with
+    /// [`RangeError::DiskFull`](crate::RangeError::DiskFull). [`FreeSpace::None`]: deletes and entries from
     /// other leaders are refused, too. Reads are always served.
-    pub fn set_disk_room(&self, room: DiskRoom) {
-        self.ctx.set_disk_room(room);
+    pub fn set_free_space(&self, free_space: FreeSpace) {
+        self.ctx.set_free_space(free_space);
     }
 
     /// The free disk space less the rows that wait for a flush, in bytes; 0 while a committed entry waits for space.

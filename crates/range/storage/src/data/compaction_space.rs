@@ -321,8 +321,9 @@ mod tests {
             engine.write(batch).unwrap();
             engine.flush().unwrap();
         };
-        let (all, room) = (KeyRange::all(), 150_000);
-        let fit = |family| CompactionSizer::new(&engine, family).fit(&all, room).unwrap().0.pop();
+        let (all, capacity) = (KeyRange::all(), 150_000);
+        let fit =
+            |family| CompactionSizer::new(&engine, family).fit(&all, capacity).unwrap().0.pop();
         write(0..100, Some(10_000), 1);
         assert!(fit(Family::Live).is_none());
         let snapshot = engine.snapshot();
@@ -330,7 +331,7 @@ mod tests {
         assert!(fit(Family::Live).is_none(), "the snapshot keeps the values");
         drop(snapshot);
         engine.collect(fit(Family::Live).unwrap());
-        assert!(engine.live_size(&all) < room);
+        assert!(engine.live_size(&all) < capacity);
         assert!(fit(Family::History).is_none(), "reads still need it");
         engine.raise_safe_point(Timestamp(3));
         engine.collect(fit(Family::History).unwrap());

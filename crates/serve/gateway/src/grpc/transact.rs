@@ -123,20 +123,20 @@ fn bounded(results: Vec<ActionResult>) -> Vec<pb::TransactResult> {
     let mut all = Vec::from_iter(
         results.into_iter().map(|own| pb::TransactResult { kind: Some(result(own)) }),
     );
-    Room::default().bound(&mut all);
+    ResponseBudget::default().bound(&mut all);
     all
 }
 
 /// What a response can still take of values and texts, in bytes.
-pub(super) struct Room(usize);
+pub(super) struct ResponseBudget(usize);
 
-impl Default for Room {
+impl Default for ResponseBudget {
     fn default() -> Self {
         Self(OUTCOMES_BYTES_MAX)
     }
 }
 
-impl Room {
+impl ResponseBudget {
     pub fn takes(&mut self, bytes: usize) -> bool {
         self.0.checked_sub(bytes).inspect(|rest| self.0 = *rest).is_some()
     }

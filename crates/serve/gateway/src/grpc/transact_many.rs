@@ -6,7 +6,7 @@ use super::deadline;
 use super::lists::{OP_BYTES, TRANSACTION_BYTES};
 use super::refusal::{failure_of, invalid, refused};
 use super::throttle::Ending;
-use super::transact::{self, Room};
+use super::transact::{self, ResponseBudget};
 use crate::authorize::Authorized;
 use crate::error::GatewayError;
 use crate::execute::Gateway;
@@ -107,10 +107,10 @@ impl Transactions {
 
     pub async fn run(self, gateway: &Gateway) -> pb::TransactManyResponse {
         let mut outcomes = vec![pb::TransactOutcome::default(); self.all.len()];
-        let (mut running, mut room) = (self.begin(gateway), Room::default());
+        let (mut running, mut budget) = (self.begin(gateway), ResponseBudget::default());
         while let Some(Ended { at, mut outcome, charge }) = running.next().await {
             // At once, so that the values that it cannot return do not add up.
-            bound(&mut outcome, &mut room);
+            bound(&mut outcome, &mut budget);
             running.admission.memory.lock().release(charge.saturating_sub(memory_of(&outcome)));
             outcomes[at] = outcome;
         }
@@ -131,7 +131,7 @@ impl Transactions {
     }
 }
 
-/// Begins `work` when `window` has room for its `bytes`, or else after half of the time until `deadline`.
+/// Begins `work` when `window` has permits for its `bytes`, or else after half of the time until `deadline`.
 async fn in_window<T>(
     window: Arc<Semaphore>,
     bytes: usize,
@@ -140,12 +140,12 @@ async fn in_window<T>(
 ) -> T {
     let patience =
         deadline.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()) / 2);
-    let room = timeout(patience, window.acquire_many(bytes as u32)).await;
+    let permits = timeout(patience, window.acquire_many(bytes as u32)).await;
     let mut work = pin!(work);
     if let Ok(done) = timeout(WINDOW_TIME, &mut work).await {
         return done;
     }
-    drop(room);
+    drop(permits);
     work.await
 }
 
@@ -296,17 +296,17 @@ async fn outcome(gateway: &Gateway, request: Checked) -> (pb::TransactOutcome, b
     (pb::TransactOutcome { kind: Some(kind) }, is_overloaded)
 }
 
-fn bound(outcome: &mut pb::TransactOutcome, room: &mut Room) {
+fn bound(outcome: &mut pb::TransactOutcome, budget: &mut ResponseBudget) {
     match &mut outcome.kind {
         Some(Kind::Response(response)) => {
-            room.bound(&mut response.results);
+            budget.bound(&mut response.results);
             if let Some(guard) =
-                response.failed_guard.as_mut().filter(|own| !room.takes(own.encoded_len()))
+                response.failed_guard.as_mut().filter(|own| !budget.takes(own.encoded_len()))
             {
                 (guard.key, guard.seen) = Default::default();
             }
         }
-        Some(Kind::Failure(failure)) if !room.takes(failure.message.len()) => {
+        Some(Kind::Failure(failure)) if !budget.takes(failure.message.len()) => {
             failure.message.clear()
         }
         _ => {}
@@ -409,9 +409,11 @@ mod tests {
             retry_after_ms: Some(1000),
         };
         let size = |kind| {
-            let (mut outcomes, mut room) =
-                (vec![pb::TransactOutcome { kind: Some(kind) }; TRANSACTIONS_MAX], Room::default());
-            outcomes.iter_mut().for_each(|outcome| bound(outcome, &mut room));
+            let (mut outcomes, mut budget) = (
+                vec![pb::TransactOutcome { kind: Some(kind) }; TRANSACTIONS_MAX],
+                ResponseBudget::default(),
+            );
+            outcomes.iter_mut().for_each(|outcome| bound(outcome, &mut budget));
             pb::TransactManyResponse { outcomes, complete: true }.encoded_len()
         };
         // Values can come on top of the results.

@@ -24,7 +24,7 @@ const CONNECTIONS_MIN: usize = 64;
 pub struct PostgresServer(Arc<Shared>);
 
 impl PostgresServer {
-    /// Its statements share the memory and the places of `gateway`.
+    /// Its statements share the memory and the permits of `gateway`.
     pub fn new(gateway: Gateway, host: Arc<dyn Host>) -> Self {
         Self(Arc::new(Shared { gateway, backends: Backends::new(host.clone()), host }))
     }

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::vec::IntoIter;
 use tokio::time::Instant;
 
-/// Rows are encoded on an async thread, so other tasks get their turn after so many bytes.
-const TURN_BYTES: usize = 32 << 10;
+/// Rows are encoded on an async thread, so the task yields whenever it has encoded this number of bytes.
+const YIELD_BYTES: usize = 32 << 10;
 
 pub(super) struct ResultRows {
     pub columns: Vec<Column>,
@@ -100,7 +100,7 @@ impl ResultRows {
                 break;
             }
             messages.clear();
-            while count < limit && messages.len() < TURN_BYTES {
+            while count < limit && messages.len() < YIELD_BYTES {
                 match (self.page.next(), self.listed.next(), encoder) {
                     (None, None, _) => break,
                     (Some(row), _, Some(encoder)) => encoder.values(&row, &mut messages)?,
@@ -118,9 +118,9 @@ impl ResultRows {
             }
             socket.send_raw(&messages);
             self.pages.iter().for_each(ResponseStream::note_progress);
-            if messages.len() >= TURN_BYTES {
+            if messages.len() >= YIELD_BYTES {
                 messages.clear();
-                messages.shrink_to(2 * TURN_BYTES);
+                messages.shrink_to(2 * YIELD_BYTES);
                 tokio::task::yield_now().await;
             }
             tokio::select! {

@@ -61,7 +61,7 @@ impl<Q, R> Drop for Execution<Q, R> {
 }
 
 /// How a request takes part.
-enum Turn<Q, R> {
+enum Participation<Q, R> {
     Alone(Q, Execution<Q, R>),
     /// The first member has to start the execution.
     Joined(oneshot::Receiver<R>, Option<Start<Q, R>>),
@@ -96,8 +96,8 @@ impl<Q: Send + 'static, R: Send + 'static> Combiner<Q, R> {
         F: Future<Output = Vec<R>> + Send + 'static,
     {
         match self.join(request, size) {
-            Turn::Alone(request, _execution) => execute(vec![request]).await.pop(),
-            Turn::Joined(response, start) => {
+            Participation::Alone(request, _execution) => execute(vec![request]).await.pop(),
+            Participation::Joined(response, start) => {
                 if let Some(start) = start {
                     // In a task, because it must go on when the connection that began it is gone.
                     let gathered = Self::run_gathered(start, execute);
@@ -108,11 +108,11 @@ impl<Q: Send + 'static, R: Send + 'static> Combiner<Q, R> {
         }
     }
 
-    fn join(self: &Arc<Self>, request: Q, size: usize) -> Turn<Q, R> {
+    fn join(self: &Arc<Self>, request: Q, size: usize) -> Participation<Q, R> {
         let mut state = self.state.lock();
         if !state.is_busy {
             (state.last, state.is_busy) = (state.last + 1, true);
-            return Turn::Alone(request, Execution(self.clone(), state.last));
+            return Participation::Alone(request, Execution(self.clone(), state.last));
         }
         let ((respond, response), mut start) = (oneshot::channel(), None);
         if state.gathering.is_none() {
@@ -128,7 +128,7 @@ impl<Q: Send + 'static, R: Send + 'static> Combiner<Q, R> {
                 state.close();
             }
         }
-        Turn::Joined(response, start)
+        Participation::Joined(response, start)
     }
 
     async fn run_gathered<F: Future<Output = Vec<R>>>(

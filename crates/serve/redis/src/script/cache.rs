@@ -8,7 +8,7 @@ use std::collections::{HashMap, VecDeque};
 const SCRIPTS_MAX: usize = 10_000;
 
 /// All users see all scripts. When it is full, the user who occupies most of it loses the oldest script that was not
-/// used since its last turn. Clients load it again after `NOSCRIPT`.
+/// used since eviction last looked at it. Clients load it again after `NOSCRIPT`.
 pub(super) struct Cache {
     scripts: HashMap<Vec<u8>, Cached>,
     owners: HashMap<User, Owned>,
@@ -18,14 +18,14 @@ pub(super) struct Cache {
 struct Cached {
     source: Bytes,
     owner: User,
-    /// Who has used it since its last turn, and owns it after the next. Other users take precedence over the owner.
+    /// The user who has used it since eviction last looked at it, and who owns it after the next look. Other users take precedence over the owner.
     used_by: Option<User>,
 }
 
 /// The scripts that count against one user; at least one.
 #[derive(Default)]
 struct Owned {
-    turns: VecDeque<Vec<u8>>,
+    eviction_order: VecDeque<Vec<u8>>,
     bytes: usize,
 }
 
@@ -69,14 +69,15 @@ impl Cache {
     }
 
     fn largest_owner(&self) -> Option<User> {
-        let size =
-            |owned: &Owned| owned.bytes.max(owned.turns.len() * (self.bytes_max() / SCRIPTS_MAX));
+        let size = |owned: &Owned| {
+            owned.bytes.max(owned.eviction_order.len() * (self.bytes_max() / SCRIPTS_MAX))
+        };
         self.owners.iter().max_by_key(|(_, owned)| size(owned)).map(|(owner, _)| owner.clone())
     }
 
     fn push(&mut self, owner: User, digest: Vec<u8>, source: Bytes) {
         let owned = self.owners.entry(owner.clone()).or_default();
-        owned.turns.push_back(digest.clone());
+        owned.eviction_order.push_back(digest.clone());
         owned.bytes += source.len();
         self.memory.grow(source.len());
         self.scripts.insert(digest, Cached { source, owner, used_by: None });
@@ -84,10 +85,10 @@ impl Cache {
 
     fn pop(&mut self, owner: &User) -> Option<(Vec<u8>, Cached)> {
         let owned = self.owners.get_mut(owner)?;
-        let (digest, script) = self.scripts.remove_entry(&owned.turns.pop_front()?)?;
+        let (digest, script) = self.scripts.remove_entry(&owned.eviction_order.pop_front()?)?;
         owned.bytes -= script.source.len();
         self.memory.shrink_to(self.memory.bytes() - script.source.len());
-        if owned.turns.is_empty() {
+        if owned.eviction_order.is_empty() {
             self.owners.remove(owner);
         }
         Some((digest, script))

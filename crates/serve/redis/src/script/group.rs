@@ -75,9 +75,9 @@ struct QueueKey {
 
 /// The scripts that the task of a queue has taken.
 #[derive(Default)]
-struct Turns {
+struct TakenJobs {
     jobs: VecDeque<Job>,
-    /// Who has had the last turn.
+    /// The user whose scripts were attempted last.
     last: User,
 }
 
@@ -183,25 +183,25 @@ impl Groups {
     }
 
     async fn serve(self: Arc<Self>, key: Option<QueueKey>, first: Job) {
-        let mut turns = Turns { jobs: VecDeque::from([first]), last: None };
+        let mut taken = TakenJobs { jobs: VecDeque::from([first]), last: None };
         let mut contention = Contention::default();
-        while !turns.jobs.is_empty() {
-            match self.attempt(key.as_ref(), &mut turns).await {
+        while !taken.jobs.is_empty() {
+            match self.attempt(key.as_ref(), &mut taken).await {
                 Ok(None) => contention.note_commit(),
                 Ok(Some(conflict)) => {
-                    let mut senders = turns.jobs.iter().map(|job| &job.first().database);
+                    let mut senders = taken.jobs.iter().map(|job| &job.first().database);
                     let writer = senders.clone().find(|sender| sender.may_write(&conflict.row));
                     if let Some(sender) = writer.or_else(|| senders.next()) {
                         contention.resolve(sender, conflict).await;
                     }
                 }
-                Err(error) => turns.jobs.drain(..).for_each(|job| job.refuse(error.clone())),
+                Err(error) => taken.jobs.drain(..).for_each(|job| job.refuse(error.clone())),
             }
             if let Some(key) = &key {
-                self.refill(key, &mut turns.jobs);
+                self.refill(key, &mut taken.jobs);
             }
             // Users take turns, so that a script does not wait for all slow ones of another user.
-            turns.jobs.make_contiguous().sort_by_key(|job| job.first().user == turns.last);
+            taken.jobs.make_contiguous().sort_by_key(|job| job.first().user == taken.last);
         }
     }
 
@@ -222,17 +222,17 @@ impl Groups {
     async fn attempt(
         self: &Arc<Self>,
         key: Option<&QueueKey>,
-        turns: &mut Turns,
+        taken: &mut TakenJobs,
     ) -> Result<Option<Conflict>, Reply> {
-        let Some(first) = turns.jobs.front().map(|job| job.first().clone()) else {
+        let Some(first) = taken.jobs.front().map(|job| job.first().clone()) else {
             return Ok(None);
         };
-        turns.last.clone_from(&first.user);
+        taken.last.clone_from(&first.user);
         let declared =
-            key.map(|key| self.rows_to_prefetch(&key.row, &turns.jobs)).unwrap_or_default();
+            key.map(|key| self.rows_to_prefetch(&key.row, &taken.jobs)).unwrap_or_default();
         let mut draft = Draft::begin_with(&first.database, &declared).await?;
-        prefetch(&mut draft, declared, &mut turns.jobs).await;
-        if turns.jobs.is_empty() {
+        prefetch(&mut draft, declared, &mut taken.jobs).await;
+        if taken.jobs.is_empty() {
             return Ok(None);
         }
         // Any number of groups can wait here, so one user must not fill the memory of the node with their rows.
@@ -240,22 +240,22 @@ impl Groups {
             draft.forget_prefetched();
             None
         });
-        let place = self.running.take_one(&first.user);
-        let running = self.wait_or_pass(key, turns, place).await;
+        let permit = self.running.take_one(&first.user);
+        let running = self.wait_or_pass(key, taken, permit).await;
         let now = Instant::now();
-        for job in std::mem::take(&mut turns.jobs) {
+        for job in std::mem::take(&mut taken.jobs) {
             if job.first().deadline <= now {
                 job.refuse(not_applied("its keys or the node were busy; send it again later"));
             } else {
-                turns.jobs.push_back(job);
+                taken.jobs.push_back(job);
             }
         }
-        let Some(running) = running.filter(|_| !turns.jobs.is_empty()) else { return Ok(None) };
+        let Some(running) = running.filter(|_| !taken.jobs.is_empty()) else { return Ok(None) };
         let thread = self.threads.reserve(&first.user);
-        let Some(thread) = self.wait_or_pass(key, turns, thread).await.transpose()? else {
+        let Some(thread) = self.wait_or_pass(key, taken, thread).await.transpose()? else {
             return Ok(None);
         };
-        let (mut left, runtime) = (std::mem::take(turns), Handle::current());
+        let (mut left, runtime) = (std::mem::take(taken), Handle::current());
         let (groups, queue) = (self.clone(), key.cloned());
         let work = move || {
             let done = groups.evaluate(&runtime, queue.as_ref(), &mut draft, &mut left);
@@ -263,12 +263,12 @@ impl Groups {
         };
         let (draft, done, left) = thread.run(work).await?;
         drop(rows);
-        *turns = left;
+        *taken = left;
         let reply_bytes = done.iter().flat_map(|(_, replies)| replies).map(Reply::size_bytes).sum();
         match commit(draft, &first.database.gateway, reply_bytes, running).await {
             Ok(None) => done.into_iter().for_each(|(job, replies)| job.end(Ok(replies))),
             Ok(Some(conflict)) => {
-                requeue(done, &mut turns.jobs);
+                requeue(done, &mut taken.jobs);
                 return Ok(Some(conflict));
             }
             Err(error) => {
@@ -295,7 +295,7 @@ impl Groups {
     async fn wait_or_pass<T>(
         &self,
         key: Option<&QueueKey>,
-        turns: &Turns,
+        taken: &TakenJobs,
         share: impl Future<Output = T>,
     ) -> Option<T> {
         let mut share = std::pin::pin!(share);
@@ -303,18 +303,18 @@ impl Groups {
             if let Ok(taken) = timeout(PATIENCE, &mut share).await {
                 return Some(taken);
             }
-            if self.should_pass(key, turns) {
+            if self.should_pass(key, taken) {
                 return None;
             }
         }
     }
 
-    fn should_pass(&self, key: Option<&QueueKey>, turns: &Turns) -> bool {
+    fn should_pass(&self, key: Option<&QueueKey>, taken: &TakenJobs) -> bool {
         let has_quota = |user: &User| self.running.has_quota(user) && self.threads.has_quota(user);
         let waiting = self.waiting.lock();
         let arrived = key.and_then(|key| waiting.get(key)).into_iter().flatten();
-        let mut users = turns.jobs.iter().chain(arrived).map(|job| &job.first().user);
-        !has_quota(&turns.last) && users.any(|user| *user != turns.last && has_quota(user))
+        let mut users = taken.jobs.iter().chain(arrived).map(|job| &job.first().user);
+        !has_quota(&taken.last) && users.any(|user| *user != taken.last && has_quota(user))
     }
 
     /// Runs scripts from the front until the group is full, and returns those that wait for the commit.
@@ -323,7 +323,7 @@ impl Groups {
         runtime: &Handle,
         key: Option<&QueueKey>,
         draft: &mut Draft,
-        Turns { jobs, last }: &mut Turns,
+        TakenJobs { jobs, last }: &mut TakenJobs,
     ) -> Done {
         let (started, mut done, mut bytes) = (Instant::now(), Done::new(), 0);
         let (mut group_max, mut is_full) = (usize::MAX, false);
@@ -402,8 +402,8 @@ async fn prefetch(draft: &mut Draft, rows: Vec<Bytes>, jobs: &mut VecDeque<Job>)
     }
 }
 
-/// A commit trades its place among the `running` groups for the memory that it holds. So the scripts of many keys share log
-/// entries, and the groups of a range that can be read but not written take no places.
+/// A commit trades its permit among the `running` groups for the memory that it holds. So the scripts of many keys share log
+/// entries, and the groups of a range that can be read but not written take no permits.
 async fn commit(
     draft: Draft,
     gateway: &Gateway,

@@ -43,10 +43,10 @@ impl<K: Clone + Eq + Hash> Quotas<K> {
     }
 }
 
-/// Places or bytes, of which each user gets at most three quarters.
+/// Permits or bytes, of which each user gets at most three quarters.
 pub(super) struct Pool {
     total: ByteBudget,
-    /// What one place takes of `total`.
+    /// What one permit takes of `total`.
     unit: usize,
     users: Quotas<Arc<str>>,
     /// Has another reference for each caller that waits.
@@ -60,11 +60,11 @@ pub(super) struct Share {
 }
 
 impl Pool {
-    pub(super) fn new(places: usize) -> Self {
-        Self::of(ByteBudget::new(places), 1)
+    pub(super) fn new(permits: usize) -> Self {
+        Self::of(ByteBudget::new(permits), 1)
     }
 
-    /// As many places of `unit` bytes as fit into `total`.
+    /// As many permits of `unit` bytes as fit into `total`.
     pub(super) fn of(total: ByteBudget, unit: usize) -> Self {
         let users = Quotas::new((total.bytes_max() / unit * 3 / 4).max(1));
         Self { total, unit, users, waiters: Arc::default() }

@@ -20,7 +20,7 @@ const SCAN_TIME: Duration = Duration::from_secs(1);
 /// `KEYS` refuses a larger reply.
 const KEYS_BYTES_MAX: usize = 4 << 20;
 /// Other tasks run after at most about so many comparisons of bytes.
-const STEPS_PER_TURN: usize = 1 << 20;
+const STEPS_PER_YIELD: usize = 1 << 20;
 
 /// The matches among about `count` rows from the row `from` on, and the row at which to continue.
 pub(super) async fn page(
@@ -144,7 +144,7 @@ impl Found {
                 self.keys.push(Bytes::copy_from_slice(key));
             }
             steps += pattern.len() * key.len();
-            if steps >= STEPS_PER_TURN {
+            if steps >= STEPS_PER_YIELD {
                 steps = 0;
                 tokio::task::yield_now().await;
             }

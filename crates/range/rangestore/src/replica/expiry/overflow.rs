@@ -82,7 +82,7 @@ impl Replica {
                 file.limit_growth(GROWTH_BYTES);
             }
             let reserved = ctx.disk.reserve(bytes as u64, Floor::Ample, Purpose::Write).ok();
-            match reserved.filter(|_| file.has_room()) {
+            match reserved.filter(|_| file.has_capacity()) {
                 Some(_reserved) => {
                     ctx.pacer.account(Class::Expiry).measure(|| file.add(deadlines))?
                 }
@@ -104,19 +104,19 @@ impl Replica {
     pub(crate) async fn load_slice(self: &Arc<Self>) -> Result<bool, RangeError> {
         let Some((_, snapshot)) = self.begin_slice().await? else { return Ok(false) };
         let Some(mut file) = self.expiry.file.lock().take() else { return Ok(false) };
-        let mut room = self.deadlines().room();
+        let mut capacity = self.deadlines().capacity();
         let account = self.ctx.pacer.account(Class::Expiry);
         let read = run_slice(&account, move |budget| {
             let wants = |key: Option<&Key>| {
-                key.is_none_or(|key| room.take(key)) && budget.spend(LOAD_COST).is_continue()
+                key.is_none_or(|key| capacity.take(key)) && budget.spend(LOAD_COST).is_continue()
             };
-            (load(&mut file, &snapshot, wants), file, room)
+            (load(&mut file, &snapshot, wants), file, capacity)
         });
-        let (found, file, room) = read.await?;
+        let (found, file, capacity) = read.await?;
         let found = found.map_err(|error| self.read_failed(error))?;
         // The damage of this file says nothing about the rows.
         let found = found.map_err(|error| RangeError::Internal(error.to_string()))?;
-        let has_more = file.earliest() < Timestamp::MAX && !room.is_used_up();
+        let has_more = file.earliest() < Timestamp::MAX && !capacity.is_used_up();
         *self.expiry.file.lock() = Some(file);
         self.add_found(found).await?;
         Ok(has_more)

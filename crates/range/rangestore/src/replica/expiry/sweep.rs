@@ -3,7 +3,7 @@
 //! A scan leaves out expired rows by itself. Indexes and the number of rows include them until they are swept.
 //! While disk space is short, a row is swept only after the safe point has passed its deadline: then it needs no history.
 
-use crate::context::{DiskRoom, Floor, Purpose, RangeError, Reservation};
+use crate::context::{Floor, FreeSpace, Purpose, RangeError, Reservation};
 use crate::metrics as names;
 use crate::replica::Replica;
 use crate::replica::read::WhenAsleep;
@@ -85,8 +85,8 @@ impl Replica {
         span: &KeyRange,
         at: Timestamp,
     ) -> Result<bool, RangeError> {
-        let turn = tokio::time::timeout(TIMEOUT, self.expiry.sweeping.lock()).await;
-        let _turn = turn.map_err(|_| RangeError::Busy { retry_after: TIMEOUT })?;
+        let guard = tokio::time::timeout(TIMEOUT, self.expiry.sweeping.lock()).await;
+        let _guard = guard.map_err(|_| RangeError::Busy { retry_after: TIMEOUT })?;
         if self.unswept(span, at) == Some(0) {
             return Ok(false);
         }
@@ -152,8 +152,8 @@ impl Replica {
         sweep: &TxnStep,
         writes_history: bool,
     ) -> Option<Reservation<'_>> {
-        let (disk, quorum) = (&self.ctx.disk, self.quorum_room());
-        let is_short = quorum.max(self.ctx.disk_room()) != DiskRoom::Enough;
+        let (disk, quorum) = (&self.ctx.disk, self.quorum_free_space());
+        let is_short = quorum.max(self.ctx.free_space()) != FreeSpace::Enough;
         if writes_history && is_short {
             return None;
         }

@@ -46,7 +46,7 @@ struct Parked {
     response: oneshot::Sender<Progress<WriteOutcome>>,
 }
 
-enum Turn {
+enum Decision {
     /// With the oldest transaction that it waits for.
     Wait(Option<Age>),
     Propose,
@@ -121,8 +121,8 @@ impl Parking {
             // The receiver of this is gone.
             return Progress::Done(Err(RangeError::Waiting(Wait::Transaction)));
         }
-        if !self.has_room(blocked_on.as_ref()) {
-            return no_room(&request);
+        if !self.has_capacity(blocked_on.as_ref()) {
+            return no_capacity(&request);
         }
         metrics::counter!(names::TRANSACTION_WAITS, "kind" => "write").increment(1);
         let keys: Vec<Key> = request.keys().cloned().collect();
@@ -153,8 +153,8 @@ impl Parking {
         Progress::Waiting(result.boxed())
     }
 
-    /// The writes that wait for one key get half of the room, because it may be blocked for long.
-    fn has_room(&self, blocked_on: Option<&Key>) -> bool {
+    /// The writes that wait for one key get half of the capacity, because it may be blocked for long.
+    fn has_capacity(&self, blocked_on: Option<&Key>) -> bool {
         let is_below_half = |keys, bytes| keys < KEYS_MAX / 2 && bytes < BYTES_MAX / 2;
         if is_below_half(self.keys, self.bytes) {
             return true;
@@ -183,10 +183,10 @@ impl Parking {
             let oldest =
                 blocked_on.and_then(|key| *queues.entry(key).or_insert_with_key(&oldest_on));
             let refusal = refusal(parked.sent.version);
-            match parked.turn(now, oldest, &self.claims, refusal) {
-                Turn::Wait(oldest) => parked.claim(&mut self.claims, oldest),
-                Turn::End(result) => ended.push((*ticket, result)),
-                Turn::Propose => {
+            match parked.decide(now, oldest, &self.claims, refusal) {
+                Decision::Wait(oldest) => parked.claim(&mut self.claims, oldest),
+                Decision::End(result) => ended.push((*ticket, result)),
+                Decision::Propose => {
                     let (response, retry) = oneshot::channel();
                     parked.retry = Some(retry);
                     retries.push(ParkedRetry {
@@ -215,22 +215,22 @@ impl Parking {
 
 impl Parked {
     /// What happens next, given the `oldest` transaction on its key and the `claims` of earlier writes.
-    fn turn(
+    fn decide(
         &mut self,
         now: Instant,
         mut oldest: Option<Age>,
         claims: &Claims,
         refusal: Option<RangeError>,
-    ) -> Turn {
-        let failed = |error| Turn::End(Progress::Done(Err(error)));
+    ) -> Decision {
+        let failed = |error| Decision::End(Progress::Done(Err(error)));
         if let Some(retry) = &mut self.retry {
             return match retry.try_recv() {
                 Ok(Ok(mut results)) => match results.pop() {
-                    Some(result) => Turn::End(result),
+                    Some(result) => Decision::End(result),
                     None => failed(RangeError::Indeterminate),
                 },
                 Ok(Err(error)) => failed(error),
-                Err(TryRecvError::Empty) if now < self.sent.deadline => Turn::Wait(None),
+                Err(TryRecvError::Empty) if now < self.sent.deadline => Decision::Wait(None),
                 Err(_) => failed(RangeError::Indeterminate),
             };
         }
@@ -250,9 +250,9 @@ impl Parked {
         let has_grace = self.blocked_on.is_none() && now < self.since + HELD_GRACE;
         if self.is_aborted || (!has_grace && must_yield(&self.request, oldest)) {
             let key = waits_for.or(self.keys.first()).cloned().unwrap_or_default();
-            return Turn::End(yielded(Conflict { key, oldest }));
+            return Decision::End(yielded(Conflict { key, oldest }));
         }
-        if waits_for.is_some() { Turn::Wait(oldest) } else { Turn::Propose }
+        if waits_for.is_some() { Decision::Wait(oldest) } else { Decision::Propose }
     }
 
     fn claim(&self, claims: &mut Claims, oldest: Option<Age>) {
@@ -297,10 +297,10 @@ fn must_yield(request: &WriteRequest, oldest: Option<Age>) -> bool {
     spanning(request).zip(oldest).is_some_and(|(attempt, oldest)| attempt.age >= oldest)
 }
 
-/// The reply to a request for which the range has no room. A step that may hold room in other ranges yields: transactions
-/// that wait for each other's room would stand still until they are aborted.
-pub fn no_room(request: &WriteRequest) -> Progress<WriteOutcome> {
-    match request.as_step().filter(|step| step.spanning().is_some() && !fault!(WaitForRoom)) {
+/// The reply to a request for which the range has no capacity. A step that may hold capacity in other ranges yields: transactions
+/// that wait for each other's capacity would stand still until they are aborted.
+pub fn no_capacity(request: &WriteRequest) -> Progress<WriteOutcome> {
+    match request.as_step().filter(|step| step.spanning().is_some() && !fault!(WaitForCapacity)) {
         Some(step) => yielded(Conflict { key: step.key().clone(), oldest: None }),
         None => Progress::Done(Err(Wait::TooMany.error())),
     }

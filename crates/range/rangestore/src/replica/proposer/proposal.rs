@@ -177,7 +177,7 @@ impl Replica {
     /// Queues a parked write again.
     pub(super) fn queue_retry(&self, ParkedRetry { request, sent, response }: ParkedRetry) {
         let queued = self.proposals.in_flight.queue(1, usize::MAX);
-        let (Some(queued), Ok(place)) = (queued, self.proposals.sender.try_reserve()) else {
+        let (Some(queued), Ok(permit)) = (queued, self.proposals.sender.try_reserve()) else {
             let _ = response.send(Err(self.refuse_as_busy(1)));
             return;
         };
@@ -185,7 +185,7 @@ impl Replica {
         let (requests, timer) = (vec![request], None);
         let group =
             WriteProposal { version, requests, deadline, response, timer, ticket, _queued: queued };
-        place.send(Proposal::Write(group));
+        permit.send(Proposal::Write(group));
         self.proposals.in_flight.note_queued(self.queued_writes());
     }
 

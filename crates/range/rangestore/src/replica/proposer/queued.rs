@@ -46,9 +46,9 @@ pub fn complete(
     }
     metrics::counter!(names::TRANSACTION_WAITS, "kind" => "result").increment(1);
     let (replica, until) = (replica.clone(), end_of_wait(sent.deadline));
-    let places = places(&request, &outcome);
+    let executions = executions(&request, &outcome);
     let result = async move {
-        for (key, at) in places {
+        for (key, at) in executions {
             if replica.wait_for_execution(&key, at, until).await.is_err() {
                 break;
             }
@@ -64,7 +64,7 @@ fn result_of(collected: Collected, outcome: WriteOutcome) -> Result<WriteOutcome
 }
 
 /// The keys on which operations may be queued, with the timestamps at which these execute.
-fn places(request: &WriteRequest, outcome: &WriteOutcome) -> Vec<(Key, Timestamp)> {
+fn executions(request: &WriteRequest, outcome: &WriteOutcome) -> Vec<(Key, Timestamp)> {
     let Some(step) = request.as_step() else {
         let ops = request.ops.iter().zip(&outcome.results);
         let queued = ops.filter_map(|(op, result)| match result {

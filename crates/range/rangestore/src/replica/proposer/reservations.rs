@@ -32,7 +32,7 @@ pub struct Reservations(Mutex<BTreeMap<Key, Reserved>>);
 #[derive(Default)]
 struct Reserved {
     /// A reservation has it alone, and held writes together until they have their results.
-    turn: Weak<RwLock<()>>,
+    key_lock: Weak<RwLock<()>>,
     /// Ends the current reservation. Closed once that has ended by itself.
     end: Option<oneshot::Sender<()>>,
     /// Whether a transaction has yielded to the current reservation.
@@ -48,8 +48,8 @@ impl Reserved {
 impl Reservations {
     /// Waits for its turn, and reserves `key` for at most `hold`. Does nothing if too many keys are reserved.
     pub async fn reserve(&self, key: &Key, hold: Duration) {
-        let Some(turn) = self.turn_of(key) else { return };
-        let alone = turn.write_owned().await;
+        let Some(key_lock) = self.lock_of(key) else { return };
+        let alone = key_lock.write_owned().await;
         let ((end, ended), needs_rest) = (oneshot::channel(), Arc::<AtomicBool>::default());
         if let Some(reserved) = self.0.lock().get_mut(key) {
             (reserved.end, reserved.needs_rest) = (Some(end), needs_rest.clone());
@@ -64,26 +64,26 @@ impl Reservations {
         });
     }
 
-    fn turn_of(&self, key: &Key) -> Option<Arc<RwLock<()>>> {
+    fn lock_of(&self, key: &Key) -> Option<Arc<RwLock<()>>> {
         let mut keys = self.0.lock();
-        keys.retain(|_, reserved| reserved.turn.strong_count() > 0);
-        if let Some(turn) = keys.get(key).and_then(|reserved| reserved.turn.upgrade()) {
-            return Some(turn);
+        keys.retain(|_, reserved| reserved.key_lock.strong_count() > 0);
+        if let Some(key_lock) = keys.get(key).and_then(|reserved| reserved.key_lock.upgrade()) {
+            return Some(key_lock);
         }
         if keys.len() >= KEYS_MAX {
             return None;
         }
-        let turn = Arc::default();
+        let key_lock = Arc::default();
         // Copied, because a slice would keep the whole message of the request in memory.
-        let reserved = Reserved { turn: Arc::downgrade(&turn), ..Reserved::default() };
+        let reserved = Reserved { key_lock: Arc::downgrade(&key_lock), ..Reserved::default() };
         keys.insert(Key::copy_from_slice(key), reserved);
-        Some(turn)
+        Some(key_lock)
     }
 
     /// Whether a key may be reserved.
     pub fn are_any(&self) -> bool {
         let mut keys = self.0.lock();
-        keys.retain(|_, reserved| reserved.turn.strong_count() > 0);
+        keys.retain(|_, reserved| reserved.key_lock.strong_count() > 0);
         !keys.is_empty()
     }
 
@@ -94,7 +94,7 @@ impl Reservations {
     ) -> Option<impl Future<Output = OwnedRwLockReadGuard<()>> + use<>> {
         let of_step = request.as_step().map(|step| step.ops().iter().map(|op| &op.op));
         let plain = request.ops.iter().map(|op| &op.write).filter(|_| request.as_step().is_none());
-        let (mut keys, mut turn, mut is_awaited) = (self.0.lock(), None, false);
+        let (mut keys, mut key_lock, mut is_awaited) = (self.0.lock(), None, false);
         let mut written = Vec::new();
         for op in of_step.into_iter().flatten().chain(plain) {
             let Some(reserved) = keys.get_mut(op.key()).filter(|key| key.is_active()) else {
@@ -104,7 +104,7 @@ impl Reservations {
                 ConflictClass::Check => (reserved.end, is_awaited) = (None, true),
                 ConflictClass::Read => {}
                 ConflictClass::Add(_) | ConflictClass::Increment(_) | ConflictClass::Write => {
-                    turn = reserved.turn.upgrade();
+                    key_lock = reserved.key_lock.upgrade();
                     written.push(reserved.needs_rest.clone());
                 }
             }
@@ -112,6 +112,6 @@ impl Reservations {
         if !is_awaited && request.as_step().is_some_and(|step| step.spanning().is_some()) {
             written.iter().for_each(|needs_rest| needs_rest.store(true, Ordering::Relaxed));
         }
-        turn.filter(|_| !is_awaited).map(RwLock::read_owned)
+        key_lock.filter(|_| !is_awaited).map(RwLock::read_owned)
     }
 }

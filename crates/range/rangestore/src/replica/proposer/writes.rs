@@ -2,7 +2,7 @@
 
 use super::completions::Completions;
 use super::limits::weight;
-use super::parking::no_room;
+use super::parking::no_capacity;
 use super::proposal::{Response, Sent, WriteProposal, WriteResults};
 use super::queued;
 use super::{Applied, Proposal, Proposer};
@@ -188,19 +188,19 @@ impl Proposer {
             sent.ticket.is_none() && self.replica.proposals.reservations.are_any();
         for (position, request) in group.requests.into_iter().enumerate() {
             if may_be_reserved
-                && let Some(turn) = self.replica.proposals.reservations.hold(&request)
+                && let Some(key_lock) = self.replica.proposals.reservations.hold(&request)
             {
                 // With intents elsewhere it yields, because the owner of the reservation may wait for those.
                 let held = match request.as_step().and_then(TxnStep::spanning) {
-                    Some(_) => no_room(&request),
-                    None => propose_later(&self.replica, request, sent, turn),
+                    Some(_) => no_capacity(&request),
+                    None => propose_later(&self.replica, request, sent, key_lock),
                 };
                 waiter.others.push((position, held));
                 continue;
             }
             match self.check_write(&request, descriptor) {
                 Ok(()) if self.replica.lacks_memory_for(&request) => {
-                    waiter.others.push((position, no_room(&request)));
+                    waiter.others.push((position, no_capacity(&request)));
                 }
                 Ok(()) if sent.ticket.is_none() && self.is_held(&request) => {
                     waiter.others.push((position, park(&self.replica, request, sent, None)));
@@ -324,12 +324,12 @@ fn propose_later<T: Send>(
     replica: &Arc<Replica>,
     request: WriteRequest,
     sent: Sent,
-    turn: impl Future<Output = T> + Send + 'static,
+    key_lock: impl Future<Output = T> + Send + 'static,
 ) -> Progress<WriteOutcome> {
     let replica = replica.clone();
     Progress::Waiting(Box::pin(async move {
-        let turn = timeout_at(end_of_wait(sent.deadline).into(), turn).await;
-        let turn = turn.map_err(|_| Wait::Transaction.error())?;
+        let key_lock = timeout_at(end_of_wait(sent.deadline).into(), key_lock).await;
+        let key_lock = key_lock.map_err(|_| Wait::Transaction.error())?;
         let requests = vec![request];
         // The space of its first admission was returned when it was held.
         let _disk_space = replica.admit_to_disk(&requests).await?;
@@ -337,7 +337,7 @@ fn propose_later<T: Send>(
         let Ok(Ok(results)) = timeout_at(sent.deadline.into(), results).await else {
             return Err(RangeError::Indeterminate);
         };
-        drop(turn);
+        drop(key_lock);
         results?.pop().ok_or(RangeError::Indeterminate)?.finish().await
     }))
 }
@@ -369,7 +369,7 @@ fn send_results(
         waiter.respond(replies.by_ref().map(|(reply, request)| match reply {
             WriteReply::Done(outcome) => queued::complete(replica, request, outcome, sent),
             WriteReply::Blocked(conflict) => park(replica, request, sent, Some(conflict)),
-            WriteReply::Busy => no_room(&request),
+            WriteReply::Busy => no_capacity(&request),
             WriteReply::Stale => failed(RangeError::Stale),
             WriteReply::Expired => failed(RangeError::Expired),
             WriteReply::Mismatch => failed(RangeError::Invalid(

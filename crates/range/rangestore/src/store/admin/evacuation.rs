@@ -4,7 +4,7 @@
 //! an election. Its leaderships stay if the other nodes refuse writes as well: it still serves reads.
 
 use super::RangeAdmin;
-use crate::context::{DiskRoom, StoreMethod};
+use crate::context::{FreeSpace, StoreMethod};
 use bytes::Bytes;
 use futures::future::join_all;
 use isotherm_types::{NodeId, fault};
@@ -39,7 +39,7 @@ impl RangeAdmin {
     /// The nodes that follow a leader on this node and accept writes. Empty if this node accepts writes itself.
     async fn evacuation_targets(&self) -> BTreeSet<NodeId> {
         let (ctx, mut nodes) = (&self.ctx, BTreeSet::new());
-        if ctx.disk_room() == DiskRoom::Enough && !ctx.oracle.is_down() {
+        if ctx.free_space() == FreeSpace::Enough && !ctx.oracle.is_down() {
             return nodes;
         }
         for replica in self.replicas.all() {

@@ -1,12 +1,12 @@
 //! What a node that is short of disk space asks of the leaders on other nodes (ADR 0039).
 //!
-//! * It announces its room. A leader with more space would otherwise fill its followers until they accept no entries,
+//! * It announces its free space. A leader with more space would otherwise fill its followers until they accept no entries,
 //!   and then no delete could be committed.
 //! * A replica that has fallen behind cannot reach a delete through the entries before it. It asks for a snapshot as
 //!   soon as that is smaller than its own rows.
 
 use super::RangeAdmin;
-use crate::context::{DiskRoom, Floor, StoreContext, StoreMethod};
+use crate::context::{Floor, FreeSpace, StoreContext, StoreMethod};
 use crate::replica::Replica;
 use bytes::Bytes;
 use futures::future::join_all;
@@ -22,15 +22,15 @@ const REPLICA_BYTES_MIN: u64 = 256 << 10;
 impl RangeAdmin {
     /// Tells other nodes whenever this one is short of disk space. Never returns.
     pub async fn report_disk_shortages(&self) {
-        tokio::join!(self.announce_room(), self.request_smaller_snapshots());
+        tokio::join!(self.announce_free_space(), self.request_smaller_snapshots());
     }
 
-    async fn announce_room(&self) {
-        let (ctx, mut announced) = (&self.ctx, DiskRoom::Enough);
+    async fn announce_free_space(&self) {
+        let (ctx, mut announced) = (&self.ctx, FreeSpace::Enough);
         loop {
             tokio::time::sleep(ANNOUNCE_INTERVAL).await;
-            let room = ctx.disk_room();
-            if room.max(std::mem::replace(&mut announced, room)) == DiskRoom::Enough {
+            let free_space = ctx.free_space();
+            if free_space.max(std::mem::replace(&mut announced, free_space)) == FreeSpace::Enough {
                 continue;
             }
             let mut nodes = BTreeSet::new();
@@ -39,7 +39,7 @@ impl RangeAdmin {
             }
             nodes.remove(&ctx.node);
             let (header, payload) =
-                (StoreMethod::DiskRoom.to_node(), Bytes::from(vec![room as u8]));
+                (StoreMethod::FreeSpace.to_node(), Bytes::from(vec![free_space as u8]));
             let call = |node| ctx.sender.call(node, header, payload.clone(), ANNOUNCE_INTERVAL);
             // One that is lost is repeated, or the earlier one expires.
             join_all(nodes.into_iter().map(call)).await;
@@ -50,7 +50,7 @@ impl RangeAdmin {
         loop {
             tokio::time::sleep(self.ctx.tuning.collect_interval).await;
             // An install would wait behind the entry that waits for space.
-            let asks = self.ctx.disk_room() != DiskRoom::Enough && !self.ctx.disk.is_starved();
+            let asks = self.ctx.free_space() != FreeSpace::Enough && !self.ctx.disk.is_starved();
             for replica in self.replicas.all() {
                 if (asks || replica.expects_smaller_snapshot()) && !replica.is_receiving_snapshot()
                 {
@@ -74,11 +74,13 @@ impl RangeAdmin {
             && replica.request(leader, StoreMethod::SmallerSnapshot, payload).await.is_ok()
     }
 
-    /// Handles [`StoreMethod::DiskRoom`].
-    pub(crate) fn take_disk_room(&self, from: NodeId, payload: &[u8]) -> Result<(), String> {
-        let mut rooms = [DiskRoom::Enough, DiskRoom::Little, DiskRoom::None].into_iter();
-        let room = rooms.find(|room| payload == [*room as u8]).ok_or("an unknown disk room")?;
-        self.ctx.peer_rooms.note(from, room);
+    /// Handles [`StoreMethod::FreeSpace`].
+    pub(crate) fn take_free_space(&self, from: NodeId, payload: &[u8]) -> Result<(), String> {
+        let mut levels = [FreeSpace::Enough, FreeSpace::Little, FreeSpace::None].into_iter();
+        let free_space = levels
+            .find(|free_space| payload == [*free_space as u8])
+            .ok_or("an unknown level of free space")?;
+        self.ctx.peer_free_space.note(from, free_space);
         Ok(())
     }
 

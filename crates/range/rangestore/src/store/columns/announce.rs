@@ -2,7 +2,7 @@
 //!
 //! These are hints between nodes, outside the log: they wake no range, and a lost one is repeated.
 
-use super::space::has_room;
+use super::space::has_capacity;
 use super::wire::{self, RangeWants};
 use crate::context::{StoreContext, StoreMethod, decode_message};
 use crate::replica::Replica;
@@ -63,7 +63,7 @@ fn due_by_node(
         let descriptor = replica.descriptor();
         peers.begin_round(leadership.term, &wants, &descriptor);
         for member in descriptor.replicas.iter() {
-            if !busy.contains(&member.node) && peers.take_turn(member.id) {
+            if !busy.contains(&member.node) && peers.take_if_due(member.id) {
                 let of =
                     RangeWants { range: replica.range, replica: member.id, wants: wants.clone() };
                 due.entry(member.node).or_default().push(of);
@@ -122,7 +122,7 @@ pub async fn answer_wanted_columns(
 ) -> Result<Bytes, String> {
     let (ranges, ctx, replicas) = (wire::decode(payload)?, ctx.clone(), replicas.clone());
     let answer = move || {
-        let lacking = if has_room(&ctx) { ColumnState::Storing } else { ColumnState::Unable };
+        let lacking = if has_capacity(&ctx) { ColumnState::Storing } else { ColumnState::Unable };
         let state = |of: &RangeWants| {
             // A learner can be told before it is created. It is then told again.
             let replica = replicas.get(of.range).filter(|replica| replica.id == of.replica);

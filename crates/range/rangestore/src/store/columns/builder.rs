@@ -1,6 +1,6 @@
 //! Reads and builds stored chunks in turns of the pacer, one at a time.
 
-use super::space::has_room;
+use super::space::has_capacity;
 use crate::context::{Floor, Purpose, StoreContext, run_slice};
 use crate::metrics as names;
 use crate::replica::{OnDisk, Replica, Stored};
@@ -32,7 +32,7 @@ fn store(
     images: &[Image],
 ) -> Result<Chunks, StorageError> {
     let bytes: usize = images.iter().flat_map(|image| &image.sections).map(Vec::len).sum();
-    let Ok(_room) = ctx.disk.reserve(bytes as u64, Floor::Ample, Purpose::Write) else {
+    let Ok(_reserved) = ctx.disk.reserve(bytes as u64, Floor::Ample, Purpose::Write) else {
         return Ok(Vec::new());
     };
     images.iter().try_for_each(|image| build.add(&image.span, image.is_sparse, &image.sections))?;
@@ -82,7 +82,7 @@ impl Builder {
         span: &KeyRange,
         fields: &Arc<[Field]>,
     ) -> Option<Arc<StoredChunk>> {
-        let build = self.begin(span, has_room).await?;
+        let build = self.begin(span, has_capacity).await?;
         // Checked after the begin, because a later delete of the rows ends the build.
         if !replica.has_lasting_rows() || !replica.descriptor().span.overlaps(span) {
             return None;

@@ -1,7 +1,7 @@
 //! Keeps chunks on disk for the rows that queries read, on leaders and followers alike.
 
 use super::builder::Builder;
-use super::space::{has_room, is_at_limit};
+use super::space::{has_capacity, is_at_limit};
 use crate::context::StoreContext;
 use crate::metrics as names;
 use crate::replica::{OnDisk, Replica, Stored};
@@ -68,7 +68,7 @@ pub struct ColumnKeeper {
     /// The work that this round may still do, in looks.
     steps: usize,
     lacking: HashMap<RangeId, Lack>,
-    has_room: bool,
+    has_capacity: bool,
     sampled_at: Instant,
 }
 
@@ -83,7 +83,7 @@ impl ColumnKeeper {
             notes: HashMap::default(),
             steps: 0,
             lacking: HashMap::default(),
-            has_room: true,
+            has_capacity: true,
             sampled_at: Instant::now(),
         }
     }
@@ -133,7 +133,7 @@ impl ColumnKeeper {
 
     async fn drop_useless(&mut self) {
         let (now, mut useless) = (Instant::now(), Vec::new());
-        let needs_room = !self.lacking.is_empty() && is_at_limit(&self.ctx);
+        let needs_capacity = !self.lacking.is_empty() && is_at_limit(&self.ctx);
         // A chunk is unlisted for a moment if dropping it fails, but the store still refers to it then.
         self.notes.retain(|_, notes| Arc::strong_count(&notes.chunk) > 1);
         for Notes { chunk, wanted_until, patched_since, .. } in self.notes.values_mut() {
@@ -147,7 +147,7 @@ impl ColumnKeeper {
                 since if now > *wanted_until + since.map_or(UNWANTED_MAX, |_| HOUR) => {
                     DropReason::Unused
                 }
-                _ if needs_room && now > *wanted_until + HOUR => DropReason::NoSpace,
+                _ if needs_capacity && now > *wanted_until + HOUR => DropReason::NoSpace,
                 _ => continue,
             };
             useless.push((why, chunk.clone()));
@@ -238,7 +238,7 @@ impl ColumnKeeper {
             replica.set_has_stored_columns(is_complete);
         }
         self.report(replicas.len()).await;
-        self.steps == 0 && self.has_room
+        self.steps == 0 && self.has_capacity
     }
 
     /// Says how many of the `queried` replicas lack chunks, and warns when that will last.
@@ -251,9 +251,9 @@ impl ColumnKeeper {
         let is_expected = ctx.tuning.column_disk_bytes > 0
             && ctx.tuning.column_memory_bytes > 0
             && !ctx.data.chunks().is_damaged();
-        let has_room = incomplete == 0
-            || isotherm_task::blocking(move || has_room(&ctx)).await.unwrap_or(true);
-        if std::mem::replace(&mut self.has_room, has_room) && !has_room && is_expected {
+        let has_capacity = incomplete == 0
+            || isotherm_task::blocking(move || has_capacity(&ctx)).await.unwrap_or(true);
+        if std::mem::replace(&mut self.has_capacity, has_capacity) && !has_capacity && is_expected {
             tracing::warn!(
                 replicas = incomplete,
                 "there is no room to store columns, so totals scan after a failover: free disk space, or raise --column-disk-bytes and --column-memory-bytes"
@@ -327,7 +327,7 @@ impl ColumnKeeper {
         let lack = *self
             .lacking
             .get(&replica.range)
-            .filter(|lack| self.has_room && lack.retry_at <= Instant::now())?;
+            .filter(|lack| self.has_capacity && lack.retry_at <= Instant::now())?;
         while self.steps > 0 {
             let Some(chunk) = self.builder.build(replica, &span, fields).await else {
                 let retry_at = Instant::now() + self.interval * GRACE_ROUNDS;

@@ -1,6 +1,6 @@
 //! The disk space of stored columns. They give way long before the node refuses a row.
 
-use crate::context::{DiskRoom, Floor, Purpose, StoreContext};
+use crate::context::{Floor, FreeSpace, Purpose, StoreContext};
 use crate::metrics as names;
 use isotherm_storage::DropReason;
 use isotherm_types::KeyRange;
@@ -32,14 +32,14 @@ pub(super) fn is_at_limit(ctx: &StoreContext) -> bool {
 
 /// The free space that is left well above the reserve, even during a compaction of all patches.
 fn spare_bytes(ctx: &StoreContext) -> u64 {
-    if ctx.disk_room() != DiskRoom::Enough {
+    if ctx.free_space() != FreeSpace::Enough {
         return 0;
     }
     ctx.disk.above(Floor::Ample).saturating_sub(ctx.data.chunks().patch_bytes())
 }
 
 /// Whether further rows should get chunks. It ends before chunks are dropped, so that the two do not take turns. Blocking.
-pub(super) fn has_room(ctx: &StoreContext) -> bool {
+pub(super) fn has_capacity(ctx: &StoreContext) -> bool {
     !ctx.data.chunks().is_damaged()
         && !is_at_limit(ctx)
         && spare_bytes(ctx) > ctx.tuning.disk_reserve_bytes
@@ -70,8 +70,8 @@ pub fn drop_columns_if_short(ctx: &StoreContext) {
 fn collect_patches(ctx: &StoreContext) -> bool {
     let store = ctx.data.chunks();
     let bytes = if store.usage().disk_bytes == 0 { 0 } else { store.patch_bytes() };
-    let room = ctx.disk.reserve(bytes, Floor::Margin, Purpose::Compaction);
-    room.map(|_room| store.collect_garbage()).is_ok()
+    let reserved = ctx.disk.reserve(bytes, Floor::Margin, Purpose::Compaction);
+    reserved.map(|_reserved| store.collect_garbage()).is_ok()
 }
 
 /// Runs until the store stops.

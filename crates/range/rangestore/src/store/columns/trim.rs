@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const TICK: Duration = Duration::from_secs(1);
 
-/// Drops idle columns while room is lacking, and idle chunks on followers. Otherwise it drops only abandoned chunks. Runs until the
+/// Drops idle columns while memory is lacking, and idle chunks on followers. Otherwise it drops only abandoned chunks. Runs until the
 /// store stops.
 pub async fn trim_columns(ctx: Arc<StoreContext>, replicas: Arc<ReplicaTable>) {
     while ctx.stop.run_until_cancelled(tokio::time::sleep(TICK)).await.is_some() {

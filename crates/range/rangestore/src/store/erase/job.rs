@@ -4,7 +4,7 @@
 //! to that range, or a transaction may have had its first key there. So they are removed for all ranges of the node.
 
 use super::{ErasureOrder, ErasureWait};
-use crate::context::{DiskRoom, ErasureWatch, Floor, Purpose, StoreContext};
+use crate::context::{ErasureWatch, Floor, FreeSpace, Purpose, StoreContext};
 use crate::replica::Replica;
 use crate::store::Store;
 use crate::store::collect::COMPACTION_BYTES;
@@ -249,7 +249,7 @@ fn first_piece(store: &Store, span: KeyRange) -> (KeyRange, Option<KeyRange>) {
 
 /// After a flush that has failed, RocksDB accepts no writes.
 fn check_space(ctx: &StoreContext) -> Result<(), ErasureWait> {
-    require(ctx.disk_room() == DiskRoom::Enough && ctx.disk.can_flush(), ErasureWait::Disk)
+    require(ctx.free_space() == FreeSpace::Enough && ctx.disk.can_flush(), ErasureWait::Disk)
 }
 
 /// Runs a compaction if the disk has space for it, and no damage is known.

@@ -6,7 +6,7 @@
 
 use super::memory::shares;
 use super::time_estimate::TimeEstimate;
-use crate::context::{DiskRoom, RangeError, StoreContext};
+use crate::context::{FreeSpace, RangeError, StoreContext};
 use crate::metrics as names;
 use crate::replica::{REFILL_LEAD_MS, Replica};
 use crate::store::replica_table::ReplicaTable;
@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 /// Interval between two looks at all replicas.
 const INTERVAL: Duration = Duration::from_millis(200);
 /// A follower is read for so long before the leaders are looked at again.
-const FOLLOWER_TURN: Duration = Duration::from_secs(2);
+const FOLLOWER_TIME_SLICE: Duration = Duration::from_secs(2);
 /// Time after a failed refill until the next one of that replica.
 const REST: Duration = Duration::from_secs(1);
 /// Deadlines may take one part in this many of the memory for indexes.
@@ -85,7 +85,9 @@ impl Refiller {
     async fn round(&mut self) {
         self.failed.retain(|_, at| at.elapsed() < REST);
         for replica in self.share_memory().await {
-            if self.failed.contains_key(&replica.range) || !replica.deadlines().status().has_room {
+            if self.failed.contains_key(&replica.range)
+                || !replica.deadlines().status().has_capacity
+            {
                 continue;
             }
             self.follower.take_if(|scan| Arc::ptr_eq(&scan.replica, &replica));
@@ -119,7 +121,7 @@ impl Refiller {
         };
         let mut waiting = self.replicas.select(|r| waits(r));
         waiting.sort_by_cached_key(|r| Reverse((!r.is_recording(), r.range)));
-        while begun.elapsed() < FOLLOWER_TURN {
+        while begun.elapsed() < FOLLOWER_TIME_SLICE {
             if let Some(scan) = self.follower.take() {
                 self.follower = read_slice(scan).await;
                 continue;
@@ -175,7 +177,7 @@ impl Refiller {
     }
 
     fn may_overflow(&self, replica: &Replica) -> bool {
-        replica.leadership().is_some() && self.ctx.disk_room() == DiskRoom::Enough
+        replica.leadership().is_some() && self.ctx.free_space() == FreeSpace::Enough
     }
 
     /// Writes what has overflowed, and ends the overflows that are of no use any more. Returns the memory of the others.

@@ -1,7 +1,7 @@
 //! Expired rows leave totals exact and give their space back, whatever happens to their range.
 #![allow(clippy::unwrap_used)]
 
-use crate::context::{DiskRoom, StoreTuning};
+use crate::context::{FreeSpace, StoreTuning};
 use crate::replica::Replica;
 use crate::store::ForcedRange;
 use crate::testing::{Cluster, put};
@@ -131,7 +131,7 @@ async fn total_of_index_built_before_the_sweep(skips_expired: bool) -> Option<u6
     cluster.write((0..20).map(|n| put(&format!("stays{n}"), "1")).collect()).await;
     fill(&cluster, "t", 10, b"1", 1).await;
     // A full disk stops sweeps. The checksum is an entry after the deadline.
-    ctx.set_disk_room(DiskRoom::None);
+    ctx.set_free_space(FreeSpace::None);
     skip_hour(&cluster).await;
     replica(&cluster).order_checksum().await.unwrap();
     build_index(&cluster).await;
@@ -140,7 +140,7 @@ async fn total_of_index_built_before_the_sweep(skips_expired: bool) -> Option<u6
         let sample = replica(&cluster).verify_sample(fastrand::Rng::with_seed(1)).await;
         assert_eq!(sample.unwrap(), Some(true));
     }
-    ctx.set_disk_room(DiskRoom::Enough);
+    ctx.set_free_space(FreeSpace::Enough);
     wait_until_swept(&cluster, R).await;
     let total = total(&cluster, now(&cluster).await).await;
     drop(ctx);
@@ -185,12 +185,12 @@ async fn range_with_a_backlog_stays_awake_and_is_swept_when_it_can_be() {
     let cluster = start(1, tuning).await;
     fill(&cluster, "k", 5, b"1", 1).await;
     let ctx = cluster.store(1).ctx.clone();
-    ctx.set_disk_room(DiskRoom::None);
+    ctx.set_free_space(FreeSpace::None);
     skip_hour(&cluster).await;
     replica(&cluster).order_checksum().await.unwrap();
     tokio::time::sleep(Duration::from_millis(1500)).await;
     assert!(!replica(&cluster).hibernation().is_asleep());
-    ctx.set_disk_room(DiskRoom::Enough);
+    ctx.set_free_space(FreeSpace::Enough);
     wait_until_swept(&cluster, R).await;
     cluster.wait_for("the range sleeps", || replica(&cluster).hibernation().is_asleep()).await;
     drop(ctx);

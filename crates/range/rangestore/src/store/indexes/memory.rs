@@ -35,7 +35,7 @@ impl IndexMemory {
         Self { bytes_max, declared, totals, forgotten_at: Instant::now(), warned_at: None }
     }
 
-    /// Drops idle totals, and all if the `declared` bytes need their room.
+    /// Drops idle totals, and all if the `declared` bytes need their memory.
     fn trim_totals(&mut self, replicas: &[Arc<Replica>], declared: usize) {
         self.declared.set(declared);
         let idle_max = match self.bytes_max.checked_sub(self.declared.budget().used()) {

@@ -100,7 +100,7 @@ async fn total_of_cached_rows_completes_while_all_scan_threads_are_blocked() {
     write(&cluster, &mut rows, 0..300, 1).await;
     assert_eq!(compare(&cluster, &part, &rows).await, 0);
 
-    // They hold every turn, as scans that wait for the disk do.
+    // They hold every slot, as scans that wait for the disk do.
     let pacer = cluster.store(1).pacer();
     let scans = pacer.account(isotherm_pacer::Class::Queries);
     let gate = Arc::new(RwLock::new(()));

@@ -1,6 +1,6 @@
 //! Tests of when compactions pause.
 
-use crate::context::{DiskRoom, StoreTuning};
+use crate::context::{FreeSpace, StoreTuning};
 use crate::store::compaction_pace::counted_part;
 use crate::testing::{Cluster, put};
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ async fn compactions_are_charged_less_as_they_lag_and_fully_again_afterwards() {
         let _erasure = ctx.erasure_step.lock();
         assert!(counted_part(&ctx) <= 0.0);
     }
-    store.set_disk_room(DiskRoom::Little);
+    store.set_free_space(FreeSpace::Little);
     assert!(counted_part(&ctx) <= 0.0);
     drop((store, ctx));
     cluster.stop().await;

@@ -1,6 +1,6 @@
 //! Tests of damaged replicas: flipped bits in rows, and incomplete logs.
 
-use crate::context::{DiskRoom, RangeError, StoreMethod, StoreTuning};
+use crate::context::{FreeSpace, RangeError, StoreMethod, StoreTuning};
 use crate::replica::{MembershipChange, SnapshotSource};
 use crate::store::scrub::Scrubber;
 use crate::testing::{Cluster, prepare, put};
@@ -372,9 +372,9 @@ async fn voter_is_not_removed_beside_one_whose_disk_is_full_or_hangs() {
         let entered = change.enter_joint(&current, None, leaving.unwrap().id).await;
         assert!(entered.is_err_and(|error| error.to_string().contains("the new quorum needs")));
     };
-    store.ctx.peer_rooms.note(NodeId(3), DiskRoom::None);
+    store.ctx.peer_free_space.note(NodeId(3), FreeSpace::None);
     assert_is_refused().await;
-    store.ctx.peer_rooms.note(NodeId(3), DiskRoom::Enough);
+    store.ctx.peer_free_space.note(NodeId(3), FreeSpace::Enough);
     cluster.set_sync_delay(3, Duration::from_secs(3));
     assert_is_refused().await;
     cluster.set_sync_delay(3, Duration::ZERO);

@@ -1,6 +1,6 @@
 //! Tests of replicas whose disks have less space than their entries need.
 
-use crate::context::{DiskRoom, RangeError, StoreTuning};
+use crate::context::{FreeSpace, RangeError, StoreTuning};
 use crate::testing::{Cluster, attempt, prepare, put};
 use isotherm_rangestate::command::WriteRequest;
 use isotherm_rangestate::ops::{Op, Put};
@@ -34,9 +34,9 @@ async fn start() -> Cluster {
     cluster
 }
 
-fn report_shortage(cluster: &Cluster, node: u64, room: DiskRoom) -> JoinHandle<()> {
+fn report_shortage(cluster: &Cluster, node: u64, free_space: FreeSpace) -> JoinHandle<()> {
     let store = cluster.store(node).clone();
-    store.set_disk_room(room);
+    store.set_free_space(free_space);
     isotherm_task::spawn(async move { store.admin().report_disk_shortages().await })
 }
 
@@ -64,7 +64,7 @@ async fn follower_without_space_applies_a_delete_once_it_needs_no_history() {
     let ctx = || &cluster.store(2).ctx;
     ctx().disk.pretend(RESERVE / 2);
     let deleted = cluster.write(vec![Write::delete("large")]).await;
-    cluster.wait_for("the delete waits", || ctx().disk_room() == DiskRoom::None).await;
+    cluster.wait_for("the delete waits", || ctx().free_space() == FreeSpace::None).await;
     assert!(applied(&cluster, 2) < applied(&cluster, 1));
     cluster.raise_safe_point(deleted.ts).await;
     cluster.wait_for("it is applied", || applied(&cluster, 2) == applied(&cluster, 1)).await;
@@ -83,7 +83,7 @@ async fn transaction_is_refused_by_the_values_that_it_replaces_but_can_always_en
     assert_eq!(write(prepare(1, put("large", "1"))).await, Err(RangeError::DiskFull));
     write(prepare(2, put("small", "1"))).await.unwrap();
     cluster.assert_replicas_agree("large").await;
-    cluster.stores().for_each(|(_, store)| store.set_disk_room(DiskRoom::None));
+    cluster.stores().for_each(|(_, store)| store.set_free_space(FreeSpace::None));
     let (keys, results) = (vec!["small".into()], Vec::new());
     let abort = TxnStep::Resolve { attempt: attempt(2).id, commit: None, keys, results };
     write(WriteRequest::step(abort)).await.unwrap();
@@ -94,15 +94,15 @@ async fn transaction_is_refused_by_the_values_that_it_replaces_but_can_always_en
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_accepts_only_deletes_while_its_quorum_is_short_of_space() {
     let cluster = start().await;
-    let reports = [2, 3].map(|node| report_shortage(&cluster, node, DiskRoom::Little));
-    let room = || cluster.store(1).replica(R).unwrap().quorum_room();
+    let reports = [2, 3].map(|node| report_shortage(&cluster, node, FreeSpace::Little));
+    let free_space = || cluster.store(1).replica(R).unwrap().quorum_free_space();
     let write =
         async |op| decision(&cluster, WriteRequest::new(cluster.write_id(), vec![op])).await;
-    cluster.wait_for("the leader knows", || room() == DiskRoom::Little).await;
+    cluster.wait_for("the leader knows", || free_space() == FreeSpace::Little).await;
     assert_eq!(write(put("a", "1")).await, Err(RangeError::DiskFull));
     write(Write::delete("large")).await.unwrap();
-    cluster.store(2).set_disk_room(DiskRoom::Enough);
-    cluster.wait_for("a quorum has space", || room() == DiskRoom::Enough).await;
+    cluster.store(2).set_free_space(FreeSpace::Enough);
+    cluster.wait_for("a quorum has space", || free_space() == FreeSpace::Enough).await;
     write(put("a", "1")).await.unwrap();
     reports.iter().for_each(JoinHandle::abort);
     cluster.stop().await;
@@ -111,7 +111,7 @@ async fn leader_accepts_only_deletes_while_its_quorum_is_short_of_space() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_that_accepts_no_entries_is_freed_by_a_smaller_snapshot() {
     let cluster = start().await;
-    let report = report_shortage(&cluster, 2, DiskRoom::None);
+    let report = report_shortage(&cluster, 2, FreeSpace::None);
     let deleted = cluster.write(vec![Write::delete("large")]).await;
     cluster.raise_safe_point(deleted.ts).await;
     let size = || cluster.store(2).ctx.data.approximate_size_with_memory(&KeyRange::all());
@@ -146,7 +146,7 @@ async fn store_opens_although_its_replay_does_not_fit() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_leader_serves_reads_although_all_disks_are_full() {
     let cluster = start().await;
-    cluster.stores().for_each(|(_, store)| store.set_disk_room(DiskRoom::None));
+    cluster.stores().for_each(|(_, store)| store.set_free_space(FreeSpace::None));
     cluster.lead(R, 2).await;
     assert!(cluster.read("large", None).await.is_some());
     cluster.stop().await;
@@ -158,9 +158,9 @@ async fn rows_that_expired_below_the_safe_point_are_swept_although_all_disks_are
     let row = Put { key: "a".into(), value: "1".into(), expiry: Some(Expiry::AfterMs(hour_ms)) };
     cluster.write_as(cluster.write_id(), vec![Op::Put(row)]).await;
     cluster.assert_replicas_agree("a").await;
-    let reports = [1, 2, 3].map(|node| report_shortage(&cluster, node, DiskRoom::None));
+    let reports = [1, 2, 3].map(|node| report_shortage(&cluster, node, FreeSpace::None));
     let leader = || cluster.store(1).replica(R).unwrap();
-    cluster.wait_for("the leader knows", || leader().quorum_room() == DiskRoom::None).await;
+    cluster.wait_for("the leader knows", || leader().quorum_free_space() == FreeSpace::None).await;
     cluster.oracle.skip_ms(2 * hour_ms);
     cluster.raise_safe_point(cluster.store(1).ctx.oracle.timestamp().await.unwrap()).await;
     cluster.wait_for("it is swept", || leader().deadlines().earliest() == Timestamp::MAX).await;

@@ -1,6 +1,6 @@
 //! Tests of reads and writes that meet intents or deadlines. The tests take the part of the coordinator.
 
-use crate::context::{DiskRoom, Progress, RangeError, StoreTuning, TimestampSource, Wait};
+use crate::context::{FreeSpace, Progress, RangeError, StoreTuning, TimestampSource, Wait};
 use crate::replica::{PageRead, PointRead};
 use crate::testing::{Cluster, attempt, prepare, put, step_reply};
 use futures::FutureExt;
@@ -136,7 +136,7 @@ async fn stalled_transaction_is_reported_and_requests_say_that_they_waited_for_i
     }
     assert_eq!(queued, Err(RangeError::ResultPending));
     // A nearly full disk must not keep the key locked.
-    store.set_disk_room(DiskRoom::Little);
+    store.set_free_space(FreeSpace::Little);
     send(&cluster, resolve(1, None)).await;
     assert_eq!(cluster.get("k").await.unwrap(), "11");
     cluster.stop().await;

@@ -91,19 +91,19 @@ impl Limits {
 /// much for its copy.
 pub(super) struct Buffer<'a> {
     bytes: Vec<u8>,
-    room: usize,
+    capacity: usize,
     budget: &'a Budget,
 }
 
 impl<'a> Buffer<'a> {
     pub(super) fn new(lua: &mlua::Lua, budget: &'a Budget) -> Self {
-        let room = MEMORY_BYTES_MAX.saturating_sub(lua.used_memory()) / 2;
-        Self { bytes: Vec::new(), room, budget }
+        let capacity = MEMORY_BYTES_MAX.saturating_sub(lua.used_memory()) / 2;
+        Self { bytes: Vec::new(), capacity, budget }
     }
 
     /// Cuts the script off if its memory has no room for `part`.
     pub(super) fn append(&mut self, part: &[u8]) -> mlua::Result<()> {
-        if self.bytes.len() + part.len() > self.room {
+        if self.bytes.len() + part.len() > self.capacity {
             return Err(self.budget.cut_off("it used too much memory"));
         }
         self.bytes.extend_from_slice(part);

@@ -28,7 +28,7 @@ const KEY_INTENTS_MAX: usize = 1024;
 
 /// What the intents of a range take. It follows from them alone, so a restarted replica has the same.
 #[derive(Debug, Default)]
-pub(crate) struct Room {
+pub(crate) struct IntentCapacity {
     /// The worst case of all intents.
     pub(super) all: Usage,
     shared: Usage,
@@ -41,7 +41,7 @@ fn shared_part(queue: &Queue) -> Usage {
     if queue.count() > 1 { queue.worst_case } else { Usage::default() }
 }
 
-impl Room {
+impl IntentCapacity {
     /// Puts `intent` into `queue`.
     pub(super) fn insert(&mut self, queue: &mut Queue, intent: Box<Intent>) {
         if let Some(attempt) = intent.undecided() {
@@ -78,7 +78,7 @@ impl Room {
 
     /// Begins to admit a request. `is_divided`: the range has the two budgets.
     pub fn claim(&self, is_divided: bool) -> Claim<'_> {
-        Claim { room: self, is_divided, shared: self.shared, is_refused: false }
+        Claim { capacity: self, is_divided, shared: self.shared, is_refused: false }
     }
 
     /// The size of the newcomer does not count, so that no valid one is too large for ever.
@@ -95,9 +95,9 @@ impl Room {
     }
 }
 
-/// The room that one request needs, while its keys are checked. It changes nothing.
+/// The capacity that one request needs, while its keys are checked. It changes nothing.
 pub(crate) struct Claim<'a> {
-    room: &'a Room,
+    capacity: &'a IntentCapacity,
     is_divided: bool,
     /// The shared queues, with those that the request has joined so far.
     shared: Usage,
@@ -109,7 +109,7 @@ impl Claim<'_> {
     pub fn join(&mut self, queue: &Queue, worst_case: Usage) -> bool {
         let has_place = queue.count() < KEY_INTENTS_MAX;
         if !self.is_divided {
-            self.is_refused |= !has_place || !self.room.all.is_below(RANGE_MAX);
+            self.is_refused |= !has_place || !self.capacity.all.is_below(RANGE_MAX);
             return true;
         }
         let mut joined = queue.worst_case;
@@ -124,12 +124,12 @@ impl Claim<'_> {
     /// Adds undecided intents of a transaction of this `age`.
     pub fn prepare(&mut self, age: Age) {
         self.is_refused |= match self.is_divided {
-            true => !self.room.admits_undecided(age),
-            false => !self.room.all.is_below(RANGE_MAX),
+            true => !self.capacity.admits_undecided(age),
+            false => !self.capacity.all.is_below(RANGE_MAX),
         };
     }
 
-    /// Whether the range has no room for the request.
+    /// Whether the range has no capacity for the request.
     pub fn is_refused(&self) -> bool {
         self.is_refused
     }

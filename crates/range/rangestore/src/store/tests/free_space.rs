@@ -1,6 +1,6 @@
 //! Tests with nearly full and full disks.
 
-use crate::context::{DiskRoom, RangeError, StoreTuning};
+use crate::context::{FreeSpace, RangeError, StoreTuning};
 use crate::testing::{Cluster, put};
 use isotherm_types::request::Write;
 use isotherm_types::{NodeId, RangeId, ReplicaId};
@@ -24,13 +24,13 @@ async fn nearly_full_disk_accepts_only_deletes() {
     cluster.write(vec![put("a", "1")]).await;
     let leader = cluster.leader(R).await;
     let write = async |op| cluster.write_to(leader, cluster.write_id(), vec![op]).await;
-    cluster.stores().for_each(|(_, store)| store.set_disk_room(DiskRoom::Little));
+    cluster.stores().for_each(|(_, store)| store.set_free_space(FreeSpace::Little));
     assert_eq!(write(put("b", "2")).await, Err(RangeError::DiskFull));
     write(delete("a")).await.unwrap();
     assert_eq!(cluster.get("a").await, None);
-    cluster.store(leader).set_disk_room(DiskRoom::None);
+    cluster.store(leader).set_free_space(FreeSpace::None);
     assert_eq!(write(delete("b")).await, Err(RangeError::DiskFull));
-    cluster.stores().for_each(|(_, store)| store.set_disk_room(DiskRoom::Enough));
+    cluster.stores().for_each(|(_, store)| store.set_free_space(FreeSpace::Enough));
     write(put("b", "2")).await.unwrap();
     cluster.stop().await;
 }
@@ -43,7 +43,7 @@ async fn leader_with_full_disk_hands_over_to_a_node_with_space_and_redirects_to_
     let leader = cluster.leader(R).await;
     let spare = leader % 3 + 1;
     for full in [leader, spare % 3 + 1] {
-        cluster.store(full).set_disk_room(DiskRoom::Little);
+        cluster.store(full).set_free_space(FreeSpace::Little);
     }
     let store = cluster.store(leader).clone();
     let evacuation =
@@ -69,14 +69,14 @@ async fn follower_with_full_disk_accepts_no_entries() {
     let full = leader % 3 + 1;
     let last = |node: u64| cluster.store(node).replica(R).unwrap().status().last_log_index;
     cluster.wait_for("the follower has all entries", || last(full) == last(leader)).await;
-    cluster.store(full).set_disk_room(DiskRoom::None);
+    cluster.store(full).set_free_space(FreeSpace::None);
     let before = last(full);
     for i in 0..20 {
         cluster.write(vec![put(&format!("k{i:02}"), "v")]).await;
     }
     assert_eq!(last(full), before);
     assert_eq!(cluster.leader(R).await, leader, "the follower caused an election");
-    cluster.store(full).set_disk_room(DiskRoom::Enough);
+    cluster.store(full).set_free_space(FreeSpace::Enough);
     cluster.wait_for("the follower has all entries again", || last(full) == last(leader)).await;
     cluster.assert_replicas_agree("a").await;
     cluster.stop().await;
@@ -87,11 +87,11 @@ async fn node_with_nearly_full_disk_creates_no_replica() {
     let cluster = Cluster::start(4, tuning()).await;
     cluster.seed_on(&[1, 2, 3], &[("", "")], 1).await;
     cluster.write(vec![put("a", "1")]).await;
-    cluster.store(4).set_disk_room(DiskRoom::Little);
+    cluster.store(4).set_free_space(FreeSpace::Little);
     let added = cluster.add_learner(R, 4).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert!(cluster.store(4).replica(R).is_none(), "node 4 created a replica");
-    cluster.store(4).set_disk_room(DiskRoom::Enough);
+    cluster.store(4).set_free_space(FreeSpace::Enough);
     cluster.wait_for("node 4 has a replica", || cluster.store(4).replica(R).is_some()).await;
     let has_all = || {
         let leader = cluster.stores().filter_map(|(_, s)| s.replica(R)).map(|r| r.applied_index());
