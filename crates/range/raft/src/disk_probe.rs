@@ -170,7 +170,7 @@ mod tests {
 
     const LIMIT: Duration = Duration::from_secs(60);
 
-    /// Whether a process ends whose disk hangs for ever while so many others respond.
+    /// Whether a process whose disk hangs for ever ends, if `responding` of the `probed` other disks respond.
     fn ends(probed: usize, responding: usize) -> bool {
         let (mut stall, start) = (LoneStall::default(), Instant::now());
         (1..=70)

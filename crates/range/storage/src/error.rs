@@ -145,7 +145,7 @@ pub(crate) fn tells_of_damage(text: &str) -> bool {
         || (text.starts_with("IO error") && text.contains(EIO_TEXT) && !is_failed_write(text))
 }
 
-/// The same, or a missing table file.
+/// Whether an error of RocksDB names damage, or a missing table file.
 pub(crate) fn tells_of_unreadable_table(text: &str) -> bool {
     tells_of_damage(text) || text.contains(MISSING_FILE)
 }

@@ -100,7 +100,7 @@ impl Changes {
         }
     }
 
-    /// About how long a change takes: so many messages and writes, and so many flushes, one after the other.
+    /// About how long a change takes, from the numbers of its consecutive messages, writes and flushes.
     fn duration_of(&self, kind: &str) -> Duration {
         let (steps, flushes) = match kind {
             "merge" | "move" => (30, 4),

@@ -10,7 +10,7 @@ use std::fmt;
 
 const SHARED: &str = "shared read";
 const RELAYED: &str = "relayed read";
-/// From so many lives with hot keys on, a run needs one read of each kind for each of them.
+/// Least number of lives with hot keys from which a run must average one read of each kind per life.
 const LIVES_MIN: u64 = 15;
 
 /// Adds the numbers of this life to its `events`.

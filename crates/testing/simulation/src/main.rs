@@ -123,7 +123,7 @@ struct Args {
     /// Run only this seed, in this process, and print its log
     #[arg(long)]
     seed: Option<u64>,
-    /// With --seed: let only so many faults and changes happen
+    /// With --seed: the largest number of faults and changes that happen
     #[arg(long, requires = "seed")]
     events: Option<usize>,
     /// With --seed: end with this situation instead of a random one

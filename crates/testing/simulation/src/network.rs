@@ -59,7 +59,7 @@ const BACKLOG: usize = 1024;
 /// Longest additional delay of the messages of a slow host, in microseconds.
 const SLOW_US: u64 = 400_000;
 
-/// One in so many messages to a lossy host is lost.
+/// A message to a lossy host is lost with a chance of one in this number.
 const LOST_ONE_IN: u8 = 12;
 /// Longest time until its sender repeats it, in microseconds.
 const LOST_US: u64 = 200_000;

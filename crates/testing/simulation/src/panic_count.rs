@@ -1,4 +1,4 @@
-//! Counts panics. That of a task or a job fails only one request, and its retry would hide it from every other check.
+//! Counts panics. A panic of a task or a job fails only one request, and its retry would hide it from every other check.
 
 use std::panic;
 use std::sync::Arc;

@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 const TURN: Duration = Duration::from_millis(1);
 /// The host of the clients and of the scenario.
 const CLIENTS: HostId = 200;
-/// The host of the first node. Those of members have lower numbers.
+/// The host of the first node. The hosts of members have lower numbers.
 pub const FIRST_NODE: HostId = 101;
 /// The port of every process of the cluster.
 pub const PORT: u16 = 7000;

@@ -20,9 +20,9 @@ const CHANGE_BYTES: usize = 96;
 /// Which changes are wanted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ChangeWindow {
-    /// Those above this timestamp. The versions that end above it must not have been collected.
+    /// Only changes above this timestamp. The versions that end above it must not have been collected.
     pub after: Timestamp,
-    /// Those up to this timestamp.
+    /// Only changes up to this timestamp.
     pub until: Timestamp,
     /// Only the last change of each key. Its previous row is then the one at `after`.
     pub coalesce: bool,

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 /// Fewer tombstones are not worth a run.
 pub(super) const ROWS_MIN: u64 = 128;
-/// Beyond so many runs, the shortest ones are forgotten.
+/// Most runs that are kept. Beyond that, the shortest ones are forgotten.
 const RUNS_MAX: usize = 512;
 /// Neighbours are joined only at this age, because the result is of no use to a reader that is older than either.
 const JOINED_AFTER: Duration = Duration::from_secs(1);
@@ -66,7 +66,7 @@ impl DeletedRuns {
         Some(Skip { keys: runs[first].keys.start.clone()..runs[last].keys.end.clone(), newest })
     }
 
-    /// Notes that a snapshot with this `clock` has only so many tombstones in `keys`.
+    /// Notes that a snapshot with this `clock` has only tombstones in `keys`. `rows` is their number.
     pub fn note(&self, keys: Range<Vec<u8>>, rows: u64, newest: Timestamp, clock: u64) {
         let mut runs = self.runs.write();
         let since = (self.clock.fetch_add(1, Ordering::SeqCst) + 1, Instant::now());

@@ -29,7 +29,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 const MEMTABLES_PER_FAMILY: i32 = 4;
-/// A file of `lock` is compacted at once if it has so many deletions among twice as many consecutive rows.
+/// A file of `lock` is compacted at once if it has this number of deletions among twice as many consecutive rows.
 const LOCK_DELETIONS: usize = 1024;
 /// [`DataEngine::pending_bytes`] may miss a batch up to this size.
 const UNCOUNTED_BYTES_MAX: u64 = 64 << 10;
@@ -41,12 +41,12 @@ const ZSTD: [(&str, &str); 2] = [
     ("bottommost_compression", "kZSTD"),
     ("bottommost_compression_opts", "{level=1;enabled=true}"),
 ];
-/// RocksDB ends a file once it has so many files' worth of bytes together with those below it. With more, the base level is
+/// Most bytes of a new file and the files below it that it overlaps, in file sizes. With more, the base level is
 /// one file, and its compaction rewrites the whole next level in one burst of CPU time.
 const OVERLAP_FILES: u64 = 2;
 /// The files that one step of a compaction or of an ingest may take. RocksDB's 25 would need more than the reserve of a disk.
 pub(super) const STEP_FILES: u64 = 8;
-/// With so much free space every compaction fits: RocksDB stops writes at 36 files in level 0.
+/// The free space in which every compaction fits: RocksDB stops writes at 36 files in level 0.
 pub const COMPACTION_BYTES_MAX: u64 = 4 << 30;
 
 /// Settings of the data engine.
@@ -337,7 +337,7 @@ impl DataEngine {
         DataSnapshot::new(self.db.clone(), self.deleted_runs.clone(), self.chunks.clone())
     }
 
-    /// The same for a caller that does not know which writes have returned: a scan can miss the row of one that is under way.
+    /// A snapshot for a caller that does not know which writes have returned: a scan can miss the row of one that is under way.
     /// Blocks during a write stall.
     pub fn snapshot_between_writes(&self) -> DataSnapshot {
         self.chunks.between_writes(|| self.snapshot())

@@ -7,7 +7,7 @@ use crate::Result;
 use isotherm_types::Timestamp;
 use rocksdb::DBRawIterator;
 
-/// The runs are searched at one in so many consecutive tombstones.
+/// Number of consecutive tombstones between two searches for a known run.
 const SEARCH_EVERY: u64 = 4;
 
 pub(super) struct LiveRows<'a> {
@@ -21,7 +21,7 @@ pub(super) struct LiveRows<'a> {
 /// The consecutive tombstones up to the current row.
 struct Stretch<'a> {
     runs: &'a DeletedRuns,
-    /// That of the snapshot.
+    /// The clock of `runs` when the snapshot was taken.
     clock: u64,
     at: Timestamp,
     count: u64,

@@ -25,7 +25,7 @@ pub struct RowCount {
 }
 
 impl RowCount {
-    /// The state at the timestamp `at` has so many rows; `None`: they were not counted.
+    /// Starts from the number of `rows` at the timestamp `at`; `None`: they were not counted.
     pub fn new(rows: Option<u64>, at: Timestamp) -> Self {
         Self { rows, since: at, ..Self::default() }
     }
@@ -35,7 +35,7 @@ impl RowCount {
         self.rows
     }
 
-    /// At `ts`, so many rows were added, or removed if `difference` is negative.
+    /// Notes that the number of rows changed by `difference` at `ts`.
     pub fn change(&mut self, ts: Timestamp, difference: i64) {
         if difference == 0 {
             return;
@@ -83,7 +83,7 @@ impl RowCount {
         self.changed.is_some()
     }
 
-    /// Ends what [`RowCount::begin`] began: there were so many `rows` then. Without effect if the range has been
+    /// Ends what [`RowCount::begin`] began. `rows` is the number at that time. Without effect if the range has been
     /// replaced since.
     pub fn finish(&mut self, rows: u64) {
         if let Some(changed) = self.changed.take() {

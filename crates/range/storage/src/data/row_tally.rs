@@ -10,7 +10,7 @@ use isotherm_types::{Key, KeyRange, Timestamp};
 use std::ops::{AddAssign, ControlFlow};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// A span is sampled at so many places, because its first rows may differ from the others.
+/// Number of samples of a span. One is too few, because its first rows may differ from the others.
 const SAMPLES: usize = 4;
 /// Size of a sample. Sizes on disk are known to a block, and this is eight of them.
 const SAMPLE_BYTES: usize = 128 << 10;
@@ -22,7 +22,7 @@ const ROW_BYTES: usize = 16;
 pub struct RowTally {
     /// Rows that are not deleted.
     pub rows: u64,
-    /// Those among them that have a deadline.
+    /// Number of rows that have a deadline.
     pub expiring: u64,
     /// The hashes of the ends of the spans, less those of their starts. The bounds of neighbours cancel out, so this
     /// reveals gaps and overlaps without a list of the spans. Nodes exchange it, so the hash must not change.
@@ -35,7 +35,7 @@ impl RowTally {
         self.bounds == hash_bounds(span)
     }
 
-    /// The tally of a `span` with so many `rows`, of which the same share has a deadline as here.
+    /// The tally for the given number of `rows` in `span`, with the same share of deadlines as this one.
     pub fn scaled(&self, span: &KeyRange, rows: u64) -> Self {
         Self { rows, expiring: scale(self.expiring, rows, self.rows), bounds: hash_bounds(span) }
     }

@@ -4,7 +4,7 @@ use super::row::ROW_OVERHEAD_BYTES;
 use parking_lot::RwLock;
 use std::sync::Arc;
 
-/// A compaction takes one or two milliseconds for so many bytes of rows.
+/// Bytes of rows between two reports of progress: one or two milliseconds of a compaction.
 const PROGRESS_BYTES: u64 = 256 << 10;
 
 /// Why the hook is called.

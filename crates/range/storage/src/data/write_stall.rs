@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const FULL_MEMTABLES: u64 = 2;
 /// … and from 20 files in its level 0.
 const LEVEL_0_FILES: u64 = 16;
-/// An ingest waits for compactions only so long after it has begun. That is well within the time limit of a snapshot.
+/// Time after its beginning in which an ingest may wait for compactions. It is well within the time limit of a snapshot.
 const COMPACTION_WAIT_MAX: Duration = Duration::from_secs(5 * 60);
 
 impl DataEngine {

@@ -5,7 +5,7 @@ use isotherm_types::ClusterVersion;
 /// What a directory may contain. Each format includes the earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NodeFormat {
-    /// That of a new directory, also of a meta member. Every release can open it.
+    /// The format of a new directory, also of a meta member. Every release can open it.
     First = 1,
     /// Stored columns. Older software would change rows without patching them.
     StoredColumns = 2,

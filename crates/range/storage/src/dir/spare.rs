@@ -11,7 +11,7 @@ use std::io;
 const NAME: &str = "SPARE";
 
 impl DataDir {
-    /// Holds back so many bytes; 0 frees them. Fails on a file system that cannot allocate in advance.
+    /// Sets the size of the spare file that holds back disk space; 0 deletes it. Fails on a file system that cannot allocate in advance.
     pub fn set_spare_bytes(&self, bytes: u64) -> Result<()> {
         if isotherm_task::is_simulated() {
             return Ok(());

@@ -8,9 +8,9 @@ use rocksdb::{DB, Options, properties};
 use std::fs::{self, File};
 use std::path::Path;
 
-/// With so much free space, four full write-ahead files can be copied, and the next one allocated.
+/// The free space that is enough to copy four full write-ahead files, and to allocate the next one.
 const AMPLE_BYTES: u64 = 96 << 20;
-/// With less, files are allocated in advance only by so much.
+/// Bytes by which files are allocated in advance if less than [`AMPLE_BYTES`] are free.
 const ALLOCATION_BYTES: usize = 512 << 10;
 
 /// If the disk of the log in `dir` is tight, frees what the log does not need, and changes `options` to take little.

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// A payment costs about as much as so many inserts, and is that much rarer.
+/// Number of inserts between two payments. Together they cost about as much as one payment.
 const INSERTS_PER_PAYMENT: u32 = 4;
 
 #[derive(Debug, Clone)]

@@ -17,7 +17,7 @@ use isotherm_meta::recovery::MetaRecoveryError;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The command waits until the nodes have been without a meta service for so long. An earlier interruption tests little.
+/// Time without a meta service that the command demands of the nodes. An earlier interruption tests little.
 const SILENCE: Duration = Duration::from_secs(4);
 /// How far the clock of the new machine is behind in some lives, in milliseconds.
 const CLOCK_BEHIND_MS: i64 = 3_600_000;

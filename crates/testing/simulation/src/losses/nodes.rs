@@ -15,9 +15,9 @@ use futures::FutureExt;
 use isotherm_recovery::ranges::{Plan, RangeRecovery, RecoveryError};
 use std::collections::BTreeSet;
 
-/// Payments that commit without a survivor that is cut off. Those of the churn mostly time out in the election.
+/// Payments that commit without a survivor that is cut off. The payments of the churn mostly time out in the election.
 const MISSED_PAYMENTS: usize = 6;
-/// The same for the spans that restores are compared by.
+/// Inserts into the spans that restores are compared by, which commit without that survivor.
 const MISSED_SPANS: usize = 4;
 
 /// What has happened to the cluster.

@@ -24,7 +24,7 @@ const LEFT_BYTES_MAX: u64 = ROWS_BYTES / 2;
 const VALUE_BYTES: usize = 32 << 10;
 /// Number of rows that are written or deleted at once.
 const BATCH: usize = 32;
-/// All hosts are suspended for so long. Meanwhile the rows expire, and the time ends in which a new leader of the meta
+/// Time for which all hosts are suspended. Meanwhile the rows expire, and the time ends in which a new leader of the meta
 /// service keeps all history.
 const SUSPENSION: Duration = Duration::from_secs(60);
 

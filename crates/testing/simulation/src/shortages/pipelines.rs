@@ -17,7 +17,7 @@ use tokio::time::sleep;
 const PREFIXES: [&str; 4] = ["a", "b", "c", "d"];
 /// The default of a client.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Every so many keys are hashes.
+/// A key is a hash if its number is a multiple of this.
 const HASH_EVERY: usize = 5;
 
 /// The range and the number of the key of each command.
@@ -46,7 +46,7 @@ fn spread(rng: &mut Rng) -> Pipeline {
     (0..rng.usize(400..=900)).map(|at| (PREFIXES[rng.usize(..PREFIXES.len())], at)).collect()
 }
 
-/// The most commands of a transaction, in two ranges beside the primary range. Those of all clients exceed the room of both.
+/// The most commands of a transaction, in two ranges beside the primary range. Together, the clients exceed the capacity of both.
 /// All keys are hashes, because a range takes at most 256 `APPEND` at once.
 fn flood(rng: &mut Rng) -> Pipeline {
     let primary = (PREFIXES[rng.usize(..2)], 0);

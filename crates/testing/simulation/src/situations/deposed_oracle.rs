@@ -15,10 +15,10 @@ use isotherm_types::Timestamp;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
-/// The first member that is cut off campaigns so much earlier. So there is a new leader for some time before the old
+/// Time by which the first member that is cut off campaigns earlier. So there is a new leader for some time before the old
 /// one notices that it is alone.
 const HEAD_START: Duration = Duration::from_millis(300);
-/// For so long the old leader responds without the others.
+/// Longest time for which the old leader responds without the others.
 const ALONE_MAX: Duration = Duration::from_millis(1_100);
 /// A member that issues timestamps does so at once.
 const RESPONSE_MAX: Duration = Duration::from_millis(40);

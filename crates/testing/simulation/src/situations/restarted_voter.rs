@@ -15,7 +15,7 @@ use tokio::time::sleep;
 const REPLICATED_AFTER: Duration = Duration::from_millis(200);
 /// A follower first campaigns about a second after the last heartbeat. The other one restarts a moment before.
 const RESTART_AFTER_MS: Range<u64> = 500..900;
-/// For so long a leader can have a lease after its last heartbeat.
+/// Longest time for which a leader can have a lease after its last heartbeat.
 const LEASE_MAX: Duration = Duration::from_millis(1_200);
 
 /// Writes a key at the new leader, if there is one so soon, and reads it at the old one.

@@ -98,7 +98,7 @@ pub async fn step(client: &Client, rng: &mut Rng) -> Vec<Seen> {
     }
 }
 
-/// Those of a random transaction whose first key is `primary`.
+/// The actions of a random transaction whose first key is `primary`.
 async fn actions(client: &Client, primary: &'static str, rng: &mut Rng) -> Vec<Action> {
     let mut actions = vec![action(client, primary, rng).await];
     for _ in 0..rng.usize(1..=2) {

@@ -46,7 +46,7 @@ use tokio::time::{sleep, timeout};
 const STOPS_ONE_IN: [u64; 3] = [15, 30, 60];
 const SLOW_ONE_IN: [u64; 4] = [0, 40, 80, 160];
 const METAS: [u8; 7] = [1, 3, 1, 1, 3, 1, 1];
-/// The last two of so many lives run `dashboard` instead. A sixth turn would have a divisor in common with the others.
+/// In each period of this number of lives, the last two run `dashboard`. A cycle of six workloads would share a divisor with the others.
 const DASHBOARD_PERIOD: u64 = 13;
 
 const NODES: u8 = 4;
@@ -56,7 +56,7 @@ const EVENTS: usize = 2;
 const COMMITS_MIN: usize = 15;
 /// Longer than the delay of a step, and than the time limit of an attempt on a clock at half speed.
 const SUSPENSION: Duration = Duration::from_secs(21);
-/// One in so many lives has no suspension, which would hide a range that cleans up only after an election.
+/// With a chance of one in this number, a life has no suspension. A suspension would hide a range that cleans up only after an election.
 const AWAKE_ONE_IN: u8 = 16;
 /// Longest wait for a scan before the suspension.
 const SCAN_MAX: Duration = Duration::from_millis(300);
@@ -186,7 +186,7 @@ impl Scenario {
             rng: self.rng.fork(),
             limit: EventLimit::new(None),
             control: self.control.clone(),
-            // Those of a typical life. They only decide when a change is interrupted.
+            // The delays of a typical life. They only decide when a change is interrupted.
             delay_max: Duration::from_millis(5),
             work_max: Duration::from_millis(20),
         };

@@ -34,7 +34,7 @@ impl PatchCount {
     /// A chunk with more is dropped, which also limits its patches to 32,768.
     pub const BYTES_MAX: u64 = 8 << 20;
 
-    /// One row, whose key and value have so many `bytes`.
+    /// The count of one patch. `bytes` is the size of its key and value.
     pub(crate) fn of_row(bytes: usize) -> Self {
         Self { rows: 1, bytes: 256 + bytes as u64 }
     }
@@ -175,7 +175,7 @@ impl StoredChunk {
         patches.was_written || patches.counted != Some(PatchCount::default())
     }
 
-    /// What a large row of so many `bytes` adds. A few writes of one hot key would otherwise count as too many.
+    /// What a write of a large row adds to the count: only its growth, if the key is known. A few writes of one hot key would otherwise count as too many.
     pub(super) fn growth_by(&self, key: &[u8], bytes: usize) -> PatchCount {
         let (hash, large) = (crc32c::crc32c(key), &mut self.patches.lock().large);
         if let Some((_, known)) = large.iter_mut().find(|(own, _)| *own == hash) {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-/// Writers wait while so many chunks are listed or dropped.
+/// Number of chunks that are listed or dropped at once. Writers wait meanwhile.
 const PAGE: usize = 256;
 
 /// The stored chunks of all ranges of a node.

@@ -20,9 +20,9 @@ use isotherm_types::{Key, KeyRange, RangeId};
 use std::ops::RangeInclusive;
 use table_scan::Direction;
 
-/// A file on which so many compactions have failed is lost, even if it can be read.
+/// Number of failed compactions after which a file counts as lost, even if it can be read.
 const FAILED_COMPACTIONS_MAX: u32 = 3;
-/// A file is dropped after so many of its blocks, and given up after as many attempts to drop it.
+/// Most blocks of one file that are emptied before the file is dropped, and most attempts to drop it.
 const REMOVALS_MAX: u32 = 16;
 
 /// What a damaged file has lost.

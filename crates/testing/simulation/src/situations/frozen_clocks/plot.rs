@@ -24,11 +24,11 @@ const PRIMARY: &str = "frozen/a";
 /// Prefix of the keys that the fresh node leads, and the start of their range.
 pub const OTHER: &str = "frozen/b";
 
-/// The first member is cut off so much earlier, so that it campaigns just when the second one may vote.
+/// Time by which the first member is cut off earlier, so that it campaigns just when the second one may vote.
 const HEAD_START: Duration = Duration::from_millis(285);
 /// Time in which a write ends, unless it waits for a quorum of the meta service.
 const WRITE_MAX: Duration = Duration::from_millis(80);
-/// For so long the old leader responds without the others.
+/// Longest time for which the old leader responds without the others.
 const ALONE_MAX: Duration = Duration::from_secs(1);
 /// Time in which an event happens, and a node notices it.
 const PAUSE: Duration = Duration::from_millis(5);
