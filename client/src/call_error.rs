@@ -56,7 +56,7 @@ impl NoResponse {
 }
 
 impl CallError {
-    /// The code of the error. That of a missing response tells whether the request may have been executed.
+    /// The code of the error. For a missing response, the code tells whether the request may have been executed.
     pub fn code(&self) -> Code {
         match self {
             Self::Returned(error) => error.code(),

@@ -33,7 +33,7 @@ pub fn with_deadline<F: Future>(
     with_caller(origin(), deadline, work)
 }
 
-/// The same, and its operations use the share of `origin` on an overloaded node.
+/// Runs `work` with the `deadline` of a caller. Its operations use the share of `origin` on an overloaded node.
 #[doc(hidden)]
 pub fn with_caller<F: Future>(
     origin: Origin,

@@ -323,7 +323,7 @@ impl Connection {
         self.attempt_step(route, attempts, body).map_ok(|(body, _)| body)
     }
 
-    /// The same, with [`Reply::step_ts`].
+    /// Like [`Self::attempt`], and also returns [`Reply::step_ts`].
     pub async fn attempt_step(
         &self,
         route: &Route,
@@ -488,7 +488,7 @@ impl Connection {
         let pause = Duration::from_millis(error.0.retry_after_ms);
         if error.0.reason() == Reason::Overloaded {
             caller_deadline::note_overload();
-            // That says nothing against the route.
+            // An overloaded node is no sign of a wrong route.
             return Next::WithBudget(pause);
         }
         let is_redirected = match error.code() {

@@ -54,12 +54,12 @@ pub struct ClientError {
     pub message: String,
     /// Suggested pause before a retry, if the cluster returned one.
     pub retry_after: Option<Duration>,
-    /// Of [`ErrorKind::SnapshotTooOld`]: the oldest timestamp that can be read, if that is known.
+    /// For [`ErrorKind::SnapshotTooOld`], the oldest timestamp that can be read, if that is known.
     pub safe_point: Option<Timestamp>,
     /// The leader that a process named when it refused the request because it does not lead: a node for a
     /// range, a member for the meta service.
     pub leader: Option<NodeId>,
-    /// Of [`ErrorKind::TooLarge`]: the limit, if this client checked it. The message names other limits: those
+    /// For [`ErrorKind::TooLarge`], the limit, if this client checked it. The message names other limits: those
     /// of transactions, and those that the cluster checks.
     pub limit: Option<SizeLimit>,
     pub(crate) source: Option<Arc<dyn Error + Send + Sync>>,

@@ -83,7 +83,7 @@ pub use isotherm_types::{
     RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole, Timestamp, UnknownRole, ValueKind,
 };
 
-// Those of other libraries, so that a program need not depend on the same versions of them.
+// Types of other libraries, so that a program need not depend on the same versions of them.
 #[doc(no_inline)]
 pub use {bytes::Bytes, futures::future::BoxFuture, num_bigint::BigInt, tokio::sync::Semaphore};
 

@@ -95,7 +95,7 @@ impl Waiting {
         for shard in &self.0 {
             entries.extend(shard.lock().drain());
         }
-        // The callers retry in this order. That of the tables differs between processes, also in a simulation.
+        // The callers retry in this order. The order of the hash tables differs between processes, also in a simulation.
         entries.sort_unstable_by_key(|(id, _)| *id);
         for (_, entry) in entries {
             let error = NoResponse { is_indeterminate: entry.is_sent, ..why.clone() };

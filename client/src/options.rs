@@ -5,8 +5,8 @@ use std::time::Duration;
 /// Options of [`crate::Client::connect`].
 #[derive(Debug, Clone)]
 pub struct ClientOptions {
-    /// Addresses of the members of the meta service, `host:port`. Those of nodes work too: a node names the members,
-    /// and lets the client read single keys while they are down, except those with a deadline or an unfinished transaction.
+    /// Addresses of the members of the meta service, `host:port`. Addresses of nodes work too: a node names the members, and lets
+    /// the client read single keys while they are down, except those with a deadline or an unfinished transaction.
     pub meta: Vec<String>,
     /// Time limit of an operation, including retries.
     pub timeout: Duration,

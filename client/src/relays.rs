@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 const MARK_LASTS: Duration = Duration::from_secs(5);
 /// Shortest time over which the own reads of a key are counted.
 const COUNTED_FOR: Duration = Duration::from_millis(250);
-/// A client with a larger share of the demand asks the leader. So few clients leave a relay little to share, and its hop would
-/// only slow them down.
+/// A client with a larger share of the demand asks the leader. With that few clients a relay has little to share, and its hop
+/// would only slow them down.
 const OWN_SHARE_MAX: f64 = 1.0 / 16.0;
 /// Bounds of the time after which a client gives up on its relay.
 const PATIENCE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(500));
@@ -33,7 +33,7 @@ struct Mark {
     relay: Option<NodeId>,
     /// The time of the next choice.
     choose_at: Instant,
-    /// That of the last read.
+    /// The latency of the last read.
     latency: Duration,
     /// How long the reads since then have waited for the relay before they were dropped.
     waited: Duration,

@@ -26,12 +26,12 @@ const THROTTLED_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) enum Next {
     /// Without a pause, because the error contained a new route.
     AtOnce,
-    /// The same, because a node named the leader. The first in a row needs no budget: a failover exhausts that just before
+    /// Without a pause, because a node named the leader. The first in a row needs no budget: a failover exhausts that just before
     /// the new leader can serve everything.
     AtLeader,
     /// After a pause of at least this length.
     AfterPause(Duration),
-    /// The same, and only when the budget has a retry, because the node is overloaded.
+    /// After such a pause, and only when the budget has a retry, because the node is overloaded.
     WithBudget(Duration),
     /// When the budget has a retry, because the client itself has held the attempt back.
     Throttled,
@@ -179,7 +179,7 @@ impl<'a> Attempts<'a> {
         self.has_time_after(Duration::ZERO) && has_retry
     }
 
-    /// The same, but also `false` if the attempt is not due within `pause_max`.
+    /// Like [`Self::again`], but also `false` if the attempt is not due within `pause_max`.
     pub async fn again_within(&mut self, next: Next, pause_max: Duration) -> bool {
         let delay = self.delay(next).filter(|delay| *delay <= pause_max);
         if let Some(delay) = delay.filter(|delay| !delay.is_zero()) {

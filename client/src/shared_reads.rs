@@ -18,7 +18,8 @@ use tokio::sync::{oneshot, watch};
 
 /// Longest time for which reads gather.
 const GATHER_MAX: Duration = Duration::from_millis(1);
-/// The same for a hot key. If its leader is slow, that is probably from its load, and more requests would make it slower.
+/// Longest time for which reads of a hot key gather. If its leader is slow, that is probably from its load, and more requests
+/// would make it slower.
 const HOT_GATHER_MAX: Duration = Duration::from_millis(20);
 /// A smaller value is sent again: naming its version would save little.
 const KNOWN_BYTES_MIN: usize = 256;

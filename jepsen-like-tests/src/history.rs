@@ -147,8 +147,8 @@ pub struct Event {
     /// Groups of a `sum`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Value>,
-    /// Of a `read` in the past: the times between which its timestamp was issued. It returns what a read
-    /// between them could have returned.
+    /// For a `read` in the past, the times between which its timestamp was issued. It returns what a read between them could have
+    /// returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issued: Option<(u64, u64)>,
     /// Error of a completion that is not `ok`.

@@ -12,7 +12,7 @@ pub(crate) const CROWD: u32 = 50_000;
 /// Numbers of reads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct HotReads {
-    /// Those that leaders have answered beyond one for each request.
+    /// The reads that leaders have answered beyond one for each request.
     pub shared: u64,
     /// The requests that relays have taken.
     pub relayed: u64,

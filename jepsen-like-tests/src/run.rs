@@ -42,7 +42,7 @@ const FINAL_READS_BROKEN_MAX: Duration = Duration::from_secs(10);
 const OK_PER_SECOND_MIN: u64 = 1;
 /// Least number of scans and sums per minute in the workloads about snapshots.
 const SNAPSHOTS_PER_MINUTE_MIN: u64 = 15;
-/// A run of so many seconds whose workload reads columns has to store some.
+/// Least duration of a run that has to store columns, if its workload reads them.
 const STORING_SECONDS: u64 = 20;
 /// Number of log lines that the reason of a failed run quotes.
 const ALARMS_LISTED: usize = 3;

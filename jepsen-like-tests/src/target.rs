@@ -66,7 +66,7 @@ pub trait Target: TransactionTarget + Clone + Send + Sync + 'static {
     /// Reads `key`; `None` if it is absent.
     fn get(&self, key: &str) -> impl Future<Output = Result<Option<String>, OpError>> + Send;
 
-    /// Reads `key` for so many readers that it becomes hot, if the store has hot keys. The result does not matter.
+    /// Reads `key` for enough readers to make it hot, if the store has hot keys. The result does not matter.
     fn read_as_crowd(&self, _key: &str) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
     }

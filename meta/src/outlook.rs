@@ -53,7 +53,7 @@ pub(crate) fn outlook(view: &View<'_>, members: &[(NodeId, u64)], now: u64) -> V
     others.into_iter().flatten().chain(failing.take(NAMED_MAX)).collect()
 }
 
-/// Rounded down, so that nobody acts too late.
+/// Rounds down, so that an operator does not act too late.
 fn time_left(secs: u64) -> String {
     match secs {
         0..HOUR_SECS => format!("{} min", secs / 60),

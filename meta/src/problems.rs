@@ -17,10 +17,10 @@ use std::time::{Duration, Instant};
 
 /// A connection to another member that is down for longer is reported as a problem.
 const LINK_DOWN_AFTER: Duration = Duration::from_secs(2);
-/// Age in full hours above which a timestamp that a setting protects is reported. That of an interrupted backup
-/// expires at this age by default.
+/// Age in full hours above which a timestamp that a setting protects is reported. The protection of an interrupted backup expires
+/// at this age by default.
 const PROTECTED_HOURS: u64 = 24;
-/// An intent of this age is reported. Those of a dead coordinator end sooner, also with an election.
+/// An intent of this age is reported. The intents of a dead coordinator end sooner, also with an election.
 const LONG_WAIT_MS: u64 = 5000;
 const ENABLE_SCHEDULER: &str =
     "no replica is added or removed until `isotherm config set scheduler.enabled true`";

@@ -105,8 +105,8 @@ fn placement_remedy(view: &View<'_>, nodes: &BTreeMap<NodeId, Voter<'_>>) -> &'s
     }
 }
 
-/// Those of the `zones`, one for each node, that a range can use without having half of its `replicas` in one zone. If
-/// they are fewer than `replicas`, no placement survives the loss of every zone.
+/// Picks the zones for the replicas of a range, so that each zone has less than half of them. `zones` has an item for each node.
+/// If fewer than `replicas` are returned, no placement survives the loss of every zone.
 pub(crate) fn safe_places<'a>(
     zones: impl Iterator<Item = &'a str>,
     replicas: usize,

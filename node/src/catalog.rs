@@ -17,7 +17,7 @@ pub struct CatalogCopy {
     pub indexes: BTreeMap<String, String>,
     pub tables: BTreeMap<String, String>,
     protections: BTreeMap<String, String>,
-    /// Of the last copy of the state that the meta service has sent.
+    /// The revision of the last copy of the state that the meta service has sent.
     pub revision: u64,
 }
 

@@ -100,7 +100,7 @@ pub struct NodeTuning {
     pub column_disk_bytes: u64,
     /// Rows of a chunk of cached columns.
     pub column_chunk_rows: usize,
-    /// A span with fewer rows than so many chunks gets no kept total.
+    /// Least size of a span that gets a kept total, in chunks of rows.
     pub total_chunks_min: usize,
     /// Most keys that one page of recorded changes examines.
     pub change_page_keys: usize,
@@ -145,7 +145,7 @@ impl Default for NodeTuning {
 }
 
 impl NodeTuning {
-    /// The defaults for a node that has so many `bytes` of memory.
+    /// The defaults for a node whose memory is `bytes`.
     pub fn for_memory(bytes: u64) -> Self {
         let plan = MemoryPlan::of(bytes);
         Self {

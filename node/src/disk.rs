@@ -27,7 +27,7 @@ const RESERVE_MAX: u64 = 1 << 30;
 /// With less free space than the reserve divided by this the node accepts nothing.
 const LAST_RESERVE_DIVISOR: u64 = 4;
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
-/// The reserve holds so many files, so that a compaction fits into half of it.
+/// Number of table files that fit into the reserve, chosen so that a compaction fits into half of it.
 const FILES_PER_RESERVE: u64 = 16;
 const FILE_BYTES_MIN: u64 = 1 << 20;
 

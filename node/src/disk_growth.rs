@@ -51,7 +51,7 @@ impl DiskGrowth {
 mod tests {
     use super::*;
 
-    /// The rate after so many minutes, if `used` says what is in use after each second.
+    /// The rate at the end of `minutes`, if `used` says what is in use after each second.
     fn rate(minutes: u64, used: impl Fn(u64) -> u64) -> u64 {
         let (mut growth, start) = (DiskGrowth::default(), Instant::now());
         for second in (0..minutes * 60).step_by(10) {

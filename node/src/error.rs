@@ -19,7 +19,7 @@ pub enum NodeError {
         /// Error of the operating system.
         source: io::Error,
     },
-    /// The same for the Redis or the PostgreSQL port.
+    /// The address of the Redis or the PostgreSQL port cannot be bound.
     #[error("cannot listen on {address}: {source}; give {flag} a free port of this machine")]
     BindPort {
         /// The flag that names the address.

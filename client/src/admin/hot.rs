@@ -30,7 +30,7 @@ pub struct HotRange {
 pub struct HotReport {
     /// The hottest ranges, as [`Admin::hot`] returns them.
     pub ranges: Vec<HotRange>,
-    /// The hot keys of these ranges. Those of one range begin with the highest demand.
+    /// The hot keys of these ranges. Within a range, the key with the highest demand is first.
     pub hot_keys: Vec<HotKey>,
     /// Up to 16 ranges with unfinished transactions, the oldest first.
     pub waits: Vec<TransactionWaits>,

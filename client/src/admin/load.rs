@@ -13,8 +13,8 @@ pub struct KeySample {
     pub share: f64,
 }
 
-/// A key with so many reads that clients share them through all nodes, as of its leader's last heartbeat. It stays hot for
-/// ten seconds after its demand has ended.
+/// A key with too many reads for one node, as of its leader's last heartbeat. Clients share its reads through all nodes. It stays
+/// hot for ten seconds after its demand has ended.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct HotKey {

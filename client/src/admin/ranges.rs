@@ -51,7 +51,7 @@ impl Admin<'_> {
     }
 
     /// The first ranges that overlap `span`, in key order: all of them if there are fewer than `count`, otherwise at
-    /// least so many.
+    /// least `count`.
     pub fn first_ranges<'a>(
         &'a self,
         span: &'a KeyRange,

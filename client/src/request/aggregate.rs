@@ -115,7 +115,7 @@ impl Client {
         self.aggregate_with(options, |_| ()).await
     }
 
-    /// The same, and calls `progress` after each completed part.
+    /// Like [`Self::aggregate`], and calls `progress` after each completed part.
     pub async fn aggregate_with(
         &self,
         options: AggregateOptions,
@@ -124,7 +124,7 @@ impl Client {
         Ok(self.aggregate_explained(options, progress).await?.0)
     }
 
-    /// The same, with the part of cached columns in each entry of [`Aggregated::work`].
+    /// Like [`Self::aggregate_with`], and also returns the part of cached columns in each entry of [`Aggregated::work`].
     pub async fn aggregate_explained(
         &self,
         options: AggregateOptions,

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 /// A request is one log entry, and other writes to its range wait behind it. Much smaller ones cost more CPU time per byte.
 const PIECE_COST: usize = 160 << 10;
-/// A row takes the nodes about as much time as so many bytes of values.
+/// The time that a row takes the nodes, as the bytes of values that take about as much.
 const ROW_COST: usize = 128;
 /// How long a report of other clients counts, whatever other nodes report.
 const CONTENDED_FOR: Duration = Duration::from_secs(1);

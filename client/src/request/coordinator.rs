@@ -79,7 +79,7 @@ pub(super) struct Request {
     is_waiting: bool,
     /// When it was sent, or had its last result.
     advanced: Instant,
-    /// The node has only sent keep-alive messages for so long that it cannot be waiting for a range.
+    /// Whether the node has sent only keep-alive messages for longer than it can wait for a range.
     is_slow: bool,
 }
 

@@ -38,7 +38,7 @@ pub enum DeleteKind {
 pub struct DeleteProgress {
     /// Keys whose deletion was acknowledged.
     pub deleted: u64,
-    /// At most so many further keys may have been deleted.
+    /// Most further keys that may have been deleted.
     pub unknown: u64,
 }
 

@@ -22,7 +22,7 @@ use std::time::Duration;
 const OLDER_NODE: &str = "an aggregate without a query";
 /// A plan with larger tables takes too long to encode for the async threads.
 const INLINE_TABLE_BYTES_MAX: usize = 512 << 10;
-/// So many ranges are probed at the same time.
+/// Most ranges that are probed at the same time.
 const PROBES_MAX: usize = 16;
 
 /// Reads at one timestamp, whose history it protects until it is dropped.
@@ -84,8 +84,9 @@ impl PlanReader {
         self.keeper.keep_during(self.at, memory.queue(self.timeout)).await?
     }
 
-    /// Runs a plan over disjoint `spans` in key order. A page is read only from the first range of the first. The caller will hold so many `copies` of the result.
-    /// `None`: the statement has to drop its stages, and [`Self::queue`].
+    /// Runs a plan over disjoint `spans` in key order. A page is read only from the first range of the first span. `copies` is
+    /// the number of copies of the result that the caller will hold. `None`: the statement has to drop its stages, and
+    /// [`Self::queue`].
     pub fn read<'a>(
         &'a mut self,
         plan: &'a Plan,

@@ -23,7 +23,7 @@ const FREE_BYTES: usize = 16 << 10;
 const UNFORESEEN_BYTES_MAX: usize = 256 << 10;
 /// A query passes its turn on if it gets no result for this time after a request has failed.
 const STALL_MAX: Duration = Duration::from_secs(2);
-/// Work on the coordinator looks for waiting queries at one in so many checks, because that takes a lock.
+/// Checks between two looks for waiting queries during work on the coordinator. A look takes a lock.
 const LOOK_EVERY: u32 = 256;
 
 /// The pool that the queries of a node share. For the client inside of a node; not a stable API.
@@ -249,7 +249,7 @@ impl StatementMemory {
         matches!(&self.memory, Memory::Pooled(own) if own.charge.is_large() || own.charge.bytes() > bytes)
     }
 
-    /// Whether its stages may hold so many `bytes`. It is quick, and never waits.
+    /// Whether the stages of the statement may grow to `bytes`. It is quick, and never waits.
     pub fn admits(&mut self, bytes: usize) -> bool {
         match &mut self.memory {
             Memory::Pooled(own) if own.phase == Phase::Stages => own.admits(bytes),
@@ -270,7 +270,7 @@ impl StatementMemory {
         matches!(&self.memory, Memory::Pooled(own) if own.lacked.is_some())
     }
 
-    /// Notes that a step has left so many `bytes`, and whether rows for the client are among them.
+    /// Notes the `bytes` that a step has left, and whether rows for the client are among them.
     pub fn settle(&mut self, bytes: usize, has_rows: bool) {
         let Memory::Pooled(own) = &mut self.memory else { return };
         own.has_returned_rows |= has_rows;
@@ -281,8 +281,8 @@ impl StatementMemory {
         own.charge.set(bytes.max(own.reserved));
     }
 
-    /// Notes that its rows were taken, and that it keeps so many `bytes` for its next read. Returns what it no longer needs,
-    /// which covers those rows until another pool does.
+    /// Notes that the rows of the statement were taken, and the `bytes` that it keeps for its next read. Returns what it no
+    /// longer needs, which covers those rows until another pool does.
     pub fn keep(&mut self, bytes: usize) -> Option<Charge> {
         let Memory::Pooled(own) = &mut self.memory else { return None };
         if own.phase == Phase::OnePlan || (own.phase == Phase::Returning && bytes <= FREE_BYTES) {
@@ -293,7 +293,7 @@ impl StatementMemory {
         None
     }
 
-    /// Notes that its last rows have gone to a file, and that so many `bytes` are left.
+    /// Notes that the last rows of the statement have gone to a file, and the `bytes` that are left.
     pub fn unload(&mut self, bytes: usize) {
         if let Memory::Pooled(own) = &mut self.memory {
             own.release();

@@ -92,7 +92,8 @@ impl Client {
         row(&self.connection, found)
     }
 
-    /// Reads the newest value of a valid `key` for so many `readers`. For the relay inside of a node; not a stable API.
+    /// Reads the newest value of a valid `key` on behalf of a number of `readers`. For the relay inside of a node; not a stable
+    /// API.
     #[doc(hidden)]
     pub fn read_for(
         &self,

@@ -26,7 +26,7 @@ const REQUESTS_MAX: usize = 16;
 /// The next row waits for the requests of later ones at least this long, and then they are given up. Their range may be
 /// unavailable.
 const AHEAD_PATIENCE: Duration = Duration::from_millis(50);
-/// So many bytes are read ahead without asking for memory.
+/// Most bytes that are read ahead without asking for memory.
 const FREE_BYTES: usize = 16 << 10;
 
 impl Client {
@@ -72,13 +72,13 @@ impl Client {
 #[doc(hidden)]
 pub struct RowReader {
     client: Client,
-    /// Those whose rows were not returned yet.
+    /// The keys whose rows were not returned yet.
     keys: VecDeque<Key>,
     at: Option<Timestamp>,
     /// The rows of the first keys, as far as they have arrived.
     found: VecDeque<Option<PointResult>>,
     found_bytes: usize,
-    /// That of the rows of later ranges.
+    /// The memory of the rows that were read ahead from later ranges.
     memory: Option<BytesHeld>,
     /// 1 once such rows were dropped for lack of memory.
     requests_max: usize,

@@ -24,7 +24,7 @@ impl Progress {
         (self.received, self.received_digest) = (0, DefaultHasher::new());
     }
 
-    /// Those of the node's next rows that the caller has not got yet.
+    /// Drops the node's next rows as far as the caller has got them already, and returns the others.
     pub fn new_rows(&mut self, mut rows: Vec<QueryRow>) -> Result<Vec<QueryRow>, ClientError> {
         let repeated = self.returned.saturating_sub(self.received).min(rows.len());
         for row in &rows {

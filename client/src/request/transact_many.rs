@@ -13,7 +13,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::vec;
 
-/// So many begin before the task yields, because thousands would keep its thread from others for too long.
+/// Most futures that begin before the task yields, because thousands would keep its thread from others for too long.
 const BEGUN_AT_ONCE: usize = 256;
 
 /// Runs futures all at once, and gives each output with its position as soon as it is there. For the gateway of a node; not a
@@ -47,7 +47,8 @@ impl<T> Stream for Concurrent<'_, T> {
     }
 }
 
-/// Checks the limits of so many transactions, with so many `ops` and `bytes` together. For the gateway of a node; not a stable API.
+/// Checks the limits for `count` transactions that have `ops` operations and `bytes` together. For the gateway of a node; not a
+/// stable API.
 #[doc(hidden)]
 pub fn check_transactions(count: usize, ops: usize, bytes: usize) -> Result<(), ClientError> {
     let limits = [

@@ -71,7 +71,7 @@ pub enum WriteResult {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ActionResult {
-    /// Result of a write. That of an add is [`WriteResult::Incremented`].
+    /// Result of a write. An add gives [`WriteResult::Incremented`].
     Written(WriteResult),
     /// Result of a get; `None`: the key does not exist.
     Got(Option<Bytes>),

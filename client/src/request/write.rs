@@ -71,9 +71,9 @@ impl Sent<range_response::Body> {
 pub(super) enum Named<'a> {
     /// The next sequence number in the session of this client.
     ByClient,
-    /// The same, for writes that must not be divided.
+    /// The next sequence number, for writes that must not be divided.
     Together,
-    /// The same, for writes that yield to other clients.
+    /// The next sequence number, for writes that yield to other clients.
     Bulk(&'a BulkPace),
     /// One write with an id from the caller.
     Write(WriteId),
@@ -269,7 +269,7 @@ struct RangeWrites<'a> {
     /// The indexes of the writes that were left after each split. Each part has the first write, and is shorter than the one before.
     parts: Vec<Vec<usize>>,
     named: Named<'a>,
-    /// The same for all attempts.
+    /// All attempts have the same identity.
     identity: IdentitySource,
     /// The timestamp at which writes without an id from the caller are issued, a part of their identity. Changes only while no
     /// attempt can have been applied.

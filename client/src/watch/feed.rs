@@ -20,17 +20,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// After a round with so many changes the next one pauses, so that rounds cost the writers little.
+/// Number of changes in a round from which the next one pauses, so that rounds cost the writers little.
 const BUSY_CHANGES: usize = 8;
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
-/// After so many, the pause grows with the changes up to a limit, and no hint is needed to know that more will follow.
+/// Number of changes from which the pause grows with them up to a limit, and no hint is needed to know that more will follow.
 const HEAVY_CHANGES: usize = 200;
 const HEAVY_PAUSE_MAX: Duration = Duration::from_millis(40);
-/// A round costs about 50 µs for each range that it reads, changed or not. Each one beyond so many adds to the pause, which keeps
-/// that below a twentieth of a core.
+/// A round costs about 50 µs for each range that it reads, changed or not. Each range beyond this number adds to the pause, which
+/// keeps that below a twentieth of a core.
 const RANGES_WITHOUT_PAUSE: usize = 16;
 const PAUSE_PER_RANGE: Duration = Duration::from_micros(1250);
-/// The same for a quiet range, at which only the wait for a hint looks.
+/// The pause for each quiet range, at which only the wait for a hint looks.
 const PAUSE_PER_QUIET_RANGE: Duration = Duration::from_micros(20);
 
 /// A watch that begins further back may have to scan.
@@ -43,7 +43,7 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(600);
 enum Phase {
     Begin,
     Snapshot(Box<Scan>),
-    /// The last round has not reached the present. The next one covers at most so many timestamps.
+    /// The last round has not reached the present. The number is the most timestamps that the next one covers.
     Behind(u64),
     /// The next round waits for this time, and then for a hint.
     Live(Instant),
@@ -392,7 +392,7 @@ fn next_width(sorted: &Sorted, after: Timestamp) -> u64 {
     ((width * 0.9 * SORTED_BYTES_MAX as f64 / sorted.bytes as f64) as u64).max(1)
 }
 
-/// The pause after a round with so many changes, if the next one will read so many ranges and leave out so many.
+/// The pause after a round with a number of `changes`, if the next one will read `awake` ranges and leave out `quiet` ones.
 fn pause_after(changes: usize, awake: usize, quiet: usize) -> Duration {
     let beyond = |ranges: usize| ranges.saturating_sub(RANGES_WITHOUT_PAUSE) as u32;
     let for_ranges = PAUSE_PER_RANGE * beyond(awake) + PAUSE_PER_QUIET_RANGE * beyond(quiet);

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// A new timestamp is taken at least this often, also without any hint.
 const IDLE_MAX: Duration = Duration::from_secs(10);
-/// Time limit of one request. A leader that is silent for so long may have a successor.
+/// Time limit of one request. A leader that is silent for this time may have a successor.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause between rounds while a node gives no hints.
 const POLL_PAUSE: Duration = Duration::from_millis(200);

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 /// The pause after a total is at least this long …
 const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// … and so many times as long as the total took, which bounds the load of one that has no index.
+/// … and at least this multiple of the time that the total took, which bounds the load of one that has no index.
 const PAUSE_FACTOR: u32 = 9;
 /// The pause between the results of a statement that reads no keys.
 const KEYLESS_PAUSE: Duration = Duration::from_secs(10);
@@ -33,7 +33,7 @@ impl Refresh {
         Self { client, last: None, took: Duration::ZERO }
     }
 
-    /// Notes a total over `spans` at the new timestamp `at`, which has just ended and `took` so long.
+    /// Notes a total over `spans` at the new timestamp `at`, which has just ended. `took` is its duration.
     pub fn note(&mut self, spans: &[KeyRange], at: Timestamp, took: Duration) {
         let mut hints = self.last.take().map(|(hints, ..)| hints).unwrap_or_default();
         hints.retain(|kept| spans.contains(&kept.span));

@@ -92,7 +92,7 @@ impl RoundMemory {
         bytes <= charge.bytes() + pool.budget().spare() && charge.try_grow_to(bytes)
     }
 
-    /// Whether it may ask for a page beside so many `pending` ones. Once a round is large, full pages are likely.
+    /// Whether the round may ask for a page beside a number of `pending` ones. Once a round is large, full pages are likely.
     pub fn has_capacity_beside(&self, pending: usize) -> bool {
         self.pool.as_ref().is_none_or(|(pool, charge)| {
             !charge.is_large() || pending * CHANGE_PAGE_BYTES <= pool.budget().spare()

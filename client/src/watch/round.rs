@@ -53,9 +53,9 @@ pub(super) struct Sorted {
     pub changes: Vec<Change>,
     pub bytes: usize,
     pub until: Timestamp,
-    /// Those that were read.
+    /// The ranges that were read.
     pub ranges: BTreeSet<RangeId>,
-    /// Of those among them that sleep.
+    /// The promises of those ranges that hibernate.
     pub promises: Vec<Promise>,
 }
 

@@ -112,7 +112,8 @@ impl Change {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Changes {
-    /// In the order of their timestamps, and then of their keys. Those of a snapshot or of a coalesced watch are in key order.
+    /// In the order of their timestamps, and then of their keys. The changes of a snapshot or of a coalesced watch are in key
+    /// order.
     pub changes: Vec<Change>,
     /// With this message, all changes up to this timestamp were returned, and none above it. So no transaction is incomplete,
     /// and a new watch after it continues this one. `None`: further messages complete these changes.

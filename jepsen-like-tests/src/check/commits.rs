@@ -71,7 +71,7 @@ impl<'a> Request<'a> {
 pub(super) fn execute(requests: &[Request<'_>]) -> Result<Model, Verdict> {
     let mut commits: Vec<(u64, &Request<'_>)> =
         requests.iter().filter_map(|request| Some((request.ts?, request))).collect();
-    // Those with results fit in few places, so they are tried first.
+    // Commits with results fit in few places, so they are tried first.
     commits.sort_by_cached_key(|(ts, request)| (*ts, request.returned().is_empty()));
     let mut model = Model::default();
     for group in commits.chunk_by(|a, b| a.0 == b.0) {

@@ -25,7 +25,7 @@ struct Totals {
     after: u64,
     /// Number of consecutive seeds that have run.
     seeds: u64,
-    /// Those of them that have not passed.
+    /// The seeds that have not passed.
     #[serde(default)]
     failed: BTreeSet<u64>,
     /// Number of lives of each [`Kind`].

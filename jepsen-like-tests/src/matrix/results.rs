@@ -30,7 +30,7 @@ impl Results {
         Self::read(folder, LINES)
     }
 
-    /// The same for the sample. It has a file of its own, so that its short runs do not replace longer ones.
+    /// Loads the results of the sample. It has a file of its own, so that its short runs do not replace longer ones.
     pub(super) fn load_sample(folder: &Path) -> anyhow::Result<Self> {
         Self::read(folder, SAMPLE_LINES)
     }

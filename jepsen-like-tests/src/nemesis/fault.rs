@@ -133,7 +133,7 @@ impl Fault {
         )
     }
 
-    /// Whether the fault sometimes hits one process, zone or link for so long that every range must serve under it.
+    /// Whether the fault sometimes stays on one process, zone or link until every range must serve under it.
     pub fn can_last(self) -> bool {
         use Fault::{CutOne, CutOneWay, CutRing, LossyLink, SlowDisk, SlowLink};
         matches!(self, CutOne | CutOneWay | CutRing | LossyLink | SlowDisk | SlowLink)

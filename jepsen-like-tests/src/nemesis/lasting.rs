@@ -17,7 +17,7 @@ use crate::probes::{Probe, Prober, served_after_ms};
 const DURATION: Duration = Duration::from_secs(16);
 /// Time that is kept for each other fault that the run has yet to inject.
 const OTHER_FAULT: Duration = Duration::from_secs(12);
-/// The first faults of a kind last, and then one in so many: a long run also needs many faults.
+/// The `FIRST` faults of a kind last, and later ones with a chance of one in `ONE_IN`: a long run also needs many faults.
 const FIRST: usize = 2;
 const ONE_IN: usize = 8;
 const ROUND_TRIPS_MS: [u64; 4] = [100, 300, 800, 3000];

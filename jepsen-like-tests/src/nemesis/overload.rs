@@ -24,7 +24,7 @@ const MEASURED: Duration = Duration::from_secs(2);
 /// The rate of the burst, as a multiple of the top rate.
 const FACTORS: (u64, u64) = (3, 6);
 const BURST_S: u64 = 8;
-/// At most so long after the burst, [`STEADY_S`] seconds must begin in each of which 99 % of the transactions succeed.
+/// Longest time from the burst to the start of [`STEADY_S`] seconds in each of which 99 % of the transactions succeed.
 const RECOVERY_MAX_S: u64 = 10;
 const STEADY_S: u64 = 3;
 /// The load outlasts all tries of those seconds, so that none succeeds only because it has ended.

@@ -6,7 +6,7 @@ use isotherm_testkit::redis::Reply;
 
 use crate::target::OpError;
 
-/// Each command in use must succeed once, and once more for every so many seconds of the run.
+/// Each command in use must succeed once, and once more for each such period of the run.
 const SECONDS_PER_SUCCESS: u64 = 10;
 
 #[derive(Debug, Default)]

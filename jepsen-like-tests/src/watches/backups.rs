@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
 const INTERVAL: Duration = Duration::from_millis(1500);
-/// One in so many steps of the follower is interrupted.
+/// The odds that a step of the follower is interrupted.
 const CRASH_ONE_IN: u8 = 4;
 const ERROR_PAUSE: Duration = Duration::from_millis(300);
 /// Each instant reads the backup again.

@@ -16,13 +16,13 @@ use tokio::time::{sleep, timeout};
 /// Longest pause after a call, which saves CPU time. Half of the calls have none: only a prompt round meets pending writes.
 const PAUSE_MAX_MS: u64 = 800;
 const ERROR_PAUSE: Duration = Duration::from_millis(100);
-/// One in so many calls of a crashing watcher gets a short time limit. Half of these end with a crash.
+/// The odds that a call of a crashing watcher gets a short time limit. Half of these calls end with a crash.
 const INTERRUPT_ONE_IN: u8 = 5;
 /// About the duration of a round on a slow network.
 const INTERRUPT_MAX_MS: u64 = 80;
 /// Longest time until a watcher resumes after a crash.
 const DOWN_MAX_MS: u64 = 2_000;
-/// One in so many resolved timestamps is compared with a scan. More would keep the ranges awake.
+/// The odds that a resolved timestamp is compared with a scan. More scans would keep the ranges awake.
 const SCAN_ONE_IN: u8 = 10;
 /// A watcher that waits longer for a scan would miss the fault that delays it.
 const SCAN_MAX: Duration = Duration::from_secs(1);

@@ -123,7 +123,7 @@ impl Register {
         self.pick_at(rng.usize(0..KEYS))
     }
 
-    /// The same for the key in a `slot` below [`KEYS`].
+    /// Like [`Self::pick`], for the key in a `slot` below [`KEYS`].
     pub(super) fn pick_at(&self, slot: usize) -> (String, Option<i64>) {
         let mut keys = self.keys.lock();
         if keys.active[slot].operations >= self.operations_per_key {

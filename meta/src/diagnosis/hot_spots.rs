@@ -109,7 +109,7 @@ pub(super) fn queries(evidence: &Evidence) -> Option<Finding> {
     unfinished_queries(evidence).or_else(|| ended_queries(evidence))
 }
 
-/// These have no latency yet.
+/// Finds long queries that are still running, and so have no latency yet.
 fn unfinished_queries(evidence: &Evidence) -> Option<Finding> {
     let node = evidence.node_with_most(|activity| activity.long_query_micros)?;
     let count = node.activity.long_query_micros.div_ceil(node.activity.micros.max(1));

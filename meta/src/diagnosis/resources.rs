@@ -5,9 +5,9 @@ use super::finding::{Cause, Finding, node_names, percent, time};
 use crate::registry::NodeActivity;
 use isotherm_types::load::CpuPool;
 
-/// A sync is slow from this time on, …
+/// A sync that takes this long is slow.
 const SLOW_SYNC_MS: f64 = 20.0;
-/// … or from this one if it takes so many times as long as on other nodes.
+/// A sync that takes this long is slow if it also takes [`UNUSUAL_FACTOR`] times as long as on other nodes.
 const UNUSUAL_SYNC_MS: f64 = 5.0;
 const UNUSUAL_FACTOR: f64 = 4.0;
 /// A write that has not ended counts from this time on. A shorter one can be an exception.

@@ -98,7 +98,7 @@ impl<'a> Graph<'a> {
 
     /// The processes that have `bad` links to most other zones.
     fn isolated(&self, bad: &BTreeMap<Ends, Duration>) -> BTreeMap<NodeId, Impairment> {
-        // Of each process: the weights of its bad and its good peers, and the best of its bad links.
+        // For each process: the weights of its bad and its good peers, and the best of its bad links.
         let mut tallies = BTreeMap::new();
         for ((a, b), trip) in self.between_zones() {
             for (id, peer) in [(a, b), (b, a)] {

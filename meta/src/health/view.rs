@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 const REPORT_AGE_MAX: Duration = Duration::from_secs(3);
 /// How long a finding must last. When all become slow together, or one ends, their reports say so one after the other.
 const LINKS_LAST: Duration = Duration::from_millis(1200);
-/// The same for disks, whose idle owners notice a change later.
+/// How long a finding about a disk must last. An idle process notices a change of its disk later.
 const DISKS_LAST: Duration = Duration::from_millis(1500);
 /// The time in which all peers connect again to a process that has started or returned.
 const RECONNECT: Duration = Duration::from_secs(4);

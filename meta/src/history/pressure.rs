@@ -19,7 +19,7 @@ pub(super) enum Pressure {
 }
 
 impl Pressure {
-    /// That of the node which needs space most.
+    /// The pressure of the node that needs space most.
     pub fn highest(view: &View<'_>) -> Self {
         let all = view.state.nodes().keys().filter_map(|node| Self::of_node(view, *node));
         all.max().unwrap_or(Self::None)

@@ -139,7 +139,7 @@ mod tests {
         Timestamp(ts)
     }
 
-    /// Of a leader that may raise the safe point.
+    /// The state of a leader that may raise the safe point.
     fn established(now: Instant) -> ProtectedTimestamps {
         ProtectedTimestamps::new(now - LIFETIME, LIFETIME)
     }

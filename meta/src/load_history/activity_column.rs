@@ -18,7 +18,7 @@ pub(crate) struct ActivityColumn {
     pub ends_ms: u64,
     /// Length of the interval.
     pub seconds: u32,
-    /// Of all nodes, also those that are not listed.
+    /// The figures of all nodes together, including the nodes that are not listed.
     pub cluster: Figures,
     /// In the order of their ids.
     pub nodes: Vec<(NodeId, Figures)>,

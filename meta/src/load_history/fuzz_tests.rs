@@ -28,7 +28,7 @@ fn damaged_load_history_is_refused_or_continued() {
         let Ok(mut history) = codec::decode::<LoadHistory, _>(input) else { return };
         let spans: usize = history.columns_after(0).map(|column| column.spans().count()).sum();
         assert!(spans < input.len());
-        // So much later that the stored columns are averaged into wider ones.
+        // After this gap the stored columns are averaged into wider ones.
         let ends_ms = history.ends_ms().saturating_add(300_000);
         history.add(column(ends_ms, LoadHistory::SECONDS));
         assert_eq!(history.ends_ms(), ends_ms);

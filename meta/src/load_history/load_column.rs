@@ -12,7 +12,7 @@ const COLUMN_BYTES_MAX: usize = uint_bytes(u64::MAX)
     + sized_bytes(LOAD_SPANS_MAX * SHOWN_KEY_BYTES_MAX)
     + list_bytes(LOAD_SPANS_MAX, uint_bytes(u16::MAX as u64))
     + list_bytes(LOAD_SPANS_MAX, 4 * size_of::<f32>());
-/// Steps in which the load per span is found that yields few enough spans.
+/// Steps of the binary search for the least load per span at which a column has at most [`LOAD_SPANS_MAX`] spans.
 const SEARCH_STEPS: usize = 32;
 
 /// The load of one span of keys: averages per second.

@@ -31,7 +31,7 @@ struct Compared {
     term: u64,
     /// Nodes that know nothing newer than the agreed state.
     nodes: HashSet<NodeId>,
-    /// Whether so many nodes have reported that ids may be issued.
+    /// Whether enough nodes have reported for ids to be issued.
     are_enough: bool,
 }
 

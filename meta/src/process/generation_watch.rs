@@ -22,7 +22,7 @@ const START_TIMEOUT: Duration = Duration::from_millis(500);
 const ASKED_MAX: usize = 8;
 /// More, because a few nodes can all have been lost together with this member.
 const ASKED_BEFORE_SERVING_MAX: usize = 256;
-/// A leader extends the window of timestamps more often than every so many intervals.
+/// Intervals without a new window of timestamps after which this member assumes that there is no leader.
 const WINDOW_INTERVALS: u32 = 3;
 
 /// Asks the nodes before this member serves anything.

@@ -49,7 +49,7 @@ impl Recorder {
         self.load.lock()
     }
 
-    /// The same for the activity.
+    /// The history of the activity now. The caller drops it before it waits for anything.
     pub(crate) fn activity(&self) -> MutexGuard<'_, ActivityHistory> {
         self.activity.lock()
     }

@@ -19,7 +19,7 @@ const STAGED: &str = "raft.new";
 #[derive(Default)]
 pub(super) struct Remains {
     pub identity: Option<Identity>,
-    /// That of a founded cluster.
+    /// The state of the member, if it had founded a cluster.
     pub state: Option<MetaState>,
     /// Why the state cannot be read.
     pub damage: Option<String>,

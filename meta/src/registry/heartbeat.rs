@@ -23,7 +23,7 @@ pub struct NodeReport {
     pub gone: Vec<RangeId>,
     /// Ranges whose replicas on the node cannot be read.
     pub damaged: Vec<RangeId>,
-    /// Of the ranges that the node leads, those with the oldest intents.
+    /// The ranges with the oldest intents, among those that the node leads.
     pub waits: Vec<Waits>,
     /// Since the heartbeat before; `None`: not reported.
     pub activity: Option<Activity>,

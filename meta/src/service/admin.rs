@@ -111,7 +111,7 @@ impl Service {
             self.parts.meta.settings().check_change(&name, &value, expected.as_deref())?;
             Command::SetSetting { name: name.clone(), value: value.clone() }
         };
-        // The state machine checks these, so many can be proposed at once.
+        // The state machine checks changes of users, so several of them can be proposed at once.
         let _guard = (!kind.is_some_and(Kind::is_of_users)).then_some(guard);
         if let Some(HistoryProtection { at, .. }) = HistoryProtection::of_setting(&name, &value) {
             // Until the state contains the setting: see `history/safe_point.rs`.

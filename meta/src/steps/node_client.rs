@@ -11,9 +11,9 @@ use thiserror::Error;
 pub(crate) struct StepResult {
     /// Descriptors of the changed ranges.
     pub descriptors: Vec<RangeDescriptor>,
-    /// Of a fence: the right range had been absorbed already.
+    /// Whether a fence has found the right range absorbed already.
     pub has_absorbed: bool,
-    /// Of a transfer that can wait: its target was not ready.
+    /// Whether a transfer that can wait has found its target not ready.
     pub is_postponed: bool,
 }
 

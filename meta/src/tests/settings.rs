@@ -87,7 +87,7 @@ async fn safe_point_does_not_pass_a_timestamp_of_a_setting_until_that_expires() 
     first.service.set_setting(set).await.unwrap();
     let at = first.parts.oracle.timestamps(1).await.unwrap();
     let request = || protection(at, Timestamp::MAX);
-    // Of registrations, which protect the timestamp only while the setting is proposed.
+    // A registration protects the timestamp only while the setting is proposed.
     let lifetime = Duration::from_millis(500);
     first.parts.safe_point.set_lifetime(lifetime);
     first.service.set_setting(request()).await.unwrap();

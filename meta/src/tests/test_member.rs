@@ -52,7 +52,7 @@ impl TestMember {
         Self::open_after(net, me, members, dir, configured, Vec::new()).await
     }
 
-    /// The same, but appends `earlier` to the log first, as another release has left it. Needs a single member.
+    /// Opens a single member after appending `earlier` to its log, as another release has left it.
     pub(super) async fn open_after(
         net: &Arc<Net>,
         me: u64,

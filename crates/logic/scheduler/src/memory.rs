@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, HashMap};
 
 /// An action without an effect after this time has failed.
 const ORDER_MS: u64 = 10_000;
-/// The same for a merge, which waits for all replicas of two ranges.
+/// The time limit of a merge, which waits for all replicas of two ranges.
 const MERGE_MS: u64 = 60_000;
 
 /// A piece of an ordered split.

@@ -10,16 +10,16 @@ use std::fmt;
 
 /// New columns serve at least this long before balancing gives them up.
 const SERVE_MS: u64 = 30_000;
-/// The same if the next leader has stored them.
+/// The shorter time that applies if the next leader has stored the columns.
 const SERVE_STORED_MS: u64 = 10_000;
-/// So many loads of stored columns cost as much as one scan, roughly.
+/// Number of loads of stored columns that cost about as much as one scan.
 const LOADS_PER_SCAN: u64 = 30;
 const LOAD_MIN_MS: u64 = 100;
 /// A total takes three reads of columns, which cost about one scan. Of many totals, few are repeated soon.
 const PRICED_TOTALS_MAX: u32 = 8;
 /// The totals of large ranges can cost more than any relief repays, which would keep them on a saturated node for good.
 const TOTALS_PRICE_MAX_MS: u64 = 30_000;
-/// A node stores with a small share of its CPU. It is awaited for this time and so many scans, up to a limit.
+/// A node stores columns with a small share of its CPU. It is awaited for `WAIT_MS` and `WAIT_SCANS` scans, up to `WAIT_MAX_MS`.
 const WAIT_MS: u64 = 120_000;
 const WAIT_SCANS: u64 = 40;
 const WAIT_MAX_MS: u64 = 600_000;
@@ -50,9 +50,9 @@ pub(crate) enum CacheWarmth {
 pub(crate) enum Benefit {
     /// A node gets its share of ranges. That adds its cores and its cache for good, which is worth any one scan.
     Share,
-    /// The busier of two nodes carries so many cores less.
+    /// The cores by which the load of the busier of two nodes falls.
     Relief(f64),
-    /// A merge would have saved so much CPU time by now, in milliseconds.
+    /// The CPU time that a merge would have saved by now, in milliseconds.
     SavedMs(f64),
 }
 

@@ -244,7 +244,7 @@ impl<'a> SchedulingRound<'a> {
         self.successors(i).filter(|n| self.nodes[*n as usize].may_lead)
     }
 
-    /// The same, including impaired nodes.
+    /// Like [`Self::candidates`], including impaired nodes.
     pub fn successors(&self, i: usize) -> impl Iterator<Item = u32> + '_ {
         let (range, leader) = (self.range(i), self.leaders[i]);
         let replicas = range.descriptor.replicas.iter();

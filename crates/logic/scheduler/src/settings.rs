@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 /// A resource with this utilization limits the throughput.
 pub(crate) const SATURATED: f64 = 0.8;
 
-/// Ranges grow until a node has about so many of them, and up to so many times their first size. Only the writes to one range share
-/// a log entry, but a larger range takes longer to move.
+/// Ranges grow until a node has about `RANGES_PER_NODE` of them, and up to `GROWTH_MAX` times their first size. Only the writes
+/// to one range share a log entry, but a larger range takes longer to move.
 const RANGES_PER_NODE: u64 = 16;
 const GROWTH_MAX: u64 = 16;
 

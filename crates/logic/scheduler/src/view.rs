@@ -81,7 +81,7 @@ pub struct RangeView {
     pub leader: Option<NodeId>,
     /// Replicas that the leader is in contact with.
     pub live: Vec<ReplicaId>,
-    /// Those of them that need a snapshot or many entries.
+    /// Live replicas that need a snapshot or many entries.
     pub catching_up: Vec<ReplicaId>,
     /// Load on the leader.
     pub load: RangeLoad,
@@ -91,7 +91,7 @@ pub struct RangeView {
     pub has_columns: bool,
     /// The totals that another leader would have to build again.
     pub kept_totals: u32,
-    /// Nodes whose replica has all wanted columns on disk. That of the leader may be among them.
+    /// Nodes whose replica has all wanted columns on disk. The leader's node may be among them.
     pub stored_on: Vec<NodeId>,
     /// Nodes that are expected to have them soon.
     pub storing_on: Vec<NodeId>,

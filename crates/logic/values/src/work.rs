@@ -19,7 +19,7 @@ const VISITED_FIELDS: usize = 8;
 /// A field has at least its two lengths.
 const FIELDS_MAX: usize = HASH_BYTES_MAX / 8;
 
-/// The work of scanning a value of so many `bytes`.
+/// The work of scanning a value whose size is `bytes`.
 pub const fn scan_work(bytes: usize) -> usize {
     bytes / SCANNED_BYTES
 }

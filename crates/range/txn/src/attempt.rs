@@ -87,7 +87,7 @@ impl AttemptEnd {
         }
     }
 
-    /// Of several Prepares that did not succeed, the one with the lowest rank counts.
+    /// Orders failed Prepares. If several fail, the one with the lowest rank counts.
     fn rank(&self) -> (u8, u32) {
         match self {
             Self::GuardFailed(failure, _) => (0, failure.number),

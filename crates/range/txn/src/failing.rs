@@ -37,7 +37,7 @@ impl FailingSpans {
         contains(&self.0.lock(), key)
     }
 
-    /// Divides `items` into those of failing ranges and the others. Those of one key stay together and in order.
+    /// Separates the `items` of failing ranges from the others. The items of one key stay together and in order.
     pub fn partition<T>(&self, items: Vec<T>, key_of: impl Fn(&T) -> &Key) -> [Vec<T>; 2] {
         let spans = self.0.lock();
         if spans.is_empty() {

@@ -23,7 +23,7 @@ const FIRST_TIMEOUT: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Most jobs in progress. Those that have failed before begin only below half of it.
 const JOBS_MAX: usize = 4096;
-/// With so many deletions in progress, further records wait for the next interval, where their memory is limited.
+/// Most deletions in progress. Further records wait for the next interval, where their memory is limited.
 pub const EARLY_DELETIONS_MAX: usize = 16;
 /// How long a failure is remembered.
 const FAILED_FOR: Duration = Duration::from_secs(30);

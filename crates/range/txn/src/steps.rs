@@ -67,7 +67,7 @@ impl<R: Ranges> Steps<R> {
         Self { shared, left: AtomicI64::new(i64::MAX) }
     }
 
-    /// For a transaction with so many `ops`.
+    /// The sender for a transaction whose number of operations is `ops`.
     pub fn of_transaction(shared: Arc<Shared<R>>, ops: usize) -> Self {
         let stops = is_one_in(shared.faults.get(Fault::CoordinatorStops));
         let left = if stops { fastrand::i64(1..2 * ops.clamp(1, 4) as i64) } else { i64::MAX };
@@ -117,7 +117,7 @@ impl<R: Ranges> Steps<R> {
         true
     }
 
-    /// Divides `items` by range. Those of one key stay together and in order, also if routes change meanwhile.
+    /// Divides `items` by range. The items of one key stay together and in order, also if routes change meanwhile.
     async fn group<T: Keyed>(
         &self,
         items: Vec<T>,

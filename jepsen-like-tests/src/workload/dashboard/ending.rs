@@ -48,7 +48,7 @@ async fn change_and_operate<T: Target>(
     operate(client, cluster, step, before).await
 }
 
-/// The other statements have conditions, and can skip so many rows that they get no total.
+/// The other statements have conditions, and can skip too many rows to get a total.
 async fn compare_totals<T: Target>(
     client: &mut WorkloadClient<T>,
     cluster: &Client,

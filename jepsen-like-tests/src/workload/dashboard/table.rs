@@ -17,12 +17,12 @@ pub(super) const CUSTOMERS: [&str; 4] = ["1st", "Ada", "Zoe", "max"];
 pub(super) const BOUNDS: [&str; 3] = ["dashboard/A", "dashboard/Z", "dashboard/m"];
 /// Rows of a customer. A range keeps totals from five chunks on, which are 20 rows in these tests.
 pub(super) const ROWS: u64 = 32;
-/// Only the first so many of them are deleted or expire, which leaves 20 even for the narrower declaration.
+/// Number of a customer's first rows that are deleted or expire. It leaves 20 even for the narrower declaration.
 pub(super) const PASSING_ROWS: u64 = 6;
 pub(super) const FEATURES: [&str; 3] = ["api", "mail", "sms"];
 /// The field `sent` is below this.
 pub(super) const SENT_MAX: u64 = 10_000;
-/// One in so many events has an odd weight. Then about half of the time the table has none, and the declared one has answers.
+/// The odds that an event has an odd weight. About half of the time the table then has none, and the declared one has answers.
 const ODD_ONE_IN: u8 = 128;
 
 const SETTING: &str = "table.events";

@@ -86,7 +86,7 @@ impl Catalog {
         self.digest
     }
 
-    /// The same for the entries that are a part of the policy.
+    /// Like [`Self::digest`], for the entries that are a part of the policy.
     pub fn policy_digest(&self) -> u128 {
         self.policy_digest
     }

@@ -18,7 +18,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// So many further keys of a request, or so many bytes, cost about as much as a put.
+/// The further keys of a request, and the bytes, that cost about as much as one put.
 const KEYS_PER_COST: usize = 4;
 const BYTES_PER_COST: usize = 8 << 10;
 const TRANSACTION_COST: usize = 4;

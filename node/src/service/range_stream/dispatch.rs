@@ -60,7 +60,7 @@ pub(super) fn start_all(
     refused
 }
 
-/// The same for the requests whose wait for admission has ended with these `verdicts`.
+/// Begins or refuses the requests whose wait for admission has ended with these `verdicts`.
 pub(super) fn resume(verdicts: Vec<(u64, Verdict)>, running: &mut Running) -> Vec<RangeResponse> {
     let mut refused = Vec::new();
     for (context, admitted) in running.admission.resume(verdicts, &mut refused) {

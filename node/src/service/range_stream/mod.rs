@@ -59,14 +59,14 @@ use tonic::Status;
 const OPERATION_BYTES: usize = 512;
 /// Approximate additional memory of each write of a numbered batch, and of each key of a read of several.
 const NUMBER_BYTES: usize = 128;
-/// The same for each operation of a transaction, which is also in its step and may be parked.
+/// Approximate additional memory of each operation of a transaction, which is also in its step and may be parked.
 const TRANSACTION_OP_BYTES: usize = 3 * size_of::<Op>();
 /// Responses up to this size are covered by `OPERATION_BYTES`.
 const RESPONSE_BYTES_FREE: usize = 512;
 /// Most responses in one message.
 const RESPONSES_MAX: usize = 512;
 
-/// After reading messages for so long, a stream lets Raft and the other tasks run.
+/// Longest time for which a stream reads messages before it lets Raft and the other tasks run.
 const READING_MAX: Duration = Duration::from_millis(5);
 
 type Operation = BoxFuture<'static, Completed>;

@@ -14,10 +14,10 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A request counts for at most so many readers, whatever its client claims.
+/// Most readers that one request counts for, whatever its client claims.
 const READERS_MAX: u32 = 1 << 16;
-/// A relay waits at least so long for the leader. Clients soon give up on a relay, but its own timeout would make the node forget
-/// the leader.
+/// Least time for which a relay waits for the leader. Clients soon give up on a relay, but its own timeout would make the node
+/// forget the leader.
 const RELAY_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 pub(super) fn held_reads(count: usize, bytes: usize) -> HeldRequests {

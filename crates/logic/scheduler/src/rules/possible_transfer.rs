@@ -80,7 +80,7 @@ pub(super) fn best_transfer(
         })
 }
 
-/// The same, if it is worth its price.
+/// The [`best_transfer`], if it is worth its price.
 pub(super) fn offer(round: &SchedulingRound<'_>, i: usize, from: u32) -> Option<PossibleTransfer> {
     best_transfer(round, i, from).filter(|best| best.unpaid.is_none())
 }

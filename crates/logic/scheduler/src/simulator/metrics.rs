@@ -15,8 +15,7 @@ pub struct Metrics {
     pub useless: usize,
     /// Transfers and moves that were ordered for balance.
     pub balancing: usize,
-    /// Those of them that returned a range to a node that it had left for balance less than [`RETURN_MS`]
-    /// before.
+    /// Balancing actions that returned a range to a node that it had left for balance less than [`RETURN_MS`] before.
     pub returns: usize,
     /// Useless actions by rule.
     pub useless_by: BTreeMap<Rule, usize>,

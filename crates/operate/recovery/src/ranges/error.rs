@@ -19,7 +19,7 @@ pub enum RecoveryError {
         "the plan is outdated or edited, because {0}: make a new one with `isotherm recover plan`"
     )]
     Outdated(String),
-    /// So many spans have no copy, and the caller did not allow empty ones.
+    /// The number of spans that have no copy, although the caller did not allow empty ones.
     #[error(
         "{0} spans have no copy: bring back a node that has one, or give up their rows with --allow-empty"
     )]

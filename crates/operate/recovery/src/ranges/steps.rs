@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const PAUSE: Duration = Duration::from_millis(200);
-/// New ranges skip so many versions: lost nodes, and the caches of clients, can know later ones than the survivors.
+/// Number of versions that new ranges skip. Lost nodes, and the caches of clients, can know later ones than the survivors.
 const VERSION_GAP: u64 = 1_000_000;
 
 /// How far a plan was applied.

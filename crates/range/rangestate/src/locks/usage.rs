@@ -18,13 +18,13 @@ pub(crate) struct Usage {
 }
 
 impl Usage {
-    /// Of an intent with `ops` that met a value of `met_bytes`, if each rewrites a row of the largest size.
+    /// The usage of an intent with `ops` that met a value of `met_bytes`, if each rewrites a row of the largest size.
     pub fn worst_case(ops: &[TxnOp], met_bytes: u64, primary: &[u8]) -> Self {
         let rewritten = ops.iter().map(|op| op.op.rewritten_bytes_max()).sum();
         Self::of(ops, met_bytes, primary, rewritten)
     }
 
-    /// The same if no other request changes the row before them.
+    /// The usage of such an intent if no other request changes the row before its operations.
     pub fn expected(ops: &[TxnOp], met_bytes: u64, primary: &[u8]) -> Self {
         let (mut row_bytes, mut rewritten) = (met_bytes as usize, 0);
         for TxnOp { op, .. } in ops {

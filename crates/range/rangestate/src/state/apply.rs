@@ -135,7 +135,7 @@ impl ReplicaState {
         }
     }
 
-    /// The same for the cached columns.
+    /// Gives the children of a split their parts of the cached columns, or takes those of the absorbed range.
     fn reshape_columns(&self, structural: &Structural, right: Option<&ColumnCache>) {
         match structural {
             Structural::Split(children) => {

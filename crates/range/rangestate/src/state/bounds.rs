@@ -28,7 +28,7 @@ const WORST_REWRITTEN_BYTES_MAX: u64 = 256 << 20;
 /// Most work of one request since [`ClusterVersion::CONTAINMENT`], in the units of `ValueOp::work`. A whole transaction
 /// on ordinary floats fits, and so does one scan of all values that a request may replace.
 const WORK_MAX: usize = 1 << 19;
-/// So many operations that return no value and build none cannot exceed a limit with values of the usual maximum.
+/// Most operations that cannot exceed a limit if they return no value, build none, and meet values of the usual maximum.
 const HARMLESS_OPS_MAX: usize = 8;
 const _: () = assert!(
     (HARMLESS_OPS_MAX * VALUE_BYTES_MAX) as u64 <= REPLACED_BYTES_MAX
@@ -43,8 +43,8 @@ const DEDUP_VALUE_BYTES_MAX: usize = 32;
 pub const DEDUP_OP_BYTES: usize = 4 + DEDUP_VALUE_BYTES_MAX;
 /// Operations of one request that weigh as much as one deduplication record.
 const OPS_PER_WEIGHT: usize = 8;
-/// The same for operations that are recorded one by one. Each takes as much memory as a write of one
-/// operation, but comes in requests with thousands of them.
+/// Operations of that weight if they are recorded one by one. Each takes as much memory as a write of one operation, but comes in
+/// requests with thousands of them.
 const NUMBERED_PER_WEIGHT: usize = 4;
 
 /// Checks the limits for the operations of one request at `ts`. Leaves the values that it touches in `overlay`: of a
@@ -115,7 +115,7 @@ fn is_harmless(request: &[impl AsRef<Op>], overlay: &mut Overlay) -> Result<bool
     Ok(true)
 }
 
-/// The work of an operation other than [`Op::Value`] on a value of so many `bytes`.
+/// The work of an operation other than [`Op::Value`] on a value whose size is `bytes`.
 fn plain_work(op: &Op, bytes: usize) -> usize {
     if op.bounds().scans_value { scan_work(bytes) } else { 0 }
 }
@@ -191,7 +191,7 @@ pub fn dedup_outcome(mut outcome: WriteOutcome) -> WriteOutcome {
     outcome
 }
 
-/// The same for one result.
+/// The part of one result that is recorded, as in [`dedup_outcome`].
 pub fn dedup_result(result: &OpResult) -> &OpResult {
     match result {
         _ if fits_dedup_record(result) => result,

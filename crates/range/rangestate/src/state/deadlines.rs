@@ -187,7 +187,7 @@ impl DeadlineCapacity {
 /// The earliest deadlines of the rows of a replica.
 pub struct Deadlines {
     set: Mutex<Set>,
-    /// That of `set`, readable without its lock.
+    /// The earliest deadline in `set`, readable without its lock.
     earliest: AtomicU64,
     /// The bound that was last given to the engine. Changes only under the lock of the state.
     stored: AtomicU64,

@@ -8,7 +8,7 @@ use isotherm_types::{SessionId, Timestamp};
 /// The stored results of one entry: `(session, seq, outcome)` per write.
 pub type DedupRow = Vec<(SessionId, u64, WriteOutcome)>;
 
-/// So many first results are searched one by one. Most entries have no more, and then need no hash table.
+/// Number of first results that are searched one by one. Most entries have no more, and then need no hash table.
 const SEARCHED_MAX: usize = 16;
 /// The usual size of an encoded result.
 const RESULT_BYTES: usize = 64;
@@ -19,7 +19,7 @@ pub(super) struct Placed {
     pub session: SessionId,
     pub seq: u64,
     pub ts: Timestamp,
-    /// Of its first byte.
+    /// The offset of its first byte.
     pub offset: u32,
 }
 
@@ -77,7 +77,7 @@ impl EntryResults {
         results.iter().chain(&digest).for_each(|result| codec::append(result, &mut self.encoded));
     }
 
-    /// Lets [`Self::get`] find the results so far. Those of the last request, which may be thousands, are never indexed.
+    /// Lets [`Self::get`] find the results so far. The results of the last request, which may be thousands, are never indexed.
     pub(super) fn begin_request(&mut self) {
         for result in self.placed.iter().skip(self.indexed.max(SEARCHED_MAX)) {
             if self.offsets.is_empty() {

@@ -105,8 +105,8 @@ impl OpenEntry<'_> {
         })
     }
 
-    /// Gives the `admitted` operations of the step at `at` their intents. Those of a Commit execute instead unless another intent
-    /// comes first, and add their `results`. `keeps_results`: see [`Intent`].
+    /// Gives the `admitted` operations of the step at `at` their intents. The operations of a Commit execute instead unless
+    /// another intent comes first, and add their `results`. `keeps_results`: see [`Intent`].
     pub fn enter(
         &mut self,
         attempt: &Attempt,

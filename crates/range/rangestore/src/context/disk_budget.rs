@@ -57,7 +57,7 @@ pub enum Purpose {
 pub enum Shortage {
     /// It may be available when running work has ended.
     Passing,
-    /// Only so many bytes are available above the floor.
+    /// The number of bytes that are available above the floor, which is too small.
     Lasting(u64),
 }
 
@@ -277,7 +277,7 @@ impl DiskBudget {
         self.uncollected.load(Ordering::Relaxed)
     }
 
-    /// Ends a collection that began with so many [`Self::uncollected`] bytes.
+    /// Ends a collection. `bytes` is what [`Self::uncollected`] returned when it began.
     pub fn note_collected(&self, bytes: u64) {
         self.uncollected.fetch_sub(bytes, Ordering::Relaxed);
     }

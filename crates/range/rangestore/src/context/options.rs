@@ -107,7 +107,7 @@ pub struct StoreTuning {
     pub column_disk_bytes: u64,
     /// Rows of a chunk of cached columns.
     pub column_chunk_rows: usize,
-    /// A span with fewer rows than so many chunks gets no kept total.
+    /// Least size of a span that gets a kept total, in chunks of rows.
     pub total_chunks_min: usize,
     /// Most keys that one page of recorded changes examines.
     pub change_page_keys: usize,

@@ -17,8 +17,8 @@ pub trait TimestampSource: Send + Sync + 'static {
     /// yet, but never uses a timestamp that was fetched earlier.
     fn timestamp(&self) -> BoxFuture<'static, Result<Timestamp, OracleError>>;
 
-    /// The same, but the oracle may rely on its lease. If its clocks have stood still, the result can lie below timestamps that
-    /// its successor has issued.
+    /// Like [`Self::timestamp`], but the oracle may rely on its lease. If its clocks have stood still, the result can lie below
+    /// timestamps that its successor has issued.
     fn leased_timestamp(&self) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
         self.timestamp()
     }

@@ -7,7 +7,7 @@ use isotherm_types::{RaftTiming, Timestamp};
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
-/// A request must begin so long before the end of the lease, or its response would often come too late.
+/// Least time between the start of a request and the end of the lease. With less, its response would often come too late.
 const MARGIN: Duration = Duration::from_millis(150);
 
 /// What a node knows about the lease of the oracle.

@@ -28,7 +28,8 @@ use tokio_util::sync::CancellationToken;
 
 /// Most blocking threads that apply large entries, or wait in a write stall.
 const APPLY_THREADS: usize = 32;
-/// So many of them may load many values even with fewer cores, because they also wait for the disk.
+/// Least number of applies that may load many values at once. It holds even with fewer cores, because they also wait for the
+/// disk.
 const WIDE_APPLIES_MIN: usize = 4;
 
 fn wide_applies_max() -> usize {

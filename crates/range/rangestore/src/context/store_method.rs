@@ -54,7 +54,7 @@ pub enum StoreMethod {
     Replicated = 151,
     /// Announces the sender's [`FreeSpace`](super::FreeSpace), as one byte.
     FreeSpace = 171,
-    /// Asks the leader for a snapshot of at most so many bytes, a big-endian `u64`.
+    /// Asks the leader for a smaller snapshot. The payload is its largest size in bytes, a big-endian `u64`.
     SmallerSnapshot = 172,
     /// Tells followers which columns to store (`store/columns/announce.rs`). From cluster version 11 on.
     WantedColumns = 181,

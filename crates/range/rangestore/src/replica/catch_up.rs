@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Timeout for sending and installing a small snapshot. Nothing is kept for a follower that makes no progress for so long.
+/// Timeout for sending and installing a small snapshot. Nothing is kept for a follower that makes no progress within it.
 pub const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Debug)]
@@ -28,7 +28,7 @@ struct CatchUp {
 pub struct CatchUps(Mutex<BTreeMap<ReplicaId, CatchUp>>);
 
 impl CatchUps {
-    /// Notes that `follower` is sent the state at `index`, which has about so many `bytes`. The caller counts them in the result.
+    /// Notes that `follower` is sent the state at `index`, whose size is about `bytes`. Returns the counter for the bytes sent.
     pub fn begin(&self, follower: ReplicaId, index: u64, bytes: u64) -> Arc<AtomicU64> {
         let (deadline, sent) =
             (Instant::now() + SNAPSHOT_TIMEOUT + transfer_time(bytes), Arc::default());

@@ -11,13 +11,13 @@ use std::time::{Duration, Instant};
 
 /// Fewer rows in columns are scanned again in some tens of milliseconds.
 pub const MANY_COLUMN_ROWS: usize = 20_000;
-/// Wants are repeated after so many rounds, because a restart forgets them and a short disk drops chunks.
+/// Rounds after which the wanted columns are announced again, because a restart forgets them and a short disk drops chunks.
 const REPEAT_ROUNDS: u32 = 30;
-/// The same for a replica that has not answered.
+/// Rounds after which they are announced again to a replica that has not answered.
 const RETRY_ROUNDS: u32 = 2;
 /// A query counts for as long as it would keep columns in memory.
 const RECENT: Duration = Duration::from_secs(15 * 60);
-/// The slices of so many concurrent queries are added up.
+/// Most concurrent queries whose slices are added up.
 const QUERIES_MAX: usize = 16;
 
 /// What a leader has told the members of its range, itself included, and what they have answered.

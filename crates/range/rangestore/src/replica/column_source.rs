@@ -10,9 +10,9 @@ use std::ops::ControlFlow;
 
 /// A span with more bytes on disk is read without filling the block cache.
 const LARGE_BYTES: u64 = 64 << 20;
-/// The same if its rows become chunks. Those of a smaller span may be too few for that.
+/// The lower limit that applies if the rows of the span become chunks. A smaller span may have too few rows for that.
 const LARGE_CACHED_BYTES: u64 = 1 << 20;
-/// The build of a chunk cannot end early, but it can pause after so many rows.
+/// Rows between two points at which the build of a chunk can pause. It cannot end early.
 const CHECKPOINT_ROWS: u64 = 128;
 
 /// A snapshot that notes what is read of it, for the load of the range.

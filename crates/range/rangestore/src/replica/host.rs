@@ -12,7 +12,7 @@ pub struct AppliedSplit {
     pub parent: RangeId,
     /// States of this node's replicas of the children, which do not run yet.
     pub children: Vec<ReplicaState>,
-    /// Those of the parent, so that the split costs a watch no scan.
+    /// The recorded changes of the parent, so that the split costs a watch no scan.
     pub changes: RecordedChanges,
 }
 

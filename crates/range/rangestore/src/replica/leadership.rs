@@ -8,7 +8,8 @@ use isotherm_raft::types::CommittedLeaderId;
 use isotherm_types::{ReplicaDescriptor, ReplicaId, fault};
 use std::sync::Arc;
 
-/// A follower with stored columns is preferred if it is at most so many entries behind the best. Writes wait until it has them.
+/// Most entries by which a follower with stored columns may be behind the best one and still be preferred. Writes wait until it
+/// has them.
 const STORED_LAG_MAX: u64 = 8;
 
 impl Replica {
@@ -58,7 +59,8 @@ impl Replica {
             .copied()
     }
 
-    /// The same, unless another one has stored columns, responds, and is nearly as quick.
+    /// The voter that should lead next: the most current one, unless another has stored columns, responds, and is nearly as
+    /// current.
     pub(crate) fn successor(
         &self,
         instance: &Instance,

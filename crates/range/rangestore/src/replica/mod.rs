@@ -151,7 +151,7 @@ pub struct Replica {
     state: StateLock<ReplicaState>,
     /// The rows, which everything reads through this.
     rows: Rows,
-    /// Those of `state`, readable without its lock.
+    /// The sizes of values in `state`, readable without its lock.
     value_sizes: Arc<ValueSizes>,
     /// Increased before a new consensus instance is built; the work of older ones is refused.
     generation: Arc<AtomicU64>,

@@ -11,7 +11,7 @@ use isotherm_query::{Slice, SliceBudget, SliceResult};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// So many cached rows count as one stored row in the load of a range.
+/// Number of cached rows that count as one stored row in the load of a range.
 const CACHED_ROWS_PER_ROW: u64 = 50;
 
 impl Replica {

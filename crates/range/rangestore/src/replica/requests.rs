@@ -38,7 +38,7 @@ impl Replica {
     }
 
     /// Tells the other voters that this replica runs. A leader that did not find it tries again only once per second. A
-    /// node that has missed a chain of splits would wait so long for each of them, and could stay behind for ever.
+    /// node that has missed a chain of splits would wait a second for each of them, and could stay behind for ever.
     pub(crate) async fn announce_start(&self) {
         if fault!(StartSilently) {
             return;

@@ -116,7 +116,7 @@ impl Rows {
         self.is_counted.load(Ordering::Acquire)
     }
 
-    /// Notes that the running count has read so many `rows`; 0 at its end.
+    /// Notes the number of `rows` that the running count has read; 0 at its end.
     pub fn note_counted(&self, rows: u64) {
         self.counted.store(rows, Ordering::Relaxed);
     }

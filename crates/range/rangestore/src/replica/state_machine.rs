@@ -25,17 +25,17 @@ use std::io;
 use std::sync::Arc;
 use tokio::sync::{SemaphorePermit, watch};
 
-/// A batch of so many bytes …
+/// Size at which a batch is large: its apply would keep other tasks from their worker.
 const LARGE_BYTES: usize = 64 << 10;
-/// … or operations would keep other tasks from their worker.
+/// Number of operations at which a batch is large.
 const LARGE_OPS: usize = 512;
-/// The same for the rows that its operations may parse or rewrite.
+/// Size of the rows that its operations may parse or rewrite at which a batch is large.
 const LARGE_WORK_BYTES: usize = 8 << 20;
-/// The same for decoding an entry, which is much faster.
+/// Size at which decoding an entry, which is much faster, would keep other tasks from their worker.
 const LARGE_DECODE_BYTES: usize = 512 << 10;
-/// So many operations load at most 8 MiB of old values …
+/// Most operations of a narrow batch, which loads at most 8 MiB of old values.
 const NARROW_OPS_MAX: usize = 8;
-/// … and so many if the values of the range are small.
+/// Most operations of a narrow batch if the values of the range are small.
 const NARROW_SMALL_OPS_MAX: usize = 64;
 
 /// The state machine of one consensus instance of a replica.

@@ -28,7 +28,7 @@ struct Outlook {
     last: Option<LogId>,
     /// Index of the entry that ends `version`, with the new end of the range if it is a merge.
     unproven: Option<(u64, Option<Key>)>,
-    /// That entry is a merge whose right half has no readable rows here. It would damage the left half, too.
+    /// Whether the `unproven` entry is a merge whose right half has no readable rows here. It would damage the left half, too.
     is_blocked: bool,
 }
 

@@ -32,12 +32,11 @@ pub struct Footprint {
     own_bytes: u64,
     /// For each key, whether the new value contains the old one.
     keys: BTreeMap<Key, bool>,
-    /// Apply replaces no more than so many bytes.
+    /// Most bytes that apply replaces.
     replaced_max: u64,
 }
 
 impl Footprint {
-    /// That of `request`.
     pub fn of(request: &WriteRequest) -> Self {
         let mut keys: BTreeMap<Key, bool> = BTreeMap::new();
         if let Some(

@@ -34,9 +34,9 @@ pub struct SpanDelete {
 pub struct DeletedPage {
     /// The first part of the span.
     pub covered: KeyRange,
-    /// So many were deleted now.
+    /// Number of keys that were deleted now.
     pub removed: u32,
-    /// So many were gone already.
+    /// Number of keys that were gone already.
     pub absent: u32,
     /// The others, with the timestamps of the rows that they had then.
     pub left: Vec<(Key, Timestamp)>,

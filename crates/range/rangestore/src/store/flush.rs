@@ -140,8 +140,9 @@ impl Flusher {
     }
 }
 
-/// The bytes of log that each of so many `ranges` keeps, and those for each that has a follower `catching_up` after a
-/// snapshot. These get at least half of the node's limit together.
+/// Divides the node's limit for logs among `ranges` ranges, `catching_up` of which have a follower that catches up after a
+/// snapshot. Returns the bytes that an ordinary range keeps, and those for one of the latter, which together get at least half of
+/// the limit.
 fn retention(tuning: &StoreTuning, ranges: u64, catching_up: u64) -> (u64, u64) {
     let limit = tuning.log_retain_node_bytes;
     let shared = if catching_up > 0 { limit / 2 } else { limit };

@@ -6,7 +6,7 @@ use crate::replica::{RangeWaits, Replica, Unfinished};
 use isotherm_memory::Pool;
 use isotherm_rangestate::locks::LockMemory;
 
-/// A report takes no further range when it has so many transactions.
+/// Number of transactions at which a report takes no further range.
 const UNFINISHED_MAX: usize = 8000;
 
 impl Store {

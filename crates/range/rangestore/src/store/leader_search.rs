@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(20));
 /// Pause between two requests to a leader that does not respond.
 const PROBE_PAUSE: Duration = Duration::from_millis(200);
-/// The same, once no requests are held any more.
+/// Pause between those requests once the node holds no requests of clients any more.
 const LATE_PROBE_PAUSE: Duration = Duration::from_secs(1);
 /// Time for an election, beyond two election timeouts.
 const ELECTION_TIME: Duration = Duration::from_secs(1);

@@ -61,7 +61,7 @@ impl Store {
         Ok(rows)
     }
 
-    /// The same, but a read that has to wait for a transaction neither holds up nor fails the others.
+    /// Like [`Self::read_many`], but a read that has to wait for a transaction neither holds up nor fails the others.
     pub async fn start_reads(
         &self,
         range: RangeId,
@@ -107,7 +107,7 @@ impl Store {
         self.read_timed(range, version, read, timeout, None).await
     }
 
-    /// The same, and notes the stages of the read if there is a `timer`.
+    /// Reads one key, and notes the stages of the read if there is a `timer`.
     pub async fn read_timed(
         &self,
         range: RangeId,

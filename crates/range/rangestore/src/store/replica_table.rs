@@ -19,7 +19,7 @@ impl ReplicaTable {
         self.0.read().get(&range).cloned()
     }
 
-    /// The same for a request, which fails without the replica.
+    /// The replica for a request, which fails if this node has none.
     pub fn find(&self, range: RangeId) -> Result<Arc<Replica>, RangeError> {
         self.get(range).ok_or(RangeError::RangeNotFound(range))
     }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 /// Least pause between two samples.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
-/// A sample reads a whole span, so the pause after it is so many times as long.
+/// The pause after a sample, as a multiple of its duration. A sample reads a whole span.
 const PAUSE_FACTOR: u32 = 100;
 
 /// Runs until the store stops.

@@ -31,7 +31,7 @@ impl Store {
         self.write_timed(range, version, request, timeout, None).await
     }
 
-    /// The same, and notes the stages of the write if there is a `timer`.
+    /// Like [`Self::write`], and notes the stages of the write if there is a `timer`.
     pub async fn write_timed(
         &self,
         range: RangeId,
@@ -64,7 +64,7 @@ impl Store {
         Ok(results)
     }
 
-    /// The same, but returns as soon as the entry is applied, also if some writes still wait for transactions.
+    /// Proposes a group of writes, and returns as soon as their entry is applied, also if some still wait for transactions.
     pub async fn start_writes(
         &self,
         range: RangeId,

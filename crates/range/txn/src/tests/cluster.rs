@@ -42,7 +42,7 @@ pub struct Cluster {
     pub view: Arc<Mutex<View>>,
     pub fault: Option<Fault>,
     pub events: Vec<Event>,
-    /// A range is reloaded after every so many of its entries.
+    /// Number of entries of a range between two of its reloads.
     pub reload_every: u64,
     /// The events with queued results, which are filled in as the store does it.
     awaited: Vec<usize>,

@@ -57,7 +57,7 @@ fn final_rows(cluster: &mut Cluster) -> String {
     cluster.rows()
 }
 
-/// Of the results of a commit, it shows the sums.
+/// Describes a response. For a commit it shows only the sums.
 fn show(response: Response) -> String {
     let sum = |result: OpResult| match result {
         OpResult::Incr { value } => Some(value),
@@ -233,7 +233,8 @@ fn guard_holds_when_a_ttl_happens_to_keep_the_deadline_at_the_commit() {
     assert_eq!(ending(cluster, node), "committed [8, 2]: a=8");
 }
 
-/// Drops the coordinator of a transfer from `a` and `c` to `b` after so many `steps`, recovers, and repeats the request.
+/// Drops the coordinator of a transfer from `a` and `c` to `b` after it has sent `steps` steps, recovers, and repeats the
+/// request.
 /// Returns whether the coordinator had more to send.
 fn drop_coordinator(
     cluster: &mut Cluster,

@@ -14,7 +14,7 @@ use std::sync::Arc;
 const FOUND_BYTES_MAX: usize = 1 << 20;
 /// Memory of one of them beside its key.
 const FOUND_BYTES: usize = 64;
-/// So many are added at once, while apply and reads wait.
+/// Most deadlines that are added at once, while apply and reads wait.
 const ADDED_AT_ONCE: usize = 512;
 
 impl Replica {

@@ -11,12 +11,12 @@ use isotherm_types::Timestamp;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-/// A refill begins so long before the horizon is reached, so that indexes go on answering.
+/// Time before the horizon at which a refill begins, so that indexes go on answering.
 pub const REFILL_LEAD_MS: u64 = 30_000;
 
 /// Expiry state of one replica.
 pub struct Expiry {
-    /// Those of the applied state, readable without its lock.
+    /// The deadlines of the applied state, readable without its lock.
     deadlines: Arc<Deadlines>,
     /// Held during a sweep, so that concurrent reads do not sweep the same rows.
     sweeping: tokio::sync::Mutex<()>,

@@ -9,7 +9,7 @@ use isotherm_types::{Key, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Beside as many bytes as its scan has left, so many of later writes may be added to a file. They pay for the next scan.
+/// Bytes by which later writes may grow a file beyond twice the size that its scan has left. They pay for the next scan.
 const GROWTH_BYTES: u64 = 16 << 20;
 /// What a deadline costs beside the read of its row, in units of one byte read.
 const LOAD_COST: u64 = 1 << 10;

@@ -28,7 +28,7 @@ const EXAMINED_MAX: usize = 20_000;
 const SWEEPS_PER_READ: usize = 4;
 /// Time limit of a sweep, of the wait for an earlier one, and of all sweeps of a read.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// A sweep that frees so many times what it takes may use the last reserve.
+/// Least ratio of freed to used space at which a sweep may use the last reserve.
 const GAIN_MIN: u64 = 8;
 /// An estimate of the CPU time of a sweep, which shares its threads and its log entry with other writes.
 const TIME_PER_KEY: Duration = Duration::from_micros(5);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 /// The keys of a page have no further change below `deadline`, unless one of `nodes` notes a wake after the read has begun.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Quiet {
-    /// Those of the leader, and of a quorum that has confirmed it.
+    /// The nodes of the leader, and of a quorum that has confirmed it.
     pub nodes: Vec<NodeId>,
     /// A row may expire at this timestamp.
     pub deadline: Timestamp,

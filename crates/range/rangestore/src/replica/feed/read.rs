@@ -19,7 +19,7 @@ use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// So many candidates are read on an async thread, as point reads are.
+/// Most candidate keys that are read on an async thread, as point reads are.
 const INLINE_KEYS_MAX: usize = 256;
 /// With more deadlines in the window the rows are scanned, because apply waits while the deadlines are copied.
 const DEADLINES_MAX: usize = 20_000;

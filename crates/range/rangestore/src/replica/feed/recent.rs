@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 /// The memory of a batch beside its keys and their places.
 const BATCH_BYTES: usize = 160;
-/// Older batches are merged into runs of so many keys. Each page of a backlog looks at all batches, and a hot key is in all of them.
+/// Number of keys in a run, into which older batches are merged. Each page of a backlog looks at all batches, and a hot key is in
+/// all of them.
 const RUN_KEYS: usize = 4096;
 
 /// The keys of some changes.
@@ -76,7 +77,7 @@ pub struct Recent {
     /// [`Timestamp::MAX`] while rows change that are not recorded.
     since: Timestamp,
     batches: VecDeque<Arc<FeedBatch>>,
-    /// So many of the first batches are runs.
+    /// Number of batches at the front that are runs.
     runs: usize,
     /// The keys of the others.
     fresh_keys: usize,

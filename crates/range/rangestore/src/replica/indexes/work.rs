@@ -20,7 +20,7 @@ pub struct IndexWork {
 pub enum WorkRows {
     Builds(Vec<SharedBuild>),
     Repair(Repair, isotherm_index::LiveAggregate),
-    /// So many rows were counted.
+    /// The number of rows that were counted.
     Count(u64),
 }
 

@@ -12,7 +12,8 @@ use std::time::Instant;
 const UNDECIDED_MS: u64 = 1000;
 /// … and that of a committed record.
 const COMMITTED_MS: u64 = 2000;
-/// An overloaded node waits so many times as long. Its coordinators are only slow, and a recovery would double their steps.
+/// Factor by which an overloaded node extends these ages. Its coordinators are only slow, and a recovery would double their
+/// steps.
 const OVERLOAD_PATIENCE: u64 = 3;
 /// Most transactions of each kind that a range reports at once.
 const REPORTED_MAX: usize = 4000;

@@ -88,7 +88,7 @@ impl Replica {
         self.leased_leadership_unused().inspect(|_| self.touch())
     }
 
-    /// The same for a read that does not keep the range awake.
+    /// Like [`Self::leased_leadership`], for a read that does not keep the range awake.
     pub(crate) fn leased_leadership_unused(&self) -> Option<CommittedLeaderId> {
         let ensured = self.lease.read_index.lock().ensured?;
         let instance = self.instance()?;

@@ -41,7 +41,7 @@ impl Replica {
         self.vote_quorum().await.map(|(leadership, _)| leadership)
     }
 
-    /// The same, and the ids of the replicas that have confirmed it.
+    /// Like [`Self::leadership_while_asleep`], with the ids of the replicas that have confirmed the leadership.
     pub(crate) async fn vote_quorum(
         self: &Arc<Self>,
     ) -> Option<(CommittedLeaderId, BTreeSet<u64>)> {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 /// The longest wait for another write.
 const WAIT_MAX: Duration = Duration::from_millis(50);
-/// So many steps are worth an entry of their own.
+/// Number of waiting steps that are worth an entry of their own.
 const STEPS_MAX: usize = 64;
 
 fn may_wait(proposal: &Proposal) -> bool {

@@ -11,7 +11,7 @@ use isotherm_rangestate::txn::TxnStep;
 /// while it is applied: 64 of 1 MiB take as much as 512 small ones.
 const UNKNOWN_VALUE_WEIGHT: usize = 8;
 
-/// Deleting so many records weighs as much as one small write.
+/// Number of transaction records whose deletion weighs as much as one small write.
 const RECORDS_PER_WEIGHT: usize = 8;
 
 /// What `request` takes of the operations that an entry may have.

@@ -260,7 +260,7 @@ impl Proposer {
         self.propose_keeping(context, version, body, &mut Vec::new()).await
     }
 
-    /// The same, and moves the writes of `body` to `kept` once they are encoded.
+    /// Proposes `body`, and moves its writes to `kept` once they are encoded.
     async fn propose_keeping(
         &mut self,
         mut context: ProposalContext,

@@ -19,9 +19,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
-/// A range parks no further write when the parked ones have so many keys …
+/// Number of keys in parked writes at which a range parks no further one.
 const KEYS_MAX: usize = 4096;
-/// … or bytes.
+/// Size of the parked writes at which a range parks no further one.
 const BYTES_MAX: usize = 16 << 20;
 /// A held Prepare yields only after this time. Queues usually run empty sooner, and otherwise one put would abort all
 /// transactions of a hot counter.

@@ -27,7 +27,7 @@ const DEDUP_FACTOR_MAX: usize = 8;
 /// How long they are refused while that number stays the same.
 const DEDUP_PAUSE: Duration = Duration::from_secs(1);
 
-/// An entry with so many operations, or bytes, waits for no round, and no round waits for it.
+/// An entry that reaches one of these two sizes waits for no round, and no round waits for it.
 const ROUND_OPS_MAX: usize = 256;
 const ROUND_BYTES_MAX: usize = 64 << 10;
 

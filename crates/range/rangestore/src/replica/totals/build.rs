@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 /// Time limit for the range of a slice. One without a quorum would otherwise hold up the builds of all others.
 const RANGE_WAIT_MAX: Duration = Duration::from_secs(2);
-/// A build has changes recorded for so long after each slice. One that fails thus hardly slows the writers.
+/// Time after each slice of a build for which changes are recorded. A build that fails thus hardly slows the writers.
 const SLICE_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// How the rows of a span are read.

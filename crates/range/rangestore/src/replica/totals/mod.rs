@@ -33,7 +33,7 @@ impl Replica {
         self.totals.find(&part.span, query.template()?, query.at)
     }
 
-    /// Notes that a query has read so many `rows` of `part`, so that its repetitions get a total.
+    /// Notes the number of `rows` that a query has read of `part`, so that its repetitions get a total.
     pub(crate) fn note_scanned(&self, part: &Part, query: &Repeatable, rows: u64) {
         if rows >= self.ctx.totals.limits.rows_min
             && let Ok(template) = query.template()

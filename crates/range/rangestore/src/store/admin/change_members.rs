@@ -20,7 +20,7 @@ use isotherm_types::{NodeId, RangeDescriptor, RangeEpoch, RangeId, ReplicaId, Re
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The only voter waits for so many rounds at most until its successor has stored columns. It serves meanwhile.
+/// Most rounds for which the only voter waits until its successor has stored columns. It serves meanwhile.
 const STORING_ROUNDS_MAX: u32 = 15;
 
 /// Returns an error if `count` exceeds the limit of replicas per range.

@@ -27,9 +27,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, Semaphore};
 use window::BulkWindow;
 
-/// A log entry takes about as much CPU time as so many bytes of values …
+/// The CPU time of a log entry, as the bytes of values that take about as much.
 const ENTRY_COST: usize = 8 << 10;
-/// … and a row as so many.
+/// The CPU time of a row, in the same unit.
 const ROW_COST: usize = 128;
 /// An estimate of the CPU time, because a write shares its threads with all others.
 const TIME_PER_BYTE: Duration = Duration::from_nanos(20);

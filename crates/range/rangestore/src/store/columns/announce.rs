@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-/// A replica counts as stored while it lacks fewer rows than so many chunks have. A time window always lacks its newest.
+/// A replica counts as stored while it lacks fewer rows than this number of chunks has. A time window always lacks its newest.
 const LACKING_CHUNKS_MAX: usize = 5;
 
 /// Runs until the store stops.

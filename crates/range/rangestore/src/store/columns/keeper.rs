@@ -16,28 +16,28 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A round has at most so many merges and so many builds, so that neither holds up the other.
+/// Most merges in a round, and most builds. They are counted separately, so that neither holds up the other.
 const STEPS_MAX: usize = 64;
-/// So many looks at the fields of a chunk count as one build.
+/// Number of looks at the fields of a chunk that count as one build.
 const LOOKS_PER_STEP: usize = 16;
 /// A chunk is merged once it has patches for this part of a full chunk …
 const MERGED_PART: usize = 8;
-/// … and the first of them is so many rounds old. A busy chunk would otherwise be written all the time.
+/// … and the first patch has this age in rounds. A busy chunk would otherwise be written all the time.
 const MERGE_ROUNDS_MIN: u32 = 10;
-/// After so many rounds, which are 50 minutes, one patch is enough. That removes deleted values.
+/// Age in rounds (50 minutes) at which a single patch causes a merge. That removes deleted values.
 const MERGE_ROUNDS_MAX: u32 = 3000;
-/// The same for the chunks of an earlier process, whose patches have an unknown age.
+/// The shorter limit for the chunks of an earlier process, whose patches have an unknown age.
 const INHERITED_ROUNDS_MAX: u32 = 600;
 /// A chunk whose merge is still missing after an hour is dropped.
 const PATCH_ROUNDS_MAX: u32 = 3600;
-/// One chunk is compared with its rows in so many rounds.
+/// Rounds between two comparisons of a chunk with its rows.
 const SAMPLE_ROUNDS: u32 = 10;
-/// A replica that has lost a few chunks is not reported as incomplete for so many rounds, and one whose build has failed waits as long.
+/// Rounds until a replica that has lost a few chunks is reported as incomplete, and until a failed build is tried again.
 const GRACE_ROUNDS: u32 = 3;
 const HOUR: Duration = Duration::from_secs(3600);
 /// A start forgets what was wanted, so all chunks count as wanted for this long.
 const WANTED_AFTER_START: Duration = HOUR.saturating_mul(24);
-/// A chunk that is not wanted any more stays for so long, unless it is written.
+/// Time for which a chunk stays after it was last wanted, unless it is written.
 const UNWANTED_MAX: Duration = HOUR.saturating_mul(6 * 24);
 
 /// What the keeper remembers of a chunk.

@@ -7,11 +7,11 @@ use isotherm_types::KeyRange;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Deleted patches leave the files within so many rounds, which are an hour.
+/// Rounds (an hour) within which deleted patches leave the files.
 const COLLECTION_ROUNDS: u32 = 3600;
 /// The list of stored chunks may take this part of the memory for columns in addition …
 const LIST_PART: usize = 8;
-/// … or so many bytes.
+/// … and at least this size.
 const LIST_BYTES_MIN: usize = 4 << 20;
 
 /// The part of their limits that the chunks take.

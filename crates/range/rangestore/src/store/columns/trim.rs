@@ -1,4 +1,4 @@
-//! Frees the memory of cached columns that nobody reads.
+//! Frees the memory of cached columns that no query reads.
 
 use crate::context::StoreContext;
 use crate::metrics as names;

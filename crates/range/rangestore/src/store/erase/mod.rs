@@ -50,7 +50,7 @@ pub struct ErasureOrder {
 pub struct Sweeps {
     /// The ranges that have swept them all.
     pub complete: Vec<RangeId>,
-    /// Those whose replica cannot tell.
+    /// The ranges whose replica cannot tell.
     pub unknown: Vec<RangeId>,
 }
 

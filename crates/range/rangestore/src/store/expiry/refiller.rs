@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 /// Interval between two looks at all replicas.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// A follower is read for so long before the leaders are looked at again.
+/// Time for which a follower is read before the leaders are looked at again.
 const FOLLOWER_TIME_SLICE: Duration = Duration::from_secs(2);
 /// Time after a failed refill until the next one of that replica.
 const REST: Duration = Duration::from_secs(1);

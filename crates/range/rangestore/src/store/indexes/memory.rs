@@ -13,15 +13,15 @@ use std::time::{Duration, Instant};
 const FORGET_INTERVAL: Duration = Duration::from_secs(5);
 /// Least time between two warnings about evictions.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// While less than one of so many parts of the pool is free, …
+/// The pool is crowded while less than its size divided by this number is free.
 const FREE_PARTS: usize = 8;
-/// … the totals go that have been idle for this time.
+/// Idle time after which a kept total is dropped from a crowded pool.
 const CROWDED_IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// The memory budget of all indexes of a node.
 pub struct IndexMemory {
     bytes_max: usize,
-    /// That of the indexes and the deadlines, in the pool that they share with the `totals`.
+    /// The memory of the indexes and the deadlines, in the pool that they share with the `totals`.
     declared: BytesHeld,
     totals: ByteBudget,
     forgotten_at: Instant,

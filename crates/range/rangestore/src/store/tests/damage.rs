@@ -35,7 +35,7 @@ fn flip_bits(dir: &Path) -> usize {
     flip_bits_of("live", dir)
 }
 
-/// The same for the files of any column family.
+/// Like [`flip_bits`], for the files of any column family.
 pub(super) fn flip_bits_of(family: &str, dir: &Path) -> usize {
     // Compression hides the rows, but not the property `rocksdb.column.family.name` and its value.
     let property = format!("name{family}");
