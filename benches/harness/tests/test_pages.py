@@ -101,7 +101,7 @@ class PagesTest(unittest.TestCase):
         self.assertNotIn("baseline", self.page)
 
     def test_a_benchmark_without_a_result_has_only_its_command(self) -> None:
-        self.assertIn("`benches/run tls`", self.method.read_text())
+        self.assertIn("`benches/run syncs`", self.method.read_text())
         self.assertNotIn("`benches/run compare`", self.method.read_text())
         self.assertNotIn("tls", self.page)
 
