@@ -4,6 +4,7 @@ import { randomInt } from 'node:crypto';
 import type { DescMessage, DescMethod, MessageInitShape, MessageShape } from '@bufbuild/protobuf';
 import { RetryBudget } from './budget.js';
 import { ABORTED, caught, Failure } from './failure.js';
+import { Joiner } from './joining.js';
 import type { CallOptions, ClientOptions } from './options.js';
 import { type Method, Transport } from './transport.js';
 import { timeoutMs } from './values.js';
@@ -14,7 +15,7 @@ const ATTEMPT_TIMEOUT_MS = 12_000;
 const PAUSE_MIN_MS = 10;
 const PAUSE_MAX_MS = 500;
 const RESERVE_MAX_MS = 500;
-// A retry stops waiting for a token when this part of the time limit is left, or so many milliseconds.
+// A retry stops waiting for a token when this part of the time limit is left, or LAST_RETRY_MAX_MS if that is less.
 const LAST_RETRY_PART = 0.75;
 const LAST_RETRY_MAX_MS = 1500;
 // One write renews a timestamp of the first age. Meanwhile the others use it, up to the second.
@@ -29,6 +30,7 @@ const ADDRESS = /^(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}$/;
 export class Session {
   readonly addresses: readonly string[];
   readonly transport: Transport;
+  readonly joiner: Joiner;
   readonly timeoutMs: number;
   readonly attemptTimeoutMs: number;
   /** A client stays with a node until that fails. The random start spreads many clients over the nodes. */
@@ -49,6 +51,7 @@ export class Session {
       throw new RangeError(`give the addresses of nodes as HOST:PORT, such as 127.0.0.1:7410, not ${given}`);
     }
     this.transport = new Transport(options.credentials);
+    this.joiner = new Joiner(this.transport);
     this.timeoutMs = timeoutMs(options.timeoutMs ?? TIMEOUT_MS, 'timeoutMs');
     this.attemptTimeoutMs = timeoutMs(options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS, 'attemptTimeoutMs');
     this.node = randomInt(this.addresses.length);
@@ -121,7 +124,7 @@ export class Attempts {
     const wasAborted = this.signal?.aborted;
     this.followName();
     try {
-      const response = await this.session.transport.call(this, method, request, limitMs);
+      const response = await this.session.joiner.call(this, method, request, limitMs);
       this.noteAnswer(method);
       return response;
     } catch (error) {

@@ -19,7 +19,7 @@ type WriteOptions = Options.CallOptions & Options.Expiry;
 export class Client {
   readonly #session: Session;
 
-  /** `addresses` are those of some nodes as `HOST:PORT`, in an array or separated by commas. */
+  /** `addresses` names some nodes as `HOST:PORT`, in an array or separated by commas. */
   constructor(addresses: string | readonly string[], options: Options.ClientOptions = {}) {
     checkOptions('Client', options);
     this.#session = new Session(addresses, options);

@@ -1,15 +1,17 @@
 // Lets the calls that begin in one turn of the event loop share a request. No call waits for a later one.
 
+import type { DescMessage, DescMethod, MessageInitShape, MessageShape } from '@bufbuild/protobuf';
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import { caught, Failure, noResponse, ofOutcome } from './failure.js';
 import { Kv, type TimestampResponse, type TransactResponse } from './stubs/isotherm/v1/kv_pb.js';
-import type { Target, Transport } from './transport.js';
+import { encode, type Method, type Target, type Transport } from './transport.js';
 import { buffer } from './values.js';
 
-export type Joinable = typeof Kv.method.transact | typeof Kv.method.timestamp;
+type Joinable = typeof Kv.method.transact | typeof Kv.method.timestamp;
 /** Undefined: the call has not been executed, and has to go alone. */
 type Reply = TransactResponse | TimestampResponse | Failure | undefined;
 
+const JOINED = [Kv.method.transact, Kv.method.timestamp];
 // Far below the limits of a request, so that a busy node can admit a part of a burst.
 const CALLS_MAX = 250;
 const BYTES_MAX = 256 << 10;
@@ -49,11 +51,35 @@ class Group implements Target {
 export class Joiner {
   /** By the address and the method. */
   readonly #open = new Map<string, Group>();
+  /** The number of running calls whose method can be joined. */
+  #joinable = 0;
 
   constructor(readonly transport: Transport) {}
 
-  /** One attempt, with its own time limit and signal. */
-  call(target: Target, method: Joinable, request: Buffer, limitMs: number): Promise<Reply> {
+  /** One attempt, which shares a request with others if it can. Throws a `Failure`. */
+  async call<I extends DescMessage, O extends DescMessage>(
+    target: Target,
+    method: Method<I, O>,
+    request: MessageInitShape<I>,
+    limitMs: number,
+  ): Promise<MessageShape<O>> {
+    const [bytes, until] = [encode(method.input, request), performance.now() + limitMs];
+    const joinable = JOINED.find((one) => one === (method as DescMethod));
+    if (!joinable) return this.transport.call(target, method, bytes, limitMs);
+    this.#joinable += 1;
+    try {
+      // A program that makes one call at a time does not even wait for the end of the turn.
+      const reply = this.#joinable > 1 ? await this.#join(target, joinable, bytes, limitMs) : undefined;
+      if (reply instanceof Failure) throw reply;
+      if (reply) return reply as unknown as MessageShape<O>;
+      return await this.transport.call(target, method, bytes, Math.max(until - performance.now(), 1));
+    } finally {
+      this.#joinable -= 1;
+    }
+  }
+
+  /** Adds a call to a group. The call keeps its own time limit and signal. */
+  #join(target: Target, method: Joinable, request: Buffer, limitMs: number): Promise<Reply> {
     const [{ address, signal }, now, { transport }] = [target, performance.now(), this];
     if (request.length > BYTES_MAX || transport.stopped(signal)) return Promise.resolve(undefined);
     const group = this.#groupFor(address, method, request.length);
@@ -100,7 +126,7 @@ export class Joiner {
     try {
       if (group.calls.length < 2) group.answer(undefined);
       else if (group.method === Kv.method.transact) await this.#transact(group);
-      else group.answer(await this.transport.callAlone(group, Kv.method.timestamp, Buffer.alloc(0), group.limitMs()));
+      else group.answer(await this.transport.call(group, Kv.method.timestamp, Buffer.alloc(0), group.limitMs()));
     } catch (error) {
       group.answer(error instanceof Failure ? error : noResponse(`${group.address} has answered badly: ${String(error)}`));
     }

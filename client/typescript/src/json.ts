@@ -1,4 +1,4 @@
-// JSON whose numbers keep all their digits. That of Node.js 20 rounds them to 53 bits.
+// JSON whose numbers keep all their digits. The parser of Node.js 20 rounds them to 53 bits.
 
 import Big from 'big.js';
 import { isInteger, parse, stringify } from 'lossless-json';

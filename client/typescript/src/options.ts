@@ -11,7 +11,7 @@ export interface ClientOptions {
 }
 
 export interface CallOptions {
-  /** Replaces that of the client. For an iterator it limits how long that may be unable to go on. */
+  /** Replaces the client's time limit. For an iterator it limits each time without progress. */
   timeoutMs?: number | undefined;
   /** Ends the call with the reason of the signal, or with `OutcomeUnknownError` if it may have written. */
   signal?: AbortSignal | undefined;
@@ -23,7 +23,7 @@ export interface ReadOptions extends CallOptions {
 }
 
 export interface Expiry {
-  /** Lets the key expire after so many milliseconds. A counter keeps an expiry time that it already has. */
+  /** Lets the key expire after this number of milliseconds. A counter keeps an expiry time that it already has. */
   ttlMs?: number | undefined;
 }
 

@@ -14,8 +14,6 @@ import {
 import { Client, connectivityState, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { type Credentials, secure, type Tls } from './credentials.js';
 import { ABORTED, Failure, noResponse, ofStatus } from './failure.js';
-import { Joiner } from './joining.js';
-import { Kv } from './stubs/isotherm/v1/kv_pb.js';
 import { buffer } from './values.js';
 
 export type Method<I extends DescMessage, O extends DescMessage> = DescMethod & { input: I; output: O };
@@ -53,7 +51,6 @@ const OPTIONS = {
   // Otherwise clients with different tokens would share a connection.
   'grpc.use_local_subchannel_pool': 1,
 };
-const JOINED = [Kv.method.transact, Kv.method.timestamp];
 const CONNECT_MAX_MS = 5000;
 const LOOPBACK = /^(localhost|127(\.\d+){3}|::1)$/i;
 
@@ -72,8 +69,6 @@ export class Transport {
   readonly #running = new Map<() => void, Client | undefined>();
   /** The channels for which `#limitConnecting` has a timer. */
   readonly #limited = new WeakSet<Client>();
-  readonly #joiner = new Joiner(this);
-  #joinable = 0;
   #isClosed = false;
 
   constructor(credentials: Credentials | undefined) {
@@ -82,30 +77,8 @@ export class Transport {
     if (token) this.#headers.set('authorization', `Bearer ${token}`);
   }
 
-  /** One attempt. Throws a `Failure`. */
-  async call<I extends DescMessage, O extends DescMessage>(
-    target: Target,
-    method: Method<I, O>,
-    request: MessageInitShape<I>,
-    limitMs: number,
-  ): Promise<MessageShape<O>> {
-    const [bytes, until] = [encode(method.input, request), performance.now() + limitMs];
-    const joinable = JOINED.find((one) => one === (method as DescMethod));
-    if (!joinable) return this.callAlone(target, method, bytes, limitMs);
-    this.#joinable += 1;
-    try {
-      // A program that makes one call at a time does not even wait for the end of the turn.
-      const reply = this.#joinable > 1 ? await this.#joiner.call(target, joinable, bytes, limitMs) : undefined;
-      if (reply instanceof Failure) throw reply;
-      if (reply) return reply as unknown as MessageShape<O>;
-      return await this.callAlone(target, method, bytes, Math.max(until - performance.now(), 1));
-    } finally {
-      this.#joinable -= 1;
-    }
-  }
-
   /** One attempt in a request of its own. Throws a `Failure`. */
-  async callAlone<I extends DescMessage, O extends DescMessage>(
+  async call<I extends DescMessage, O extends DescMessage>(
     target: Target,
     method: Method<I, O>,
     bytes: Buffer,
@@ -188,7 +161,7 @@ export class Transport {
     return this.#isClosed ? new Failure('CLOSED', 'the client is closed: create a new one', mayBeApplied) : undefined;
   }
 
-  /** Further calls to a name get a new channel. Those that run go on. */
+  /** Further calls to a name get a new channel. Running calls go on. */
   retire(address: string): void {
     const channel = this.#channels.get(address);
     if (!channel || isIP(hostOf(address))) return;
@@ -268,6 +241,6 @@ function connect(address: string, tls: Tls): Client {
   });
 }
 
-function encode<I extends DescMessage>(schema: I, request: MessageInitShape<I>): Buffer {
+export function encode<I extends DescMessage>(schema: I, request: MessageInitShape<I>): Buffer {
   return buffer(toBinary(schema, create(schema, request)));
 }

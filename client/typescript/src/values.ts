@@ -42,7 +42,7 @@ export function keyText(key: Buffer): string {
   return key.toString();
 }
 
-/** The first key with a prefix, and the first one after them all. An empty end is that of the key space. */
+/** The first key with a prefix, and the first one after them all. An empty end means the end of the key space. */
 export function span(prefix: Key): { startKey: Buffer; endKey: Buffer } {
   const startKey = keyBytes(prefix, 'a prefix');
   const last = startKey.findLastIndex((byte) => byte !== 0xff);

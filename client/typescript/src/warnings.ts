@@ -1,4 +1,4 @@
-// Passes warnings to those of the process.
+// Emits warnings through `process.emitWarning`.
 
 const REMEMBERED_MAX = 1000;
 const shown = new Set<string>();
