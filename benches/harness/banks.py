@@ -110,7 +110,7 @@ class Postgres:
             wait_until("pgbench transfers", has_begun, 60)
             begin = time.time() + WARM_UP_S
             time.sleep(WARM_UP_S + seconds)
-            # Its own timer ends a run with this signal.
+            # pgbench ends a run on SIGALRM, which its own timer also sends.
             pgbench.send_signal(signal.SIGALRM)
             require(pgbench.wait(60) == 0, "a client of pgbench has failed")
         check_total(peers.psql(self.primary, "select sum(balance) from accounts").strip())

@@ -46,7 +46,7 @@ def measure(name: str, binaries: dict[str, Path], builds: dict[str, dict[str, st
 
 
 def summary(outcomes: list[tuple[str, float, str]]) -> str:
-    """From the name, the seconds and the outcome of each benchmark."""
+    """A table of the name, the duration and the outcome of each benchmark."""
     total = ("total", sum(seconds for _, seconds, _ in outcomes), "")
     return "\n".join(f"{name:18}{seconds / 60:5.1f} min  {outcome}".rstrip() for name, seconds, outcome in [*outcomes, total])
 
@@ -107,7 +107,7 @@ def main() -> None:
         args.names = list(dict.fromkeys([*figures.SET, *args.names]))
     if bool(args.names) == (args.pages or args.check) or not set(args.names) <= set(BENCHMARKS):
         parser.error(f"give --figures, --readme, --pages, --check, or some of: {' '.join(BENCHMARKS)}")
-    # By default these end Python without leaving the `with` blocks, and the clusters would keep running.
+    # By default these signals end Python without leaving the `with` blocks, and the clusters would keep running.
     for number in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) != signal.SIG_IGN:
             signal.signal(number, signal.default_int_handler)

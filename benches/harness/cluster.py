@@ -22,12 +22,12 @@ PANIC = "panicked at"
 
 
 class Cluster:
-    """`flags` are those of `isotherm up`."""
+    """A cluster that `isotherm up` starts with `flags`."""
 
     def __init__(self, binary: Path, folder: Path, port: int, members: int, flags: Sequence[object]) -> None:
         self.binary, self.dir = binary, folder
         self.flags = ["--base-port", port, "--meta-nodes", members, *flags]
-        # Every flag has a variable: those of the caller would change the load without a trace in the result.
+        # Every flag has a variable, so the caller's variables could change the load without a trace in the result.
         self.env = {name: value for name, value in os.environ.items() if not name.startswith("ISOTHERM_")}
         self.env["ISOTHERM_META"] = ",".join(f"127.0.0.1:{port + n}" for n in range(members))
         self.env["ISOTHERM_OUTPUT"] = "json"
@@ -47,7 +47,7 @@ class Cluster:
         self.succeeds("down", "--dir", self.dir / "cluster")
 
     def log_files(self) -> list[Path]:
-        """Those that `up` writes, with the rotated ones."""
+        """The logs of all processes, including the rotated files."""
         return sorted((self.dir / "cluster").glob("*.log*"))
 
     def check_logs(self) -> None:
@@ -58,7 +58,7 @@ class Cluster:
         require(not panicked, f"a panic in {', '.join(panicked)}")
 
     def driven_by(self, binary: Path) -> "Cluster":
-        """The same processes, for commands of another binary. `down` of this cluster ends those commands too."""
+        """A view of this cluster that runs commands with another binary. `down` of this cluster ends them too."""
         view = copy.copy(self)
         view.binary = binary
         return view

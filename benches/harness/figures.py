@@ -1,4 +1,4 @@
-"""The set of benchmarks that `make bench` records: those that a user needs for choosing and sizing."""
+"""The benchmarks that `make bench` records by default, which a user needs for choosing and sizing."""
 
 import shlex
 from collections.abc import Mapping

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from harness.results import Figures
 from harness.run import Run
 
-# By the heading of a column: what makes its figure of the samples.
+# Maps the heading of a column to the function that computes its figure from the samples.
 Summaries = Mapping[str, Callable[[list[float]], float]]
 
 

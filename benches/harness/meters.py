@@ -44,14 +44,14 @@ class Load:
 
 
 def tcp_packets() -> int:
-    """Those that all processes of this network namespace have sent."""
+    """The TCP segments that all processes of this network namespace have sent."""
     lines = Path("/proc/net/snmp").read_text().splitlines()
     names, values = (line.split() for line in lines if line.startswith("Tcp:"))
     return int(values[names.index("OutSegs")])
 
 
 def wait_for_line(command: Command, line: bytes) -> bytes:
-    """Returns all up to its end. Reads single bytes, because `result` would miss an error message that is in a buffer."""
+    """Returns the output up to the end of `line`. Reads single bytes, because `result` would miss a buffered error message."""
     assert command.stderr
     text = b""
     while not text.endswith(line):

@@ -15,7 +15,7 @@ UNKNOWN = "unknown"
 
 
 def build(binary: Path, variable: str, env: Mapping[str, str]) -> dict[str, str]:
-    """From the record that `make dist` leaves beside a binary. The checkout may be at another commit by now."""
+    """Reads a binary's origin from the record that `make dist` leaves beside it, since the checkout may have moved on."""
     digest = hashlib.sha256(binary.read_bytes()).hexdigest()
     record = Path(f"{binary}.build")
     lines = record.read_text().splitlines() if record.exists() else []

@@ -30,7 +30,7 @@ def require(condition: object, otherwise: str) -> None:
 
 
 def output(*argv: object) -> str:
-    """What a command prints. It must succeed."""
+    """Runs a command, which must succeed, and returns its output."""
     done = subprocess.run(list(map(str, argv)), capture_output=True, text=True, timeout=COMMAND_MAX_S, check=False)
     require(done.returncode == 0, f"{argv[0]} ended with {done.returncode}: {done.stderr}")
     return done.stdout
@@ -52,7 +52,7 @@ def background(*argv: object, quiet: bool = True) -> Iterator[subprocess.Popen[b
 
 
 def installed(program: str) -> str | None:
-    """Also looks where Debian puts servers."""
+    """The path of a program on the PATH, or in the folders where Debian puts servers."""
     folders = [*os.get_exec_path(), "/usr/sbin", *sorted(Path("/usr/lib/postgresql").glob("*/bin"), reverse=True)]
     return shutil.which(program, path=os.pathsep.join(map(str, folders)))
 
@@ -63,12 +63,12 @@ def stat(pid: int) -> list[str]:
 
 
 def cpu_seconds(pid: int) -> float:
-    """By the clock that clock_getcpuclockid(3) returns. The ticks of /proc are too coarse for short turns."""
+    """Reads the clock of clock_getcpuclockid(3), because the ticks of /proc are too coarse for short turns."""
     return time.clock_gettime(~pid << 3 | 2)
 
 
 def background_bytes(pid: int) -> int:
-    """What the flushes and compactions of RocksDB have written. Their threads never end."""
+    """The bytes that RocksDB's flushes and compactions have written. Their threads never end."""
     total = 0
     for task in Path(f"/proc/{pid}/task").iterdir():
         with suppress(FileNotFoundError, ProcessLookupError):
@@ -78,7 +78,7 @@ def background_bytes(pid: int) -> int:
 
 
 def family_cpu_seconds(parents: Collection[int]) -> float:
-    """With their children, also those that have ended."""
+    """The CPU time of processes and their children, including children that have ended."""
 
     def ended_ticks() -> int:
         return sum(int(ticks) for pid in parents for ticks in stat(pid)[13:15])
@@ -104,7 +104,7 @@ def peak_mib(pid: int) -> float:
 
 
 def read_bytes(pid: int) -> int:
-    """What a process has read from files, also from the page cache."""
+    """The bytes that a process has read from files, including reads from the page cache."""
     return int(Path(f"/proc/{pid}/io").read_text().split()[1])
 
 

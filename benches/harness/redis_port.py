@@ -40,7 +40,7 @@ class Target:
     counts: dict[str, int] = field(default_factory=dict)
 
     def work(self) -> Figures:
-        """Counters of the cluster. The meta service counts the timestamps, because it sees those of every client."""
+        """Counters of the cluster. The meta service counts the timestamps, because it serves every client."""
         if not self.cluster:
             return {}
         members = self.cluster.nodes("meta")
@@ -72,7 +72,7 @@ class Target:
         return replace(self, flags=(*self.flags, *flags))
 
     def fill_counters(self) -> None:
-        """Otherwise a slow system would mostly create counters, while a fast one mostly increments them."""
+        """Creates every counter. Otherwise a slow system would mostly create them, while a fast one mostly increments them."""
         self.load("fill", "SET", COUNTER, 1, "EX", WINDOW_S)
 
     def read_counters(self, keys: list[str]) -> dict[str, int]:

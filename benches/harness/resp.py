@@ -48,7 +48,7 @@ def call(address: str, *words: str) -> str:
 
 
 def call_when_ready(address: str, *words: str) -> str:
-    """For a server that is starting, or has yet to learn a setting."""
+    """Repeats a command until it succeeds, since the server may be starting or may not know a new setting yet."""
     answer = ""
 
     def succeeds() -> bool:

@@ -8,7 +8,7 @@ from harness.process import Failed, require
 
 FORMAT = 1
 CURRENT, BASELINE = "current", "baseline"
-# By the heading of their column. Ratios compare the first one.
+# Maps the heading of each column to its figure. Ratios compare the first figure.
 Figures = dict[str, float]
 
 

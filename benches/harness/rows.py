@@ -33,7 +33,7 @@ def sizes(run: Run) -> list[int]:
 
 
 def generate(folder: Path, count: int) -> Rows:
-    """The keys are spread like those of `bench`, and each range has rows of all 1,000 groups."""
+    """Writes rows whose keys are spread as `bench` spreads its keys. Each range has rows of all 1,000 groups."""
     path, rng, total = folder / "rows.tsv", random.Random(7), 0
     with path.open("w") as file:
         for n in range(count):
@@ -62,7 +62,7 @@ def check_count(cluster: Cluster, expected: int, *span: object) -> None:
 
 
 def wait_for_indexes(cluster: Cluster, count: int, replicas: int = REPLICAS) -> None:
-    """Waits until every replica with rows has so many indexes."""
+    """Waits until every replica with rows has `count` indexes."""
     expected = aggregate(cluster, *ALL)["ranges"] * replicas * count
     wait_until("the indexes are ready", lambda: cluster.metric("isotherm_indexes", "ready") == expected)
 
@@ -95,12 +95,12 @@ def by_index(cluster: Cluster, seconds: int, *query: object) -> Figures:
 
 
 def record_letter(n: int, count: int) -> str:
-    """What precedes the number `n` in the keys of `records`."""
+    """The letter that precedes the number `n` in the keys of `records`."""
     return LETTERS[(n - n % CHUNK_ROWS) * len(LETTERS) // count]
 
 
 def records(path: Path, count: int, prefix: str = "row/") -> Rows:
-    """JSON records of about 100 bytes, whose keys are spread like those of `bench`. The total is that of `amount`."""
+    """Writes JSON records of about 100 bytes, spread as `bench` spreads its keys. The total is the sum of `amount`."""
     total = 0
     with path.open("w") as file:
         for begin in range(0, count, CHUNK_ROWS):

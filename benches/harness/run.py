@@ -29,7 +29,7 @@ class Variant:
 
 
 class Run:
-    """What is entered into `stack` lasts until the benchmark ends."""
+    """The state of one benchmark. Resources in `stack` last until it ends."""
 
     def __init__(self, binaries: dict[str, Path], env: Mapping[str, str]) -> None:
         self.binaries, self.env = binaries, env
@@ -148,7 +148,7 @@ class Run:
         sync_delay_ms: int = 0,
         env: Mapping[str, str] | None = None,
     ) -> Cluster:
-        """The same for all rounds."""
+        """Like `new_cluster`, but the cluster lasts for all rounds."""
         return self.stack.enter_context(self.new_cluster(binary, *flags, ranges=ranges, sync_delay_ms=sync_delay_ms, env=env))
 
     def wait_for_idle(self, limit_s: int = 5) -> None:

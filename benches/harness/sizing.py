@@ -52,7 +52,7 @@ def cpu_times(meter: Result) -> list[Row]:
 
 
 def costs(soak: Result) -> dict[str, float] | None:
-    """Those of one event, if the run has measured them all."""
+    """The costs of one event, or None unless the soak has measured them all."""
     sources = dict.fromkeys((DISK, BASE, CHANGES), PER_EVENT) | {REPLACED: NEW_NODE, RESTORED: RESTORE, ROWS: RESTORE}
     found = {name: value for name, variant in sources.items() if (value := figure(soak, variant, name))}
     if len(found) < len(sources):

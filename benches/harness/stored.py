@@ -3,11 +3,8 @@
 import re
 import sys
 import time
-from functools import cache
-from pathlib import Path
 
 from harness.cluster import REPLICAS, Cluster, metric_in, metric_lines
-from harness.process import output
 from harness.results import Figures
 from harness.run import Run
 
@@ -20,7 +17,7 @@ DISK_BYTES, STATES = "isotherm_column_disk_bytes", "isotherm_column_replicas"
 BUILDS, BUILD_SECONDS = "isotherm_column_builds_total", "isotherm_column_build_seconds_sum"
 DISK_ROWS = "isotherm_column_disk_rows_total"
 PACER_SECONDS = "isotherm_pacer_cpu_seconds_sum"
-# Each includes the next.
+# Each of these counters includes the rows of the next.
 ROWS = ("isotherm_scanned_rows_total", "isotherm_column_rows_total", DISK_ROWS)
 WORK = {
     "patches": ("isotherm_column_patches_total", ""),
@@ -34,22 +31,12 @@ FLUSH_S = 12
 STABLE_S = 3
 
 
-@cache
-def is_supported(binary: Path) -> bool:
-    return "--column-disk-bytes" in output(binary, "node", "--help")
-
-
 def is_on(cluster: Cluster) -> bool:
-    return is_supported(cluster.binary) and "0" not in (cluster.env.get(DISK_BUDGET), cluster.env.get(MEMORY_BUDGET))
-
-
-def note_if_unsupported(run: Run, binary: Path) -> None:
-    if not is_supported(binary):
-        run.note("This binary stores no columns, so the ratios show only noise.")
+    return "0" not in (cluster.env.get(DISK_BUDGET), cluster.env.get(MEMORY_BUDGET))
 
 
 def is_complete(nodes: list[list[str]], replicas: int) -> bool:
-    """From the metrics of each node. A follower that has not heard of a query is in neither state."""
+    """Whether the metrics show stored columns on all replicas. A follower that has not heard of a query is in neither state."""
     counts = [metric_in(lines, STATES, '"stored"') for lines in nodes]
     has_all_copies = sum(counts) >= replicas * max(counts) > 0 and sum(counts) % replicas == 0
     return has_all_copies and not any(metric_in(lines, STATES, '"incomplete"') for lines in nodes)
@@ -78,7 +65,7 @@ def wait(run: Run, cluster: Cluster, stable_s: float = STABLE_S, replicas: int =
 
 
 class Counts:
-    """What the nodes have done since this was created. Call `sample` before a node stops, which resets its counters."""
+    """The increase of the nodes' counters since this was created. Call `sample` before a node stops, which resets its counters."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -90,7 +77,7 @@ class Counts:
         self.latest |= {node["pid"]: metric_lines(node) for node in self.cluster.running()}
 
     def increase(self, name: str, label: str = "") -> float:
-        """Until the last sample."""
+        """The increase of a counter until the last sample."""
         old, new = (sum(metric_in(lines, name, label) for lines in of.values()) for of in (self.first, self.latest))
         return new - old
 
@@ -103,7 +90,7 @@ class Counts:
         return self.increase("isotherm_aggregate_parts_total", '"kept"')
 
     def cpu_by_class(self) -> Figures:
-        """The seconds of queries and background work. An older binary reports no classes."""
+        """The seconds of queries and background work."""
         lines = "\n".join(line for lines in self.latest.values() for line in lines)
         classes = sorted(set(re.findall(rf'{PACER_SECONDS}{{class="(\w+)"', lines)))
         return {name: self.increase(PACER_SECONDS, f'"{name}"') for name in classes}

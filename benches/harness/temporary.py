@@ -41,7 +41,7 @@ def free_ports(blocks: int = 1) -> Iterator[int]:
 
 @contextmanager
 def temporary_cluster(*flags: object, members: int = 1, env: Mapping[str, str] | None = None) -> Iterator[Cluster]:
-    """A cluster of the binary in ISOTHERM_BIN. `flags` are those of `isotherm up`."""
+    """A cluster of the binary in ISOTHERM_BIN, which `isotherm up` starts with `flags`."""
     # The processes are detached, and would outlive a test that a signal ends without unwinding.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     binary = Path(os.environ["ISOTHERM_BIN"])

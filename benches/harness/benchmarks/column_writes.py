@@ -72,7 +72,6 @@ def compare(run: Run, clusters: dict[str, Cluster], load: str, warm_up_s: int, *
 
 def measure(run: Run) -> None:
     binary, count, warm_up_s = run.binaries[CURRENT], run.count("BENCH_ROWS", 500_000), run.count("BENCH_WARM_UP", 20)
-    stored.note_if_unsupported(run, binary)
     queried, puts = ("--prefix", "queried/", "--keys", count), (*loads.PUTS, "--numbers")
     # The load `aggregate` first writes a number to every key.
     numbers = ("aggregate", "--no-index", "--clients", 1, *queried)

@@ -108,7 +108,6 @@ class Faults:
 
 
 def measure(run: Run) -> None:
-    stored.note_if_unsupported(run, run.binaries[CURRENT])
     settings = list(stored.SETTINGS) if len(run.binaries) == 1 else [stored.ON]
     variants = {
         build: [stages.variant(setting, Faults(run, binary, setting).turn) for setting in settings]

@@ -22,7 +22,7 @@ QUIET_S, SETTLE_MAX_S = 15, 600
 
 
 def fill(run: Run, cluster: Cluster, events: int) -> Cluster:
-    # An older binary may have no `bench meter`.
+    # Both binaries get their load from the same generator.
     driven = cluster.driven_by(run.binaries[CURRENT])
     loads.bench(driven, 1, "meter", "--one-range", "--presplit", 8, "--earlier-events", events, "--timeout", "300s")
     return driven

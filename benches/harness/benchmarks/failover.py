@@ -21,7 +21,7 @@ def leaders_of(cluster: Cluster) -> list[int | None]:
 
 
 def kill_a_leader(cluster: Cluster, *flags: object) -> Figures:
-    """`flags` are those of the puts."""
+    """Kills the node that leads the most ranges during a load of puts, which gets `flags`."""
     loads.bench(cluster, 1, "put", "--clients", 64, *flags)
     leaders = leaders_of(cluster)
     node = max(cluster.nodes(), key=lambda node: leaders.count(node["id"]))

@@ -121,7 +121,7 @@ def double(cluster: Cluster, imported: rows.Rows) -> Figures:
     total(cluster, imported)
     total(cluster, more, "more/")
     folder, begun = cluster.dir / "backup", time.monotonic()
-    # It fails unless its rows have the digest that the cluster computes.
+    # The backup fails unless its rows have the digest that the cluster computes.
     cluster.run("backup", "create", folder, "--timeout", "60s")
     seconds = time.monotonic() - begun
     shutil.rmtree(folder)

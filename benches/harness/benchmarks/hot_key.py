@@ -25,7 +25,7 @@ PARTS = {"leader": (ONE_LEADER, 3), "three": ("three nodes", 3), "six": ("six no
 
 
 def follower(cluster: Cluster) -> Json:
-    """Its metrics can be polled without taking from the quota of the leader."""
+    """A node that leads no range. Polling its metrics takes nothing from the leader's CPU quota."""
     leaders = {part["leader"] for part in cluster.run("range", "list")}
     return next(node for node in cluster.nodes() if node["id"] not in leaders)
 
@@ -43,9 +43,9 @@ def prepare(run: Run, binary: Path, nodes: int, may_spread: bool) -> Callable[[]
     cluster = quota.limited(run, binary, nodes, run.count("BENCH_QUOTA", 10), PERIOD_US)
     if not may_spread:
         cluster.run("config", "set", "split.hot_cores", 64)
-        # Nodes learn of it by a heartbeat, and a key that was marked before would stay hot.
+        # Nodes learn of the setting by a heartbeat, and a key that was marked before would stay hot.
         time.sleep(HEARTBEATS_S)
-    # An older binary may have no separate clients, and may never relay.
+    # Both binaries get their load from the same generator. Only the current one must spread the key.
     generator, must_spread = cluster.driven_by(run.binaries[CURRENT]), may_spread and binary is run.binaries[CURRENT]
     flags = ["--clients", CLIENTS, "--separate-clients", "--seconds", run.seconds(2)]
     flags += ["--warm-up", run.count("BENCH_WARM_UP", 4)]
@@ -69,7 +69,7 @@ def prepare(run: Run, binary: Path, nodes: int, may_spread: bool) -> Callable[[]
 def variants(run: Run, binary: Path) -> Iterator[Variant]:
     for part in run.choices("BENCH_PARTS", list(PARTS)):
         name, nodes = PARTS[part]
-        # One such reference serves both binaries.
+        # The variant without relaying runs once, and is the reference for both binaries.
         if name != ONE_LEADER or binary is run.binaries[CURRENT]:
             yield Variant(name, prepare(run, binary, nodes, may_spread=name != ONE_LEADER), ONE_LEADER)
 

@@ -50,7 +50,7 @@ def earlier_events(run: Run, default: int = 1_000_000) -> int:
 def prepare(run: Run, binary: Path, layout: str) -> meters.Isotherm:
     ranges = run.count("BENCH_RANGES", 8) if layout != "default" else None
     require(not ranges or ranges in range(2, 21, 2), "BENCH_RANGES takes an even number up to 20")
-    # An older binary may have no `bench meter`.
+    # Both binaries get their load from the same generator.
     cluster = run.cluster(binary, ranges=1 if ranges else None).driven_by(run.binaries[CURRENT])
     system = meters.Isotherm(cluster, earlier_events(run), ranges, is_together=layout == "one-range")
     if not ranges:
@@ -66,8 +66,7 @@ def beside_postgres(loads: list[Load], run: Run, binary: Path) -> Iterator[Varia
     systems = {layout: prepare(run, binary, layout) for layout in run.choices("BENCH_LAYOUTS", LAYOUTS)}
     for load in loads:
         reference = f"{load}: PostgreSQL"
-        # An older binary may have no call for batches.
-        for layout, system in systems.items() if binary is run.binaries[CURRENT] or not load.batch else ():
+        for layout, system in systems.items():
             yield Variant(f"{load}: {layout}", partial(system.measure, load, seconds), reference)
         if postgres:
             pool = postgres.best_pool(load, min(seconds, POOL_TRIAL_S))
@@ -88,7 +87,7 @@ def measure(run: Run) -> None:
     run.keeps_going = True
     if loads := list(chosen_loads(run, parts)):
         run.alternate(partial(beside_postgres, loads), rounds)
-        # Their heartbeats would count as packets of the next part.
+        # The heartbeats of the clusters above would count as packets of the next part.
         run.stack.close()
     if "nodes" in parts:
         try:

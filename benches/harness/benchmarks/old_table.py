@@ -58,7 +58,7 @@ class Table:
 
     def __init__(self, run: Run, binary: Path, earlier: History, ttl: str | None = None) -> None:
         cluster = run.stack.enter_context(run.new_cluster(binary, "--postgres", "--timeout", PATIENCE, ranges=1, env=ENV))
-        # An older binary may have no layouts in its `bench meter`.
+        # Both binaries get their load from the same generator.
         driven = cluster.driven_by(run.binaries[CURRENT])
         self.cluster, self.usage = cluster, Usage(earlier)
         self.system = meters.Isotherm(driven, 0, RANGES, is_together=earlier.is_together)
@@ -69,7 +69,7 @@ class Table:
         return closing(Port(self.cluster.nodes()[0]["postgres"], is_extended=True))
 
     def warm_up(self) -> Refresh:
-        """Without writers its check is exact. It also brings back what the nodes have dropped since the last turn."""
+        """Runs a refresh without writers, whose check is exact. It refills what the nodes have dropped since the last turn."""
         # An election may have moved a leader.
         self.system.place(RANGES)
         with self.connect() as port:
@@ -96,7 +96,7 @@ class Table:
     def send(self, load: Load, seconds: int, has_panels: bool = True) -> tuple[Json, list[Refresh], dict[str, Figures]]:
         """The result of the load, the refreshes beside it, and the costs of each."""
         self.warm_up()
-        # It ends after the last refresh, so that its check neither slows one nor counts as rows that were read.
+        # The load ends after the last refresh, so that its check neither slows one nor counts as rows that were read.
         command = self.system.start(load, loads.UNTIL_INTERRUPTED[1], PATIENCE)
         meters.wait_for_line(command, meters.BEGIN)
         try:
@@ -225,7 +225,7 @@ class Layout:
             rates = self.paced.rate, self.month * 1000 / history.MONTH_MS
             return backup.Backup(table.cluster, lambda: table.send(self.paced, self.seconds, False)[0], *rates)
 
-        # An older binary has no `--compact`.
+        # Only the current binary takes these turns.
         backups = {size: of(table) for size, table in self.tables[CURRENT].items()}
         turns = [self.variant("backup", size, partial(own.turn)) for size, own in backups.items()]
         self.take_turns(lambda build: turns if build == CURRENT else ())
@@ -264,7 +264,7 @@ class Layout:
             self.take_turns(variants)
         for table in itertools.chain.from_iterable(tables.values() for tables in self.tables.values()):
             table.compare_with_scans()
-        # These follow the comparison, because expiry and restarts drop the kept totals that it checks.
+        # These parts follow the comparison, because expiry and restarts drop the kept totals that it checks.
         later = {"backup": self.measure_backup, "expiry": self.measure_expiry, "statements": self.measure_statements}
         for part, measure_part in later.items():
             if part in self.parts:

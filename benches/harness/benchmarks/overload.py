@@ -22,7 +22,7 @@ from harness.process import require
 from harness.results import Figures
 from harness.run import Run, Variant
 
-# These need no CPU quota, so they run once and not in each layout.
+# These parts need no CPU quota, so they run once and not in each layout.
 STATEMENTS = {"memory": ("statements in 512 MiB", statements.memory), "cancel": ("cancelled joins", statements.cancel)}
 PARTS = ("burst", "kill", "stall", "quiet", "analysts", "joins", "import", *STATEMENTS)
 WORKLOADS = ("events", "puts", "gets", "transfers", "redis")
@@ -74,7 +74,7 @@ def fault(run: Run, binary: Path, has_quota: bool, part: str) -> Figures:
 def quiet(run: Run, binary: Path, has_quota: bool) -> Figures:
     load, length = Load(run, Nodes(run, binary, 1, has_quota).cluster), run.seconds(SECONDS)
     top = load.prepare()
-    # It begins first, because its preparation needs answers. Its keys lie in the first range of the loud client.
+    # The quiet client begins first, because its preparation needs answers. Its keys lie in the first range of the loud client.
     events = load.start([(QUIET_RATE, BEFORE_S + length)], "--prefix", "a-quiet/", "--clients", 1, "--tries", 1)
     loud, _ = finish(load.start([(top * LOUD_FACTOR, BEFORE_S + length)], "--clients", 3))
     total, seconds = finish(events)

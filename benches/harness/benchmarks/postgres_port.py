@@ -59,7 +59,7 @@ def total(connect: Callable[[], Connection], query: Query, seconds: float = TURN
 
 
 def totals(run: Run, node: Json) -> Iterator[Variant]:
-    """Also asks each once, which fills the columns."""
+    """The variants of each query. Each query runs once here, which fills the column cache."""
     grpc = partial(Grpc, node["address"])
     for name, text in QUERIES.items():
         with closing(grpc()) as connection:

@@ -85,7 +85,7 @@ def variants(plain: Rows, orders: Path, items: Lineitem, run: Run, binary: Path)
     cluster.run("import", plain.path, "--presplit", 8, "--timeout", "60s")
     cluster.run("import", orders, "--record", "--prefix", "orders/", "--key", "order_id", "--timeout", "60s")
     items.import_into(cluster)
-    # Otherwise chance would decide how many rows are still in a memtable.
+    # A restart flushes the memtables, so that every run reads all rows from files.
     cluster.down()
     cluster.up()
     cluster.run("index", "create", "total", *rows.ALL, *rows.FUNCTIONS)

@@ -157,7 +157,7 @@ class Soak:
         flags = ("--resume", "--clients", offers.CONNECTIONS, "--rates", offers.rates(plan.steps(self.rate, self.burst_rate)))
         load = loads.start(self.cluster, "meter", *flags, timeout=PATIENCE)
         meters.wait_for_line(load, meters.BEGIN)
-        # The CPU time of the preparation is not that of the first second.
+        # This sample is discarded, so that the preparation's CPU time does not count for the first second.
         self.processes.sample_cpu()
         self.samples.restart()
         run.keeps_going = True

@@ -20,7 +20,7 @@ from harness.run import Run, Variant
 
 
 def probe(cluster: Cluster, load: Command) -> list[tuple[float, float, float]]:
-    """Until a load ends: the time, the seconds of a sync, and the MiB of the largest node."""
+    """Samples the time, the seconds of a sync, and the MiB of the largest node, until the load ends."""
     samples, pids, started = [], [node["pid"] for node in cluster.nodes()], time.monotonic()
     with (cluster.dir / "probe").open("wb") as file:
         while load.poll() is None:

@@ -193,9 +193,9 @@ class Comparison:
         yield self.quiet
         if self.faults:
             yield self.after_faults
-        # It would take CPU time from the other parts.
+        # The baseline's cluster would take CPU time from the other parts.
         self.older_stack.close()
-        # Those that leave patches are last.
+        # The parts that leave patches run last.
         rest = {"budget": self.beyond_budget, "uncached": self.uncached, "updates": self.beside_updates, "patched": self.patched}
         yield from (step for part, step in rest.items() if part in self.parts)
 

@@ -72,7 +72,7 @@ def between(probes: Probes, start: float, end: float) -> list[list[recovery.Atte
 
 
 async def normal_p50s(probes: Probes) -> tuple[float, float]:
-    """Those of all writes and of the slowest key, in some seconds without a failure."""
+    """The p50 of all writes and the p50 of the slowest key, over some seconds without a failure."""
     await asyncio.sleep(WARM_UP_S + NORMAL_S)
     for tries_left in reversed(range(30)):
         end = probes.complete_until()
@@ -90,7 +90,7 @@ def recovered(probes: Probes, normal_s: float, slowest_s: float, start: float, e
     times = {
         "served, s": max(recovery.served_since(key, start) for key in keys),
         "p50 back, s": recovery.fast_since(list(itertools.chain(*keys)), normal_s * SLOWER_MAX, start, end),
-        # Not against its own past: a key whose leader has left the client's zone needs one more round trip.
+        # Each key is compared with the slowest one before the fault, since a leader that left the client's zone adds a round trip.
         "for the worst key, s": max(recovery.fast_since(key, slowest_s * SLOWER_MAX, start, end) for key in keys),
         "named, s": recovery.good_since(probes.statuses),
     }

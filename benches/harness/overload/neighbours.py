@@ -15,11 +15,11 @@ from harness.run import Run
 from harness.sql.sockets import Port
 
 CUSTOMERS, JOINED_ROWS = 2000, 600
-# The leaders do the work of the first, and the coordinator that of the second.
+# REPORT loads the leaders, and JOIN loads the coordinator.
 REPORT = "SELECT customer, sum(units), count(DISTINCT units) FROM reported GROUP BY 1 ORDER BY 2 DESC LIMIT 10"
 JOIN = """WITH t AS (SELECT customer, sum(units) AS s FROM reported GROUP BY 1)
     SELECT a.customer, count(*) FROM t a JOIN t b ON a.s / (b.s + 1) > 1.1 GROUP BY 1"""
-# Returns its statements or rows per second, and how many statements have failed.
+# Work beside the events. It returns its statements or rows per second, and how many statements have failed.
 Neighbour = Callable[[], tuple[float, int]]
 
 

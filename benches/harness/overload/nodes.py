@@ -19,7 +19,7 @@ FAULT_S = 5
 
 
 class Nodes:
-    """They last until `run.stack` is closed."""
+    """A cluster whose nodes can have CPU quotas and faults. It runs until `run.stack` is closed."""
 
     def __init__(self, run: Run, binary: Path, ranges: int, has_quota: bool, can_stall: bool = False) -> None:
         self.wrappers: list[list[object]] = [[] for _ in range(REPLICAS)]
@@ -32,7 +32,7 @@ class Nodes:
             library = slow_sync_library(run.folder(), FAULT_S * 1000)
             self.wrappers[0] += ["env", f"LD_PRELOAD={library}", f"SLOW_SYNC_FILE={self.stall_file}"]
         self.servers = run.cluster(binary, "--redis", "--postgres", ranges=ranges)
-        # An older binary has no `--rates`.
+        # Both binaries get their load from the same generator.
         self.cluster = self.servers.driven_by(run.binaries[CURRENT])
         if logs := run.env.get("BENCH_LOGS"):
             run.stack.callback(keep_logs, self.cluster, Path(logs))

@@ -74,7 +74,7 @@ def percent(interval: Json) -> float:
 
 
 def recovery(after: Sequence[Json]) -> Figures:
-    """From the seconds after a disturbance. Without a recovery, the time is that of all of them."""
+    """The time to recover, from the seconds after a disturbance. Without a recovery, all these seconds count."""
     took = max((n + 1 for n, second in enumerate(after) if percent(second) < 99), default=0)
     # The last tries of a collapsed load succeed once that load has ended.
     is_real = any(second["until_s"] + loads.ms(second, "p99") / 1000 <= after[-1]["until_s"] for second in after[took:])

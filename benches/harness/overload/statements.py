@@ -36,7 +36,7 @@ JOINS = {
     "stage": """WITH g AS (SELECT t FROM notes GROUP BY 1)
         SELECT count(*) FROM g a JOIN g b ON a.t ILIKE '%' || substr(b.t, 1, 12) || 'x%'""",
 }
-# Of one term, these make texts of 50 MB together, and a row of 2 MB.
+# From one text `t`, COPIES computes texts of 50 MB in all, and WIDE a row of 2 MB.
 COPIES, WIDE = ",".join(f"(t||t||t||t||t||t||t||t||t||t||'{n}') IS NULL" for n in range(50)), ",".join("t" * 20)
 MIXTURE = {
     "texts": """SELECT sum(length(customer || (SELECT t FROM terms WHERE n = 0)))
@@ -53,14 +53,14 @@ MIXTURE = {
     "unread": "BEGIN" + "".join(f"; DECLARE c{n} CURSOR FOR SELECT {WIDE} FROM terms LIMIT 1" for n in range(12)),
 }
 SMALL, WRITER, OK, UNFINISHED = "small statement", "writer", "answered", "unfinished"
-# By the beginning of their SQLSTATE: no resources, a limit in a stage or at the leaders, and a result that was not read.
+# Prefixes of SQLSTATEs. Refusals are for a lack of resources, a limit in a stage or at the leaders, and an unread result.
 REFUSALS, MISTAKES = ("53", "54", "22000", "57014"), ("42", "0A")
 CANCEL_REQUEST = struct.pack(">II", 16, 80_877_102)
 SAMPLE_S, QUIET_S, STOP_MAX_S = 0.02, 0.3, 30
 
 
 class Session(Port):
-    # What a cancel request names.
+    # The key by which a cancel request names this connection.
     key = b""
 
     def collect(self) -> bytes:
@@ -69,7 +69,7 @@ class Session(Port):
         return reply
 
     def error(self, statement: str) -> str:
-        """Its SQLSTATE and its message, or nothing."""
+        """Runs a statement. Returns the SQLSTATE and the message of its error, or an empty text."""
         body = dict(messages(self.ask(statement).unparsed, 1)).get(b"E", b"")
         return " ".join(re.findall("\0[CM]([^\0]*)", "\0" + body.decode()))
 
@@ -102,7 +102,7 @@ def fill_caches(run: Run, cluster: Cluster, node: Json) -> None:
 
 def mix(run: Run, cluster: Cluster, node: Json) -> Figures:
     kinds, done = run.choices("BENCH_STATEMENTS", list(MIXTURE)), threading.Event()
-    # Who has asked, how that has ended, and after how many seconds.
+    # The client, the outcome and the seconds of each statement.
     outcomes: list[tuple[str, str, float]] = []
 
     def ask(session: Session, statement: str) -> str:

@@ -31,7 +31,7 @@ class Backup:
         self.base_bytes = self.size()
         self.follower = cluster.start("backup", "follow", self.place, "--compact")
         self.has_panicked = False
-        # It would stop at a full pipe.
+        # The follower would block on a full pipe.
         for pipe in (self.follower.stdout, self.follower.stderr):
             threading.Thread(target=self.relay, args=(pipe or (),), daemon=True).start()
 

@@ -1,4 +1,4 @@
-"""The speed of the machine. That of a virtual one changes with its neighbours, while the load of a run stays fixed."""
+"""The speed of the machine. A virtual machine's speed changes with its neighbours, while the load of a run stays fixed."""
 
 import random
 import time

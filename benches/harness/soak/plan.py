@@ -5,9 +5,9 @@ from harness.process import require
 from harness.run import Run
 
 SECONDS_MIN, BURST_FACTOR = 20, 3
-# The top rate is measured for as long as so many warm-ups, which covers three compactions of level 0.
+# The time for measuring the top rate, as a multiple of the warm-up. It covers three compactions of level 0.
 TOP_WARM_UPS = 6
-# With these, the second and the last quarter each have a killed member, a killed node and a burst.
+# With these times, the second and the last quarter each have a killed member, a killed node and a burst.
 KILL_PHASE, BURSTS_AT = 0.55, (0.34, 0.84)
 # The load goes on until the harness interrupts it, because its check must wait for the last deadline.
 TAIL_S = 86_400
@@ -24,7 +24,7 @@ class Plan:
         self.bursts = [range(start := round(seconds * at), start + self.share(240)) for at in BURSTS_AT]
         # Writing these rows is load on top of half the top rate.
         self.expiring = run.count("BENCH_EXPIRING_PERCENT", 25) / 100
-        # These set the load of each second, which must be that of the hour. So they shrink only below ten minutes.
+        # A shorter run must have the hour's load per second, so these times shrink only below ten minutes.
         self.warm_up_s = run.count("BENCH_WARM_UP", min(20, self.share(30)))
         self.top_s = TOP_WARM_UPS * self.warm_up_s
         self.refresh_s = run.count("BENCH_REFRESH_SECONDS", min(10, self.share(60)))

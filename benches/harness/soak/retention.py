@@ -31,7 +31,7 @@ class Retention:
         self.written_until_s, self.expired_at = float(-PERIOD_S), 0.0
 
     def puts(self, rows: int) -> list[str]:
-        """Of refused events, which no panel counts, from the month before the history. Their customers ascend."""
+        """Puts of refused events, which no panel counts, from the month before the history, ordered by customer."""
         start_ms, found = next(self.starts_ms), []
         for customer, count in history.shares(rows).items():
             for event in history.events_of(customer, count, start_ms):

@@ -50,7 +50,7 @@ def speed(seconds: Sequence[Json]) -> Figures:
 
 
 def p99_bounds(seconds: Sequence[Json]) -> Figures:
-    """These hold however the latencies are spread within the bands."""
+    """Bounds of the p99 that hold however the latencies are spread within the bands."""
     among = bands(seconds)
     return {
         "p99 at least": quantile([(count, low, low) for count, low, _ in among], 0.99),

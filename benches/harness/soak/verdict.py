@@ -23,7 +23,7 @@ RECOVERY = "recovery of the events, s"
 
 @dataclass
 class Verdict:
-    """`load` has a line for each second."""
+    """Judges a soak against its targets. `load` has a line for each second."""
 
     plan: Plan
     load: Sequence[Json]
@@ -31,9 +31,9 @@ class Verdict:
     faults: Sequence[Fault]
 
     def window(self, fault: Fault) -> range:
-        """Its length does not depend on the recovery, so a slow one counts against the targets.
+        """The seconds that count as a fault. Their number is fixed, so a slow recovery counts against the targets.
 
-        It begins a second early, because events belong to the second in which they were due.
+        The window begins a second early, because events belong to the second in which they were due.
         """
         return range(max(0, int(fault.start_s) - 1), min(self.plan.seconds, math.ceil(fault.end_s) + self.plan.grace_s))
 
@@ -41,7 +41,7 @@ class Verdict:
         return set(span).difference(*map(self.window, self.faults))
 
     def figures(self, span: range) -> Figures:
-        """Of the seconds outside the faults."""
+        """The figures of the seconds of `span` that lie outside the faults."""
         if not (chosen := self.outside(span)):
             return {"seconds": 0}
         lines, sampled = [self.load[at] for at in chosen], self.samples.during(chosen)
@@ -55,7 +55,7 @@ class Verdict:
         return {sizing.CPU: 1e6 * self.samples.during(chosen)[CPU] / events} if events else {}
 
     def recoveries(self) -> Iterator[tuple[str, Figures]]:
-        """Each is searched for until the next fault. The usual p99 is that before the first, which no backlog of one can raise."""
+        """Searches for each recovery until the next fault. The usual p99 is taken before the first fault, so no backlog raises it."""
         faults = sorted((fault for fault in self.faults if fault.end_s < self.plan.seconds), key=lambda fault: fault.start_s)
         usual = seconds.speed(self.load[: max(1, self.window(faults[0]).start)])[P99]
         is_calm = [not seconds.unanswered(line) and loads.ms(line, "p99") <= CALM_FACTOR * usual for line in self.load]

@@ -16,13 +16,13 @@ FAULTS = ("restart", "kill", "transfer")
 
 
 def leaders(cluster: Cluster) -> dict[int, int]:
-    """By the id of their range, as clients learn them."""
+    """Maps the id of each range to its leader, as clients learn it."""
     return {part["id"]: part["leader"] for part in cluster.run("range", "list")}
 
 
 def lead(cluster: Cluster, wanted: Mapping[int, int]) -> None:
     def has_moved() -> bool:
-        # All of them, because the list can be outdated after a restart.
+        # Every range gets a transfer, because the list can be outdated after a restart.
         done = [cluster.succeeds("range", "transfer-leader", part, "--to", node) for part, node in wanted.items()]
         return all(done) and wanted.items() <= leaders(cluster).items()
 
@@ -64,7 +64,7 @@ class Cold:
         self.run, self.cluster, self.count = run, cluster, count
 
     def restart(self) -> None:
-        """By kills, because an orderly stop of all nodes takes seconds. The columns must have been flushed."""
+        """Kills and starts all nodes, because an orderly stop takes seconds. The columns must have been flushed."""
         for node in self.cluster.running():
             kill(node)
         self.cluster.up()

@@ -15,7 +15,7 @@ from harness.sql import isotherm
 EVENTS, COUNTERS = "bench-meter/usage/", "bench-meter/used/"
 TOTAL = f'select feature, sum(units) from "{EVENTS}" where counted group by feature'
 PERIOD_S, PAUSE_S, RETRIES_MAX_S = 1, 0.1, 60
-# The second shows a leader that changes only after the command has returned.
+# The second answer shows a leader that changes only after the command has returned.
 ANSWERS_AFTER = 2
 
 

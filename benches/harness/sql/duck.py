@@ -13,7 +13,7 @@ from harness.sql.session import Answer, Session
 
 
 class Duck(Session):
-    """Times are taken inside its process."""
+    """A session of DuckDB. Times are taken inside its process."""
 
     def ask(self, statement: str) -> Answer:
         ms, _, rows = self.exchange(queries.portable(statement)).partition(b" ")

@@ -11,7 +11,7 @@ from datetime import datetime
 
 
 def spelled(value: object) -> str:
-    """As Isotherm prints it."""
+    """Formats a value as Isotherm prints it."""
     return f"{value.isoformat()}Z" if isinstance(value, datetime) else str(value)
 
 

@@ -27,7 +27,7 @@ QUERIES = {
     "doubles": "select sum(cost) from events",
     BY_CUSTOMER: "select customer, count(*), sum(units) from events group by 1 order by 1",
 }
-# The same as BY_CUSTOMER.
+# The query BY_CUSTOMER as arguments of `isotherm aggregate`.
 AGGREGATE = ("--prefix", PREFIX, "--fn", "count,sum", "--value", "json:units", "--group-by", "json:customer")
 
 

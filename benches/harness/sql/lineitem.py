@@ -51,7 +51,7 @@ class Lineitem:
         print(f"imported {self.count:,} rows in {time.monotonic() - started:.0f} s", file=sys.stderr)
 
     def update(self, cluster: Cluster, count: int) -> None:
-        """Changes the end of `l_comment`, the last field, in so many scattered rows."""
+        """Changes the end of `l_comment`, the last field, in `count` scattered rows."""
         path = self.path.with_name("updates.tsv")
         path.write_text("".join(f'{PREFIX}{key}\t{row[:-9]}updated"}}\n' for key, row in sorted(self.sample(count))))
         cluster.run("import", path, "--timeout", "300s")
@@ -68,7 +68,7 @@ class Lineitem:
 
 
 def record(row: dict[str, str]) -> str:
-    """As `import --record` stores it."""
+    """The JSON that `import --record` stores for a row."""
     fields = (f'"{name}":{cell if name in NUMBERS else json.dumps(cell)}' for name, cell in row.items())
     return "{" + ",".join(fields) + "}"
 

@@ -21,7 +21,7 @@ ESTIMATED = ("l_returnflag", "l_linestatus", "l_suppkey", "l_shipdate", "l_disco
 
 
 class Psql(Session):
-    """Times are those of psql, which has then received all rows."""
+    """A session of psql, which reports a time once it has received all rows."""
 
     def ask(self, statement: str) -> Answer:
         reply = self.exchange(f"{queries.portable(statement)};\n\\echo END", b"END\n")

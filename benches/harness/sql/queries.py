@@ -34,7 +34,7 @@ NUMBER = re.compile(r"-?\d+(\.\d+)?")
 
 
 def text(name: str) -> str:
-    """On one line, without the semicolon."""
+    """The text of a query on one line, without the semicolon."""
     source = FURTHER.get(name) or (ROOT / "crates/logic/sql/tests/tpch" / OFFICIAL[name]).read_text()
     return " ".join(re.sub("--.*", "", source).split()).removesuffix(";")
 
@@ -49,7 +49,7 @@ def cell(word: str) -> Cell:
 
 
 def table(lines: str) -> Table:
-    """From cells with bars between them."""
+    """Parses lines of cells that bars separate."""
     return [list(map(cell, line.strip().split("|"))) for line in lines.strip().splitlines()]
 
 

@@ -17,7 +17,7 @@ from harness.process import Failed, require
 from harness.sql.queries import Table
 from harness.sql.session import ANSWER_MAX_S, Answer, Client
 
-# Of HTTP/2: types of frames, flags, and a setting.
+# HTTP/2's frame types, flags, and one setting.
 DATA, HEADERS, RESET, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
 END_STREAM, ACK, END_HEADERS = 1, 1, 4
 INITIAL_WINDOW_SIZE, WINDOW_BYTES = 4, 1 << 30

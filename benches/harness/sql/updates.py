@@ -30,7 +30,7 @@ WARM_UP_S = 0.5
 
 
 def figures(times: list[tuple[float, float]], start: float, end: float) -> Figures:
-    """From the time at which each update was due, and that of its reply."""
+    """The rate and the latencies of the updates. `times` has the due time and the reply time of each."""
     latencies = sorted(done - due for due, done in times if start <= due < end)
     require(latencies, "no update was due: raise BENCH_RATE or BENCH_SECONDS")
     return {

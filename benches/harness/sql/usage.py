@@ -70,7 +70,7 @@ class Usage:
         self.by_customer: dict[Label, int] = {customer: units.total() for customer, units in earlier.units.items()}
 
     def counted_anew(self) -> str:
-        """The same rows, by a condition that no kept total has. A new bound would not do, because a total follows its bounds."""
+        """Selects the counted rows by a condition that no kept total has. A new bound would not do, because a total follows its bounds."""
         return f"{COUNTED} and units <> {next(self.absent_units)}"
 
     def refresh(self, client: Client, is_first: bool = False) -> Refresh:
@@ -108,7 +108,7 @@ class Usage:
         require(is_right, f"wrong total of {TOP_TEN}: {found}, after at most {most} new units, and another has {others}")
 
     def first_question(self, client: Client) -> float:
-        """Returns its time."""
+        """Asks for the last month of a new customer, checks the answer, and returns its duration."""
         customer, end = next(self.of_questions), self.earlier.end_ms
         answer = client.ask(
             f"select feature, sum(units) {self.counted_anew()} and customer = '{history.name(customer)}'"

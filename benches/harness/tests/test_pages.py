@@ -103,7 +103,7 @@ class PagesTest(unittest.TestCase):
     def test_a_benchmark_without_a_result_has_only_its_command(self) -> None:
         self.assertIn("`benches/run syncs`", self.method.read_text())
         self.assertNotIn("`benches/run compare`", self.method.read_text())
-        self.assertNotIn("tls", self.page)
+        self.assertNotIn("## syncs", self.page)
 
     def test_another_run_stands_apart_with_its_own_base_and_build(self) -> None:
         rates = {"spread": 30, "PostgreSQL": 60}

@@ -16,7 +16,7 @@ MEASURED, CALCULATED = "measured bytes per event", "calculated bytes per event"
 
 @dataclass(frozen=True)
 class Base:
-    """`size` is that of its files, and `content` that of its keys and values."""
+    """A full backup. `size` is the bytes of its files, and `content` the bytes of its keys and values."""
 
     size: int
     content: int
@@ -53,7 +53,7 @@ class Backup:
         try:
             sent = self.send()
         finally:
-            # It writes a last segment before it ends.
+            # The follower writes a last segment before it ends.
             follower.terminate()
             _, errors = follower.communicate(timeout=60)
         require(follower.returncode == 0, f"the follower has ended with {follower.returncode}: {errors}")
@@ -63,7 +63,7 @@ class Backup:
         objects = [entry for segment in segments for entry in segment["objects"]]
         changes, content, size = (sum(entry[field] for entry in objects) for field in ("rows", "bytes", "size"))
         events = sent["counted"] + sent["refused"]
-        # A counted event also changes its counter, but those of one log entry share that change.
+        # A counted event also changes its counter, but the events of one log entry share that change.
         require(events < changes <= events + sent["counted"], f"the segments have {changes} changes for {events} events")
         copied = max(segments, key=lambda segment: segment["until"])["rows"]
         rows = self.cluster.run("aggregate", "--fn", "count", *PATIENCE)["count"]
@@ -81,7 +81,7 @@ class Backup:
         return {
             "whole backup with --compact": {CALCULATED: segments + merges + compact, "of bases": compact, "of merges": merges},
             "whole backup with daily bases": {CALCULATED: segments + daily, "of bases": daily},
-            # The segments of so few events would have other sizes than those that were measured.
+            # These rows leave out the segments, whose measured sizes do not apply at this low rate.
             "bases with --compact at the history's rate": {CALCULATED: base.compact_share(slow, content)},
             "daily bases at the history's rate": {CALCULATED: base.share(slow)},
         }

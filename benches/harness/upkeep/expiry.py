@@ -31,7 +31,7 @@ class Expiry:
         return int(self.cluster.run("aggregate", "--fn", "count", "--timeout", "10min")["count"])
 
     def write_older_month(self, path: Path) -> None:
-        """Its events are in the order of time, in which real ones expire."""
+        """Writes the events of an earlier month in the order of time, in which real events expire."""
         History(path, next(self.ends_ms), 1, self.rows, is_together=self.earlier.is_together)
         lines = path.read_text().splitlines(keepends=True)
         path.write_text("".join(sorted(lines, key=lambda line: line.partition('"time":')[2])))

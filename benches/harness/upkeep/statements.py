@@ -19,7 +19,7 @@ STATEMENTS = 1000
 WITHOUT, WITH = "writers without kept totals", "writers after the statements"
 # A leader keeps no total of fewer rows.
 ROWS_MIN = 20_480
-# Totals by customer are large and slow to build, so only one in so many statements has them.
+# Totals by customer are large and slow to build, so only every 25th statement groups by customer.
 BY_CUSTOMER_EVERY = 25
 # Two runs ask for a total, and the third gets it. A busy leader forgets some requests, which then need further runs.
 PASSES_MAX = 8
@@ -45,7 +45,7 @@ def statements(spans: list[str]) -> list[Statement]:
 
 
 def pool_bytes(cluster: Cluster) -> float:
-    """Those of the largest node. Fails if any node is above its limit."""
+    """The most bytes that any node has in the pool. Fails if a node is above its limit."""
     most = 0.0
     for lines in map(metric_lines, cluster.nodes()):
         used, limit = (metric_in(lines, f"isotherm_memory_pool_{name}", POOL) for name in ("bytes", "limit_bytes"))

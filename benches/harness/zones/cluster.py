@@ -88,7 +88,7 @@ class ZonedCluster(Cluster):
         return [part["leader"] for part in self.run("range", "list")]
 
     def zones_from_meta_leader(self) -> list[int]:
-        """All zones, beginning with that of the meta leader."""
+        """All zones, beginning with the meta leader's."""
         leaders = [member["id"] for member in self.run("meta", "list") if member["leader"]]
         require(leaders, "the members have no leader")
         return sorted(ZONES, key=lambda zone: (zone - leaders[0]) % len(ZONES))

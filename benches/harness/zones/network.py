@@ -15,7 +15,7 @@ from harness.process import Skipped, installed, output, require
 from harness.zones import router
 
 ZONES = (1, 2, 3)
-# From one zone to another.
+# The sending and the receiving zone.
 Link = tuple[int, int]
 LINKS: list[Link] = list(itertools.permutations(ZONES, 2))
 CLONE_NEWNET, TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x4000_0000, 0x4004_54CA, 0x1, 0x1000
@@ -44,7 +44,7 @@ def entered(namespace: int | None) -> Iterator[None]:
 
 
 class Network:
-    """It lasts as long as `stack`."""
+    """A network namespace for each zone, and the router between them. They last as long as `stack`."""
 
     def __init__(self, stack: ExitStack, round_trip_ms: float) -> None:
         self.stack, self.round_trip_ms = stack, round_trip_ms
@@ -81,7 +81,7 @@ class Network:
             yield
 
     def shape(self, links: Iterable[Link], round_trip_ms: float = 0, loss: float = 0) -> None:
-        """Each link gets half of the round trip, which is by default that of the network."""
+        """Sets the delay and the loss of links. Each gets half of the round trip, by default of the network's."""
         assert self.router.stdin and self.router.stdout
         delay_s = (round_trip_ms or self.round_trip_ms) / 2000
         print(json.dumps([[*link, delay_s, loss] for link in links]), file=self.router.stdin, flush=True)

@@ -54,7 +54,7 @@ impl Row {
 pub struct Report {
     /// The name and the promise of each system.
     systems: Vec<(&'static str, &'static str)>,
-    /// The rows of each load; the first one is that of Isotherm.
+    /// The rows of each load; Isotherm's row comes first.
     loads: Vec<Vec<Row>>,
 }
 

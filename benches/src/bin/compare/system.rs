@@ -29,7 +29,7 @@ pub trait System: Send + Sync + 'static {
         Self::NAME
     }
 
-    /// The same for the promise.
+    /// The promise that the table shows for this instance of the system.
     fn description(&self) -> &'static str {
         Self::PROMISE
     }

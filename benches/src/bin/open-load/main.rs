@@ -15,7 +15,7 @@ const PATIENCE: Patience = Patience { deadline: Duration::from_secs(2), tries: 3
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Workload {
-    /// Those of `bench meter`, in its tables, without its check
+    /// Usage events in the tables of `bench meter`, without its check
     Events,
     Puts,
     Gets,
@@ -25,7 +25,7 @@ enum Workload {
 }
 
 impl Workload {
-    /// For the top rate. Cheap operations reach it only in large batches.
+    /// Operations in flight while the top rate is measured. Cheap operations reach it only in large batches.
     fn waiting_clients(self) -> u64 {
         match self {
             Self::Events | Self::Transfers => 256,
@@ -52,7 +52,7 @@ struct Args {
         required_unless_present = "seconds"
     )]
     rates: Vec<Step>,
-    /// Instead measure the top rate for so long
+    /// Instead measure the top rate for this number of seconds
     #[arg(long, conflicts_with = "rates", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: Option<u64>,
 }

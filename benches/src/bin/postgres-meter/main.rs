@@ -56,7 +56,7 @@ struct Args {
 struct Load {
     args: Args,
     idle: Mutex<Vec<Writer>>,
-    /// A permit for each of `idle`.
+    /// A permit for each connection in `idle`.
     free: Semaphore,
     ledger: Mutex<Ledger>,
     latencies: Mutex<Histogram<u64>>,
@@ -108,7 +108,7 @@ impl Load {
         Ok(())
     }
 
-    /// Returns how long they took.
+    /// Runs all clients, and returns the duration of the load.
     async fn run_clients(self: Arc<Self>) -> Result<Duration> {
         let mut clients: JoinSet<Result<()>> =
             (0..self.args.clients.get()).map(|number| self.clone().run_client(number)).collect();
