@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// The suggested pause before a retry while the timestamp oracle is unavailable.
 const NO_TIMESTAMPS_PAUSE: Duration = Duration::from_millis(100);
-/// The same after a request has waited for a transaction in vain.
+/// The suggested pause after a request has waited for a transaction in vain.
 const WAITING_PAUSE: Duration = Duration::from_millis(20);
 
 /// The error as it is sent to clients and to the meta service.

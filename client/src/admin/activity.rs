@@ -81,7 +81,7 @@ pub struct Diagnosis {
 pub struct Finding {
     /// A word such as `slow_disk` or `hot_key`; `none` if nothing is slow, and `unknown` if there is too little to go by.
     pub cause: String,
-    /// The same as a sentence, with figures.
+    /// The cause as a sentence, with figures.
     pub what: String,
     /// What to do about it; empty: nothing.
     pub remedy: String,

@@ -154,9 +154,9 @@ impl Client {
         })
     }
 
-    /// The same within a memory budget that several aggregates share: `memory` has one permit per byte. Fails
-    /// with [`ErrorKind::Busy`] when the budget is exhausted. The groups are computed on demand, so that they
-    /// need no more memory than the merged partials.
+    /// Aggregates within a memory budget that several aggregates share: `memory` has one permit per byte. Fails with
+    /// [`ErrorKind::Busy`] when the budget is exhausted. The groups are computed on demand, so that they need no more memory than
+    /// the merged partials.
     pub async fn aggregate_within(
         &self,
         options: AggregateOptions,
@@ -166,7 +166,7 @@ impl Client {
         self.groups_within(options, Memory::Permits(memory, None), &mut progress).await
     }
 
-    /// The same within the pool of a node. For the client inside of a node; not a stable API.
+    /// Aggregates within the pool of a node. For the client inside of a node; not a stable API.
     #[doc(hidden)]
     pub async fn aggregate_in_pool(
         &self,

@@ -40,8 +40,8 @@ impl Client {
         self.apply(writes, Atomic::PerRange).await
     }
 
-    /// The same without atomicity: if a range refuses the writes because they would replace or return too
-    /// many bytes at once, they are sent in smaller pieces, in order.
+    /// Applies `writes` without atomicity: if a range refuses them because they would replace or return too many bytes at once,
+    /// they are sent in smaller pieces, in order.
     pub async fn write_all(&self, writes: Vec<Write>) -> Result<Vec<WriteResult>, ClientError> {
         self.apply(writes, Atomic::No).await
     }

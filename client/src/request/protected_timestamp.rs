@@ -188,7 +188,7 @@ impl Keeper {
         Ok(())
     }
 
-    /// The same before a long wait, in which it would become due.
+    /// Renews the protection now, before a long wait in which it would become due.
     pub async fn keep_now(&mut self, at: Timestamp) -> Result<(), ClientError> {
         self.register_at = Instant::now();
         self.keep(at).await

@@ -301,7 +301,7 @@ impl StatementMemory {
         }
     }
 
-    /// The same after the last row, when it needs nothing.
+    /// Like [`Self::keep`] after the last row, when the statement needs nothing.
     pub fn end(&mut self) -> Option<Charge> {
         match std::mem::replace(&mut self.memory, Memory::Unlimited) {
             Memory::Pooled(own) => Some(own.charge),

@@ -260,7 +260,7 @@ impl<'a> SchedulingRound<'a> {
         self.order_with(i, rule, action, reason, |_| {});
     }
 
-    /// The same; `more` sets further fields of the remembered order.
+    /// Orders an action. `more` sets further fields of the [`Order`] that the scheduler keeps.
     pub fn order_with(
         &mut self,
         i: usize,

@@ -8,7 +8,7 @@ use isotherm_types::{TRANSACTION_SEQ, WriteId};
 /// A transaction whose limits were checked.
 #[derive(Debug, Clone)]
 pub struct Transaction {
-    /// The same in all repetitions, of which one takes effect.
+    /// The identity that all repetitions share. One of them takes effect.
     pub request: WriteId,
     /// The first operation names the primary range.
     pub ops: Vec<Op>,

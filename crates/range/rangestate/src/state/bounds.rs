@@ -22,8 +22,8 @@ pub const RESPONSE_BYTES_MAX: u64 = crate::locks::RESPONSE_BYTES_MAX as u64;
 pub const REPLACED_BYTES_MAX: u64 = 32 << 20;
 /// Maximum of the values, in bytes, that one request builds from older ones. Indexes need all of them at once.
 const REWRITTEN_BYTES_MAX: u64 = 64 << 20;
-/// The same if every row had its largest size, because queued operations can meet other rows than the current ones. A
-/// whole transaction on hashes fits.
+/// The limit on those bytes if every row had its largest size, because queued operations can meet other rows than the current ones. A whole
+/// transaction on hashes fits.
 const WORST_REWRITTEN_BYTES_MAX: u64 = 256 << 20;
 /// Most work of one request since [`ClusterVersion::CONTAINMENT`], in the units of `ValueOp::work`. A whole transaction
 /// on ordinary floats fits, and so does one scan of all values that a request may replace.

@@ -37,7 +37,7 @@ use std::time::{Duration, Instant};
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Least share of garbage in the data that a compaction reads: one part in this many.
 const GARBAGE_PART: u64 = 8;
-/// The same if the data is estimated from samples, with a margin for their error.
+/// The least share if the data is estimated from samples, with a margin for their error.
 const SAMPLED_GARBAGE_PART: u64 = 10;
 /// Samples may compress far better than the other rows, so no more than this factor is believed.
 const COMPRESSION_MAX: u64 = 4;

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 
 /// Most watchers of one kind on a key.
 const KEY_WATCHERS_MAX: usize = 16_384;
-/// The same in a range. It is more, so that a key that is blocked for long leaves room for the others.
+/// Most watchers of one kind in a range. It is more, so that a key that is blocked for long leaves room for the others.
 const WATCHERS_MAX: usize = 2 * KEY_WATCHERS_MAX;
 
 /// Receives the end of a wait.

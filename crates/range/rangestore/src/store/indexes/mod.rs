@@ -25,7 +25,7 @@ use tokio::sync::watch;
 
 /// Interval between two looks at all replicas, as long as there are indexes.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// The same without indexes, to count rows.
+/// Interval between two looks without indexes, which only count rows.
 const LONG_INTERVAL: Duration = Duration::from_secs(1);
 /// Time to count rows before indexes have their turn again. A single range can take longer.
 const COUNT_TIME: Duration = Duration::from_secs(1);
