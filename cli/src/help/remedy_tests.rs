@@ -21,7 +21,7 @@ const SOURCES: &[&str] = &[
     "meta/src/nodes/decommission.rs",
     "meta/src/oracle/clock_guard.rs",
     "meta/src/problems.rs",
-    "meta/src/recovery/survey.rs",
+    "meta/src/recovery/inventory.rs",
     "meta/src/registry/view.rs",
     "meta/src/service/range_recovery.rs",
     "meta/src/state/recovery.rs",
