@@ -1,11 +1,11 @@
-//! Finds what a program has to be checked for.
+//! Derives the [`Checks`] of a program: which fields it reads as text, and which sorted texts it compares with a bound.
 
 use isotherm_plan::expr::{Checks, Comparison, Expr, Op, Program};
 use isotherm_plan::value::Value;
 use isotherm_plan::{Plan, Sink};
 use std::collections::{BTreeSet, HashMap};
 
-/// The fields that a plan reads as text, ascending. In any other, empty text is a gap under every rule.
+/// The fields that a plan reads as text, ascending. In every other field, empty text is null whatever the settings are.
 pub(crate) fn text_fields(plan: &Plan) -> Vec<usize> {
     let all = &plan.program.0;
     let mut used = match &plan.sink {
@@ -63,7 +63,7 @@ fn takes_text(op: Op) -> bool {
 /// Keeps two uses of `<` and `>` on text working: reading page after page, and `x >= '49' AND x < '50'` for a prefix.
 pub(crate) fn note_bounds(program: &mut Program, checks: &mut Checks) {
     let (mut starts, mut ends) = (Vec::new(), HashMap::new());
-    // The rows that fail a condition have no partners to look at.
+    // Joined values are never bounded, because the rows that fail a condition are not joined.
     let mut are_joined = Vec::new();
     for (id, expr) in program.0.iter().enumerate() {
         are_joined.push(

@@ -1,21 +1,21 @@
-//! Tells instants from local times. Their values are alike, so only the statement knows which is which.
+//! Tells instants from local times. Both are stored alike, so only the statement shows which kind a value is.
 
 use isotherm_plan::value::Value;
 
-/// What the values of a time stand for. Where several kinds meet in one column, the greatest counts.
+/// What a time value stands for. Where several kinds meet in one column, the greatest variant counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum TimeKind {
     /// A `DATE` or a `TIMESTAMP`. It is a local time for `AT TIME ZONE`, and in UTC beside an instant.
     Plain,
-    /// The same, but cast from text that may have an offset, so its author may mean an instant.
+    /// Like `Plain`, but cast from text that may have an offset, so the author may mean an instant.
     Cast,
-    /// What the clocks of a named zone show.
+    /// A wall-clock time in a named zone.
     Local,
     Instant,
 }
 
 impl TimeKind {
-    /// That of a constant which is a time or spells one.
+    /// The kind of a constant that is a time, or a text that spells one.
     pub fn of(value: &Value) -> Self {
         let is_instant = match value {
             Value::Text(text) => {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub(crate) struct Condition {
     pub id: NodeId,
-    /// How the statement spells it, or the condition that it is a part of.
+    /// The text of this condition in the statement, or of the whole condition that it is a part of.
     label: Arc<str>,
 }
 
@@ -25,7 +25,7 @@ impl Condition {
         conjuncts(graph, id).into_iter().map(|id| Self { id, label: label.clone() }).collect()
     }
 
-    /// What all alternatives of an `OR` demand. That can be the key of a join.
+    /// The conditions that every alternative of an `OR` contains. One of them can be the key of a join.
     pub fn implied(&self, graph: &Graph) -> Vec<Self> {
         let Node::Call(Op::Or, any) = graph.node(self.id) else { return Vec::new() };
         let each = any.iter().map(|id| IndexSet::<NodeId>::from_iter(conjuncts(graph, *id)));
@@ -33,7 +33,7 @@ impl Condition {
         common.into_iter().map(|id| Self { id, ..self.clone() }).collect()
     }
 
-    /// One node for all of them.
+    /// Connects all `parts` with `AND`.
     pub fn all(parts: &[Self], graph: &mut Graph) -> Option<NodeId> {
         let id = match parts {
             [] => return None,

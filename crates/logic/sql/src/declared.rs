@@ -1,4 +1,4 @@
-//! Declared tables: their names, the types of their columns, and the keys that conditions on their parts leave.
+//! Declared tables: their names, the types of their columns, and the spans that conditions on key parts select.
 
 use crate::condition::Condition;
 use crate::error::{SqlError, excerpt};
@@ -17,7 +17,7 @@ pub fn declared_columns(table: &Table) -> Vec<Column> {
     all.map(|(name, kind)| Column { name, kind }).collect()
 }
 
-/// Why PostgreSQL's dialect has no table of this `name`, and the command that leads to one for the keys with `prefix`.
+/// The error for a table that is not declared, with the command that declares the keys with `prefix`.
 pub(crate) fn missing_declaration(name: &str, prefix: &[u8]) -> SqlError {
     /// With its quotes, a longer prefix might not fit into the message.
     const PREFIX_BYTES_MAX: usize = 100;
@@ -37,13 +37,14 @@ pub(crate) fn missing_declaration(name: &str, prefix: &[u8]) -> SqlError {
     SqlState::UNDEFINED_TABLE.error(why).into()
 }
 
-/// The rows of `DESCRIBE`, which reads none of the table's.
+/// The result of `DESCRIBE` for a declared table. It reads no stored rows.
 pub(crate) fn description(table: &Table) -> Vec<Vec<Value>> {
     let texts = table.columns().map(|(own, _)| [&own.name, own.kind.name()].map(Value::text));
     texts.map(|[name, kind]| vec![name, kind, Value::Null, Value::Null]).collect()
 }
 
-/// The texts of which a condition demands one of a `part` of the key.
+/// The values to which a condition restricts a `part` of the key, as in `part = 'a' OR part = 'b'`. `None` for any other
+/// condition.
 fn demanded(graph: &Graph, condition: NodeId, part: Op) -> Option<Vec<Key>> {
     let alternatives =
         graph.find(&[condition], |id| !matches!(graph.node(id), Node::Call(Op::Or, _)));
@@ -59,7 +60,7 @@ fn demanded(graph: &Graph, condition: NodeId, part: Op) -> Option<Vec<Key>> {
     alternatives.into_iter().map(text_of).collect()
 }
 
-/// Spans with all rows that meet the `conditions` on the table.
+/// Spans that contain all rows that meet the `conditions` on the table.
 pub(crate) fn spans(
     table: &Table,
     graph: &Graph,
@@ -71,7 +72,8 @@ pub(crate) fn spans(
     })
 }
 
-/// Whether a condition demands a value of a part that all these `keys` have, which begin with the `namespace`.
+/// Whether a condition such as `part = 'a'` holds for all `keys`, because they share that part. The keys begin with
+/// `namespace`.
 pub(crate) fn is_true_in(
     keys: &KeyRange,
     graph: &Graph,
@@ -93,13 +95,13 @@ pub(crate) fn is_true_in(
 }
 
 impl Graph {
-    /// That of a field which is a declared column.
+    /// The declared type of a node, if it is a column of a declared table.
     pub fn declared_type(&self, node: &Node) -> Option<ColumnType> {
         let Node::Field(table, field) = node else { return None };
         self.declared.get(table)?.get(field).copied()
     }
 
-    /// The other reading of a `field` that begins with a declared name such as `tags.region`.
+    /// Reads a `field` that begins with a declared name such as `tags.region` as a nested path instead of one flat name.
     pub fn nested_field(&self, table: SourceId, field: &Field) -> Option<Field> {
         let Field::Path(steps, records) = field else { return None };
         let (first, rest) = steps.split_first()?;
@@ -120,7 +122,7 @@ impl Graph {
         }
     }
 
-    /// What gives the cells of a field that type; `None` for text.
+    /// The operation that converts the cells of a field to its [stored type](Self::stored_type); `None` for text.
     pub fn conversion_of(&self, id: NodeId) -> Option<Op> {
         let scalar = self.stored_type(id)?;
         match self.declared_type(self.node(id)) {

@@ -17,12 +17,12 @@ pub(crate) const DEPTH_MAX: usize = 64;
 pub const PARSER_DEPTH_MAX: usize = DEPTH_MAX + 8;
 /// Bounds the length of chains.
 pub(crate) const TOKENS_MAX: usize = 4096;
-/// The parser backtracks, which can take exponential time. It may begin so many expressions.
+/// Most expressions that the parser may begin. It backtracks, which can take exponential time.
 const ATTEMPTS_MAX: usize = 8 * TOKENS_MAX;
 
 pub(crate) const TOO_DEEP: &str = "the statement is nested too deeply: simplify it";
 
-/// Whether they are nested too deeply for the parser.
+/// Whether brackets are nested too deeply for the parser.
 pub fn has_deep_brackets(tokens: &[TokenWithSpan]) -> bool {
     let mut depth = 0_usize;
     tokens.iter().any(|token| {
@@ -35,7 +35,8 @@ pub fn has_deep_brackets(tokens: &[TokenWithSpan]) -> bool {
     })
 }
 
-/// Runs work on a syntax tree of so many tokens. Only the pages that it touches take memory, and they are freed when it returns.
+/// Runs `work` on a stack that fits a syntax tree with this number of `tokens`. Only the pages that it touches take memory,
+/// and they are freed when it returns.
 pub fn on_stack_for<T>(tokens: usize, work: impl FnOnce() -> T) -> T {
     // Without optimization, a level of the parser takes up to about 200 KiB, and printing a level of a tree 9 KiB.
     stacker::grow(PARSER_DEPTH_MAX * (256 << 10) + tokens * (12 << 10), work)
@@ -51,24 +52,24 @@ pub struct ParseAttempts {
     /// Also counts the operators and the types that the parser looks for.
     pub steps: StepCounter,
     count: Cell<usize>,
-    /// The next call of `parse_prefix` comes from that function itself.
+    /// Set while `parse_prefix` calls the library, whose first callback must not be counted again.
     is_delegating: Cell<bool>,
     was_too_deep: Cell<bool>,
 }
 
 impl ParseAttempts {
-    /// For one statement.
+    /// Begins the count for one statement.
     pub fn new(checkpoint: Checkpoint) -> Self {
         Self { steps: StepCounter::new(checkpoint), ..Self::default() }
     }
 
-    /// For the method of this name in a dialect. It only stops a parser that has run out of steps.
+    /// Implements `Dialect::parse_data_type`. It only stops a parser that has run out of steps.
     pub fn parse_data_type(&self) -> Option<Result<DataType, ParserError>> {
         self.steps.take(1);
         self.are_exhausted().then_some(Err(ParserError::RecursionLimitExceeded))
     }
 
-    /// For the method of this name in a dialect. It lets the library do the work.
+    /// Implements `Dialect::parse_prefix`. It counts the attempt, and lets the library parse.
     pub fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
         if self.is_delegating.take() {
             return None;
@@ -86,12 +87,13 @@ impl ParseAttempts {
         Some(parsed)
     }
 
-    /// If so, the result of the parser means nothing.
+    /// Whether the parser was stopped, in which case its result must be ignored.
     pub fn are_exhausted(&self) -> bool {
         self.count.get() > ATTEMPTS_MAX || self.steps.check().is_err()
     }
 
-    /// At its limit the parser takes `CASE` or `NOT` for a column, and then blames the syntax.
+    /// Whether the parser has hit its depth limit. It then takes `CASE` or `NOT` for a column, and reports a misleading
+    /// syntax error.
     pub fn were_too_deep(&self) -> bool {
         self.was_too_deep.get()
     }

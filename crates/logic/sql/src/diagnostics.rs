@@ -1,4 +1,5 @@
-//! Judges the diagnostics on a program. Each error quotes a value, names its row if that is known, and says what to do.
+//! Turns the diagnostics of a scan into errors and warnings. Each error quotes a value, names its row if that is known, and
+//! says what to do.
 
 use crate::emit::Labels;
 use crate::error::{Result, SqlError, excerpt};
@@ -16,23 +17,23 @@ use isotherm_plan::{ScanReport, Sink};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The program over rows or over groups, with what it has found.
+/// A program over rows or over groups, together with its scan report.
 pub(crate) struct Reviewed<'a> {
     program: &'a Program,
     labels: &'a Labels,
-    /// The expressions in whose order text follows numbers.
+    /// The sorted expressions in which text is ordered after numbers.
     sorted: Vec<ExprId>,
-    /// Groups have none.
+    /// Empty for a program over groups.
     fields: &'a [Field],
     field_names: &'a [Option<String>],
     report: &'a ScanReport,
-    /// The fields whose values are only calculated with, so that their spellings do not matter.
+    /// The fields that are only operands of arithmetic, so that their spellings do not matter.
     operands: Option<&'a BTreeSet<usize>>,
     /// The fields in which two spellings of a number would be taken for one value.
     identities: Option<&'a BTreeSet<usize>>,
     /// The length of the namespace with which each key starts.
     namespace_bytes: usize,
-    /// With PostgreSQL's types it is settled what a text stands for.
+    /// Set in PostgreSQL's dialect, where the type of a column decides what a text stands for.
     pub has_types: bool,
 }
 
@@ -43,7 +44,7 @@ fn quoted(example: &[u8]) -> String {
 const EMPTY_ADVICE: &str =
     "write nullif(…, ''), or end the statement with SETTINGS empty_text = 'null'";
 
-/// Whether it depends on the other values of its column that a diagnostic is an error.
+/// Whether the other values of the column decide if this diagnostic is an error.
 fn depends_on_column(topic: Topic, example: &[u8]) -> bool {
     match topic {
         Topic::IdAsNumber | Topic::UnequalWord(_) => true,
@@ -102,7 +103,7 @@ fn advice(need: Need, example: &[u8]) -> &'static str {
     }
 }
 
-/// The same in PostgreSQL's dialect, where only a cast to text gets around the type of a field.
+/// Like [`advice`] for PostgreSQL's dialect, where only a cast to text gets around the type of a field.
 fn typed_advice(need: Need, example: &[u8]) -> &'static str {
     let value = Value::text(example);
     match need {
@@ -164,7 +165,7 @@ impl<'a> Reviewed<'a> {
         }
     }
 
-    /// A program that reads no stored fields.
+    /// For a program that reads no stored fields.
     pub fn of_computed(
         program: &'a Program,
         ranking: &'a Ranking,
@@ -185,13 +186,13 @@ impl<'a> Reviewed<'a> {
         }
     }
 
-    /// Whether an error depends on what else a column has.
+    /// Whether [`Self::check`] needs samples, because an error depends on the other values of a column.
     pub fn needs_sample(&self) -> bool {
         self.report.diagnostics.iter().any(|(_, topic, example)| depends_on_column(topic, example))
             || self.compared_versions().next().is_some()
     }
 
-    /// Whether it fails whatever the samples are, and only the keys of the rows could tell where.
+    /// Whether the check fails regardless of the samples, with an error that should name the key of a row.
     pub fn fails_at_a_row(&self) -> bool {
         let fails = |(subject, topic, example)| {
             !matches!(topic, Topic::Broken)
@@ -201,7 +202,8 @@ impl<'a> Reviewed<'a> {
         !self.report.invalid.is_empty() || self.report.diagnostics.iter().any(fails)
     }
 
-    /// Fails for the first value that makes the result wrong. Of the `samples`, the first that has a field tells what else is in it.
+    /// Fails for the first value that makes the result wrong. The first of the `samples` that has a field shows its other
+    /// values.
     pub fn check(&self, samples: &[Arc<Sample>]) -> Result<Vec<Warning>> {
         if let Some(id) = self.report.invalid.keys().next() {
             return Err(self.invalid(*id));
@@ -220,7 +222,7 @@ impl<'a> Reviewed<'a> {
         judged.filter_map(Result::transpose).collect()
     }
 
-    /// The fields that must equal a text such as `'1.10'`, which the number 1.1 does.
+    /// The fields that are compared with a text such as `'1.10'`, which also equals the number 1.1.
     fn compared_versions(&self) -> impl Iterator<Item = (usize, &'a [u8])> {
         let all =
             if self.fields.is_empty() || self.report.rows == 0 { &[] } else { &self.program.0[..] };
@@ -261,7 +263,7 @@ impl<'a> Reviewed<'a> {
             .map_or("a field", String::as_str)
     }
 
-    /// How the statement spells an expression, or else its first part that has a name.
+    /// The text of an expression in the statement, or else the text of its first part that has one.
     fn label(&self, id: ExprId) -> &str {
         match (self.labels.get(&id), self.program.0.get(id)) {
             (Some(label), _) => label,
@@ -302,7 +304,7 @@ impl<'a> Reviewed<'a> {
         let cause =
             self.report.diagnostics.iter().find_map(|(subject, topic, example)| match topic {
                 Topic::Invalid(need) if subject == id => Some((topic, need, example)),
-                // Beside numbers, `min` and `max` cannot compare it.
+                // `min` and `max` cannot compare such a word with numbers.
                 Topic::Word | Topic::Placeholder if subject == id => {
                     Some((topic, Need::Number, example))
                 }
@@ -342,7 +344,8 @@ impl<'a> Reviewed<'a> {
         self.error(state, why, id, topic)
     }
 
-    /// Whether it is a field that is ordered by its bytes, although it has times. Ids spell numbers by chance, but no times.
+    /// Whether the expression is a field that is ordered by its bytes although it has times. Ids can spell numbers by
+    /// chance, but not times.
     fn has_times(&self, id: ExprId) -> bool {
         let example = self.report.diagnostics.example(id, Topic::FirstLayout);
         !self.fields.is_empty()
@@ -350,7 +353,7 @@ impl<'a> Reviewed<'a> {
             && example.is_some_and(|text| matches!(TextKind::of(text), TextKind::Time(_)))
     }
 
-    /// Whether the first side of an equality also has values of the type of the second. `None` stands for words.
+    /// Whether the left side of an equality also has values of the type `kind`. `None` stands for words.
     fn has_fitting(&self, equality: ExprId, kind: Option<Need>, samples: &[Arc<Sample>]) -> bool {
         let seen = self.compared_field(equality).and_then(|field| self.seen(field, samples));
         self.report.diagnostics.example(equality, Topic::Typed).is_some()
@@ -472,7 +475,7 @@ impl<'a> Reviewed<'a> {
                     "in {name}, {value} would be ordered apart from the numbers and times: write …::BOOLEAN for flags, or else TRY_CAST(… AS DECIMAL)"
                 )
             }
-            // They would take the value for a missing one.
+            // `IS NULL` and `coalesce` would take the invalid value for a missing one.
             Topic::Invalid(need)
                 if !self.has_types
                     && let Some(Expr::Call(Op::IsNull | Op::Coalesce, _)) =

@@ -9,7 +9,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 use std::any::TypeId;
 
-/// The library takes these for aliases, even without `AS`. They are far more likely the rest of a clause.
+/// Keywords that the library would take for aliases, even without `AS`. They are far more likely to continue a clause.
 pub(crate) const NO_ALIASES: &[Keyword] = &[
     Keyword::AND,
     Keyword::ASC,

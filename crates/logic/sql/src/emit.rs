@@ -1,4 +1,4 @@
-//! From the graph to the two programs: one over rows, and one over groups.
+//! Translates the expression graph into two programs: one over rows, and one over groups.
 
 use crate::error::{Result, refuse_as};
 use crate::graph::{Graph, Node, NodeId, SourceId};
@@ -11,7 +11,7 @@ use isotherm_plan::sink::Function;
 use isotherm_plan::value::Value;
 use std::collections::HashMap;
 
-/// How the statement spells expressions of a program.
+/// The text that each expression of a program has in the statement.
 pub(crate) type Labels = HashMap<ExprId, String>;
 
 /// Where a program over rows finds a node that it does not compute.
@@ -26,20 +26,20 @@ pub(crate) enum NodeLocation {
 /// Copies the nodes that a program needs.
 pub(crate) struct Emitter<'g> {
     graph: &'g Graph,
-    /// Set for the program over groups.
+    /// The keys of the groups, if this is the program over groups.
     keys: Option<&'g [NodeId]>,
     namespace_bytes: usize,
     emitted: HashMap<NodeId, ExprId>,
     pub program: Program,
     pub checks: Checks,
     pub labels: Labels,
-    /// The columns of the program over rows. Those that the statement names have their spelling.
+    /// The columns of the program over rows, each with its spelling if the statement names it.
     pub fields: IndexMap<Field, Option<String>>,
-    /// The positions among those of the fields that each table should have.
+    /// The fields that each table is expected to have, as positions in `fields`.
     pub expected: Vec<(SourceId, usize)>,
-    /// The same for those whose type is no text. Their empty text is always null.
+    /// Like `expected`, for the fields whose type is not text. Their empty text is always null.
     pub converted: Vec<(SourceId, usize)>,
-    /// The cells of the fields that have a type.
+    /// For each typed field, the expression that reads its unconverted cells.
     cells: HashMap<usize, ExprId>,
     pub places: HashMap<NodeId, NodeLocation>,
     /// The columns that are needed of the table of each join.
@@ -124,7 +124,7 @@ impl<'g> Emitter<'g> {
         })
     }
 
-    /// `OR`, in which the constants that one expression is compared with become sets.
+    /// Emits `OR`. Equalities of one expression with several constants become a lookup in a set.
     fn any_of(&mut self, any: &[NodeId]) -> Result<Expr> {
         let (graph, mut lists, mut rest) =
             (self.graph, IndexMap::<_, (Vec<_>, Vec<_>)>::new(), Vec::new());
@@ -157,7 +157,7 @@ impl<'g> Emitter<'g> {
         Ok(Expr::Call(Op::Or, arguments))
     }
 
-    /// The next expression of the program, which is one of these for each table of a union.
+    /// Registers the next expression of the program as a column of a union. `each` has its form for every table.
     fn branch(&mut self, each: Vec<ExprId>) -> Expr {
         let first = self.program.0[each[0]].clone();
         self.branches.push((self.program.0.len(), each));
@@ -179,7 +179,8 @@ impl<'g> Emitter<'g> {
         Some(column)
     }
 
-    /// A stored field whose declared name has points. Where a row has no field of exactly that name, it is read as a path.
+    /// Emits a stored field whose declared name contains dots. Where a row has no field of exactly that name, the name is
+    /// read as a path.
     fn flat_or_nested(&mut self, id: NodeId, wants_spelling: bool) -> Option<Expr> {
         let (graph, is_stored) =
             (self.graph, self.keys.is_none() && !self.places.contains_key(&id));
@@ -207,8 +208,8 @@ impl<'g> Emitter<'g> {
         id
     }
 
-    /// An operation that converts its arguments itself, and reports those that do not fit, gets a field as it is stored. Only then can it
-    /// skip a chunk by its bounds, or be answered from an index.
+    /// Emits a call. An operation that converts its arguments itself, and reports those that do not fit, gets a field
+    /// unconverted. Only then can it skip a chunk by its bounds, or be answered from an index.
     fn call(&mut self, mut op: Op, arguments: &[NodeId]) -> Result<Expr> {
         let converts = match op {
             Op::Compare(_) => {
@@ -222,7 +223,7 @@ impl<'g> Emitter<'g> {
             let scalar = self.graph.stored_type(*id);
             let is_declared = self.graph.declared_type(self.graph.node(*id)).is_some();
             let is_strict = match scalar {
-                // The others convert a time with an offset to UTC.
+                // Other operations would convert a time with an offset to UTC.
                 _ if self.graph.conversion_of(*id) == Some(Op::OnlyLocalTime) => op == Op::IsNull,
                 // An equality would take a value of another type for unequal.
                 Some(Scalar::Timestamp | Scalar::TimestampTz) => {
@@ -230,7 +231,7 @@ impl<'g> Emitter<'g> {
                 }
                 Some(Scalar::Int8 | Scalar::Json) => op == Op::IsNull,
                 Some(Scalar::Text) if is_declared => false,
-                // The others take a time of day for a date, or any number for a flag.
+                // Other operations would take a timestamp for a date, or any number for a boolean.
                 Some(Scalar::Date | Scalar::Bool) => op == Op::IsNull,
                 // A comparison takes true for 1.
                 Some(Scalar::Numeric) => op.comparison().is_none(),

@@ -46,12 +46,12 @@ pub(crate) fn refuse<T>(why: impl Into<String>) -> Result<T> {
     Err(SqlError::new(why.into()))
 }
 
-/// The same with a more exact code.
+/// Like [`refuse`], with a more exact code.
 pub(crate) fn refuse_as<T>(state: SqlState, why: impl Into<String>) -> Result<T> {
     Err(SqlError(why.into(), state))
 }
 
-/// For what PostgreSQL would answer. The message says what to write instead.
+/// Refuses a feature that PostgreSQL has. The message says what to write instead.
 pub(crate) fn refuse_feature<T>(why: impl Into<String>) -> Result<T> {
     refuse_as(SqlState::FEATURE_NOT_SUPPORTED, why)
 }

@@ -1,4 +1,4 @@
-//! All expressions of a statement. Equal ones are one node, and constant ones are computed at once.
+//! All expressions of a statement. Equal expressions share one node, and constant ones are folded at once.
 
 use crate::clock::TimeKind;
 use crate::kinds::scalar_of;
@@ -12,7 +12,8 @@ use isotherm_plan::value::{Conversion, Interval, Value};
 use isotherm_schema::ColumnType;
 use std::collections::{HashMap, HashSet};
 
-/// Most [cost](Op::cost) of computing constants. The rest is left to the evaluator, which has a limit and can be cancelled.
+/// Limit on the total [cost](Op::cost) of constant folding. The rest is left to the evaluator, which has a limit and can be
+/// cancelled.
 const FOLDING_MAX: usize = 256 << 10;
 /// A new node counts as this many steps, so that their limit also bounds the memory of the graph.
 const NEW_NODE_STEPS: usize = 16;
@@ -24,7 +25,7 @@ pub(crate) fn is_result(op: Op, arguments: &[NodeId], at: usize) -> bool {
     op == Op::Coalesce || at % 2 == 1 || at + 1 == arguments.len()
 }
 
-/// They are kept, because a walk would visit a shared node once for each path to it.
+/// Properties of a node's subtree. They are cached, because a walk would visit a shared node once for each path to it.
 struct Traits {
     has_aggregate: bool,
     has_window: bool,
@@ -32,14 +33,14 @@ struct Traits {
     shape: usize,
     origin: Origin,
     sources: Sources,
-    /// The number of its nodes if none were shared.
+    /// The number of nodes in the subtree if none were shared.
     size: usize,
 }
 
-/// What only a graph with types has.
+/// The state of type inference, which only PostgreSQL's dialect has.
 #[derive(Default)]
 pub(crate) struct Typing {
-    /// What the first use of each parameter without a type asks for.
+    /// For each parameter without a type, the type that its first use asks for.
     pub inferred: HashMap<usize, Type>,
 }
 
@@ -54,7 +55,7 @@ pub(crate) struct Graph {
     /// The nodes with unquoted names in lower case, so that `GROUP BY region` covers `SELECT Region`.
     shapes: IndexSet<Node>,
     folding_cost: usize,
-    /// How the statement spells the nodes that errors can name.
+    /// The text in the statement of each node that an error can name.
     pub labels: HashMap<NodeId, String>,
     /// Counts all work of planning.
     pub steps: StepCounter,
@@ -69,7 +70,8 @@ impl Graph {
         }
     }
 
-    /// `None` for a text, a null or a parameter that takes the type of its place, and in the native dialect.
+    /// The type of a node. `None` in the native dialect, and for a text, a null or a parameter whose context decides its
+    /// type.
     pub fn type_of(&self, id: NodeId) -> Option<Type> {
         self.nodes[id].1
     }
@@ -150,7 +152,7 @@ impl Graph {
         }
     }
 
-    /// That of the results of an operation, if they are times.
+    /// The kind of time that an operation returns, if it returns times.
     fn clock_of(&self, op: Op, arguments: &[NodeId]) -> Option<TimeKind> {
         let (first, last) = (*arguments.first()?, *arguments.last()?);
         let own = || self.clock(first).or_else(|| self.constant(first).map(TimeKind::of));
@@ -185,7 +187,7 @@ impl Graph {
         if let Origin::Time(clock) = self.origin(id) { Some(clock) } else { None }
     }
 
-    /// The node with this meaning, if it has times.
+    /// Marks a node that has times as having this kind of time.
     pub fn with_clock(&mut self, id: NodeId, clock: TimeKind) -> NodeId {
         match *self.node(id) {
             Node::Clocked(inner, _) => self.with_clock(inner, clock),
@@ -199,7 +201,7 @@ impl Graph {
         }
     }
 
-    /// The node as a reader gets it. With a `Z`, a local time would pass for an instant.
+    /// The node as it appears in a result. A local time becomes text, because with a `Z` it would pass for an instant.
     pub fn shown(&mut self, id: NodeId) -> NodeId {
         if self.clock(id) != Some(TimeKind::Local) {
             return id;
@@ -212,7 +214,7 @@ impl Graph {
         self.traits[id].origin
     }
 
-    /// The arguments among which a call chooses its value, if it does that.
+    /// The arguments among which a call such as `CASE` chooses its value. Empty for other nodes.
     pub fn choices(&self, id: NodeId) -> Vec<NodeId> {
         match self.node(id) {
             Node::Call(Op::Extreme(_) | Op::Coalesce, all) => all.clone(),
@@ -223,7 +225,7 @@ impl Graph {
         }
     }
 
-    /// That of a column of a union. As in a comparison, a cast to text in one part asks for the order of bytes.
+    /// The origin of a column of a union. As in a comparison, a cast to text in one part asks for the order of bytes.
     pub fn column_origin(&self, parts: &[NodeId]) -> Origin {
         match parts.iter().any(|id| self.origin(*id) == Origin::Bytes) {
             true => Origin::Bytes,
@@ -231,7 +233,7 @@ impl Graph {
         }
     }
 
-    /// That of an expression whose values come from any of these nodes.
+    /// The origin of an expression whose values come from any of these nodes.
     fn common_origin(&self, any: impl Iterator<Item = NodeId>) -> Origin {
         any.filter(|id| self.constant(*id) != Some(&Value::Null))
             .map(|id| self.origin(id))
@@ -269,7 +271,7 @@ impl Graph {
         new
     }
 
-    /// An expression in which some nodes are `replaced`. All that it visits are added to those.
+    /// Rewrites an expression by the map `replaced`, to which every visited node is added.
     pub fn rewrite(&mut self, id: NodeId, replaced: &mut HashMap<NodeId, NodeId>) -> NodeId {
         self.steps.take(1);
         if let Some(known) = replaced.get(&id) {
@@ -288,7 +290,7 @@ impl Graph {
         self.constant(without) == Some(&Value::Null)
     }
 
-    /// The outermost nodes of these expressions that are wanted.
+    /// The outermost nodes below `roots` for which `is_wanted` holds.
     pub fn find(&self, roots: &[NodeId], is_wanted: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
         let (mut open, mut seen, mut found) =
             (Vec::from_iter(roots.iter().rev()), HashSet::new(), Vec::new());
@@ -354,7 +356,7 @@ impl Graph {
         }
     }
 
-    /// The typed loops and the narrowing of spans expect a constant on the right.
+    /// Adds a comparison, with a constant on the right, where the typed loops and the narrowing of spans expect it.
     pub fn compare(
         &mut self,
         op: fn(Comparison) -> Op,
@@ -367,7 +369,7 @@ impl Graph {
         }
     }
 
-    /// The operation that compares two texts of these sides as their reader expects.
+    /// Chooses the operation that compares texts of these sides in the order that the author expects.
     pub fn comparison_of(&self, sides: [NodeId; 2]) -> fn(Comparison) -> Op {
         match sides.map(|id| self.origin(id)) {
             _ if self.typing.is_some() => Op::Compare,
@@ -377,7 +379,7 @@ impl Graph {
         }
     }
 
-    /// How the texts of a node are sorted at first; `None` if their order cannot surprise.
+    /// The order that is tried first for the texts of a node; `None` if their order needs no check.
     pub fn text_order(&self, id: NodeId) -> Option<TextOrder> {
         match self.origin(id) {
             Origin::Field => Some(TextOrder::Typed),

@@ -6,7 +6,7 @@ use isotherm_plan::sink::{Function, Measure, Statistic};
 use isotherm_plan::value::{Conversion, Value};
 use isotherm_schema::ColumnType;
 
-/// Each converts to the later ones without a cast.
+/// Each of these types converts to the later ones without a cast.
 const NUMBERS: [Scalar; 7] = {
     use Scalar::{Float4, Float8, Int2, Int4, Int8, Numeric, Oid};
     [Int2, Int4, Oid, Int8, Numeric, Float4, Float8]
@@ -35,12 +35,12 @@ pub(crate) fn is_text(scalar: Scalar) -> bool {
     matches!(scalar, Scalar::Text | Scalar::Varchar | Scalar::Bpchar | Scalar::Name | Scalar::Char)
 }
 
-/// A `numeric` that is shown with at least so many places.
+/// A `numeric` that is shown with at least `scale` decimal places.
 pub(crate) fn numeric(scale: Option<u16>) -> Type {
     Type { scale: scale.filter(|own| (1..=SCALE_MAX).contains(own)), ..Scalar::Numeric.into() }
 }
 
-/// A `numeric` with exactly so many places, if they are known. Rounding to tens leaves none.
+/// A `numeric` with exactly `scale` decimal places, if that is known. Rounding to tens leaves none.
 pub(crate) fn fixed(scale: Option<i64>) -> Type {
     let scale =
         scale.and_then(|own| u16::try_from(own.max(0)).ok()).filter(|own| *own <= SCALE_MAX);
@@ -58,7 +58,7 @@ fn scale(kind: Type) -> u16 {
     kind.scale.unwrap_or(0)
 }
 
-/// The type of the same values after a conversion.
+/// The type that values of the type `kind` have after a conversion `to` another scalar.
 pub(crate) fn converted(kind: Option<Type>, to: Scalar) -> Type {
     match (kind, to) {
         (Some(own), Scalar::Numeric) => Type { places: places(own), ..numeric(own.scale) },
@@ -70,12 +70,12 @@ pub(crate) fn converted(kind: Option<Type>, to: Scalar) -> Type {
     }
 }
 
-/// Its type does not change with what only the planner knows.
+/// A column of a result. Its type omits the decimal places, which only the planner tracks.
 pub(crate) fn column(name: String, kind: Type) -> Column {
     Column { name, kind: Type { places: DecimalPlaces::Unknown, ..kind } }
 }
 
-/// What makes values of this type of text or of stored cells. `None` if they are text.
+/// The operation that converts text or stored cells to this type. `None` for types of text.
 pub(crate) fn conversion(scalar: Scalar) -> Option<Op> {
     Some(match scalar {
         // Unlike casts, these two neither take 5 for true, nor drop a time of day.
@@ -87,7 +87,8 @@ pub(crate) fn conversion(scalar: Scalar) -> Option<Op> {
     })
 }
 
-/// The type in which two values can meet. Text yields to any other, because a field that is not declared is text.
+/// The type to which two values are converted when they meet. Text yields to any other type, because an undeclared field is
+/// text.
 pub(crate) fn common(a: Type, b: Type) -> Option<Type> {
     let wider = |all: &[Scalar]| {
         let [a, b] = [a, b].map(|kind| all.iter().position(|own| *own == kind.scalar));
@@ -107,7 +108,7 @@ pub(crate) fn common(a: Type, b: Type) -> Option<Type> {
     })
 }
 
-/// `None` for text and null, which take the type of their place.
+/// The type of a constant. `None` for text and null, whose context decides their type.
 pub(crate) fn of_value(value: &Value) -> Option<Type> {
     Some(Type::from(match value {
         Value::Bool(_) => Scalar::Bool,
@@ -122,18 +123,18 @@ pub(crate) fn of_value(value: &Value) -> Option<Type> {
     }))
 }
 
-/// That of a number which is computed of one value.
+/// The type of a number that is computed from one value of the type `kind`.
 pub(crate) fn as_number(kind: Option<Type>) -> Type {
     let own = kind.filter(|own| is_number(own.scalar));
     own.map_or(numeric(None), |own| Type { precision: None, ..own })
 }
 
-/// That of a result which can have any places.
+/// The type of a result that can have any number of decimal places.
 pub(crate) fn fractional(kind: Option<Type>) -> Type {
     if is_float(as_number(kind).scalar) { Scalar::Float8.into() } else { numeric(None) }
 }
 
-/// [`Op::Divide`] keeps the fraction, as in `avg`.
+/// The type of the result of arithmetic. [`Op::Divide`] keeps the fraction, as in `avg`.
 pub(crate) fn of_arithmetic(op: Op, a: Option<Type>, b: Option<Type>) -> Type {
     match (op, [a, b].map(|side| side.map(|own| own.scalar).filter(|own| is_time(*own)))) {
         (Op::Subtract, [Some(Scalar::Date), Some(Scalar::Date)]) => return Scalar::Int4.into(),
@@ -176,14 +177,14 @@ pub(crate) fn of_aggregate(function: Function, argument: Option<Type>) -> Type {
     }
 }
 
-/// The type that a literal or a parameter gets at this position among the `count` arguments of an operation, if that has only one.
+/// The type that a literal or a parameter gets as argument `at` of `count`, if the operation takes only one type there.
 pub(crate) fn of_argument(op: Op, at: usize, count: usize) -> Option<Scalar> {
     Some(match (op, at) {
         (Op::And | Op::Or | Op::Not, _) => Scalar::Bool,
         (Op::Case, _) if at.is_multiple_of(2) && at + 1 < count => Scalar::Bool,
         (Op::Round(_) | Op::Substring, 1..) | (Op::SplitPart, 2) => Scalar::Int4,
         (Op::Round(_), _) => Scalar::Numeric,
-        // That is the factor of an interval. Between numbers, the other side has decided.
+        // This is the factor of an interval. Between numbers, the other side has already decided the type.
         (Op::Multiply | Op::Divide, _) => Scalar::Float8,
         (Op::Abs | Op::ToNumber | Op::FromEpoch, _) => Scalar::Float8,
         (Op::Shift(_) | Op::Extract(_) | Op::Truncate(_) | Op::Time(_), 0) => Scalar::TimestampTz,
@@ -191,7 +192,8 @@ pub(crate) fn of_argument(op: Op, at: usize, count: usize) -> Option<Scalar> {
     })
 }
 
-/// That of the result of an operation which does not choose among its arguments, by the types of the `first` and the `last`.
+/// The type of the result of an operation, given the types of its `first` and `last` argument. The operation must not choose
+/// among its arguments.
 pub(crate) fn of_call(op: Op, first: Option<Type>, last: Option<Type>) -> Option<Type> {
     let own = first.map(|own| own.scalar);
     Some(Type::from(match op {

@@ -9,20 +9,20 @@ use isotherm_plan::join::JoinKind;
 #[derive(Clone, Default)]
 pub(crate) struct JoinLayout {
     pub probed: Probed,
-    /// What its rows have to meet before any join.
+    /// The conditions that the probed rows have to meet before any join.
     pub conditions: Vec<Condition>,
     pub lookups: Vec<LookupJoin>,
 }
 
-/// The input whose rows look for partners in all others.
+/// The probe side: the input whose rows look for partners in all others.
 #[derive(Clone, Default)]
 pub(crate) enum Probed {
     /// There is no `FROM`.
     #[default]
     Nothing,
-    /// The leaders read it.
+    /// The leaders scan this stored table.
     Stored(SourceId),
-    /// The coordinator has its rows, with these leaves in these columns.
+    /// The coordinator has the rows. The map gives the column of each leaf expression.
     Kept(IndexMap<NodeId, usize>),
 }
 
@@ -37,7 +37,7 @@ pub(crate) struct LookupJoin {
     pub keys: Vec<LookupKey>,
     /// Most rows with one key.
     pub fan_out: usize,
-    /// See [`Join`](isotherm_plan::join::Join) for these.
+    /// This field and the next are explained at [`Join`](isotherm_plan::join::Join).
     pub on: Option<NodeId>,
     pub filter: Option<NodeId>,
 }

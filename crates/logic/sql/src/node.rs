@@ -8,7 +8,7 @@ use isotherm_plan::sink::window::Window;
 use isotherm_plan::value::Value;
 
 pub(crate) type NodeId = usize;
-/// The position of something that `FROM` reads, among all of the statement.
+/// The position of a table or subquery among all that the statement reads.
 pub(crate) type SourceId = usize;
 /// A bit for each [`SourceId`].
 pub(crate) type Sources = u128;
@@ -17,21 +17,21 @@ pub(crate) type StageId = usize;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Node {
     Constant(Value),
-    /// One without a value, in a statement that is only described.
+    /// A parameter without a value, in a statement that is only described.
     Parameter(usize),
     Key(SourceId),
     Field(SourceId, Field),
     /// The stored text of a [`Node::Field`], or of those in a [`Node::Branch`].
     Spelling(NodeId),
-    /// The times of a node, with another meaning. It computes nothing.
+    /// Marks the times of a node as being of another kind. It computes nothing.
     Clocked(NodeId, TimeKind),
     Call(Op, Vec<NodeId>),
     Aggregate(Function, NodeId),
     /// A column of the result of a stage.
     Column(SourceId, usize, Origin),
-    /// The number of a row among those that the coordinator keeps of a source.
+    /// The number of a row among the rows of a source that the coordinator keeps.
     Position(SourceId),
-    /// A column of a union of stored tables, with its expression for each.
+    /// A column of a union of stored tables, with its expression for each table.
     Branch(SourceId, Vec<NodeId>),
     /// The value of a subquery, until that has run.
     Scalar(StageId, Origin),
@@ -78,7 +78,7 @@ impl Node {
         }
     }
 
-    /// Whether only its source can compute it. It is null for a row that has no partner there.
+    /// Whether only the node's source can compute it. A leaf is null for a row that has no partner in that source.
     pub fn is_leaf(&self) -> bool {
         self.source().is_some() || matches!(self, Self::Spelling(_))
     }
@@ -87,13 +87,13 @@ impl Node {
 /// What is known about the values of a node before any row is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Origin {
-    /// Some can be the unconverted values of a field.
+    /// Some values can come unconverted from a field.
     Field,
-    /// All are times or null.
+    /// All values are times or null.
     Time(TimeKind),
-    /// Some are the results of text functions.
+    /// Some values are the results of text functions.
     Text,
-    /// All are keys, or were cast to text, so their reader expects the order of bytes.
+    /// All values are keys, or were cast to text, so the author expects the order of bytes.
     Bytes,
     Other,
 }

@@ -1,4 +1,4 @@
-//! Numbers as text in PostgreSQL's dialect. There each value has its own places, and here only its type has.
+//! Numbers as text in PostgreSQL's dialect. In PostgreSQL each value has its own decimal places, and here only its type has.
 
 use crate::error::{Result, refuse_feature};
 use crate::graph::{Graph, Node, NodeId};
@@ -8,7 +8,7 @@ use isotherm_plan::expr::Op;
 use isotherm_plan::value::Value;
 
 impl Graph {
-    /// Refuses a number whose value and type do not tell its text.
+    /// Refuses to convert a number to text if its decimal places are unknown.
     pub fn check_places(&self, id: NodeId) -> Result<()> {
         let kind = self.type_of(id).filter(|own| kinds::is_number(own.scalar));
         if kind.map(kinds::places) == Some(DecimalPlaces::Unknown) {
@@ -19,7 +19,7 @@ impl Graph {
         Ok(())
     }
 
-    /// A field keeps its stored zeros, and gives its spelling where it is no number.
+    /// Converts a number to text. A field keeps its stored zeros, and gives its spelling where it is not a number.
     pub fn number_text(&mut self, id: NodeId, kind: Type) -> NodeId {
         if !matches!(self.node(id), Node::Field(..)) {
             return self.padded(id, kind);

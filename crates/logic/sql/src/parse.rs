@@ -15,25 +15,25 @@ use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Whitespace};
 
 /// Characters that are shown on each side of a syntax error.
 const CONTEXT_CHARS: usize = 50;
-/// What is asked about a query.
+/// What a statement asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// Its rows.
+    /// The rows of the query.
     Rows,
-    /// Its plan.
+    /// The plan of the query (`EXPLAIN`).
     Explain,
-    /// Its plan, and what answered it.
+    /// The plan, and how it has run (`EXPLAIN ANALYZE`).
     Analyze,
 }
 
 pub(crate) enum Parsed {
     Query(Mode, Box<Query>),
     Describe(Ident),
-    /// Those within this table.
+    /// The tables within the named one.
     ShowTables(Ident),
 }
 
-/// Parses one statement, and counts its parameters. It has to use exactly so many `parameters`, if they are given.
+/// Parses one statement, and counts its parameters. If `parameters` is given, the statement has to use exactly that number.
 pub(crate) fn parse(
     text: &str,
     parameters: Option<usize>,
@@ -139,7 +139,8 @@ pub(crate) fn parse(
     parser.expected(expected, parser.peek_token()).map_err(syntax)
 }
 
-/// An editor can show a new line after a carriage return, while the library goes on with the comment.
+/// Whether a comment contains a carriage return. An editor can show a new line there, while the library continues the
+/// comment.
 fn hides_a_line(token: &TokenWithSpan) -> bool {
     matches!(&token.token, Token::Whitespace(Whitespace::SingleLineComment { comment, .. }) if comment.trim_end().contains('\r'))
 }

@@ -27,21 +27,21 @@ pub(crate) struct Planned {
     pub labels: Labels,
     /// For each field of the plan, its spelling if the statement names it.
     pub field_names: Vec<Option<String>>,
-    /// For each join of the plan, what its columns are.
+    /// For each join of the plan, the nodes that are its columns.
     pub joined: Vec<IndexSet<NodeId>>,
     pub finish: Option<(Finish, Labels)>,
     pub offset: u64,
-    /// One for each stored table that the plan runs on, or else one without keys.
+    /// One pass for each stored table that the plan runs on, or else a single pass without keys.
     pub passes: Vec<Pass>,
     /// See [`Emitter::branches`].
     branches: Vec<(ExprId, Vec<ExprId>)>,
     /// Length of the namespace, if the plan reads stored rows.
     pub namespace_bytes: Option<usize>,
-    /// The fields of its [operands](Block::operands).
+    /// The fields among the [operands](Block::operands) of the block.
     pub operands: BTreeSet<usize>,
-    /// Those of its fields that are among the [identities](Stages::identities).
+    /// The fields that are among the [identities](Stages::identities).
     pub identities: BTreeSet<usize>,
-    /// Whether its values have PostgreSQL's types.
+    /// Whether the values have PostgreSQL's types.
     pub has_types: bool,
 }
 
@@ -52,20 +52,20 @@ pub(crate) struct Pass {
     pub expected: BTreeSet<usize>,
     /// See [`Emitter::converted`].
     converted: BTreeSet<usize>,
-    /// Fields of the plan that a name was not taken for, each with the error that is due if a row has it.
+    /// Fields that a name could have meant but was not resolved to, each with the error that is due if a row has it.
     pub hidden: Vec<(usize, SqlError)>,
 }
 
 impl Planned {
-    /// Lets the plan read the table of a pass, and none after the last. Its expressions keep their positions, so the partials of all
-    /// passes can be merged.
+    /// Points the plan at the table of a pass, or at no table after the last pass. Its expressions keep their positions, so
+    /// the partials of all passes can be merged.
     pub fn turn_to(&mut self, pass: usize) {
         let all = &mut self.plan.program.0;
         for (id, each) in &self.branches {
             all[*id] = each.get(pass).map_or(Expr::Constant(Value::Null), |own| all[*own].clone());
         }
         let mut texts = match (self.has_types, self.plan.checks.is_empty_text_a_value) {
-            // The type of a field decides, and not what is done with it.
+            // In PostgreSQL's dialect the type of a field decides whether it is text, and not its use.
             (true, _) => {
                 BTreeSet::from_iter(all.iter().filter_map(Expr::field)).into_iter().collect()
             }
@@ -77,7 +77,8 @@ impl Planned {
         self.plan.checks.texts = texts;
     }
 
-    /// Lets the plan read the keys of its rows, so that its diagnostics name them. Returns whether it has changed.
+    /// Makes the plan read the keys of its rows, so that its diagnostics can name them. Returns whether the plan has
+    /// changed.
     pub fn read_keys(&mut self) -> bool {
         let lacks_keys = self.namespace_bytes.is_some() && !self.plan.fields.contains(&Field::Key);
         if lacks_keys {
@@ -88,7 +89,7 @@ impl Planned {
     }
 }
 
-/// The conditions are taken from the `layout`, and not from the block.
+/// Plans a block. The conditions are taken from the `layout`, and not from the block.
 pub(crate) fn plan(stages: &mut Stages, block: &Block, mut layout: JoinLayout) -> Result<Planned> {
     if block.outputs.len() > SQL_COLUMNS_MAX {
         return refuse("a join or a subquery has too many columns: select fewer");
@@ -182,7 +183,7 @@ fn emitter<'g>(stages: &'g Stages, layout: &JoinLayout) -> Emitter<'g> {
     rows
 }
 
-/// What sorts the rows of a stored source in the order in which they are read.
+/// The sort keys that order the rows of a stored source as they are read.
 fn key_order(Stages { graph, sources, .. }: &mut Stages, source: SourceId) -> Vec<NodeId> {
     let Source::Union(tables) = &sources[source] else { return vec![graph.add(Node::Key(source))] };
     let each =
@@ -191,8 +192,8 @@ fn key_order(Stages { graph, sources, .. }: &mut Stages, source: SourceId) -> Ve
     [numbers, keys].map(|each| graph.add(Node::Branch(source, each))).into()
 }
 
-/// What breaks the ties of `ORDER BY`. Every result has one order, whichever input is probed, so that a client can resume it at
-/// another node.
+/// The sort keys that break the ties of `ORDER BY`. Every result has one order, whichever input is probed, so that a client
+/// can resume it at another node.
 fn ties(graph: &mut Graph, block: &Block, stored: Option<&(SourceId, Vec<NodeId>)>) -> Vec<NodeId> {
     match &block.keys {
         Some(keys) if keys.is_empty() => vec![graph.literal(0)],
@@ -205,7 +206,7 @@ fn ties(graph: &mut Graph, block: &Block, stored: Option<&(SourceId, Vec<NodeId>
     }
 }
 
-/// With the rows that `OFFSET` skips.
+/// The limit of the sink, which includes the rows that `OFFSET` skips.
 fn limit(block: &Block) -> u64 {
     block.limit.unwrap_or(u64::MAX).saturating_add(block.offset)
 }
@@ -246,7 +247,8 @@ fn groups(
     Ok((Sink::Groups { keys: emitted_keys, aggregates }, Some((finish, groups.labels))))
 }
 
-/// A table only gets the columns that are read. So this comes after the sink, and later joins come first.
+/// Emits the joins. A table only gets the columns that are read, so this runs after the sink is emitted, and from the last
+/// join to the first.
 fn joins(lookups: &[LookupJoin], rows: &mut Emitter<'_>) -> Result<Vec<Join>> {
     let mut joins = Vec::new();
     for (at, lookup) in lookups.iter().enumerate().rev() {

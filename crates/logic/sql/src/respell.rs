@@ -11,7 +11,7 @@ const NAMES: &str = "anti asof cluster connect distribute div format glob global
 /// PostgreSQL calls these functions without parentheses, so they never mean a column.
 const OF_SESSION: &str =
     "user current_user session_user current_role current_catalog current_schema";
-/// They all order text by its bytes.
+/// The accepted collations, which all order text by its bytes.
 const COLLATIONS: &str = "C POSIX default ucs_basic";
 const EXPLAIN_OPTIONS: &str = "analyze buffers costs format settings summary timing verbose wal";
 
@@ -19,17 +19,17 @@ fn is_among(list: &str, word: &str) -> bool {
     list.split(' ').any(|own| own == word)
 }
 
-/// It is empty unless the token is a word.
+/// The text of a word, and nothing for other tokens.
 fn name(token: &Token) -> &str {
     if let Token::Word(word) = token { &word.value } else { "" }
 }
 
-/// The same for a word without quotes.
+/// The text of a word without quotes, and nothing for other tokens.
 fn bare(token: &Token) -> &str {
     if matches!(token, Token::Word(word) if word.quote_style.is_none()) { name(token) } else { "" }
 }
 
-/// The `tokens` have no white space.
+/// Rewrites `tokens`, which must have no white space.
 pub(crate) fn respell(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
     for TokenWithSpan { token, .. } in &mut tokens {
         match token {
@@ -53,7 +53,7 @@ pub(crate) fn respell(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpa
     Ok(all)
 }
 
-/// The number of the tokens of an operator that stands for `LIKE`, and its words.
+/// Recognizes an operator that stands for `LIKE`. Returns its number of tokens, and the words that replace them.
 fn like(next: [&Token; 4]) -> Option<(usize, &'static str)> {
     Some(match next {
         [Token::Tilde, Token::Tilde, ..] => (2, "like"),

@@ -1,6 +1,7 @@
 //! The types of a result's columns in the native dialect, for files whose schema must not depend on their rows.
 //!
-//! There every value has a type of its own. So a column has one only if declarations, casts and functions leave no choice.
+//! In that dialect every value has a type of its own, so a column has one only if declarations, casts and functions leave no
+//! choice.
 
 use crate::clock::TimeKind;
 use crate::graph::{Graph, Node, NodeId};
@@ -15,7 +16,7 @@ use isotherm_plan::value::{Exact, TimeUnit, Value};
 /// The precision of a sum of decimals.
 const SUM_PRECISION: u16 = 38;
 
-/// For each column of the last of the `stages`.
+/// The type of each column of the last of the `stages`.
 pub(crate) fn result_types(
     graph: &Graph,
     sources: &[Source],
@@ -42,7 +43,7 @@ struct Known<'a> {
     graph: &'a Graph,
     sources: &'a [Source],
     stages: &'a [Stage],
-    /// By the id of the node. A `bigint` stands for any whole number, because sums and products have no bound.
+    /// The type of each node, by its id. A `bigint` stands for any whole number, because sums and products have no bound.
     types: Vec<Option<Type>>,
 }
 
@@ -50,7 +51,7 @@ fn decimal(precision: u16, scale: u16) -> Type {
     Type { precision: Some(precision), scale: Some(scale), ..Scalar::Numeric.into() }
 }
 
-/// The type of a column with values of both.
+/// The type of a column that has values of both types.
 fn covering(a: Type, b: Type) -> Option<Type> {
     use Scalar::{Date, Int8, Numeric, TimestampTz};
     match (a.scalar, b.scalar) {
@@ -109,7 +110,7 @@ impl Known<'_> {
         Some(Type::from(match node {
             Node::Constant(value) => of_constant(value)?,
             Node::Field(..) => match scalar_of(self.graph.declared_type(node)?) {
-                // The clock of a result tells the two apart.
+                // The [`TimeKind`] of the output tells the two types apart later.
                 Scalar::Timestamp => Scalar::TimestampTz,
                 other => other,
             },
@@ -148,7 +149,7 @@ impl Known<'_> {
         }
     }
 
-    /// The type that a cast to an integer or a decimal names by its places and its upper bound.
+    /// Recovers the target type of a cast to an integer or a decimal from its decimal places and its upper bound.
     fn of_cast(&self, rounded: NodeId, end: NodeId) -> Option<Type> {
         let Node::Call(Op::Round(_), arguments) = self.graph.node(rounded) else { return None };
         let [scale, end] = [arguments[1], end].map(|id| self.graph.constant(id)?.to_number());

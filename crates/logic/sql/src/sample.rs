@@ -15,7 +15,7 @@ use std::sync::Arc;
 const BYTES_MAX: usize = 8 << 20;
 const FIELDS_MAX: usize = 1000;
 const DEPTH_MAX: usize = 4;
-/// Memory of what is known of a field, beside its name.
+/// Memory of the statistics of a field, beside its name.
 const FIELD_BYTES: usize = 640;
 
 /// The samples of a statement, by their spans.
@@ -27,25 +27,25 @@ pub struct Sample {
     rows: u64,
     bytes: usize,
     keys: SampledField,
-    /// By their path, which is empty for values that are no records.
+    /// The fields by their paths. The path is empty for values that are not records.
     fields: IndexMap<Vec<Vec<u8>>, SampledField>,
     has_left_out: bool,
 }
 
 #[derive(Clone, Default)]
 pub(crate) struct SampledField {
-    /// What the values are or spell. `None` stands for other text.
+    /// The types that the values have or spell. `None` stands for other text.
     pub readings: BTreeSet<Option<Need>>,
-    /// The places of the numbers with a point, in hashes.
+    /// How many decimal places the numbers with a point have, in hashes.
     pub places: BTreeSet<usize>,
-    /// Whether one of those [may be an id](Cell::may_be_id).
+    /// Whether one of those numbers [may be an id](Cell::may_be_id).
     pub has_ids: bool,
     types: BTreeSet<&'static str>,
     values: u64,
     pub example: Option<String>,
 }
 
-/// The digits after the point of a number.
+/// The number of digits after the point of a number.
 pub(crate) fn places(number: &[u8]) -> Option<usize> {
     number.iter().rev().position(|byte| *byte == b'.')
 }
@@ -176,7 +176,7 @@ impl Sample {
         self.fields.keys()
     }
 
-    /// What it has of a field.
+    /// The statistics of a field, if the sample has it.
     pub(crate) fn seen(&self, field: &Field) -> Option<&SampledField> {
         let steps = if let Field::Path(steps, _) = field { &steps[..] } else { &[] };
         let path: Vec<Vec<u8>> =
@@ -189,7 +189,7 @@ impl Sample {
             .or_else(|| self.fields.iter().find(|(own, _)| is_similar(own)).map(|(_, seen)| seen))
     }
 
-    /// What `*` stands for.
+    /// The columns that `*` stands for.
     pub(crate) fn columns(&self) -> Vec<(String, Field)> {
         let column = |path: &Vec<Vec<u8>>| match &path[..] {
             [] => Some(("_value".to_owned(), Field::Value)),

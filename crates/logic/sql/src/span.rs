@@ -15,7 +15,7 @@ use sqlparser::ast::Ident;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// So many levels of `AND` within `OR` are searched for keys.
+/// Depth to which `AND` within `OR` is searched for keys.
 const AND_LEVELS_MAX: usize = 2;
 /// A span that is copied and sorted counts as this many steps.
 const SPAN_STEPS: usize = 8;
@@ -25,16 +25,16 @@ const SPAN_STEPS: usize = 8;
 pub(crate) struct Keys {
     /// The prefix, as the user knows it; `None` without `FROM`.
     pub table: Option<String>,
-    /// `None`: no key.
+    /// The smallest span around `parts`; `None` if no key can be accepted.
     pub span: Option<KeyRange>,
-    /// Those of its keys that have to be read. The condition rejects the others, so reading them does no harm.
+    /// The spans within `span` that have to be read. The condition rejects the other keys, so reading them does no harm.
     pub parts: SpanSet,
     /// The span before it was narrowed.
     pub whole: Option<KeyRange>,
     /// The [table](table_of) that the prefix is a part of. Its keys show whether it exists, and which columns it has.
     pub table_span: Option<KeyRange>,
     pub is_narrowed: bool,
-    /// With its name.
+    /// The name and the declaration of the table, if it has one.
     pub declared: Option<(String, Arc<Table>)>,
 }
 
@@ -92,24 +92,26 @@ impl Keys {
     }
 }
 
-/// Looks for the keys that conditions on one table leave.
+/// Finds the keys that the conditions on one table can accept.
 struct KeySearch<'a> {
     graph: &'a Graph,
     namespace: &'a [u8],
     table: &'a str,
-    /// The result for each `AND` and `OR`, by the levels that were left. Aliases and `WITH` can lead to one node on many paths.
+    /// Caches the result for each `AND` and `OR`, by the levels that were left. Aliases and `WITH` can lead to one node on
+    /// many paths.
     known: HashMap<(NodeId, usize), Option<SpanSet>>,
 }
 
 impl KeySearch<'_> {
-    /// The keys outside of which a condition is false, if it tells. `levels` limits the depth of `AND`.
+    /// The keys outside of which a condition is false, if that can be derived. `levels` limits the depth of `AND`.
     fn possible(&mut self, condition: NodeId, levels: usize) -> Option<SpanSet> {
         let graph = self.graph;
         graph.steps.take(1);
         let Node::Call(op @ (Op::And | Op::Or), parts) = graph.node(condition) else {
             return Some(SpanSet::of([accepted(graph, condition, self.namespace, self.table)?.0]));
         };
-        // Only `AND` and `OR` may be given up: a comparison that the span implies is removed from the conditions.
+        // The search may give up only at `AND` and `OR`, because a comparison that the span implies is removed from the
+        // conditions.
         graph.steps.check().ok()?;
         let levels = levels.checked_sub((*op == Op::And).into())?;
         if !self.known.contains_key(&(condition, levels)) {

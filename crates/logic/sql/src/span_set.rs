@@ -6,12 +6,14 @@ use isotherm_types::KeyRange;
 pub(crate) struct SpanSet(Vec<KeyRange>);
 
 impl SpanSet {
-    /// Each span is a read of its own on the nodes, and a round trip for pages. Of more, the nearest are joined.
+    /// Most spans in a set; beyond that, the nearest are joined. Each is a separate read on the nodes, and a round trip for
+    /// pages.
     const COUNT_MAX: usize = 256;
-    /// The same unless each has one key. The rows of a small span are too few to be cached, so many such spans can cost more than all keys.
+    /// Most spans that are read, unless each is a single key. A small span has too few rows to be cached, so a large number
+    /// of them can cost more than a full scan.
     const WIDE_COUNT_MAX: usize = 32;
 
-    /// The keys of any of the `spans`, and further ones if those are too many.
+    /// The union of the `spans`. If those are too many, it also covers some gaps between them.
     pub fn of(spans: impl IntoIterator<Item = KeyRange>) -> Self {
         let mut all = Vec::from_iter(spans);
         all.sort_by(|a, b| a.start().cmp(b.start()));
@@ -22,7 +24,7 @@ impl SpanSet {
         Self(all).at_most(Self::COUNT_MAX)
     }
 
-    /// As few spans as are worth reading one by one.
+    /// Joins spans until they are few enough to be worth reading one by one.
     pub fn for_reading(self) -> Self {
         let are_keys = self.0.iter().all(|span| *span == KeyRange::point(span.start()));
         if are_keys { self } else { self.at_most(Self::WIDE_COUNT_MAX) }
@@ -49,13 +51,13 @@ impl SpanSet {
         Self::of(other.0.iter().flat_map(|span| self.within(span)))
     }
 
-    /// Its parts that lie in `span`.
+    /// The parts of the set that lie in `span`.
     pub fn within(&self, span: &KeyRange) -> impl Iterator<Item = KeyRange> {
         let first = self.0.partition_point(|own| !own.is_before_end(span.start()));
         self.0[first..].iter().map_while(|own| own.intersect(span))
     }
 
-    /// The least span with all its keys.
+    /// The smallest span that covers the set.
     pub fn hull(&self) -> Option<KeyRange> {
         Some(self.0.first()?.hull(self.0.last()?))
     }

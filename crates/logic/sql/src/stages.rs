@@ -18,7 +18,7 @@ use std::sync::Arc;
 pub(crate) struct Stages {
     pub graph: Graph,
     pub sources: Vec<Source>,
-    /// The last is a [`StageKind::Select`], and gives the result.
+    /// The last stage is a [`StageKind::Select`], and gives the result.
     pub list: Vec<Stage>,
     pub columns: Vec<String>,
     pub description: Description,
@@ -30,7 +30,7 @@ pub(crate) struct Stages {
     pub empty_is_null: bool,
     /// The stored fields in which two spellings of a number would be taken for one value.
     pub identities: IndexSet<Field>,
-    /// About the statement itself, whatever the rows are.
+    /// Warnings about the statement itself, which do not depend on the rows.
     pub warnings: Vec<Warning>,
 }
 
@@ -44,15 +44,16 @@ pub(crate) enum Source {
 /// A read of a stored table.
 #[derive(Clone, Default)]
 pub(crate) struct Scan {
-    /// They lie within `authorized`.
+    /// The keys to read. They lie within `authorized`.
     pub keys: Keys,
-    /// Also the keys of its sample. A declared table has no sample.
+    /// The keys that the caller has authorized, from which the sample is taken. `None` for a declared table, which has no
+    /// sample.
     pub authorized: Option<KeyRange>,
-    /// What `*` stands for, if that is a part of a result.
+    /// The fields that `*` stands for, if it is a part of a result.
     pub starred: Vec<Field>,
     /// The fields that exist even if none of the rows that are read has them.
     pub described: IndexSet<Field>,
-    /// The fields that a name was not taken for, each with the error that is due if a row has it.
+    /// Fields that a name could have meant but was not resolved to, each with the error that is due if a row has it.
     pub hidden: IndexMap<Field, SqlError>,
 }
 
@@ -67,12 +68,14 @@ pub(crate) enum StageKind {
     Select(Box<Block>),
     UnionAll(Vec<StageId>),
     Values(Vec<Vec<NodeId>>),
-    /// The `steps` make each value of the one before it, and of the `arguments` after the first and the last value.
+    /// `generate_series`. `arguments` begins with the first and the last value. The `steps` compute each value from the one
+    /// before it and the remaining arguments.
     Series {
         arguments: Vec<NodeId>,
         steps: Vec<Op>,
     },
-    /// Appends the results of `calls` to the rows of a stage that no other reads. Their operands are among its `columns`.
+    /// Appends the results of the window `calls` to the rows of `input`, which no other stage reads. The operands of the
+    /// calls are among its `columns`.
     Windows {
         input: StageId,
         columns: IndexSet<NodeId>,
@@ -80,7 +83,7 @@ pub(crate) enum StageKind {
     },
 }
 
-/// The nodes that give a column of a stage.
+/// The nodes that compute the column `at` of a stage.
 pub(crate) fn origins(list: &[Stage], stage: StageId, at: usize) -> Vec<NodeId> {
     match &list[stage].work {
         StageKind::Select(block) => Vec::from_iter(block.outputs.get(at).copied()),
@@ -103,16 +106,16 @@ pub(crate) struct Block {
     pub keys: Option<Vec<NodeId>>,
     pub having: Option<NodeId>,
     pub outputs: Vec<NodeId>,
-    /// Only with `keys`.
+    /// `SELECT DISTINCT`, which is only set together with `keys`.
     pub is_distinct: bool,
-    /// Only without `keys`.
+    /// `DISTINCT ON`, which is only set without `keys`.
     pub distinct_on: Vec<NodeId>,
     pub order: Vec<(NodeId, Direction)>,
     pub offset: u64,
     pub limit: Option<u64>,
     /// The aliases that are not also a field of their own expression.
     pub aliases: Vec<String>,
-    /// The outputs that a join fetches only to calculate with them.
+    /// The outputs that a join fetches only as operands of arithmetic.
     pub operands: Vec<NodeId>,
 }
 

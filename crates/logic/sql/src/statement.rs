@@ -30,11 +30,11 @@ pub struct Statement {
     search: Option<Box<TableSearch>>,
 }
 
-/// How far [`Statement::plan`] has come.
+/// The outcome of [`Statement::plan`].
 pub enum Planning {
-    /// It can run.
+    /// The statement can run.
     Ready(Box<Cursor>),
-    /// It has to be planned again, with the samples of these spans too.
+    /// The statement has to be planned again, with the samples of these spans too.
     NeedsSamples(Vec<KeyRange>),
 }
 
@@ -91,12 +91,13 @@ impl Statement {
         self.search.as_deref_mut()
     }
 
-    /// What is asked.
+    /// Whether the statement asks for rows or for a plan.
     pub fn mode(&self) -> Mode {
         if let Parsed::Query(mode, _) = self.parsed { mode } else { Mode::Rows }
     }
 
-    /// All keys that are read for it, with the samples of the native dialect. The spans differ, but can overlap.
+    /// All keys that the statement reads, including the samples of the native dialect. The spans are distinct, but can
+    /// overlap.
     pub fn spans(&self) -> Vec<KeyRange> {
         if let Some(search) = &self.search {
             return search.spans();
@@ -106,7 +107,8 @@ impl Statement {
         ))
     }
 
-    /// For each declared table that it names, all keys of that table, and those that the name would mean otherwise.
+    /// For each declared table in the statement, all keys of that table, and the keys that its name would mean without the
+    /// declaration.
     pub fn declared_spans(&self) -> impl Iterator<Item = (KeyRange, KeyRange)> {
         self.tables.iter().filter_map(|keys| {
             let (name, _) = keys.declared.as_ref()?;
@@ -115,13 +117,13 @@ impl Statement {
         })
     }
 
-    /// Whether one of its tables can have a key of `span`, even if the statement does not read that.
+    /// Whether one of the statement's tables can have a key of `span`, even if the statement does not read that key.
     pub fn touches(&self, span: &KeyRange) -> bool {
         let tables = self.tables.iter().flat_map(|keys| [&keys.whole, &keys.table_span]);
         tables.flatten().any(|table| table.overlaps(span))
     }
 
-    /// All keys of the first table that PostgreSQL's dialect refuses because it is not declared, and that refusal.
+    /// The first table that PostgreSQL's dialect refuses because it is not declared: all its keys, and the error.
     pub fn undeclared(&self) -> Option<(KeyRange, SqlError)> {
         if self.context.postgres.is_none() || self.search.is_some() {
             return None;
@@ -155,7 +157,7 @@ impl Statement {
         Ok(planning)
     }
 
-    /// Adds what it infers to the `types` of the parameters.
+    /// Plans the statement, and adds the inferred types of parameters to `types`.
     fn plan_with(&self, samples: &Samples, types: &mut [Option<Type>]) -> Result<Planning> {
         match &self.parsed {
             Parsed::Query(_, query) => on_own_stack(|| self.plan_query(query, samples, types)),
@@ -218,7 +220,7 @@ pub fn check_parameters(count: usize, bytes: usize) -> Result<()> {
     Ok(())
 }
 
-/// An element of an array counts at least as a `bigint` does.
+/// The size of a parameter. An element of an array counts at least as much as a `bigint`.
 fn value_bytes(value: &Datum) -> usize {
     match value {
         Datum::Scalar(value) => value.heap_bytes(),

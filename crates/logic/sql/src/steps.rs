@@ -46,7 +46,7 @@ impl StepCounter {
         }
     }
 
-    /// Fails from the step on at which the pass was cancelled or exceeded its limit.
+    /// Fails once the pass has been cancelled or has exceeded its limit.
     pub fn check(&self) -> Result<()> {
         if self.is_cancelled.load(Relaxed) {
             return Err(PlanError::CANCELLED.into());
@@ -62,7 +62,8 @@ impl StepCounter {
         Ok(())
     }
 
-    /// Grants the limit anew. A running statement makes a plan for each of its stages, and for each part of a large join.
+    /// Begins a new pass with the full limit. A running statement makes a plan for each of its stages, and for each part of
+    /// a large join.
     pub(crate) fn begin_pass(&mut self) {
         self.earlier = *self.taken.get_mut();
     }

@@ -4,7 +4,8 @@ use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-/// A slash is added unless the name is quoted and ends with a separator, so that `"orders"` never includes `orders2/`.
+/// The prefix of a table's keys. A slash is added unless the name is quoted and ends with a separator, so that `"orders"`
+/// never includes `orders2/`.
 pub(crate) fn prefix_of(table: &Ident) -> Vec<u8> {
     bytes_of(&table.value, table.quote_style).unwrap_or_else(|| {
         let is_name = table.quote_style.is_none() || table.value.ends_with(char::is_alphanumeric);

@@ -12,13 +12,13 @@ use isotherm_types::{Key, KeyRange};
 /// Most tables in a list, and about the most bytes of their prefixes.
 const TABLES_MAX: usize = 1000;
 const PREFIX_BYTES_MAX: usize = 128 << 10;
-/// After so many flat keys, …
+/// Number of flat keys after which the search begins to leap over similar keys.
 const FLAT_KEYS_FEW: usize = 100_000;
-/// … a run of this length makes the search leap over similar keys, …
+/// Length of a run of flat keys that causes a leap.
 const RUN_MAX: usize = 1000;
-/// … and after so many it ends.
+/// Number of flat keys after which the search ends.
 const FLAT_KEYS_MAX: usize = 1_000_000;
-/// A flat key counts once more for each so many bytes.
+/// A flat key counts once more for every multiple of this length.
 const FLAT_KEY_BYTES: usize = 128;
 
 /// A search for the tables below a prefix. The caller [answers](Self::accept) each [next read](Self::next_read).
@@ -27,9 +27,9 @@ pub struct TableSearch {
     namespace_bytes: usize,
     parent_bytes: usize,
     spans: Vec<KeyRange>,
-    /// The keys that are left, from last to first, each with the length of the prefix that they were at the start.
+    /// The spans that are left, from last to first, each with the length of the prefix that it began as.
     left: Vec<(KeyRange, usize)>,
-    /// Without the namespace.
+    /// The prefixes of the tables that were found, without the namespace.
     found: Vec<Key>,
     found_bytes: usize,
     /// The name and the prefix of each declared table, and its keys with the namespace.
@@ -40,7 +40,7 @@ pub struct TableSearch {
     /// The first byte after the parent in the key of the last leap, and the number of leaps from such keys.
     leaps: Option<(u8, usize)>,
     is_cut: bool,
-    /// It reads no keys, and lists only declared tables.
+    /// Whether the search reads no keys, and lists only declared tables.
     skips_prefixes: bool,
 }
 
@@ -60,7 +60,7 @@ impl TableSearch {
         }
     }
 
-    /// The same search, which also lists those of the `tables` that can have keys in its spans.
+    /// Makes the search also list the declared `tables` that can have keys in its spans.
     pub(crate) fn with_declared(mut self, tables: &Tables, namespace: &[u8]) -> Self {
         for (name, table) in tables.within(namespace) {
             let prefix = table.key().prefix();
@@ -70,12 +70,13 @@ impl TableSearch {
         self
     }
 
-    /// The same search without the prefixes that are not declared.
+    /// Makes the search list only declared tables.
     pub(crate) fn only_declared(self) -> Self {
         Self { skips_prefixes: true, ..self }
     }
 
-    /// Before the first read, leaves only the keys with these prefixes. A prefix within a table is listed in its place.
+    /// Restricts the search to keys with these prefixes, before the first read. A prefix within a table is listed in place
+    /// of that table.
     pub fn restrict<'a>(&mut self, prefixes: impl Iterator<Item = &'a [u8]>) {
         let mut spans = Vec::new();
         for allowed in prefixes.map(KeyRange::prefix) {
@@ -87,18 +88,18 @@ impl TableSearch {
         self.spans = spans;
     }
 
-    /// All keys that it may read.
+    /// All keys that the search may read.
     pub fn spans(&self) -> Vec<KeyRange> {
         self.spans.clone()
     }
 
-    /// The span whose first keys it needs next, and how many are worth reading.
+    /// The span whose first keys are needed next, and how many of them are worth reading.
     pub fn next_read(&self) -> Option<(KeyRange, usize)> {
         let (span, _) = self.left.last().filter(|_| !self.skips_prefixes)?;
         Some((span.clone(), (8 * self.run).clamp(4, RUN_MAX)))
     }
 
-    /// Takes some first keys of that span, in order. Without any, the span is empty.
+    /// Takes the first keys of that span, in order. An empty list means that the span is empty.
     pub fn accept(&mut self, keys: &[Key]) {
         let Some((mut span, root_bytes)) = self.left.pop().filter(|_| !keys.is_empty()) else {
             return;
@@ -122,7 +123,7 @@ impl TableSearch {
         self.left.push((span, root_bytes));
     }
 
-    /// The keys behind which the search continues; `None` at a limit.
+    /// Records a table. Returns the keys to skip, or `None` at a limit.
     fn pass_table(&mut self, prefix: &[u8]) -> Option<KeyRange> {
         (self.found.len() < TABLES_MAX && self.found_bytes < PREFIX_BYTES_MAX).then(|| {
             self.found.push(Key::copy_from_slice(&prefix[self.namespace_bytes..]));
@@ -132,7 +133,7 @@ impl TableSearch {
         })
     }
 
-    /// The same for a flat key.
+    /// Counts a flat key. Returns the keys to skip, or `None` at a limit.
     fn pass_flat(&mut self, key: &[u8]) -> Option<KeyRange> {
         let weight = 1 + key.len() / FLAT_KEY_BYTES;
         self.flat_keys += weight;
@@ -144,8 +145,9 @@ impl TableSearch {
         })
     }
 
-    /// Most flat keys are a word and a number, so a leap from `user17` passes `user9…`, but neither `user:` nor `users/`.
-    /// Among random keys that gains little. Then it passes all with the same two bytes, and at last all with the same first one.
+    /// The keys that a leap skips. Most flat keys are a word and a number, so a leap from `user17` skips up to `user9…`, but
+    /// neither `user:` nor `users/`. That gains little among random keys, so later leaps skip all keys with the same two
+    /// bytes, and at last all with the same first byte.
     fn leap(&mut self, key: &[u8], first: u8) -> KeyRange {
         let before = self.leaps.filter(|(byte, _)| *byte == first).map_or(0, |(_, count)| count);
         (self.leaps, self.run) = (Some((first, before + 1)), 0);
@@ -180,7 +182,7 @@ impl TableSearch {
         }))
     }
 
-    /// The same as the result of `SHOW TABLES`.
+    /// [`Self::tables`] as the result of `SHOW TABLES`.
     pub(crate) fn rows(&self) -> Vec<Vec<Value>> {
         self.tables().map(|(name, prefix)| vec![Value::text(name), Value::text(prefix)]).collect()
     }

@@ -25,7 +25,7 @@ impl Graph {
         self.type_of(id).map(|own| own.scalar)
     }
 
-    /// With or without a zone.
+    /// Whether the node is a timestamp, with or without a zone.
     pub fn is_timestamp(&self, id: NodeId) -> bool {
         matches!(self.scalar(id), Some(Scalar::Timestamp | Scalar::TimestampTz))
     }
@@ -36,7 +36,7 @@ impl Graph {
         known.reduce(|a, b| kinds::common(a, b).unwrap_or(a)).unwrap_or(Scalar::Text.into())
     }
 
-    /// The same values under another type. It converts nothing, and changes nothing in the native dialect.
+    /// The same values under another type. This converts nothing, and has no effect in the native dialect.
     pub fn with_type(&mut self, id: NodeId, kind: impl Into<Type>) -> NodeId {
         if self.typing.is_none() {
             return id;

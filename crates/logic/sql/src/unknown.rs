@@ -12,9 +12,9 @@ use isotherm_types::KeyRange;
 /// A table that is not declared. It exists if it has a key.
 #[derive(Debug, Clone)]
 pub struct Undeclared {
-    /// All its keys, whichever of them the statement reads.
+    /// All keys of the table, whichever of them the statement reads.
     pub span: KeyRange,
-    /// What the statement fails with if there are none.
+    /// The error of the statement if the table has no key.
     pub error: SqlError,
 }
 
@@ -54,7 +54,8 @@ pub(crate) fn is_in_sample(field: &Field, sample: &Sample) -> bool {
     sample.paths().any(|own| own.len() == path.len() && path.iter().zip(own).all(fits))
 }
 
-/// For a field that the statement spells as `name`. `rows_read` is set if those were only a part of the table.
+/// The error for a field that no row has, and that the statement spells as `name`. `rows_read` is set if only a part of the
+/// table was read.
 pub(crate) fn column(
     (name, field): (&str, &Field),
     rows_read: Option<u64>,
@@ -78,7 +79,7 @@ pub(crate) fn column(
     SqlState::UNDEFINED_COLUMN.error(why).into()
 }
 
-/// For a field that `*` would leave out.
+/// The error for a field that `*` would leave out.
 pub(crate) fn unlisted(name: &str) -> SqlError {
     SqlError::new(format!(
         "* stands for the fields of the first rows, and would leave out \"{}\", which only later rows have: name the columns, or select _value",

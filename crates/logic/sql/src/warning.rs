@@ -25,14 +25,14 @@ impl Warning {
         Self { code, message, count }
     }
 
-    /// Adds it once, if the list has room.
+    /// Adds the warning to `all`, unless that has it already or is full.
     pub(crate) fn add_to(self, all: &mut Vec<Self>, count_max: usize) {
         if all.len() < count_max && !all.contains(&self) {
             all.push(self);
         }
     }
 
-    /// For a statement that has found no rows. That is usual within a part of a table.
+    /// The warning for a statement that has found no rows. There is none within a part of a table, where that is usual.
     pub(crate) fn empty(keys: &Keys) -> Option<Self> {
         let table = excerpt(keys.table.as_ref().filter(|_| keys.declared.is_none())?);
         let message = match (&keys.span, keys.is_narrowed) {

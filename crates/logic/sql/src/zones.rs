@@ -6,7 +6,7 @@ use isotherm_plan::expr::{Expr, ExprId, Op};
 use isotherm_plan::value::{Value, Zones};
 use std::collections::BTreeSet;
 
-/// Adds the zones that the plan can name, which are all if a name comes from a row. `branches` has the columns of a union.
+/// Adds the zones that the plan can name: all of them if a name comes from a row. `branches` has the columns of a union.
 pub(crate) fn attach(plan: &mut Plan, branches: &[(ExprId, Vec<ExprId>)]) {
     let names = BTreeSet::from_iter(plan.program.zone_names());
     if !names.is_empty() {

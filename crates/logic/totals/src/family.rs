@@ -13,24 +13,25 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Most totals of a family, such as those of a day, a week and a month. It remembers as many scans.
+/// Most totals in a family, such as one each for a day, a week and a month. The family remembers the same number of scans.
 const TOTALS_MAX: usize = 8;
-/// After so many answers a total has paid for its build.
+/// Number of answers after which a total has paid for its build.
 const ANSWERS_MIN: u64 = 4;
-/// Each build in a row that has not paid doubles the scans before the next one, up to so many times.
+/// Each consecutive build that has not paid off doubles the number of scans before the next build. This limits the
+/// doublings.
 const DOUBLINGS_MAX: u32 = 8;
-/// A build begins only so soon after a query, so that a burst of statements leaves no work behind.
+/// A build request expires this long after the last query, so that a burst of statements leaves no work behind.
 const REQUEST_AGE_MAX: Duration = Duration::from_secs(10);
 
-/// A total that should be built.
+/// A request to build a total.
 pub struct BuildRequest {
-    /// Its rows.
+    /// The keys that the total covers.
     pub span: KeyRange,
     pub(crate) template: Arc<Template>,
     valid_values: Vec<ValidValues>,
     asked_at: Timestamp,
     made: Instant,
-    /// That of the template, and of the total as it grows.
+    /// Memory of the template, and of the total as it grows.
     memory: BytesHeld,
 }
 
@@ -46,7 +47,7 @@ pub struct FoundTotal {
 struct Kept {
     number: u64,
     total: Arc<Total>,
-    /// The last query that has advanced it, which it admits, and the timestamp of that.
+    /// The last query that has advanced the total, and the timestamp of that query.
     template: Arc<Template>,
     asked_at: Timestamp,
     used: Instant,
@@ -66,11 +67,11 @@ pub(crate) struct Family {
     pub used: Instant,
     /// The values and timestamps of the last queries that have read the rows.
     scans: VecDeque<(Vec<Value>, Timestamp)>,
-    /// The parameters that have had several values.
+    /// For each variable, whether it is a parameter that has had several values.
     varied: [bool; Variable::COUNT_MAX],
-    /// Grouping by them has failed, and is not tried again before this time.
+    /// After grouping by those parameters has failed, it is not tried again before this time.
     ungrouped_until: Instant,
-    /// The builds since one has paid, and the scans that have to pass before the next.
+    /// The number of builds since one has paid off, and the number of scans that have to pass before the next build.
     vain_builds: u32,
     scans_due: u32,
     build: Build,
@@ -81,12 +82,12 @@ pub(crate) struct Family {
 }
 
 impl BuildRequest {
-    /// The total without rows.
+    /// An empty draft of the requested total.
     pub fn draft(&self, limits: Limits) -> Draft {
         Draft::new(&self.template, self.valid_values.clone(), limits)
     }
 
-    /// Takes the memory for a total that has grown to so many `bytes`.
+    /// Reserves memory for a total that has grown to `bytes`.
     pub fn grow_to(&mut self, bytes: usize) -> Result<(), MissReason> {
         resize(&mut self.memory, self.template.size_bytes() + bytes)
     }
@@ -107,7 +108,7 @@ impl Kept {
 }
 
 impl Family {
-    /// `None` without memory.
+    /// `None` if the budget has no memory for the family.
     pub fn new(
         span: &KeyRange,
         template: &Template,
@@ -119,7 +120,7 @@ impl Family {
         let bounds = span.start().len() + span.end().len();
         Some(Self {
             _memory: memory.try_take(size_of::<Self>() + bounds + TOTALS_MAX * (64 + values))?,
-            // The bounds can be parts of a request.
+            // Copied, because the bounds can share the buffer of a request.
             span: KeyRange::new(span.start().to_vec(), span.end().to_vec()).ok()?,
             hash: template.hash,
             used: now,
@@ -138,7 +139,7 @@ impl Family {
         self.kept.len()
     }
 
-    /// Whether it has no total, and none is on its way.
+    /// Whether the family has no total, and none is requested or being built.
     pub fn is_empty(&self) -> bool {
         self.kept.is_empty() && matches!(self.build, Build::None)
     }
@@ -155,7 +156,7 @@ impl Family {
         Ok(FoundTotal { total: total.clone(), template: template.clone(), number: *number })
     }
 
-    /// All its totals, each with a query that it admits.
+    /// All totals of the family, each with a query that it admits.
     pub fn all(&self) -> impl Iterator<Item = FoundTotal> {
         self.kept.iter().map(|Kept { total, template, number, .. }| FoundTotal {
             total: total.clone(),
@@ -204,7 +205,8 @@ impl Family {
         true
     }
 
-    /// What a total has to admit to answer this query and the next ones, judged by the most similar earlier query.
+    /// The values that a new total has to admit to answer this query and the next ones, judged by the most similar earlier
+    /// query.
     fn valid_values(
         &mut self,
         template: &Template,
@@ -239,7 +241,7 @@ impl Family {
         Some(valid_values.collect())
     }
 
-    /// The caller has to [end the build](Self::end_build) of a build request that it gets.
+    /// Takes the waiting build request. The caller has to [end its build](Self::end_build).
     pub fn take_request(&mut self, now: Instant) -> Option<BuildRequest> {
         match std::mem::replace(&mut self.build, Build::None) {
             Build::Requested(request)
@@ -256,7 +258,7 @@ impl Family {
         None
     }
 
-    /// The new total gets this `number`.
+    /// Stores a built total under `number`, or records why the build has failed.
     pub fn end_build(
         &mut self,
         mut request: BuildRequest,
@@ -302,7 +304,7 @@ impl Family {
         }
     }
 
-    /// Notes what has become of a query at `at`. An error drops its total.
+    /// Records the outcome of a query at `at`. An error drops the total.
     pub fn end_answer(
         &mut self,
         found: &FoundTotal,
@@ -315,7 +317,7 @@ impl Family {
         };
         let kept = &mut self.kept[position];
         let advanced = successor.and_then(|successor| {
-            // Another query may have advanced it further meanwhile.
+            // Another query may have advanced the total further meanwhile.
             if let Some(total) = successor.filter(|total| total.at() > kept.total.at()) {
                 resize(&mut kept.memory, found.template.size_bytes() + total.size_bytes())?;
                 (kept.total, kept.template, kept.asked_at) =

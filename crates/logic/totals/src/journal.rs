@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A total stays so far behind its queries, so that it can answer those that arrive out of order.
+/// How far a total stays behind its queries, so that it can answer those that arrive out of order.
 const LAG_MS: u64 = 1000;
-/// The panels of one refresh arrive within this time.
+/// How long changes are kept. The panels of one refresh arrive within this time.
 const AGE_MAX: Duration = Duration::from_secs(10);
 
-/// A key, its value, and the type of that.
+/// A key, its value, and the type of the value.
 type Row = (Key, Bytes, ValueKind);
 
 /// The difference between the rows of a span at two timestamps.
@@ -28,11 +28,11 @@ pub struct SpanChanges {
     memory: BytesHeld,
 }
 
-/// What follows a timestamp.
+/// The changes that follow a timestamp.
 pub enum NextChanges {
-    /// These changes.
+    /// The journal has them.
     Known(Arc<SpanChanges>),
-    /// The changes up to this timestamp, which have to be read.
+    /// They have to be read, up to this timestamp.
     Unknown(Timestamp),
 }
 
@@ -40,7 +40,7 @@ pub enum NextChanges {
 #[derive(Default)]
 pub(crate) struct Journal(BTreeMap<Timestamp, (Arc<SpanChanges>, Instant)>);
 
-/// How far a query at `at` advances a total for later queries.
+/// The timestamp to which a query at `at` advances a total for later queries.
 pub(crate) fn settled_until(at: Timestamp) -> Timestamp {
     at.minus_ms(LAG_MS)
 }
@@ -65,7 +65,7 @@ pub(crate) fn in_batches(
 }
 
 impl SpanChanges {
-    /// None so far.
+    /// An empty set of changes between two timestamps.
     pub fn new(
         after: Timestamp,
         until: Timestamp,
@@ -75,7 +75,7 @@ impl SpanChanges {
         Ok(Self { after, until, removed: Vec::new(), added: Vec::new(), memory })
     }
 
-    /// Adds what a key had at the earlier timestamp, and has at the later one. Each key comes at most once.
+    /// Adds the rows that a key had at the earlier timestamp and has at the later one. Each key comes at most once.
     pub fn push(
         &mut self,
         key: &Key,
@@ -113,7 +113,7 @@ impl Journal {
         self.0.entry(changes.after).or_insert((changes, now));
     }
 
-    /// Returns whether anything is left.
+    /// Drops old changes. Returns whether any are left.
     pub fn trim(&mut self, now: Instant) -> bool {
         self.0.retain(|_, (_, read_at)| now.saturating_duration_since(*read_at) < AGE_MAX);
         !self.0.is_empty()

@@ -1,39 +1,40 @@
-//! The bounds of what a total takes.
+//! The limits on the memory and the work of a total.
 
 use crate::miss_reason::MissReason;
 use isotherm_plan::{PlanError, Progress, Usage};
 use std::cell::Cell;
 use std::time::Duration;
 
-/// A total that no query has used for so long is dropped.
+/// A total is dropped when no query has used it for this long.
 pub const IDLE_MAX: Duration = Duration::from_secs(15 * 60);
 
-/// Every query folds the residual rows, and fewer of them mean more builds. Near this number the sum is least for a range of some
-/// million rows that gets some hundred per second.
+/// Most residual rows of a total, in chunks. Every query folds them, but fewer of them mean more builds. This number roughly
+/// minimizes both costs for a range of a few million rows that gets a few hundred per second.
 const RESIDUAL_CHUNKS_MAX: usize = 8;
-/// One total gets at most one of so many parts of the pool, …
+/// One total may take the size of the pool divided by this number.
 const POOL_PARTS: usize = 8;
-/// … and at most this much, because every query copies it.
+/// Most memory of one total, however large the pool is, because every query copies the total.
 const BYTES_MAX: usize = 16 << 20;
-/// The values of one batch may always take this much memory, …
+/// Memory that the values of one batch may always take.
 const BATCH_BYTES_MIN: usize = 2 << 20;
-/// … and this much [work](Usage::work): some tens of milliseconds.
+/// Most [work](Usage::work) for one batch: some tens of milliseconds.
 const BATCH_WORK_MAX: usize = 32 << 20;
-/// The rows of one answer may take so much, because its query shows no progress meanwhile.
+/// Most work for one answer, during which the query shows no progress.
 pub(crate) const ANSWER_WORK_MAX: usize = 8 * BATCH_WORK_MAX;
 
-/// What the totals of a node may take.
+/// The limits of the totals on a node.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     /// A span with fewer rows gets no total.
     pub rows_min: u64,
     pub(crate) residual_rows_max: usize,
-    /// Memory of one total.
+    /// Most memory of one total.
     pub(crate) bytes_max: usize,
 }
 
 impl Limits {
-    /// For a pool of so many bytes, on a node whose chunks of columns have so many rows. A span needs `chunks_min` of them.
+    /// The limits for a pool of `pool_bytes`, on a node whose chunks of columns have `chunk_rows` rows. A span needs
+    /// `chunks_min` chunks to get a total.
     pub fn new(pool_bytes: usize, chunk_rows: usize, chunks_min: usize) -> Self {
         Self {
             rows_min: (chunks_min * chunk_rows) as u64,
@@ -42,7 +43,8 @@ impl Limits {
         }
     }
 
-    /// Evaluates one batch, and takes its work from what is `left`. Any failure means that the rows are read, which reports it if it concerns the query.
+    /// Evaluates one batch, and subtracts its work from `left`. After any failure the query scans the rows instead, and that
+    /// scan reports the error if it concerns the query.
     pub(crate) fn evaluate<T>(
         &self,
         left: &Cell<usize>,

@@ -21,7 +21,7 @@ pub enum MissReason {
 }
 
 impl MissReason {
-    /// Its label in metrics, and its text for a user.
+    /// The label of this reason in metrics, and its text for a user.
     pub fn describe(self) -> (&'static str, &'static str) {
         match self {
             Self::Bypassed => ("bypassed", "a scan was requested"),

@@ -40,7 +40,7 @@ impl State {
 }
 
 impl RangeTotals {
-    /// None so far. They will take their `memory` from this budget.
+    /// An empty set of totals, which take their memory from the budget `memory`.
     pub fn new(memory: ByteBudget) -> Self {
         Self { state: Mutex::default(), memory }
     }
@@ -83,10 +83,10 @@ impl RangeTotals {
         self.state.lock().journals.get(span).unwrap_or(&Journal::default()).next(after, at)
     }
 
-    /// Keeps changes of `span` for its other totals.
+    /// Keeps changes of `span`, so that the other totals of that span need not read them again.
     pub fn add_changes(&self, span: &KeyRange, changes: Arc<SpanChanges>, now: Instant) {
         let state = &mut *self.state.lock();
-        // The span of the family shares no memory with a request.
+        // The family's copy of the span is used, because it shares no buffer with a request.
         if let Some(family) = state.families.iter().find(|family| family.span == *span) {
             state.journals.entry(family.span.clone()).or_default().add(changes, now);
         }
@@ -104,7 +104,7 @@ impl RangeTotals {
         if state.family(span, template).is_none() {
             let families = &mut state.families;
             if families.len() == FAMILIES_MAX {
-                // Statements that are asked once displace only each other.
+                // Only families without totals are evicted, so statements that are asked once displace only each other.
                 let empty = (0..FAMILIES_MAX).filter(|at| families[*at].is_empty());
                 let Some(idlest) = empty.min_by_key(|at| families[*at].used) else { return false };
                 families.remove(idlest);
@@ -115,12 +115,12 @@ impl RangeTotals {
         family.is_some_and(|family| family.note_scan(template, at, &self.memory, now))
     }
 
-    /// A total that should be built. The caller reports the outcome to [`Self::end_build`].
+    /// Takes a waiting build request. The caller reports the outcome to [`Self::end_build`].
     pub fn take_request(&self, now: Instant) -> Option<BuildRequest> {
         self.state.lock().families.iter_mut().find_map(|family| family.take_request(now))
     }
 
-    /// Keeps the total of a build request, or remembers why there is none.
+    /// Stores the total that was built for `request`, or records why the build has failed.
     pub fn end_build(
         &self,
         request: BuildRequest,
@@ -142,7 +142,7 @@ impl RangeTotals {
         state.families.iter().flat_map(of_family).nth(random.checked_rem(count)?)
     }
 
-    /// Drops what no query has used for `idle_max`, and the totals of keys that are not `owned` any more.
+    /// Drops the totals that no query has used for `idle_max`, and those of keys that are not `owned` any more.
     pub fn trim(&self, owned: &KeyRange, idle_max: Duration, now: Instant) {
         let mut state = self.state.lock();
         state

@@ -1,19 +1,19 @@
-//! The rows that a sliding bound may pass. Each query folds them under its own bounds.
+//! The rows that a sliding bound may still cross. Each query folds them under its own bounds.
 
 use isotherm_plan::batch::{Batch, Cell, Cells, Column};
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// So many rows are packed into columns. Each query packs those that follow.
+/// Rows per packed batch. Each query packs the rows that do not fill a batch yet.
 const BATCH_ROWS: usize = 1024;
 
-/// Rows whose last column has their keys. A copy shares the packed ones.
+/// Rows whose last column has their keys. A clone shares the packed batches.
 #[derive(Clone, Default)]
 pub(crate) struct ResidualRows {
     packed: Vec<Batch>,
-    /// The cells of each column; empty without rows.
+    /// The rows that are not packed yet, as cells per column; empty without such rows.
     open: Vec<Cells>,
-    /// Of the packed batches.
+    /// Memory of the packed batches.
     bytes: usize,
 }
 
@@ -29,7 +29,7 @@ fn key<'b>(batch: &'b Batch, row: u16, buffer: &'b mut Vec<u8>) -> &'b [u8] {
 }
 
 impl ResidualRows {
-    /// With those that were removed, because they still take memory and time.
+    /// Number of rows, including removed ones, which still take memory and time.
     pub fn rows(&self) -> usize {
         let packed: usize = self.packed.iter().map(|batch| batch.rows).sum();
         packed + self.open.first().map_or(0, Cells::count)

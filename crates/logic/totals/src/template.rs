@@ -7,17 +7,18 @@ use isotherm_plan::{Plan, RunningPlan, Variable};
 use isotherm_types::fault;
 use std::hash::BuildHasher;
 
-/// Each query copies, encodes and compares the joined tables of its plan.
+/// Most memory of the joined tables of a plan, because each query copies, encodes and compares them.
 const TABLE_BYTES_MAX: usize = 2 << 20;
 
-/// One run of a statement.
+/// One run of a statement: its plan, with the values of its variables.
 pub struct Template {
     pub(crate) plan: Plan,
     pub(crate) running: RunningPlan,
     pub(crate) variables: Vec<Variable>,
-    /// The whole plan without the values of its variables. It is compared byte by byte, so nothing can be forgotten in it.
+    /// The encoded plan without the values of its variables. It is compared byte by byte, so no part of the plan can be
+    /// overlooked.
     blanked: Vec<u8>,
-    /// Only finds candidates.
+    /// Only finds candidates, which are then compared in full.
     pub(crate) hash: u64,
 }
 
@@ -27,7 +28,7 @@ impl Template {
         if plan.table_bytes() > TABLE_BYTES_MAX { Err(MissReason::TooLarge) } else { Ok(()) }
     }
 
-    /// For a valid plan that can be computed of columns.
+    /// The template of a valid plan that can be computed from columns.
     pub fn of(plan: &Plan) -> Result<Self, MissReason> {
         let (variables, mut blanked) = (plan.variables(), plan.clone());
         variables.iter().for_each(|variable| variable.set(&mut blanked.program, Value::Null));
@@ -50,12 +51,12 @@ impl Template {
         &self.plan
     }
 
-    /// Whether both differ at most in their values.
+    /// Whether both templates differ at most in the values of their variables.
     pub(crate) fn is_like(&self, other: &Self) -> bool {
         self.variables == other.variables && self.blanked == other.blanked
     }
 
-    /// One for each variable.
+    /// The value of each variable.
     pub(crate) fn values(&self) -> impl Iterator<Item = &Value> {
         self.variables.iter().map(|variable| variable.value(&self.plan))
     }

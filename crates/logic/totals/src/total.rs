@@ -13,41 +13,41 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::sync::Arc;
 
-/// With more changes than one for so many rows, it is quicker to read the rows. A change costs as much as about a hundred rows
-/// of a plain sum by columns, or ten of one that computes its key. The totals of a span share that cost.
+/// A scan is quicker once there is more than one change per this number of rows. A change costs as much as about a hundred
+/// rows of a plain sum by columns, or ten of one that computes its key. The totals of a span share that cost.
 const ROWS_PER_CHANGE: u64 = 32;
-/// So many changes are read in a few milliseconds, …
+/// Changes that are always worth reading, because they take a few milliseconds.
 const CHANGES_MIN: u64 = 1 << 10;
-/// … and so many in less than a second, during which the query shows no progress.
+/// Most changes for one query. They take less than a second, during which the query shows no progress.
 const CHANGES_MAX: u64 = 1 << 17;
 
 /// The rows of a span at one timestamp, as far as a template needs them.
 #[derive(Clone, Default)]
 pub struct Total {
     at: Timestamp,
-    /// One for each variable.
+    /// The valid values of each variable.
     valid_values: Vec<ValidValues>,
-    /// The rows that add the same for all admitted bounds.
+    /// The partial of the rows whose contribution is the same for all admitted bounds.
     settled: Arc<RunningPartial>,
     residual: ResidualRows,
-    /// The rows that its build has passed by the bounds of their columns, as a scan would.
+    /// Number of rows that the build has skipped by the bounds of their columns, as a scan would.
     skipped_rows: u64,
 }
 
 /// The result of a query over the span of a total.
 pub struct KeptAnswer {
-    /// What a scan would give.
+    /// The partial that a scan would give.
     pub partial: Partial,
-    /// The residual and the changed rows that were folded for it.
+    /// Number of residual and changed rows that were folded for this answer.
     pub folded_rows: u64,
     /// The total at a later timestamp, for the next query.
     pub successor: Option<Total>,
 }
 
-/// A total while its rows change. After an error it is of no use.
+/// A total that is being built or advanced. After an error it must be dropped.
 pub struct Draft {
     total: Total,
-    /// The total admits it, so its bounds stand for all.
+    /// A query that the total admits, and whose bounds therefore stand for all admitted ones.
     template: Arc<Template>,
     limits: Limits,
     /// Replaces the plan of the template if a parameter is grouped.
@@ -58,7 +58,7 @@ pub struct Draft {
 }
 
 impl Total {
-    /// It has every change up to this timestamp, and no other.
+    /// The total includes every change up to this timestamp, and no later one.
     pub fn at(&self) -> Timestamp {
         self.at
     }
@@ -78,17 +78,18 @@ impl Total {
         self.valid_values.contains(&ValidValues::Grouped)
     }
 
-    /// For a template that is like its own.
+    /// Whether the total can answer `template`, which must differ from its own only in its values.
     pub(crate) fn admits(&self, template: &Template) -> bool {
         self.valid_values.iter().zip(template.values()).all(|(valid, value)| valid.admits(value))
     }
 
-    /// Whether the queries that would follow an `earlier` one are its own. For a template that is like its own.
+    /// Whether the total can answer the queries that follow an `earlier` one as its bounds slide. `earlier` must differ from
+    /// its own template only in its values.
     pub(crate) fn succeeds(&self, earlier: &Template) -> bool {
         self.valid_values.iter().zip(earlier.values()).all(|(valid, value)| valid.succeeds(value))
     }
 
-    /// Answers a query that it admits. The `changes` lead from its timestamp to that of the query.
+    /// Answers a query that the total admits. The `changes` lead from the total's timestamp to the query's.
     pub fn answer(
         &self,
         template: &Arc<Template>,
@@ -113,7 +114,7 @@ impl Total {
         Ok(KeptAnswer { partial: exact.into_partial()?, folded_rows, successor })
     }
 
-    /// The same rows, for only the values of `template`.
+    /// A draft with the same rows that is valid only for the values of `template`.
     fn fixed(
         &self,
         template: &Arc<Template>,
@@ -146,7 +147,7 @@ fn without<'b>(batch: &'b Batch, rows: &[u16]) -> Cow<'b, Batch> {
 }
 
 impl Draft {
-    /// One without rows, for only the values of `template`.
+    /// An empty draft that is valid only for the values of `template`.
     pub fn exact(template: &Arc<Template>, limits: Limits) -> Self {
         Self::new(template, template.values().cloned().map(ValidValues::Fixed).collect(), limits)
     }
@@ -183,12 +184,12 @@ impl Draft {
         self.margins = (!bounds.is_empty()).then(|| self.template.plan.margins(bounds));
     }
 
-    /// The columns of its batches.
+    /// The columns that its batches must have.
     pub fn fields(&self) -> &[Field] {
         &self.fields
     }
 
-    /// Its work per row.
+    /// The work per row.
     pub fn weight(&self) -> usize {
         self.template.plan.weight()
     }
@@ -198,7 +199,7 @@ impl Draft {
         self.total.size_bytes()
     }
 
-    /// Adds the visible rows of a batch, none of which it has yet.
+    /// Adds the visible rows of a batch, which must all be new to the draft.
     pub fn add(
         &mut self,
         batch: &Batch,
@@ -211,7 +212,7 @@ impl Draft {
                 || residual.size_bytes() > bytes_max / 2 / parts
         };
         if exceeds(&self.total.residual, 1) {
-            // To half, so that the next rows do not have it done again.
+            // Narrows down to half of the limit, so that the next rows do not cause this again.
             while exceeds(&self.total.residual, 2) {
                 self.narrow(is_abandoned)?;
             }
@@ -219,12 +220,13 @@ impl Draft {
         if self.size_bytes() > bytes_max { Err(MissReason::TooLarge) } else { Ok(()) }
     }
 
-    /// Whether it can [skip](Self::skip) any rows.
+    /// Whether [`Self::skip`] can ever succeed.
     pub fn may_skip(&self) -> bool {
         self.grouped.as_ref().unwrap_or(&self.template.running).may_skip()
     }
 
-    /// Adds rows by the bounds of their columns, if no plan that it admits accepts any. Returns whether it has.
+    /// Counts rows without folding them, if the bounds of their columns show that no admitted plan accepts any. Returns
+    /// whether it has.
     pub fn skip(&mut self, parts: &[Outline<'_>]) -> bool {
         let plan = self.grouped.as_ref().unwrap_or(&self.template.running);
         let is_skipped =
@@ -268,7 +270,7 @@ impl Draft {
         }
     }
 
-    /// Makes its margins smaller, and settles the rows that have left them.
+    /// Shrinks the margins, and settles the residual rows that have left them.
     fn narrow(&mut self, is_abandoned: &dyn Fn() -> bool) -> Result<(), MissReason> {
         let valid_values = self.total.valid_values.iter_mut().zip(self.template.values());
         valid_values.for_each(|(valid, current)| valid.narrow(current));
@@ -317,7 +319,7 @@ impl Draft {
         })
     }
 
-    /// The total, once it has all rows of its span at `at`.
+    /// The finished total, once the draft has all rows of its span at `at`.
     pub fn finish(self, at: Timestamp) -> Total {
         Total { at, ..self.total }
     }

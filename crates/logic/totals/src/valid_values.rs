@@ -4,13 +4,13 @@ use isotherm_plan::VariableKind;
 use isotherm_plan::value::{Rounding, Time, Value};
 use isotherm_types::fault;
 
-/// A step is what a bound moves in this time, or between two queries if they are further apart.
+/// A step is the distance that a bound moves in this time, or between two queries if they are further apart.
 const STEP_MS: u64 = 2000;
-/// A new margin lasts for so many steps, which is an hour or more.
+/// Steps that a new margin reaches ahead, which lasts for an hour or more.
 const STEPS_AHEAD: u64 = 2048;
-/// The queries of several viewers arrive out of order.
+/// Steps that a margin reaches back, because the queries of several viewers arrive out of order.
 const STEPS_BEHIND: u64 = 4;
-/// A bound that was so few steps behind is taken for that of the same panel.
+/// A bound that is at most this number of steps behind a margin is taken for an earlier query of the same panel.
 const STEPS_SUCCEEDED: u64 = 64;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -23,7 +23,7 @@ pub(crate) enum ValidValues {
     Grouped,
 }
 
-/// Positions of a bound: microseconds or whole numbers.
+/// An interval of positions of a bound, in microseconds or whole numbers.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Margin {
     low: i64,
@@ -31,7 +31,7 @@ pub(crate) struct Margin {
     step: u64,
 }
 
-/// The positions next to a bound, which are equal unless it has decimal places.
+/// The floor and the ceiling of a bound, which are equal unless it has decimal places.
 fn positions(bound: &Value) -> Option<(i64, i64)> {
     match bound {
         Value::Time(time) => Some((time.micros(), time.micros())),
@@ -68,7 +68,7 @@ fn behind(position: i64, step: u64) -> i64 {
 }
 
 impl ValidValues {
-    /// For a bound that has moved by some `distance` within so many milliseconds.
+    /// The valid values of a bound that has moved by `distance` within `elapsed_ms`.
     pub fn of_bound(kind: VariableKind, bound: &Value, distance: u64, elapsed_ms: u64) -> Self {
         let step = distance.saturating_mul((STEP_MS / elapsed_ms.max(1)).max(1));
         let margin = positions(bound).filter(|_| step > 0).map(|(floor, ceiling)| Margin {
@@ -91,14 +91,15 @@ impl ValidValues {
         }
     }
 
-    /// Whether it admits `earlier`, or what that bound has slid to since.
+    /// Whether `earlier` is valid, or is a bound that has since slid into the margin.
     pub fn succeeds(&self, earlier: &Value) -> bool {
         let Self::Sliding(margin) = self else { return self.admits(earlier) };
         let low = margin.low.saturating_sub_unsigned(margin.step.saturating_mul(STEPS_SUCCEEDED));
         Self::Sliding(Margin { low, ..*margin }).admits(earlier)
     }
 
-    /// Admits fewer values beside the `current` one. It first gives up what that has passed, and is fixed in the end.
+    /// Shrinks the margin around the `current` value. It first drops the positions that the bound has passed, then halves
+    /// the rest, and at last admits only that value.
     pub fn narrow(&mut self, current: &Value) {
         let (Self::Sliding(margin), Some((floor, ceiling))) = (&mut *self, positions(current))
         else {

@@ -1,4 +1,5 @@
-//! Copies a condition on the keys of partitions to the stage before their windows, which then keeps only the rows of those partitions.
+//! Pushes a condition on partition keys down to the stage before the windows, which then keeps only the rows of those
+//! partitions.
 
 use crate::condition::Condition;
 use crate::graph::{Graph, Node, NodeId, StageId};
@@ -6,7 +7,8 @@ use crate::stages::{StageKind, Stages};
 use isotherm_plan::expr::Op;
 use std::collections::HashMap;
 
-/// Whether it only tests columns for equality with constants. The meaning of `<` can depend on the other rows of its stage.
+/// Whether the condition only tests columns for equality with constants. `<` is excluded, because its meaning can depend on
+/// the other rows of its stage.
 fn is_equality(graph: &Graph, id: NodeId) -> bool {
     let is_test = |id| match graph.node(id) {
         Node::Call(Op::IsNull, all) => graph.node(all[0]).is_leaf(),
@@ -33,7 +35,7 @@ impl Stages {
         }
     }
 
-    /// Those of its only reader, over the expressions of its input.
+    /// The conditions of the only reader of a window `stage` that can be pushed down, rewritten for the input of that stage.
     fn conditions_on_partitions(&mut self, stage: StageId) -> Vec<Condition> {
         let readers = (stage..self.list.len())
             .flat_map(|reader| self.read_by(reader).into_iter().map(move |read| (reader, read)));

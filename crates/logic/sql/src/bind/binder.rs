@@ -36,7 +36,7 @@ pub(crate) struct Binder<'a> {
 pub(super) struct Bound {
     pub block: Block,
     pub names: Vec<String>,
-    /// See [`Relation`](crate::lower::Relation) for these.
+    /// This field and the next two are explained at [`Relation`](crate::lower::Relation).
     pub stars: Vec<SourceId>,
     pub is_blank: bool,
     pub is_sampled: bool,
@@ -132,7 +132,7 @@ impl<'a> Binder<'a> {
                         ),
                     );
                 }
-                // The second row is an error.
+                // Two rows are enough to report that the subquery has more than one.
                 SubqueryUse::Value => block.limit = Some(block.limit.unwrap_or(2).min(2)),
                 SubqueryUse::In if block.is_plain() => block.keys = Some(block.outputs.clone()),
                 SubqueryUse::In => {}
@@ -170,7 +170,8 @@ impl<'a> Binder<'a> {
         self.stage(name, StageKind::Select(bound.block.clone().into()))
     }
 
-    /// All rows of a stage. Each was computed by one of these lists of `outputs`.
+    /// A block that reads all rows of a stage. Each row was computed by one of the lists in `outputs`, which decide the
+    /// types.
     pub(super) fn rows_of(&mut self, stage: StageId, outputs: &[&[NodeId]]) -> Result<Block> {
         let (source, graph) = (self.source(Source::Stage(stage))?, &mut self.lowering.graph);
         let column = |at| {

@@ -14,7 +14,7 @@ use sqlparser::ast::{Expr, Ident, Value};
 use std::mem::take;
 
 impl<'a> Binder<'a> {
-    /// `block` has the tables.
+    /// Binds the clauses after `FROM`. `block` already has the tables.
     pub(super) fn clauses(&mut self, select: &Select<'a>, mut block: Block) -> Result<Bound> {
         let lowering = &mut self.lowering;
         lowering.names.windows = select.windows.into();
@@ -26,7 +26,7 @@ impl<'a> Binder<'a> {
         let mut bound = Bound { block, ..Bound::default() };
         bound.add_outputs(select, lowering, keeps_paths, &self.subquery_names)?;
 
-        // `WHERE` can use the aliases that have a value for each row. That of a window is refused later.
+        // `WHERE` can use the aliases that have a value for each row. The alias of a window is refused later.
         let aliases = lowering.aliases.clone();
         lowering.aliases.retain(|alias| {
             !lowering.graph.has_aggregate(alias.id)
@@ -66,7 +66,7 @@ impl<'a> Binder<'a> {
 }
 
 impl Bound {
-    /// The columns of the result. Their aliases can be used from then on.
+    /// Binds the columns of the result. Later clauses can use their aliases.
     fn add_outputs(
         &mut self,
         select: &Select<'_>,
@@ -168,7 +168,7 @@ impl Bound {
         Ok(())
     }
 
-    /// In PostgreSQL the columns of `USING` are the first of their join.
+    /// Moves the `shared` columns of `USING` to the `start` of their join, as PostgreSQL does.
     fn move_to(&mut self, start: usize, shared: &[Ident]) {
         for name in shared.iter().rev() {
             if let Some(at) = self.names[start..].iter().position(|own| is_called(name, own)) {
@@ -178,7 +178,7 @@ impl Bound {
         }
     }
 
-    /// Returns the keys of `GROUP BY`.
+    /// Binds `HAVING`, `DISTINCT ON`, `ORDER BY` and `GROUP BY`. Returns the keys of `GROUP BY`.
     fn group_and_order(
         &mut self,
         select: &Select<'_>,
@@ -296,7 +296,7 @@ impl Bound {
             }
             return Ok(vec![id]);
         }
-        // Of several tables with such a column, the selected one is meant.
+        // If several tables have such a column, the name means the one in the select list.
         if let (Expr::Identifier(name), [_, _, ..]) = (expr, &lowering.names.relations[..])
             && let [at] =
                 Vec::from_iter((0..self.names.len()).filter(|at| is_called(name, &self.names[*at])))

@@ -8,7 +8,8 @@ use indexmap::IndexSet;
 use std::mem::take;
 
 impl Binder<'_> {
-    /// The first so many terms of the order are the `keys`. They were bound there, because they can use all that `ORDER BY` can.
+    /// Takes the first `keys` terms of the order as the keys of `DISTINCT ON`. They were bound as part of the order, because
+    /// they follow the rules of `ORDER BY`.
     pub(super) fn distinct_on(&mut self, keys: usize, mut bound: Bound) -> Result<Bound> {
         if keys > 0 && bound.block.keys.is_some() {
             bound = self.over_groups(bound)?;
@@ -17,7 +18,7 @@ impl Binder<'_> {
         Ok(bound)
     }
 
-    /// The same query, which reads its groups from a stage.
+    /// Rewrites a grouped query so that it reads its groups from a separate stage.
     fn over_groups(&mut self, mut bound: Bound) -> Result<Bound> {
         let Block { outputs, order, offset, limit, .. } = &mut bound.block;
         let mut outer = Block {

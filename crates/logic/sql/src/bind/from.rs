@@ -11,7 +11,7 @@ use sqlparser::ast::Expr;
 use std::rc::Rc;
 
 impl<'a> Binder<'a> {
-    /// Also binds the subqueries, whose names must not refer to these tables.
+    /// Binds `FROM`, and also the subqueries in expressions, which must not refer to these tables.
     pub(super) fn tables_of(&mut self, select: &Select<'a>) -> Result<Block> {
         let (enclosing, mut items) = (self.lowering.outer.len(), Vec::new());
         for item in &select.from {
@@ -55,7 +55,7 @@ impl<'a> Binder<'a> {
         Ok(all)
     }
 
-    /// The block is plain. For a left join it has one input, and its outputs are leaves.
+    /// Binds one item of `FROM` to a plain block. For a left join the block has one input, and its outputs are leaves.
     fn item(&mut self, item: &FromItem<'a>) -> Result<(Block, Relation)> {
         let name = item.name.map(|name| name.value.clone());
         let shown = excerpt(name.as_deref().unwrap_or("a subquery"));

@@ -11,7 +11,7 @@ pub(super) fn output_name(expr: &Expr, subqueries: &SubqueryNames) -> String {
     own_name(expr, subqueries).unwrap_or_else(|| name_of_form(expr))
 }
 
-/// That of a column or a function, which also shows through a cast and `ELSE`.
+/// The name of a column or a function. A cast or the `ELSE` of a `CASE` passes on the name of its operand.
 fn own_name(expr: &Expr, subqueries: &SubqueryNames) -> Option<String> {
     let name: &str = match expr {
         Expr::Nested(inner)

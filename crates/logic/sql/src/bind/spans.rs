@@ -7,7 +7,7 @@ use crate::span::Keys;
 use crate::stages::Source;
 use crate::syntax::{Syntax, TableRef, conjuncts};
 
-/// For each mention of a table, what the conditions of its own `SELECT` leave of it.
+/// For each mention of a table, the keys that the conditions of its own `SELECT` can accept.
 pub(crate) fn spans(syntax: &Syntax<'_>, context: &Context) -> Result<Vec<Keys>> {
     let all = syntax.tables.iter().map(|name| Keys::of(name, &context.namespace, &context.tables));
     let mut all: Vec<Keys> = all.collect::<Result<_>>()?;

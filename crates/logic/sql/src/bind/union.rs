@@ -65,7 +65,7 @@ impl<'a> Binder<'a> {
             && matches!(self.lowering.sources[block.inputs[0].source], Source::Table(_))
     }
 
-    /// One source for queries that each scan one table. The leaders read it as they do a table, so it can have any size.
+    /// Makes one source of queries that each scan one table. The leaders read it like a table, so it can have any size.
     pub(super) fn union_of_tables(&mut self, mut all: Vec<Bound>) -> Result<Bound> {
         let source =
             self.source(Source::Union(all.iter().map(|one| one.block.inputs[0].source).collect()))?;

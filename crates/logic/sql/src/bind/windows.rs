@@ -29,7 +29,7 @@ impl Binder<'_> {
         if conditions.iter().any(|part| graph.has_aggregate(part.id)) {
             block.keys.get_or_insert_default();
         }
-        // As columns of a stage, names that differ in their case would no longer be recognized as the same.
+        // Names that differ only in case are unified now, because as columns of a stage they would count as different.
         for (id, _) in block.order.iter_mut().filter(|_| select.is_distinct) {
             *id = graph.position(&block.outputs, *id).map_or(*id, |at| block.outputs[at]);
         }
@@ -60,7 +60,7 @@ impl Binder<'_> {
         let (read, graph) = (self.rows_of(stage, &[&all])?, &mut self.lowering.graph);
         let mut replaced = HashMap::new();
         for (old, new) in all.into_iter().zip(read.outputs) {
-            // A constant stays one, also if it is an operand too.
+            // A constant stays a constant, even if it is also the operand of a window.
             if graph.constant(old).is_none() {
                 replaced.insert(old, graph.label_like(new, old));
             }
@@ -71,10 +71,10 @@ impl Binder<'_> {
     }
 }
 
-/// What the first stage has to compute for these expressions, and their windows.
+/// The columns that the first stage has to compute for `roots`, and the window calls in them.
 ///
-/// Of an expression with a window it only gives the fields, keys and aggregates. A stage reports the invalid values of its columns, and
-/// `CASE` or `coalesce` may be about to handle them.
+/// For an expression with a window, the stage computes only the fields, keys and aggregates. A stage reports the invalid
+/// values of its columns, although `CASE` or `coalesce` may be about to handle them.
 fn parts(graph: &Graph, roots: &[NodeId], keys: &[NodeId]) -> (IndexSet<NodeId>, Vec<NodeId>) {
     let is_part = |id| match graph.node(id) {
         Node::Constant(_) => false,

@@ -1,4 +1,4 @@
-//! What a statement may take of its coordinator.
+//! The memory and work that a statement may use on its coordinator.
 
 use super::temp_files::TempFiles;
 use isotherm_plan::sink::MEMORY_MAX;
@@ -6,17 +6,18 @@ use isotherm_plan::{PlanError, Result, Usage};
 
 /// Most pairs of rows that the joins on the coordinator may try.
 pub(super) const PAIRS_MAX: usize = 100_000_000;
-/// So much of the values of a batch belongs to its thread, as the stack does.
+/// Memory of a batch that is not charged to the statement, because it counts as overhead of the thread, like the stack.
 const FREE_BATCH_BYTES: usize = 128 << 10;
 
-/// Is asked at short intervals while a [`Cursor`](crate::Cursor) works.
+/// The limits of a statement. A [`Cursor`](crate::Cursor) checks them at short intervals while it works.
 #[derive(Clone, Copy)]
 pub struct Allowance<'a> {
     /// Most memory of the statement, in bytes.
     pub bytes_max: usize,
-    /// Whether the statement may go on, and hold so many bytes in all. If not, the cursor fails, and is of no further use.
+    /// Whether the statement may go on while it holds the given number of bytes. If not, the cursor fails, and is of no
+    /// further use.
     pub admits: &'a dyn Fn(usize) -> bool,
-    /// Without them, what does not fit into memory is refused.
+    /// Temporary files to spill to. Without them, a statement that does not fit into memory is refused.
     pub files: Option<&'a dyn TempFiles>,
 }
 
@@ -27,7 +28,7 @@ impl Default for Allowance<'_> {
 }
 
 impl Allowance<'_> {
-    /// Whether rows that take so many `bytes` should move to a file.
+    /// Whether rows of this size should spill to a file.
     pub(super) fn spills(&self, bytes: usize) -> bool {
         self.files.is_some_and(|files| files.takes(bytes))
     }
@@ -36,7 +37,7 @@ impl Allowance<'_> {
         bytes > self.bytes_max.max(MEMORY_MAX)
     }
 
-    /// Checks a fold of a statement that has `held` bytes beside it, and has `tried` pairs before it.
+    /// Checks the `usage` of a fold. The statement holds `held` further bytes, and has already `tried` this number of pairs.
     pub(super) fn check_fold(&self, held: usize, tried: usize, usage: Usage) -> Result<()> {
         if tried + usage.pairs > PAIRS_MAX {
             return Err(PlanError::Limit(

@@ -21,7 +21,7 @@ use std::ops::Range;
 
 pub(super) struct BucketJoin {
     block: Block,
-    /// By the position of their input.
+    /// The inputs that fit into memory, by their position in the block.
     small: BTreeMap<usize, Side>,
     waiting: VecDeque<BucketWriter>,
     filled: Vec<Buckets>,
@@ -31,7 +31,7 @@ pub(super) struct BucketJoin {
 struct BuildInput<'b> {
     buckets: &'b Buckets,
     join: usize,
-    /// What computes those of its columns that the rows do not have.
+    /// Projections for the columns that the join needs and the spilled rows lack.
     computed: IndexMap<NodeId, Run>,
 }
 
@@ -47,7 +47,7 @@ impl BucketJoin {
         let mut waiting = VecDeque::new();
         for (at, mut pages, key) in large {
             let side = &mut pages.side;
-            // The plan would apply these to the table that it is made with, which is empty.
+            // The plan would apply these conditions only to the empty table that it is made with.
             let is_own = |own: &mut Condition| {
                 side.on.is_none() && space.stages.graph.sources(own.id) & !side.sources == 0
             };
@@ -65,7 +65,7 @@ impl BucketJoin {
         self.waiting.front_mut()?.pages.reading_mut()
     }
 
-    /// What has the joined rows, or `None` if a [read](Self::reading) is needed first.
+    /// The run with the joined rows, or `None` if a [read](Self::reading) is needed first.
     pub fn advance(
         &mut self,
         space: &mut Workspace,
@@ -99,7 +99,7 @@ impl BucketJoin {
             for part in self.parts() {
                 join_part(&mut run, (&probed, &mut tables), part, space, allowance)?;
             }
-            // The types of a key are those of its whole table, which are only known after the last part.
+            // The types of a key depend on the whole table, so they are only known after the last part.
             if !std::mem::replace(&mut knows_all_types, true) && run.has_outdated_diagnostics() {
                 space.bytes -= run.size_bytes();
                 run.restart();
@@ -111,8 +111,8 @@ impl BucketJoin {
         }
     }
 
-    /// The position in `filled` of the largest input that can be probed. On the right of a left join, all that comes before it is
-    /// one table in memory, so that has to be small, or a single input.
+    /// The position in `filled` of the largest input that can be probed. If that input is on the right of a left join, all
+    /// earlier inputs become one table in memory, so they have to be small, or a single input.
     fn probed(&self) -> usize {
         if self.filled[0].side.on.is_some() {
             return 0;
@@ -122,7 +122,8 @@ impl BucketJoin {
         all.max_by_key(|(at, own)| (own.count(), Reverse(*at))).map_or(0, |(at, _)| at)
     }
 
-    /// The buckets that are joined together. Each part has a row to look up, which shows whether keys have a wrong type.
+    /// The ranges of buckets that are joined together. Each has at least one row to look up, so that keys of a wrong type
+    /// are noticed.
     fn parts(&self) -> Vec<Range<usize>> {
         let has_rows =
             |bucket: &usize| self.filled.iter().any(|own| own.spool.records(*bucket) > 0);

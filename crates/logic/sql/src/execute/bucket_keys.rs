@@ -34,7 +34,7 @@ pub(super) fn bucket_keys(
     })
 }
 
-/// The keys that follow from that of the `first` large input.
+/// The keys of all `large` inputs, found by following equalities from the key `first` of the first one.
 fn connected(
     block: &Block,
     large: &[usize],

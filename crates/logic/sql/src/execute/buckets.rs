@@ -10,7 +10,7 @@ use crate::graph::NodeId;
 use isotherm_plan::Sink;
 use isotherm_plan::join::class_hashes;
 
-/// The rows that meet the conditions of their input.
+/// The rows of an input that meet its conditions, divided into buckets.
 pub(super) struct Buckets {
     /// The position of the input in its block.
     pub at: usize,
@@ -25,12 +25,12 @@ impl Buckets {
     }
 }
 
-/// [`Buckets`] that are being filled.
+/// Fills [`Buckets`] from the pages of an input.
 pub(super) struct BucketWriter {
     pub pages: Pages,
     /// Applies the conditions that the pages have not met yet.
     filter: Option<Run>,
-    /// Its output is the key. The join computes that again, and has the scan report.
+    /// Computes the key. Its scan report is dropped, because the join computes the key again.
     key: Run,
     buckets: Buckets,
 }
@@ -57,7 +57,7 @@ impl BucketWriter {
         })
     }
 
-    /// Adds the pages so far. Returns whether those were all.
+    /// Adds the pages that are available. Returns whether the input has ended.
     pub fn advance(&mut self, space: &mut Workspace, allowance: Allowance<'_>) -> Result<bool> {
         while let Some(mut page) = self.pages.next(space, allowance)? {
             if let Some(filter) = &mut self.filter {

@@ -31,7 +31,7 @@ use isotherm_types::limits::{SQL_PAGE_BYTES, SQL_WARNINGS_MAX};
 pub struct Cursor {
     space: Workspace,
     state: State,
-    /// The table of `DESCRIBE`, if it has shown no row.
+    /// The table of a `DESCRIBE` that has found no row.
     pub(crate) described: Option<Undeclared>,
 }
 
@@ -43,7 +43,7 @@ enum State {
     Gathering(Box<Gather>),
     Joining(Box<InParts>),
     Bucketing(Box<BucketJoin>),
-    /// With what it has given so far, unless it is the last stage.
+    /// A plan runs. Unless it is the last stage, the rows that it has produced are collected here.
     Running(Box<Run>, ComputedRows),
     /// The rows of a statement that is no query.
     Listing(Vec<Vec<Value>>),
@@ -100,7 +100,7 @@ impl Cursor {
         Ok(())
     }
 
-    /// Whether it can keep rows from one read to the next, or compute rows that no read has given.
+    /// Whether the statement keeps rows from one read to the next, or computes rows that come from no read.
     pub fn has_stages(&self) -> bool {
         !self.space.stages.list.is_empty() && !self.is_one_plan()
     }
@@ -155,7 +155,7 @@ impl Cursor {
         !matches!(self.state, State::Between) && self.next_read().is_none() && !self.has_rows()
     }
 
-    /// Does the work before the first read or the first rows, unless that was done. It can take long.
+    /// Does the work that precedes the first read or the first rows, unless it is done already. It can take long.
     pub fn begin(&mut self, allowance: Allowance<'_>) -> Result<()> {
         match self.state {
             State::Between => on_own_stack(|| self.advance(allowance)),
@@ -163,22 +163,24 @@ impl Cursor {
         }
     }
 
-    /// The plan to run next, and its keys, if there are any. For a [page](isotherm_plan::Sink::Page), any beginning of them is enough.
+    /// The plan to run next, and its keys if it has any. For a [page](isotherm_plan::Sink::Page), it is enough to read the
+    /// first of those keys.
     pub fn next_read(&self) -> Option<(&Plan, Option<&KeyRange>)> {
         self.run()?.next_read()
     }
 
-    /// The spans among those keys that have to be read, in key order.
+    /// The spans within the keys of the next read that have to be read, in key order.
     pub fn next_spans(&self) -> Vec<KeyRange> {
         self.run().map(Run::next_spans).unwrap_or_default()
     }
 
-    /// How often the result of the next read exists while [`Self::accept`] makes rows of it.
+    /// How many copies of the result of the next read are in memory while [`Self::accept`] makes rows of it.
     pub fn copies(&self) -> usize {
         self.run().map_or(1, Run::copies)
     }
 
-    /// Takes the result of that plan over the keys `read`, and goes on to the next read or the next rows. It can take long.
+    /// Takes the result of the next read over the keys `read`, and advances to the next read or the next rows. It can take
+    /// long.
     pub fn accept(
         &mut self,
         read: &KeyRange,
@@ -232,7 +234,7 @@ impl Cursor {
                 State::Listing(_) => break,
             }
         }
-        // The last plan has a copy of all that it needs.
+        // The last plan has its own copy of the earlier results that it needs.
         if let Some(run) = self.run().filter(|_| self.is_returning()) {
             self.space.bytes = run.planned.plan.joins.iter().map(Join::size_bytes).sum();
             self.space.results.fill(Default::default());
@@ -261,12 +263,12 @@ impl Cursor {
         Ok(State::Between)
     }
 
-    /// Memory of what it keeps of earlier reads, in bytes.
+    /// Memory of the results of earlier reads, in bytes.
     pub fn size_bytes(&self) -> usize {
         self.space.size_bytes() + self.run().map_or(0, Run::size_bytes)
     }
 
-    /// Whether [`Self::take_rows`] has any.
+    /// Whether [`Self::take_rows`] would return any rows.
     pub fn has_rows(&self) -> bool {
         match &self.state {
             State::Listing(rows) => !rows.is_empty(),
@@ -292,7 +294,7 @@ impl Cursor {
         }
     }
 
-    /// The encoded rows that were not taken yet, if it has computed them all.
+    /// The encoded rows that were not taken yet, if all rows are computed.
     pub fn last_rows(&self) -> Option<impl Iterator<Item = &[u8]> + Clone> {
         Some(self.run().filter(|_| self.is_returning())?.last_rows()?.iter().map(|row| &row[..]))
     }
@@ -303,7 +305,7 @@ impl Cursor {
         self.space.bytes = 0;
     }
 
-    /// Takes back some of those rows, which `next` gives in their order.
+    /// Takes back some of the unloaded rows, which `next` returns in order.
     pub fn reload<E>(
         &mut self,
         next: impl FnMut() -> std::result::Result<Box<[u8]>, E>,
@@ -315,7 +317,7 @@ impl Cursor {
         self.space.ended.iter().chain(self.run())
     }
 
-    /// The spans whose samples [`Self::check`] looks at. Those of whole tables can exceed the spans of the statement.
+    /// The spans whose samples [`Self::check`] looks at. A sample of a whole table can exceed the spans of the statement.
     pub fn sampled(&self) -> Vec<KeyRange> {
         IndexSet::<&KeyRange>::from_iter(self.runs().flat_map(Run::sampled))
             .into_iter()
@@ -323,7 +325,8 @@ impl Cursor {
             .collect()
     }
 
-    /// The tables that have shown no row, and so may not exist. The caller finds that out before the [check](Self::check).
+    /// The tables in which no row was found, and which therefore may not exist. The caller finds that out before the
+    /// [check](Self::check).
     pub fn unconfirmed_tables(&self) -> Vec<Undeclared> {
         let Stages { namespace, tables, .. } = &self.space.stages;
         let empty = self.runs().flat_map(Run::empty_tables);
@@ -331,7 +334,7 @@ impl Cursor {
         undeclared.chain(self.described.clone()).collect()
     }
 
-    /// Fails if a name or a value makes the rows wrong that were taken so far. Otherwise it returns the warnings.
+    /// Fails if a name or a value makes the rows wrong that were taken so far. Otherwise returns the warnings.
     pub fn check(&self, samples: &Samples) -> Result<Vec<Warning>> {
         // A misspelled name explains most other errors.
         self.runs().try_for_each(|run| run.check_names(samples))?;

@@ -9,7 +9,7 @@ use crate::stages::{Block, StageKind, Stages};
 use isotherm_plan::Sink;
 use isotherm_types::limits::cut_text;
 
-/// Bounds the size of the one message that has them all.
+/// Bounds the size of the single message that has all lines.
 const LINES_MAX: usize = 500;
 
 fn span(keys: &Keys) -> Option<String> {
@@ -21,7 +21,7 @@ fn span(keys: &Keys) -> Option<String> {
     })
 }
 
-/// For a statement that is one plan.
+/// Explains a statement that is a single plan.
 pub(super) fn of_plan(
     Planned { plan, labels, field_names, passes, .. }: &Planned,
 ) -> Vec<(String, String)> {
@@ -53,7 +53,7 @@ pub(super) fn of_plan(
     topics.map(|(topic, text)| (topic.to_owned(), text.unwrap_or_else(|| "none".to_owned()))).into()
 }
 
-/// Also says how the stages have run so far.
+/// Explains a statement with stages, and says how they have run so far.
 pub(super) fn of_stages(Workspace { stages, notes, .. }: &Workspace) -> Vec<(String, String)> {
     let mut lines = Vec::new();
     for (at, stage) in stages.list.iter().enumerate() {
@@ -111,7 +111,7 @@ fn of_block(stages: &Stages, block: &Block) -> Vec<(&'static str, String)> {
             if keys.is_empty() { "of all rows".to_owned() } else { format!("by {}", list(keys)) },
         )
     }));
-    // Without `FROM` it is a constant, whose label can come from anywhere.
+    // Without `FROM`, `HAVING` is a constant, whose label may belong to another expression.
     lines.push(("having", list(block.having.filter(|_| !block.inputs.is_empty()).as_slice())));
     lines.push(("distinct on", list(&block.distinct_on)));
     lines.push(("order", list(&Vec::from_iter(block.order.iter().map(|(id, _)| *id)))));

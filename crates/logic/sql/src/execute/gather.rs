@@ -1,7 +1,8 @@
 //! Finds out which inputs of a block are small, by reading them.
 //!
-//! The table of which the fewest rows were read gets the next page, until all but the largest have ended. The leaders read that one, so it
-//! costs about as many rows here as the next largest has, unless the others do not fit into their plan. The choice does not depend on the pages, because errors depend on it.
+//! The table with the fewest rows read so far gets the next page, until all but the largest have ended. The leaders scan the
+//! largest, so the coordinator reads only about as many of its rows as the second largest has, unless the others do not fit
+//! into the plan. The choice does not depend on the sizes of pages, because it decides which errors occur.
 
 use super::allowance::Allowance;
 use super::bucket_join::BucketJoin;
@@ -31,13 +32,14 @@ const SMALL_ROWS: u64 = 10_000;
 const LARGE_ADVICE: &str = "several large tables can only be joined by = on one key that they all have, and with free disk space on the node; otherwise narrow a table, or group it in a subquery and join that";
 
 pub(super) struct Gather {
-    /// Without the conditions on single inputs.
+    /// The block without the conditions that concern only one input.
     block: Block,
-    /// For each input, its own conditions and what is known of it.
+    /// For each input, its own conditions and how far it was read.
     inputs: Vec<(Vec<Condition>, State)>,
     /// The largest stored input, if its leaders cannot run the block.
     unsent: Option<usize>,
-    /// The stored inputs that are only large by their bytes. `None` once that has led to no way, so that they have to stay in memory.
+    /// The stored inputs that count as large only because of their bytes. It becomes `None` if no join works that way, and
+    /// they then have to stay in memory.
     wide: Option<Vec<usize>>,
 }
 
@@ -52,9 +54,9 @@ enum State {
     Unread,
     Reading(Box<Run>, ComputedRows),
     Fetched(Box<Run>, Side),
-    /// It is the result of a stage.
+    /// The result of a stage, in memory.
     Kept(Side),
-    /// The same, but in a file.
+    /// The result of a stage, in a file.
     Spilled(Side),
     Large,
 }
@@ -65,7 +67,7 @@ impl State {
     }
 }
 
-/// The values and the memory of the sets in these expressions.
+/// The number of values and the memory of all sets in these expressions.
 fn sets(graph: &Graph, roots: &[NodeId]) -> (usize, usize) {
     let set = |id| if let Node::Among(_, _, set) = graph.node(id) { Some(set) } else { None };
     let all = graph.find(roots, |id| set(id).is_some()).into_iter().filter_map(set);
@@ -99,7 +101,7 @@ impl Gather {
         this
     }
 
-    /// What the block and these further conditions read of an input.
+    /// The columns of the input `at` that the block and the further `conditions` read.
     fn leaves(&self, at: usize, conditions: &[Condition], graph: &Graph) -> Vec<NodeId> {
         let mut roots = self.block.roots();
         roots.extend(conditions.iter().map(|condition| condition.id));
@@ -119,7 +121,7 @@ impl Gather {
         self.inputs[at].1 = State::of_result(Side { conditions, ..side });
     }
 
-    /// At least how large a stored input is. Of equal ones, the first counts as larger.
+    /// A lower bound of the rows of a stored input. Of two equal inputs, the first counts as larger.
     fn size(&self, at: usize) -> Option<(u64, Reverse<usize>)> {
         let rows = match &self.inputs[at].1 {
             State::Unread => 0,
@@ -147,7 +149,7 @@ impl Gather {
         (0..self.inputs.len()).filter(|at| Some(*at) != probed).map(|at| self.side(at)).collect()
     }
 
-    /// Keeps the scan report of these sides.
+    /// Retires the runs of all fetched inputs but the `probed` one, which keeps their scan reports.
     fn retire(&mut self, probed: Option<usize>, space: &mut Workspace) {
         for (at, (_, state)) in self.inputs.drain(..).enumerate() {
             if let State::Fetched(run, _) = state
@@ -238,14 +240,14 @@ impl Gather {
         (0..self.inputs.len()).filter(is_large).collect()
     }
 
-    /// How the block runs if several inputs are large, or one that no leader has.
+    /// Chooses how the block runs if several inputs are large, or if the large one is not a stored table.
     fn join_large(
         &mut self,
         space: &mut Workspace,
         allowance: Allowance<'_>,
     ) -> Result<Option<Way>> {
         let large = self.large();
-        // On the right of a left join, it needs all earlier inputs joined in memory.
+        // An input on the right of a left join needs all earlier inputs joined in memory.
         if let [at] = large[..]
             && (self.block.inputs[at].on.is_none() || at == 1)
             && let Some(sides) = self.sides(Some(at))
@@ -305,7 +307,7 @@ impl Gather {
         }
     }
 
-    /// What fetches the rows of a stored input.
+    /// The block that fetches the rows of a stored input.
     fn fetched(&self, at: usize, graph: &Graph) -> (Block, JoinLayout) {
         let (source, conditions) = (self.block.inputs[at].source, self.inputs[at].0.clone());
         let layout = JoinLayout { probed: Probed::Stored(source), conditions, lookups: Vec::new() };
@@ -351,7 +353,7 @@ impl Gather {
         InParts::new(&self.block, (at, pages), sides, space, allowance)
     }
 
-    /// Drops what it has of a large input, and begins to read that again.
+    /// Drops the fetched rows of a large input, and begins to read it again page by page.
     fn pages(&mut self, at: usize, space: &mut Workspace) -> Result<Pages> {
         space.bytes -= match std::mem::replace(&mut self.inputs[at].1, State::Large) {
             State::Spilled(side) => return Ok(Pages::of_stage(side)),
@@ -395,7 +397,7 @@ impl Gather {
         Ok(())
     }
 
-    /// `None` if the plan is too large for them.
+    /// Plans the block for the leaders of the input `at`. `None` if the plan is too large to send.
     fn at_leaders(
         &mut self,
         at: usize,

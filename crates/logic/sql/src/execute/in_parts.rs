@@ -17,12 +17,12 @@ use isotherm_types::KeyRange;
 
 pub(super) struct InParts {
     pub pages: Pages,
-    /// Takes them as computed rows.
+    /// The join, which takes the pages as computed rows.
     pub join: Run,
 }
 
 impl InParts {
-    /// The `pages` are those of the input `at`, and `sides` has the others.
+    /// `pages` reads the input `at`, and `sides` has the other inputs.
     pub fn new(
         block: &Block,
         (at, pages): (usize, Pages),
@@ -53,7 +53,7 @@ impl InParts {
 }
 
 impl Workspace {
-    /// What joins pages of the input `at` with the other `sides`, and the sources of each of its joins.
+    /// Plans the join of pages of the input `at` with the other `sides`. Also returns the sources of each join in that plan.
     pub fn plan_for_pages(
         &mut self,
         block: &Block,
@@ -66,13 +66,13 @@ impl Workspace {
         layout.probed = Probed::Kept(probed.columns.clone());
         let sources = layout.lookups.iter().map(|lookup| lookup.sources).collect();
         let run = Run::new(plan(&mut self.stages, block, layout)?);
-        // The plan has a copy of all that it needs of the other tables.
+        // The plan has its own copy of what it needs of the other tables.
         let tables = run.planned.plan.joins.iter().map(Join::size_bytes);
         self.bytes = self.results.iter().map(|rows| rows.bytes).chain(tables).sum();
         Ok((run, sources))
     }
 
-    /// The memory of the `run` counts as that of the workspace, until [`Self::end_pages`].
+    /// Joins one page. The memory of the `run` is charged to the workspace until [`Self::end_pages`].
     pub fn join_page(
         &mut self,
         run: &mut Run,
@@ -85,7 +85,8 @@ impl Workspace {
         self.hold(run.size_bytes(), allowance)
     }
 
-    /// Returns whether the `run` has its rows. If not, they have shown that they need another order, and it needs all pages again.
+    /// Returns whether the `run` has its result. If not, the rows have turned out to need another order, and all pages have
+    /// to be joined again.
     pub fn end_pages(&mut self, run: &mut Run, allowance: Allowance<'_>) -> Result<bool> {
         self.bytes -= run.size_bytes();
         run.accept(&KeyRange::all(), Partial::default(), self.size_bytes(), allowance)?;

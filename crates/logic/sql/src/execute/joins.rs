@@ -1,4 +1,5 @@
-//! Chooses the order of the joins of a block, their keys, and the place of each condition. It knows the rows, so it estimates nothing.
+//! Chooses the order of the joins of a block, their keys, and where each condition is tested. The rows are known, so nothing
+//! is estimated.
 
 use super::allowance::{Allowance, PAIRS_MAX};
 use super::run::Run;
@@ -13,16 +14,16 @@ use isotherm_plan::ScanReport;
 use isotherm_plan::expr::{Comparison, Dictionary, Op};
 use isotherm_plan::join::{Index, JoinKind};
 
-/// Most expressions that are tried in advance for one table.
+/// Most expressions that are precomputed for one table.
 const PRECOMPUTED_MAX: usize = 32;
 
 /// A side that waits to be joined.
 struct Candidate {
     side: Side,
     kind: JoinKind,
-    /// Of its leaves.
+    /// The values of its leaf expressions.
     known: IndexMap<NodeId, Dictionary>,
-    /// With the conditions that they stand for.
+    /// Its join keys, each with the condition that it replaces.
     keys: Vec<(NodeId, LookupKey)>,
     fan_out: usize,
 }
@@ -30,7 +31,7 @@ struct Candidate {
 pub(super) struct Joiner<'a> {
     space: &'a mut Workspace,
     allowance: Allowance<'a>,
-    /// The conditions that have no place yet.
+    /// The conditions that are not yet assigned to a scan or a join.
     open: Vec<Condition>,
     joined: Sources,
     /// The expressions of the block, if the leaders will compute them.
@@ -64,7 +65,7 @@ impl<'a> Joiner<'a> {
         self.space.run(block, layout, &probed.rows, self.allowance)
     }
 
-    /// For a block whose input `at` is read by the leaders, with its own `conditions`. `sides` has the others.
+    /// Lays out a block whose input `at` is read by the leaders, with its own `conditions`. `sides` has the other inputs.
     pub fn for_leaders(
         mut self,
         block: &Block,
@@ -88,13 +89,13 @@ impl<'a> Joiner<'a> {
         Ok(layout)
     }
 
-    /// The open conditions that only need these sources.
+    /// Removes and returns the open conditions that need only these sources.
     fn take_conditions(&mut self, sources: Sources) -> Vec<Condition> {
         let graph = &self.space.stages.graph;
         self.open.extract_if(.., |condition| graph.sources(condition.id) & !sources == 0).collect()
     }
 
-    /// The first sides of a block as one.
+    /// Joins the first sides of a block into one side.
     fn combine(&mut self, mut sides: Vec<Side>) -> Result<Side> {
         let sources = sides.iter().fold(0, |all, side| all | side.sources);
         let conditions = self.take_conditions(sources);
@@ -125,7 +126,7 @@ impl<'a> Joiner<'a> {
         })
     }
 
-    /// Joins next what has a key and multiplies the rows least.
+    /// Orders the joins greedily: the next is the one that has a key and multiplies the rows least.
     fn lookups(&mut self, sides: Vec<Side>) -> Result<Vec<LookupJoin>> {
         let (mut waiting, mut lookups) = (Vec::new(), Vec::new());
         for side in sides {
@@ -140,7 +141,7 @@ impl<'a> Joiner<'a> {
                     .iter()
                     .flatten()
                     .fold(0, |all, on| all | self.space.stages.graph.sources(on.id));
-                // The first that waits is always ready, because `ON` only names earlier tables.
+                // The first candidate is always ready, because `ON` only names earlier tables.
                 (
                     needed & !(self.joined | side.sources) != 0,
                     keys.is_empty() && *fan_out > 1,
@@ -237,7 +238,8 @@ impl<'a> Joiner<'a> {
         })
     }
 
-    /// Computes what only depends on a small table once for each of its rows, and not for each partner.
+    /// Computes expressions that depend only on a small table once for each of its rows, instead of once for each joined
+    /// row.
     fn precompute(
         &mut self,
         side: &Side,
@@ -263,7 +265,7 @@ impl<'a> Joiner<'a> {
         }
         for id in wanted.into_iter().take(PRECOMPUTED_MAX) {
             let (values, run) = self.compute(side, id)?;
-            // An error is due only if the row has a partner.
+            // An expression with diagnostics is left to the join, because an error is due only if the row has a partner.
             columns.extend((run.of_rows == ScanReport::default()).then_some((id, values)));
         }
         Ok(())

@@ -19,7 +19,7 @@ pub(super) fn write_run(runs: &mut Spool, partial: &mut Partial) -> Result<()> {
     runs.flush()
 }
 
-/// The next row of the run with this number.
+/// The reader of a sorted run, at its next row, and the number of that run.
 struct Head(Reader, usize);
 
 impl Head {
@@ -28,7 +28,7 @@ impl Head {
     }
 }
 
-/// The first row is the greatest, because the heap gives that.
+/// Reversed, because the heap returns its greatest element.
 impl Ord for Head {
     fn cmp(&self, other: &Self) -> Ordering {
         (other.key(), other.1).cmp(&(self.key(), self.1))
@@ -52,7 +52,7 @@ impl Eq for Head {}
 pub(super) struct Merge {
     runs: Spool,
     heads: BinaryHeap<Head>,
-    /// Most further rows.
+    /// How many more rows may be returned.
     limit: u64,
     last_key: Vec<u8>,
 }
@@ -73,7 +73,8 @@ impl Merge {
         self.limit > 0 && !self.heads.is_empty()
     }
 
-    /// Of rows with one key it gives only the first, as a [`Ranking`](isotherm_plan::sink::Ranking) demands.
+    /// The next row. Of several rows with one key it returns only the first, as a [`Ranking`](isotherm_plan::sink::Ranking)
+    /// demands.
     pub fn next_row(&mut self) -> Result<Option<Box<[u8]>>> {
         let Some(first) = self.heads.peek().filter(|_| self.limit > 0) else { return Ok(None) };
         let (key, row) = split_sized(first.0.record());

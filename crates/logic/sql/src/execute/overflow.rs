@@ -8,7 +8,7 @@ use super::spool::{BUCKETS, Reader, Spool};
 use crate::error::Result;
 use isotherm_plan::{Finish, GroupCheck, Partial, Plan, ScanReport, Sink, Usage};
 
-/// A single group can be larger than a partial that may be decoded.
+/// Groups are written in records of this size. A single group can exceed the limit on a decoded partial.
 const RECORD_BYTES: usize = 1 << 20;
 
 pub(super) struct Overflow(Spool);
@@ -18,7 +18,7 @@ impl Overflow {
         Spool::new(allowance).map(Self)
     }
 
-    /// Whether it can take the partials of a plan.
+    /// Whether the partials of a plan can spill.
     pub fn takes(plan: &Plan) -> bool {
         match &plan.sink {
             Sink::Groups { keys, .. } => !keys.is_empty(),
@@ -27,7 +27,7 @@ impl Overflow {
         }
     }
 
-    /// Takes all of a partial but its scan report.
+    /// Moves the groups or rows of a partial to the file, and leaves its scan report.
     pub fn add(&mut self, partial: &mut Partial, plan: &Plan) -> Result<()> {
         if let Sink::Best(_) = plan.sink {
             return write_run(&mut self.0, partial);
@@ -53,7 +53,7 @@ impl Overflow {
         Merge::new(self.0, limit)
     }
 
-    /// Calls `each` with the merged groups of every bucket. The statement has `held` bytes beside those.
+    /// Calls `each` with the merged groups of every bucket. The statement holds `held` further bytes.
     fn for_buckets(
         &self,
         plan: &Plan,
@@ -72,7 +72,7 @@ impl Overflow {
         Ok(())
     }
 
-    /// As [`Finish::run`]. What the groups show is added to the `report` of the plan.
+    /// Like [`Finish::run`]. Diagnostics on the groups are added to the `report` of the plan.
     pub fn finish(
         self,
         (plan, finish): (&Plan, &mut Finish),
@@ -108,7 +108,7 @@ impl Overflow {
                 |groups, held| Ok(group_check.compare(groups, &|| (allowance.admits)(held))?),
             )?;
         }
-        // The group check ends early, and in silence, if it is not wanted.
+        // The group check stops without an error if the statement is cancelled, so that is tested here.
         allowance.admit(held, 0)?;
         group_check.finish(plan, report)?;
         Ok((Merge::new(runs, finish.ranking.limit)?, own))

@@ -28,7 +28,7 @@ enum PageSource {
 }
 
 impl Pages {
-    /// The rows of a stored input that this block fetches.
+    /// The pages of a stored input, which `block` fetches.
     pub fn stored(
         input: &Input,
         (block, layout): (Block, JoinLayout),
@@ -47,7 +47,7 @@ impl Pages {
         Self { origin: PageSource::Stage(std::mem::take(&mut side.rows), Reader::new(0..1)), side }
     }
 
-    /// What has to read before there is another page, if anything.
+    /// The run that needs a read before there is another page, if any.
     pub fn reading(&self) -> Option<&Run> {
         match &self.origin {
             PageSource::Stored { run, .. } if run.next_read().is_some() => Some(run),
@@ -59,7 +59,7 @@ impl Pages {
         if let PageSource::Stored { run, .. } = &mut self.origin { Some(run) } else { None }
     }
 
-    /// `None` at the end, or if a [read](Self::reading) is needed.
+    /// The next page. `None` at the end, or if a [read](Self::reading) is needed.
     pub fn next(
         &mut self,
         space: &mut Workspace,
@@ -91,7 +91,7 @@ impl Pages {
         Ok(())
     }
 
-    /// Keeps the scan report of its reads.
+    /// Ends the reading, and keeps its scan report.
     pub fn retire(self, space: &mut Workspace) {
         if let PageSource::Stored { run, .. } = self.origin {
             space.retire(*run);

@@ -20,7 +20,7 @@ impl Run {
         self.planned.passes.iter().zip(&self.passed)
     }
 
-    /// Only after the last read is it known what the rows lack.
+    /// The passes, but only after the last read, when it is known which fields the rows lack.
     fn ended_passes(&self) -> impl Iterator<Item = (&Pass, &PassStats)> {
         self.passes().filter(|_| self.next_read().is_none())
     }
@@ -35,7 +35,7 @@ impl Run {
         Reviewed::parts(&self.planned, &self.of_rows, &self.of_groups)
     }
 
-    /// The samples that its checks look at.
+    /// The spans whose samples the checks of this run need.
     pub fn sampled(&self) -> impl Iterator<Item = &KeyRange> {
         let needs_all = self.reviewed().any(|part| part.needs_sample());
         let of_values = self.passes().filter(move |_| needs_all).map(|own| &own.0.scan.authorized);
@@ -46,7 +46,7 @@ impl Run {
         of_values.chain(of_names).flatten()
     }
 
-    /// The tables in whose spans it has found no row.
+    /// The tables in whose spans no row was found.
     pub fn empty_tables(&self) -> impl Iterator<Item = &Keys> {
         let empty = self.ended_passes().filter(|(_, own)| own.rows == 0 && own.left.is_none());
         empty.map(|(pass, _)| &pass.scan.keys)
@@ -79,7 +79,7 @@ impl Run {
         self.of_rows.unlisted.as_deref().map_or(Ok(()), |name| Err(unknown::unlisted(name)))
     }
 
-    /// Fails for a value that would make the result wrong. Some of the warnings can be there twice.
+    /// Fails for a value that would make the result wrong. The returned warnings can have duplicates.
     pub fn check_values(&self, samples: &Samples) -> Result<Vec<Warning>> {
         let of_pass = |(pass, _): (&Pass, _)| sample_of(&pass.scan.authorized, samples).cloned();
         let mut samples = Vec::from_iter(self.passes().map(of_pass).map(Option::unwrap_or_default));
@@ -88,7 +88,7 @@ impl Run {
             for part in self.reviewed() {
                 warnings.extend(part.check(&samples)?);
             }
-            // A diagnostic does not say which table of a union it is about, so each gets its turn.
+            // A diagnostic does not say which table of a union it is about, so each sample is tried first once.
             samples.rotate_left(1);
         }
         Ok(warnings)

@@ -19,9 +19,10 @@ use std::collections::{BTreeSet, VecDeque};
 const VALUE_BYTES: usize = 16;
 /// Unloaded rows return in small pages, because their reader keeps each for long.
 const RELOADED_BYTES: usize = 32 << 10;
-/// If more groups can become rows, those count too: sorted rows take up to twice the memory of their groups.
+/// Above this number of returned groups, the memory of their sorted rows is counted too. They take up to twice the memory of
+/// the groups.
 const SORTED_GROUPS_FEW: u64 = 10_000;
-/// The allowance is asked once for so many rows that `OFFSET` skips in a file.
+/// Number of spilled rows that `OFFSET` skips between two checks of the allowance.
 const SKIPPED_ROWS_MAX: u64 = 1024;
 
 pub(super) struct Run {
@@ -30,13 +31,13 @@ pub(super) struct Run {
     pub passed: Vec<PassStats>,
     /// The partials of the earlier passes or pages.
     merged: Option<Partial>,
-    /// What has outgrown that.
+    /// The partials that have spilled to a file.
     overflow: Option<Overflow>,
     is_done: bool,
     rows: VecDeque<Box<[u8]>>,
-    /// Gives the rows after an overflow.
+    /// Returns the rows after a spill.
     merge: Option<Merge>,
-    /// Number of further rows, which the caller keeps.
+    /// Number of rows that were unloaded, and that the caller keeps.
     unloaded: usize,
     columns: usize,
     pub of_rows: ScanReport,
@@ -50,7 +51,7 @@ pub(super) struct PassStats {
     /// The keys that were not read yet.
     pub left: Option<KeyRange>,
     pub rows: u64,
-    /// The fields that one of them has.
+    /// The fields that at least one row has.
     pub seen: BTreeSet<usize>,
 }
 
@@ -93,7 +94,7 @@ impl Run {
         run
     }
 
-    /// Returns whether there is another.
+    /// Begins the next pass. Returns whether there is one.
     fn begin_pass(&mut self) -> bool {
         let Some(pass) = self.planned.passes.get(self.passed.len()) else { return false };
         self.passed.push(PassStats {
@@ -110,7 +111,7 @@ impl Run {
         self.passed.last().filter(|_| !self.is_done).map(|passed| (plan, passed.left.as_ref()))
     }
 
-    /// The parts of the keys of the next read that have to be read.
+    /// The spans within the keys of the next read that have to be read.
     pub fn next_spans(&self) -> Vec<KeyRange> {
         let Some((Pass { scan, .. }, PassStats { left: Some(left), .. })) =
             self.planned.passes.iter().zip(&self.passed).next_back()
@@ -128,13 +129,14 @@ impl Run {
         self.begin_pass();
     }
 
-    /// Whether a join in parts has [objected to](isotherm_plan::join::Join::has_outdated) a type that the whole table does not.
+    /// Whether a join in parts has reported a type mismatch that is [outdated](isotherm_plan::join::Join::has_outdated) now
+    /// that the whole table is known.
     pub fn has_outdated_diagnostics(&self) -> bool {
         let joins = &self.planned.plan.joins;
         self.merged.iter().any(|own| joins.iter().any(|join| join.has_outdated(own.diagnostics())))
     }
 
-    /// The statement has `held` bytes beside the partials of this run.
+    /// Takes the result of a read. The statement holds `held` bytes beside the partials of this run.
     pub fn accept(
         &mut self,
         read: &KeyRange,
@@ -185,7 +187,7 @@ impl Run {
         Ok(())
     }
 
-    /// Adds the rows of its right join that have found no partner, so that the table of that join can be replaced.
+    /// Adds the rows of a right join that have found no partner, so that the table of that join can be replaced.
     pub fn add_unmatched(&mut self, held: usize, allowance: Allowance<'_>) -> Result<()> {
         let (merged, progress) =
             (self.merged.get_or_insert_default(), |usage| allowance.check_fold(held, 0, usage));
@@ -220,7 +222,7 @@ impl Run {
         page
     }
 
-    /// The page is empty until the last table was read.
+    /// Takes the partial of a whole table. The returned page is empty until the last table was read.
     fn accept_table(
         &mut self,
         mut partial: Partial,
@@ -293,7 +295,7 @@ impl Run {
         if sorted > SORTED_GROUPS_FEW { 3 } else { 1 }
     }
 
-    /// Only what its checks need.
+    /// Drops all that the checks do not need.
     pub fn without_rows(mut self) -> Self {
         self.planned.plan.joins.clear();
         Self { rows: VecDeque::new(), merge: None, ..self }
@@ -305,7 +307,7 @@ impl Run {
             || self.merge.as_ref().is_some_and(Merge::has_rows)
     }
 
-    /// `None` while rows are still to be read.
+    /// The remaining rows of the result. `None` while rows are still to be read.
     pub fn last_rows(&self) -> Option<&VecDeque<Box<[u8]>>> {
         (self.is_done && self.unloaded == 0 && !self.rows.is_empty()).then_some(&self.rows)
     }

@@ -12,7 +12,7 @@ use std::ops::Range;
 const PAGE_BYTES: usize = 2 << 20;
 
 impl Workspace {
-    /// Moves what a run has so far to the result of the current stage.
+    /// Moves the rows that a run has produced so far to the result of the current stage.
     pub fn collect_result(
         &mut self,
         run: &mut Run,
@@ -35,7 +35,7 @@ impl Workspace {
         }
     }
 
-    /// The same side without the rows that fail its conditions. The others may fit into memory.
+    /// The `side` without the rows that fail its conditions. The remaining rows may fit into memory.
     pub fn filter_spilled(&mut self, side: &Side, allowance: Allowance<'_>) -> Result<Side> {
         let (mut filter, mut rows) = (
             self.projection(side, side.columns.keys().copied().collect())?,
@@ -62,7 +62,7 @@ impl Workspace {
         self.hold(rows.bytes, allowance)
     }
 
-    /// `None` at the end. The caller has to release the memory of the page.
+    /// The next page, or `None` at the end. The caller has to release the memory of the page.
     pub fn read_page(
         &mut self,
         spool: &Spool,

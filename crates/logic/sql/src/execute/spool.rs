@@ -10,9 +10,9 @@ use std::hash::BuildHasher;
 use std::io;
 use std::ops::Range;
 
-/// Rows and groups are divided into so many lists by a hash, of which one at a time has to fit into memory.
+/// Number of lists into which a hash divides rows and groups. One list at a time has to fit into memory.
 pub(super) const BUCKETS: usize = 256;
-/// Each list that is written or read keeps about so much in memory.
+/// Size of the buffer of each list that is written or read.
 const BLOCK_BYTES: usize = 16 << 10;
 
 fn failed(error: io::Error) -> SqlError {
@@ -61,7 +61,7 @@ pub(super) fn push_sized(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
     out[start - size_of::<u32>()..start].copy_from_slice(&length.to_le_bytes());
 }
 
-/// What [`push_sized`] has put at the start of `bytes`, and the rest.
+/// Splits `bytes` into the record that [`push_sized`] has written at their start, and the rest.
 pub(super) fn split_sized(bytes: &[u8]) -> (&[u8], &[u8]) {
     let (length, rest) = bytes.split_first_chunk().expect("the checksum was right");
     rest.split_at(u32::from_le_bytes(*length) as usize)
@@ -125,15 +125,15 @@ impl Spool {
 /// Reads some lists of a [`Spool`], one after another.
 pub(super) struct Reader {
     lists: Range<usize>,
-    /// The next of the first list.
+    /// The position of the next extent in the first of the `lists`.
     block: usize,
     bytes: Vec<u8>,
-    /// Where the current record is in them.
+    /// The current record in `bytes`.
     record: Range<usize>,
 }
 
 impl Reader {
-    /// It is before the first record.
+    /// A reader that is positioned before the first record.
     pub fn new(lists: Range<usize>) -> Self {
         Self { lists, block: 0, bytes: Vec::new(), record: 0..0 }
     }
@@ -166,7 +166,7 @@ impl Reader {
         &self.bytes[self.record.clone()]
     }
 
-    /// The next of what [`Spool::push_row`] has added.
+    /// The next row that [`Spool::push_row`] has added.
     pub fn next_row(&mut self, spool: &Spool) -> Result<Option<Vec<Value>>> {
         if !self.advance(spool)? {
             return Ok(None);

@@ -14,7 +14,7 @@ use std::collections::HashMap;
 /// Most values of an `IN` that fit into no set, and are compared one by one.
 const COMPARED_MAX: usize = 1000;
 
-/// The text of a time as the time that this comparison would convert it to for every row.
+/// Converts a text to a time once, if the comparison `op` would convert it for every row.
 fn converted(op: Op, value: &Value) -> Value {
     match (op, value.to_time()) {
         (Op::CompareTyped(_), Some(time)) if value.dropped_nanos() == 0 => Value::Time(time),
@@ -34,7 +34,7 @@ fn compare(graph: &mut Graph, op: Op, comparison: Comparison, sides: [NodeId; 2]
 }
 
 impl Workspace {
-    /// The work of a stage, without subqueries. One that has not run counts as empty.
+    /// The definition of a stage, with the results of its subqueries filled in. A subquery that has not run counts as empty.
     pub fn work_of(&mut self, stage: StageId, allowance: Allowance<'_>) -> Result<StageKind> {
         let (mut work, mut known) = (self.stages.list[stage].work.clone(), HashMap::new());
         for id in work.roots_mut().into_iter().filter(|_| stage > 0) {
@@ -94,7 +94,7 @@ impl Workspace {
         let rows = self.results.get(stage).cloned().unwrap_or_default();
         let (mut values, mut bytes) = (IndexSet::<Value>::new(), 0);
         self.for_pages(&rows, allowance, |space, page| {
-            // A set has each value twice, beside the list that it is made of.
+            // Each value is held twice: in the set, and in the list that the set is made of.
             bytes += 2 * page.bytes;
             allowance.check(space.size_bytes() + bytes)?;
             values.extend(page.all.iter().map(|row| converted(op, &row[0])));

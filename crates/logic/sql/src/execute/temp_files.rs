@@ -2,16 +2,16 @@
 
 use std::io;
 
-/// Where a statement can put rows aside. Its methods may block.
+/// Creates the files to which a statement spills. Its methods may block.
 pub trait TempFiles {
-    /// Whether rows that take so many `bytes` of memory should move to a file, and the disk has room for some.
+    /// Whether rows of this size should spill to a file, and the disk has free space for them.
     fn takes(&self, bytes: usize) -> bool;
 
     /// An empty file, which is deleted when it is dropped.
     fn create(&self) -> io::Result<Box<dyn TempFile>>;
 }
 
-/// One of [`TempFiles`].
+/// A file that [`TempFiles`] has created.
 pub trait TempFile: Send + Sync {
     /// Fails with [`io::ErrorKind::StorageFull`] if the files may not grow.
     fn append(&mut self, bytes: &[u8]) -> io::Result<()>;

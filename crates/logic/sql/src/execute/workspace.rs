@@ -1,4 +1,4 @@
-//! What the coordinator keeps between the stages of a statement, and how it computes over that.
+//! The rows that the coordinator keeps between the stages of a statement, and the plans that it runs over them.
 
 use super::allowance::Allowance;
 use super::run::Run;
@@ -18,24 +18,24 @@ use isotherm_types::KeyRange;
 use std::cell::Cell;
 use std::sync::Arc;
 
-/// The allowance is asked once for so many bytes of new rows, because it reads the clock.
+/// Bytes of new rows between two checks of the allowance, which are rare because each reads the clock.
 const UNCHECKED_BYTES_MAX: usize = 4 << 10;
 
-/// Computed rows. The last value of each is its position.
+/// Rows that the coordinator has computed. The last value of each row is its position.
 #[derive(Default)]
 pub(super) struct ComputedRows {
     pub all: Vec<Vec<Value>>,
     pub bytes: usize,
-    /// The position of the first.
+    /// The position of the first row in `all`.
     pub first: usize,
-    /// Number of the values of each.
+    /// Number of values in each row.
     pub width: usize,
-    /// Has those before the first, if they are the result of a stage.
+    /// The earlier rows, if they are the result of a stage and have spilled.
     pub spilled: Option<Spool>,
 }
 
 impl ComputedRows {
-    /// With those before the first.
+    /// Number of rows, including those before `first`.
     pub fn count(&self) -> usize {
         self.first + self.all.len()
     }
@@ -45,21 +45,21 @@ impl ComputedRows {
     }
 }
 
-/// Inputs of a block whose rows the coordinator has. There are several if they were joined already.
+/// One side of a join, whose rows the coordinator has. It covers several inputs if those were joined already.
 #[derive(Clone)]
 pub(super) struct Side {
     pub name: String,
     pub sources: Sources,
-    /// Their positions order its rows.
+    /// The inputs whose positions order the rows.
     pub inputs: Vec<Input>,
     pub rows: Arc<ComputedRows>,
     /// The column of each leaf.
     pub columns: IndexMap<NodeId, usize>,
-    /// What its rows still have to meet.
+    /// The conditions that were not applied to the rows yet.
     pub conditions: Vec<Condition>,
     /// Set for the right side of a left join.
     pub on: Option<Vec<Condition>>,
-    /// Set if its rows are in buckets, and not in `rows`: their number.
+    /// The number of rows, if they are in buckets and not in `rows`.
     pub bucketed_rows: Option<usize>,
 }
 
@@ -68,7 +68,7 @@ pub(super) struct Workspace {
     pub stages: Stages,
     /// One for each stage that has ended.
     pub results: Vec<Arc<ComputedRows>>,
-    /// They are kept for their scan reports.
+    /// Finished runs, which are kept for their scan reports.
     pub ended: Vec<Run>,
     /// How stages have run, for `EXPLAIN ANALYZE`.
     pub notes: Vec<(StageId, String)>,
@@ -80,7 +80,7 @@ pub(super) struct Workspace {
 }
 
 impl Side {
-    /// With the `rows` that a projection of all its columns has given.
+    /// This side after its conditions were applied. `rows` is the projection of all its columns.
     pub fn filtered(&self, rows: ComputedRows) -> Self {
         let columns = self.columns.keys().copied().zip(0..).collect();
         Self { rows: rows.into(), columns, conditions: Vec::new(), ..self.clone() }
@@ -120,7 +120,7 @@ impl Workspace {
         self.keep(rows, row, allowance)
     }
 
-    /// The same for a row that has its position.
+    /// Like [`Self::push`] for a row that already ends with its position.
     pub fn keep(
         &mut self,
         rows: &mut ComputedRows,
@@ -140,7 +140,7 @@ impl Workspace {
         self.hold(bytes, allowance)
     }
 
-    /// Moves what a run has so far to `rows`.
+    /// Moves the rows that a run has produced so far to `rows`.
     pub fn collect(
         &mut self,
         run: &mut Run,
@@ -172,7 +172,7 @@ impl Workspace {
         self.bytes = self.results.iter().map(|rows| rows.bytes).sum();
     }
 
-    /// An input with these rows and `columns`, to which its position is added.
+    /// The side for an input with these rows and `columns`. The position of each row becomes a further column.
     pub fn side(
         &mut self,
         input: &Input,
@@ -226,7 +226,7 @@ impl Workspace {
         Ok(partial)
     }
 
-    /// Some expressions of the rows of one side that meet its conditions.
+    /// Computes `outputs` for the rows of a side that meet its conditions.
     pub fn project(
         &mut self,
         side: &Side,
@@ -237,7 +237,7 @@ impl Workspace {
         self.project_page(&mut run, &side.rows, allowance).map(|rows| (rows, run))
     }
 
-    /// What does the same for any number of pages, and gathers their scan reports.
+    /// Plans a projection that can be applied to any number of pages, and that gathers their scan reports.
     pub fn projection(&mut self, side: &Side, outputs: Vec<NodeId>) -> Result<Run> {
         let block = Block { inputs: side.inputs.clone(), outputs, ..Block::default() };
         plan(&mut self.stages, &block, side.layout()).map(Run::new)

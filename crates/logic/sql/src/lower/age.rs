@@ -14,7 +14,7 @@ use sqlparser::ast::Expr;
 const MONTH_SECONDS: i64 = 32 * 86_400;
 
 impl Lowering {
-    /// `None` unless it is the year or the month of `age(end, start)`.
+    /// Lowers `extract` of the year or the month of `age(end, start)`. `None` for any other expression.
     pub fn part_of_age(&mut self, unit: TimeUnit, expr: &Expr) -> Result<Option<NodeId>> {
         let (TimeUnit::Year | TimeUnit::Month, Some(&[end, start])) =
             (unit, plain_arguments(expr, "age").as_deref())
@@ -38,7 +38,7 @@ impl Lowering {
         Ok(Some(self.graph.with_type(part, fixed(Some(0)))))
     }
 
-    /// The seconds of a time if all months had one length, so that a division counts the whole ones.
+    /// Converts a time to seconds as if all months had one length, so that a division counts whole months.
     fn in_equal_months(&mut self, time: NodeId) -> NodeId {
         let [year, month] = [TimeUnit::Year, TimeUnit::Month]
             .map(|part| self.graph.call(Op::Extract(part), &[time]));

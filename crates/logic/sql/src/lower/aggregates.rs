@@ -11,7 +11,7 @@ use isotherm_plan::sink::{Choice, Fraction, Function, Measure, Statistic};
 use isotherm_plan::value::{Exact, Value};
 use sqlparser::ast::{Expr, OrderByExpr};
 
-/// What a call has beside its name and its arguments.
+/// The clauses of a call other than its name and its arguments.
 #[derive(Clone, Copy)]
 pub(super) struct Modifiers<'a> {
     pub is_distinct: bool,
@@ -39,7 +39,7 @@ impl Lowering {
             |measure| Function::Statistic(Statistic { measure, is_distinct, keeper: None });
         let value = |this: &mut Self| this.aggregated(arguments.first().copied(), false, filter);
         let number = |this: &mut Self| this.aggregated(arguments.first().copied(), true, filter);
-        // Where `DISTINCT` is not looked at, it cannot change the result.
+        // The arms that ignore `DISTINCT` are those whose result it cannot change.
         let (function, argument) = match (name, &arguments[..], is_distinct) {
             ("count", [] | [_], false) => (Function::Count, value(self)?),
             ("count", [_], true) => (Function::CountSet, value(self)?),
@@ -119,7 +119,7 @@ impl Lowering {
         }
     }
 
-    /// What an aggregate gets of each row.
+    /// Lowers the argument of an aggregate. It is null for the rows that `filter` rejects.
     fn aggregated(
         &mut self,
         argument: Option<&Expr>,

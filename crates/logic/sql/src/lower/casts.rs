@@ -9,7 +9,7 @@ use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::{Exact, Rounding, Value};
 use sqlparser::ast::DataType;
 
-/// A type, and the numbers in its parentheses.
+/// Parses the name of a type, and the numbers in its parentheses.
 pub(crate) fn named(target: &DataType) -> Result<(Scalar, Vec<i64>)> {
     let written = target.to_string().to_lowercase().replace('"', "");
     let (start, rest) = written.split_once('(').unwrap_or((&written, ""));
@@ -130,7 +130,7 @@ impl Lowering {
         Ok(self.graph.with_type(new, kind))
     }
 
-    /// A float has its own rounding, and a text with a point or an exponent is no integer.
+    /// Prepares a cast to an integer. A float has its own rounding, and a text with a point or an exponent is invalid.
     fn before_integer(&mut self, id: NodeId, from: Scalar) -> NodeId {
         if !is_text(from) {
             return if is_float(from) { self.rounded(id, Rounding::Nearest) } else { id };

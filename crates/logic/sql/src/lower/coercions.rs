@@ -28,7 +28,7 @@ fn mismatch<T>(a: Type, b: Type) -> Result<T> {
 }
 
 impl Lowering {
-    /// `None` for a text, a null or a parameter that takes the type of its place.
+    /// The type of a node. `None` for a text, a null or a parameter whose context decides its type.
     pub fn type_of(&self, id: NodeId) -> Option<Type> {
         self.graph.type_of(id)
     }
@@ -44,13 +44,13 @@ impl Lowering {
         if self.type_of(id).is_none() { self.convert(id, target) } else { Ok(id) }
     }
 
-    /// An expression, which gets this type if it has none.
+    /// Lowers an expression, which gets the type `target` if it has none.
     pub fn expr_as(&mut self, expr: &Expr, target: Scalar) -> Result<NodeId> {
         let id = self.expr(expr)?;
         self.coerce(id, target)
     }
 
-    /// A condition whose invalid values are reported.
+    /// Lowers a condition, and labels it so that its invalid values can be reported.
     pub fn condition(&mut self, expr: &Expr) -> Result<NodeId> {
         self.expr_as(expr, Scalar::Bool).map(|id| self.label(id, expr))
     }
@@ -81,7 +81,7 @@ impl Lowering {
         Ok(self.graph.label_like(new, id))
     }
 
-    /// `None` if none of the nodes has a type.
+    /// The type to which all these nodes convert. `None` if none of them has a type.
     pub fn common_type(&self, any: &[NodeId]) -> Result<Option<Scalar>> {
         let mut known = any.iter().filter_map(|id| self.type_of(*id));
         let Some(first) = known.next() else { return Ok(None) };
@@ -94,7 +94,7 @@ impl Lowering {
         let any = Vec::from_iter(any);
         let target = self.common_type(&Vec::from_iter(any.iter().map(|id| **id)))?;
         for id in any {
-            // With a type, a null would take their places from the others.
+            // A null stays without a type, which would erase the decimal places of the other values.
             if self.graph.constant(*id) != Some(&Value::Null) || self.type_of(*id).is_some() {
                 *id = self.convert(*id, target.unwrap_or(Scalar::Text))?;
                 *id = self.without_dates(*id);
@@ -115,7 +115,7 @@ impl Lowering {
         Ok(self.on_one_clock(sides))
     }
 
-    /// The left side of `IN` with a subquery, whose values cannot be converted any more.
+    /// Converts the left side of `IN` with a subquery, whose values cannot be converted any more.
     pub(super) fn comparable_with(&mut self, left: NodeId, member: NodeId) -> Result<NodeId> {
         let left =
             if self.is_zoned(member) { self.convert(left, Scalar::TimestampTz)? } else { left };
@@ -126,7 +126,7 @@ impl Lowering {
         if converted == member { Ok(new) } else { mismatch(own, other) }
     }
 
-    /// Whether a node can be invalid without that being reported, if it is then taken for null.
+    /// Whether a node can be invalid, so that taking it for null would hide an error.
     fn can_hide_errors(&self, id: NodeId) -> bool {
         (self.is_postgres() || self.reads_declared)
             && match self.graph.node(id) {
@@ -136,17 +136,17 @@ impl Lowering {
             }
     }
 
-    /// True for a value, and invalid for an invalid one.
+    /// A test that is true for a value, null for null, and invalid for an invalid value.
     fn is_present(&mut self, id: NodeId) -> NodeId {
         if self.graph.stored_type(id) == Some(Scalar::Bool) {
-            // Only this form has a typed loop for them.
+            // Only this form has a typed loop for booleans.
             let any = [id, self.graph.call(Op::Not, &[id])];
             return self.graph.call(Op::Or, &any);
         }
         self.graph.call(Op::Compare(Comparison::Equal), &[id, id])
     }
 
-    /// `IS NULL`. PostgreSQL would have failed at an invalid value, so that stays one.
+    /// Lowers `IS NULL`. An invalid value stays invalid, because PostgreSQL would have failed at it.
     pub(super) fn null_test(&mut self, id: NodeId) -> NodeId {
         let id = self.with_any_unit(id);
         // The cells of a field are tested as they are stored.
@@ -158,7 +158,7 @@ impl Lowering {
         self.graph.call(Op::Case, &cases)
     }
 
-    /// The same for `coalesce`.
+    /// Lowers `coalesce`. As in [`Self::null_test`], an invalid value stays invalid.
     pub(super) fn first_present(&mut self, any: &[NodeId]) -> NodeId {
         let (tested, last) = any.split_at(any.len() - 1);
         if !tested.iter().any(|id| self.can_hide_errors(*id)) {

@@ -31,7 +31,7 @@ impl Lowering {
         Ok(first)
     }
 
-    /// Asks for an error if a row has a field with the name of this alias.
+    /// Makes the statement fail if a row has a field with the name of this alias.
     pub fn hide_field(&mut self, alias: &Ident) {
         let error = || ambiguity::alias_or_field(&excerpt(alias));
         for relation in self.names.relations.clone() {
@@ -54,7 +54,7 @@ impl Lowering {
         })
     }
 
-    /// Counts the expressions that a name stands for.
+    /// Counts the `size` of the expression that a name stands for, and fails at the limit.
     pub fn expand(&mut self, size: usize) -> Result<()> {
         self.names.expanded = self.names.expanded.saturating_add(size);
         if self.names.expanded > EXPANDED_MAX {
@@ -93,7 +93,8 @@ impl Lowering {
         Ok(Some(id))
     }
 
-    /// The path that `table.name…` means. As in DuckDB, the column `name` precedes a part of the column `table`.
+    /// The path that `table.name…` means. As in DuckDB, the column `name` takes precedence over a member of a column called
+    /// `table`.
     fn qualified<'s>(&mut self, relation: &Relation, steps: &'s [Step], expr: &Expr) -> &'s [Step] {
         let can_be_field = relation.name_can_be_field && !steps[..2].iter().any(is_built_in);
         let Some(table) = relation.table.filter(|_| can_be_field) else { return &steps[1..] };

@@ -10,7 +10,7 @@ use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::{Exact, Time, Value};
 use sqlparser::ast::{self, DataType, Expr};
 
-/// Such as `2026-2-1`, `2026/02/01` or `2026-02-01 9:30`, which as text would not sort among ISO times.
+/// Whether it is a text such as `2026-2-1`, `2026/02/01` or `2026-02-01 9:30`, which would not sort among ISO times.
 fn resembles_date(text: &[u8]) -> bool {
     let digits = |part: &[u8]| if part.iter().all(u8::is_ascii_digit) { part.len() } else { 0 };
     let date = text.split(|byte| matches!(byte, b' ' | b'T' | b't')).next().unwrap_or_default();
@@ -37,7 +37,7 @@ impl Lowering {
         self.typed_comparison(Comparison::Equal, sides, false)
     }
 
-    /// A join of `_key` with a bare id would just have no rows.
+    /// Reports a join of `_key` with an id that lacks the prefix of the table, which would silently have no rows.
     fn check_prefix(&mut self, sides: [NodeId; 2]) {
         if let [Node::Key(table), Node::Field(other, field)] =
             sides.map(|id| self.graph.node(id).clone())
@@ -52,7 +52,7 @@ impl Lowering {
         }
     }
 
-    /// The left side is lowered already.
+    /// Lowers a comparison whose left side is lowered already.
     pub(super) fn compare(
         &mut self,
         comparison: Comparison,
@@ -105,7 +105,7 @@ impl Lowering {
                     op = Op::CompareChecked;
                     code
                 }
-                // A program must not fail because its user has typed nothing.
+                // A parameter is exempt, because a program must not fail when its user has typed nothing.
                 (_, Value::Null)
                     if matches!(self.graph.node(other), Node::Field(..))
                         && comparison == Comparison::Equal

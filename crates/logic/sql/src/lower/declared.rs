@@ -26,7 +26,8 @@ impl Lowering {
         columns
     }
 
-    /// Gives `relation` its columns. Returns what selects its rows among those of the span.
+    /// Gives `relation` the columns of a declared table. Returns the conditions that select the rows of that table within
+    /// its span.
     pub fn declare(
         &mut self,
         source: SourceId,

@@ -27,7 +27,7 @@ impl Deviation {
 }
 
 impl Lowering {
-    /// The aggregate of the values of `number`. It is null without any, and for a sample also with one.
+    /// Computes a deviation of the values of `number`. It is null without values, and for a sample also with only one.
     pub(super) fn deviation(&mut self, deviation: Deviation, number: NodeId) -> NodeId {
         let graph = &mut self.graph;
         let square = graph.call(Op::Multiply, &[number, number]);

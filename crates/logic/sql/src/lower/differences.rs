@@ -16,7 +16,7 @@ const SIZE_MAX: usize = 512;
 const EPOCH: Op = Op::Extract(TimeUnit::Epoch);
 
 impl Lowering {
-    /// Two constant times are not subtracted yet if seconds may be wanted, or if days cannot be.
+    /// Lowers a subtraction. Two constant times are not folded if seconds may be wanted later, or if one is not a date.
     pub(super) fn subtract(&mut self, sides: [NodeId; 2]) -> NodeId {
         match sides.map(|id| self.graph.constant(id).and_then(Value::to_time)) {
             [Some(a), Some(b)]
@@ -50,7 +50,7 @@ impl Lowering {
         Ok(seconds.unwrap_or_else(|| self.graph.call(Op::Extract(unit), &[id])))
     }
 
-    /// The length of an interval, or of a difference that is compared with one.
+    /// Lowers an interval, or a difference that is compared with one, to its length in seconds.
     pub(super) fn seconds(&mut self, expr: &Expr) -> Result<NodeId> {
         if self.spells_interval(expr) || (self.is_postgres() && matches!(expr, Expr::Value(_))) {
             return self.multiple(expr).and_then(|multiple| self.length(multiple));
@@ -67,7 +67,7 @@ impl Lowering {
         )
     }
 
-    /// Both sides of a comparison such as `b - a > '5 minutes'` in seconds. Other sides stay as they are.
+    /// Converts both sides of a comparison such as `b - a > '5 minutes'` to seconds. Other sides stay as they are.
     pub(super) fn comparable_lengths(&mut self, mut sides: [NodeId; 2]) -> Result<[NodeId; 2]> {
         if self.is_postgres() {
             return Ok(match sides.map(|id| self.typed_length(id)) {
@@ -88,7 +88,7 @@ impl Lowering {
         Ok(sides)
     }
 
-    /// The seconds of an interval that is made of differences. A null alone could be anything.
+    /// The seconds of an interval that is made of differences. `None` for a bare null, which could have any type.
     fn typed_length(&mut self, id: NodeId) -> Option<NodeId> {
         let seconds = self.in_seconds(id, false)?;
         let intervals =
@@ -111,7 +111,7 @@ impl Lowering {
         self.graph.call(Op::Subtract, &sides)
     }
 
-    /// A node that is null where `id` is, and not just because `id` is a difference of timestamps, which lacks a unit.
+    /// Prepares `id` for a test for null. A difference of timestamps is invalid without a unit, so it gets one.
     pub(super) fn with_any_unit(&mut self, id: NodeId) -> NodeId {
         let &Node::Call(Op::Subtract, ref sides) = self.graph.node(id) else { return id };
         let (end, start) = (sides[0], sides[1]);
@@ -132,8 +132,8 @@ impl Lowering {
             || self.graph.constant(id).and_then(Value::to_time).is_some()
     }
 
-    /// The expression with its differences in seconds, if it is made of differences. With `may_be_date`, it can also turn out to be a
-    /// date less a field with days.
+    /// Rewrites an expression that is made of differences so that they are in seconds. With `may_be_date`, a difference can
+    /// also turn out to be a date minus a field that counts days.
     pub(super) fn in_seconds(&mut self, id: NodeId, may_be_date: bool) -> Option<NodeId> {
         use Function::{ApproxQuantile, Count, Max, Median, Min, Statistic, Stddev, Sum};
         self.graph.steps.take(1);
@@ -165,7 +165,7 @@ impl Lowering {
             Node::Call(Op::Case, _) => {
                 for at in (1..all.len()).step_by(2).chain([all.len() - 1]) {
                     all[at] = self.in_seconds(all[at], may_be_date)?;
-                    // That is `coalesce` in PostgreSQL's dialect.
+                    // PostgreSQL's dialect lowers `coalesce` to this form.
                     if at % 2 == 1
                         && self.is_postgres()
                         && self.graph.node(all[at - 1]).arguments() == [node.arguments()[at]; 2]
@@ -180,7 +180,7 @@ impl Lowering {
             },
             Node::Call(Op::Divide, _) => {
                 all[0] = self.in_seconds(all[0], false)?;
-                // That is `avg`.
+                // `avg` is lowered to this form.
                 if let Node::Aggregate(Count, counted) = *self.graph.node(all[1])
                     && let Some(seconds) = self.in_seconds(counted, false)
                 {
@@ -193,7 +193,8 @@ impl Lowering {
         Some(self.graph.with_type(seconds, Scalar::Numeric))
     }
 
-    /// The number of starts of a unit after one time and up to another. As in DuckDB, weeks are seven days from any date.
+    /// Lowers `date_diff`: the number of unit boundaries after one time and up to another. As in DuckDB, weeks are seven
+    /// days from any date.
     pub(super) fn date_diff(&mut self, unit: &Expr, start: &Expr, end: &Expr) -> Result<NodeId> {
         let name = self
             .constant_as(unit, "the unit, such as 'day',", Scalar::Text, "day")?

@@ -16,7 +16,8 @@ impl Lowering {
         self.names.relations.clone().iter().any(|relation| self.has(relation, &name))
     }
 
-    /// Removes the schema of a path. Its first name may have another case only if PostgreSQL would find nothing.
+    /// Removes the schema from a path, and makes its first name exact. That name may match in another case only if
+    /// PostgreSQL would find nothing.
     pub(super) fn settle_start(&mut self, steps: &mut Vec<Step>) {
         let all = [&self.names.relations[..], &self.outer].concat();
         let is_qualified = |steps: &[Step]| all.iter().any(|one| one.qualifies(steps));

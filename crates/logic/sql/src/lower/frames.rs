@@ -31,7 +31,7 @@ struct Written<'a> {
 }
 
 impl<'a> Written<'a> {
-    /// A definition only sees those before it, so there is no cycle.
+    /// Resolves a named window. A definition only sees those before it, so there is no cycle.
     fn named(
         name: &Ident,
         known: &'a [NamedWindowDefinition],

@@ -202,7 +202,7 @@ impl Lowering {
         self.scalar(name, &Vec::from_iter(arguments))
     }
 
-    /// Texts compare as they do beside `<`.
+    /// Lowers `least` or `greatest`. They compare texts as `<` does.
     fn extreme(&mut self, is_least: bool, arguments: &[&Expr]) -> Result<NodeId> {
         let mut all: Vec<NodeId> =
             arguments.iter().map(|one| self.expr(one)).collect::<Result<_>>()?;
@@ -223,9 +223,9 @@ impl Lowering {
         self.expr_as(number, Scalar::Float8).map(|id| self.rounded(id, rounding))
     }
 
-    /// Null without an error where the node is invalid.
+    /// Wraps a node so that its invalid values become null, and cause no error.
     pub(super) fn quietly(&mut self, id: NodeId) -> NodeId {
-        // Of a bare field, `IsNull` would test the stored cells.
+        // For a bare field, `IsNull` would test the stored cells.
         let tested = match self.graph.node(id) {
             Node::Field(..) => self.graph.call(Op::Coalesce, &[id]),
             _ => id,

@@ -10,14 +10,14 @@ use isotherm_plan::expr::{Op, TimeOp};
 use isotherm_plan::value::{Exact, Interval, TimeUnit, Value};
 use sqlparser::ast::{self, BinaryOperator as B, DataType, DateTimeField, Expr, UnaryOperator};
 
-/// An interval, times a number if that is not constant.
+/// An interval and its factor, if that is not constant.
 pub(super) type Multiple = (Interval, Option<NodeId>);
 
 /// The length of a unit such as `min` or `hours`.
 pub(super) fn unit_length(name: &str) -> Option<Interval> {
     let lower = name.to_ascii_lowercase();
     let unit = match lower.strip_suffix('s').filter(|rest| rest.len() > 1).unwrap_or(&lower) {
-        // Dashboards mean a month by it, and databases a minute.
+        // `M` is a month in dashboards, and a minute in databases.
         _ if name == "M" => return None,
         "y" | "yr" | "year" => TimeUnit::Year,
         "quarter" => TimeUnit::Quarter,
@@ -34,7 +34,7 @@ pub(super) fn unit_length(name: &str) -> Option<Interval> {
     Interval::default().plus(1, unit)
 }
 
-/// Numbers with units, such as `1 month -2 days` or `1h30m`.
+/// Parses numbers with units, such as `1 month -2 days` or `1h30m`.
 pub(super) fn parse_interval(text: &[u8]) -> Option<Interval> {
     let (mut rest, mut sum) = (str::from_utf8(text).ok()?.trim(), None::<Interval>);
     while !rest.is_empty() {
@@ -55,7 +55,7 @@ fn malformed(expr: &Expr) -> SqlError {
 }
 
 impl Lowering {
-    /// Whether its syntax, or the type of a parameter, makes it an interval.
+    /// Whether the syntax of `expr`, or the type of a parameter, makes it an interval.
     pub(super) fn is_interval(&self, expr: &Expr) -> bool {
         let mut open = vec![expr];
         while let Some(expr) = open.pop() {
@@ -91,7 +91,8 @@ impl Lowering {
         }
     }
 
-    /// Whether it is an interval, or a text or a parameter that spells one. In PostgreSQL's dialect, their place decides that.
+    /// Whether `expr` is an interval, or a text or a parameter that spells one. In PostgreSQL's dialect, the context decides
+    /// what a text is.
     pub fn spells_interval(&mut self, expr: &Expr) -> bool {
         self.is_interval(expr)
             || (!self.is_postgres()
@@ -99,7 +100,7 @@ impl Lowering {
                 && self.multiple(expr).is_ok())
     }
 
-    /// An interval that is the same for all rows.
+    /// Lowers an interval that has to be the same for all rows.
     pub fn interval(&mut self, expr: &Expr) -> Result<Interval> {
         match self.multiple(expr)? {
             (interval, count) if count.is_none_or(|id| self.awaits_values(id)) => Ok(interval),

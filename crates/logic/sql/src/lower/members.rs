@@ -13,7 +13,7 @@ use sqlparser::ast::{BinaryOperator as B, DataType, Expr};
 use std::fmt::Display;
 
 impl Lowering {
-    /// Steps by `->` and `#>` can precede the `operator`.
+    /// Lowers `json ->> key` or `json #>> key`. `json` may end with steps by `->` and `#>`.
     pub(super) fn member_text(
         &mut self,
         mut json: &Expr,
@@ -84,7 +84,7 @@ impl Lowering {
         }
     }
 
-    /// A `member` of a `column` of type json. It is invalid where the column does not fit, because it would pass for missing there.
+    /// Makes a `member` of a json `column` invalid where the column is invalid, because it would pass for missing there.
     fn checked_member(&mut self, column: NodeId, member: NodeId) -> NodeId {
         let fits = self.graph.call(Op::Compare(Comparison::Equal), &[column, column]);
         let cases = [fits, member, self.graph.literal(Value::Null)];

@@ -9,7 +9,7 @@ use isotherm_plan::expr::{Comparison, Op};
 use isotherm_plan::value::{Exact, Rounding, Value};
 use sqlparser::ast::{self, Expr};
 
-/// The `numeric` that shows a literal with the places that it is written with.
+/// The `numeric` type that shows a literal with the decimal places that it is written with.
 pub(super) fn written_type(digits: &str) -> Type {
     let (digits, exponent) = digits.split_once(['e', 'E']).unwrap_or((digits, "0"));
     let places = digits.split_once('.').map_or(0, |(_, places)| places.len() as i64);
@@ -24,7 +24,7 @@ fn digits(expr: &Expr) -> Option<&str> {
 
 impl Lowering {
     pub(super) fn negative(&mut self, expr: &Expr) -> Result<NodeId> {
-        // The least integer of a type has no positive twin in it.
+        // The sign becomes part of the literal, because the least integer of a type has no positive counterpart in it.
         if let Some(digits) = digits(expr).filter(|_| self.is_postgres()) {
             return self.literal(&ast::Value::Number(format!("-{digits}"), false));
         }
@@ -62,7 +62,7 @@ impl Lowering {
         Ok(sides)
     }
 
-    /// The first side as PostgreSQL's `=` takes it, which is what `nullif` returns.
+    /// The first side after the conversion that PostgreSQL's `=` applies. `nullif` returns this value.
     pub(super) fn first_operand(&mut self, sides: [NodeId; 2]) -> Result<NodeId> {
         match sides.map(|id| self.graph.scalar(id)) {
             [None, Some(other)] => self.convert(sides[0], other),
@@ -87,7 +87,7 @@ impl Lowering {
         Some(self.graph.typed_like(quotient, rest))
     }
 
-    /// A half goes away from zero, but that of a float to the even neighbour.
+    /// Rounds to a whole number. A tie goes away from zero, or for a float to the even neighbour.
     pub(super) fn rounded(&mut self, id: NodeId, rounding: Rounding) -> NodeId {
         let graph = &mut self.graph;
         let places = graph.literal(0);

@@ -35,7 +35,7 @@ fn ends(test: &Expr) -> Option<(&Expr, &Expr)> {
     }
 }
 
-/// The parser reads `1 < a < 5` and `a = 1 || a = 5` as comparisons of a truth value with 5.
+/// Refuses chained comparisons. The parser reads `1 < a < 5` and `a = 1 || a = 5` as comparisons of a truth value with 5.
 fn check_chain(expr: &Expr) -> Result<()> {
     let is_concat =
         |side: &Expr| matches!(side, Expr::BinaryOp { op: BinaryOperator::StringConcat, .. });
@@ -71,7 +71,7 @@ impl Lowering {
         id
     }
 
-    /// An expression whose invalid values are reported.
+    /// Lowers an expression, and labels it so that its invalid values can be reported.
     pub fn labelled(&mut self, expr: &Expr) -> Result<NodeId> {
         self.expr(expr).map(|id| self.label(id, expr))
     }
@@ -114,7 +114,7 @@ impl Lowering {
         })
     }
 
-    /// That of `LIMIT` or `OFFSET`. For PostgreSQL a null is the same as no such clause.
+    /// The number of rows in `LIMIT` or `OFFSET`. For PostgreSQL, null is the same as no such clause.
     pub fn row_count(&mut self, expr: Option<&Expr>, what: &str) -> Result<Option<u64>> {
         let Some(expr) = expr else { return Ok(None) };
         if self.is_postgres() && self.constant_as(expr, what, Scalar::Int8, "1")?.is_null() {

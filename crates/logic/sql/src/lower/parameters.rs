@@ -26,7 +26,7 @@ impl Lowering {
         declared.or(self.graph.inferred(position))
     }
 
-    /// What is known of the type and the value of a parameter.
+    /// The type and the value of a parameter, as far as they are known.
     fn given(&self, position: usize) -> (Option<Type>, Option<Datum>) {
         let postgres = self.context.postgres.as_ref();
 
@@ -58,7 +58,8 @@ impl Lowering {
         !open.is_empty() && open.iter().all(|id| matches!(graph.node(*id), Node::Parameter(_)))
     }
 
-    /// A constant, which gets this type if it has none. While its parameters lack values, it is the `stand_in`.
+    /// Evaluates a constant, which gets the type `target` if it has none. While its parameters lack values, the result is
+    /// `stand_in`.
     pub(super) fn constant_as(
         &mut self,
         expr: &Expr,
@@ -84,14 +85,15 @@ impl Lowering {
         })
     }
 
-    /// A comparison with `ANY`, for which `connective` is `OR`, or with `ALL`.
+    /// Lowers a comparison with `ANY`, for which `connective` is `OR`, or with `ALL`. Also returns whether the result has to
+    /// be negated.
     pub(super) fn quantified(
         &mut self,
         [left, right]: [&Expr; 2],
         operator: &BinaryOperator,
         connective: Op,
     ) -> Result<(NodeId, bool)> {
-        // As `NOT IN`, it becomes a set.
+        // `<> ALL` is lowered like `NOT IN`, so that it becomes a lookup in a set.
         let (comparison, connective, is_negated) = match (comparison(operator), connective) {
             (Some(Comparison::NotEqual), Op::And) => (Comparison::Equal, Op::Or, true),
             (Some(other), _) => (other, connective, false),
@@ -117,7 +119,8 @@ impl Lowering {
         Ok((self.graph.call(connective, &each), is_negated))
     }
 
-    /// Those of an array, which are of the type `expected` unless they have their own. A null array has one, which is null.
+    /// The elements of an array. They have the type `expected` unless they have their own. A null array has one element,
+    /// which is null.
     pub(super) fn elements(&mut self, mut array: &Expr, expected: Scalar) -> Result<Vec<NodeId>> {
         let mut casts = Vec::new();
         let literal = loop {
@@ -151,7 +154,7 @@ impl Lowering {
         Ok(all)
     }
 
-    /// `None` if it is no array.
+    /// The elements of an array that is a literal or a parameter. `None` if it is not an array.
     fn unpack(&mut self, literal: &ast::Value, mut kind: Type) -> Result<Option<Vec<NodeId>>> {
         let datum = match literal {
             ast::Value::SingleQuotedString(text) => self.decoded(text.as_bytes(), kind)?,

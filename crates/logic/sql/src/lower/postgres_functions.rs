@@ -10,9 +10,9 @@ use isotherm_plan::expr::Op;
 use isotherm_plan::value::{Exact, Rounding, Value};
 use sqlparser::ast::{BinaryOperator, Expr};
 
-/// As in PostgreSQL. Each makes the expression deeper.
+/// Most arguments of a call, as in PostgreSQL. Each makes the expression deeper.
 const ARGUMENTS_MAX: usize = 100;
-/// The filling of `lpad` is a constant of the plan.
+/// Longest result of `lpad` and `rpad`, whose filling is a constant of the plan.
 const PADDING_MAX: u64 = 256;
 /// Each bit of an exponent makes the expression deeper.
 const EXPONENT_MAX: u64 = 100;
@@ -57,7 +57,7 @@ impl Lowering {
         }))
     }
 
-    /// `None` unless the call is of a function that both dialects have, and that is no operation of its own.
+    /// Lowers the functions that both dialects have, and that are composed of several operations. `None` for other calls.
     pub(super) fn composed_function(
         &mut self,
         name: &str,
@@ -112,7 +112,7 @@ impl Lowering {
         }))
     }
 
-    /// Other exponents than whole ones would have no exact result.
+    /// Lowers `power`. The exponent must be whole, because others have no exact result.
     fn power(&mut self, base: &Expr, written: &Expr) -> Result<NodeId> {
         let base = self.expr_as(base, Scalar::Float8)?;
         let uncoerced = self.expr(written)?;
@@ -136,7 +136,7 @@ impl Lowering {
             (graph.call(Op::ToNumber, &[base]), [0, 1].map(|n| graph.literal(n)));
         let mut power = base;
         match exponent.unsigned_abs() {
-            // A null stays one.
+            // Multiplying by 0 keeps a null base null.
             0 => power = graph.call(Op::Multiply, &[base, zero]),
             count => {
                 for bit in (0..count.ilog2()).rev() {
@@ -164,7 +164,8 @@ impl Lowering {
         self.graph.call(Op::Compare(comparison), &sides)
     }
 
-    /// The first result if the comparison with 0 holds. Usually the number is a constant, and then only one is computed.
+    /// Chooses `then` if the comparison of `number` with 0 holds. Usually the number is a constant, and then only one branch
+    /// is computed.
     fn by_sign(
         &mut self,
         number: NodeId,
@@ -179,7 +180,7 @@ impl Lowering {
         }
     }
 
-    /// The number, which is an error where the comparison with 0 holds.
+    /// Makes `number` an error where its comparison with 0 holds.
     fn unless(
         &mut self,
         number: NodeId,
@@ -196,14 +197,15 @@ impl Lowering {
         }
     }
 
-    /// A text whose characters are counted. Of a `bytea`, PostgreSQL would count the bytes.
+    /// Lowers a text whose characters are counted. A `bytea` is refused, because PostgreSQL would count its bytes.
     fn characters(&mut self, text: &Expr) -> Result<NodeId> {
         let id = self.text(text)?;
         refuse_present(&[(self.graph.scalar(id) == Some(Scalar::Bytea), "a function of bytea")])?;
         Ok(id)
     }
 
-    /// Positions below 1 lie before the text. `is_substr`: it is the function that takes no pattern.
+    /// Lowers `substring`, or with `is_substr` the function `substr`, which takes no pattern. Positions below 1 lie before
+    /// the text.
     pub(super) fn substring(
         &mut self,
         text: &Expr,
@@ -231,7 +233,7 @@ impl Lowering {
         Ok(self.graph.call(Op::Substring, &arguments))
     }
 
-    /// `left` or `right`. A negative count leaves out so many characters of the other end.
+    /// Lowers `left` or `right`. A count of `-n` keeps all but `n` characters.
     fn end_of(&mut self, text: &Expr, count: &Expr, is_left: bool) -> Result<NodeId> {
         let (text, count) = (self.text(text)?, self.expr_as(count, Scalar::Int4)?);
         let [zero, one] = [0, 1].map(|number| self.graph.literal(number));
@@ -273,20 +275,20 @@ impl Lowering {
         Ok(graph.call(Op::Concat, &if is_left { [fill, text] } else { [text, fill] }))
     }
 
-    /// With an empty separator, the text is its only part.
+    /// Lowers `split_part`. With an empty separator, the text is its only part.
     fn split_part(&mut self, text: &Expr, separator: &Expr, number: &Expr) -> Result<NodeId> {
         let (text, separator) = (self.text(text)?, self.text(separator)?);
         let number = self.expr_as(number, Scalar::Int4)?;
         let why = "split_part has no part 0: count from 1, or from -1 at the end";
         let number = self.unless(number, Equal, SqlState::INVALID_PARAMETER_VALUE, why)?;
-        // No text of PostgreSQL has this character.
+        // No text in PostgreSQL contains this character.
         let absent = self.graph.literal(Value::text("\0"));
         let length = self.graph.call(Op::Length, &[separator]);
         let separator = self.by_sign(length, Equal, [absent, separator]);
         Ok(self.graph.call(Op::SplitPart, &[text, separator, number]))
     }
 
-    /// Counts from 1, and is 0 if the text lacks what is `wanted`.
+    /// The position of `wanted` in a text, counted from 1, or 0 if it is absent.
     pub(super) fn position(&mut self, text: &Expr, wanted: &Expr) -> Result<NodeId> {
         let (text, wanted) = (self.characters(text)?, self.characters(wanted)?);
         let graph = &mut self.graph;
@@ -299,14 +301,14 @@ impl Lowering {
         Ok(graph.call(Op::Case, &cases))
     }
 
-    /// The parts that are not null, each after the separator.
+    /// Concatenates the parts that are not null, each preceded by the separator.
     fn concat(&mut self, separator: Option<NodeId>, parts: &[&Expr]) -> Result<NodeId> {
         let (empty, one) = (self.graph.literal(Value::text("")), self.graph.literal(1));
         let mut all = empty;
         for part in parts {
             let id = self.expr(part)?;
             let mut text = self.spelled(id)?;
-            // Unlike a cast, it writes `t` and `f`.
+            // Unlike a cast, `concat` writes `t` and `f`.
             if self.graph.scalar(id) == Some(Scalar::Bool) {
                 text = self.graph.call(Op::Substring, &[id, one, one]);
             }

@@ -41,7 +41,7 @@ pub(crate) fn is_called(written: &Ident, name: &str) -> bool {
 }
 
 impl Relation {
-    /// Whether a path begins with its name.
+    /// Whether a path begins with the name of this relation.
     pub(super) fn qualifies(&self, steps: &[Step]) -> bool {
         steps.get(1).and_then(Step::name).is_some()
             && self.name.as_ref().is_some_and(|name| is_named(&steps[0], name))
@@ -66,7 +66,7 @@ impl Lowering {
         scan
     }
 
-    /// It is empty if it was [missed](Self::missed).
+    /// The sample of a table. If the caller has not provided it, it is empty and is noted as [missed](Self::missed).
     pub fn sample(&mut self, table: SourceId) -> Arc<Sample> {
         let Some(span) = self.scan(table).authorized.clone() else { return Arc::default() };
         self.samples.get(&span).cloned().unwrap_or_else(|| {
@@ -75,7 +75,7 @@ impl Lowering {
         })
     }
 
-    /// Whether it is a table whose columns are unknown, because it has no rows.
+    /// Whether the relation is a table whose columns are unknown, because it has no rows.
     pub fn is_empty_table(&mut self, relation: &Relation) -> bool {
         !relation.is_declared && relation.table.is_some_and(|table| self.sample(table).rows() == 0)
     }
@@ -94,7 +94,7 @@ impl Lowering {
             })
     }
 
-    /// The table of a path that does not begin with the name of one.
+    /// Finds the table of a path that does not begin with the name of a table.
     pub(super) fn owner(&mut self, steps: &[Step], written: &dyn Display) -> Result<Rc<Relation>> {
         let (mut own, outer) = (self.names.relations.clone(), self.outer.clone());
         own.retain(|one| !one.shared.iter().any(|name| is_named(&steps[0], &name.value)));
@@ -171,7 +171,7 @@ impl Lowering {
         }
     }
 
-    /// What `*` stands for.
+    /// The columns that `*` stands for.
     pub fn star(&mut self, relation: &Relation) -> Vec<(String, NodeId)> {
         let (Some(table), []) = (relation.table, &relation.columns[..]) else {
             return relation.columns.clone();
@@ -181,7 +181,7 @@ impl Lowering {
         columns.into_iter().map(|(name, own)| (name, self.graph.add(node(own)))).collect()
     }
 
-    /// Whether all columns with this name only pass on the fields of its table that they are named after.
+    /// Whether every column with this name only passes on the field of the same name in the table of the relation.
     fn are_own_fields(&self, relation: &Relation, wanted: &Step) -> bool {
         let mut named = relation.columns.iter().filter(|(name, _)| is_named(wanted, name));
         relation.table.is_some_and(|table| {
@@ -219,7 +219,7 @@ impl Lowering {
             {
                 return self.read(relation, rest, written);
             }
-            // This spelling says that all rows may lack the field.
+            // Writing `_value.name` allows a field that no row has.
             self.scan(table).described.insert(field(rest));
         }
         let node = match (named.first(), table) {

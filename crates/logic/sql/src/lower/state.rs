@@ -1,4 +1,4 @@
-//! What expressions can refer to.
+//! The state of lowering: the context of the statement, and the tables and aliases that expressions can refer to.
 
 use crate::error::SqlError;
 use crate::graph::{Graph, NodeId, SourceId, StageId};
@@ -26,9 +26,9 @@ pub struct Context {
     pub at: Timestamp,
     /// Precedes the prefix of the table, and is no part of `_key`. Each database of the Redis port has one.
     pub namespace: Key,
-    /// With it, the statement means what it does in PostgreSQL, or is refused.
+    /// Set for PostgreSQL's dialect, in which a statement means what it does in PostgreSQL, or is refused.
     pub postgres: Option<Postgres>,
-    /// Their names come before the prefixes of keys.
+    /// The declared tables. Their names take precedence over prefixes of keys.
     pub tables: Arc<Tables>,
     /// Lets the caller pause or end parsing and planning.
     pub checkpoint: Checkpoint,
@@ -43,7 +43,7 @@ pub struct Postgres {
     pub began: Option<Timestamp>,
     /// The types of the first parameters. A missing one is inferred.
     pub types: Vec<Option<Type>>,
-    /// In place of [`Context::parameters`]. Without them the statement can only be described.
+    /// Replaces [`Context::parameters`]. Without values, the statement can only be described.
     pub values: Option<Vec<Datum>>,
 }
 
@@ -72,23 +72,24 @@ impl Alias {
 pub(crate) struct Relation {
     /// The name that may precede columns.
     pub name: Option<String>,
-    /// That is no alias, so it was not chosen to differ from the fields.
+    /// Whether `name` can also be a field. It can unless it is an alias, which the author has chosen to differ from the
+    /// fields.
     pub name_can_be_field: bool,
-    /// Those of a subquery or a declared table.
+    /// The columns of a subquery or a declared table.
     pub columns: Vec<(String, NodeId)>,
-    /// Any other name is a field of this table.
+    /// The stored table in which any other name is a field.
     pub table: Option<SourceId>,
-    /// Then only `_key` and `_value` reach beyond its columns.
+    /// Whether the table is declared. Then only `_key` and `_value` reach beyond its columns.
     pub is_declared: bool,
     /// The tables whose `*` is among the columns, as long as no stage lies between.
     pub stars: Vec<SourceId>,
-    /// It has the `*` of a table without rows, so any other name is null.
+    /// Whether the columns include the `*` of a table without rows, so that any other name is null.
     pub is_blank: bool,
-    /// A sample has decided the order of its columns.
+    /// Whether a sample has decided the order of the columns.
     pub is_sampled: bool,
-    /// It is the right side of a left join.
+    /// Whether the relation is the right side of a left join.
     pub is_optional: bool,
-    /// The columns of `USING`, which without its name mean those of an earlier table.
+    /// The columns of `USING`. Unless they are qualified, they mean those of an earlier table.
     pub shared: Vec<Ident>,
 }
 
@@ -98,7 +99,7 @@ pub(crate) struct Names {
     pub relations: Vec<Rc<Relation>>,
     /// The columns that were used, in lower case and without their tables.
     pub mentioned: HashSet<Vec<u8>>,
-    /// In PostgreSQL's dialect no expression can use an alias, so they only explain an error.
+    /// The aliases in PostgreSQL's dialect. No expression can use them, so they only serve to explain an error.
     pub unusable: Vec<String>,
     /// Set for `GROUP BY`, `HAVING` and `ORDER BY`.
     pub prefers_aliases: bool,
@@ -106,7 +107,7 @@ pub(crate) struct Names {
     pub preferred: Vec<Ident>,
     /// The number of expressions so far, if aliases were written out.
     pub expanded: usize,
-    /// Its `WINDOW` clause.
+    /// The `WINDOW` clause.
     pub windows: Rc<[NamedWindowDefinition]>,
     /// While a call with `OVER` is lowered, its [depth](Lowering::depth).
     pub window_depth: Option<usize>,
@@ -118,11 +119,11 @@ pub(crate) struct Lowering {
     pub graph: Graph,
     pub sources: Vec<Source>,
     pub samples: Samples,
-    /// The samples that were missed. If there are any, nothing that was lowered counts.
+    /// The spans whose samples were needed but not provided. If there are any, the statement has to be lowered again.
     pub missed: IndexSet<KeyRange>,
-    /// Those of the enclosing queries. They only serve to refuse a correlated subquery.
+    /// The relations of the enclosing queries. They only serve to refuse a correlated subquery.
     pub outer: Vec<Rc<Relation>>,
-    /// The stage and the value of each subquery, by its place in the syntax tree.
+    /// The stage and the value of each subquery, by its address in the syntax tree.
     pub subqueries: HashMap<*const Query, (StageId, NodeId)>,
     /// The aliases that the current clause can use.
     pub aliases: Vec<Alias>,
@@ -131,14 +132,14 @@ pub(crate) struct Lowering {
     pub empty_is_null: bool,
     /// Whether the statement reads a declared table, whose values are converted in both dialects.
     pub reads_declared: bool,
-    /// The instants that were made of the local times of a zone other than UTC. A constant no longer shows that.
+    /// The instants that were made from local times of a zone other than UTC. A folded constant no longer shows that.
     pub zoned_instants: HashSet<NodeId>,
-    /// Set within `epoch`, and in what is compared with an interval.
+    /// Set within `epoch`, and within an expression that is compared with an interval.
     pub wants_seconds: bool,
-    /// The quotients that may be rounded, and with `true` their multiples.
+    /// The quotients that may be rounded (`false`), and the products of such quotients (`true`).
     pub quotients: HashMap<NodeId, bool>,
     pub depth: usize,
-    /// About the statement itself, whatever the rows are.
+    /// Warnings about the statement itself, which do not depend on the rows.
     pub warnings: Vec<Warning>,
     /// The first ambiguity of the statement. It is reported unless there is a plain mistake too.
     pub ambiguity: Option<SqlError>,

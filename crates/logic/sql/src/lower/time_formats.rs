@@ -9,7 +9,7 @@ use isotherm_plan::expr::{Op, TimeOp};
 use isotherm_plan::value::{TimeFormat, Value};
 use sqlparser::ast::Expr;
 
-/// Each comes before those that it begins with. Those of numbers also count in lower case.
+/// The patterns of numbers, which also match in lower case. A pattern comes before its own prefixes.
 #[rustfmt::skip]
 const NUMBERS: [(&str, &str); 16] = [
     ("YYYY", "Y"), ("YY", "y"), ("IYYY", "G"), ("IW", "V"), ("ID", "u"), ("Q", "q"), ("MM", "m"), ("DDD", "j"),
@@ -21,7 +21,7 @@ const NAMES: [(&str, &str); 13] = [
     ("DY", "^a"), ("AM", "p"), ("PM", "p"), ("TZH", "z"), ("TZ", "Z"), ("OF", "z"),
 ];
 
-/// The specifier for the start of a pattern, and the rest of that.
+/// The `strftime` specifier for the start of a pattern, and the rest of the pattern.
 fn specifier(pattern: &str) -> Option<(&'static str, &str)> {
     // These would be misread as two patterns.
     if ["SSSS", "ssss", "IDDD", "iddd"].iter().any(|own| pattern.starts_with(own)) {

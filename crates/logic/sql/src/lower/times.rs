@@ -27,7 +27,7 @@ pub(super) fn comparison(operator: &B) -> Option<Comparison> {
 }
 
 impl Lowering {
-    /// `None` if the expression is no operator with an interval.
+    /// Lowers an operator that has an interval as an operand. `None` for other expressions.
     pub(super) fn with_interval(&mut self, expr: &Expr) -> Result<Option<NodeId>> {
         Ok(Some(match expr {
             Expr::BinaryOp { left, op: op @ (B::Plus | B::Minus), right }
@@ -65,7 +65,7 @@ impl Lowering {
         }))
     }
 
-    /// `None` if no function of times has this name and so many arguments.
+    /// Lowers a function of times. `None` if there is none with this name and number of arguments.
     pub(super) fn time_function(
         &mut self,
         name: &str,
@@ -168,7 +168,8 @@ impl Lowering {
         instant
     }
 
-    /// Notes if days or months are added to the instant of a local time. The native dialect has no zone to count them in.
+    /// Notes an ambiguity if days or months are added to the instant of a local time. The native dialect has no zone to
+    /// count them in.
     pub fn check_calendar(&mut self, time: NodeId, step: Interval, written: &Expr) {
         let has_hours = || written.to_string().to_lowercase().contains("hour");
         if self.zoned_instants.contains(&time)
@@ -184,7 +185,7 @@ impl Lowering {
         matches!(self.graph.constant(zone), Some(Value::Text(name)) if name.eq_ignore_ascii_case(b"UTC"))
     }
 
-    /// Whether it adds an interval to a field of dates.
+    /// Whether the node adds an interval to a field of dates.
     fn shifts_dates(&mut self, time: NodeId) -> bool {
         let Node::Call(Op::Shift(_) | Op::Time(TimeOp::ShiftBy(_)), all) = self.graph.node(time)
         else {
@@ -194,7 +195,7 @@ impl Lowering {
         self.sample(table).seen(&field).is_some_and(SampledField::has_only_dates)
     }
 
-    /// Notes if a local time meets an instant.
+    /// Notes an ambiguity if a local time meets an instant.
     pub(super) fn check_clocks(&mut self, [a, b]: [NodeId; 2]) {
         let graph = &self.graph;
         let is_mixed = |(local, other): (NodeId, NodeId)| {
@@ -211,7 +212,7 @@ impl Lowering {
         }
     }
 
-    /// The same for values that end up in one column, where a local time would pass for an instant.
+    /// Like [`Self::check_clocks`] for values that end up in one column, where a local time would pass for an instant.
     pub fn check_column(&mut self, any: &[NodeId]) {
         if let Some(local) = any.iter().find(|id| self.graph.clock(**id) == Some(TimeKind::Local)) {
             any.iter().for_each(|other| self.check_clocks([*local, *other]));
@@ -256,8 +257,8 @@ impl Lowering {
         Ok(self.with_same_offset(time, arguments[0], start))
     }
 
-    /// The instant of the local time `start`, by the offset at which `time` is `local`. This keeps the two hours apart that have the
-    /// same local time.
+    /// Converts the local time `start` to an instant, with the offset that makes `time` the local time `local`. This keeps
+    /// apart the two hours that have the same local time when clocks go back.
     pub(super) fn with_same_offset(
         &mut self,
         time: NodeId,
@@ -269,7 +270,8 @@ impl Lowering {
         self.graph.with_clock(start, TimeKind::Instant)
     }
 
-    /// The `third` argument is an offset, an origin, or with `true` perhaps a zone.
+    /// Lowers `time_bucket` or `date_bin`. The `third` argument is an offset or an origin, and can also be a zone if its
+    /// flag is set.
     fn bucket(
         &mut self,
         width: &Expr,

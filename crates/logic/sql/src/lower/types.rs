@@ -115,7 +115,7 @@ impl Lowering {
         self.cast_number(id, 0, [end.plus(&one).negated(), end])
     }
 
-    /// PostgreSQL and DuckDB agree only about these places.
+    /// Rounds the seconds of a time to 0, 3 or 6 decimal places, the only precisions on which PostgreSQL and DuckDB agree.
     fn round_seconds(&mut self, time: NodeId, places: u64) -> Result<NodeId> {
         match places {
             6 => Ok(time),

@@ -52,7 +52,7 @@ fn names() -> impl Iterator<Item = &'static str> {
     USAGE.iter().filter_map(|usage| usage.split('(').next())
 }
 
-/// `None` if the parentheses have anything but expressions.
+/// The arguments of a call. `None` if its parentheses contain anything but expressions.
 fn plain_arguments(arguments: &FunctionArguments) -> Option<Vec<&Expr>> {
     let FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, args, clauses }) =
         arguments
@@ -72,7 +72,7 @@ impl Lowering {
         self.names.window_depth == Some(self.depth)
     }
 
-    /// `None` if the call is to be lowered as an ordinary one.
+    /// Lowers a call with `OVER`. `None` if the call is to be lowered as an ordinary one.
     pub(super) fn window(&mut self, call: &Function) -> Result<Option<NodeId>> {
         let name = call.name.to_string().to_lowercase();
         let usage = names().position(|own| own == name).map(|at| USAGE[at]);
@@ -107,7 +107,7 @@ impl Lowering {
 
     fn window_aggregate(&mut self, call: &Function, over: &WindowType) -> Result<NodeId> {
         let (whole, over, mut replaced) = (self.function(call)?, self.over(over)?, HashMap::new());
-        // `avg` consists of two.
+        // `avg` consists of two aggregates.
         for id in self.graph.find(&[whole], |id| matches!(self.graph.node(id), Node::Aggregate(..)))
         {
             let node = self.graph.node(id).clone();

@@ -10,7 +10,7 @@ use sqlparser::ast::{
     ObjectNamePart, TableAlias, TableFactor, TableFunctionArgs, TableWithJoins,
 };
 
-/// Each can need a sample, and a watch for a live total.
+/// Most stored tables in a statement. Each can need a sample, and a watch for a live total.
 const TABLES_MAX: usize = 64;
 
 fn single(name: &ObjectName) -> Option<&Ident> {
@@ -40,7 +40,7 @@ impl<'a> Syntax<'a> {
         let mut items = Vec::new();
         for TableWithJoins { relation, joins } in from {
             match relation {
-                // Joins lean to the left anyway.
+                // Joins associate to the left anyway, so these parentheses change nothing.
                 TableFactor::NestedJoin { table_with_joins, alias: None } => {
                     items.extend(self.tables_of(std::slice::from_ref(table_with_joins))?)
                 }
@@ -159,7 +159,8 @@ impl<'a> Syntax<'a> {
         ])?;
         let (has_schema, name) = (name.0.len() > 1, self.without_schema(name)?);
 
-        // Keys have a letter case, so a name in quotes finds a stored table beside a query that is spelled otherwise.
+        // Keys are case-sensitive, so a quoted name finds a stored table even if a query of `WITH` has that name in another
+        // case.
         let is_meant = |own: &Ident| {
             !has_schema
                 && (own.value == name.value
@@ -206,7 +207,7 @@ impl<'a> Syntax<'a> {
         }
     }
 
-    /// All databases are the same, apart from those that name a prefix.
+    /// Whether `database` names the session's database. All names mean the same one, apart from those that name a prefix.
     fn is_connected_to(&self, database: &str) -> bool {
         self.namespace == database.as_bytes()
             || (self.namespace.is_empty() && !database.ends_with(['/', ':']))

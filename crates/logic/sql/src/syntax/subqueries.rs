@@ -1,4 +1,5 @@
-//! Looks into expressions. A subquery that is not found here is refused when its expression is lowered, so it is never read.
+//! Finds the subqueries in expressions. One that is not found here is refused when its expression is lowered, so it is never
+//! read.
 
 use super::tree::{Subquery, SubqueryUse, Syntax};
 use crate::error::Result;

@@ -5,12 +5,12 @@ use isotherm_types::Key;
 use sqlparser::ast::{Expr, Ident, NamedWindowDefinition, Query};
 use std::rc::Rc;
 
-/// What all queries of a statement have in common.
+/// The state that all queries of a statement share.
 #[derive(Default)]
 pub(crate) struct Syntax<'a> {
     /// Each mention of a stored table.
     pub tables: Vec<&'a Ident>,
-    /// All that can name one.
+    /// Every `SELECT` of the statement, since each can name a stored table.
     pub selects: Vec<Rc<Select<'a>>>,
     /// Set by `SETTINGS empty_text = 'null'`.
     pub empty_is_null: bool,
@@ -22,7 +22,7 @@ pub(crate) struct Syntax<'a> {
     pub(super) depth: usize,
 }
 
-/// Any other query, such as a `UNION`, is the table of a `SELECT *`.
+/// A `SELECT`. Any other query, such as a `UNION`, is represented as the table of a `SELECT *`.
 #[derive(Default)]
 pub(crate) struct Select<'a> {
     pub is_distinct: bool,
@@ -37,12 +37,12 @@ pub(crate) struct Select<'a> {
     pub order_by: Vec<(Term<'a>, Direction)>,
     pub limit: Option<&'a Expr>,
     pub offset: Option<&'a Expr>,
-    /// Those within the expressions above.
+    /// The subqueries within the expressions above.
     pub subqueries: Vec<Subquery<'a>>,
 }
 
 pub(crate) enum Item<'a> {
-    /// Of one table, or of all.
+    /// The `*` of one table, or of all tables.
     Star(Option<&'a Ident>),
     Expr(&'a Expr, Option<&'a Ident>),
 }
@@ -63,7 +63,7 @@ pub(crate) struct FromItem<'a> {
     /// New names for its first columns.
     pub columns: Vec<&'a Ident>,
     pub is_left: bool,
-    /// It follows `JOIN`, and not a comma.
+    /// Whether the table follows `JOIN`, and not a comma.
     pub is_joined: bool,
     pub on: Option<&'a Expr>,
     pub using: Vec<&'a Ident>,
@@ -89,7 +89,7 @@ pub(crate) struct Subquery<'a> {
     pub select: Rc<Select<'a>>,
 }
 
-/// What an expression takes of a subquery.
+/// How an expression uses a subquery.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SubqueryUse {
     Value,
@@ -102,7 +102,7 @@ impl Syntax<'_> {
         Self { is_postgres, namespace, ..Self::default() }
     }
 
-    /// In PostgreSQL's dialect, the names without quotes are in lower case already.
+    /// Whether two names are the same. In PostgreSQL's dialect, names without quotes are in lower case already.
     pub(super) fn are_same(&self, a: &Ident, b: &Ident) -> bool {
         a.value == b.value || (!self.is_postgres && a.value.eq_ignore_ascii_case(&b.value))
     }
@@ -120,7 +120,7 @@ impl<'a> Select<'a> {
         Self { items: vec![Item::Star(None)], from: vec![FromItem::of(table)], ..Self::default() }
     }
 
-    /// The expressions that can read its tables or its result.
+    /// The expressions that can read the tables or the result of this `SELECT`.
     pub(super) fn expressions(&self) -> Vec<&'a Expr> {
         let mut all = Vec::from_iter(self.distinct_on);
         for item in &self.items {

@@ -1,4 +1,4 @@
-//! `+` and `-` with times. Months and days are added on the session's clocks, and shorter units to the instant.
+//! `+` and `-` with times. Months and days are added in the session's local time, and shorter units to the instant.
 
 use super::periods::{DAY, Periods, flat};
 use crate::error::{Result, refuse, refuse_as};
@@ -47,12 +47,13 @@ impl Lowering {
         let local = self.shifted(local, by, count);
         let later = self.instant(local);
         let Some(count) = count else { return later };
-        // The way there and back would move a time in the repeated hour.
+        // Converting to local time and back would move a time in the hour that repeats when clocks go back.
         let is_zero = self.with_number(Op::Compare(Comparison::Equal), count, 0_i64);
         self.graph.call(Op::Case, &[is_zero, time, later])
     }
 
-    /// What leads from one time of a series to the next. Conversions take the session's zone as their second argument.
+    /// The operations that lead from one time of a series to the next. Conversions take the session's zone as their second
+    /// argument.
     pub fn steps(&mut self, first: NodeId, step: &Expr) -> Result<Vec<Op>> {
         if !self.is_zoned(first) {
             return Ok(vec![Op::Shift(self.interval(step)?)]);
@@ -65,7 +66,7 @@ impl Lowering {
         Ok(all)
     }
 
-    /// The distance of a frame, whose evaluation knows no zones.
+    /// The distance of a `RANGE` frame. Frames are evaluated without zones.
     pub fn range_interval(&mut self, key: NodeId, distance: &Expr) -> Result<Interval> {
         match self.steps(key, distance)?[..] {
             [Op::Shift(interval)] => Ok(interval),
@@ -76,7 +77,7 @@ impl Lowering {
         }
     }
 
-    /// `None` for numbers and dates, which need no zone, and in the native dialect.
+    /// Lowers arithmetic with a timestamp. `None` for numbers and dates, which need no zone, and in the native dialect.
     pub fn timestamp_arithmetic(&mut self, op: Op, sides: [NodeId; 2]) -> Result<Option<NodeId>> {
         let kinds = sides.map(|id| self.graph.scalar(id));
         // The fields of a table without rows are text.
@@ -108,7 +109,7 @@ impl Lowering {
         Ok(Some(self.graph.call(op, &sides)))
     }
 
-    /// The seconds of a text or a parameter beside a difference.
+    /// The seconds of an interval in a text or a parameter that is compared with a difference.
     pub fn spelled_length(&mut self, id: NodeId) -> Result<NodeId> {
         let (period, count) = self.periods_of(id)?;
         self.length((flat(period)?, count))

@@ -11,7 +11,7 @@ use isotherm_plan::expr::Op;
 use isotherm_plan::value::{Rounding, Time, TimeUnit, Value};
 use sqlparser::ast::Expr;
 
-/// The start of 2000 in seconds. PostgreSQL rounds a half away from it.
+/// The start of 2000 in seconds since 1970. PostgreSQL rounds a tie away from this origin.
 const ORIGIN: i64 = 946_684_800;
 
 impl Lowering {
@@ -28,7 +28,7 @@ impl Lowering {
         self.expr(expr).and_then(|id| self.any_time(id))
     }
 
-    /// [`Self::convert`] to a type of times that the node does not have.
+    /// [`Self::convert`] to a type of times other than the node's own.
     pub fn convert_time(&mut self, id: NodeId, to: Scalar) -> Result<NodeId> {
         let new = match (self.graph.constant(id).cloned(), self.type_of(id)) {
             (Some(Value::Text(text)), _) => self.time_literal(&text, to)?,
@@ -79,7 +79,8 @@ impl Lowering {
         self.convert(now, kind)
     }
 
-    /// A timestamp whose values are never dates, which would not be grouped with their midnights. Other nodes stay as they are.
+    /// Casts a timestamp so that none of its values is a date, because a date would not be grouped with its midnight. Other
+    /// nodes stay as they are.
     pub fn without_dates(&mut self, id: NodeId) -> NodeId {
         match (self.graph.scalar(id), self.graph.node(id)) {
             (_, Node::Field(..) | Node::Call(Op::CastTimestamp | Op::OnlyLocalTime, _)) => id,
@@ -92,7 +93,7 @@ impl Lowering {
         }
     }
 
-    /// A time with so many places of seconds.
+    /// Rounds the seconds of a time to `places` decimal places.
     pub fn with_places(&mut self, time: NodeId, places: i64) -> NodeId {
         if places >= 6 {
             return time;
@@ -105,7 +106,8 @@ impl Lowering {
         self.graph.typed_like(rounded, time)
     }
 
-    /// Puts the sides of a comparison on one clock. A constant is converted rather than a column, whose chunks can then be skipped.
+    /// Makes both sides of a comparison instants, or both local times. A constant is converted rather than a column, whose
+    /// chunks can then be skipped.
     pub fn on_one_clock(&mut self, mut sides: [NodeId; 2]) -> [NodeId; 2] {
         let at = usize::from(self.is_zoned(sides[1]));
         let (instant, other) = (sides[at], sides[1 - at]);
@@ -118,7 +120,8 @@ impl Lowering {
         sides
     }
 
-    /// Whether local times have the order of their instants around a constant.
+    /// Whether the offset of the zone is stable around a constant, so that local times there have the order of their
+    /// instants.
     fn is_far_from_changes(&self, instant: NodeId) -> Option<bool> {
         let middle = self.graph.constant(instant)?.to_time()?.micros();
         let offset = |at: i64| {

@@ -20,7 +20,7 @@ fn replacement(name: &str) -> Option<&'static str> {
 }
 
 impl Lowering {
-    /// `None` leaves the call to the native dialect.
+    /// Lowers a function of times as PostgreSQL defines it. `None` leaves the call to the native dialect.
     pub fn zoned_function(&mut self, name: &str, arguments: &[&Expr]) -> Result<Option<NodeId>> {
         if let (Some(other), Some(_)) = (replacement(name), self.session_zone()) {
             return refuse_as(
@@ -70,7 +70,7 @@ impl Lowering {
         Ok(self.moved(time, Conversion::ToLocal, place))
     }
 
-    /// Its days have 24 hours in every zone.
+    /// Lowers `date_bin`, whose days have 24 hours in every zone.
     fn bin(&mut self, width: &Expr, time: &Expr, origin: &Expr) -> Result<NodeId> {
         let width = self.interval(width)?;
         if width.micros().is_none_or(|own| own <= 0) {

@@ -1,7 +1,7 @@
-//! Times in PostgreSQL's dialect, where a `timestamptz` is read on the clocks of the session's zone.
+//! Times in PostgreSQL's dialect, where a `timestamptz` is interpreted in the session's zone.
 //!
-//! A value can be a date although its type is a timestamp, as after `date_trunc('day', …)`. That keeps the plans of a session in UTC
-//! equal to the native ones.
+//! A value can be a date although its type is a timestamp, as after `date_trunc('day', …)`. That keeps the plans of a
+//! session in UTC equal to the native ones.
 
 mod arithmetic;
 mod conversions;

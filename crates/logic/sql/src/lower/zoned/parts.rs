@@ -111,7 +111,8 @@ impl Lowering {
         Ok(self.graph.with_type(id, fixed((unit != "julian").then_some(places))))
     }
 
-    /// Only a plain difference has no months and less than 24 hours beside its days.
+    /// Extracts a unit from a plain difference of timestamps. Only such an interval is known to have no months, and less
+    /// than 24 hours beside its days.
     fn part_of_difference(&mut self, unit: &str, id: NodeId) -> Option<NodeId> {
         let Node::Call(Op::Subtract, sides) = self.graph.node(id) else { return None };
         self.graph.is_timestamp(sides[1]).then_some(())?;

@@ -14,7 +14,7 @@ pub(super) const DAY: i64 = 24 * HOUR;
 
 /// Months, days and microseconds.
 pub(super) type Period = [i64; 3];
-/// A period, times a number if that is not constant.
+/// A period and its factor, if that is not constant.
 pub(super) type Periods = (Period, Option<NodeId>);
 
 fn in_range<T>(value: Option<T>) -> Result<T> {
@@ -22,13 +22,14 @@ fn in_range<T>(value: Option<T>) -> Result<T> {
     value.map_or_else(|| refuse_as(SqlState::DATETIME_FIELD_OVERFLOW, why), Ok)
 }
 
-/// With days of 24 hours.
+/// Converts a period to an interval whose days have 24 hours.
 pub(super) fn flat([months, days, micros]: Period) -> Result<Interval> {
     let short = Interval::of_micros(micros).plus(days, TimeUnit::Day);
     in_range(short.and_then(|own| own.plus(months, TimeUnit::Month)))
 }
 
-/// A fraction of a month becomes days, and one of a day becomes hours. PostgreSQL computes this with floats, and rounds to six places.
+/// Multiplies or divides a period. A fraction of a month becomes days, and a fraction of a day becomes hours. PostgreSQL
+/// computes this with floats, and rounds to six places.
 fn scaled(period: Period, op: Op, by: f64) -> Result<Period> {
     let [months, days, micros] =
         period.map(|own| if op == Op::Divide { own as f64 / by } else { own as f64 * by });
@@ -158,7 +159,7 @@ impl Lowering {
         Ok((period, Some(self.graph.call(op, &[count, number]))))
     }
 
-    /// What a text, a null or a parameter stands for.
+    /// The interval that a text, a null or a parameter stands for.
     pub(super) fn periods_of(&mut self, id: NodeId) -> Result<Periods> {
         match self.graph.node(id).clone() {
             Node::Constant(Value::Text(text)) => Ok((parsed(&text)?, None)),
@@ -168,7 +169,7 @@ impl Lowering {
             _ if self.awaits_values(id) => {
                 self.coerce(id, Scalar::Interval).map(|_| ([0, 0, HOUR], None))
             }
-            // That is `(n || ' days')::interval`.
+            // This is the idiom `(n || ' days')::interval`.
             Node::Call(Op::Concat, parts)
                 if let Some(Value::Text(unit)) = self.graph.constant(parts[1])
                     && unit.trim_ascii().iter().all(u8::is_ascii_alphabetic) =>

@@ -26,7 +26,7 @@ pub(super) enum ZoneRef {
     Named(NodeId),
 }
 
-/// The form of POSIX, such as `+05:30` or `utc-3`, which counts to the west.
+/// Parses an offset in the form of POSIX, such as `+05:30` or `utc-3`, which counts to the west.
 fn posix_offset(name: &str) -> Option<i64> {
     let rest = name.trim_start_matches(|own: char| own.is_ascii_alphabetic());
     let mut parts = rest.strip_prefix(['+', '-']).unwrap_or(rest).splitn(3, ':');
@@ -39,12 +39,12 @@ fn posix_offset(name: &str) -> Option<i64> {
 }
 
 impl Lowering {
-    /// `None` in UTC, and in the native dialect.
+    /// The name of the session's zone. `None` in UTC, and in the native dialect.
     pub fn session_zone(&self) -> Option<Value> {
         self.context.postgres.as_ref()?.zone.as_ref().map(Value::text)
     }
 
-    /// Whether the days of a node are those of a zone other than UTC.
+    /// Whether a node is a `timestamptz` in a session whose zone is not UTC.
     pub fn is_zoned(&self, id: NodeId) -> bool {
         self.graph.scalar(id) == Some(Scalar::TimestampTz) && self.session_zone().is_some()
     }
@@ -103,7 +103,8 @@ impl Lowering {
         self.retyped(id, kind)
     }
 
-    /// A leaf under another type would be another column for joins and windows, so it gets a cast.
+    /// Gives a node another type. A leaf gets a cast, because under another type it would be another column for joins and
+    /// windows.
     pub(super) fn retyped(&mut self, mut id: NodeId, kind: Scalar) -> NodeId {
         if self.graph.scalar(id) != Some(kind) && !matches!(self.graph.node(id), Node::Call(..)) {
             id = self.graph.call(Op::CastTimestamp, &[id]);
@@ -111,13 +112,13 @@ impl Lowering {
         self.graph.with_type(id, kind)
     }
 
-    /// What the session's clocks show at a time of any type. In UTC it is the node itself.
+    /// The local time in the session's zone for a time of any type. In UTC it is the node itself.
     pub fn local(&mut self, time: NodeId) -> NodeId {
         let here = self.here();
         if self.is_zoned(time) { self.moved(time, Conversion::ToLocal, here) } else { time }
     }
 
-    /// When the session's clocks show this.
+    /// The instant of a local time in the session's zone.
     pub(super) fn instant(&mut self, local: NodeId) -> NodeId {
         let here = self.here();
         self.moved(local, Conversion::ToInstant, here)

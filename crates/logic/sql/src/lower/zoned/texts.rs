@@ -49,12 +49,12 @@ impl Lowering {
         if !is_field {
             return Ok(text);
         }
-        // This cast is the way to see a stored value that is no time.
+        // A stored value that is not a time passes through, because this cast is the way to see it.
         let any = [text, self.graph.as_text(id)];
         Ok(self.graph.call(Op::Coalesce, &any))
     }
 
-    /// Such as `+01` or `-03:30`.
+    /// The offset of the session's zone at `time`, such as `+01` or `-03:30`.
     fn offset_text(&mut self, time: NodeId) -> NodeId {
         let [utc, minus, plus, hours, minutes, seconds] =
             ["+00", "-", "+", "%H", "%H:%M", "%T"].map(|own| self.graph.literal(Value::text(own)));
@@ -77,7 +77,8 @@ impl Lowering {
         graph.call(Op::Concat, &parts)
     }
 
-    /// Whether it passes on the text of a field, which is in UTC without an offset, as in a column of type `timestamptz`.
+    /// Whether the node passes on the text of a field. Without an offset such a text is in UTC, as in a column of type
+    /// `timestamptz`.
     fn is_stored_text(&self, text: NodeId) -> Result<bool> {
         let has_tables = self.sources.iter().any(|own| matches!(own, Source::Table(_)));
         let mut open = BTreeSet::from([text]);
@@ -133,7 +134,7 @@ impl Lowering {
         for (part, (end, separator)) in parts.iter().zip([(10_000, "-"), (100, "-"), (100, "")]) {
             let [zero, end] = [0, end].map(|own| self.graph.literal(own));
             let bounded = [self.expr_as(part, Scalar::Int4)?, zero, end];
-            // After its first digit, the sum has the part with leading zeros.
+            // Adding a power of ten and dropping the first digit pads the part with zeros.
             let sides = [self.graph.call(Op::Within, &bounded), end];
             let sum = self.graph.call(Op::Add, &sides);
             let digits = self.with_number(Op::Substring, sum, 2_i64);
