@@ -1,7 +1,7 @@
 //! The memory for the columns of one node.
 //!
-//! Evicting the least recently used chunk would give a repeated scan of a larger table no hit at all. So what is cached stays,
-//! and makes room only after it was idle for a while. Only columns that no query has read make room at once.
+//! Evicting the least recently used chunk would give a repeated scan of a larger table no hit at all. So a cached column
+//! stays, and is evicted only after it was idle for a while. Only columns that no query has read are evicted at once.
 
 use isotherm_plan::batch::{Field, ROWS_MAX};
 use isotherm_types::Fault;
@@ -11,15 +11,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Weak};
 
-/// No chunk is begun within the last of so many parts of the memory, which is left to tails.
+/// The limit divided by this number is reserved for tails: no new chunk is begun once less than that is free.
 const PARTS: usize = 8;
 const SHARED_LISTS: usize = 16;
-/// After so many ticks without a read a chunk is idle.
+/// Ticks without a read after which a chunk is idle.
 pub(crate) const IDLE_TICKS: u64 = 60;
-/// After so many it is not worth keeping up with writes.
+/// Ticks without a read after which a chunk is no longer worth keeping up to date.
 pub(crate) const ABANDONED_TICKS: u64 = 15 * IDLE_TICKS;
-/// Idle columns make room so long after it was lacking. Otherwise the first query of a dashboard that refreshes every few
-/// minutes would evict the columns of its other queries.
+/// Ticks between a shortage of memory and the eviction of idle columns. Without this delay, the first query of a dashboard
+/// that refreshes every few minutes would evict the columns of its other queries.
 pub(crate) const GRACE_TICKS: u64 = IDLE_TICKS / 2;
 
 /// A cache that may have columns which no query has read.
@@ -35,16 +35,16 @@ pub struct CacheBudget {
     /// The fault switch that breaks the caches on purpose.
     pub fault: Option<Fault>,
     used: AtomicUsize,
-    /// The part of it that the summaries of chunks on disk have.
+    /// The part of `used` that the summaries of chunks on disk take.
     summaries: AtomicUsize,
     /// The largest size that was refused lately, so that no query parses a chunk again that will not fit.
     refused: AtomicUsize,
     is_short: AtomicBool,
-    /// The tick at which the latest grace ends.
+    /// The tick at which the latest grace period ends.
     grace_end: AtomicU64,
-    /// Until this tick, a column that no query needs would only be dropped again.
+    /// Until this tick memory counts as tight, so a column that no query needs would only be dropped again.
     tight_until: AtomicU64,
-    /// Oldest first. It is locked before any cache.
+    /// The caches that may have unread columns, oldest first. This lock is taken before that of any cache.
     holders: Mutex<VecDeque<Weak<dyn HoldsUnread>>>,
     ticks: AtomicU64,
     /// The lists of fields that were shared last.
@@ -62,7 +62,7 @@ pub(crate) struct Charge {
 pub(crate) struct SummaryCharge(Charge);
 
 impl CacheBudget {
-    /// A budget of `limit` bytes, for chunks of so many rows.
+    /// A budget of `limit` bytes, for chunks of `chunk_rows` rows.
     pub fn new(limit: usize, chunk_rows: usize, fault: Option<Fault>) -> Arc<Self> {
         Arc::new(Self {
             limit,
@@ -77,7 +77,7 @@ impl CacheBudget {
         self.used.load(Relaxed)
     }
 
-    /// To be called every second. Returns whether idle columns should make room now.
+    /// To be called every second. Returns whether idle columns should be evicted now.
     pub fn tick(&self) -> bool {
         if self.ticks.fetch_add(1, Relaxed).is_multiple_of(IDLE_TICKS) {
             self.refused.store(0, Relaxed);
@@ -89,7 +89,7 @@ impl CacheBudget {
         is_short || self.grace_end.load(Relaxed) == now
     }
 
-    /// Columns that were last read before this tick have to make room.
+    /// Columns that were last read before this tick are to be evicted.
     pub(crate) fn idle_before(&self) -> u64 {
         let now = self.now();
         let ticks = if self.grace_end.load(Relaxed) == now { IDLE_TICKS } else { ABANDONED_TICKS };
@@ -117,7 +117,7 @@ impl CacheBudget {
         self.used() + self.refused.load(Relaxed).max(self.limit / PARTS) >= self.limit
     }
 
-    /// Whether columns should be built that no query has asked for.
+    /// Whether there is enough memory to build columns that no query has asked for.
     pub(crate) fn has_spare_capacity(&self) -> bool {
         !self.is_full() && self.tight_until.load(Relaxed) <= self.now()
     }
@@ -127,13 +127,13 @@ impl CacheBudget {
         self.holders.try_lock().is_none_or(|holders| !holders.is_empty()) || !self.is_full()
     }
 
-    /// Drops unread columns until another chunk should be built. If that fails, idle ones make room at a later tick.
+    /// Drops unread columns until another chunk fits. If that fails, idle columns are evicted at a later tick.
     pub(crate) fn make_room(&self) -> bool {
         if !self.is_full() {
             return true;
         }
         self.tight_until.store(self.now() + IDLE_TICKS, Relaxed);
-        // Other reads wait here, or they would scan although room is coming.
+        // Other reads wait for this lock, or they would scan although memory is being freed.
         let mut holders = self.holders.lock();
         while self.is_full() {
             let Some(holder) = holders.pop_front() else {
@@ -155,7 +155,8 @@ impl CacheBudget {
         holders.push_back(holder);
     }
 
-    /// Summaries never make room, so they get at most one of the [`PARTS`].
+    /// Charges the memory of a summary. Summaries are never evicted, so together they get at most the limit divided by
+    /// [`PARTS`].
     pub(crate) fn charge_summary(self: &Arc<Self>, bytes: usize) -> Option<SummaryCharge> {
         let fits = self.summaries.load(Relaxed) + bytes <= self.limit / PARTS;
         let charge = fits.then(|| self.charge(bytes))??;
@@ -180,7 +181,7 @@ impl CacheBudget {
 }
 
 impl Charge {
-    /// Moves up to so many `bytes` into a new charge, which therefore needs no room.
+    /// Moves up to `bytes` into a new charge, which therefore needs no free memory.
     pub fn split_off(&self, bytes: usize) -> Self {
         let (Ok(had) | Err(had)) =
             self.bytes.fetch_update(Relaxed, Relaxed, |had| Some(had.saturating_sub(bytes)));

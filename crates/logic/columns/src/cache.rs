@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 /// A read builds no chunks once the changes since its snapshot have this [weight](Tail::weight).
 const WATCHED_MAX: usize = 16_384;
-/// A read takes up to so many chunks with one lock and one search.
+/// Most chunks that a read takes with one lock and one search.
 const FOUND_MAX: usize = 32;
 
 /// The cached columns of a replica. They are no part of its replicated state.
@@ -22,20 +22,21 @@ pub struct ColumnCache(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// Disjoint, by their first key.
+    /// Disjoint chunks, by their first key.
     chunks: BTreeMap<Key, Chunk>,
-    /// By the number of their ticket. They end whenever rows change in another way than by apply.
+    /// The watches of running reads, by the number of their ticket. All end whenever rows change in another way than by
+    /// apply.
     watches: BTreeMap<u64, Watch>,
     tickets: u64,
     demand: Demand,
 }
 
-/// Collects what the snapshot of a read may lack, for the tails of the chunks that it builds.
+/// Collects the changes that the snapshot of a read may lack, for the tails of the chunks that the read builds.
 struct Watch {
-    /// The span of the read, and the rest of the chunks that it cuts.
+    /// The span of the read, extended to the ends of the chunks that it cuts.
     span: KeyRange,
     budget: Arc<CacheBudget>,
-    /// `None` after too many, or if there is no room for a chunk.
+    /// `None` after too many changes, or if there is no memory for a chunk.
     changes: Option<Tail>,
 }
 
@@ -48,7 +49,7 @@ pub struct ReadTicket {
 
 /// What the cache has at the start of a span.
 pub(crate) enum CacheLookup {
-    /// At least one, and each begins where the last ends.
+    /// At least one chunk. Each begins where the previous one ends.
     Chunks(Vec<Chunk>),
     Gap {
         span: KeyRange,
@@ -56,7 +57,7 @@ pub(crate) enum CacheLookup {
     },
 }
 
-/// Only for negative controls.
+/// Whether an injected fault makes the chunk miss this change. Only negative controls use it.
 fn misses(chunk: &Chunk, change: &RowChange) -> bool {
     match chunk.base.budget().fault {
         Some(Fault::ColumnsMissChanges) => change.ts.physical_ms().is_multiple_of(8),
@@ -117,13 +118,13 @@ impl State {
 }
 
 impl ColumnCache {
-    /// Whether it needs no changes.
+    /// Whether the cache has no chunk and no watch, so that apply need not pass it any changes.
     pub fn is_empty(&self) -> bool {
         let state = self.0.lock();
         state.chunks.is_empty() && state.watches.values().all(|watch| watch.changes.is_none())
     }
 
-    /// Whether the chunks that queries still use have at least so many rows.
+    /// Whether the chunks that queries still use have at least `least` rows.
     pub fn has_used_rows(&self, least: usize) -> bool {
         let mut rows = 0;
         self.0
@@ -160,14 +161,14 @@ impl ColumnCache {
             .inherit(demand, &KeyRange::new(start.clone(), Key::new()).expect("it has no end"));
     }
 
-    /// What queries have read of `span`, here or on the leader. The most recent comes first.
+    /// The fields that queries have read in `span`, here or on the leader. The most recent come first.
     pub fn wants(&self, span: &KeyRange, budget: &CacheBudget) -> Vec<Want> {
         let demand = &mut self.0.lock().demand;
         demand.advance(budget.now());
         demand.within(span)
     }
 
-    /// Notes a query of some hours ago. Fields that cannot be stored are left out.
+    /// Records a query that ran `idle_hours` ago. Fields that cannot be stored are left out.
     pub fn want(&self, span: &KeyRange, fields: &[Field], idle_hours: u32, budget: &CacheBudget) {
         let demand = &mut self.0.lock().demand;
         demand.advance(budget.now());
@@ -189,7 +190,7 @@ impl ColumnCache {
         self.drop_if(|chunk| chunk.base.unused_ticks() >= IDLE_TICKS);
     }
 
-    /// Drops each column that no query has read lately, and the chunks that none has read.
+    /// Drops each column that no query has read lately, and the chunks of which no column was read.
     pub fn drop_idle_columns(&self, budget: &CacheBudget) {
         self.keep_columns_read_since(budget.idle_before());
     }
@@ -233,7 +234,7 @@ impl ColumnCache {
         state.chunks.values().nth(random.checked_rem(state.chunks.len())?).cloned()
     }
 
-    /// Whether a read of `fields` at `at`, with so many `expressions`, can use a chunk at `key`.
+    /// Whether a read of `fields` at `at`, with this number of `expressions`, can use a chunk at `key`.
     pub fn serves(
         &self,
         key: &Key,
@@ -259,7 +260,7 @@ impl ColumnCache {
     ) -> Option<Vec<Key>> {
         let state = self.0.lock();
         let bases: Vec<&Arc<BaseRows>> = state.overlapping(span).collect();
-        // One stands for all, because they were mostly built by the same read.
+        // The middle chunk stands for all, because they were mostly built by the same read.
         bases
             .get(bases.len() / 2)
             .filter(|base| base.valid_from <= at)?
@@ -305,9 +306,11 @@ impl HoldsUnread for ColumnCache {
 }
 
 impl ReadTicket {
-    /// A chunk may be younger than the ticket: it still has every change that the snapshot has.
+    /// Finds the chunks or the gap at the start of `span`. A chunk may be younger than the ticket: it still has every change
+    /// that the snapshot has.
     ///
-    /// Apply has to copy a tail that a read holds, so none is taken ahead of its turn, unless the read `is_skipping`.
+    /// Apply has to copy a tail that a read holds, so chunks with tails are not taken in advance, unless the read
+    /// `is_skipping`.
     pub(crate) fn find(&self, span: &KeyRange, is_skipping: bool) -> CacheLookup {
         let state = self.cache.0.lock();
         if !state.watches.contains_key(&self.number) {
@@ -336,14 +339,14 @@ impl ReadTicket {
         }
     }
 
-    /// Whether it has all changes that a new chunk of `span` needs.
+    /// Whether the ticket has collected all changes that a new chunk of `span` needs.
     pub(crate) fn watches(&self, span: &KeyRange) -> bool {
         let state = self.cache.0.lock();
         let watch = state.watches.get(&self.number);
         watch.is_some_and(|watch| watch.changes.is_some() && watch.span.covers(span))
     }
 
-    /// Adds a base of the read's snapshot, in place of the chunks that it covers. It yields to those that it would cut.
+    /// Adds a base from the read's snapshot, in place of the chunks that it covers. It is not added if it would cut a chunk.
     pub(crate) fn add(&self, base: Arc<BaseRows>) {
         let has_unread = !base.usage.are_all_read_since(0);
         let mut state = self.cache.0.lock();
@@ -374,7 +377,7 @@ impl ReadTicket {
         else {
             return;
         };
-        // What has arrived during the merge stays, whatever its timestamp.
+        // Changes that have arrived during the merge stay in the tail, whatever their timestamps.
         let (seen, arrived) = current.tail.changes().split_at(chunk.tail.changes().len());
         let left = seen.iter().filter(|change| change.ts > until).chain(arrived).collect();
         state.chunks.remove(start);

@@ -10,7 +10,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::num::Wrapping;
 use std::ops::ControlFlow;
 
-/// Does not depend on the order of the rows.
+/// A checksum of a batch that does not depend on the order of its rows.
 fn checksum(batch: &Batch) -> Wrapping<u64> {
     let mut buffer = Vec::new();
     let of_row = |row: u16| {
@@ -51,7 +51,8 @@ pub fn equals_rows<S: RowSnapshot>(
     stored: &S,
 ) -> Result<Option<bool>, S::Error> {
     let (span, mut at) = (chunk.span(), Timestamp::ZERO);
-    // Above a write that the chunk may have missed, and below most deadlines.
+    // The comparison reads at the newest change, which is above any write that the chunk may have missed, and below most
+    // deadlines.
     stored.visit_once(span, Timestamp::MAX, |row| {
         at = at.max(row.changed_at);
         ControlFlow::Continue(())
@@ -64,7 +65,8 @@ pub fn equals_rows<S: RowSnapshot>(
 }
 
 impl Chunk {
-    /// Whether all its columns equal the rows of a snapshot of the same moment. `at` is not below [`Self::newest`].
+    /// Whether all columns of the chunk equal the rows of a snapshot of the same moment. `at` must not be below
+    /// [`Self::newest`].
     pub fn equals<S: RowSnapshot>(&self, stored: &S, at: Timestamp) -> Result<bool, S::Error> {
         let (fields, span) = (&self.base.segment.fields, &self.base.span);
         let batches = self.batches(fields, &Vec::from_iter((0..fields.len()).map(Some)), at, None);

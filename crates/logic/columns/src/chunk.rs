@@ -13,9 +13,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// Changes stay in the tail for so long if they can, so that slow queries and reads of the recent past can use the chunk.
+/// How long changes stay in the tail if they can, so that slow queries and reads of the recent past can use the chunk.
 const RECENT_MS: u64 = 5000;
-/// A merge pays off once one row in so many has changed.
+/// A merge pays off once the tail has one change per this number of rows.
 const MERGED_PART: usize = 32;
 
 /// The newest rows that a span had at one moment.
@@ -26,16 +26,16 @@ pub(crate) struct BaseRows {
     pub segment: ColumnSegment,
     pub usage: ColumnUsage,
     pub bounds: LazyBounds,
-    /// What the last read has made of the tail.
+    /// The tail as the last read has parsed it.
     delta: Mutex<Option<(Arc<Delta>, Charge)>>,
     charge: Charge,
     /// The tick at which it was built.
     built_at: u64,
-    /// The last tick at which it has served a read. One that passes it by and scans does not count.
+    /// The last tick at which it has served a read. A read that scans the rows instead does not count.
     used_at: AtomicU64,
 }
 
-/// A base, and all changes of its span since. The first of them may be in the base already, which does no harm.
+/// A base, and all changes of its span since. The first changes may be in the base already, which does no harm.
 #[derive(Clone)]
 pub struct Chunk {
     pub(crate) base: Arc<BaseRows>,
@@ -43,7 +43,7 @@ pub struct Chunk {
 }
 
 impl BaseRows {
-    /// `None` without memory.
+    /// `None` if the budget has no memory for the base.
     pub fn new(
         span: KeyRange,
         valid_from: Timestamp,
@@ -51,7 +51,7 @@ impl BaseRows {
         usage: ColumnUsage,
         budget: &Arc<CacheBudget>,
     ) -> Option<Arc<Self>> {
-        // The bounds can be parts of a request.
+        // Copied, because the bounds can share the buffer of a request.
         let span =
             KeyRange::new(Key::copy_from_slice(span.start()), Key::copy_from_slice(span.end()))
                 .ok()?;
@@ -76,7 +76,8 @@ impl BaseRows {
         2 * size_of::<Self>() + ends + bounds + segment.size_bytes() + usage.heap_bytes()
     }
 
-    /// Its successor with only the columns that were read since a tick, which takes over their charge. `None` if there are none.
+    /// A successor with only the columns that were read since `tick`, which takes over their charge. `None` if there are
+    /// none.
     pub fn with_columns_read_since(&self, tick: u64) -> Option<Arc<Self>> {
         let stays = |column| self.usage.is_read_since(column, tick);
         let mut segment = stays(0).then(|| self.segment.with_columns(stays))?;
@@ -108,7 +109,8 @@ impl BaseRows {
         self.budget().now().saturating_sub(self.used_at.load(Relaxed))
     }
 
-    /// Whether it should be joined with its neighbours, if it has so many `rows` left. A new one would come out the same.
+    /// Whether the chunk has too few `rows` left, and should be joined with its neighbours. A new chunk is exempt, because a
+    /// rebuild would give the same result.
     pub fn is_sparse(&self, rows: usize) -> bool {
         self.segment.are_few(rows, self.budget().chunk_rows)
             && self.built_at + IDLE_TICKS <= self.budget().now()
@@ -121,12 +123,12 @@ impl BaseRows {
 }
 
 impl Chunk {
-    /// The highest timestamp that it knows.
+    /// The highest timestamp in the base or the tail.
     pub fn newest(&self) -> Timestamp {
         self.times().fold(self.base.valid_from, Timestamp::max)
     }
 
-    /// Whether it shows exactly the rows of its base at `at`.
+    /// Whether the chunk shows exactly the rows of its base at `at`.
     pub(crate) fn is_unchanged(&self, at: Timestamp) -> bool {
         let first_deadline = self.base.segment.deadlines.first();
         self.tail.changes().is_empty() && first_deadline.is_none_or(|(first, _)| at < *first)
@@ -136,8 +138,8 @@ impl Chunk {
         self.tail.changes().iter().map(|change| change.ts)
     }
 
-    /// Its rows `within` a span at `at`, which is not below [`BaseRows::valid_from`]. The base has the `fields` at `positions`.
-    /// `None` if those of the tail are too large.
+    /// The rows of the chunk `within` a span at `at`, which must not be below [`BaseRows::valid_from`]. The base has the
+    /// `fields` at `positions`. `None` if the fields of the tail are too large.
     pub(crate) fn batches(
         &self,
         fields: &[Field],
@@ -170,7 +172,7 @@ impl Chunk {
         if usable.is_some_and(|known| known.shows(tail, at)) {
             return known;
         }
-        // The queries of a dashboard take turns, so each parses the fields of the others too.
+        // The queries of a dashboard alternate, so each parses the fields of the others too.
         let kept = known.as_ref().map_or(&[][..], |known| &known.segment.fields);
         let mut delta = usable
             .and_then(|known| known.extended(base, tail, at))
@@ -194,7 +196,8 @@ impl Chunk {
         (self.times().filter(|ts| *ts <= until).count() >= enough).then_some(until)
     }
 
-    /// Bases for the same span that contain the changes up to `until`; several if it has grown. `None` without memory.
+    /// New bases for the same span that contain the changes up to `until`; several if the span has grown. `None` without
+    /// memory.
     pub(crate) fn merged(&self, until: Timestamp) -> Option<Vec<Arc<BaseRows>>> {
         let (BaseRows { span, segment: old, valid_from, usage, .. }, budget) =
             (&*self.base, self.base.budget());

@@ -7,19 +7,19 @@ use isotherm_plan::batch::Field;
 use isotherm_types::Timestamp;
 use std::ops::Range;
 
-/// The effect of the first changes of a tail, for the timestamps between two of them.
+/// The effect of the first `changes` of a tail, which holds for all timestamps in `times`.
 pub(crate) struct Delta {
     changes: usize,
     times: Range<Timestamp>,
     /// The rows of the base that have changed, ascending.
     pub replaced: Vec<u16>,
-    /// Their new versions, and the new rows.
+    /// The new versions of those rows, and the new rows.
     pub segment: ColumnSegment,
     pub bounds: LazyBounds,
 }
 
 impl Delta {
-    /// Parses `fields` of the whole `tail` of `base`, and the `kept` ones. `None` if they are too large.
+    /// Parses `fields` and the `kept` fields of the whole `tail` of `base`. `None` if they are too large.
     pub fn parse(
         base: &ColumnSegment,
         tail: &Tail,
@@ -37,7 +37,8 @@ impl Delta {
         ))
     }
 
-    /// Adds the changes up to `at` that it lacks. `None` if it may have others, or would be too large.
+    /// This delta plus the changes up to `at` that it lacks. `None` if it may have later changes, or if the result would be
+    /// too large.
     pub fn extended(&self, base: &ColumnSegment, tail: &Tail, at: Timestamp) -> Option<Self> {
         let (seen, arrived) =
             tail.changes().split_at_checked(self.changes).filter(|_| self.times.start <= at)?;
@@ -63,7 +64,7 @@ impl Delta {
         }
     }
 
-    /// Whether it is the effect of `tail` at `at`.
+    /// Whether this delta is the effect of `tail` at `at`.
     pub fn shows(&self, tail: &Tail, at: Timestamp) -> bool {
         self.changes == tail.changes().len() && self.times.contains(&at)
     }

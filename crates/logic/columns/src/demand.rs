@@ -12,11 +12,11 @@ const IDLE_HOURS_MAX: u32 = 25;
 /// Fields of a span that queries read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Want {
-    /// The rows.
+    /// The keys of the rows.
     pub span: KeyRange,
-    /// Their fields, beside those that every chunk has.
+    /// The fields, beside those that every chunk has.
     pub fields: Arc<[Field]>,
-    /// So many hours have begun since the last such query.
+    /// Number of hours that have begun since the last such query.
     pub idle_hours: u32,
 }
 
@@ -24,7 +24,7 @@ pub struct Want {
 #[derive(Default, Clone)]
 pub(crate) struct Demand {
     wants: Vec<Want>,
-    /// The hour to which their ages refer.
+    /// The hour to which the ages of the wants refer.
     hour: u64,
 }
 
@@ -48,7 +48,7 @@ fn is_stored(field: &Field) -> bool {
 impl Want {
     /// Most wants of a replica.
     pub const COUNT_MAX: usize = 32;
-    /// Most fields of one. A chunk that two of them share has room for the fields of both.
+    /// Most fields of one want. A chunk that two wants share can hold the fields of both.
     pub const FIELDS_MAX: usize = 30;
     /// Longest path of a field, where each step counts 16 bytes more than its name.
     pub const FIELD_BYTES_MAX: usize = 256;
@@ -99,11 +99,11 @@ impl Demand {
         if self.wants.iter().any(|known| known.implies(span, fields.clone(), idle_hours)) {
             return;
         }
-        // The bounds can be parts of a request.
+        // Copied, because the bounds can share the buffer of a request.
         let [start, end] = [span.start(), span.end()].map(|key| Key::copy_from_slice(key));
         let Ok(span) = KeyRange::new(start, end) else { return };
         let mut new = Want { span, fields: fields.cloned().collect(), idle_hours };
-        // One query for each customer thus becomes one for their table.
+        // Wants for the same fields are joined, so one query for each customer becomes one want for the table.
         let is_full = self.wants.len() >= Want::COUNT_MAX;
         for known in self.wants.iter().filter(|known| known.fields == new.fields) {
             if is_full || (known.idle_hours == idle_hours && touch(&known.span, &new.span)) {

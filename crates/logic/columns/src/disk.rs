@@ -8,9 +8,9 @@ use isotherm_types::{KeyRange, Timestamp};
 
 /// What the disk has for the first part of a span.
 pub(crate) enum OnDisk {
-    /// This part, and the rows that the read sees in it.
+    /// A chunk has this part. The batches are the rows that the read sees in it.
     Found(KeyRange, Box<Loaded>, Vec<Batch>),
-    /// The rows of this part have to be read.
+    /// No chunk serves this part, so its rows have to be scanned.
     Lacking(KeyRange),
 }
 
@@ -19,7 +19,7 @@ pub(crate) struct DiskRequest<'a> {
     pub span: &'a KeyRange,
     pub at: Timestamp,
     pub fields: &'a [Field],
-    /// Loaded too if the chunk has them, for the cache.
+    /// Further fields for the cache, which are loaded too if the chunk has them.
     pub further: &'a [Field],
     /// The work per row, in expressions.
     pub weight: usize,
@@ -27,7 +27,7 @@ pub(crate) struct DiskRequest<'a> {
 }
 
 impl DiskRequest<'_> {
-    /// `chunk` is the first that overlaps the span.
+    /// Loads from `chunk`, which is the first that overlaps the span.
     pub fn load(self, chunk: &dyn DiskChunk) -> OnDisk {
         let Self { span, at, fields, further, weight, chunk_rows } = self;
         let part = chunk.span().intersect(span).expect("it overlaps the span");

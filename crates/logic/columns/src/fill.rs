@@ -7,18 +7,18 @@ use isotherm_types::{KeyRange, Timestamp};
 /// A chunk ends at this cost of reading it, if its rows are large or mostly deleted.
 const COST_MAX: u64 = 4 << 20;
 
-/// The newest versions, because the tail will only have what follows the snapshot.
+/// The rows of the next chunk. They are the newest versions, because the tail will only have the changes after the snapshot.
 #[derive(Default)]
 pub(crate) struct Filling {
     pub rows: Rows,
-    /// Those of them that are too new for the current read.
+    /// The positions of the rows that are too new for the current read.
     pub too_new: Vec<u16>,
     pub valid_from: Timestamp,
     pub cost: u64,
 }
 
 impl Filling {
-    /// If a read of `span` at `at` sees an older version of the row, that goes to `consumer` at once.
+    /// Adds a row. If a read of `span` at `at` sees an older version of it, that version goes to `consumer` at once.
     pub fn push(
         &mut self,
         row: SnapshotRow<'_>,
@@ -47,7 +47,7 @@ impl Filling {
         self.rows.count() >= chunk_rows || self.cost >= COST_MAX
     }
 
-    /// Gives the other rows of that read to `consumer`, one by one.
+    /// Gives `consumer` the remaining rows that a read of `span` at `at` sees, one by one.
     pub fn pass_on(&self, span: &KeyRange, at: Timestamp, consumer: &mut impl Consumer) {
         for (row, (key, version)) in (0..).zip(self.rows.iter()) {
             if span.contains(key)

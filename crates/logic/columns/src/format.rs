@@ -7,12 +7,12 @@ use isotherm_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// The first byte. It changes with the layout, and also if a row would be parsed into other cells. Chunks of any other format are
-/// rebuilt, so that needs no migration.
+/// The first byte of a chunk. It changes with the layout, and also if a row would be parsed into other cells. Chunks of any
+/// other format are rebuilt, so a change needs no migration.
 pub(crate) const FORMAT: u8 = 2;
-/// It lacks only the [`Appendix`], so its chunks serve reads until they are rebuilt.
+/// The first format lacks only the [`Appendix`], so its chunks serve reads until they are rebuilt.
 const FIRST_FORMAT: u8 = 1;
-/// Memory of a decoded description.
+/// Most memory of a decoded header.
 const MEMORY_MAX: usize = 1 << 20;
 
 #[derive(Serialize, Deserialize)]
@@ -29,14 +29,14 @@ struct Record {
 /// Follows the record: the bounds of each column, and the names that the rows have.
 type Appendix = (Vec<Bounds>, Option<MemberNames>);
 
-/// What the first section says.
+/// The content of the first section.
 pub(crate) struct ChunkHeader {
     /// The chunk has no change above this timestamp.
     pub valid_from: Timestamp,
     pub rows: usize,
-    /// It has no columns, so it can only be asked for its fields.
+    /// A segment without columns, which can only be asked for its fields.
     pub outline: ColumnSegment,
-    /// One for each field; none in the first format.
+    /// The bounds of each field; empty in the first format.
     pub bounds: Vec<Bounds>,
 }
 

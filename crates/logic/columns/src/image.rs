@@ -13,11 +13,11 @@ use std::slice;
 
 /// The content of a chunk on disk: the newest rows of a span in one snapshot.
 pub struct Image {
-    /// Its keys.
+    /// The keys that the chunk covers.
     pub span: KeyRange,
-    /// Whether it has so few rows that it should be joined with a neighbour of the same kind.
+    /// Whether the chunk has few enough rows to be joined with a sparse neighbour.
     pub is_sparse: bool,
-    /// The parts that can be read alone.
+    /// The parts that can be read separately.
     pub sections: Vec<Vec<u8>>,
 }
 
@@ -35,8 +35,8 @@ pub fn lacks_fields(chunk: &dyn DiskChunk, fields: &[Field]) -> bool {
 }
 
 impl Image {
-    /// Parses the first rows of `span`. Beside the `fields` it has those of the chunk that it replaces, and the usual ones,
-    /// which cost no query any time here.
+    /// Parses the first rows of `span`. Beside the `fields`, the image gets the fields of the chunk that it replaces, and
+    /// the usual ones, because no query waits for this work.
     pub fn of_rows<S: RowSnapshot>(
         stored: &S,
         span: &KeyRange,
@@ -63,7 +63,7 @@ impl Image {
         let usual = if reads_records { rows.usual_fields().collect() } else { Vec::new() };
         let segment = match ColumnSegment::parse_for(rows, fields, kept, &usual, true) {
             Some(segment) => segment.without_large_columns(too_large),
-            // The keys alone record that another attempt is useless.
+            // A chunk with only the keys records that another attempt is useless.
             None => ColumnSegment::parse(rows, [])
                 .expect("no column is too large")
                 .without_large_columns(&[fields, too_large].concat()),
@@ -72,7 +72,7 @@ impl Image {
         Ok(Self { span, is_sparse, sections: format::encode(&segment, filling.valid_from) })
     }
 
-    /// The successors of a `chunk`, which contain its patches. Only those are parsed.
+    /// The successors of a `chunk`, which contain its patches. Only the patches are parsed.
     pub fn of_patches(chunk: &dyn DiskChunk, budget: &CacheBudget) -> Option<Vec<Self>> {
         let (whole, chunk_rows) = ((chunk.span(), Timestamp::MAX), budget.chunk_rows);
         let loaded = Loaded::of(chunk, ChunkHeader::of(chunk)?, whole, chunk_rows, |_| true)?;

@@ -9,14 +9,14 @@ use isotherm_types::{Key, KeyRange, Timestamp};
 
 /// Memory for the versions that patches have replaced after the timestamp of a read.
 const OLDER_BYTES_MAX: usize = 4 << 20;
-/// Memory for the patches. That of a large row is small on disk, but has the whole value here.
+/// Most memory for the patches. The patch of a large row is small on disk, but has the whole value here.
 const NEWEST_BYTES_MAX: usize = 32 << 20;
-/// With the rows of the chunk they can be numbered in 16 bits.
+/// Most patches, so that they and the rows of the chunk can be numbered in 16 bits.
 const PATCHES_MAX: usize = 1 << 15;
 
 /// The newest rows of a span in a snapshot, as a scan would have left them.
 pub(crate) struct Loaded {
-    /// Several if the patches have added many rows.
+    /// The segments with their spans; several if the patches have added many rows.
     pub parts: Vec<(KeyRange, ColumnSegment)>,
     pub valid_from: Timestamp,
     at: Timestamp,

@@ -20,7 +20,7 @@ pub enum Miss {
 }
 
 impl Miss {
-    /// Its label in metrics, and its text for a user.
+    /// The label of this reason in metrics, and its text for a user.
     pub fn describe(self) -> (&'static str, &'static str) {
         match self {
             Self::Off => ("off", "the node has no memory for columns"),

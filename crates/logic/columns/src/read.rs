@@ -1,5 +1,5 @@
-//! Reads a span: from the chunks in memory, else from those on disk, else from the stored rows. What was not in memory stays
-//! there as far as there is room.
+//! Reads a span: from the chunks in memory, else from those on disk, else from the stored rows. What was not in memory is
+//! then cached, as far as the budget allows.
 
 use crate::cache::{CacheLookup, ReadTicket};
 use crate::check;
@@ -18,16 +18,16 @@ use isotherm_types::{Key, KeyRange, Timestamp};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Rows that fill less than this part of a chunk are cached only beside other chunks.
+/// Fewer rows than a chunk's size divided by this number are cached only beside other chunks.
 const SMALLEST_PART: usize = 4;
 /// The cost that is reported for a chunk: enough for the consumer to look at its clock.
 const CHUNK_COST: u64 = 1 << 20;
-/// The same for one that is skipped.
+/// The cost that is reported for a skipped chunk.
 const SKIP_COST: u64 = 1 << 9;
 
 /// One read of a snapshot.
 pub struct Read<'a, S, C> {
-    /// It was issued before the snapshot was taken.
+    /// The ticket, which must be issued before the snapshot is taken.
     pub ticket: &'a ReadTicket,
     /// The snapshot. It has every change of the span up to `at`.
     pub stored: &'a S,
@@ -50,15 +50,15 @@ pub struct Read<'a, S, C> {
 pub struct ReadOutcome {
     /// Bytes of the visible keys and values that were read from the snapshot.
     pub bytes: u64,
-    /// The number of these rows.
+    /// The number of rows that were read from the snapshot.
     pub scanned_rows: u64,
     /// Visible rows that came from chunks which existed before.
     pub cached_rows: u64,
-    /// Those of them whose chunks were on disk.
+    /// How many of the cached rows came from chunks on disk.
     pub disk_rows: u64,
     /// The first key of each of these chunks.
     pub chunk_starts: Vec<Key>,
-    /// Visible rows that the consumer has taken by the bounds of their columns. They are none of the above.
+    /// Visible rows that the consumer has skipped by the bounds of their columns. The other counts exclude them.
     pub skipped_rows: u64,
     /// Why other rows did not come from chunks.
     pub why: Option<Miss>,
@@ -167,7 +167,7 @@ impl<S: RowSnapshot, C: Consumer> Read<'_, S, C> {
         }
     }
 
-    /// Passes the chunks on disk with which a `gap` begins, as long as the consumer skips them. `None` if it skips none.
+    /// Skips the chunks on disk with which a `gap` begins, as long as the consumer agrees. `None` if it skips none.
     fn skip_disk(
         &mut self,
         gap: &KeyRange,
@@ -223,13 +223,13 @@ impl<S: RowSnapshot, C: Consumer> Read<'_, S, C> {
         rows
     }
 
-    /// Whether it only asks for the usual fields to be cached, as the end of an import does. Its sign is the field with the
-    /// empty name, which older nodes accept too.
+    /// Whether the read only asks for the usual fields to be cached, as the end of an import does. The field with the empty
+    /// name marks such a read, because older nodes accept it too.
     fn is_warm_up(&self) -> bool {
         matches!(self.fields, [Field::Path(steps, _)] if steps[..] == [Step::Exact(Vec::new())])
     }
 
-    /// Whether it should build another chunk.
+    /// Frees memory if needed, and returns whether the read should build another chunk.
     fn make_room(&self) -> bool {
         let budget = &self.ticket.budget;
         if self.is_warm_up() { budget.has_spare_capacity() } else { budget.make_room() }
@@ -259,7 +259,7 @@ impl<S: RowSnapshot, C: Consumer> Read<'_, S, C> {
             if !is_skipped
                 && let Some(why) = self.read_chunk(&chunk, cut.as_ref(), &mut pass.bases)?
             {
-                // Their memory could not be freed meanwhile.
+                // The memory of the later chunks could not be freed while they are held.
                 drop(chunks);
                 let part = part.clone();
                 return match why {
@@ -290,7 +290,7 @@ impl<S: RowSnapshot, C: Consumer> Read<'_, S, C> {
         Ok(skipped.is_some())
     }
 
-    /// Gives a chunk to the consumer, or only the part that is `cut` out of it. Returns why it could not.
+    /// Gives a chunk to the consumer, or only the part that is `cut` out of it. Returns the reason if it could not.
     fn read_chunk(
         &mut self,
         chunk: &Chunk,
@@ -346,7 +346,7 @@ impl<S: RowSnapshot, C: Consumer> Read<'_, S, C> {
             usage: usage.clone(),
             too_large: segment.too_large.clone(),
         };
-        // Its successor may need its memory.
+        // The new chunk may need the memory of the old one.
         drop(chunk);
         if !self.make_room() || !self.ticket.watches(&whole) {
             return self.stream(part, Miss::OtherFields);
@@ -501,8 +501,8 @@ impl<S: RowSnapshot, C: Consumer> Read<'_, S, C> {
             .collect()
     }
 
-    /// The first query of some rows waits only for its own fields. One that needs others shows that questions vary, so it
-    /// adds the usual fields too.
+    /// Parses the rows of a new chunk. The first query of some rows waits only for its own fields. A later query that needs
+    /// other fields shows that queries vary, so it adds the usual fields too.
     fn parse(&self, filling: &Filling, former: &Former) -> Option<ColumnSegment> {
         let has_spare_capacity = self.ticket.budget.has_spare_capacity();
         let kept = self.kept_fields(former);

@@ -5,7 +5,7 @@ use indexmap::IndexMap;
 use isotherm_plan::batch::{Cell, Cells, Field, Records, Step, members};
 use isotherm_types::{Timestamp, ValueKind};
 
-/// The usual fields are taken from so many rows.
+/// Number of rows that are sampled to find the usual fields.
 const SAMPLED: usize = 8;
 const USUAL_FIELDS_MAX: usize = 24;
 /// Longer values are rarely summed or grouped by. A quoted UUID has 38 bytes, and a time with nanoseconds and an offset 37.
@@ -49,7 +49,7 @@ impl Rows {
         (0..self.count()).map(|at| self.get(at))
     }
 
-    /// The top-level fields with short values, which the next question is likely to be about.
+    /// The top-level fields with short values, which the next query is likely to read.
     pub fn usual_fields(&self) -> impl Iterator<Item = Field> {
         let mut are_short: IndexMap<Vec<u8>, bool> = IndexMap::new();
         for (_, row) in (0..self.count()).step_by(self.count() / SAMPLED + 1).map(|at| self.get(at))

@@ -16,18 +16,20 @@ const FIELDS_MAX: usize = 64;
 const BYTES_MAX: usize = 16 << 20;
 /// A chunk is divided when its columns have grown to this size.
 const CHUNK_BYTES_MAX: usize = 4 << 20;
-/// A column with so many bytes per row is cheap to keep, even if the rows have nothing else.
+/// A column with up to this number of bytes per row is cheap to keep, even if the rows have nothing else.
 const SHORT_BYTES: usize = 64;
 
 /// The number of a column; `None` for a path that no row has.
 pub(crate) type Position = Option<usize>;
 
-/// Rows in key order. It never changes.
+/// Immutable rows in key order, stored as columns.
 pub(crate) struct ColumnSegment {
-    /// The first is [`Field::Key`]. If there is a path, the second is [`Field::Broken`], which SQL reads beside any path.
+    /// The first field is [`Field::Key`]. If there is a path, the second is [`Field::Broken`], which SQL reads beside any
+    /// path.
     pub fields: Arc<[Field]>,
     pub columns: Vec<Arc<Column>>,
-    /// Fields that were parsed and not kept, so that no query builds the chunk again for them. A merge forgets them.
+    /// Fields that were parsed but too large to keep, so that no query builds the chunk again for them. A merge forgets
+    /// them.
     pub too_large: Vec<Field>,
     /// The rows that expire, by their deadline.
     pub deadlines: Vec<(Timestamp, u16)>,
@@ -38,7 +40,7 @@ pub(crate) struct ColumnSegment {
     pub row_bytes: usize,
 }
 
-/// What the rows may have. That decides which fields need no column of their own.
+/// Which kinds of rows and names a segment may have. That decides which fields need no column of their own.
 #[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Mixture {
     has_strings: bool,
@@ -51,7 +53,7 @@ pub(crate) struct Mixture {
 /// Finds the columns of the same fields in many segments. Most share their list of fields, so names are rarely compared.
 pub(crate) struct ColumnLookup<'a> {
     pub fields: &'a [Field],
-    /// Then the names of each segment matter too.
+    /// Whether the fields have a `*`, in which case the names of each segment matter too.
     has_star: bool,
     last: Option<(Arc<[Field]>, Mixture)>,
     positions: Option<Vec<Position>>,
@@ -78,7 +80,7 @@ impl<'a> ColumnLookup<'a> {
 /// Consecutive rows of one of two segments, with the number of that segment.
 type SourceRun = (usize, Range<usize>);
 
-/// Leaves out an empty run, and joins one that continues the last.
+/// Appends a run of rows. An empty run is left out, and one that continues the last is joined with it.
 fn push_run(runs: &mut Vec<SourceRun>, source: usize, rows: Range<usize>) {
     match runs.last_mut() {
         _ if rows.is_empty() => {}
@@ -163,7 +165,7 @@ impl ColumnSegment {
         })
     }
 
-    /// Parses the `needed` fields, then those that were `kept` so far, and if it `adds_usual`, the `usual` ones that turn out
+    /// Parses the `needed` fields, then those that were `kept` so far, and with `adds_usual` the `usual` ones that turn out
     /// to be compact.
     pub fn parse_for(
         rows: &Rows,
@@ -176,7 +178,7 @@ impl ColumnSegment {
         let mut all = needed.iter().chain(kept).chain(optional);
         let reads_records =
             all.any(|field| matches!(field, Field::Path(..) | Field::Broken | Field::Unlisted));
-        // It depends on the query, so it is no column.
+        // `Unlisted` depends on the query, so it gets no column.
         let needed = &Vec::from_iter(needed.iter().filter(|own| **own != Field::Unlisted).cloned());
         let parse = |mut needed: Vec<Field>| {
             let room = FIELDS_MAX.saturating_sub(needed.len());
@@ -194,7 +196,7 @@ impl ColumnSegment {
                     || !matches!(*segment.columns[at], Column::Cells(_))
             }))
         };
-        // In the case that the rows have, so that `price` and `"Price"` share a column.
+        // A field is spelled as in the rows, so that `price` and `"Price"` share a column.
         let spelled = |field: &Field| {
             kept.iter()
                 .chain(usual)
@@ -207,7 +209,7 @@ impl ColumnSegment {
             .or_else(|| parse(needed.to_vec()))
     }
 
-    /// So many of the first columns stay as long as any other.
+    /// The number of leading columns that are kept as long as any other column is.
     fn fixed_columns(&self) -> usize {
         1 + usize::from(self.fields.get(1) == Some(&Field::Broken))
     }
@@ -252,7 +254,7 @@ impl ColumnSegment {
         }
     }
 
-    /// Whether it lacks one of the `fields` because that is too large.
+    /// Whether the segment lacks one of the `fields` because it is too large.
     pub fn refuses(&self, fields: &[Field]) -> bool {
         fields.iter().any(|field| self.position_in(&self.too_large, field).is_some())
     }
@@ -294,7 +296,7 @@ impl ColumnSegment {
         Self::splice([self, self], &runs, &runs)
     }
 
-    /// Its rows within `span`.
+    /// The positions of the rows within `span`.
     pub fn rows_in(&self, span: &KeyRange) -> Range<usize> {
         let end = if span.end().is_empty() { self.rows() } else { self.keys().rank(span.end()) };
         self.keys().rank(span.start())..end
@@ -320,12 +322,12 @@ impl ColumnSegment {
         (0..count).map(part).collect()
     }
 
-    /// Whether so many of its `rows` fill only a small part of a chunk.
+    /// Whether this number of `rows` fills only a small part of a chunk.
     pub fn are_few(&self, rows: usize, chunk_rows: usize) -> bool {
         4 * rows < chunk_rows.min(CHUNK_BYTES_MAX / self.row_bytes.max(1))
     }
 
-    /// Rows of two segments with the same fields. The `key_runs` have the same keys as the `runs`.
+    /// Combines rows of two segments with the same fields. The `key_runs` have the same keys as the `runs`.
     fn splice(sources: [&Self; 2], runs: &[SourceRun], key_runs: &[SourceRun]) -> Option<Self> {
         let keys = if key_runs == [(0, 0..sources[0].rows())] {
             sources[0].columns[0].clone()
@@ -397,7 +399,7 @@ impl ColumnSegment {
         self.keys().search(key).ok().map(|row| row as u16)
     }
 
-    /// The column of each field. `None` if it lacks one that a row may have.
+    /// The column of each field. `None` if the segment lacks a field that a row may have.
     pub fn positions(&self, fields: &[Field]) -> Option<Vec<Position>> {
         let position = |field: &Field| {
             if *field == Field::Unlisted {

@@ -9,7 +9,7 @@ use isotherm_types::Timestamp;
 /// What a read carries from one chunk to the next.
 pub(crate) struct Pass<'a> {
     pub bases: ColumnLookup<'a>,
-    /// They have other columns than the bases.
+    /// A separate lookup, because deltas have other columns than bases.
     deltas: ColumnLookup<'a>,
     /// Whether the last chunk in memory was skipped.
     pub is_skipping: bool,
@@ -24,8 +24,8 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Offers a chunk with its changes, without making batches of them. Returns its visible rows if the consumer has skipped them.
-    /// It does not offer a chunk that is due to be merged or joined.
+    /// Offers a chunk with its changes, without making batches of them. Returns the number of its visible rows if the
+    /// consumer has skipped them. A chunk that is due to be merged or joined is not offered.
     pub fn skip(
         &mut self,
         chunk: &Chunk,
@@ -38,7 +38,7 @@ impl<'a> Pass<'a> {
         }
         let positions = self.bases.positions(&base.segment)?;
         if chunk.is_unchanged(at) {
-            // It does not count as read, so its columns can make room.
+            // A skipped chunk does not count as read, so its columns can be evicted.
             let is_skipped =
                 !base.is_sparse(base.bounds.rows) && skip_base(base, positions, 0, consumer);
             return is_skipped.then_some(base.bounds.rows);
@@ -66,7 +66,7 @@ impl<'a> Pass<'a> {
     }
 }
 
-/// Offers only a `base`, of whose rows so many are `hidden`. Returns whether the consumer has skipped it.
+/// Offers only a `base`, which has `hidden` invisible rows. Returns whether the consumer has skipped it.
 pub(crate) fn skip_base(
     base: &BaseRows,
     positions: &[Position],

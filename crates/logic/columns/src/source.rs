@@ -6,7 +6,7 @@ use std::any::Any;
 use std::ops::ControlFlow;
 use std::sync::OnceLock;
 
-/// What reads keep in memory about a chunk on disk, for as long as that exists.
+/// A slot in which reads keep the summary of a chunk on disk, for as long as the chunk exists.
 pub type Memo = OnceLock<Box<dyn Any + Send + Sync>>;
 
 /// What a row holds at some time.
@@ -27,7 +27,7 @@ pub struct SnapshotRow<'a> {
     pub visible: Option<RowVersion<'a>>,
     /// Its newest version, expired or not; `None` after a delete.
     pub newest: Option<RowVersion<'a>>,
-    /// When that was written or deleted.
+    /// When the newest version was written or deleted.
     pub changed_at: Timestamp,
     /// Cost of examining it, in units of one byte read.
     pub cost: u64,
@@ -35,7 +35,7 @@ pub struct SnapshotRow<'a> {
 
 /// A snapshot of rows.
 pub trait RowSnapshot {
-    /// Why it cannot be read.
+    /// Why the snapshot cannot be read.
     type Error;
 
     /// Calls `see` for the keys of `span` in order, deleted ones included. Returns the key at which it broke.
@@ -46,7 +46,7 @@ pub trait RowSnapshot {
         see: impl FnMut(SnapshotRow<'_>) -> ControlFlow<()>,
     ) -> Result<Option<Key>, Self::Error>;
 
-    /// The same for rows that become chunks, which no other cache needs to keep.
+    /// Like [`Self::visit`] for rows that become chunks, which no other cache needs to keep.
     fn visit_once(
         &self,
         span: &KeyRange,
@@ -62,16 +62,17 @@ pub trait RowSnapshot {
     }
 }
 
-/// A chunk on disk, which together with its patches equals the rows of a snapshot. It has no errors, only `None`, because the rows
-/// can always be read in its place.
+/// A chunk on disk, which together with its patches equals the rows of a snapshot. Its methods return `None` in place of
+/// errors, because the rows can always be scanned instead.
 pub trait DiskChunk {
-    /// Its keys.
+    /// The keys that the chunk covers.
     fn span(&self) -> &KeyRange;
 
     /// One of the [`Image::sections`](crate::Image::sections).
     fn section(&self, number: usize) -> Option<Vec<u8>>;
 
-    /// Like [`RowSnapshot::visit`] for those rows of a `part` that have changed since it was built. They are at most 32,768.
+    /// Like [`RowSnapshot::visit`] for those rows of a `part` that have changed since the chunk was built. There are at most
+    /// 32,768.
     fn patches(
         &self,
         part: &KeyRange,
@@ -79,13 +80,13 @@ pub trait DiskChunk {
         see: &mut dyn FnMut(SnapshotRow<'_>),
     ) -> Option<()>;
 
-    /// If not, it has no patch.
+    /// False only if the chunk certainly has no patch.
     fn may_have_patches(&self) -> bool;
 
-    /// The same one in every snapshot.
+    /// The memo of the chunk, which is the same in every snapshot.
     fn memo(&self) -> &Memo;
 
-    /// Reports that its bytes have an unknown format, or differ from the rows.
+    /// Reports that the chunk has an unknown format, or differs from the rows.
     fn discard(&self);
 }
 
@@ -102,11 +103,12 @@ pub trait Consumer {
         false
     }
 
-    /// Takes the rows of all `parts` by the bounds of their columns, if it needs no more of them. Otherwise it takes none, and returns false.
+    /// Skips the rows of all `parts`, if the bounds of their columns tell all that the consumer needs. Otherwise it takes
+    /// none, and returns false.
     fn skip(&mut self, _parts: &[Outline<'_>]) -> bool {
         false
     }
 
-    /// Notes work, in units of one byte read. Breaks when the read should end, and from then on.
+    /// Accounts for work, in units of one byte read. Breaks when the read should end, and on every later call.
     fn spend(&mut self, cost: u64) -> ControlFlow<()>;
 }

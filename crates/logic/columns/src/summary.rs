@@ -9,12 +9,12 @@ use isotherm_types::Timestamp;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The file of a chunk never changes, so this is never out of date.
+/// The summary of a chunk. The file of a chunk never changes, so it is never out of date.
 struct Summary {
     /// Without patches, the chunk shows all its rows at these timestamps.
     times: Range<Timestamp>,
     rows: usize,
-    /// It has neither columns nor deadlines.
+    /// A segment with neither columns nor deadlines.
     fields: ColumnSegment,
     /// Empty in the first format.
     bounds: Vec<Bounds>,
@@ -46,7 +46,7 @@ impl Summary {
     }
 }
 
-/// Offers the `consumer` to skip a whole chunk at `at`. Returns the number of its rows if it has.
+/// Lets the `consumer` skip a whole chunk at `at`. Returns the number of its rows if it has.
 pub(crate) fn skip(
     chunk: &dyn DiskChunk,
     (at, lookup): (Timestamp, &mut ColumnLookup<'_>),

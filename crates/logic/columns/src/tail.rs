@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// A copy of a change, because the original can keep a whole message in memory.
 #[derive(Clone)]
 pub(crate) struct TailChange {
-    /// Outside of the row, because each read passes over all timestamps of a tail.
+    /// Stored outside of `row`, because each read passes over all timestamps of a tail.
     pub ts: Timestamp,
     row: Arc<NewRow>,
 }
@@ -28,7 +28,7 @@ struct NewRow {
 }
 
 impl TailChange {
-    /// `None` without memory.
+    /// `None` if the budget has no memory for the copy.
     pub fn copy(change: &RowChange, budget: &Arc<CacheBudget>) -> Option<Self> {
         let parts = [&change.key[..], change.new.as_deref().unwrap_or_default()];
         let charge = budget.charge(
@@ -49,7 +49,7 @@ impl TailChange {
     }
 }
 
-/// A copy is cheap, and does not see later changes.
+/// The changes of a span. A clone is cheap, and does not see later changes.
 #[derive(Clone, Default)]
 pub(crate) struct Tail {
     /// `None` while it is empty, so that a read of a quiet chunk follows no pointer.

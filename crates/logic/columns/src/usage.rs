@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 const NEVER: u64 = u64::MAX;
 
-/// A tick for each column.
+/// For each column, the tick of its last read.
 #[derive(Default)]
 pub(crate) struct ColumnUsage(Box<[AtomicU64]>);
 
@@ -21,7 +21,7 @@ impl ColumnUsage {
         columns.for_each(|column| self.0[column].store(now, Relaxed));
     }
 
-    /// `None` if no query has read it.
+    /// The tick of the last read of a column; `None` if no query has read it.
     pub fn read_at(&self, column: usize) -> Option<u64> {
         Some(self.0[column].load(Relaxed)).filter(|tick| *tick != NEVER)
     }

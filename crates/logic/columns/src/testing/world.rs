@@ -94,7 +94,7 @@ impl World {
         world
     }
 
-    /// One whose rows never change by themselves, in chunks of `chunk_rows`.
+    /// A world whose rows never change by themselves, in chunks of `chunk_rows`.
     pub fn with_rows(
         rows: u32,
         chunk_rows: usize,
@@ -124,7 +124,7 @@ impl World {
         self.read(&KeyRange::all(), second(self.now), &[field]);
     }
 
-    /// Often below the timestamps of earlier changes.
+    /// Adds a random change to the history, often below the timestamps of earlier changes.
     pub fn change(&mut self, number: u32) -> RowChange {
         let (key, rng) = (key(number), &mut self.rng);
         let changes = self.history.rows.entry(key.clone()).or_default();
