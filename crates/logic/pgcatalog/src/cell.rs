@@ -1,10 +1,10 @@
-//! Between Rust's values and those of rows.
+//! Conversions between Rust's values and those of rows.
 
 use isotherm_pgtypes::Datum;
 use isotherm_plan::value::{Exact, Value};
 use std::cmp::Ordering;
 
-/// What can stand in a row.
+/// A Rust value that can become a cell of a row.
 pub(crate) trait IntoDatum {
     fn cell(self) -> Datum;
 }
@@ -38,9 +38,9 @@ impl<T: IntoDatum> IntoDatum for Option<T> {
 
 /// Reads a value whose type the binder has checked.
 pub(crate) trait ReadDatum {
-    /// Null for an array.
+    /// The scalar value; null for an array.
     fn value(&self) -> &Value;
-    /// None for a null.
+    /// The items of an array; none for a null.
     fn items(&self) -> &[Value];
     fn is_null(&self) -> bool;
 
@@ -58,7 +58,7 @@ pub(crate) trait ReadDatum {
         }
     }
 
-    /// No object has the OID 0.
+    /// The OID, or 0 if the value is none. No object has the OID 0.
     fn oid(&self) -> u32 {
         self.integer().and_then(|oid| oid.try_into().ok()).unwrap_or(0)
     }

@@ -11,7 +11,7 @@ use std::collections::HashSet;
 /// Where a token stands within its brackets.
 #[derive(Clone, Copy, PartialEq)]
 enum Place {
-    /// There was no `SELECT`, so a `FROM` is that of `extract` or `trim`.
+    /// There was no `SELECT`, so a `FROM` belongs to `extract` or `trim`.
     Expression,
     Select,
     /// Where a table begins.
@@ -20,7 +20,7 @@ enum Place {
     From,
 }
 
-/// The caller is on an async thread. This spares it the tokenizer for most statements of users.
+/// A quick test that avoids the tokenizer for most statements of users, because the caller is on an async thread.
 fn has_system_word(sql: &str) -> bool {
     let sql = sql.to_ascii_lowercase();
     sql.split(|c: char| !c.is_ascii_alphabetic() && c != '_').any(|word| {

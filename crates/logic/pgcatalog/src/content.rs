@@ -16,13 +16,13 @@ type RelationRows = Vec<Vec<Datum>>;
 /// Makes the cells for a column of a table, from its position, name and type.
 pub(crate) type ColumnRow = fn(usize, &str, Type) -> Vec<Datum>;
 
-/// A row holds only the cells that vary. A column that is not named here is null.
+/// The rows of one relation. A row holds only the cells that vary, and a column that is not named here is null.
 pub(crate) struct Content {
     pub relation: &'static str,
     /// The columns that `rows` returns.
     pub given: &'static str,
     pub rows: fn(&Objects<'_>) -> Result<RelationRows>,
-    /// Those with one value, as in `a,b=0 c=f`.
+    /// The columns that have the same value in all rows, as in `a,b=0 c=f`.
     pub fixed: &'static str,
     /// For a relation about columns. Each of its `rows` begins with the OID of a table, and is joined with one of these for
     /// each column. So a condition on the table is decided before the rows of its columns are made.
@@ -86,7 +86,7 @@ pub(crate) const CONTENTS: &[Content] = &[
             });
             Ok(rows.collect())
         },
-        // With any pages, DuckDB would read a table by `ctid`.
+        // With a nonzero `relpages`, DuckDB would read a table by `ctid`.
         fixed: "relpages,reltype,reloftype,relfilenode,reltablespace,relallvisible=0 \
             reltoastrelid,relchecks,relrewrite,relfrozenxid,relminmxid=0 relowner=10 \
             reltuples=-1 relpersistence=p relreplident=d relispopulated=t \

@@ -1,4 +1,4 @@
-//! What the caller knows, and what it is told.
+//! The input of the interpreter, and its output.
 
 use isotherm_pgtypes::{Column, Datum, Zone};
 use isotherm_types::Timestamp;
@@ -11,11 +11,11 @@ pub struct Facts {
     pub user: String,
     /// The only database.
     pub database: String,
-    /// Of this connection.
+    /// The process id of this connection.
     pub pid: i32,
-    /// For `now()`.
+    /// The value of `now()`.
     pub now: Timestamp,
-    /// Of the session.
+    /// The time zone of the session.
     pub zone: Zone,
     /// Names and values, as `SHOW ALL` has them.
     pub settings: Vec<(String, String)>,
@@ -30,18 +30,18 @@ pub struct Facts {
 pub struct Backend {
     /// Its process id.
     pub pid: i32,
-    /// Who has logged in.
+    /// The user who has logged in.
     pub user: String,
-    /// As the client has named it.
+    /// The database, as the client has named it.
     pub database: String,
 }
 
-/// What a statement gives.
+/// The result of a statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outcome {
-    /// Its result.
+    /// The rows of the result.
     pub rows: Vec<Vec<Datum>>,
-    /// The caller applies them in their order.
+    /// The effects of its functions, which the caller applies in order.
     pub effects: Vec<Effect>,
 }
 
@@ -50,15 +50,15 @@ pub struct Outcome {
 pub enum Effect {
     /// `set_config`.
     Set {
-        /// Of the setting.
+        /// The name of the setting.
         name: String,
-        /// `None` resets it.
+        /// The new value; `None` resets the setting.
         value: Option<String>,
-        /// It ends with the transaction.
+        /// Whether the change ends with the transaction.
         is_local: bool,
     },
     /// `pg_cancel_backend`. The caller fails the statement unless it reaches a connection of the same user.
     Cancel(i32),
-    /// `pg_terminate_backend`, likewise.
+    /// `pg_terminate_backend`, which the caller treats like `Cancel`.
     Terminate(i32),
 }

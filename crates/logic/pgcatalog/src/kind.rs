@@ -24,7 +24,7 @@ const REGS: [(Reg, &str); 6] = [
     (Reg::Type, "regtype"),
 ];
 
-/// Each converts to the later ones.
+/// Each of these types converts to the later ones.
 const NUMBERS: [Scalar; 7] = [
     Scalar::Int2,
     Scalar::Int4,
@@ -61,7 +61,7 @@ impl From<Type> for Kind {
 }
 
 impl Kind {
-    /// By its name in `pg_type`. An array can also end with `[]`.
+    /// Finds a type by its name in `pg_type`. The name of an array can also end with `[]`.
     pub fn named(name: &str) -> Option<Self> {
         let item = name.strip_suffix("[]").or(name.strip_prefix('_')).unwrap_or(name);
         if item != name {
@@ -71,7 +71,7 @@ impl Kind {
         Scalar::all().find(|one| one.name() == name).map(Self::One).or_else(reg)
     }
 
-    /// By any of its names in SQL, in lower case.
+    /// Finds a type by any of its names in SQL, in lower case.
     pub fn spelled(name: &str) -> Option<Self> {
         let name = name.trim_start_matches("pg_catalog.").trim_start_matches("\"pg_catalog\".");
         let item = name.trim_end_matches("[]");
@@ -80,7 +80,7 @@ impl Kind {
         Some(if item == name { kind } else { kind.array() })
     }
 
-    /// What a cast to it calls its column.
+    /// The name that a cast to this type gives its column.
     pub fn name(self) -> &'static str {
         match self {
             Self::One(scalar) | Self::Array(scalar) => scalar.name(),
@@ -109,7 +109,7 @@ impl Kind {
         }
     }
 
-    /// Where nothing else gives it a type.
+    /// The type itself, or text if nothing has given the expression a type.
     pub fn settled(self) -> Self {
         if self == Self::Untyped { TEXT } else { self }
     }

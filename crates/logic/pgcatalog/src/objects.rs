@@ -26,7 +26,7 @@ impl Table<'_> {
         self.system.is_some_and(|relation| relation.is_view)
     }
 
-    /// Whether its name needs no schema.
+    /// Whether the table can be named without its schema.
     pub fn is_visible(&self, facts: &Facts) -> bool {
         let is_hidden = || Relation::find(None, self.name).is_some() || !searches(facts, PUBLIC);
         self.schema == CATALOG || self.schema == PUBLIC && !is_hidden()
@@ -36,7 +36,7 @@ impl Table<'_> {
 pub(crate) struct Objects<'f> {
     pub facts: &'f Facts,
     tables: BTreeMap<u32, Table<'f>>,
-    /// Of the users' tables.
+    /// The OIDs of the users' tables.
     oids: BTreeMap<&'f str, u32>,
 }
 
@@ -71,7 +71,7 @@ impl<'f> Objects<'f> {
         Self { facts, tables, oids }
     }
 
-    /// Those of users come first, by name.
+    /// All tables. The users' tables come first, ordered by name.
     pub fn tables(&self) -> Vec<Table<'f>> {
         let oids = self.oids.values().chain(RELATIONS.iter().map(|relation| &relation.oid));
         oids.map(|oid| self.tables[oid]).collect()

@@ -12,9 +12,10 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 use std::any::TypeId;
 
-/// A join without `ON` nests the next one, which the parser does not count.
+/// Most joins in a statement. A join without `ON` nests the next one, which the parser does not count.
 const JOINS_MAX: usize = 128;
-/// SQLAlchemy takes four for each table that it reflects, and JDBC six for each column of a result.
+/// Most tokens in a statement. SQLAlchemy takes four for each table that it reflects, and JDBC six for each column of a
+/// result.
 const TOKENS_MAX: usize = 8192;
 
 type Parsed<T> = std::result::Result<T, ParserError>;
@@ -79,7 +80,7 @@ impl Dialect for Bounded {
     }
 }
 
-/// Without spaces and comments, and with words in lower case unless they are quoted.
+/// The tokens of a statement without spaces and comments. Words are in lower case unless they are quoted.
 pub(crate) fn tokens(sql: &str) -> Result<Vec<TokenWithSpan>> {
     if sql.len() > SQL_BYTES_MAX {
         return Err(too_complex());

@@ -23,8 +23,8 @@ pub fn describe(sql: &str, types: &[Option<Type>], checkpoint: Checkpoint) -> Re
     })
 }
 
-/// Runs a statement with parameters of the described `types`. It asks `admits` now and then whether it may hold so many
-/// bytes in all, and fails if not. They do not include the syntax tree, for which the caller reserves memory.
+/// Runs a statement with parameters of the described `types`. It regularly asks `admits` whether it may hold a given total
+/// of bytes, and fails if not. That total excludes the syntax tree, for which the caller reserves memory.
 pub fn run(
     sql: &str,
     types: &[Type],

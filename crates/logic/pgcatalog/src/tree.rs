@@ -62,7 +62,7 @@ pub(crate) enum Op {
     Array,
     /// A comparison or a pattern, by its operator.
     Test(&'static str),
-    /// The same with `ANY` item of an array or, if true, with `ALL`.
+    /// Like `Test` against `ANY` item of an array, or against `ALL` items if the flag is set.
     Quantified(&'static str, bool),
     Arithmetic(&'static str),
     Call(&'static str),
@@ -92,7 +92,7 @@ pub(crate) fn uses(nodes: &[Node]) -> Slots {
 pub(crate) struct Query {
     pub body: Body,
     pub columns: Vec<(String, Kind)>,
-    /// The slots of the queries around it. Without any, it runs only once.
+    /// The slots that the query reads of the queries around it. Without any, it runs only once.
     pub uses: Slots,
 }
 
@@ -114,10 +114,10 @@ pub(crate) enum Body {
     },
 }
 
-/// Its fields are in the order in which they apply.
+/// A `SELECT`. Its fields are in the order in which they apply.
 #[derive(Default)]
 pub(crate) struct Select {
-    /// Those of `from` and of the calls.
+    /// The slots of `from` and of the calls.
     pub slots: Slots,
     pub from: Join,
     pub groups: Option<Vec<Node>>,
@@ -165,21 +165,21 @@ pub(crate) struct Order {
 /// Nested loops, the outermost first.
 #[derive(Default)]
 pub(crate) struct Join {
-    /// These use none of its slots.
+    /// The conditions that use none of the join's slots.
     pub conditions: Vec<Node>,
     pub steps: Vec<Step>,
     pub slots: Slots,
-    /// Other slots than its own.
+    /// The slots that the join uses beside its own.
     pub uses: Slots,
 }
 
 pub(crate) struct Step {
     pub source: Source,
-    /// Those that it fills: one, except for [`Source::Optional`].
+    /// The slots that the step fills: one, except for [`Source::Optional`].
     pub slots: Slots,
-    /// Those that its source uses.
+    /// The slots that its source uses.
     pub uses: Slots,
-    /// Rows that never change are read once. Those that pass these are hashed by `keys`, and found by `probes`.
+    /// Rows that never change are read once. Those that pass these filters are hashed by `keys`, and found by `probes`.
     pub filters: Vec<Node>,
     pub keys: Vec<Node>,
     pub probes: Vec<Node>,
@@ -203,7 +203,7 @@ pub(crate) enum Source {
     Columns(Slot, ColumnRow),
     Query(QueryId),
     Round(Slot),
-    /// Its rows have a value and their position.
+    /// A function that returns rows, each with a value and its position.
     Function(Node),
     /// The side of an outer join that can be null.
     Optional(Join),

@@ -3,7 +3,7 @@
 use crate::fault::{Fault, Result};
 use crate::format::{take, take_one_of};
 
-/// Clients decode text without a check, or end it at a zero byte.
+/// Refuses text that is not UTF-8 or has a zero byte, because clients decode text without a check, or end it at a zero byte.
 pub(crate) fn checked_text(bytes: &[u8]) -> Result<&str> {
     str::from_utf8(bytes).ok().filter(|_| !bytes.contains(&0)).ok_or(Fault::Encoding)
 }
@@ -62,7 +62,7 @@ pub(crate) fn write_char(byte: u8, out: &mut Vec<u8>) {
     }
 }
 
-/// It can have braces, and a hyphen between any groups of four digits.
+/// Parses a UUID, which can have braces, and a hyphen between any groups of four digits.
 pub(crate) fn parse_uuid(text: &[u8]) -> Result<[u8; 16]> {
     let mut text = if let [b'{', inner @ .., b'}'] = text { inner } else { text };
     let mut uuid = [0; 16];

@@ -4,7 +4,7 @@ use crate::error::{PgError, SqlState};
 use crate::fault::excerpt;
 use crate::format::{WireFormat, escape, quote};
 
-/// The text is repeated for every null, so it multiplies the size of a row.
+/// Longest text for a null. It is repeated for every null, so it multiplies the size of a row.
 const NULL_BYTES_MAX: usize = 64;
 
 /// The layout of copied rows.
@@ -115,7 +115,7 @@ impl CopyOptions {
         Ok(())
     }
 
-    /// Refuses what could not be read again.
+    /// Refuses options whose output could not be read again.
     fn check(&self) -> Result<(), PgError> {
         let (null, delimiter) = (self.null.as_bytes(), self.delimiter);
         let breaks_lines = b"\r\n".iter().any(|end| *end == delimiter || null.contains(end));
@@ -157,7 +157,7 @@ impl CopyOptions {
         )
     }
 
-    /// That of the values.
+    /// The format of the values.
     pub fn format(&self) -> WireFormat {
         if self.layout == CopyFormat::Binary { WireFormat::Binary } else { WireFormat::Text }
     }

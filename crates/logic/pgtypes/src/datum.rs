@@ -5,9 +5,9 @@ use isotherm_plan::value::Value;
 /// A value. Its type is known from elsewhere.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Datum {
-    /// Also a null array.
+    /// A value that is not an array, or a null array.
     Scalar(Value),
-    /// It has one dimension.
+    /// An array of one dimension.
     Array(Vec<Value>),
 }
 

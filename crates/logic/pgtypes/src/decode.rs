@@ -13,7 +13,7 @@ use crate::{array, numeric, time};
 use isotherm_plan::value::Value;
 use std::num::{IntErrorKind, ParseIntError};
 
-/// An element of two bytes takes 48 in memory, so the size of a message is no useful bound.
+/// Most elements of an array. An element of two bytes takes 48 in memory, so the size of a message is no useful bound.
 const ELEMENTS_MAX: usize = 100_000;
 
 /// Reads a value that is not null. A `timestamptz` without an offset is a time in `zone`.
@@ -92,7 +92,7 @@ fn parse(kind: Type, text: &str, zone: &Zone) -> Result<Value> {
     })
 }
 
-/// Any start of a word that no other shares.
+/// Accepts any prefix of a word such as `true` or `off`, unless it is ambiguous.
 fn parse_bool(text: &str) -> Result<bool> {
     let fits =
         |word: &str| word.get(..text.len()).is_some_and(|start| start.eq_ignore_ascii_case(text));

@@ -72,8 +72,8 @@ impl SqlState {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct PgError {
-    /// For programs.
+    /// The code, for programs.
     pub state: SqlState,
-    /// It also says what to do, because most tools show no hint.
+    /// The message. It also says what to do, because most tools show no hint.
     pub message: String,
 }

@@ -4,7 +4,7 @@ pub(crate) type Result<T, E = Fault> = std::result::Result<T, E>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// It is no value of the type.
+    /// The input is not a value of the type.
     Syntax,
     Range,
     /// Text that is not UTF-8, or has a zero byte.

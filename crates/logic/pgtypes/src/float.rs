@@ -13,7 +13,7 @@ pub(crate) enum Float {
     Double,
 }
 
-/// Has room for a float, and for 128 bits with an exponent.
+/// Fits a printed float, and 128 bits with an exponent.
 type Buffer = [u8; 56];
 
 fn printed<'a>(buffer: &'a mut Buffer, what: fmt::Arguments<'_>) -> &'a str {
@@ -24,7 +24,7 @@ fn printed<'a>(buffer: &'a mut Buffer, what: fmt::Arguments<'_>) -> &'a str {
 }
 
 impl Float {
-    /// A decimal of so many digits survives the way through the float.
+    /// The number of decimal digits that survive a round trip through the float.
     fn safe_digits(self) -> usize {
         match self {
             Self::Single => f32::DIGITS as usize,
@@ -50,7 +50,8 @@ impl Float {
         float.ok().filter(fits).ok_or(Fault::Range)
     }
 
-    /// Unlike Rust, PostgreSQL breaks ties towards even digits, and never prints the very middle between two floats.
+    /// The shortest decimal that reads back as `float`. Unlike Rust, PostgreSQL breaks ties towards even digits, and never
+    /// prints the exact midpoint between two floats.
     fn shortest(self, float: f64) -> Result<Exact> {
         let read = |what: fmt::Arguments<'_>| Exact::parse(printed(&mut [0; _], what).as_bytes());
         let first = match self {
@@ -59,7 +60,7 @@ impl Float {
         };
         let first = first.ok_or(Fault::NotFinite)?;
         let places = with_digits(&first, |digits| digits.all.len().saturating_sub(1));
-        // A middle can be short only where it is an integer.
+        // A midpoint can have few digits only where it is an integer.
         let is_sparse = float.abs()
             >= match self {
                 Self::Single => (1_u64 << f32::MANTISSA_DIGITS) as f64,

@@ -14,7 +14,7 @@ pub enum WireFormat {
 }
 
 impl WireFormat {
-    /// By its number in messages.
+    /// The format with this code in messages.
     pub fn of_code(code: i16) -> Result<Self, PgError> {
         match code {
             0 => Ok(Self::Text),
@@ -24,7 +24,7 @@ impl WireFormat {
         }
     }
 
-    /// Its number in messages.
+    /// The code of the format in messages.
     pub fn code(self) -> i16 {
         self as i16
     }
@@ -46,7 +46,7 @@ pub(crate) fn with_length(
     Ok(())
 }
 
-/// Removes the first bytes.
+/// Removes and returns the first `N` bytes.
 pub(crate) fn take<const N: usize>(bytes: &mut &[u8]) -> Result<[u8; N]> {
     whole(bytes.split_off(..N).ok_or(Fault::Syntax)?)
 }

@@ -24,7 +24,7 @@ const UNITS: [(&str, [i64; 3]); 9] = [
     ("ms msec msecs millisecond milliseconds", [0, 0, 1000]),
     ("us usec usecs microsecond microseconds", [0, 0, 1]),
 ];
-/// The bits of the units that a clock gives.
+/// The bits of the units that a time such as `02:00` specifies.
 const CLOCK_UNITS: u16 = 0b1_1111_0000;
 
 /// The whole part, and the rest with the same sign.
@@ -41,7 +41,7 @@ pub fn interval_parts(text: &[u8]) -> Option<[i64; 3]> {
 }
 
 impl Interval {
-    /// Numbers with units and a clock, as in `1 day -02:00 ago`, or the form `P1DT2H` of ISO 8601.
+    /// Parses numbers with units and a time, as in `1 day -02:00 ago`, or the form `P1DT2H` of ISO 8601.
     pub fn parse(text: &[u8]) -> Result<Self> {
         let (is_iso, lower) = (text.starts_with(b"P"), text.to_ascii_lowercase());
         let past = lower.strip_suffix(b" ago").filter(|_| !is_iso);
@@ -88,7 +88,7 @@ impl Interval {
         if seen == 0 { Err(Fault::Syntax) } else { Ok(sum) }
     }
 
-    /// A fraction goes to the next field, with 30 days in a month.
+    /// Adds `count` units of this `length`. A fraction carries over to the next smaller field, with 30 days in a month.
     fn plus(self, count: &Exact, length: [i64; 3]) -> Option<Self> {
         let [months, days, micros] = length.map(|own| count.times(&own.into()));
         let (months, rest) = split(&months)?;
@@ -108,7 +108,7 @@ impl Interval {
 
     pub fn receive(mut bytes: &[u8]) -> Result<Self> {
         match i64::from_be_bytes(take(&mut bytes)?) {
-            // The clock of its text would overflow.
+            // Printing this value as a time would overflow.
             i64::MIN => Err(Fault::Range),
             micros => Ok(Self {
                 micros,

@@ -19,7 +19,7 @@ pub(crate) struct Digits<'a> {
     pub top: i64,
 }
 
-/// Allocates only for a number that has more than 128 bits.
+/// Calls `read` with the digits of a number. It allocates only for a number that has more than 128 bits.
 pub(crate) fn with_digits<T>(number: &Exact, read: impl FnOnce(Digits<'_>) -> T) -> T {
     let (mut buffer, long) = (itoa::Buffer::new(), &mut String::new());
     let (all, scale) = match number.small() {
@@ -55,7 +55,7 @@ impl Digits<'_> {
         self.top - self.all.len() as i64
     }
 
-    /// Without an exponent, and with at least `scale` places.
+    /// Writes the number without an exponent, and with at least `scale` decimal places.
     pub fn write(self, scale: u16, out: &mut Vec<u8>) {
         out.extend(self.is_negative.then_some(b'-'));
         out.extend((0..self.top.max(1)).rev().map(|power| self.at(power)));

@@ -45,7 +45,7 @@ impl RowEncoder {
         self.message(row.iter().map(DatumRef::from), out).inspect_err(|_| out.truncate(start))
     }
 
-    /// What precedes the rows of a copy, without a tag or length. It can be empty.
+    /// The bytes that precede the rows of a copy, without a tag or length. They can be empty.
     pub fn copy_header(&self) -> Vec<u8> {
         let mut out = Vec::new();
         match &self.copy {
@@ -64,7 +64,7 @@ impl RowEncoder {
         out
     }
 
-    /// What follows them, likewise.
+    /// The bytes that follow the rows of a copy, without a tag or length. They can be empty.
     pub fn copy_trailer(&self) -> Vec<u8> {
         match &self.copy {
             Some(options) if options.format() == WireFormat::Binary => {

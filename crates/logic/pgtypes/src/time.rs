@@ -131,7 +131,7 @@ fn take_part(text: &mut &[u8], separator: u8) -> Result<Option<i64>> {
     take_one_of(text, &[separator]).map(|_| take_number(text, 2)).transpose()
 }
 
-/// In days since 1970.
+/// Takes a date, and returns it in days since 1970.
 fn take_date(text: &mut &[u8], is_before_era: bool) -> Result<i64> {
     let (length, first) = (text.len(), take_number(text, 8)?);
     let (year, month, day) = match (length - text.len(), text.first()) {

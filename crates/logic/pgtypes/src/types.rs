@@ -28,7 +28,8 @@ pub enum Scalar {
     Uuid,
 }
 
-/// In the order of [`Scalar`]: its OID, that of its array, its name in `pg_type`, its name in SQL, and its size.
+/// One row for each [`Scalar`], in its order: the type, its OID, the OID of its array, its name in `pg_type`, its name in
+/// SQL, and its size.
 const SCALARS: &[(Scalar, u32, u32, &str, &str, i16)] = &[
     (Scalar::Bool, 16, 1000, "bool", "boolean", 1),
     (Scalar::Bytea, 17, 1001, "bytea", "bytea", -1),
@@ -53,7 +54,7 @@ const SCALARS: &[(Scalar, u32, u32, &str, &str, i16)] = &[
 ];
 
 impl Scalar {
-    /// In the order of their OIDs.
+    /// All scalar types, in the order of their OIDs.
     pub fn all() -> impl Iterator<Item = Self> {
         SCALARS.iter().map(|row| row.0)
     }
@@ -63,7 +64,8 @@ impl Scalar {
         SCALARS[self as usize].3
     }
 
-    /// By any of its names in SQL, in lower case. As there, `char` is another type than `"char"` with its quotes.
+    /// Finds a type by any of its names in SQL, in lower case. As in SQL, `char` is another type than `"char"` with its
+    /// quotes.
     pub fn of_name(name: &str) -> Option<Self> {
         Some(match name {
             "char" | "nchar" => Self::Bpchar,
@@ -81,14 +83,15 @@ impl Scalar {
     }
 }
 
-/// What is known about the places that PostgreSQL gives the numbers of a [`Type`]. Each says more than the one before.
+/// What is known about the decimal places that PostgreSQL gives the numbers of a [`Type`]. Each variant says more than the
+/// one before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DecimalPlaces {
-    /// Nothing.
+    /// Nothing is known.
     Unknown,
-    /// None ends with a zero beyond the scale.
+    /// No number ends with a zero beyond the scale.
     Padded,
-    /// All have exactly the scale, and are whole without one.
+    /// All numbers have exactly the scale, and are whole if there is none.
     Fixed,
 }
 
@@ -101,9 +104,9 @@ pub struct Type {
     pub is_array: bool,
     /// Most digits of a `numeric` that also has a scale.
     pub precision: Option<u16>,
-    /// The places with which a `numeric` is shown at least.
+    /// The least number of decimal places with which a `numeric` is shown.
     pub scale: Option<u16>,
-    /// Only the planner uses it, so it is unknown in a [`Column`].
+    /// Only the planner tracks this, so it is unknown in a [`Column`].
     pub places: DecimalPlaces,
 }
 
@@ -120,7 +123,7 @@ impl From<Scalar> for Type {
 }
 
 impl Type {
-    /// `None` if it is not supported.
+    /// The type with this OID; `None` if it is not supported.
     pub fn of_oid(oid: u32) -> Option<Self> {
         Scalar::all().flat_map(|one| [one.into(), one.array()]).find(|own: &Self| own.oid() == oid)
     }
@@ -168,6 +171,6 @@ pub struct Column {
 pub struct Description {
     /// The types of `$1`, `$2` and so on.
     pub parameters: Vec<Type>,
-    /// Those of the result.
+    /// The columns of the result.
     pub columns: Vec<Column>,
 }

@@ -6,14 +6,14 @@ use isotherm_plan::value::{Exact, SECOND};
 use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 
-/// PostgreSQL has the same limit.
+/// Longest name of a zone, as in PostgreSQL.
 const NAME_BYTES_MAX: usize = 255;
 
 /// A time zone. The default is UTC.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Zone {
     name: String,
-    /// With their name in the zone database. `None` if the offset is always zero.
+    /// The zone's name in the zone database, and its rules. `None` if the offset is always zero.
     rules: Option<(&'static str, TimeZone)>,
 }
 
@@ -43,7 +43,7 @@ impl Zone {
         Some(Self { name: name.to_owned(), rules: (!is_utc).then_some((name, rules)) })
     }
 
-    /// Plans know only the zones of the database, whose fixed offsets are whole hours.
+    /// A zone with a fixed offset. Plans know only the zones of the database, whose fixed offsets are whole hours.
     fn fixed(name: &str) -> Option<Self> {
         let name = (name.len() <= NAME_BYTES_MAX && name.is_ascii()).then_some(name)?;
         let (west, name) = if let Some(east) = Exact::parse(name.as_bytes()) {
@@ -60,23 +60,23 @@ impl Zone {
         Some(Self { name, ..Self::listed(&format!("Etc/GMT{west:+}"))? })
     }
 
-    /// As `SHOW TIME ZONE` has it.
+    /// The name that `SHOW TIME ZONE` returns.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Its name in plans. `None` for UTC and its equals.
+    /// The name of the zone in plans. `None` for UTC and zones that equal it.
     pub fn planned(&self) -> Option<String> {
         self.rules.as_ref().map(|(name, _)| (*name).to_owned())
     }
 
-    /// How far its clocks are ahead at an instant. Both are in microseconds.
+    /// The offset from UTC at an instant. Both are in microseconds.
     pub(crate) fn offset_at(&self, instant: i64) -> i64 {
         let Some((_, rules)) = &self.rules else { return 0 };
         i64::from(rules.to_offset(timestamp(instant)).seconds()) * SECOND
     }
 
-    /// The same when they show a time. One that they skip or repeat gets the later of its two readings.
+    /// The offset from UTC at a local time. A time that the clocks skip or repeat gets the later of its two instants.
     pub(crate) fn offset_of(&self, local: i64) -> i64 {
         let Some((_, rules)) = &self.rules else { return 0 };
         let (AmbiguousOffset::Unambiguous { offset }

@@ -17,7 +17,7 @@ pub enum ColumnType {
     Numeric,
     Boolean,
     Date,
-    /// What a clock showed, in a zone that the rows do not name.
+    /// A local time, in a zone that the rows do not name.
     Timestamp,
     Timestamptz,
     /// Objects and arrays.
@@ -31,7 +31,7 @@ impl ColumnType {
         [Text, Bigint, Numeric, Boolean, Date, Timestamp, Timestamptz, Json]
     };
 
-    /// How a declaration spells it.
+    /// The name of the type in a declaration.
     pub fn name(self) -> &'static str {
         match self {
             Self::Text => "text",
@@ -45,13 +45,14 @@ impl ColumnType {
         }
     }
 
-    /// What makes its values of stored ones, and is invalid for those that do not fit. Everything is text.
+    /// The operation that converts stored values to this type, and is invalid for those that do not fit. `None` for text,
+    /// which fits everything.
     pub fn conversion(self) -> Option<Op> {
         Some(match self {
             Self::Text => return None,
             Self::Bigint => Op::OnlyInteger,
             Self::Numeric => Op::ToNumber,
-            // Unlike a cast, it does not take 5 for true.
+            // Unlike a cast, this does not take 5 for true.
             Self::Boolean => Op::And,
             Self::Date => Op::OnlyDate,
             Self::Timestamp => Op::OnlyLocalTime,
@@ -107,7 +108,7 @@ impl Column {
         Ok(())
     }
 
-    /// What it reads of a row, unless it is a part of the key.
+    /// The field that the column reads, unless it is a part of the key.
     pub fn field(&self) -> Field {
         match self.name.as_str() {
             Self::VALUE => Field::Value,

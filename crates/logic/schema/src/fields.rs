@@ -6,13 +6,13 @@ use isotherm_plan::batch::{Cell, members};
 use isotherm_plan::value::{TextKind, Time, Value};
 use isotherm_types::ValueKind;
 
-/// More would rarely fit into a declaration.
+/// Most fields that are tracked. More would rarely fit into a declaration.
 const FIELDS_MAX: usize = 200;
 /// Number of fields that one error names.
 const NAMED_MAX: usize = 10;
 const SHOWN_CHARS_MAX: usize = 60;
 
-/// What a value is. The forms up to `Json` are no text.
+/// The form of a value. The forms up to `Json` are not text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Form {
     Integer,
@@ -21,15 +21,15 @@ enum Form {
     Json,
     BooleanInQuotes,
     Date,
-    /// Without an offset.
+    /// A time without an offset.
     LocalTime,
     Time,
     NumberInQuotes,
-    /// Such as `$1,200` or `13.03.2026`, which sort wrongly as text and fit no other type.
+    /// A text such as `$1,200` or `13.03.2026`, which sorts wrongly as text and fits no other type.
     Formatted,
-    /// Without a digit, so that it may stand for a missing number.
+    /// A text without a digit, which may stand for a missing number.
     Word,
-    /// Such as `007` or `2.1.4`, beside which a number is text too.
+    /// A text such as `007` or `2.1.4`, beside which a number is text too.
     Code,
 }
 
@@ -90,13 +90,13 @@ struct Seen {
     /// The type that the user has named, and the first value that does not fit it.
     named: Option<ColumnType>,
     misfit: Option<String>,
-    /// Otherwise each form, with its number of values and the first of them.
+    /// If no type is named: each form, with its number of values and the first of them.
     forms: Vec<(Form, u64, String)>,
     /// Number of rows that have the field.
     rows: u64,
 }
 
-/// Why the rows do not decide a type, and the types that the user can choose from; none stands for all.
+/// Why the rows do not decide a type, and the types that the user can choose from. An empty list stands for all types.
 type Choice = (String, &'static [ColumnType]);
 
 impl Seen {
@@ -123,7 +123,7 @@ impl Seen {
         self.forms.iter().find(|own| own.0 == form)
     }
 
-    /// The values of an id only tell rows apart, so its numbers in quotes are text.
+    /// The type that the values prove. The values of an id only tell rows apart, so its numbers in quotes are text.
     fn proven(&self, is_id: bool) -> Result<ColumnType, Choice> {
         use ColumnType::{Bigint, Boolean, Date, Json, Numeric, Text, Timestamp, Timestamptz};
         let families: [(&[Form], ColumnType); 7] = [
@@ -179,7 +179,7 @@ pub struct Fields {
 }
 
 impl Fields {
-    /// The `named` columns have their types, if all values fit them.
+    /// An empty set of fields. The `named` columns keep their types, if all values fit them.
     pub fn new(named: Vec<Column>) -> Self {
         Self { named, by_name: IndexMap::new(), rows: 0, has_too_many: false }
     }

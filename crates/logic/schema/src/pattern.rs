@@ -21,7 +21,7 @@ pub struct KeyPattern {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct KeySegment {
     literal: String,
-    /// The name of what follows the literal.
+    /// The name of the part that follows the literal.
     part: Option<String>,
 }
 
@@ -84,7 +84,7 @@ impl KeyPattern {
         Vec::from_iter(self.segments.iter().map(of_segment)).join(&b'/')
     }
 
-    /// What all its keys begin with.
+    /// The prefix of all keys that fit the pattern.
     pub fn prefix(&self) -> Vec<u8> {
         self.shape().into_iter().take_while(|byte| *byte != key_shape::PART).collect()
     }
@@ -102,7 +102,7 @@ impl KeyPattern {
         namespace: &[u8],
         allowed: impl Fn(Op) -> Option<Vec<Bytes>>,
     ) -> Vec<KeyRange> {
-        /// The values of several parts multiply.
+        /// Most spans, because the values of several parts multiply.
         const COMBINATIONS_MAX: usize = 256;
         let (mut starts, mut spans, mut is_whole) = (vec![namespace.to_vec()], Vec::new(), true);
         for (at, segment) in self.segments.iter().enumerate() {

@@ -11,7 +11,7 @@ use isotherm_types::ValueKind;
 use std::cmp::Reverse;
 
 const SUGGESTIONS_MAX: usize = 5;
-/// Keys of further forms get no table.
+/// Most forms of keys that are tracked. Keys of further forms get no table.
 const GROUPS_MAX: usize = 64;
 /// Number of fields that are compared with a segment.
 const TWINS_MAX: usize = 8;
@@ -19,7 +19,7 @@ const TWINS_MAX: usize = 8;
 /// A table for the rows of one form.
 #[derive(Debug)]
 pub struct Suggestion {
-    /// A name for it.
+    /// A name for the table.
     pub name: String,
     /// Its declaration.
     pub table: Table,
@@ -29,13 +29,13 @@ pub struct Suggestion {
     pub lacks_fields: bool,
 }
 
-/// What holds for all keys between two slashes.
+/// What all keys have in common in one segment between two slashes.
 struct SegmentStats {
-    /// The text that all have there.
+    /// The text, if all keys have the same one there.
     constant: Option<Vec<u8>>,
     are_days: bool,
     are_months: bool,
-    /// The fields that repeat it, each with the number of rows in which it does.
+    /// The fields that repeat the segment, each with the number of rows in which it does.
     twins: Vec<(Vec<u8>, u64)>,
 }
 
@@ -48,7 +48,7 @@ impl SegmentStats {
         self.are_months = self.are_months && is_date(b"-01");
     }
 
-    /// Compares it with a field of the row that has `earlier` ones before it.
+    /// Compares the segment with a field of a row, which has `earlier` rows before it.
     fn compare(&mut self, text: &[u8], name: &[u8], cell: Cell<'_>, earlier: u64) {
         let repeats = || cell.spelling().to_text().is_some_and(|own| own == text);
         match self.twins.iter().position(|own| own.0 == name) {
@@ -94,7 +94,7 @@ impl Group {
         }
     }
 
-    /// A key that only a pattern fits which fits all its keys.
+    /// A key that stands for the whole group: a pattern that fits it fits all keys of the group.
     fn typical_key(&self, prefix: &str) -> Vec<u8> {
         let segments = self.segments.iter().map(|own| own.constant.as_deref().unwrap_or(b"0"));
         [prefix.as_bytes(), &Vec::from_iter(segments).join(&b'/')].concat()

@@ -14,20 +14,20 @@ use std::fmt;
 use std::str::FromStr;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// As in PostgreSQL.
+/// Longest name of a table, as in PostgreSQL.
 pub(crate) const NAME_BYTES_MAX: usize = 63;
 
 /// The declaration of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Table {
     key: KeyPattern,
-    /// That of the key.
+    /// The [shape](KeyPattern::shape) of the key pattern.
     shape: Vec<u8>,
     /// The parts of the key come first.
     columns: Vec<Column>,
 }
 
-/// The value of its setting.
+/// A declaration as its setting stores it.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Stored {
@@ -53,12 +53,12 @@ pub struct Part<'t> {
 }
 
 impl Part<'_> {
-    /// Whether it has the type of its column.
+    /// Whether the part has the type of its column.
     pub fn fits(&self) -> bool {
         self.column.kind.fits(Cell::Plain(&self.text))
     }
 
-    /// Whether this field has its name and another value, which the table would hide.
+    /// Whether a field has the name of this part and another value, which the table would hide.
     pub fn contradicts(&self, name: &[u8], cell: Cell<'_>) -> bool {
         self.column.name.as_bytes() == name
             && cell.spelling().to_text().is_some_and(|text| text != self.text)
@@ -121,7 +121,7 @@ impl Table {
         })
     }
 
-    /// What selects its rows.
+    /// The pattern that selects the rows of the table.
     pub fn key(&self) -> &KeyPattern {
         &self.key
     }
@@ -145,7 +145,7 @@ impl Table {
         self.columns().filter(is_named).map(|(column, _)| column)
     }
 
-    /// The table as those see it whose keys lack `namespace`. `None` if it has keys outside of that.
+    /// The table as a client sees it whose keys lack the prefix `namespace`. `None` if it has keys outside of that.
     pub fn within(&self, namespace: &[u8]) -> Option<Self> {
         let key = self.key.within(namespace)?;
         Some(Self { shape: key.shape(), key, columns: self.columns.clone() })
@@ -168,7 +168,7 @@ impl Table {
         self.columns().any(|(column, _)| column.kind == ColumnType::Timestamp)
     }
 
-    /// What is wrong with one of its rows.
+    /// What is wrong with one row of the table.
     pub fn misfits(&self, key: &[u8], value: &[u8], kind: ValueKind) -> Vec<Misfit<'_>> {
         let mut cells = BTreeMap::new();
         let is_record = members(value, kind, |name, cell| {
@@ -233,7 +233,7 @@ pub struct Tables {
 }
 
 impl Tables {
-    /// Those among the names and values of `settings`.
+    /// The tables that are declared among the names and values of `settings`.
     pub fn of_settings<'a>(settings: impl IntoIterator<Item = (&'a String, &'a String)>) -> Self {
         let mut tables = Self::default();
         for (setting, text) in settings {
@@ -247,7 +247,7 @@ impl Tables {
         tables
     }
 
-    /// Is equal in two processes if they know the same declarations.
+    /// A digest that is equal in two processes if they know the same declarations.
     pub fn digest(&self) -> u64 {
         self.digest
     }
@@ -257,7 +257,7 @@ impl Tables {
         self.by_name.get(name)
     }
 
-    /// Those that exist [within](Table::within) `namespace`, by their names.
+    /// The tables that exist [within](Table::within) `namespace`, by their names.
     pub fn within(&self, namespace: &[u8]) -> impl Iterator<Item = (&String, Table)> {
         self.by_name.iter().filter_map(move |(name, table)| Some((name, table.within(namespace)?)))
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-/// Signals on their way to other nodes. Everyone who reaches the port can cause one.
+/// Most signals on their way to other nodes. Anyone who reaches the port can cause one.
 const FORWARDS_MAX: usize = 32;
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -31,7 +31,7 @@ struct Entry {
     terminate: CancellationToken,
 }
 
-/// The place of one session, until it is dropped.
+/// Keeps one session registered until it is dropped.
 pub(crate) struct BackendGuard {
     backends: Arc<Backends>,
     pid: i32,
@@ -54,7 +54,7 @@ impl Backends {
         })
     }
 
-    /// `None`: all process ids are in use.
+    /// Registers a session. `None` if all process ids are in use.
     pub fn register(self: &Arc<Self>, user: &str, database: &str) -> Option<BackendGuard> {
         // This generator is cryptographically secure.
         let (secret, terminate) = (rand::random(), CancellationToken::new());
@@ -72,7 +72,7 @@ impl Backends {
         Some(BackendGuard { backends: self.clone(), pid, user: user.to_owned(), secret, terminate })
     }
 
-    /// Returns whether the session is at this node, and the proof is right.
+    /// Delivers a signal to a session at this node. Returns whether the session is here, and the proof is right.
     pub fn deliver(&self, signal: &Signal) -> bool {
         let mut entries = self.entries.lock();
         let proven = entries.get_mut(&signal.pid).filter(|entry| match &signal.proof {
@@ -87,7 +87,7 @@ impl Backends {
         true
     }
 
-    /// The same for a session at any node.
+    /// Like [`Self::deliver`] for a session at any node.
     pub async fn send(&self, signal: Signal) -> bool {
         if self.deliver(&signal) {
             return true;

@@ -6,7 +6,7 @@ use std::io;
 /// Why a connection ends.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum End {
-    /// The client has closed it or asked for that, or it is broken.
+    /// The client has closed the connection or asked for that, or the connection is broken.
     Closed,
     Stopped,
     /// By `pg_terminate_backend`.

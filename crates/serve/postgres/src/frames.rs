@@ -11,7 +11,7 @@ const LOGIN_BYTES_MAX: usize = 4 << 10;
 pub(crate) const MESSAGE_BYTES_MAX: usize = 256 << 10;
 /// PostgreSQL's own limit. A greater length shows that the client speaks something else.
 const SKIPPED_BYTES_MAX: usize = 1 << 30;
-/// The length, and the tag with the length.
+/// The size of a length, and the size of a tag with a length.
 pub(crate) const LENGTH_BYTES: usize = 4;
 pub(crate) const HEADER_BYTES: usize = 5;
 
@@ -134,7 +134,7 @@ pub(crate) fn too_long(size: usize) -> PgError {
 pub(crate) fn decode(frame: &[u8]) -> Incoming {
     let tag = frame[0];
     if tag == b'F' {
-        // Its client waits for ReadyForQuery, as after a simple query.
+        // The client of such a call waits for ReadyForQuery, as after a simple query.
         let why = "fast-path calls of functions are not supported: use SELECT";
         return Err((b'Q', SqlState::FEATURE_NOT_SUPPORTED.error(why)));
     }

@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use isotherm_types::NodeId;
 use std::time::Duration;
 
-/// The lower bits of a process id number the sessions of a node, and the 15 above them are the last ones of its id.
+/// The lower bits of a process id number the sessions of a node, and the 15 above them are the lowest bits of the node's id.
 const SERIAL_BITS: u32 = u16::BITS;
 const NODE_MASK: u64 = (1 << 15) - 1;
 
@@ -38,9 +38,9 @@ pub struct Signal {
 /// Why the sender of a [`Signal`] may disturb a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Proof {
-    /// It knows what the session has told its client.
+    /// The sender knows the secret that the session has told its client.
     Secret(i32),
-    /// It has logged in as the same user.
+    /// The sender has logged in as the same user.
     User(String),
 }
 

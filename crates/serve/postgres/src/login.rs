@@ -64,7 +64,7 @@ pub(crate) fn too_many() -> End {
     End::Fatal(SqlState::TOO_MANY_CONNECTIONS.error(why))
 }
 
-/// `None`: the cluster has no certificates, and takes any name.
+/// Finds out who the client is. `None` if the cluster has no certificates, and accepts any name.
 async fn authenticate(
     socket: &mut Socket,
     caller: &Caller,
@@ -105,7 +105,8 @@ fn postponed(caller: &Caller, refusal: Unidentified) -> End {
     End::Fatal(SqlState::CANNOT_CONNECT_NOW.error(format!("{}: try again", refusal.why)))
 }
 
-/// Records a refusal. Each ends its connection and anyone can cause one, so they would flood the ordinary log.
+/// Records a refusal in the audit log. Each ends its connection and anyone can cause one, so they would flood the ordinary
+/// log.
 pub(crate) fn report(caller: &Caller, peer: Option<&Peer>, why: &str) {
     caller.audit(AuditKind::Refusal, peer, &[("path", "postgres"), ("why", why)]);
     tracing::debug!(client = %caller.address(), why, "PostgreSQL client refused");

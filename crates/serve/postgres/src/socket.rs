@@ -15,9 +15,9 @@ use tokio::time::{Instant, timeout};
 /// The message for a prepared statement whose columns have changed. It begins with the words of PostgreSQL.
 pub(crate) const STALE_STATEMENT: &str = "cached plan must not change result type: the fields of a table have changed, so prepare the statement again, or name and cast its columns";
 
-/// With this much output, the session waits for the client.
+/// Unsent output at which the session waits for the client.
 const UNSENT_BYTES_MAX: usize = 64 << 10;
-/// Errors quote what the client has sent, and libpq takes a very long one for a broken connection.
+/// Longest text of an error. Errors quote what the client has sent, and libpq takes a very long one for a broken connection.
 const REPORT_BYTES_MAX: usize = 8 << 10;
 /// Enough for Bind, Describe and Execute without parameters.
 const LOOKAHEAD_BYTES: usize = 256;
@@ -40,7 +40,7 @@ pub(crate) struct Socket {
     memory: BufferAccount,
     /// The size of the message that the session is handling.
     handled_bytes: usize,
-    /// How long the client may read nothing, and how long it has.
+    /// How long the client may read nothing, and how long it has read nothing.
     stream_idle: Duration,
     unread_for: Duration,
     /// How long the current message has waited for the client, and for memory.
@@ -119,7 +119,7 @@ impl Socket {
         Ok(())
     }
 
-    /// The same if there is much output. Cancel-safe.
+    /// Like [`Self::flush`], but only if there is much output. Cancel-safe.
     pub async fn flush_if_full(&mut self) -> Result<(), End> {
         if self.buffers.unsent_bytes() < UNSENT_BYTES_MAX {
             self.check()
@@ -153,7 +153,7 @@ impl Socket {
         Ok(String::from_utf8_lossy(&self.take(size).await?[HEADER_BYTES..size - 1]).into_owned())
     }
 
-    /// The next message after the login. `is_idle`: the client would lose nothing with its connection.
+    /// The next message after the login. `is_idle` says that the client would lose nothing with its connection.
     pub async fn receive(&mut self, is_idle: bool) -> Result<Incoming, End> {
         // A long pipeline may never have to wait.
         tokio::task::coop::consume_budget().await;

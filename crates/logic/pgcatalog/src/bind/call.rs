@@ -88,7 +88,8 @@ impl Binder {
         let (name, args) = match node.op {
             Op::Call(name) => (name, node.args.to_vec()),
             _ if class == Class::Set => ("unnest", vec![node]),
-            // Like most aggregates it is null without rows, and with any its argument fails.
+            // `min` stands in for the unknown aggregate: it is null without rows, as most aggregates are, and its argument
+            // fails for any row.
             _ => ("min", vec![node]),
         };
         let filter = filter.iter().map(|filter| self.condition(filter)).collect::<Result<_>>()?;
@@ -112,7 +113,7 @@ impl Binder {
         }
     }
 
-    /// Leaves a call to its `SELECT`, and returns the column of its result.
+    /// Adds a call to its `SELECT`, and returns the column of its result.
     fn register(&mut self, class: Class, call: Call, kind: Kind) -> Result<Node> {
         if class == Class::Aggregate
             && call.uses() & !EFFECT != 0

@@ -97,7 +97,7 @@ impl Binder {
                 self.binary(&op.to_string(), constant(0.cell(), Kind::One(Scalar::Int2)), node)
             }
             Expr::BinaryOp { op: chained @ (BinaryOperator::And | BinaryOperator::Or), .. } => {
-                // A long chain is no deep nesting.
+                // A long chain is flattened, so that it does not count as deep nesting.
                 let (mut first, mut parts) = (whole, Vec::new());
                 while let Expr::BinaryOp { left, op, right } = first
                     && op == chained
@@ -246,7 +246,7 @@ impl Binder {
                 Some(Kind::One(Scalar::Varchar))
             }
             "information_schema.cardinal_number" => Some(INT4),
-            // They have a length of one.
+            // These types have a length of one.
             "char" | "character" => {
                 let args = vec![self.cast(node, TEXT)?, constant(1.cell(), INT4)];
                 return Ok(Node::new(Op::Call("left"), args, Kind::One(Scalar::Bpchar)));

@@ -12,7 +12,7 @@ pub(super) struct Unordered {
 /// Why a step comes next, the best reason first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
-    /// Then nothing else runs.
+    /// The step has no rows, so nothing after it runs.
     Empty,
     Keyed,
     Connected,
@@ -105,7 +105,7 @@ fn reads_columns(step: &Step) -> bool {
     }
 }
 
-/// The side that reads only the rows of the step, and the side that does not read them.
+/// Splits an equality into the side that reads only the rows of the step, and the side that does not read them.
 fn equality<'n>(step: &Step, condition: &'n Node) -> Option<(&'n Node, &'n Node)> {
     let (true, Op::Test("="), [a, b]) = (step.is_hashed(), &condition.op, &*condition.args) else {
         return None;

@@ -117,11 +117,11 @@ impl Binder {
 
     pub fn in_list(&mut self, value: &Expr, list: &[Expr]) -> Result<Node> {
         if let Expr::Tuple(fields) = value {
-            // They are bound once: once for each row would be exponential where such lists nest.
+            // The fields are bound only once, because binding them for each row would be exponential where such lists nest.
             let fields = self.exprs(fields)?;
             let tests = list.iter().map(|row| self.equal_row(&fields, row));
             return Ok(match tests.collect::<Result<Vec<_>>>()? {
-                // A join can hash the parts of a single one.
+                // A single test stays bare, so that a join can hash its parts.
                 mut tests if tests.len() == 1 => tests.remove(0),
                 tests => Node::new(Op::Or, tests, BOOL),
             });

@@ -128,7 +128,7 @@ impl Binder {
         for (at, (_, kind)) in columns.iter_mut().enumerate() {
             *kind = common(*kind, self.queries[right].columns[at].1)?.settled();
             for side in [left, right] {
-                // Only to type a parameter. The machine converts the rows.
+                // This cast only gives a parameter its type. The machine converts the rows.
                 if let Body::Select(select) = &self.queries[side].body {
                     self.cast(select.outputs[at].clone(), *kind)?;
                 }

@@ -14,7 +14,7 @@ use std::mem::{replace, take};
 
 type Outputs = [(String, Node)];
 
-/// What follows the body of a query.
+/// The clauses that follow the body of a query.
 #[derive(Default)]
 pub(super) struct Tail<'s> {
     order: &'s [OrderByExpr],

@@ -10,9 +10,9 @@ use isotherm_sql::StepCounter;
 use sqlparser::ast::{ObjectName, TableAlias};
 use std::rc::Rc;
 
-/// In nodes that are visited.
+/// Most work of the binder, in visited nodes.
 const WORK_MAX: usize = 1 << 20;
-/// As in PostgreSQL.
+/// Most columns of a result, as in PostgreSQL.
 pub(super) const COLUMNS_MAX: usize = 1664;
 
 #[derive(Clone)]
@@ -20,7 +20,7 @@ pub(super) struct Field {
     pub table: Rc<str>,
     pub name: Rc<str>,
     pub node: Node,
-    /// `USING` has replaced it, so it is found only with the name of its table.
+    /// Whether `USING` has replaced the field, so that it is found only with the name of its table.
     pub is_merged: bool,
 }
 
@@ -28,7 +28,7 @@ pub(super) struct Field {
 #[derive(Default)]
 pub(super) struct Scope {
     pub fields: Vec<Field>,
-    /// So many fields are out of sight, for `ON` and for a subquery that is not lateral.
+    /// The number of fields that are out of scope, for `ON` and for a subquery that is not lateral.
     pub hidden: usize,
     /// The classes of calls over several rows that the current clause can have.
     pub admits: &'static [Class],
@@ -39,7 +39,7 @@ pub(super) struct Scope {
 pub(super) struct Named {
     pub name: String,
     pub query: QueryId,
-    /// Within its own recursive part.
+    /// The slot of the previous round, while the query's own recursive part is bound.
     pub round: Option<Slot>,
 }
 
@@ -53,7 +53,7 @@ pub(super) struct Binder {
     /// The columns that a subquery has read from a query around it.
     pub correlated: Vec<(QueryId, Node)>,
     pub depth: usize,
-    /// Lets the caller pause or end the work, whose own limit is lower than that of the steps.
+    /// Lets the caller pause or end the binder. The binder's own limit is lower than that of the counter.
     pub steps: StepCounter,
     slots: usize,
     work: usize,
@@ -69,7 +69,7 @@ impl Binder {
         Ok(self.steps.check()?)
     }
 
-    /// For a column that is copied, which keeps `*` and long names within a few MiB.
+    /// Charges the copy of a column, which keeps `*` and long names within a few MiB.
     pub fn spend_column(&mut self, name: &str) -> Result<()> {
         self.spend(96 + name.len())
     }
@@ -155,7 +155,7 @@ impl Binder {
         Ok(if node.kind == to { node } else { Node::new(Op::Cast, vec![node], to) })
     }
 
-    /// A cast that needs no mention.
+    /// An implicit cast.
     pub fn coerce(&mut self, node: Node, to: Kind) -> Result<Node> {
         if node.kind.common(to).is_none() {
             fail!(DATATYPE_MISMATCH, "an argument must be of type {to}, not {}", node.kind);
@@ -178,7 +178,7 @@ pub(super) fn common(a: Kind, b: Kind) -> Result<Kind> {
     }
 }
 
-/// Its schema and its last part. A database before them is not checked, because there is only one.
+/// The schema and the last part of a name. A database before them is not checked, because there is only one.
 pub(super) fn qualified(name: &ObjectName) -> Result<(Option<&str>, &str)> {
     let parts: Option<Vec<_>> =
         name.0.iter().map(|part| Some(&part.as_ident()?.value[..])).collect();

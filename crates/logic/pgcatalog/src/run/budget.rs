@@ -6,19 +6,19 @@ use isotherm_pgtypes::Datum;
 /// A step is about one operation on one row.
 const STEPS_MAX: usize = 30_000_000;
 const BYTES_MAX: usize = 256 << 20;
-/// The caller is asked again after so many steps, and for so many bytes ahead.
+/// Steps between two checks with the caller, and bytes that each check reserves in advance.
 const STEPS_PER_CHECK: usize = 1 << 15;
 const BYTES_AHEAD: usize = 128 << 10;
-/// Handling so many bytes counts as a step.
+/// Handling this number of bytes counts as one step.
 pub(super) const BYTES_PER_STEP: usize = 32;
-/// For the allocation of a row, and its place in a list or a table.
+/// Overhead of a row: its allocation, and its entry in a list or a table.
 pub(super) const ROW_BYTES: usize = 80;
 
 pub(crate) struct Budget<'a> {
     admits: &'a dyn Fn(usize) -> bool,
-    /// Code that drops what was allocated since some point sets this back.
+    /// Memory in use. Code that drops what was allocated since some point sets this back.
     pub held: usize,
-    /// For what is reused until the end.
+    /// Memory that is reused until the end of the run.
     kept: usize,
     admitted: usize,
     steps: usize,
@@ -44,7 +44,7 @@ impl<'a> Budget<'a> {
         if self.held.saturating_add(self.kept) > self.admitted { self.check() } else { Ok(()) }
     }
 
-    /// What was held since `mark` stays until the end.
+    /// Keeps the memory that was taken since `mark` until the end of the run.
     pub fn keep(&mut self, mark: usize) {
         self.kept += self.held - mark;
         self.held = mark;

@@ -7,7 +7,7 @@ use crate::kind::{BOOL, INT4, INT8, Kind};
 use isotherm_pgtypes::{Datum, Scalar, WireFormat, decode, encode};
 use isotherm_plan::value::{Exact, Rounding, Value};
 
-/// Finding an object by its name, or parsing a value, counts as so many steps.
+/// The steps that it costs to find an object by its name, or to parse a value.
 const PARSE_STEPS: usize = 16;
 
 /// A number within the range of its type.
@@ -75,7 +75,7 @@ impl Machine<'_> {
         })
     }
 
-    /// As a result shows it. A null is empty.
+    /// The text of a value as a result shows it. A null is empty.
     pub fn spell(&mut self, value: &Datum, kind: Kind) -> Result<String> {
         let text = match kind {
             _ if value.is_null() || kind.is_text() => value.text().to_owned(),

@@ -11,7 +11,8 @@ use isotherm_pgtypes::Datum;
 use isotherm_plan::value::{Exact, Value};
 use std::collections::HashSet;
 
-/// The binder limits each expression, but one can read a query of `WITH`, which reads the next one.
+/// Deepest nesting of evaluation. The binder limits each expression, but one can read a query of `WITH`, which reads the
+/// next one.
 const DEPTH_MAX: usize = 512;
 
 pub(super) fn array(items: Vec<Datum>, kind: Kind) -> Result<Datum> {
@@ -51,7 +52,7 @@ impl Machine<'_> {
         Ok(value)
     }
 
-    /// Their values, whose memory is held.
+    /// Evaluates `nodes`, and charges the memory of their values.
     pub fn cells(&mut self, nodes: &[Node]) -> Result<Vec<Datum>> {
         self.budget.hold(ROW_BYTES + nodes.len() * size_of::<Datum>())?;
         let mut cells = Vec::with_capacity(nodes.len());

@@ -23,7 +23,7 @@ fn slice(text: &str, start: i64, end: i64) -> Datum {
 
 impl Machine<'_> {
     pub fn call(&mut self, name: &str, args: &[Datum], node: &Node) -> Result<Datum> {
-        // Most results are no larger than this. Those that can be ask for more before they are built.
+        // Most results are no larger than this. Functions with larger results reserve more before they build them.
         self.budget.hold(4 * args.iter().map(Datum::heap_bytes).sum::<usize>())?;
         let text = |at: usize| args[at].text();
         let number = |at: usize| args[at].integer().unwrap_or(0);
@@ -115,7 +115,7 @@ impl Machine<'_> {
         })
     }
 
-    /// A null separates all characters, and empty text none.
+    /// Splits a text. A null separator splits at every character, and an empty one does not split.
     fn pieces<'t>(&mut self, text: &'t str, separator: &Datum) -> Result<Vec<&'t str>> {
         let count = text.matches(separator.text()).count();
         self.budget.spend(count)?;

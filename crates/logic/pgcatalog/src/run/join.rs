@@ -10,7 +10,7 @@ use isotherm_pgtypes::Datum;
 use std::collections::HashMap;
 use std::rc::Rc;
 
-/// It is called whenever the slots hold a row of the join.
+/// A callback that is called whenever the slots hold a row of the join.
 type Emit<'e, 'r> = &'e mut dyn FnMut(&mut Machine<'r>) -> Result<()>;
 
 impl<'r> Machine<'r> {
@@ -48,7 +48,7 @@ impl<'r> Machine<'r> {
             proceed(self)?;
         }
         self.clear(step.slots);
-        // Then no frame has kept any of the rows.
+        // If no further memory is held, no frame has kept any of the rows.
         if self.budget.held == with_rows {
             self.budget.held = before;
         }

@@ -22,17 +22,17 @@ pub(super) struct Machine<'r> {
     pub budget: Budget<'r>,
     /// `None` where an outer join has found no row.
     pub slots: Vec<Option<Row>>,
-    /// Of the expression that is being evaluated.
+    /// The depth of the expression that is being evaluated.
     pub depth: usize,
     pub effects: Vec<Effect>,
     pub memory: Memory,
 }
 
-/// What is computed only once.
+/// Results that are computed only once.
 #[derive(Default)]
 pub(super) struct Memory {
     pub results: HashMap<QueryId, Rows>,
-    /// For `IN`.
+    /// The results of subqueries as sets, for `IN`.
     pub sets: HashMap<QueryId, HashSet<Datum>>,
     pub indexes: HashMap<Slot, HashMap<Vec<Datum>, Rows>>,
     /// The last round of each recursive query.

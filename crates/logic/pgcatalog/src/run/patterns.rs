@@ -7,10 +7,10 @@ use regex_lite::{Regex, RegexBuilder};
 use std::collections::HashMap;
 
 const PATTERN_BYTES_MAX: usize = 2048;
-/// A search keeps two positions for each group in each state.
+/// Most groups in a pattern. A search keeps two positions for each group in each state.
 const GROUPS_MAX: usize = 16;
 const COMPILED_BYTES_MAX: usize = 96 << 10;
-/// No compiled pattern has more.
+/// An upper bound of the states of a compiled pattern.
 const STATES_MAX: usize = COMPILED_BYTES_MAX / 24;
 const KEPT_MAX: usize = 32;
 
@@ -18,7 +18,7 @@ const KEPT_MAX: usize = 32;
 #[derive(Default)]
 pub(super) struct Patterns {
     compiled: HashMap<String, Regex>,
-    /// The memory that they take, and the most that they have taken.
+    /// The memory that the patterns take, and the most that they have taken.
     bytes: usize,
     charged: usize,
 }

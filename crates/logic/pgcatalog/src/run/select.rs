@@ -52,7 +52,7 @@ impl Machine<'_> {
         }
     }
 
-    /// The positions of the frames with equal keys, in the order of their first ones.
+    /// Groups the positions of frames by equal keys. The groups are in the order of their first frames.
     fn partition(
         &mut self,
         frames: &[Frame],
@@ -69,7 +69,7 @@ impl Machine<'_> {
         Ok(parts)
     }
 
-    /// The positions in order.
+    /// Sorts the positions of frames.
     fn sort(&mut self, frames: &[Frame], chosen: &[usize], order: &Order) -> Result<Vec<usize>> {
         let mut keyed = Vec::new();
         for at in chosen {

@@ -14,11 +14,11 @@ use isotherm_plan::value::{Time, Value};
 
 /// Drivers read the number after the first word.
 const VERSION: &str = concat!("PostgreSQL 15.0 (Isotherm ", env!("CARGO_PKG_VERSION"), ")");
-/// The caller may send a request to another node for each.
+/// Most effects of a statement. The caller may send a request to another node for each.
 const EFFECTS_MAX: usize = 32;
 
 impl Machine<'_> {
-    /// No argument is null.
+    /// Calls a function about the system. No argument is null.
     pub fn system(&mut self, name: &str, args: &[Datum]) -> Result<Datum> {
         self.budget.spend(8)?;
         let (objects, facts) = (&self.objects, self.objects.facts);
@@ -161,7 +161,7 @@ fn current_schema(facts: &Facts) -> Option<&'static str> {
     [PUBLIC, CATALOG].into_iter().find(|schema| searches(facts, schema))
 }
 
-/// In the smallest unit that keeps the number below 10,240.
+/// Formats a size in the smallest unit that keeps the number below 10,240.
 fn pretty_size(bytes: i64) -> String {
     const UNITS: [&str; 6] = ["bytes", "kB", "MB", "GB", "TB", "PB"];
     let rounded = |unit: usize| (bytes.unsigned_abs() + (1 << (10 * unit)) / 2) >> (10 * unit);

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 /// or `same` as the first argument, or an `item` or an `array` of that.
 type Entry = (&'static str, &'static str, &'static str);
 
-/// A call of one of these makes a statement ours. A `void` is announced as empty text.
+/// A statement that calls one of these functions is answered by this crate. A `void` is announced as empty text.
 const SYSTEM: &[Entry] = &[
     ("version pg_advisory_unlock_all", "", "text"),
     (
@@ -76,7 +76,7 @@ const GENERAL: &[Entry] = &[
     ("array_to_string", "array text", "text"),
     ("array_lower array_upper array_length", "array int4", "int4"),
     ("cardinality", "array", "int4"),
-    // Only of texts. SQLAlchemy calls it for collations, and for sequences, of which there are none.
+    // Only text arguments are supported. SQLAlchemy calls it for collations, and for sequences, of which there are none.
     ("json_build_object", "any*", "json"),
 ];
 
@@ -103,7 +103,7 @@ pub(crate) enum Class {
     General,
     Aggregate,
     Window,
-    /// It returns several rows.
+    /// A function that returns several rows.
     Set,
 }
 
@@ -137,7 +137,7 @@ pub(crate) fn is_system(name: &str) -> bool {
     name == "pg_get_keywords" || FUNCTIONS.get(name).is_some_and(|one| one.class == Class::System)
 }
 
-/// Whether it is called without brackets.
+/// Whether the function is called without brackets.
 pub(crate) fn is_bare(name: &str) -> bool {
     matches!(
         name,

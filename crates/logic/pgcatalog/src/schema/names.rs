@@ -13,7 +13,7 @@ pub(crate) static KEYWORDS: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
         .collect()
 });
 
-/// In double quotes, if it needs them.
+/// Puts a name in double quotes, if it needs them.
 pub(crate) fn quote(name: &str) -> String {
     let is_plain = name.starts_with(|c: char| !c.is_ascii_digit())
         && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'))

@@ -84,7 +84,7 @@ pub(crate) fn element(of: Type) -> u32 {
     }
 }
 
-/// The OID of its input function. Those of the other directions follow it.
+/// The OID of a type's input function. The OIDs of its other [`DIRECTIONS`] follow it.
 pub(crate) fn input(of: Type) -> u32 {
     FIRST_PROC + if of.is_array { 0 } else { (of.scalar as u32 + 1) * DIRECTIONS.len() as u32 }
 }

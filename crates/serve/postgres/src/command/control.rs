@@ -19,17 +19,17 @@ pub(crate) enum Control {
     Savepoint(String),
     Release(String),
     RollbackTo(String),
-    /// Without a value it returns to that of the start of the connection.
+    /// `SET`. Without a value, the setting returns to what it was at the start of the connection.
     Set {
         name: String,
         value: Option<String>,
         is_local: bool,
     },
-    /// With the level of isolation, which is the only mode that matters to a reader.
+    /// `SET TRANSACTION`, with the level of isolation, which is the only mode that matters to a reader.
     SetTransaction(Option<&'static str>),
     /// One setting or all.
     Reset(Option<String>),
-    /// It concerns what no connection has here, such as temporary tables, and only needs its tag.
+    /// A command about something that no connection has here, such as temporary tables. It only returns its tag.
     Nothing(&'static str),
 }
 
@@ -103,7 +103,7 @@ fn modes(tokens: &mut Tokens<'_>, mut needs_one: bool) -> Result<Option<&'static
     Ok(isolation)
 }
 
-/// What follows `SHOW` or `RESET`.
+/// Reads the name after `SHOW` or `RESET`; `None` for `ALL`.
 pub(super) fn setting_or_all(tokens: &mut Tokens<'_>) -> Result<Option<String>, PgError> {
     let phrases = ["all", "time zone", "transaction isolation level", "session authorization"];
     Ok(match tokens.eat_any(&phrases) {
@@ -169,7 +169,7 @@ fn set(tokens: &mut Tokens<'_>) -> Result<Control, PgError> {
         Some("time zone") if tokens.eat("interval") => {
             let offset = tokens.value()?;
             tokens.eat("hour to minute");
-            // As a number of hours it keeps its sign. As text it would lie on the other side of Greenwich.
+            // As a number of hours the offset keeps its sign. As text it would lie on the other side of Greenwich.
             let hours = offset.strip_suffix(":00").and_then(|hours| hours.parse::<i8>().ok());
             let refusal = || {
                 unsupported(

@@ -4,7 +4,7 @@ use super::refusal::{self, unsupported};
 use super::tokens::{TokenKind, Tokens};
 use isotherm_pgtypes::{CopyOptions, PgError};
 
-/// More than there are, so that `CopyOptions` gets to name one that is repeated.
+/// More options than exist, so that `CopyOptions` can name one that is repeated.
 const OPTIONS_MAX: usize = 16;
 
 type CopyOption = (String, Option<String>);

@@ -36,7 +36,7 @@ pub(crate) enum Command {
         is_held: bool,
         query: String,
     },
-    /// Without a count it takes all rows that are left.
+    /// `FETCH` or `MOVE`. Without a count it takes all rows that are left.
     Fetch {
         name: String,
         count: Option<u64>,

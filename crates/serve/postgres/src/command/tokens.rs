@@ -18,7 +18,7 @@ pub(super) enum TokenKind {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Token<'a> {
     pub kind: TokenKind,
-    /// With its quotes, so that it equals no keyword if it has any.
+    /// The text includes quotes, so that a quoted word equals no keyword.
     pub text: &'a str,
     pub start: usize,
 }
@@ -46,13 +46,13 @@ impl Token<'_> {
     }
 }
 
-/// A place in a text. A copy looks ahead.
+/// A position in a text. A clone serves to look ahead.
 #[derive(Debug, Clone)]
 pub(super) struct Tokens<'a> {
     pub sql: &'a str,
-    /// What `next` returns.
+    /// The token that `next` will return.
     pub ahead: Token<'a>,
-    /// Where the token before it ends.
+    /// Where the previous token ends.
     pub taken: usize,
 }
 
@@ -151,7 +151,7 @@ fn token_at(sql: &str, mut start: usize) -> Token<'_> {
     }
 }
 
-/// The kind and the length of what `text` begins with, if it ends. A comment has no kind.
+/// The kind and the length of the token at the start of `text`, or `None` if it is not terminated. A comment has no kind.
 fn measure(text: &str) -> Option<(Option<TokenKind>, usize)> {
     let bytes = text.as_bytes();
     let (kind, length) = match bytes {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// The port takes one connection for this much of its memory, because a task and the state of TLS are not charged.
+/// The port accepts one connection per this amount of its memory, because a task and the state of TLS are not charged.
 const CONNECTION_BYTES: usize = 32 << 10;
 const CONNECTIONS_MIN: usize = 64;
 
@@ -24,7 +24,7 @@ const CONNECTIONS_MIN: usize = 64;
 pub struct PostgresServer(Arc<Shared>);
 
 impl PostgresServer {
-    /// Its statements share the memory and the permits of `gateway`.
+    /// A server whose statements share the memory and the permits of `gateway`.
     pub fn new(gateway: Gateway, host: Arc<dyn Host>) -> Self {
         Self(Arc::new(Shared { gateway, backends: Backends::new(host.clone()), host }))
     }

@@ -136,7 +136,7 @@ impl Session {
                 .error("the cursor has no rows, or was declared after this FETCH was bound")
                 .into());
         }
-        // The formats of Bind take the place of those of DECLARE.
+        // The formats of Bind replace those of DECLARE.
         let formats = if is_simple { source } else { portal }.formats.clone();
         if is_simple {
             describe_rows(socket, source.columns.as_deref(), &formats);

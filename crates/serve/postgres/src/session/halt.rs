@@ -5,7 +5,8 @@ use isotherm_pgtypes::{PgError, SqlState};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Watching the socket also sends its output. Until then, all responses to a quick statement can leave in one packet.
+/// How long a statement runs before the socket is watched. Watching also sends its output, so until then all responses to a
+/// quick statement can leave in one packet.
 const WATCH_AFTER: Duration = Duration::from_millis(20);
 
 pub(super) enum Halt {

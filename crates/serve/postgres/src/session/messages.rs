@@ -18,10 +18,10 @@ use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery};
 use pgwire::messages::simplequery::MESSAGE_TYPE_BYTE_QUERY as QUERY;
 use pgwire::messages::startup::ParameterStatus;
 
-/// With these a client leaves the type of a parameter to the server.
+/// With these OIDs a client leaves the type of a parameter to the server.
 const UNKNOWN_OIDS: [u32; 2] = [0, 705];
 
-/// One for all of `count` values, or one for each.
+/// Reads the codes of formats: one for all of `count` values, or one for each.
 fn formats(codes: &[i16], count: usize) -> Result<Vec<WireFormat>, PgError> {
     match codes.len() {
         0 => Ok(vec![WireFormat::Text]),
@@ -108,7 +108,7 @@ impl Session {
             let (command, description) = (Command::parse(text)?, Description::default());
             let statement =
                 Prepared { command, text_bytes: text.len(), description, is_simple: true };
-            // Without a reservation, or a client that has reached its limit could not send DEALLOCATE.
+            // This takes no reservation, or a client that has reached its limit could not send DEALLOCATE.
             self.portals.open.insert(String::new(), Portal::new(statement.into()));
             let done = self.interrupts().around(self.execute("", ALL_ROWS, socket)).await;
             self.portals.open.remove("");
@@ -153,7 +153,7 @@ impl Session {
                 self.portals.open.remove(&target.name.unwrap_or_default());
                 socket.send(&CloseComplete::new());
             }
-            // A client may have sent them before it learned that its COPY FROM is refused.
+            // A client may have sent these before it learned that its COPY FROM is refused.
             Message::CopyData(_) | Message::CopyDone(_) | Message::CopyFail(_) => {}
             _ => {
                 return Err(SqlState::PROTOCOL_VIOLATION

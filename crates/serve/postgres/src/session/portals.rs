@@ -13,9 +13,9 @@ const NAMES_MAX: usize = 1000;
 const UNFINISHED_MAX: usize = 16;
 /// Memory of a statement or a portal, beside its texts.
 const ENTRY_BYTES: usize = 384;
-/// So much belongs to the connection itself, and an unnamed statement of this size is never refused.
+/// Memory that belongs to the connection itself, so an unnamed statement of this size is never refused.
 const OWN_BYTES: usize = 16 << 10;
-/// The part of the node's memory for prepared statements that one connection may have.
+/// One connection may have the node's memory for prepared statements divided by this number.
 const SHARES: usize = 4;
 
 pub(super) struct Prepared {
@@ -23,7 +23,7 @@ pub(super) struct Prepared {
     pub text_bytes: usize,
     /// The columns are those of the query within the command.
     pub description: Description,
-    /// It is a simple query, which is not described in advance.
+    /// Whether it is a simple query, which is not described in advance.
     pub is_simple: bool,
 }
 
@@ -45,30 +45,30 @@ impl Prepared {
 pub(super) struct Portal {
     pub statement: Arc<Prepared>,
     pub values: Vec<Datum>,
-    /// `None` if it returns no rows, or if they are not known yet.
+    /// `None` if the portal returns no rows, or if its columns are not known yet.
     pub columns: Option<Vec<Column>>,
-    /// One for all columns, or one for each.
+    /// One format for all columns, or one for each.
     pub formats: Vec<WireFormat>,
     pub progress: PortalState,
     pub lifetime: PortalLifetime,
-    /// The number of the savepoints that are older.
+    /// The number of savepoints that are older than the portal.
     pub savepoints: usize,
 }
 
 pub(super) enum PortalState {
     New,
-    /// With the rows that are left.
+    /// The portal has started, and has these rows left.
     Running(Option<Suspended>),
-    /// A `FETCH` that has returned so many rows.
+    /// A `FETCH` that has returned this number of rows.
     Fetched(u64),
-    /// It has failed, or was a command without rows.
+    /// The portal has failed, or was a command without rows.
     Spent,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum PortalLifetime {
     Transaction,
-    /// It was declared `WITH HOLD` in the current transaction.
+    /// The cursor was declared `WITH HOLD` in the current transaction.
     IfCommitted,
     Session,
 }
@@ -94,7 +94,7 @@ impl Portal {
     }
 }
 
-/// Those of one connection. The unnamed ones have the empty name.
+/// The prepared statements and portals of one connection. The unnamed ones have the empty name.
 pub(super) struct Portals {
     statements: HashMap<String, Arc<Prepared>>,
     statement_bytes: usize,
@@ -130,7 +130,7 @@ impl Portals {
         (self.statement_bytes + portals + more).saturating_sub(OWN_BYTES)
     }
 
-    /// Records what the session holds now, with so many `other` bytes.
+    /// Records the memory that the session holds now, including `other` bytes.
     pub fn settle(&mut self, other: usize) {
         self.memory.set(self.charged_bytes(other));
     }
@@ -172,7 +172,7 @@ impl Portals {
         self.statement_bytes -= self.statements.remove(name).map_or(0, |own| own.size_bytes(name));
     }
 
-    /// Keeps the unnamed one.
+    /// Drops all prepared statements but the unnamed one.
     pub fn deallocate_all(&mut self) {
         self.statements = HashMap::from_iter(self.statements.remove_entry(""));
         self.statement_bytes = self.statements.get("").map_or(0, |own| own.size_bytes(""));
@@ -186,7 +186,7 @@ impl Portals {
         self.open.get_mut(name).ok_or_else(|| no_portal(name))
     }
 
-    /// Replaces only the unnamed one.
+    /// Adds a portal. Only the unnamed one can be replaced.
     pub fn add(&mut self, name: String, portal: Portal) -> Result<(), PgError> {
         if name.is_empty() {
             self.open.remove("");
@@ -210,7 +210,8 @@ impl Portals {
         Ok(())
     }
 
-    /// So many `savepoints` are left. A rollback closes the portals that are younger than the last of them.
+    /// Called when the number of savepoints has dropped to `savepoints`. A rollback closes the portals that are younger than
+    /// the last of them.
     pub fn keep_savepoints(&mut self, savepoints: usize, is_rollback: bool) {
         self.open.retain(|_, portal| {
             portal.savepoints = portal.savepoints.min(savepoints);

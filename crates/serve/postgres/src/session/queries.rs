@@ -96,7 +96,7 @@ impl Session {
         Ok(statement)
     }
 
-    /// `None` for a statement that returns no rows.
+    /// The columns of a statement; `None` if it returns no rows.
     pub(super) fn columns(&self, statement: &Prepared) -> Result<Option<Vec<Column>>, PgError> {
         Ok(match &statement.command {
             Command::Query(_) => Some(statement.description.columns.clone()),

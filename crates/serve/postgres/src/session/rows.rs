@@ -23,9 +23,9 @@ pub(super) struct ResultRows {
     /// The rows that this node has made itself.
     listed: IntoIter<Vec<Datum>>,
     page: IntoIter<Vec<SqlValue>>,
-    /// Of the list or the page.
+    /// The memory of the list or the page.
     memory: BytesHeld,
-    /// When that arrived.
+    /// When the list or the page arrived.
     taken: Instant,
     /// `None` after the last page.
     pages: Option<ResponseStream<TypedPage, PgError>>,
@@ -63,7 +63,7 @@ impl ResultRows {
         self.listed.len() + self.page.len() > 0
     }
 
-    /// Waits until it has a row or has ended.
+    /// Waits until there is a row, or the result has ended.
     async fn fill(&mut self, socket: &mut Socket) -> Result<(), Halt> {
         while !self.has_row()
             && let Some(pages) = &mut self.pages
@@ -74,7 +74,7 @@ impl ResultRows {
             let page =
                 while_connected(socket, async { pages.next().await.unwrap_or_else(cut) }).await?;
             if let Some(pool) = &self.limits.memory {
-                // The stream has just released as much.
+                // The stream has just released the same amount.
                 (self.memory, self.taken) = (pool.take(page.bytes), Instant::now());
             }
             (self.page, self.notices) = (page.rows.into_iter(), page.notices);

@@ -1,4 +1,4 @@
-//! All that a session has.
+//! The state of a session.
 
 use super::halt::Interrupts;
 use super::portals::Portals;
@@ -20,7 +20,7 @@ pub(crate) struct Session {
     pub(super) portals: Portals,
     /// The result of [`Self::prepare_and_start`], until its Execute or an error.
     pub(super) started: Option<Box<ResultRows>>,
-    /// For the messages since the client last waited for responses.
+    /// Cancels the messages that have arrived since the client last waited for responses.
     pub(super) cancel: Option<CancellationToken>,
     /// After an error, messages are skipped up to the next Sync.
     pub(super) has_failed: bool,

@@ -30,9 +30,9 @@ pub(super) enum Rule {
     Flag,
     /// A flag whose other value would change answers.
     FixedFlag,
-    /// Drivers set it unasked, so both values are accepted, but it keeps saying what is true.
+    /// Drivers set this flag unasked, so both values are accepted, but the setting keeps its true value.
     IgnoredFlag,
-    /// The same for these values.
+    /// Like `IgnoredFlag` for these values.
     Ignored(&'static [&'static str]),
     Duration,
     Label,
@@ -76,14 +76,14 @@ pub(super) const SETTINGS: &[Setting] = &[
     reported("default_transaction_read_only", "on", Rule::IgnoredFlag),
     quiet("enable_seqscan", "on", Rule::Flag),
     quiet("escape_string_warning", "on", Rule::Flag),
-    // Each of these means the shortest exact spelling.
+    // Each of these values means the shortest exact spelling.
     quiet("extra_float_digits", "1", Rule::Only(&["1", "2", "3"])),
     quiet("geqo", "on", Rule::Flag),
     quiet("idle_in_transaction_session_timeout", "0", Rule::Duration),
     quiet("idle_session_timeout", "0", Rule::Duration),
     reported("in_hot_standby", "off", Rule::Fixed),
     reported("integer_datetimes", "on", Rule::Fixed),
-    // Rails sets the second, and no column of a table is an interval.
+    // Rails sets `iso_8601`, and no column of a table is an interval.
     reported("IntervalStyle", "postgres", Rule::Ignored(&["postgres", "iso_8601"])),
     reported("is_superuser", "off", Rule::Fixed),
     quiet("jit", "off", Rule::Flag),
@@ -216,7 +216,7 @@ pub(super) fn milliseconds(value: &str) -> Option<u64> {
         "us" => 0.001,
         unit => MILLISECONDS.iter().find(|(name, _)| *name == unit)?.1 as f64,
     };
-    // PostgreSQL would read it in base 8, which would surprise the user.
+    // PostgreSQL would read a leading zero as base 8, which would surprise the user.
     let is_octal = matches!(number.as_bytes(), [b'0', b'0'..=b'9', ..]);
     let count = (number.trim_end().parse::<f64>().ok()? * factor).round_ties_even();
     (!is_octal && (0.0..=f64::from(i32::MAX)).contains(&count)).then_some(count as u64)
@@ -232,7 +232,7 @@ fn encoding(value: &str) -> Option<&'static str> {
     let letters: String = value.chars().filter(char::is_ascii_alphanumeric).collect();
     match letters.to_ascii_lowercase().as_str() {
         "utf8" | "unicode" => Some("UTF8"),
-        // It means that nothing is converted. psql asks for it in the locale C.
+        // `SQL_ASCII` means that nothing is converted. psql asks for it in the locale C.
         "sqlascii" => Some("SQL_ASCII"),
         _ => None,
     }
@@ -249,7 +249,8 @@ fn date_style<'a>(value: &str, old: &'a str) -> Option<&'a str> {
     })
 }
 
-/// Clients that qualify all names set such a path, so that no table can hide a name of the catalog.
+/// Whether a search path has only the catalog. Clients that qualify all names set such a path, so that no table can hide a
+/// name of the catalog.
 fn finds_only_catalog(path: &str) -> bool {
     let mut names = path.split(',').map(|part| part.trim().trim_matches('"'));
     names.all(|name| matches!(name, "" | "pg_catalog" | "pg_temp"))

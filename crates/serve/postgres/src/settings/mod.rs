@@ -16,7 +16,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// Those that the startup message asks for.
+    /// The settings that the startup message asks for.
     pub(crate) fn new(user: &str, startup: &BTreeMap<String, String>) -> Result<Self, PgError> {
         let mut settings = Self::default();
         settings.changed.insert("session_authorization", user.to_owned());
@@ -87,7 +87,7 @@ impl Settings {
         SETTINGS.iter().map(|setting| setting.name)
     }
 
-    /// What a client must be told that knows the values of `told`.
+    /// The changes to report to a client that knows the values of `told`.
     pub(crate) fn reports(&self, told: Option<&Self>) -> Vec<(String, String)> {
         SETTINGS
             .iter()
@@ -108,7 +108,7 @@ impl Settings {
         (count > 0).then(|| Duration::from_millis(count))
     }
 
-    /// An estimate, with the first node of the tree and half-empty further ones.
+    /// An estimate of the memory, which counts the first node of the tree and half-empty further ones.
     pub(crate) fn size_bytes(&self) -> usize {
         512 + self.changed.values().map(|value| 80 + value.len()).sum::<usize>()
     }

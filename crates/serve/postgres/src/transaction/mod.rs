@@ -32,7 +32,7 @@ pub(crate) struct Applied {
 #[derive(Debug, Clone)]
 struct Values {
     visible: Arc<Settings>,
-    /// What a commit keeps: the same without `SET LOCAL`.
+    /// The settings that a commit keeps: the visible ones without `SET LOCAL`.
     lasting: Arc<Settings>,
 }
 
@@ -50,7 +50,7 @@ impl Values {
 #[derive(Debug)]
 pub(crate) struct State {
     status: TransactionStatus,
-    /// It is not among `values`, because `RESET ALL` and errors leave it alone.
+    /// Kept apart from `values`, because `RESET ALL` and errors leave it alone.
     isolation: String,
     first_query: Option<Timestamp>,
     savepoints: Vec<(String, Values)>,
@@ -199,7 +199,7 @@ impl State {
         Ok(())
     }
 
-    /// Where the next query must read. Without one, it takes a new timestamp.
+    /// The timestamp at which the next query must read. Without one, the query takes a new timestamp.
     pub(crate) fn snapshot(&self) -> Option<Timestamp> {
         self.first_query.filter(|_| self.keeps_snapshot())
     }
@@ -221,7 +221,7 @@ impl State {
         self.first_query.get_or_insert(at);
     }
 
-    /// Does what `set_config` does. Without a value it returns to that of the startup message.
+    /// Does what `set_config` does. Without a value, the setting returns to that of the startup message.
     pub(crate) fn set(
         &mut self,
         name: &str,
