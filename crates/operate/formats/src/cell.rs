@@ -17,7 +17,7 @@ pub enum Origin {
     Boolean,
     Time,
     Json,
-    /// Its text is Base64.
+    /// Binary data, whose text is Base64.
     Binary,
 }
 
@@ -34,13 +34,13 @@ pub struct Cell<'t> {
 }
 
 impl Cell<'_> {
-    /// Whether it has spaces at its ends that no quotes enclose.
+    /// Whether the cell has spaces at its ends that no quotes enclose.
     pub fn is_padded(self) -> bool {
         matches!(self.origin, Origin::Bare | Origin::Text)
             && matches!(self.text.as_bytes(), [b' ', ..] | [.., b' '])
     }
 
-    /// Whether it has spaces that a reader would overlook, and SQL would not.
+    /// Whether the cell has spaces that a person would overlook, and SQL would not.
     pub fn has_odd_spaces(self) -> bool {
         self.is_padded() || (!self.text.is_ascii() && self.text.contains(NO_BREAK_SPACE))
     }

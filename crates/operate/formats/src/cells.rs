@@ -10,19 +10,19 @@ use crate::options::CellEncoding;
 use crate::record::Records;
 use crate::sink::{Parsed, Sink};
 
-/// The name in a profile of the column that has the whole value.
+/// The name under which the profile keeps the column that has the whole value.
 const VALUE: &str = "";
 
 pub struct Cells<'a> {
     layout: &'a Layout,
     /// `None` if one column is the value.
     records: Option<Records>,
-    /// How that column spells its numbers.
+    /// How the column of the value spells its numbers.
     numbers: Numbers,
 }
 
 impl Layout {
-    /// A cell of a row, or after the last the value of a folder.
+    /// The cell `at` of a row. Positions after the last cell have the values of the folders.
     fn cell<'t>(&'t self, fields: &'t Fields, at: usize) -> Result<Cell<'t>, String> {
         if let Some((_, value)) =
             at.checked_sub(self.header.count()).and_then(|at| self.folders.get(at))
@@ -112,7 +112,7 @@ impl<'a> Cells<'a> {
         }
     }
 
-    /// A whole value keeps its bytes, but for the marks of a number.
+    /// The value in a single column. It keeps its bytes, except for the marks of a number.
     fn value(&self, line: u64, cell: Cell<'_>, sink: &mut Sink<'_>) -> Result<Vec<u8>, String> {
         let (options, numbers, text) = (sink.options, &self.numbers, cell.text);
         self.layout.check_quotes(line, cell, sink);

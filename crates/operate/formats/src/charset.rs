@@ -39,7 +39,7 @@ pub fn decode<'a>(input: Input<'a>, sink: &mut Sink<'_>) -> io::Result<Input<'a>
     Ok(buffered(Decoded { input, decoder, text: Cursor::default(), line: 1 }))
 }
 
-/// Such a file is also valid UTF-8 with binary keys, so the user has to decide.
+/// Refuses UTF-16 without a byte order mark. Such a file is also valid UTF-8 with binary keys, so the user has to decide.
 fn refuse_unmarked_utf16(head: &[u8]) -> io::Result<()> {
     let (units, _) = head.as_chunks::<2>();
     for (low, name) in [(0_usize, "utf-16le"), (1, "utf-16be")] {

@@ -4,7 +4,7 @@ use crate::message::{listed, quoted};
 use crate::options::Options;
 use crate::profile::folded;
 
-/// The end of an advice, for formats whose header can be a row.
+/// Advice for the end of a message, for formats whose header can be a row.
 pub const NO_HEADER: &str = ", or use --no-header if this line is data";
 
 /// Positions in a row, from 0.
@@ -103,7 +103,7 @@ impl Columns {
     }
 }
 
-/// The exact spelling of a name takes precedence.
+/// Finds a column by its name or number. The exact spelling of a name takes precedence.
 pub fn find_column(names: &[String], column: &str) -> Result<usize, String> {
     let missing =
         |shown: &str| format!("there is no column {shown}; the columns are {}", listed(names));

@@ -10,14 +10,14 @@ use std::io::{self, Read};
 /// A zstd frame says how much memory it needs. 128 MiB is also the limit of `zstd -d`, and suffices for `--long`.
 const WINDOW_LOG_MAX: u32 = 27;
 
-/// What a file of another format is, with advice.
+/// Recognizes a file of an unsupported format, and returns what it is, with advice.
 fn foreign(head: &[u8]) -> Option<&'static str> {
     // Some signatures are three letters, with which a header can begin too.
     if !head.contains(&0) && std::str::from_utf8(head).is_ok() {
         return None;
     }
     Some(match infer::get(head)?.extension() {
-        // All of them have one container, and `infer` does not look into it.
+        // These formats share one container, and `infer` does not look into it.
         "doc" | "xls" | "msi" => "an old (xls) or encrypted workbook: save it as plain xlsx",
         "xz" => "compressed with xz: unpack it, or use gzip or zstd",
         "bz2" => "compressed with bzip2: unpack it, or use gzip or zstd",
@@ -31,7 +31,8 @@ fn foreign(head: &[u8]) -> Option<&'static str> {
 const RDB: &str = "the file is a Redis dump (RDB): load it with `redis-server --port 6390 --dir FOLDER --dbfilename NAME`, \
                    and run `isotherm import redis://127.0.0.1:6390`";
 
-/// A dump begins with a name and its version, which have nine bytes together, and then with an opcode that no text has.
+/// Whether it is a dump of Redis or Valkey: a name and a version of nine bytes together, and then an opcode that no text
+/// has.
 fn is_rdb(head: &[u8]) -> bool {
     (head.starts_with(b"REDIS0") || head.starts_with(b"VALKEY0"))
         && head.get(9).is_some_and(|opcode| *opcode >= 0xf5)
@@ -48,7 +49,7 @@ pub fn unpack<'a>(input: Input<'a>, sink: &mut Sink<'_>) -> io::Result<Input<'a>
     let found = match head.as_slice() {
         line if is_row(line) => Compression::None,
         [0x1f, 0x8b, ..] => Compression::Gzip,
-        // The second is a skippable frame, which parallel compressors write first.
+        // The second signature is a skippable frame, which parallel compressors write first.
         [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Compression::Zstd,
         _ => Compression::None,
     };

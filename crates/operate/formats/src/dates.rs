@@ -14,7 +14,7 @@ const WEEKDAYS: [&str; 7] =
 pub type Order = [u8; 3];
 pub const ORDERS: [Order; 3] = [*b"dmy", *b"mdy", *b"ymd"];
 
-/// The format of a cell, but for the order of day, month and year.
+/// The format of a cell, except for the order of day, month and year.
 pub struct DateSpelling<'t> {
     text: &'t str,
     format: Vec<u8>,
@@ -119,7 +119,7 @@ impl<'t> DateSpelling<'t> {
         self.parts.iter().all(|part| is_name(part.0) || part.0.len() < 4)
     }
 
-    /// Whether it is like `10.15.20` or `12-25-34`, which are as often versions or codes.
+    /// Whether the cell is like `10.15.20` or `12-25-34`, which are versions or codes as often as dates.
     pub fn may_be_code(&self) -> bool {
         self.has_short_year() && !self.has_month_name() && !self.text.contains(['/', ':'])
     }
@@ -153,7 +153,8 @@ impl<'t> DateSpelling<'t> {
     }
 }
 
-/// Whether it is a date and a clock with more, such as the name of a zone, or a date with a month in another language.
+/// Whether the text is a date and a time with something more, such as the name of a zone, or a date with a month in another
+/// language.
 pub fn resembles_date(text: &str) -> bool {
     if !BYTES.contains(&text.len()) {
         return false;

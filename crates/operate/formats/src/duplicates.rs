@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_seed};
 type Entry = [u64; 4];
 
 const ENTRY_BYTES: usize = size_of::<Entry>();
-/// 16 MiB.
+/// Entries per run, which take 16 MiB.
 const RUN_ENTRIES: usize = if cfg!(test) { 64 } else { 1 << 19 };
 const RUN_BYTES: usize = RUN_ENTRIES * ENTRY_BYTES;
 
@@ -116,7 +116,7 @@ impl SeenKeys {
     }
 }
 
-/// Takes entries in ascending order.
+/// Finds equal keys among entries that arrive in ascending order.
 #[derive(Default)]
 struct Groups {
     /// The first entry with the current key.

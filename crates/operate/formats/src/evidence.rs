@@ -11,12 +11,12 @@ use serde::de::IgnoredAny;
 use std::net::Ipv4Addr;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// A column whose values are mostly words is text for good once it has this many, and its further cells cost nothing.
+/// Number of words after which a column of mostly words is text for good, so that its further cells cost nothing.
 const WORDS_MAX: u64 = 100;
 /// About the years 1970 to 2060, as spreadsheets count days.
 const SERIAL_DAYS: std::ops::Range<&[u8]> = b"25569".as_slice()..b"58500".as_slice();
 
-/// Whether it is like `007` or `309944e2`. A number such as `25e3` is shorter.
+/// Whether the text is a code such as `007` or `309944e2`. A number such as `25e3` is shorter.
 pub fn is_code(text: &str, is_number: bool) -> bool {
     match is_number {
         true => {
@@ -41,26 +41,26 @@ pub fn without_plus(text: &str) -> &str {
 /// A type that does not come from the cells.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
-    /// By the table that the rows are for.
+    /// The type of the column in the table that the rows are for.
     Declared(Kind),
-    /// By `--type`, which also converts `007` to a number.
+    /// The type that `--type` names, which also converts `007` to a number.
     Named(Kind),
-    /// By the `--date-format` that has this position.
+    /// The `--date-format` at this position.
     Format(usize),
 }
 
 /// How the cells of a column are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Choice {
-    /// There is no value.
+    /// The column has no value.
     Open,
     Text,
     Number,
     Boolean,
     Json,
-    /// Without an order, only cells that have an evident one are converted.
+    /// Dates in this order. Without an order, only cells that have an evident one are converted.
     Dates(Option<Order>),
-    /// Dates in the format of the user that has this position.
+    /// Dates in the `--date-format` at this position.
     Formatted(usize),
     /// Dates that cannot be converted, with the reason.
     Ambiguous(&'static str),
@@ -70,7 +70,7 @@ pub enum Choice {
 #[derive(Debug, Clone, Default)]
 struct Words {
     count: u64,
-    /// The hash of the first.
+    /// The hash of the first word.
     first: u64,
     /// Whether they may all stand for a missing value: they are one word without a digit, such as `pending`.
     is_sentinel: bool,
@@ -82,19 +82,19 @@ struct Words {
 
 #[derive(Debug, Clone, Default)]
 pub struct Evidence {
-    /// All cells but placeholders.
+    /// Number of cells, without placeholders.
     values: u64,
-    /// Those that a workbook or a Parquet file has as text.
+    /// Number of cells that a workbook or a Parquet file has as text.
     texts: u64,
-    /// Whether a cell has no quotes, so that those of other cells mean something.
+    /// Whether some cell has no quotes, so that the quotes of other cells mean something.
     pub has_bare_cells: bool,
     numbers: u64,
     /// Numbers with other marks than the flags say, such as `1,300`.
     marked: u64,
-    /// For the files without and with semicolons, which come from programs with other languages.
+    /// The marks in files without and with semicolons, because those come from programs with different locales.
     marks: [Marks; 2],
     has_plus: bool,
-    /// Such as `$5`.
+    /// Number of cells that resemble numbers, such as `$5`.
     near_numbers: u64,
     codes: u64,
     serial_days: u64,
@@ -259,7 +259,7 @@ impl Evidence {
         (dates > 0 && dates + self.iso_dates == self.values).then_some(Kind::Date)
     }
 
-    /// The type of all cells. One that does not fit it makes the import stop.
+    /// Chooses the type of all cells. A cell that does not fit it stops the import.
     pub fn choice(&self, wanted: Option<Wanted>, numbers: &Numbers) -> Choice {
         let formatted =
             self.formatted.filter(|(_, count)| 2 * count > self.values - self.iso_dates);
@@ -281,7 +281,7 @@ impl Evidence {
 
     fn choice_by_cells(&self, numbers: &Numbers) -> Choice {
         let Words { count, is_sentinel, have_numbers, begins_column, .. } = self.words;
-        // Such words do not turn a column of numbers into text. The user says what they are.
+        // Such stray words do not turn a column of numbers into text. The user has to say what they are.
         let are_strays = is_sentinel
             || (have_numbers && self.has_quantity)
             || (begins_column && count == 1 && self.values > 2);

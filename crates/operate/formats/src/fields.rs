@@ -71,7 +71,7 @@ impl Fields {
         self.iter().filter(|field| !field.trim_ascii().is_empty()).count()
     }
 
-    /// Whether it is a line of spaces or an empty row of a spreadsheet. Spaces beside a separator can be a key, and
+    /// Whether the row is a line of spaces or an empty row of a spreadsheet. Spaces beside a separator can be a key, and
     /// quotes around only some fields mark these as empty on purpose.
     pub fn is_blank(&self) -> bool {
         match self.count() {

@@ -167,7 +167,7 @@ impl<'a> FileLines<'a> {
     }
 }
 
-/// Unlike `strip_suffix`, this never calls `memcmp`.
+/// Removes a trailing `byte`. Unlike `strip_suffix`, this never calls `memcmp`.
 fn without_last(text: &[u8], byte: u8) -> &[u8] {
     match text {
         [rest @ .., last] if *last == byte => rest,

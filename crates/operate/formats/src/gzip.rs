@@ -4,10 +4,10 @@
 use flate2::bufread::GzDecoder;
 use std::io::{self, BufRead, Read};
 
-/// More zeros are an error: a device may have no end.
+/// Most zero bytes after a member. More are an error, because a device may have no end.
 const PADDING_BYTES_MAX: usize = 16 << 20;
 
-/// `None` after the last member.
+/// The decoder of the current member; `None` after the last.
 pub struct Members<R>(Option<GzDecoder<R>>);
 
 impl<R: BufRead> Members<R> {
@@ -31,7 +31,7 @@ impl<R: BufRead> Read for Members<R> {
     }
 }
 
-/// Returns whether other bytes follow.
+/// Skips zero bytes. Returns whether other bytes follow.
 fn skip_padding(input: &mut impl BufRead) -> io::Result<bool> {
     let mut skipped = 0;
     while skipped <= PADDING_BYTES_MAX {

@@ -150,7 +150,8 @@ impl Candidate {
         (self.columns.is_ok(), self.fields.count())
     }
 
-    /// A line that cannot be parsed stays the most likely header, and so does one with some unnamed columns.
+    /// Whether this line is a better header than `old` because it is wider. A line that cannot be parsed stays the most
+    /// likely header, and so does one with some unnamed columns.
     fn is_wider_than(&self, old: &Self) -> bool {
         let filled = old.fields.filled();
         (1..self.fields.filled()).contains(&filled)
@@ -213,7 +214,7 @@ impl Candidate {
 
 struct Search<'a> {
     options: &'a Options,
-    /// The usual one is first.
+    /// The dialects to try, the usual one first.
     dialects: &'a [Dialect],
     is_needed: bool,
     /// Whether columns are selected by number only, which every line of enough columns satisfies.
@@ -324,7 +325,8 @@ impl Search<'_> {
         Ok(best)
     }
 
-    /// Spaces belong to cells, unless the header has one after every separator too.
+    /// Reads a candidate, and decides about its spaces. They belong to the cells, unless the header has one after every
+    /// separator too.
     fn with_padding(
         &self,
         file: &mut FileLines<'_>,
@@ -344,7 +346,7 @@ impl Search<'_> {
         Ok(exact)
     }
 
-    /// A line that cannot be parsed has no fields.
+    /// Reads the line at `start` as a header. A line that cannot be parsed has no fields.
     fn candidate(
         &self,
         file: &mut FileLines<'_>,

@@ -155,7 +155,8 @@ impl<'a> Objects<'a> {
     }
 }
 
-/// A Unix time would be read as a timestamp in 1970, and its row would be left out as expired. So only the form of an export counts.
+/// Parses a deadline in the form of an export. A Unix time is refused, because it would be read as a timestamp in 1970, and
+/// its row would be left out as expired.
 fn deadline(raw: &RawValue) -> Result<Timestamp, String> {
     const YEAR_2020_MS: u64 = 1_577_836_800_000;
     let at = string(raw).ok().and_then(|digits| digits.parse().ok()).map(Timestamp);

@@ -155,7 +155,8 @@ fn by_content(head: &[u8]) -> Format {
     if is_json && !first_line(head).contains(&b'\t') { Format::Jsonl } else { Format::Tsv }
 }
 
-/// A CR can be part of a value. It ends lines only if the text up to the first LF makes no sense as one line.
+/// Decides what ends a line. A CR can be part of a value, so it ends lines only if the text up to the first LF makes no
+/// sense as one line.
 fn line_ends(head: &[u8], format: Format, last: Option<usize>) -> LineEnds {
     // Programs on Windows write this when they convert the line ends of CSV a second time.
     if format == Format::Csv && head.ends_with(b"\r\r\n") {

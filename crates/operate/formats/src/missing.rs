@@ -1,16 +1,16 @@
 //! What people and programs write for a missing value.
 
-/// Beside numbers or dates, these stand for no value.
+/// The texts that stand for no value beside numbers or dates.
 #[rustfmt::skip]
 const PLACEHOLDERS: [&str; 22] = [
     "", "-", "--", "\u{2013}", "\u{2014}", ".", "..", "?", "\\N", "NA", "N/A", "n.a.", "<NA>", "#N/A", "NaN", "NaT", "nil",
     "none", "null", "missing", "unknown", "TBD",
 ];
-/// Among words, only these spellings do: `NA` and `Nan` are names.
+/// The texts that stand for no value among words, where `NA` and `Nan` are names.
 const NULLS: [&str; 11] =
     ["", "\\N", "N/A", "n/a", "n.a.", "<NA>", "#N/A", "NaN", "NaT", "null", "NULL"];
 
-/// Whether it is like `#DIV/0!`. Such a computation has failed, so its value is unknown and not missing.
+/// Whether the text is like `#DIV/0!`. Such a computation has failed, so its value is unknown and not missing.
 pub fn is_formula_error(text: &str) -> bool {
     matches!(text.as_bytes(), [b'#', b'A'..=b'Z', .., b'A'..=b'Z' | b'0', b'!' | b'?'])
 }

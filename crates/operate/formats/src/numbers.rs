@@ -123,7 +123,7 @@ pub fn resembles_number(text: &str) -> bool {
 pub struct Marks {
     /// For each of `SPELLINGS`, whether a number rules it out.
     excluded: [bool; SPELLINGS.len()],
-    /// Without either, the decimal mark makes no difference.
+    /// Whether a number has a point or a comma. Without either, the decimal mark makes no difference.
     has_point_or_comma: bool,
 }
 
@@ -181,7 +181,7 @@ pub struct Numbers {
     proven: Option<&'static str>,
     /// Whether a cell with other marks may be a number too.
     pub warns: bool,
-    /// Files have semicolons where the comma is the decimal mark.
+    /// Whether the file has semicolons, which is usual where the comma is the decimal mark.
     pub has_semicolons: bool,
     /// Whether `1.300` may be 1300.
     are_points_ambiguous: bool,
@@ -258,14 +258,15 @@ impl Numbers {
         }
     }
 
-    /// The same, and also for a number such as `.25`, to which JSON needs a zero added, or with a typographic minus.
+    /// Like [`Self::read`], and also for a number with a typographic minus, or one such as `.25`, to which JSON needs a zero
+    /// added.
     pub fn read_in_record<'t>(&self, text: &'t str) -> Option<Cow<'t, str>> {
         let negative =
             || self.read(&format!("-{}", text.strip_prefix('\u{2212}')?)).map(Cow::into_owned);
         self.read(text).or_else(|| self.read_fraction(text)).or_else(|| negative().map(Cow::Owned))
     }
 
-    /// The same for a number such as `007` or `+41`.
+    /// Like [`Self::read`] for a number such as `007` or `+41`.
     pub fn read_padded(&self, text: &str) -> Option<String> {
         let text = text.trim();
         let sign = if text.starts_with('-') { "-" } else { "" };
@@ -283,7 +284,7 @@ impl Numbers {
         is_number(&plain).then_some(Cow::Owned(plain))
     }
 
-    /// Whether it has only the characters of a number with marks.
+    /// Whether the text has only the characters of a number with marks.
     pub fn may_have_marks(&self, text: &str) -> bool {
         let unsigned = text.strip_prefix(['-', '\u{2212}']).unwrap_or(text);
         self.warns

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// How to read a file. What is `None` is recognized from the file, which is refused if it does not decide.
+/// How to read a file. An option that is `None` is recognized from the file, which is refused if that is not possible.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
     /// The format that the user has named.
@@ -85,7 +85,7 @@ pub struct Options {
     pub keeps_missing: bool,
     /// Whether the records are for a declared table, whose columns `types` can name even for JSON.
     pub is_for_table: bool,
-    /// What a first reading has found. Without it, all cells are text.
+    /// What the profiling pass has found. With an empty profile, all cells are text.
     pub profile: Arc<DataProfile>,
 }
 

@@ -35,7 +35,7 @@ impl Partition {
         folder.ancestors().nth(folder.iter().rev().take_while(has_column).count()).unwrap_or(folder)
     }
 
-    /// Without the columns that a file has itself.
+    /// Removes the columns that the file has itself.
     pub(crate) fn beside(mut self, names: &[String]) -> Self {
         self.0.retain(|(name, _)| !names.contains(name));
         self

@@ -7,7 +7,7 @@ use crate::type_flags::{DateFormat, Kind, NamedType};
 use std::collections::{HashMap, HashSet};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// As many as one row may have.
+/// Most columns of all files, which is also the limit of one row.
 const COLUMNS_MAX: usize = 200_000;
 /// Number of texts with odd spaces that are remembered, and of first texts without. Each kind needs about 2 MiB.
 const REMEMBERED_MAX: usize = 100_000;
@@ -24,7 +24,8 @@ pub struct ColumnProfile {
     pub has_odd_spaces: bool,
 }
 
-/// What a first reading of all files has found. It belongs into [`Options::profile`](crate::Options::profile) for all further readings.
+/// What the first pass over all files has found. All further passes need it in
+/// [`Options::profile`](crate::Options::profile).
 #[derive(Debug, Clone, Default)]
 pub struct DataProfile {
     columns: Vec<ColumnProfile>,
@@ -81,7 +82,7 @@ impl DataProfile {
         &self.columns[id]
     }
 
-    /// A flag takes precedence over a declaration.
+    /// Sets the type that a flag names, which takes precedence over a declaration.
     pub(crate) fn want(&mut self, id: usize, wanted: Wanted) {
         self.columns[id].wanted = Some(wanted);
     }

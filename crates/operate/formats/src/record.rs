@@ -13,7 +13,7 @@ use isotherm_types::limits::VALUE_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub struct Records {
-    /// As the file spells them; empty for a column without one.
+    /// The names as the file spells them; empty for a column without a name.
     names: Vec<String>,
     /// The folded names that several columns have. These keep their spellings.
     similar: BTreeSet<String>,
@@ -25,7 +25,7 @@ pub struct Records {
     decimals: Decimals,
     /// While profiling, the position of each column in the profile.
     ids: Vec<usize>,
-    /// Otherwise each column, with its name as JSON.
+    /// After profiling, each column with its name as JSON.
     columns: Vec<(TypedColumn, Vec<u8>)>,
 }
 

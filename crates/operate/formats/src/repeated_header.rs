@@ -1,10 +1,11 @@
-//! Finds the header among the rows, as files have it that were joined.
+//! Finds repetitions of the header among the rows, which concatenated files have.
 
 use crate::sink::Sink;
 
 const COMPARED_MAX: usize = 20;
 
-/// A later file brings its byte order mark with it, which makes its first quotes ordinary characters.
+/// A cell without a byte order mark. A concatenated file brings its mark with it, which makes its first quotes ordinary
+/// characters.
 fn bare(cell: &[u8]) -> &[u8] {
     match cell.strip_prefix(b"\xef\xbb\xbf") {
         Some([b'"', name @ .., b'"'] | name) => name.trim_ascii(),

@@ -70,7 +70,7 @@ pub fn read(mut file: FileLines<'_>, format: Format, sink: &mut Sink<'_>) -> io:
     Ok(())
 }
 
-/// Whether a line like the header is where an export, which is sorted, would have a row with these cells.
+/// Whether a line that looks like the header stands where an export, which is sorted, would have a row with these cells.
 fn may_be_exported(
     previous_key: &[u8],
     fields: &Fields,

@@ -12,7 +12,7 @@ use isotherm_types::{Key, Timestamp, ValueKind};
 use std::io;
 use std::time::UNIX_EPOCH;
 
-/// Number of columns that get the same warning.
+/// Most columns that get the same warning.
 const WARNED_COLUMNS_MAX: usize = 10;
 
 /// A row or an error, each with the number of its first line, from 1.
@@ -46,7 +46,7 @@ pub struct Summary {
 /// The key without the prefix and the value, or the error of a bad line.
 pub type Parsed = Result<(Vec<u8>, Vec<u8>), String>;
 
-/// The same with the type of the value.
+/// Like [`Parsed`], with the type of the value.
 pub type Typed = Result<(Vec<u8>, Vec<u8>, ValueKind), String>;
 
 /// The kind of a warning, and its column.
@@ -66,11 +66,11 @@ pub struct Sink<'a> {
     pub row: u64,
     /// Number of the rows of earlier files.
     pub rows_before: u64,
-    /// When that row expires.
+    /// When the row that is being parsed expires.
     pub deadline: Option<Timestamp>,
     /// Number of rows that were left out for their deadline, and the first key in quotes.
     expired: Option<(u64, String)>,
-    /// In the first reading, which sends no rows.
+    /// Set in the profiling pass, which sends no rows.
     pub profile: Option<&'a mut DataProfile>,
     /// Why the reading has stopped.
     refusal: Option<String>,
@@ -122,7 +122,7 @@ impl<'a> Sink<'a> {
         }
     }
 
-    /// The same for a column, of which there can be too many to name.
+    /// Like [`Self::recognized`] for a column. Only the first columns are named, because there can be too many.
     pub fn recognized_in(&mut self, topic: WarningTopic, what: &str) {
         if self.is_new(topic) {
             self.warned.push(topic);
@@ -160,7 +160,7 @@ impl<'a> Sink<'a> {
         }
     }
 
-    /// Warns about `text` in a line, once for each topic. It is only for what is stored as the file has it.
+    /// Warns about `text` in a line, once for each topic. Warnings are only for text that is stored as the file has it.
     pub fn warn(&mut self, topic: WarningTopic, number: u64, text: &[u8], why: &str) {
         if self.is_new(topic) {
             self.warned.push(topic);
@@ -180,7 +180,7 @@ impl<'a> Sink<'a> {
             && self.deadline.is_some_and(has_passed)
             && !self.options.replaces_deadlines
         {
-            // Writing it would delete its key, which may have a newer value.
+            // Writing an expired row would delete its key, which may have a newer value.
             self.expired.get_or_insert_with(|| (0, quoted(key))).0 += 1;
         } else if self.is_open && self.profile.is_none() {
             let line = parsed.and_then(|(key, value, kind)| self.checked(number, key, value, kind));

@@ -17,7 +17,7 @@ pub struct Guess {
     pub start: Position,
     /// `None` if the rows agree on no separator.
     pub dialect: Option<Dialect>,
-    /// Whether it also looks like a title.
+    /// Whether the line also looks like a title.
     pub is_ambiguous: bool,
 }
 

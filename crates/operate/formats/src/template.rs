@@ -27,7 +27,7 @@ impl KeyTemplate {
         &self.columns
     }
 
-    /// The same with `%2F` for the slashes in cells, and `%25` for their percent signs.
+    /// Makes the template write `%2F` for the slashes in cells, and `%25` for their percent signs.
     pub fn escaping(self) -> Self {
         Self { escapes: true, ..self }
     }

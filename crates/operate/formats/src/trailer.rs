@@ -3,7 +3,7 @@
 use crate::sink::Sink;
 use crate::total_names::SUBTOTAL;
 
-/// Number of rows that wait with a total for the end of the table.
+/// Most lines that are held back with a total until the end of the table.
 const HELD_MAX: usize = 10;
 const ADVICE: &str = "`--total-row skip` leaves it out, `--total-row keep` imports it";
 
@@ -11,9 +11,9 @@ const ADVICE: &str = "`--total-row skip` leaves it out, `--total-row keep` impor
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     Row,
-    /// It has this name, and so is a total if no row follows.
+    /// The line has this name, and so is a total if no row follows.
     Total(&'static str),
-    /// It adds up other rows, wherever it is.
+    /// The line adds up other rows, wherever it is.
     Sum,
     /// A single cell in a wider table, such as the source of its figures, and whether an empty row is above it.
     Note {
@@ -40,7 +40,8 @@ impl<T> Trailer<T> {
         Self { held: Vec::new(), is_below_table: false }
     }
 
-    /// Takes a line that begins with the cell `first`, unless it is a row. Before a row, the caller [releases](Self::release) the others.
+    /// Takes a line that begins with the cell `first`, unless it is a row. Before a row, the caller
+    /// [releases](Self::release) the held lines.
     pub fn takes(
         &mut self,
         line: u64,

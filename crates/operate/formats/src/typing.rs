@@ -27,11 +27,11 @@ pub enum Stored<'t> {
 }
 
 pub struct TypedColumn {
-    /// Its position in the profile, if that has seen it.
+    /// The position of the column in the profile, if the profile has it.
     id: Option<usize>,
     at: usize,
     name: String,
-    /// Its name in a flag.
+    /// The name of the column in a flag.
     label: String,
     choice: Choice,
     wanted: Option<Wanted>,
@@ -42,7 +42,7 @@ pub struct TypedColumn {
     heeds_quotes: bool,
     has_odd_spaces: bool,
     pub is_in_key: bool,
-    /// Until it has got its warning.
+    /// The type that the texts of the column resemble, until the warning about that was given.
     resemblance: Option<Kind>,
     has_clock: bool,
     is_binary: bool,
@@ -57,7 +57,7 @@ fn is_plain(text: &str) -> bool {
 }
 
 impl TypedColumn {
-    /// `numbers` are those of the flags, and `decimals` what all columns prove.
+    /// `numbers` is the spelling that the flags name, and `decimals` has the marks that all columns prove.
     pub fn new(
         at: usize,
         id: Option<usize>,
@@ -106,7 +106,7 @@ impl TypedColumn {
         ImportedType { name, kind, date_format, other_cells }
     }
 
-    /// After a refusal, the result has no meaning.
+    /// Converts a cell to the type of the column. After a refusal, the result has no meaning.
     pub fn store<'t>(&mut self, line: u64, cell: Cell<'t>, sink: &mut Sink<'_>) -> Stored<'t> {
         if sink.options.is_null(cell) {
             return Stored::Null;
@@ -218,7 +218,7 @@ impl TypedColumn {
         }
     }
 
-    /// Why a cell is refused that is no `what`.
+    /// The reason for refusing a cell that is not a `what`.
     fn misfit(&self, what: &str, text: &str) -> String {
         format!("is no {what}: correct or remove its line, {}, {}", null_flag(text), self.as_text())
     }
@@ -339,7 +339,8 @@ impl TypedColumn {
     }
 }
 
-/// A time keeps its `Z` only if the cell has named a zone. Otherwise a table would take it for an instant.
+/// Spells a time in ISO 8601. It keeps its `Z` only if the cell has named a zone, because a table would otherwise take it
+/// for an instant.
 fn iso(time: Time, has_zone: bool) -> String {
     let mut text = time.to_string();
     if !has_zone && text.ends_with('Z') {

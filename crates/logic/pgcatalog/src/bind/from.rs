@@ -16,7 +16,7 @@ use sqlparser::ast::{
 use std::mem::{replace, swap};
 use std::rc::Rc;
 
-/// What produces the rows of a table, and its columns.
+/// The steps that produce the rows of a table, and its columns.
 type FromItem = (Unordered, Vec<(String, Node)>);
 
 impl Binder {

@@ -15,7 +15,7 @@ pub struct Rows {
     names: Vec<String>,
     /// `None` if one column is the value.
     records: Option<Records>,
-    /// What the format says of its texts.
+    /// The origin of text cells in this format.
     of_text: Origin,
 }
 

@@ -57,7 +57,7 @@ impl TypedValue {
         Self::Ambiguous(Box::new(self), why)
     }
 
-    /// `of_text` is what the format says of its texts.
+    /// The origin of the cell. `of_text` is the origin of text cells in the format.
     pub fn origin(&self, of_text: Origin) -> Origin {
         match self {
             Self::Null | Self::Bad(_) => Origin::Null,

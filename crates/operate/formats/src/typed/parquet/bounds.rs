@@ -13,15 +13,15 @@ use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 
 const FOOTER_BYTES_MAX: u64 = 64 << 20;
-/// Row groups and their columns, each of which takes about 400 bytes.
+/// Most column chunks in all row groups. Each takes about 400 bytes.
 const CHUNKS_MAX: usize = 500_000;
 const STRUCTURES_MAX: usize = 10 * CHUNKS_MAX;
 const FIELDS_MAX: i64 = 10_000;
 const DEPTH_MAX: usize = 64;
-/// The library copies the names of all enclosing fields for each column.
+/// Most bytes of all paths, because the library copies the names of all enclosing fields for each column.
 const PATHS_BYTES_MAX: u64 = 16 << 20;
 const HEADER_BYTES_MAX: u64 = 16 << 20;
-/// For the dictionaries and the largest pages of all columns. One page of DuckDB has up to 100 MiB.
+/// Most memory for the dictionaries and the largest pages of all columns. One page of DuckDB has up to 100 MiB.
 const PAGES_BYTES_MAX: u64 = 1 << 30;
 
 pub fn footer(file: &File) -> io::Result<ParquetMetaData> {

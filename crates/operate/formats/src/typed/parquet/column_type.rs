@@ -6,7 +6,7 @@ use chrono::{NaiveDate, NaiveTime, Timelike};
 
 /// The most digits of a decimal that common readers keep exact.
 pub const DIGITS_MAX: i32 = 38;
-/// The places of a `numeric` that names none. A quotient has as many.
+/// The scale of a `numeric` that names none, which is also the scale of a quotient.
 const NUMERIC_SCALE: i32 = 18;
 
 /// A value to be written.
@@ -55,7 +55,7 @@ pub enum ParquetType {
 }
 
 impl ParquetType {
-    /// The type for one that SQL spells like this.
+    /// The Parquet type for the SQL type of this name.
     pub fn of_sql(name: &str) -> Option<Self> {
         Some(match name {
             "boolean" => Self::Bool,
@@ -74,7 +74,7 @@ impl ParquetType {
         })
     }
 
-    /// Whether it holds the value exactly.
+    /// Whether the type holds the value exactly.
     pub fn holds(self, cell: ParquetValue<'_>) -> bool {
         let in_units = |text, scale| unscaled(parse_number(text)?, scale);
         match (self, cell) {
@@ -116,7 +116,7 @@ pub fn unscaled((digits, power): (i128, i32), scale: i32) -> Option<i128> {
     digits.checked_mul(10_i128.checked_pow((power + scale).try_into().ok()?)?)
 }
 
-/// Nanoseconds since 1970, and the kind of time. Parquet has no place for an offset, so a time with one is none.
+/// Nanoseconds since 1970, and the kind of time. `None` for a time with an offset, which Parquet cannot store.
 pub fn parse_time(text: &str) -> Option<(i128, ParquetType)> {
     const SHAPE: &[u8] = b"0000-00-00T00:00:00.000000000";
     let (plain, is_utc) = text.strip_suffix('Z').map_or((text, false), |plain| (plain, true));
@@ -131,7 +131,7 @@ pub fn parse_time(text: &str) -> Option<(i128, ParquetType)> {
         _ => return None,
     };
     let seconds = text[..10].parse::<NaiveDate>().ok()?.and_time(time).and_utc().timestamp();
-    // A leap second has more.
+    // A leap second has more nanoseconds than that.
     let ns = i128::from(time.nanosecond());
     (ns < SECOND_NS).then_some((i128::from(seconds) * SECOND_NS + ns, kind))
 }
@@ -140,7 +140,7 @@ pub fn parse_time(text: &str) -> Option<(i128, ParquetType)> {
 #[derive(Default)]
 pub struct Seen {
     pub if_empty: ParquetType,
-    /// The type, if the values have no say in it.
+    /// The type, if SQL has fixed it whatever the values are.
     pub fixed: Option<ParquetType>,
     /// The kind of the first value, and that value in quotes. All numbers count as integers here.
     first: Option<(ParquetType, String)>,
@@ -179,7 +179,7 @@ impl Seen {
         }
     }
 
-    /// Returns whether a double gives the same digits back.
+    /// Adds a number. Returns whether a double gives the same digits back.
     fn add_number(&mut self, text: &str) -> bool {
         let Some(number @ (digits, power)) = parse_number(text) else {
             (self.whole_digits, self.exceeds_64_bits) = (DIGITS_MAX + 1, true);

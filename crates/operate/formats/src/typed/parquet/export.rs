@@ -11,7 +11,7 @@ use isotherm_types::{Timestamp, ValueKind};
 use std::io::{self, Write};
 
 const COLUMNS: [&str; 5] = ["key", "value", HASH_FIELDS, "expires_at", "ts"];
-/// A program that filters an export may drop `ts`, or add columns.
+/// The columns by which an export is recognized. A program that filters an export may drop `ts`, or add columns.
 const NEEDED: &[&str] = COLUMNS.split_at(4).0;
 const MS_NS: i128 = 1_000_000;
 

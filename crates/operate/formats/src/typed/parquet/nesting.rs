@@ -29,7 +29,7 @@ pub struct NestedField {
     shape: Shape,
     children: Vec<NestedField>,
     columns: Range<usize>,
-    /// The definition level from which it is present.
+    /// The definition level from which the field is present.
     defined: i16,
     /// The repetition level of its further items.
     repeated: Option<i16>,

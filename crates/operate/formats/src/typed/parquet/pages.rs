@@ -1,4 +1,4 @@
-//! Takes the repetition levels out of pages. With them the library reads only whole rows, and a few bytes can stand for
+//! Takes the repetition levels out of pages. With them the library would read only whole rows, and a few bytes can stand for
 //! a list of billions of values.
 
 use super::thrift::varint;

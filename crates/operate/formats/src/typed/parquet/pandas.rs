@@ -3,7 +3,7 @@
 use parquet::file::metadata::KeyValue;
 use serde_json::Value;
 
-/// Enough for the widest schema.
+/// Most bytes of the notes, which is enough for the widest schema.
 const NOTES_BYTES_MAX: usize = 2 << 20;
 
 pub struct Notes(Value);

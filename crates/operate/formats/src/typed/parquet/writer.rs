@@ -21,10 +21,10 @@ use std::io::{self, Read, Seek, Write};
 const GROUP_BYTES_MAX: usize = 32 << 20;
 const GROUP_ROWS_MAX: usize = 500_000;
 const BATCH_BYTES_MAX: usize = 64 << 10;
-/// Takes the place of the length of a value.
+/// The length that stands for a null.
 const NULL: u32 = u32::MAX;
 
-/// The last row can change the type of a column, so all rows wait in a temporary file without a name.
+/// A writer of one file. The last row can change the type of a column, so all rows wait in an unnamed temporary file.
 pub struct ParquetWriter {
     names: Vec<String>,
     pub(super) columns: Vec<Seen>,
@@ -112,7 +112,7 @@ impl ParquetWriter {
         Ok(warnings)
     }
 
-    /// Some readers refuse two columns of one name.
+    /// Renames repeated columns, because some readers refuse two of one name. Returns warnings.
     fn rename_repeated(&mut self) -> Vec<String> {
         let mut taken: BTreeSet<_> = self.names.iter().cloned().collect();
         let (mut earlier, mut warnings) = (BTreeSet::new(), Vec::new());

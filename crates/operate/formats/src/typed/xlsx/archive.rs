@@ -12,10 +12,10 @@ use zip::ZipArchive;
 
 const DIRECTORY_BYTES_MAX: u64 = 8 << 20;
 const UNPACKED_BYTES_MAX: u64 = 8 << 30;
-/// For a part that is no XML, such as a picture.
+/// Most bytes of a part that is not XML, such as a picture.
 const OTHER_BYTES_MAX: u64 = 64 << 20;
 const HELD_BYTES_MAX: u64 = 512 << 20;
-/// A cell of Excel has at most 32,767 characters.
+/// Most bytes of one element. A cell of Excel has at most 32,767 characters.
 const ELEMENT_BYTES_MAX: u64 = 2 << 20;
 const DEPTH_MAX: usize = 64;
 

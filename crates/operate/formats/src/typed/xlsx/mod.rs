@@ -17,7 +17,7 @@ use sheet::{Sheet, Workbook};
 use std::fs::File;
 use std::io::{self, BufReader};
 
-/// A sheet with more rows is no mere note.
+/// Most rows of a sheet that counts as a mere note.
 const NOTE_ROWS_MAX: usize = 20;
 
 /// Sends every row, until the sink closes. The line of a row is its number in the sheet.

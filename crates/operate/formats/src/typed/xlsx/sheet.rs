@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufReader};
 
-/// The limit of Excel.
+/// Most columns, as in Excel.
 const COLUMNS_MAX: u32 = 16_384;
 
 pub type Workbook = Xlsx<BufReader<File>>;
@@ -39,7 +39,7 @@ pub struct Sheet<'a> {
 /// For each column, whether the library has taken amounts with a bare unit for times, and whether it has real times.
 type Amounts = BTreeMap<u32, [bool; 2]>;
 
-/// Needs a reading of its own, because the library gives either the style of a cell or its formula.
+/// Finds the amounts in a separate pass, because the library gives either the style of a cell or its formula.
 fn find_amounts(book: &mut Workbook, name: &str) -> io::Result<Amounts> {
     let (mut reader, mut found) =
         (book.worksheet_cells_reader(name).map_err(damaged)?, Amounts::new());

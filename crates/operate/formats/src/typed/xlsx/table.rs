@@ -110,7 +110,7 @@ pub fn read(sheet: Sheet<'_>, continued: &BTreeSet<u64>, sink: &mut Sink<'_>) ->
     Ok(())
 }
 
-/// A date and its midnight are the same number, so a column that has had a time decides.
+/// Turns dates into midnights in the columns that have had a time. A workbook stores both as the same number.
 fn add_midnights(row: &mut Row, timed: &mut BTreeSet<usize>) {
     for (at, cell) in row.cells.iter_mut().enumerate() {
         match cell {
@@ -123,7 +123,8 @@ fn add_midnights(row: &mut Row, timed: &mut BTreeSet<usize>) {
     }
 }
 
-/// Only rows that are narrower than the header can be a title, so that no row of the table is taken for one.
+/// Finds the header among the first rows. Only rows that are narrower than the header can be a title, so that no row of the
+/// table is taken for one.
 fn find_header(sample: &[Row], options: &Options) -> usize {
     let has_names = options.selected().any(|column| position_of(column).is_none());
     let (mut header, mut widest) = (0, 0);
