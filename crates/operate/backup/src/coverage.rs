@@ -64,8 +64,8 @@ impl Coverage {
         self.periods.windows(2).map(|pair| (pair[0].1, pair[1].0)).collect()
     }
 
-    /// Adds the segments after those that it has. Reading all files can take hours, during which the newest ones are merged.
-    /// So it continues with a new listing, at most `relistings` times.
+    /// Adds the segments after the known ones. Reading all files can take hours, during which the newest ones are merged. So
+    /// it continues with a new listing, at most `relistings` times.
     fn walk(
         &mut self,
         segments: &Segments,
@@ -134,7 +134,7 @@ impl Coverage {
         Ok(names)
     }
 
-    /// Notes damage. Other errors leave it unknown what can be restored.
+    /// Records damage. Other errors are returned, because they leave it unknown what can be restored.
     fn intact<T>(&mut self, read: Result<T>) -> Result<Option<T>> {
         match read {
             Err(error) if error.is_damage() => {

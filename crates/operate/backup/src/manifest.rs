@@ -34,7 +34,7 @@ pub struct Manifest {
     pub software: String,
     /// Timestamp of all rows, in digits.
     pub at: String,
-    /// The same as a time, for people.
+    /// The same timestamp as a time, for people.
     pub time: String,
     /// First key of the span, as hexadecimal.
     pub start: String,

@@ -6,7 +6,7 @@ use isotherm_types::{Key, KeyRange};
 use std::collections::BTreeMap;
 use std::{env, iter, mem};
 
-/// So many layers of one level are merged into one of the next level.
+/// Number of layers of one level that are merged into one layer of the next level.
 const FAN_IN: usize = 8;
 /// A reader keeps one object of each layer in memory.
 const OBJECT_BYTES: u64 = 2 << 20;

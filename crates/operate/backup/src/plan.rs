@@ -1,4 +1,4 @@
-//! What a backup is made by: pieces that are copied one by one, so that an interrupted backup continues.
+//! The plan of a backup: pieces that are copied one by one, so that an interrupted backup can continue.
 
 use crate::manifest::{BaseBackup, MANIFEST};
 use isotherm_types::{Key, KeyRange, Timestamp};
@@ -11,8 +11,8 @@ pub(crate) const LOCK: &str = "lock";
 /// A backup that was begun.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupPlan {
-    /// Another one for every plan, eight hexadecimal digits. The names of the records of pieces begin with it, so that a
-    /// command that still copies by a plan that was discarded cannot replace those of the new one.
+    /// Eight hexadecimal digits that differ for every plan. The names of the records of pieces begin with them, so that a
+    /// command that still copies by a discarded plan cannot replace the records of the new one.
     id: String,
     /// Timestamp of the copy, in digits.
     at: String,

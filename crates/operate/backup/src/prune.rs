@@ -135,7 +135,7 @@ impl Prune {
         Ok(old)
     }
 
-    /// The same for the backups of one cluster and span.
+    /// Like [`Self::surplus`] for the backups of one cluster and span.
     fn surplus_of(&mut self, mut backups: Vec<Backup>) -> Result<Vec<Backup>, BackupError> {
         backups.sort_by_key(age);
         // The numbers of kept backups that follow no open loss, and of those that follow each one.

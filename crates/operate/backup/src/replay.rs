@@ -4,13 +4,13 @@ use crate::merger::Merger;
 use crate::{Manifest, Place, Result, Segment, Segments};
 use isotherm_types::Timestamp;
 
-/// Changes that are sorted in memory.
+/// Most bytes of changes that are sorted in memory.
 const TABLE_BYTES: usize = 32 << 20;
 
 /// The changes between a backup and an instant. The file of each layer vanishes with its last clone.
 #[derive(Debug)]
 pub struct Replay {
-    /// The changes up to the instant, newest first. [`crate::Rows`] reads them in front of the chain of the backup.
+    /// The changes up to the instant, newest first. [`crate::BackupReader`] reads them in front of the chain of the backup.
     pub layers: Vec<(Place, Manifest)>,
     /// The further changes of the last segment. With them in front, the rows have the digest of that segment.
     pub rest: Vec<(Place, Manifest)>,

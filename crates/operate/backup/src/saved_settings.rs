@@ -39,7 +39,7 @@ impl SavedSettings {
         Ok(Some(Self { after: segment.until, object }))
     }
 
-    /// Reads them. Blocks the thread.
+    /// Reads the settings. Blocks the thread.
     pub fn read(&self, folder: &Place) -> Result<BTreeMap<String, String>> {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         ObjectReader::new(&self.object, folder.read_object(&self.object)?)?

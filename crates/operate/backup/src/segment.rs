@@ -12,7 +12,7 @@ pub(crate) const SETTINGS_PREFIX: &str = "settings-";
 /// An object with a row for each setting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedSettings {
-    /// They were changed between this timestamp and the end of the segment that has stored them.
+    /// The settings were changed between this timestamp and the end of the segment that has stored them.
     pub after: u64,
     /// Their file, in the folder of the segments.
     pub object: ObjectEntry,

@@ -19,7 +19,7 @@ pub async fn digest(
     Ok((rows, sum))
 }
 
-/// The same, and the timestamp at which each span was read.
+/// Like [`digest`], and also returns the timestamp at which each span was read.
 pub(crate) async fn digest_with_timestamps(
     client: &Client,
     spans: &[KeyRange],

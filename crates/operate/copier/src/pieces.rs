@@ -26,7 +26,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_
 
 /// The process that hands out the pieces: the command, or the leader of the meta service.
 pub trait Driver: Sync {
-    /// So many more rows were read. Negative after an attempt that failed.
+    /// Reports that `rows` more rows were read. The number is negative after an attempt that failed.
     fn note_rows(&self, rows: i64);
 
     /// A node did not copy a piece. Returns whether this process copies it itself; otherwise the copy fails.
@@ -108,7 +108,7 @@ impl<'a> Pieces<'a> {
         Ok(blocking(move || backup.place.piece(&backup.plan, number)).await??)
     }
 
-    /// Makes the node copy a piece that leads its first key.
+    /// Asks the node that leads the first key of a piece to copy it.
     async fn ask_leader(&self, number: usize) -> Result<Piece> {
         let range = self.client.admin().range_of_key(self.backup.spans[number].start()).await?;
         // Every node can read all rows, and the leader has them already.
@@ -130,7 +130,7 @@ impl<'a> Pieces<'a> {
             Err(error) if matches!(error.kind, ErrorKind::Unreachable | ErrorKind::Unavailable) => {
                 return Err(failed(&error.message));
             }
-            // A node that is busy for so long does not respond soon either: its disk may hang.
+            // A node that stays busy this long will not respond soon either: its disk may hang.
             Err(error) => failed(&error.message),
         };
         self.refusing.lock().insert(node);

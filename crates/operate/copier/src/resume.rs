@@ -5,7 +5,7 @@ use futures::future::BoxFuture;
 use isotherm_client::{Client, ClientOptions};
 use isotherm_task::blocking;
 
-/// Reads no rows itself: the leader of the meta service needs its processor for timestamps.
+/// A driver that reads no rows itself, because the leader of the meta service needs its processor for timestamps.
 struct OnlyNodes;
 
 impl Driver for OnlyNodes {

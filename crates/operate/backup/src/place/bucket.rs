@@ -22,8 +22,8 @@ const REMOVED_AT_ONCE: usize = 16;
 const CREATE_ATTEMPTS: usize = 3;
 const CONDITION_TEST: &str = "conditional-write-test";
 
-/// There are no locks. Two commands that copy to the same place use different names for their files (`plan.rs`), and
-/// only one can create the manifest.
+/// A folder of a bucket. It has no locks: two commands that copy to the same place use different names for their files
+/// (`plan.rs`), and only one can create the manifest.
 #[derive(Debug, Clone)]
 pub(super) struct Bucket {
     store: Arc<dyn ObjectStore>,
@@ -53,7 +53,7 @@ impl Bucket {
     fn is_used(&self, folder: &Path) -> io::Result<bool> {
         match wait(|| self.store.list_with_delimiter(Some(folder))) {
             Ok(found) => Ok(!found.objects.is_empty() || !found.common_prefixes.is_empty()),
-            // Its rights may begin further down.
+            // The rights of this client may begin further down.
             Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(false),
             Err(error) => Err(error),
         }

@@ -19,7 +19,8 @@ impl Place {
         Self::chain_from((self.clone(), self.manifest()?))
     }
 
-    /// The same for `base`, which the backup of `span` in this place is based on. This one need not be complete.
+    /// Like [`Self::chain`] from `base` on, which the backup of `span` in this place is based on. The backup in this place
+    /// need not be complete.
     pub fn base_chain(&self, base: &BaseBackup, span: &KeyRange) -> Result<Vec<(Self, Manifest)>> {
         Self::chain_from(self.based_on(base, Some(span), &[])?)
     }
@@ -40,8 +41,8 @@ impl Place {
         Ok(chain)
     }
 
-    /// The backup `base` beside this one, by an address without links. It is none of `visited`: a backup as of the same
-    /// timestamp as its base has the same content.
+    /// Finds the backup `base` beside this one, by an address without links. The `visited` ones are excluded, because a
+    /// backup as of the same timestamp as its base has the same content.
     fn based_on(
         &self,
         base: &BaseBackup,
@@ -76,7 +77,7 @@ impl Place {
                 _ => {}
             }
         }
-        // Of equal backups, one that does not depend on the others.
+        // Among equal backups, one is chosen that does not depend on the others.
         let best = found
             .into_iter()
             .min_by_key(|(_, manifest)| manifest.base.as_ref().map(|own| own.at == base.at));

@@ -148,7 +148,7 @@ fn rename_new(from: &Path, to: &Path) -> io::Result<()> {
     }
 }
 
-/// The same by a hard link, which never replaces a file, on NFS either.
+/// Like [`rename_new`], but by a hard link, which never replaces a file, even on NFS.
 fn link_new(from: &Path, to: &Path) -> io::Result<()> {
     match fs::hard_link(from, to) {
         Ok(()) => {

@@ -21,7 +21,7 @@ pub(super) fn number_of(name: &str) -> Option<u64> {
     name.get(..NUMBER_DIGITS)?.parse().ok()
 }
 
-/// The same, if the file is a manifest.
+/// The number that a file is filed under, if the file is a manifest.
 pub(super) fn manifest_number(name: &str) -> Option<u64> {
     number_of(name).filter(|number| name_of(*number) == name)
 }

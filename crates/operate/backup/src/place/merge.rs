@@ -36,7 +36,7 @@ impl Segments {
         now: Timestamp,
         backups: &[Timestamp],
     ) -> Result<bool> {
-        // A follower continues the newest one.
+        // The newest segment is left out, because a follower continues it.
         let older = &self.numbers()[..self.numbers().len().saturating_sub(1)];
         let rest = &older[older.partition_point(|number| *number < *from)..];
         let Some(&first) = rest.first().filter(|first| hour(**first) + 2 <= hour(now.get())) else {
@@ -66,7 +66,7 @@ impl Segments {
         done.map(|()| true)
     }
 
-    /// The longest beginning of the segments `numbers`, of which there is at least one, that can become one segment.
+    /// The longest run at the start of the segments `numbers` that can become one segment. `numbers` is not empty.
     fn next_run(&self, numbers: &[u64], backups: &[Timestamp]) -> Result<Vec<Segment>> {
         let first = numbers[0];
         let fits =
@@ -140,7 +140,7 @@ impl Segments {
         end_object(writer)
     }
 
-    /// Reads both from the storage, and fails unless they have the same changes in the same order.
+    /// Reads the originals and the copies from the storage, and fails unless they have the same changes in the same order.
     fn compare(&self, originals: &[ObjectEntry], copies: &[ObjectEntry]) -> Result<()> {
         let folder = self.folder();
         let (mut expected, mut found) = (changes(folder, originals), changes(folder, copies));

@@ -106,7 +106,7 @@ impl Place {
     pub fn names(&self) -> Result<Vec<String>> {
         let found = self.storage.entries().map_err(self.at(""))?;
         let mut names = [found.files, found.folders].concat();
-        // The root of a new file system has it.
+        // The root of a new file system has this directory.
         names.retain(|name| name != "lost+found");
         names.sort_unstable();
         Ok(names)
@@ -125,7 +125,7 @@ impl Place {
         Ok(found.flatten().collect())
     }
 
-    /// The same without the backups that are unfinished or have a damaged manifest.
+    /// Like [`Self::backups`], without those that are unfinished or have a damaged manifest.
     pub fn readable_backups(&self) -> Result<Vec<(Self, Manifest)>> {
         let is_unusable =
             |error: &BackupError| error.is_damage() || matches!(error, BackupError::Incomplete(_));
@@ -210,7 +210,7 @@ impl Place {
         self.object_of(object, self.storage.read(&object.name, object.size))
     }
 
-    /// The same for many objects, several at a time.
+    /// Like [`Self::read_object`] for many objects, several at a time.
     pub(crate) fn read_objects<'a>(
         &'a self,
         objects: &'a [ObjectEntry],
@@ -286,7 +286,7 @@ impl Place {
     fn write_json(&self, name: &str, value: &impl Serialize, replaces: bool) -> Result<()> {
         let bytes = serde_json::to_vec_pretty(value).expect("texts and numbers");
         if bytes.len() as u64 > JSON_BYTES_MAX {
-            // It could not be read again.
+            // A larger file could not be read again.
             return Err(self.at(name)(ErrorKind::FileTooLarge.into()));
         }
         self.storage.write(name, bytes, replaces).map_err(self.at(name))

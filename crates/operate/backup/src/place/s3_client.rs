@@ -15,8 +15,8 @@ use tokio::task::block_in_place;
 const REQUEST_MAX: &str = "2 minutes";
 /// How long a request is repeated after errors of the network or of the server.
 const RETRIES_MAX: Duration = Duration::from_secs(60);
-/// The library stops at the first limit that it reaches. It pauses for at least 100 ms, so with this number that is
-/// the time.
+/// Most retries. The library stops at the first limit that it reaches, and pauses for at least 100 ms, so with this number
+/// the time is the limit.
 const RETRY_COUNT_MAX: usize = 1000;
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -58,7 +58,7 @@ fn retries() -> Result<RetryConfig, String> {
     })
 }
 
-/// The library puts these texts into URLs and headers, and panics if the result is invalid.
+/// Checks the texts that the library puts into URLs and headers, because it panics if the result is invalid.
 fn check_texts(builder: &AmazonS3Builder) -> Result<(), String> {
     let check = |key: Key, name: &str, is_allowed: fn(char) -> bool| {
         let value = builder.get_config_value(&key).unwrap_or_default();
@@ -104,7 +104,8 @@ where
     block_on(send(request))
 }
 
-/// The thread may belong to a runtime with several threads, or to its pool for blocking work.
+/// Blocks the thread until `work` ends. The thread may belong to a runtime with several threads, or to its pool for blocking
+/// work.
 pub(super) fn block_on<T>(work: impl Future<Output = T>) -> T {
     block_in_place(|| Handle::current().block_on(work))
 }

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// The offset and the length of each object.
 type Index = BTreeMap<String, (u64, usize)>;
 
-/// It has no folders, and frees no space before it is dropped.
+/// A storage in one temporary file. It has no folders, and frees no space before it is dropped.
 #[derive(Debug, Clone)]
 struct Scratch {
     directory: PathBuf,
@@ -40,7 +40,7 @@ impl Place {
     }
 }
 
-/// With its own kind, a missing directory would count as damage of the backup.
+/// Adds advice to an error, and replaces its kind, by which a missing directory would count as damage of the backup.
 fn with_advice(error: io::Error) -> io::Error {
     io::Error::other(format!(
         "{error}; set TMPDIR to a writable directory with room for the changes"

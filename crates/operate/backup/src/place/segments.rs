@@ -19,7 +19,8 @@ const FOLDER: &str = "segments";
 const IDLE: &str = "idle.json";
 /// How often a reader lists the segments again, because merges have deleted files under it.
 pub(crate) const RELISTINGS_MAX: usize = 8;
-/// However small the rows are, a prune that keeps some backups must keep as many days.
+/// Least age of a backup before a new one is worth its cost. However small the rows are, a prune that keeps some backups
+/// must keep as many days.
 const BACKUP_AGE_MIN_MS: u64 = 24 * 3_600_000;
 
 /// The segments that a directory had when it was listed. All methods block the thread.
@@ -50,7 +51,7 @@ impl Place {
         self.segment_of(name, self.storage.read(name, JSON_BYTES_MAX))
     }
 
-    /// The same for several manifests, which are read at the same time.
+    /// Reads several manifests at the same time.
     pub(super) fn segments_named(&self, names: &[String]) -> Vec<Result<Option<Segment>>> {
         let files: Vec<_> = names.iter().map(|name| (&**name, JSON_BYTES_MAX)).collect();
         let reads = names.iter().zip(self.storage.read_all(&files));
@@ -67,7 +68,7 @@ impl Segments {
     fn list(folder: Place) -> Result<Self> {
         // Before the listing, which then has all segments that precede it.
         let idle = match folder.segment(IDLE) {
-            // It has no changes, and a follower replaces it.
+            // The idle segment has no changes, and a follower replaces a damaged one.
             Err(error) if error.is_damage() => None,
             idle => idle?,
         };
@@ -103,17 +104,17 @@ impl Segments {
         result
     }
 
-    /// Where their objects are.
+    /// The folder with the objects of the segments.
     pub fn folder(&self) -> &Place {
         &self.folder
     }
 
-    /// Their numbers ([`Segment::follows`]), ascending.
+    /// The numbers of the segments ([`Segment::follows`]), ascending.
     pub fn numbers(&self) -> &[u64] {
         &self.numbers
     }
 
-    /// The time without changes after the newest one.
+    /// The time without changes after the newest segment.
     pub fn idle(&self) -> Option<&Segment> {
         self.idle.as_ref()
     }
@@ -319,7 +320,8 @@ impl Segments {
         }
     }
 
-    /// A follower that ended in a backlog can have left many objects. No manifest can name them once `segment` has its own.
+    /// Removes the objects of other attempts at `segment`. A follower that ended in a backlog can have left many, and no
+    /// manifest can name them once `segment` has its own.
     fn remove_other_attempts(&self, segment: &Segment) {
         let number = format!("{:020}-", segment.follows);
         let own: HashSet<_> = segment.objects.iter().map(|object| &object.name).collect();

@@ -6,7 +6,7 @@ use isotherm_task::blocking;
 use isotherm_types::Timestamp;
 use std::sync::Arc;
 
-/// Remembers how far it has come, so that it reads each segment only once.
+/// Merges old segments. It remembers how far it has come, so that it reads each segment only once.
 pub struct Compactor {
     place: Place,
     /// The segments with lower numbers are done.
@@ -14,7 +14,7 @@ pub struct Compactor {
 }
 
 impl Compactor {
-    /// For a directory that a follower has found to be its own.
+    /// A compactor for a directory that a follower has found to be its own.
     pub fn new(place: Place) -> Self {
         Self { place, from: 0 }
     }

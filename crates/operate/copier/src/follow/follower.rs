@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Each announcement is a write to the meta service.
+/// Least pause between two announcements, because each is a write to the meta service.
 const ANNOUNCE_PAUSE: Duration = Duration::from_secs(60);
 /// A backup that has just begun is older than the moment at which the follower finds that it needs one.
 const BACKUP_HEAD_START_MS: u64 = 60_000;

@@ -23,7 +23,7 @@ pub struct Inspection {
 }
 
 impl Inspector {
-    /// For the directory of the follower with the same arguments.
+    /// An inspector for the directory of the follower with the same arguments.
     pub fn new(client: Client, place: Place, prefix: &[u8]) -> Self {
         Self { client, place, prefix: prefix.to_vec() }
     }

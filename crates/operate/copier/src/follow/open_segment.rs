@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
 
-/// Changes that are sorted in memory, and become one object.
+/// Bytes of changes that are sorted in memory, and become one object.
 const OBJECT_BYTES: usize = 16 << 20;
 
 /// Gathers changes, and keeps the number of rows and the digest up to date. A call that fails or is dropped can be repeated.

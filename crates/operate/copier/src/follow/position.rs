@@ -35,7 +35,8 @@ struct Pass {
     open: OpenSegment,
 }
 
-/// It keeps a backlog that it has begun when a call fails or is dropped, because that can be hours of work.
+/// Where a follower stands. A backlog that it has begun is kept when a call fails or is dropped, because that can be hours
+/// of work.
 pub(super) struct FollowPosition {
     client: Client,
     segments: Arc<Segments>,

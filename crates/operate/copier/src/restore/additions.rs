@@ -13,8 +13,8 @@ use isotherm_types::limits::TABLES_MAX;
 use isotherm_types::{ClusterVersion, KeyRange};
 use std::collections::BTreeSet;
 
-/// Finds the tables of a backup that belong to the restored rows. An empty declaration would turn an error into a total of zero,
-/// so a table that reaches beyond the restored span belongs to them only if it has one.
+/// Finds the tables of a backup that belong to the restored rows. An empty declaration would turn an error into a total of
+/// zero, so a table that reaches beyond the restored span belongs to them only if one of its rows is restored.
 pub struct TablesOfRows {
     /// The names of their settings.
     found: Vec<String>,
@@ -78,7 +78,8 @@ fn revoked(settings: &Settings) -> impl Iterator<Item = &str> {
     Policy::items(settings.get(Policy::REVOKED).map_or("", String::as_str))
 }
 
-/// Those of the `saved` settings that the restore writes, and what they add. Fails if the options leave a choice open.
+/// Chooses which of the `saved` settings the restore writes, and returns what they add. Fails if the options leave a choice
+/// open.
 pub async fn choose(
     client: &Client,
     mut saved: Settings,

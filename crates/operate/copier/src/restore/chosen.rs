@@ -61,12 +61,12 @@ impl ChosenBackup {
         blocking(move || Self::last_until(DirectoryContents::read(&place)?, limit)).await?
     }
 
-    /// Where it is. For an instant, where the backup before it is.
+    /// Where the backup is. For an instant, where the backup before it is.
     pub fn place(&self) -> &Place {
         &self.chain[0].0
     }
 
-    /// What it contains.
+    /// What the backup contains.
     pub fn manifest(&self) -> &Manifest {
         &self.chain[0].1
     }
@@ -192,7 +192,8 @@ impl ChosenBackup {
         })
     }
 
-    /// An operator can acknowledge a loss before the rows are back, so the notice stays as long as there is an instant `before` it.
+    /// Adds the notice about a recovery. An operator can acknowledge a loss before the rows are back, so the notice stays as
+    /// long as there is an instant `before` it.
     fn with_recovery(mut self, before: Option<Timestamp>) -> Self {
         let is_acknowledged = !self.manifest().follows_loss();
         if !is_acknowledged || before.is_some() {

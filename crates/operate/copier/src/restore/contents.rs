@@ -144,7 +144,8 @@ impl DirectoryContents {
     }
 }
 
-/// The user may have no right to read the directory around a backup, so errors only prevent the notice.
+/// The notice that segments continue a backup. The user may have no right to read the directory around a backup, so errors
+/// only prevent the notice.
 fn segments_beside(backup: &Place, manifest: &Manifest) -> Option<Notice> {
     let parent = backup.parent().ok()?;
     let newest = parent.segments().ok()?.source().ok()??;
@@ -152,7 +153,7 @@ fn segments_beside(backup: &Place, manifest: &Manifest) -> Option<Notice> {
     continues.then(|| Notice::SegmentsBeside(parent.to_string()))
 }
 
-/// `backup list` shows whole seconds, and such a time has to find its backup.
+/// Whether `at` is the time that `backup list` shows for a backup. That has whole seconds, and has to find its backup.
 fn is_listed_as(manifest: &Manifest, at: Timestamp) -> bool {
     let time = UNIX_EPOCH + Duration::from_millis(at.physical_ms());
     at == Timestamp::from_physical_ms(at.physical_ms() / 1000 * 1000)

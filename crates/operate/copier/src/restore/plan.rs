@@ -102,7 +102,7 @@ impl RestorePlan {
         let whole = Target::of(manifest, options.into.clone())?;
         let target = whole.part(manifest, &options.span).ok_or(RestoreError::OutsideBackup)?;
         let saved = match backup.settings().await {
-            // They then only decide about a warning, which must not cost the rows.
+            // The settings then only decide about a warning, which is no reason to fail the restore of the rows.
             Err(_) if !options.uses_settings() => manifest.settings.clone(),
             saved => saved.map_err(|error| RestoreError::UnreadableSettings(Box::new(error)))?,
         };
@@ -246,7 +246,7 @@ async fn check_writes(
     Ok(())
 }
 
-/// The thread ends if the future is dropped.
+/// Runs [`check_rows`] on a thread, which ends if the future is dropped.
 async fn check_rows_on_thread(
     backup: ChosenBackup,
     target: Target,

@@ -90,7 +90,8 @@ pub async fn other_redis_prefixes(
     Ok(differs.then(|| saved.to_owned()))
 }
 
-/// Without defaults that were not set, so that a saved value that equals one is written. The lists always exist.
+/// The settings of the cluster. Defaults that were not set are left out, so that a saved value that equals one is written.
+/// The lists always exist.
 pub async fn current(client: &Client) -> Result<Settings, RestoreError> {
     let settings = client.admin().explicit_settings().await?;
     let mut current = Settings::from(

@@ -5,9 +5,9 @@ use isotherm_client::{Change, ChangeKind, Client, ClientError, ErrorKind, Watch,
 use isotherm_types::{KeyRange, Timestamp};
 use std::collections::VecDeque;
 
-/// Half of what a transaction allows: other writers of these keys wait for it.
+/// Most keys in a batch. It is half of what a transaction allows, because other writers of these keys wait for it.
 const BATCH_KEYS: usize = 500;
-/// Only a batch of one key has more.
+/// Most bytes in a batch. Only a batch of one key has more.
 const BATCH_BYTES: usize = 512 << 10;
 
 /// One pass over the changes, in key order.
@@ -65,7 +65,7 @@ pub(super) async fn compare(
     Ok(steps)
 }
 
-/// A key that is absent may have been written and removed after its change, which no row shows. Such a key stays absent.
+/// Keeps absent keys absent if they were written and removed after their change, which no row shows.
 async fn keep_later_removals(
     client: &Client,
     steps: &mut [UndoStep],

@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Each renewal is a write to the meta service.
+/// Pause between two renewals, each of which is a write to the meta service.
 const RENEW_PAUSE: Duration = Duration::from_secs(60);
 /// An undo works without the setting, so it does not wait long for it.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,7 +27,8 @@ impl UndoStage {
         })
     }
 
-    /// A cluster protects few timestamps. Dry runs leave room for undos that write, and both leave room for backups.
+    /// How many protecting settings may exist for an undo in this stage to add its own. A cluster protects few timestamps,
+    /// so dry runs leave some for undos that write, and both leave some for backups.
     fn settings_max(self) -> usize {
         match self {
             Self::Previewing => 10,
@@ -46,7 +47,7 @@ pub enum KeptHistory {
         /// The time that is left.
         lasts: Duration,
     },
-    /// Only the registration of a read is certain to, which every user may make.
+    /// Only the registration of a read, which every user may make, is certain to keep it.
     Registration {
         /// Why the setting was not written.
         why: ClientError,
@@ -62,7 +63,7 @@ pub(super) struct History {
     client: Client,
     name: String,
     at: Timestamp,
-    /// It has the timestamps for a repetition, which a killed process cannot print.
+    /// The owner in the setting. It names the timestamps for a repetition, which a killed process cannot print.
     owner: String,
 }
 

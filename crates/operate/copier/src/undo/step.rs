@@ -7,13 +7,13 @@ use isotherm_types::{Key, Timestamp, ValueKind};
 /// What a key needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Nothing: it is as it was.
+    /// Nothing: the key has its old row.
     Done,
-    /// It was written after the change, and stays.
+    /// The key was written after the change, and stays.
     Changed,
     Restore,
     Delete,
-    /// It is [renewed](UndoStep::is_renewed), and the caller wants it to stay.
+    /// The key is [renewed](UndoStep::is_renewed), and the caller wants it to stay.
     Spared,
 }
 
@@ -23,7 +23,7 @@ pub(super) struct UndoStep {
     pub verdict: Verdict,
     /// Whether the deadline of the old row has passed.
     pub has_expired: bool,
-    /// Whether it is as it was only because of a later write.
+    /// Whether the key has its old row only because of a later write.
     pub is_reverted: bool,
     /// The timestamp of the present row, if there is one.
     pub version: Option<Timestamp>,
@@ -66,7 +66,7 @@ impl UndoStep {
         self.has_expired && matches!(self.verdict, Verdict::Delete | Verdict::Spared)
     }
 
-    /// The guard and the write of a step that is one.
+    /// The guard and the write of a step that needs a write.
     pub fn actions(&self) -> [Action; 2] {
         let key = self.key().clone();
         let guard = match self.version {
