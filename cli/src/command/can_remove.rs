@@ -14,12 +14,13 @@ pub async fn run(
 ) -> Result<(), Failure> {
     let mut nodes = client.admin().nodes().await?;
     for address in addresses {
-        // No obstacle, because a machine that never started has to be removable. But it may be a typing error.
+        // An unknown address is no obstacle, because a machine that never started has to be removable. But it may be a
+        // typing error.
         if nodes.iter().all(|node| node.address != *address) {
             output::stderr_line(&format!("no node has the address {address:?}"));
         }
     }
-    // Also one without replicas, because it can get some at any moment.
+    // A node without replicas is an obstacle too, because it can get some at any moment.
     nodes.retain(|node| node.state != NodeState::Decommissioned);
     let mut obstacles = Vec::new();
     for node in &nodes {

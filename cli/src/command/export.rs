@@ -176,7 +176,7 @@ impl<W: Write> Rows<W> {
             ));
         }
         if self.format == FileFormat::Tsv && text.starts_with('\u{feff}') {
-            // At the beginning of a file `import` would skip it.
+            // `import` would skip a byte order mark at the beginning of a file.
             let why = "begins with a byte order mark: use --format csv, --format jsonl or --base64";
             return Err(refuse(why));
         }

@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// The response is one sentence.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
-/// What the port for gRPC, or one with TLS, causes.
+/// The error for a response from the port for gRPC, or from a port with TLS.
 pub const NOT_HTTP: &str = "the response is not HTTP: name the HTTP port, which is 1000 above that for gRPC, and give \
                             --certs if the process has certificates";
 

@@ -8,7 +8,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 /// Operations are shown once they have run longer.
 const SLOW: Duration = Duration::from_secs(2);
-/// What takes longer to ask is left out. It is below the grace of the command, so a process that hangs cannot make it fail.
+/// Time after which a request is given up and its part is left out. It is below the grace of the command, so a process that
+/// hangs cannot make the command fail.
 const PATIENCE: Duration = Duration::from_millis(400);
 
 pub async fn show(client: &Client) -> Result<(), Failure> {

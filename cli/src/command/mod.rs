@@ -305,7 +305,7 @@ pub fn client(global: &Global) -> Result<Client, Failure> {
     Ok(CLIENT.get_or_init(|| client).clone())
 }
 
-/// The same client for a command that writes in bulk: its writes do not yield to its own reads.
+/// Like [`client`] for a command that writes in bulk: its writes do not yield to its own reads.
 fn bulk_client(global: &Global) -> Result<Client, Failure> {
     client(global).inspect(Client::dedicate_to_bulk_work)
 }

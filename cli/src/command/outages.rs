@@ -4,7 +4,7 @@ use crate::output;
 use isotherm_client::{ClientError, ErrorKind};
 use std::time::Duration;
 
-/// Some errors come at once, and would be repeated in a busy loop.
+/// Pause before another attempt. Some errors come at once, and would be repeated in a busy loop.
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Decides which errors end the command.

@@ -233,7 +233,8 @@ pub async fn node(global: &Global, args: Node) -> Result<(), Failure> {
     })
 }
 
-/// Replaces this process by a new one with the same id and arguments. If it returns, whatever has started the process has to.
+/// Replaces this process by a new one with the same id and arguments. If this returns, whatever has started the process has
+/// to restart it.
 fn restart() {
     let text = |text: OsString| CString::new(text.into_vec());
     // systemd was told that the service stops, and would kill the new process.

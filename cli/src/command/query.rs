@@ -47,7 +47,8 @@ fn row(query: &RunningQuery) -> Vec<String> {
     ]
 }
 
-/// The text of a user must neither forge a row nor command the terminal of an administrator.
+/// A text on one line without control characters, so that a user can neither forge a row nor command the terminal of an
+/// administrator.
 fn one_line(text: &str) -> String {
     escape_chars(&text.split_whitespace().collect::<Vec<_>>().join(" "), is_control).into_owned()
 }

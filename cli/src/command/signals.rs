@@ -12,7 +12,7 @@ pub fn stop_signal() -> Result<CancellationToken, Failure> {
     stop_signal_with(|| ())
 }
 
-/// The same, and calls `before_exit` before a second signal ends the process.
+/// Like [`stop_signal`], and calls `before_exit` before a second signal ends the process.
 pub fn stop_signal_with(
     before_exit: impl FnOnce() + Send + 'static,
 ) -> Result<CancellationToken, Failure> {

@@ -37,7 +37,7 @@ impl Traced {
         }
     }
 
-    /// The same for an aggregate, with its slowest ranges.
+    /// Like [`Self::json`] for an aggregate, with its slowest ranges.
     pub fn json_of(&self, done: &Aggregated) -> Option<Value> {
         let mut trace = self.json()?;
         let range = |work: &RangeWork| {
@@ -52,7 +52,7 @@ impl Traced {
         Some(trace)
     }
 
-    /// The same for an aggregate, with its slowest ranges.
+    /// Like [`Self::print`] for an aggregate, with its slowest ranges.
     pub fn print_with(&self, done: &Aggregated) {
         self.print();
         if self.tracer.is_none() {

@@ -36,7 +36,7 @@ pub fn survival_line(zones: &Zones) -> String {
     )
 }
 
-/// Warns if the `members` that stay depend on one zone. It is no refusal, because every way from three members in three
+/// Warns if the `members` that stay depend on one zone. That is not refused, because every way from three members in three
 /// zones to five, and back, leads through four that do.
 pub fn warn_of_members(members: &[MetaMember]) {
     let zones: Vec<_> =

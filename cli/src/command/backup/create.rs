@@ -156,21 +156,22 @@ struct NewBackup {
     place: Place,
     /// All keys with one prefix, which is the start of the span.
     span: KeyRange,
-    /// What its manifest will say about the first of `base`.
+    /// What the manifest will say about the first backup in `base`.
     based_on: Option<BaseBackup>,
     /// The backups that it is based on.
     base: Vec<(Place, Manifest)>,
 }
 
 impl NewBackup {
-    /// Fails if this client is no administrator, or if a node does not know the digest yet: all of the copy would be in vain.
+    /// Fails if this client is no administrator, or if a node does not know the digest yet, because the whole copy would
+    /// then be in vain.
     async fn new(client: Client, place: Place, prefix: &[u8]) -> Result<Self, Failure> {
         settings_to_copy(&client).await?;
         digest(&client, &[KeyRange::point(prefix)], None, prefix.len()).await?;
         Ok(Self { client, place, span: KeyRange::prefix(prefix), based_on: None, base: Vec::new() })
     }
 
-    /// Makes it contain only what differs from the backup at `address`.
+    /// Makes the backup contain only what differs from the backup at `address`.
     fn base_on(&mut self, address: &str) -> Result<(), Failure> {
         let place = Place::parse(address)?;
         let base = self.place.base(&place)?;

@@ -29,7 +29,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 /// A search for missing files lists all segments, so the pause after it grows with their number.
 const INSPECTION_PAUSE_PER_SEGMENT: Duration = Duration::from_millis(50);
 const INSPECTION_PAUSE_MAX: Duration = Duration::from_secs(3600);
-/// The first search also reads so much of the files. Reading all of them is the job of `backup verify`.
+/// Bytes of the files that the first search also reads. Reading all of them is the job of `backup verify`.
 const INSPECTED_BYTES: u64 = 64 << 20;
 /// Segments are merged by the hour, and each round lists them.
 const COMPACTION_PAUSE: Duration = Duration::from_secs(3600);
@@ -80,7 +80,7 @@ struct Job<'a> {
     inspector: Inspector,
     /// Whether the store has passed its test, or needs none.
     is_store_accepted: AtomicBool,
-    /// Whether the unfinished backup cannot be continued. It is locked while a backup is made.
+    /// Whether the unfinished backup cannot be continued. The mutex is locked while a backup is made.
     must_restart: Mutex<bool>,
     /// Notified when the follower has found that the directory is its own.
     has_position: Notify,
@@ -186,7 +186,7 @@ impl Job<'_> {
         follower.step(interval).await.map_err(step_failure)
     }
 
-    /// Returns whether it has warned. If the cluster does not respond, the next step says so.
+    /// Warns if the follower lags, and returns whether it has. If the cluster does not respond, the next step says so.
     async fn warn_if_behind(&self, follower: &Follower) -> bool {
         let (Some(end), Ok(now)) = (follower.reached(), self.client.timestamp().await) else {
             return false;
@@ -369,7 +369,7 @@ impl Job<'_> {
         }
     }
 
-    /// Says that it has caught up.
+    /// Says that the follower has caught up.
     fn report(&self, at: Timestamp) -> Result<(), Failure> {
         match self.global.format() {
             OutputFormat::Json => {

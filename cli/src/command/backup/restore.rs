@@ -24,7 +24,7 @@ use isotherm_types::KeyRange;
 use serde_json::json;
 use std::time::Instant;
 
-/// A backup can have thousands of revoked certificates.
+/// Most names in a message. A backup can have thousands of revoked certificates.
 const NAMES_SHOWN: usize = 10;
 
 pub async fn restore(global: &Global, args: Restore) -> Result<(), Failure> {

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// A load.
+/// A workload, with its rate and options.
 #[derive(Debug, Clone)]
 pub struct Load {
     pub workload: Workload,
@@ -63,7 +63,7 @@ impl Generator {
         let (client, stop) = (client(global)?, stop_signal()?);
         other_rows::refuse(global, &client, *workload, options).await?;
         let clients = if options.separate_clients {
-            // Each has connections to the meta service and to the nodes, and the usual limit is 1,024 files.
+            // Each client has connections to the meta service and to the nodes, and the usual limit is 1,024 files.
             raise_file_limit();
             let separate = (0..options.clients).map(|_| separate_client(global));
             separate.collect::<Result<Vec<_>, _>>()?

@@ -109,7 +109,7 @@ fn letters(n: u64) -> [u8; KEY_BYTES] {
     })
 }
 
-/// The same as [`letters`] in digits. Two digits per letter keep the order of the keys, so hot ones stay adjacent.
+/// Like [`letters`], but in digits. Two digits per letter keep the order of the keys, so hot ones stay adjacent.
 fn digits(n: u64) -> [u8; KEY_BYTES] {
     let letters = letters(n);
     std::array::from_fn(|at: usize| {

@@ -43,7 +43,7 @@ pub async fn refuse(
     Err(Failure::new(CONDITION, why))
 }
 
-/// A table can be empty still, or have its rows beside the prefix.
+/// Refuses a prefix that overlaps a declared table, which can still be empty, or have its rows beside the prefix.
 async fn refuse_table(client: &Client, prefix: &[u8]) -> Result<(), Failure> {
     let tables = match declared(client).await {
         // Only administrators may list the tables.
@@ -51,7 +51,7 @@ async fn refuse_table(client: &Client, prefix: &[u8]) -> Result<(), Failure> {
         tables => tables?,
     };
     for (name, table) in tables.within(b"") {
-        // A pattern that begins with a part has no place of its own.
+        // A pattern that begins with a part has no prefix of its own.
         let own = table.key().prefix();
         if !own.is_empty() && (own.starts_with(prefix) || prefix.starts_with(&own)) {
             let why = format!(

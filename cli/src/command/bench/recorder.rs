@@ -30,7 +30,7 @@ pub struct Recorder {
     pub services: Histogram<u64>,
     /// By how much the load generator began operations too late, although a client was free.
     pub delays: Histogram<u64>,
-    /// By kind.
+    /// The number of errors of each kind.
     pub errors: BTreeMap<String, u64>,
     /// Errors by exit code: the most frequent one is used if no operation succeeds.
     pub codes: BTreeMap<u8, u64>,

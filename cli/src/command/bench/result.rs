@@ -68,7 +68,7 @@ pub fn numbers(load: &Load, measured: &Measurement) -> Value {
     numbers_of(&name(load.workload), load.options.clients, load.rate, measured)
 }
 
-/// The same for a load of any name.
+/// Like [`numbers`] for a load of any name.
 pub fn numbers_of(name: &str, clients: usize, rate: Option<f64>, measured: &Measurement) -> Value {
     let Measurement { recorder, elapsed, timeline } = measured;
     let percentiles = PERCENTILES.map(|p| json!([p, recorder.responses.value_at_percentile(p)]));

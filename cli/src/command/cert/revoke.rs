@@ -38,7 +38,8 @@ async fn revoked(client: &Client) -> Result<String, Failure> {
     Ok(found.map(|setting| setting.value).unwrap_or_default())
 }
 
-/// The cluster does not know which certificates were issued, so it would accept a name that locks out no one.
+/// Refuses a malformed name. The cluster does not know which certificates were issued, so it would accept a name that locks
+/// out no one.
 fn check_name(name: &str) -> Result<(), Failure> {
     if !Policy::items(name).eq([name]) {
         let why = format!("{name:?} is no name: give each name as an argument of its own");

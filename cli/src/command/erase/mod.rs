@@ -15,9 +15,9 @@ use obstacles::EraseObstacle;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Each question lets the nodes take a step.
+/// Pause between two polls, each of which lets the nodes take a step.
 const POLL: Duration = Duration::from_secs(1);
-/// For waits that can last for days, because every question is a line in the audit logs.
+/// The pause in waits that can last for days, because every poll is a line in the audit logs.
 const SLOW_POLL: Duration = Duration::from_secs(5);
 
 /// What the command has found out.
@@ -137,7 +137,7 @@ async fn erase(
             wait.step(name(client, &progress.waits, before)).await.map_err(stopped)?;
         let texts: Vec<_> = report.obstacles.iter().map(|own| own.text.as_str()).collect();
         let is_brief = report.obstacles.iter().all(EraseObstacle::is_brief);
-        // At the first question, even healthy followers lack the entry that their leader has just written.
+        // At the first poll, even healthy followers lack the entry that their leader has just written.
         if std::mem::replace(&mut has_paused, true) || !is_brief {
             wait.report(texts.join("; "));
         }

@@ -23,12 +23,12 @@ impl BadLines {
         }
     }
 
-    /// The result of an import that has left them out.
+    /// The result of an import that has left the bad lines out.
     pub fn result(&self) -> Result<(), Failure> {
         self.failure(|lines| format!("left out {lines}"))
     }
 
-    /// The result of a check that accepts none.
+    /// The result of a check that accepts no bad line.
     pub fn refusal(&self) -> Result<(), Failure> {
         self.failure(|lines| {
             format!("cannot store {lines}; --skip-bad-lines imports the other lines")

@@ -32,11 +32,11 @@ const OTHER_KEYS: &str = "--overwrite replaces it, and --key-template builds key
 pub struct CheckReport {
     pub rows: u64,
     pub bad: BadLines,
-    /// In a dry run.
+    /// The first rows, which only a dry run keeps.
     pub first_rows: Vec<Line>,
     pub summary: Summary,
     pub repeated: Repeated,
-    /// With `--presplit`.
+    /// A sample of the keys, for `--presplit`.
     pub sample: Option<Sample>,
     pub table: Option<Declaration>,
 }
@@ -63,7 +63,7 @@ fn read_in_batches(
         sender.send(std::mem::take(&mut batch)).is_ok()
     };
     let summary = files.read(send, &note);
-    // It fails only if the check has ended with an error of its own.
+    // Sending fails only if the check has ended with an error of its own.
     let _ = sender.send(batch);
     (summary, bad)
 }
@@ -106,7 +106,7 @@ impl Check {
         }
     }
 
-    /// Blocks its thread.
+    /// Checks all rows of the files. Blocks the thread.
     pub fn run(&mut self, files: &mut Files) -> Result<(), Failure> {
         let bar = super::bar(None, "rows checked");
         let checked = self.read(
@@ -211,7 +211,8 @@ impl Check {
         })
     }
 
-    /// Only hashes were kept of the rows at these positions, so another reading finds their key and their lines.
+    /// The error for a repeated key. Only hashes were kept of the rows at these positions, so another pass finds their key
+    /// and their lines.
     fn repetition(&self, files: &Files, (later, earlier): (u64, u64)) -> Failure {
         let (mut position, mut first, mut why) = (0, String::new(), String::new());
         let send = |line: Line, place: FileLine| {

@@ -63,8 +63,8 @@ fn template_of(table: &Table) -> String {
     }
 }
 
-/// A made-up part also stands for a column that is no text, such as a numeric id. Numbering the rows of such a table would
-/// store a repeated file twice.
+/// Checks that the last part of the table's keys is a row number. A made-up part can also stand for a column that is not
+/// text, such as a numeric id, and numbering the rows of such a table would store a repeated file twice.
 async fn check_is_numbered(client: &Client, name: &str, table: &Table) -> Result<(), Failure> {
     let Some((part, _)) = table.key().parts().last() else { return Ok(()) };
     let statement = format!("SELECT _key, \"{part}\"::text FROM \"{name}\" ORDER BY _key LIMIT 1");
@@ -117,10 +117,10 @@ fn complete(args: &mut Import, name: &str, known: Option<&Table>) -> Result<(), 
 /// The table of an import.
 pub struct Declaration {
     name: String,
-    /// Precedes the template.
+    /// The text that precedes the template in each key.
     prefix: String,
     template: KeyTemplate,
-    /// It was declared before, and stays as it is.
+    /// The table, if it was declared before. It then stays as it is.
     known: Option<Table>,
     /// The columns that `--type` names.
     named: Vec<Column>,
@@ -130,7 +130,8 @@ pub struct Declaration {
 }
 
 impl Declaration {
-    /// `None` without `--table`, for which it completes `args`. Fails if the table cannot have its name, or no key of this import.
+    /// Completes `args` for `--table`, and returns `None` without that flag. Fails if the name is invalid, or if no key of
+    /// this import can belong to the table.
     pub async fn new(
         global: &Global,
         client: Option<&Client>,
@@ -174,7 +175,7 @@ impl Declaration {
         }))
     }
 
-    /// The columns of the table, if it exists.
+    /// A profile with the columns of the table, if it exists.
     pub fn profile(&self) -> DataProfile {
         let mut profile = DataProfile::default();
         for (column, _) in self.known.iter().flat_map(Table::columns) {
@@ -285,7 +286,7 @@ impl Declaration {
         Ok(())
     }
 
-    /// Returns whether a field has no column.
+    /// Checks the fields against a known table. Returns whether a field has no column.
     fn check(&self, table: &Table) -> Result<bool, String> {
         let (name, fields) = (&self.name, &self.fields);
         if let Some(misfit) = fields.misfit() {
@@ -306,7 +307,7 @@ impl Declaration {
         }
     }
 
-    /// Also returns whether a field has no column.
+    /// The table that the rows prove, and whether a field has no column in it.
     fn proven(&self) -> Result<(Table, bool), String> {
         let id = self.template.stretches().0.last().and_then(|(_, column)| *column);
         let (mut columns, lacks_any) = self.fields.columns(id, type_flag)?;
@@ -316,7 +317,8 @@ impl Declaration {
         Ok((table, lacks_any || has_dropped))
     }
 
-    /// A part takes the place of its field only if that is text, because the key has the cell as the file spells it.
+    /// The key pattern of a new table. A part replaces its field only if that is text, because the key has the cell as the
+    /// file spells it.
     fn pattern(&self, fields: &[Column]) -> String {
         let ((stretches, end), mut names) = (self.template.stretches(), Vec::<String>::new());
         let mut pattern = with_doubled_braces(&self.prefix);

@@ -16,7 +16,7 @@ const NOTES_MAX: usize = 200;
 
 struct File {
     options: Options,
-    /// Its size at the start. What is appended later was not checked, and is not read.
+    /// The size of the file at the start. What is appended later was not checked, and is not read.
     bytes: u64,
     /// What messages end with; `None` for the only file.
     suffix: Option<Arc<str>>,
@@ -86,7 +86,7 @@ impl Files {
                 Options { partition, profile: profile.clone(), ..args.options(&path, encoding)? };
             if are_several {
                 if options.path.is_none() {
-                    // It may be a URL with a password.
+                    // The name is not repeated, because it may be a URL with a password.
                     return Err(Failure::usage(format!(
                         "of several files, number {} is no regular file: check its name, or import it alone",
                         all.len() + 1
@@ -143,7 +143,7 @@ impl Files {
         Ok(())
     }
 
-    /// Like [`isotherm_formats::read`]. Of several files, each message names its own.
+    /// Like [`isotherm_formats::read`]. With several files, each message names its file.
     pub fn read(
         &self,
         mut send: impl FnMut(Line, FileLine) -> bool,

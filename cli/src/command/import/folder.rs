@@ -11,7 +11,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 const FILES_MAX: usize = 100_000;
-/// It also ends a loop of links.
+/// Deepest nesting of folders. This limit also ends a loop of links.
 const DEPTH_MAX: usize = 16;
 /// The folders in which formats of tables log which of their files count.
 const LOGS: [(&str, &str); 2] = [("_delta_log", "Delta"), (".hoodie", "Hudi")];

@@ -15,7 +15,7 @@ pub fn open(path: &Path, options: &mut Options) -> Result<u64, Failure> {
     let input: Box<dyn Read> = if path.as_os_str() == "-" {
         Box::new(io::stdin())
     } else if path.to_string_lossy().contains("://") && !path.exists() {
-        // The message does not repeat it, because it may have a password.
+        // The message does not repeat the URL, because it may have a password.
         return Err(Failure::usage(
             "of all URLs, import reads only redis:// and rediss://, in lower case: download a file first",
         ));
@@ -31,7 +31,7 @@ pub fn open(path: &Path, options: &mut Options) -> Result<u64, Failure> {
     Ok(options.copy.insert(Arc::new(copy)).metadata()?.len())
 }
 
-/// Unlike `io::copy`, it tells a full disk from a failure of the input.
+/// Copies the input to a temporary file. Unlike `io::copy`, it tells a full disk from a failure of the input.
 fn copied(mut input: impl Read) -> io::Result<File> {
     let (mut copy, mut chunk) = (tempfile::tempfile().map_err(of_temporary)?, Vec::new());
     while input.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut chunk)? > 0 {

@@ -33,7 +33,7 @@ pub struct StoredRows {
     comparison: Comparison,
     batch: Vec<ImportedRow>,
     bytes: usize,
-    /// The oldest comes first, so that an error names an early line.
+    /// The running comparisons, oldest first, so that an error names an early line.
     running: VecDeque<AbortOnDropHandle<Result<u64, Failure>>>,
     /// Number of rows whose keys the cluster has.
     pub found: u64,
@@ -45,7 +45,7 @@ impl StoredRows {
         Self { comparison, batch: Vec::new(), bytes: 0, running: VecDeque::new(), found: 0 }
     }
 
-    /// Returns whether it is time to [compare](Self::compare).
+    /// Adds a row, and returns whether it is time to [compare](Self::compare).
     pub fn add(&mut self, row: ImportedRow) -> bool {
         self.bytes += row.key.len() + row.value.len();
         self.batch.push(row);

@@ -8,8 +8,8 @@ use std::time::Duration;
 pub const ROWS_MIN: u64 = 1024;
 const TIME_MIN: Duration = Duration::from_secs(1);
 
-/// Takes at most as long as the import `took`, because the prefix may have far more rows than that has added. What was read
-/// by then stays cached. A failure only makes the first total slower.
+/// Caches the columns. It takes at most as long as the import `took`, because the prefix may have far more rows than the
+/// import has added. What was read by then stays cached. A failure only makes the first total slower.
 pub async fn run(client: &Client, prefix: &[u8], took: Duration) {
     tokio::select! {
         _ = tokio::time::timeout(took.max(TIME_MIN), cache_usual_fields(client, KeyRange::prefix(prefix))) => {}

@@ -97,7 +97,8 @@ fn above(address: &str, distance: usize) -> Option<String> {
     Some(SocketAddr::new(address.ip(), port).to_string())
 }
 
-/// A cluster keeps the program that created it. An older one could never start again with the flag.
+/// Fails if `program` does not know `flag`. A cluster keeps the program that created it, and an older one could never start
+/// again with the flag.
 fn check_program(program: &str, flag: &str) -> Result<(), Failure> {
     if std::env::current_exe()? == Path::new(program) {
         return Ok(());

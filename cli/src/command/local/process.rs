@@ -15,9 +15,10 @@ use std::sync::{Mutex, PoisonError};
 
 /// Number of log lines in the error for a process that ended early.
 const TAIL_LINES: usize = 5;
-/// Not a flag: the command line is stored, and the memory can differ at the next start.
+/// The memory is passed in a variable and not a flag, because the command line is stored, and the memory can differ at the
+/// next start.
 const MEMORY_VARIABLE: &str = "ISOTHERM_MEMORY_BYTES";
-/// Not a flag either, which an older binary would refuse.
+/// The delay is passed in a variable too, because an older binary would refuse the flag.
 const STOP_DELAY_VARIABLE: &str = "ISOTHERM_STOP_DELAY";
 
 /// The processes that this command has started.
@@ -32,7 +33,7 @@ pub struct Process {
     /// The address for Redis clients, if it is a node that has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redis: Option<String>,
-    /// The same for PostgreSQL clients.
+    /// The address for PostgreSQL clients, if it is a node that has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub postgres: Option<String>,
     /// 0 if the process was stopped or not started yet.

@@ -42,7 +42,7 @@ fn read(file: &Path) -> Result<Plan, Failure> {
     Ok(Plan::from_json(&json)?)
 }
 
-/// An applied plan is the only list of the spans that may lack writes.
+/// Keeps the file of an earlier plan, because an applied plan is the only list of the spans that may lack writes.
 fn keep_earlier(file: &Path) -> Result<(), Failure> {
     let mut kept = file.to_owned();
     while kept.symlink_metadata().is_ok() {

@@ -55,7 +55,7 @@ impl CsvRows {
     }
 }
 
-/// Spreadsheets may also divide at semicolons and tabs, for which the library cannot be told to quote.
+/// Quotes a cell. Spreadsheets may also divide at semicolons and tabs, for which the library cannot be told to quote.
 fn quoted(text: String) -> String {
     match text.is_empty() || text.contains([',', ';', '\t', '"', '\r', '\n']) {
         true => format!("\"{}\"", text.replace('"', "\"\"")),

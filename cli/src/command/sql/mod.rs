@@ -34,7 +34,8 @@ pub async fn run(global: &Global, args: Sql) -> Result<(), Failure> {
     }
 }
 
-/// Does not wait for the end of a line: a program may wait for each result before it writes more.
+/// Runs the statements of stdin. It does not wait for the end of a line, because a program may wait for each result before
+/// it writes more.
 async fn run_stdin(runner: &Runner<'_>) -> Result<(), Failure> {
     let mut splitter = Splitter::default();
     for byte in BufReader::new(stdin()).bytes() {

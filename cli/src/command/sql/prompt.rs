@@ -65,7 +65,7 @@ impl Prompt {
             Config::builder().behavior(Behavior::PreferTerm).max_history_size(HISTORY_MAX)?;
         let (mut editor, history) = (DefaultEditor::with_config(config.build())?, history_file());
         if let Some(file) = &history {
-            // It is missing at first. Other problems show when it is saved.
+            // The history file is missing at first. Other problems show when it is saved.
             let _ = editor.load_history(file);
         }
         Ok(Self { editor, splitter: Splitter::default(), history })

@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use isotherm_types::limits::SQL_BYTES_MAX;
 
-/// Some editors begin a file with it.
+/// Some editors begin a file with this mark.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Where the next byte is. As in the parser, comments do not nest and a backslash is an ordinary character.

@@ -13,7 +13,7 @@ const NULL: &str = "NULL";
 
 pub struct TextTable {
     encoding: Encoding,
-    /// They only grow, from one page of rows to the next.
+    /// The widths of the columns, which only grow from one page of rows to the next.
     widths: Vec<usize>,
     /// Whether each column has only numbers and nulls in the first rows. Its name and nulls are then on the right too.
     is_numeric: Vec<bool>,

@@ -92,7 +92,7 @@ async fn replace(client: &Client, name: &str, old: &str, new: &str) -> Result<()
     wait_for_nodes(client).await
 }
 
-/// So that the next statement finds the change, at whichever node it arrives.
+/// Waits until the nodes know the change, so that the next statement finds it at whichever node it arrives.
 pub async fn wait_for_nodes(client: &Client) -> Result<(), Failure> {
     let late = match declared(client).await {
         Ok(tables) => client.admin().nodes_without_tables(tables.digest()).await.ok(),

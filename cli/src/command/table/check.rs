@@ -10,7 +10,7 @@ use isotherm_types::{Key, KeyRange};
 use serde_json::{Map, Value, json};
 use std::time::Instant;
 
-/// So much of a value is shown.
+/// Most bytes of a value that are shown.
 const SHOWN_BYTES: usize = 100;
 
 /// A value that does not fit.
@@ -25,7 +25,7 @@ struct Listed<'t> {
 struct TableReport<'t> {
     rows: usize,
     bad_rows: usize,
-    /// Those with its prefix that do not fit its pattern.
+    /// Number of keys with the table's prefix that do not fit its pattern.
     other_keys: usize,
     listed: Vec<Listed<'t>>,
 }

@@ -6,7 +6,7 @@
 use crate::failure::Failure;
 
 const SPACES: [char; 2] = [' ', '\t'];
-/// More than any operation takes.
+/// Most words in a line, which is more than any operation takes.
 const WORDS_MAX: usize = 16;
 
 /// The words of one line.

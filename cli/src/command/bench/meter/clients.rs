@@ -39,7 +39,7 @@ pub struct Clients {
 
 /// One client. It stays with its node until a call fails.
 pub struct Source {
-    /// One for each event of a batch.
+    /// One sender for each event of a batch.
     senders: Vec<Sender>,
     node: usize,
 }
@@ -86,7 +86,7 @@ impl Clients {
         (measured, totals, sources)
     }
 
-    /// Returns what it has taken from the recorders.
+    /// Prints each interval, and returns the measurements that it has taken from the recorders for that.
     async fn report_intervals(&self, format: OutputFormat, started: Instant) -> Recorder {
         let mut reported = Recorder::new();
         let Some(step) = self.args.report_seconds else { return reported };

@@ -151,7 +151,7 @@ impl Tables {
         Ok((counters.at, usages))
     }
 
-    /// A condition selects the keys, because a table without any would be an error.
+    /// A query of one table. A condition selects the keys, because a table without any would be an error.
     fn select(&self, columns: &str, table: &str, rest: &str) -> Sql {
         let sql =
             Sql::new(format!("SELECT {columns} FROM \"\" WHERE starts_with(_key, $1) {rest}"));

@@ -110,7 +110,7 @@ struct Copy {
     tally: RedisTally,
     prefix: Bytes,
     now_ms: u64,
-    /// What makes an expiry time of Redis one of the cluster.
+    /// What is added to an expiry time of Redis to correct the difference between the clocks.
     shift_ms: i64,
 }
 

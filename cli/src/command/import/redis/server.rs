@@ -20,7 +20,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 const SCAN_KEYS: usize = 1000;
 /// Size of the values of one pipeline, beyond its first.
 const FETCH_BYTES: usize = 8 << 20;
-/// Each field takes at least eight bytes here.
+/// Most fields of a hash, each of which takes at least eight bytes here.
 const HASH_FIELDS_MAX: usize = HASH_BYTES_MAX / 8;
 /// A hash that takes more memory in Redis is too large here, whatever the overhead of its fields is.
 const HASH_MEMORY_MAX: usize = 32 * HASH_BYTES_MAX;
@@ -35,9 +35,9 @@ pub enum Content {
         kind: ValueKind,
         expires_ms: Option<u64>,
     },
-    /// Its type, the limit that it exceeds, or another reason.
+    /// The key is left out for this reason, such as its type or a limit that it exceeds.
     LeftOut(String),
-    /// It has expired or was deleted since it was listed.
+    /// The key has expired or was deleted since it was listed.
     Gone,
 }
 
@@ -48,7 +48,7 @@ pub struct Server {
     /// Without the password, for messages.
     address: String,
     pub database: i64,
-    /// Whether the URL has chosen it.
+    /// Whether the URL has chosen the database.
     names_database: bool,
     /// `PEXPIRETIME` exists since Redis 7.
     pub has_expiry_times: bool,
@@ -263,7 +263,7 @@ impl Server {
                 }
                 (ValueKind::String, _) => others.push((key, Content::LeftOut(LARGE_STRING.into()))),
                 (ValueKind::Hash, ..=HASH_FIELDS_MAX) => {
-                    // Of all fields: an estimate from a few can be far off.
+                    // `SAMPLES 0` measures all fields, because an estimate from a few can be far off.
                     measuring.cmd("MEMORY").arg("USAGE").arg(&key).arg("SAMPLES").arg(0);
                     hashes.push(key);
                 }

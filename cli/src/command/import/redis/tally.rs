@@ -24,7 +24,7 @@ pub struct RedisTally {
     strings: u64,
     hashes: u64,
     expiring: u64,
-    /// Their number, and the first key.
+    /// The number of HyperLogLogs, and the first key of one.
     hyperloglogs: Option<(u64, String)>,
     /// For each reason, the number of keys and the first one.
     left_out: BTreeMap<String, (u64, String)>,

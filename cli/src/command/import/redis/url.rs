@@ -13,7 +13,7 @@ use std::io::Read;
 
 /// The variable in which `redis-cli` takes a password, which keeps it out of the list of processes.
 pub const PASSWORD_VARIABLE: &str = "REDISCLI_AUTH";
-/// Far more than a bundle of all public authorities.
+/// Most bytes of a PEM file, which is far more than a bundle of all public authorities.
 const PEM_BYTES_MAX: u64 = 4 << 20;
 
 type Parameters = BTreeMap<String, String>;
