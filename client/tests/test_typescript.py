@@ -13,7 +13,7 @@ def test_own_tests_pass(addresses):
 
 
 def test_loader_without_es_modules_can_require_the_package(addresses, prefix):
-    """That of Jest is one."""
+    """Jest has such a loader."""
     program = f"""const {{ Client, Decimal }} = require('isotherm-client');
         const db = new Client({addresses});
         db.put('{prefix}', {{ price: new Decimal('0.1') }}).then(() => db.getJson('{prefix}')).then(console.log);"""

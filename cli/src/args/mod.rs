@@ -315,7 +315,7 @@ pub enum Command {
     },
     /// Show the load of all keys over time
     Heatmap {
-        /// Begin so long ago, from 1min to 2days
+        /// How long ago to begin, from 1min to 2days
         #[arg(long, default_value = "30min", value_parser = duration(60 * S..=2 * DAY))]
         since: Duration,
         /// Write a page for browsers into this file instead

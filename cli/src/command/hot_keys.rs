@@ -10,7 +10,7 @@ use serde_json::Value;
 
 const HEADER: [&str; 4] = ["RANGE", "KEY", "READS/s OF CLIENTS", "REQUESTS/s AT THE LEADER"];
 
-/// Those of `all` hot keys that are in `range`.
+/// The hot keys that are in `range`, as JSON.
 pub fn hot_keys_json(global: &Global, all: &[HotKey], range: RangeId) -> Value {
     let with_key = |hot: &HotKey| {
         let mut value = console::demand(hot);

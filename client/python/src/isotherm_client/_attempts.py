@@ -18,7 +18,7 @@ M = TypeVar("M", bound=Message)
 
 PAUSE_MIN_S, PAUSE_MAX_S = 0.01, 0.5
 RESERVE_MAX_S = 0.5
-# A retry stops waiting for a token when this part of the time limit is left, or so many seconds.
+# A retry stops waiting for a token when this part of the time limit is left, or this number of seconds.
 LAST_RETRY_PART, LAST_RETRY_MAX_S = 0.75, 1.5
 # One write renews a timestamp of the first age. Meanwhile the others use it, up to the second.
 TIMESTAMP_RENEWAL_S, TIMESTAMP_AGE_MAX_S = 1, 3

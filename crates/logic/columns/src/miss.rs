@@ -32,9 +32,10 @@ impl Miss {
             Self::NoField => ("no_field", "only a query that reads a field caches rows"),
             Self::NoMemory => ("no_memory", "the memory for columns is full"),
             Self::TooOld => ("too_old", "the columns do not reach back to this time"),
-            Self::TooHeavy => {
-                ("too_heavy", "the values are too long for so many expressions or joined rows")
-            }
+            Self::TooHeavy => (
+                "too_heavy",
+                "the values are too long for this number of expressions or joined rows",
+            ),
             Self::TooLarge => ("too_large", "a field is too large to be cached"),
             Self::Unlisted => ("unlisted", "some rows may have a field that * leaves out"),
             Self::Wrong => ("wrong", "the columns differed from the rows"),

@@ -11,8 +11,8 @@ const MONTH_START: Duration = Duration::from_secs(1_772_323_200);
 const MONTH_MS: u128 = 31 * 24 * 3600 * 1000;
 const FEATURES: [&str; 5] = ["search", "export", "upload", "render", "translate"];
 const UNITS_MAX: i64 = 100;
-/// One in so many customers is on trial, and a few events use up its quota. No run reaches the quota of the others, so the
-/// share of refusals depends neither on the speed of the store nor on the length of the run.
+/// Every customer whose number is a multiple of this is on trial, and a few events use up its quota. No run reaches the
+/// quota of the others, so the share of refusals depends neither on the speed of the store nor on the length of the run.
 const TRIAL_EVERY: u32 = 100;
 const TRIAL_QUOTA: i64 = 100;
 const PAID_QUOTA: i64 = 1_000_000_000_000_000;

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 const IN_FLIGHT_MAX: usize = 100_000;
 /// Later operations are left out. Otherwise a slow load generator would stretch a burst into the step after it.
 const LATE_MAX: Duration = Duration::from_millis(500);
-/// After so many operations the other tasks get a turn, so that what counts as offered is also sent.
+/// Operations that are begun before the task yields, so that what counts as offered is also sent.
 const BEGUN_AT_ONCE: u64 = 64;
 const READY_TASKS_MAX: usize = 256;
 const REPORT_PAUSE: Duration = Duration::from_millis(50);

@@ -212,7 +212,7 @@ pub struct Links {
 }
 
 impl Links {
-    /// So many connections, spread over the nodes that are up.
+    /// Opens gRPC connections, spread over the nodes that are up.
     pub async fn grpc(
         client: &Client,
         count: usize,
@@ -231,7 +231,7 @@ impl Links {
         Ok(Self { links, ids: RequestIds::start(client).await? })
     }
 
-    /// So many Rust clients, which share nothing.
+    /// Creates Rust clients, which share nothing.
     pub async fn rust(
         meta: &[String],
         count: usize,

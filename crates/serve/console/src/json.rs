@@ -145,7 +145,7 @@ pub fn demand(hot: &HotKey) -> Value {
     })
 }
 
-/// Those of `all` hot keys that are in `range`.
+/// The hot keys that are in `range`, as JSON.
 pub fn hot_keys(all: &[HotKey], range: RangeId) -> Value {
     let with_key = |hot: &HotKey| {
         let mut object = demand(hot);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 const WAIT: Duration = Duration::from_secs(60);
 
-/// One range with the index `g`, which has so many `groups`.
+/// One range with the index `g`, which has the given number of `groups`.
 async fn start(groups: u32) -> (ProcessCluster, Script) {
     let options = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
     let mut cluster = ProcessCluster::start(&options).unwrap();

@@ -14,7 +14,7 @@ use tonic::Code;
 
 const WAIT: Duration = Duration::from_secs(30);
 
-/// One node with one range, and so many rows `row/NUMBER` with the value 2.
+/// One node with one range, and the given number of rows `row/NUMBER` with the value 2.
 async fn start(rows: u32) -> (ProcessCluster, Script) {
     let options = ClusterOptions { nodes: 1, replicas: 1, ranges: 1, ..ClusterOptions::default() };
     let mut cluster = ProcessCluster::start(&options).unwrap();

@@ -55,7 +55,7 @@ fn watch_of(prefix: &str, after: Timestamp) -> pb::WatchRequest {
     pb::WatchRequest { start_key, end_key, after: Some(after.get()), ..Default::default() }
 }
 
-/// Writes a value of so many `bytes`, and waits until a new watch has it.
+/// Writes a value of the size `bytes`, and waits until a new watch has it.
 async fn watch_a_change(client: &Client, mut grpc: KvClient<Channel>, bytes: usize) {
     let before = client.timestamp().await.unwrap();
     client.put("a/watched", vec![b'v'; bytes]).await.unwrap();
@@ -237,7 +237,7 @@ async fn watch_that_gives_its_memory_away_returns_the_same_changes() {
     join_all(cases.map(compare)).await;
 }
 
-/// The best row of `t`, by groups whose keys have so many copies of its name.
+/// The best row of `t`, by groups whose keys repeat its name `copies` times.
 fn leaderboard(copies: usize) -> String {
     let key = vec!["name"; copies].join(" || ");
     format!("SELECT sum(n) FROM t GROUP BY {key} ORDER BY 1 DESC LIMIT 1")

@@ -18,7 +18,7 @@ use tonic::transport::Channel;
 use tonic_types::StatusExt;
 
 const WAIT: Duration = Duration::from_secs(60);
-/// So many transactions of `KEYS` keys are seconds of work.
+/// A number of transactions of `KEYS` keys that is seconds of work.
 const CALLS: u64 = 1500;
 const KEYS: u64 = 100;
 
@@ -45,7 +45,7 @@ async fn connect(cluster: &ProcessCluster) -> KvClient<Channel> {
     KvClient::new(channel(cluster.process(Member::Node(0)).spec().listen).await.unwrap())
 }
 
-/// Increments `count`, and so many `keys` of its own.
+/// Increments `count`, and the given number of `keys` of its own.
 fn transaction(number: u64, keys: u64) -> TransactRequest {
     let increment = |key: String| {
         let write = IncrementWrite { key: key.into(), amount: 1, ..Default::default() };
@@ -121,7 +121,7 @@ async fn quiet_connection_does_not_wait_behind_a_loud_one() {
             ahead.push(applied.get() - before);
         }
         ahead.sort_unstable();
-        assert!(ahead[3] < CALLS, "so many of {} calls were served first: {ahead:?}", 2 * CALLS);
+        assert!(ahead[3] < CALLS, "of {} calls, too many were served first: {ahead:?}", 2 * CALLS);
     };
     tokio::select! {
         () = ask => {}

@@ -104,7 +104,8 @@ impl Sandbox {
         self.shell(command).output().unwrap()
     }
 
-    /// Runs a live command, and interrupts it after so many lines. The command `beside` runs once it has printed something.
+    /// Runs a live command, and interrupts it after the given number of `lines`. The command `beside` runs once it has
+    /// printed something.
     fn run_live(&self, command: &str, beside: &str, lines: usize) -> Output {
         // Without `--foreground`, timeout passes a signal on twice, and a second one ends a command at once.
         let mut shell = self.shell(&format!("exec timeout --foreground 60 {command}"));

@@ -133,7 +133,7 @@ async fn refused_and_large_commands_do_not_fail_their_neighbours() {
     ends_with(redis, "EXISTS a z", "0").await;
 }
 
-/// Repeats `text` for so many keys in both ranges, which replace its `KEY`.
+/// Repeats `text` for `count` keys in both ranges, which replace its `KEY`.
 fn for_keys(count: usize, text: &str) -> String {
     (0..count).map(|n| text.replace("KEY", &format!("{}{n}", ["a", "z"][n % 2]))).collect()
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 #[derive(Clone, Default)]
 pub(super) struct Files {
-    /// Rows of up to so many bytes stay in memory.
+    /// Rows stay in memory up to this size.
     pub kept_bytes: usize,
     /// Most bytes of all files together, if they have a limit.
     pub room: Option<usize>,

@@ -145,7 +145,7 @@ fn too_many_tables_and_columns_are_named() {
     assert_says(&table, &sql, "too many columns");
 }
 
-/// What a node makes of a plan that joins a table of one value, with so many keys and columns.
+/// What a node makes of a plan that joins a table of one value, with the given numbers of `keys` and `columns`.
 fn received(value: Value, keys: usize, columns: usize) -> isotherm_plan::Result<Plan> {
     let statement = Statement::parse("SELECT sum(x) FROM t", Context::default()).unwrap();
     let mut plan = Table::default().plan(&statement).unwrap().next_read().unwrap().0.clone();

@@ -27,7 +27,7 @@ impl Answer {
         self.failure.take().map_or(Ok(self), Err)
     }
 
-    /// Those of the rows, and those of the warnings.
+    /// The lines of the rows, and the lines of the warnings.
     fn lines(&self) -> [Vec<String>; 2] {
         let rows = self.rows.iter().map(|row| Vec::from_iter(row.iter().map(shown)).join(","));
         let warnings = self.warnings.iter().map(|own| format!("{} {}", own.code, own.count));

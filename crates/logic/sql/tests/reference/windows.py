@@ -15,7 +15,7 @@ def hundredths(call: str) -> Term:
 
 
 class Windows:
-    """Those of one SELECT. Rows that agree in `identity` are equal, and with `is_unique` there are no such rows."""
+    """The windows of one SELECT. Rows that agree in `identity` are equal, and with `is_unique` there are none."""
 
     def __init__(self, scope: Expressions, key: Callable[[], Term], identity: list[str], is_unique: bool) -> None:
         self.scope, self.key, self.identity, self.is_unique = scope, key, identity, is_unique

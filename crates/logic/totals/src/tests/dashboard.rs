@@ -36,7 +36,7 @@ struct Life {
     leader: Leader,
     now_ms: u64,
     keys: u32,
-    /// Of a hundred writes, so many replace or delete a row.
+    /// The percentage of writes that replace or delete a row.
     changes: u8,
     odd_one_in: u32,
 }

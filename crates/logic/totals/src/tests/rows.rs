@@ -41,7 +41,7 @@ pub fn time_text(seconds: u64) -> String {
     time.to_string()
 }
 
-/// One in so many events is odd; none with 0.
+/// A random event. One in `odd_one_in` is irregular, and none if that is 0.
 pub fn event(rng: &mut Rng, now_seconds: u64, odd_one_in: u32) -> String {
     let (customer, seconds) =
         (CUSTOMERS[rng.usize(..CUSTOMERS.len())], now_seconds - rng.u64(..90));

@@ -27,7 +27,7 @@ const BOUNDS: [[u64; 3]; 5] = [[0, 1, 10], [10, 10, 11], [11, 11, 30], [30, 30, 
 
 #[derive(Debug)]
 struct Faults {
-    /// So many files can still be written or removed.
+    /// Number of files that can still be written or removed.
     steps: AtomicI64,
     /// Whether objects are stored with a wrong byte.
     damages: AtomicBool,

@@ -21,7 +21,7 @@ use isotherm_values::{Change, Stored, ValueOp};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 
-/// No further row is read ahead once those have so many bytes.
+/// Bytes of prefetched rows at which no further row is read ahead.
 const PREFETCHED_BYTES: usize = 2 << 20;
 /// With fewer bytes in its rows, a hundred commands take little time.
 const LARGE_BYTES: usize = 64 << 10;

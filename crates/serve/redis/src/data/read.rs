@@ -29,7 +29,7 @@ pub(super) struct Fetched {
 }
 
 impl Fetched {
-    /// For a request that has read so many bytes `before`.
+    /// For a request that has already read `before` bytes.
     pub(super) fn new(
         gateway: &Gateway,
         key: &Key,

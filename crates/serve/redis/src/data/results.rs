@@ -12,7 +12,7 @@ use isotherm_types::limits::REQUEST_BYTES_MAX;
 use isotherm_values::ValueOp;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// So many commands that return a value can share a transaction, whatever their size.
+/// Number of commands that return a value and can share a transaction, whatever their size.
 pub const LARGE_RESULTS_MAX: usize = 3;
 const RESULT_BYTES_MAX: usize = REQUEST_BYTES_MAX / 16;
 /// What a command counts whose reply takes long to make. All replies are made at once.

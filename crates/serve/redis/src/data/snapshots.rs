@@ -16,17 +16,17 @@ use tokio::time::timeout;
 
 /// A reader with more rows gains little from others.
 const ROWS_MAX: usize = 128;
-/// Readers gather until the last read has ended, but for at most this time, and until they have so many rows. A read takes that
-/// long only on a busy node, which more and smaller reads would make slower.
+/// Readers gather until the last read has ended, but for at most this time, and until they have [`GATHERED_ROWS`] rows. A
+/// read takes that long only on a busy node, which more and smaller reads would make slower.
 const GATHER_MAX: Duration = Duration::from_millis(20);
 const GATHERED_ROWS: usize = 512;
 /// The rows are read in runs of this many neighbours, all at the same time.
 const RUN_ROWS: usize = 128;
-/// A run ends after values of so many bytes. Those who miss their rows read them alone.
+/// Bytes of values at which a run ends. Readers whose rows it has not reached read them alone.
 const RUN_BYTES: usize = 256 << 10;
 /// All read alone after this time.
 const TIMEOUT: Duration = Duration::from_millis(250);
-/// Readers stay apart for so long after one had to read again. Its values are large, or its range is unavailable.
+/// How long readers stay apart after one had to read again, because its values are large, or its range is unavailable.
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// Rows at a timestamp that was requested after their reader came.

@@ -80,7 +80,7 @@ fn add_actions(
     Ok(())
 }
 
-/// Interprets the `outcome` of the checks of so many `watched` rows, followed by the actions of `commands`.
+/// Interprets the `outcome` of the checks of the `watched` rows, followed by the actions of `commands`.
 fn written(
     outcome: TransactOutcome,
     watched: usize,

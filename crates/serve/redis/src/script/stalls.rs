@@ -51,7 +51,7 @@ pub(super) struct Stall {
 }
 
 impl Stall {
-    /// That of a script that has `waited` for its first row in vain.
+    /// The stall of a script that has `waited` for its first row in vain.
     pub(super) fn at_first_row(waited: Duration) -> Self {
         Self { words: Vec::new(), waited }
     }

@@ -32,7 +32,7 @@ use tokio::time::{Instant, timeout};
 const LOOK_TIMEOUT: Duration = Duration::from_millis(400);
 /// A later failure leaves no time for another attempt before the client gives up and sends its commands again.
 const REFUSAL_TIME_MAX: Duration = Duration::from_millis(500);
-/// Requests that were checked together get no further draft after so many that have answered none of them.
+/// Most drafts that answer none of the requests that were checked together. After that, these requests get no further draft.
 const FRUITLESS_DRAFTS_MAX: u8 = 4;
 
 /// A checked request that waits for its turn.
@@ -210,7 +210,7 @@ fn same_key_scripts<'a>(units: &[&'a Unit]) -> Vec<&'a Script> {
     scripts.take_while(|script| key_of(script) == first).collect()
 }
 
-/// How many of the first `units` have at most so many `commands` together.
+/// How many of the first `units` have at most the given number of `commands` together.
 fn count_within(units: &[&Unit], mut commands: usize) -> usize {
     let fits = |unit: &&&Unit| {
         commands.checked_sub(unit.work().len()).map(|left| commands = left).is_some()

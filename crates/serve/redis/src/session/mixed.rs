@@ -19,14 +19,14 @@ use tokio::time::{Instant, timeout_at};
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(400);
 /// After this time of evaluation a draft takes no further request, so that the earlier ones get their replies.
 const EVALUATION_TIME: Duration = Duration::from_millis(100);
-/// The same after replies of so many bytes.
+/// Bytes of replies after which a draft takes no further request.
 const REPLY_BYTES: usize = 4 << 20;
 /// After this many conflicts, each further one halves the requests.
 const CONFLICTS_MAX: u32 = 3;
 
 /// How a draft of requests has ended.
 pub(super) struct Drafted {
-    /// Those of the first requests. The others had no effect.
+    /// The replies to the first requests. The others had no effect.
     pub replies: Vec<Reply>,
     /// The first requests had one commit, and this is its error.
     pub failed: Option<(usize, Reply)>,

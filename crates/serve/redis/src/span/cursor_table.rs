@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Entries have random numbers of so many bits, so that a cursor from before a restart is unknown.
+/// Bits of the random number of an entry, which makes a cursor from before a restart unknown.
 pub(super) const ENTRY_BITS: u32 = 36;
-/// An entry is forgotten so long after its last use.
+/// How long an entry is kept after its last use.
 const LIFETIME: Duration = Duration::from_secs(3600);
 /// Memory of an entry without its key, and of each of the two queues of a user.
 const ENTRY_BYTES: usize = 128;

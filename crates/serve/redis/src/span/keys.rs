@@ -19,7 +19,7 @@ const SCAN_BYTES: usize = 1 << 20;
 const SCAN_TIME: Duration = Duration::from_secs(1);
 /// `KEYS` refuses a larger reply.
 const KEYS_BYTES_MAX: usize = 4 << 20;
-/// Other tasks run after at most about so many comparisons of bytes.
+/// About the most comparisons of bytes before other tasks get to run.
 const STEPS_PER_YIELD: usize = 1 << 20;
 
 /// The matches among about `count` rows from the row `from` on, and the row at which to continue.

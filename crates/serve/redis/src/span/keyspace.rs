@@ -99,7 +99,7 @@ mod tests {
     const PREFIXES: [&str; 3] = ["a/", "b/", "c/"];
     const FIRST: &str = "db0:keys=5,expires=1,avg_ttl=0\r\n";
 
-    /// A count that finds so many keys in the first databases, and cannot tell about the others.
+    /// A count that finds `keys` in the first databases, and cannot tell about the others.
     fn finding(keys: &[u64]) -> BoxFuture<'static, Vec<KeyCount>> {
         let mut counts = Vec::new();
         for (prefix, keys) in PREFIXES.into_iter().zip(keys) {

@@ -18,7 +18,7 @@ fn place(f: &Fixture, backup: &str) -> Place {
     Place::parse(f.path(backup).to_str().unwrap()).unwrap()
 }
 
-/// Makes the backup `b` of the rows `a`, `m` and `z`. `m` expires so many `seconds` after its timestamp.
+/// Makes the backup `b` of the rows `a`, `m` and `z`. `m` expires the given `seconds` after its timestamp.
 async fn back_up_short_row(f: &Fixture, seconds: u64) {
     f.client.put("a", "1").await.unwrap();
     f.client.put_with_ttl("z", "1", HOUR).await.unwrap();
