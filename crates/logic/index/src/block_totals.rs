@@ -5,7 +5,7 @@ use std::ops::Range;
 
 /// Leaves of a block. Tests have few leaves.
 const BLOCK: usize = if cfg!(test) { 4 } else { 16 };
-/// Results of so many kinds of queries are kept at the same time.
+/// Most kinds of queries whose results are kept at the same time.
 const KINDS_MAX: usize = 4;
 
 /// The results of blocks, for the last kinds of queries. They are computed by reads and forgotten when a leaf of the
@@ -24,7 +24,7 @@ struct Kind {
 
 impl BlockTotals {
     /// The leaves of the block that begins with `leaf`, if one does and ends before `end`. The last block of an index with
-    /// so many `leaves` is shorter.
+    /// this number of `leaves` may be shorter.
     pub fn block_at(leaf: usize, end: usize, leaves: usize) -> Option<Range<usize>> {
         let block = leaf..leaves.min(leaf + BLOCK);
         (leaf.is_multiple_of(BLOCK) && block.end <= end && block.len() > 1).then_some(block)

@@ -23,10 +23,10 @@ pub struct IndexDefinition {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct DefinitionText {
-    /// First key, as bytes in Latin-1 …
+    /// First key, as bytes in Latin-1.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     from: String,
-    /// … and the first key behind the span; empty: none.
+    /// The first key behind the span; empty: none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     to: String,
     /// Functions, such as `count,sum`.

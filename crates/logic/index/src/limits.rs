@@ -5,13 +5,13 @@
 pub const LEAF_ROWS_MIN: u64 = 1024;
 /// Most rows of a leaf when an index is built, however long its keys are.
 pub const LEAF_ROWS_MAX: u64 = 8192;
-/// In between, a leaf may take so many bytes for each row,
+/// The memory of a leaf for each of its rows, in bytes. Between the two limits above, this decides the number of rows.
 pub const LEAF_BYTES_PER_ROW: f64 = 0.165;
-/// or so many with the smallest and largest values.
+/// The memory for each row of a leaf that also keeps the smallest and largest values, in bytes.
 pub const LEAF_BYTES_PER_ROW_WITH_EXTREMES: f64 = 0.45;
-/// A leaf that has become so many times larger is divided as soon as a build pays off,
+/// A leaf that has grown by this factor is divided as soon as a build pays off.
 pub const LARGE_LEAF: u64 = 4;
-/// and one that has become so many times larger at once.
+/// A leaf that has grown by this factor is divided at once.
 pub const LARGEST_LEAF: u64 = 64;
 /// An index is rebuilt when it has more leaves than its rows need, but at least this many.
 pub const LEAVES_FEW: u64 = 16;
@@ -21,11 +21,11 @@ pub const CHANGES_KEPT_MS: u64 = 5_000;
 pub const CHANGES_BYTES_MAX: usize = 8 << 20;
 /// Most memory of the changes that wait for the end of a build, in bytes.
 pub const WAITING_BYTES_MAX: usize = 32 << 20;
-/// More rows take longer to read, so their build may keep so much for each of them instead, up to 8 times that limit.
+/// The bytes of changes that may wait for each row of a large build, which takes longer. The total is at most 8 times [`WAITING_BYTES_MAX`].
 pub const WAITING_BYTES_PER_ROW: usize = 8;
 /// Most builds of one pass over the rows. Their memory counts against the limit of the node only when they end.
 pub const SHARED_BUILDS_MAX: usize = 8;
-/// So many waiting changes can be applied while writes wait.
+/// Most waiting changes that are applied while writes are held up.
 pub const WAITING_FEW: usize = 1_000;
 /// Most groups of an index in one range. Beyond that, its rows are scanned.
 pub const GROUPS_MAX: usize = 100_000;

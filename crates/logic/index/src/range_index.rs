@@ -36,7 +36,7 @@ pub enum State {
     Ready(Box<SpanIndex>),
     /// The rows have too many groups.
     Refused,
-    /// So many bytes were freed. `is_wanted`: a read has asked for the index since then.
+    /// Its memory of `bytes` was freed. `is_wanted`: a read has asked for the index since then.
     Evicted {
         bytes: usize,
         is_wanted: bool,

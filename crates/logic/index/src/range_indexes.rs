@@ -224,7 +224,7 @@ impl RangeIndexes {
         Build { number, definition: index.definition.clone(), span: index.span.clone() }
     }
 
-    /// Whether so many changes wait for a build that it should not pause.
+    /// Whether the changes that wait for a build fill over a quarter of their limit, so that the build should not pause.
     pub fn is_build_urgent(&self) -> bool {
         let is_urgent = |building: &Building| building.bytes > building.bytes_max() / 4;
         self.indexes

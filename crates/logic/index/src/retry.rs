@@ -1,6 +1,6 @@
 //! When an index with too many groups gets another build.
 
-/// The pause between two builds doubles at most so many times.
+/// Most times that the pause between two builds doubles.
 const DOUBLINGS_MAX: u32 = 6;
 
 /// Only a build can count the groups, and it may read all rows. So it needs a reason, and the pauses grow.

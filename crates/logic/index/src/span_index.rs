@@ -44,7 +44,7 @@ pub struct SpanIndex {
     built: u64,
     /// Rows of a leaf at the build.
     leaf_rows: u64,
-    /// The leaves are so large, or so many, that another build is due.
+    /// Another build is due, because the leaves are too large or too numerous.
     is_build_due: bool,
     /// Leaves that are cut, or whose result was unknown to a reader.
     unknown: BTreeSet<usize>,

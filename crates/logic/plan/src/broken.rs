@@ -5,7 +5,7 @@ use crate::error::Result;
 use crate::expr::{Evaluation, Expr, Input, Op};
 use crate::plan::Plan;
 
-/// Those of the ascending `rows` that the condition may accept, given the right fields.
+/// Filters the ascending `rows` to those that the condition could accept if their fields were readable.
 pub(crate) fn that_may_count(plan: &Plan, batch: &Batch, rows: Vec<u16>) -> Result<Vec<usize>> {
     let (all, mut reads_fields) = (&plan.program.0, Vec::new());
     for expr in all {

@@ -21,7 +21,7 @@ fn widened(hash: u32) -> u64 {
 }
 
 impl ByteSet {
-    /// With room for so many members, which have so many `bytes` together.
+    /// An empty set with capacity for this number of `members`, whose lengths add up to `bytes`.
     pub fn with_capacity(members: usize, bytes: usize) -> Self {
         Self {
             bytes: Vec::with_capacity(bytes),

@@ -10,7 +10,7 @@ use crate::value::Value;
 
 /// Rows are evaluated together until their bytes times the number of expressions reach this.
 const BYTES: usize = 4 << 20;
-/// The values of several rows may take so much more than that product.
+/// The bytes by which the values of a batch of several rows may exceed that product.
 const UNFORESEEN_BYTES_MAX: usize = 1 << 20;
 /// The most rows of a batch in each attempt.
 const ROWS: [usize; 4] = [1024, 128, 16, 1];

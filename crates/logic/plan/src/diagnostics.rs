@@ -19,7 +19,7 @@ pub enum Need {
     Time,
     Bool,
     Array,
-    /// That of `strptime`.
+    /// Text in the format that `strptime` was given.
     Format,
     /// It is divided by zero.
     Divisor,

@@ -23,7 +23,7 @@ use std::ops::Range;
 #[derive(Default)]
 pub struct Fold {
     partial: Partial,
-    /// That of the plan.
+    /// The [weight](Plan::weight) of the plan, once it is computed.
     weight: Option<usize>,
     /// What its sink needs of each row.
     roles: Option<BTreeMap<ExprId, Role>>,

@@ -190,7 +190,7 @@ impl Partial {
         Ok(parts)
     }
 
-    /// Moves its groups into so many buckets. Those of one key always get the same.
+    /// Moves its groups into this number of `buckets`. A key gets the same bucket in every partial.
     pub fn take_groups(&mut self, buckets: usize) -> impl Iterator<Item = Self> + use<> {
         let all = std::mem::take(&mut self.groups).into_buckets(buckets);
         all.into_iter().map(|groups| Self { groups, ..Self::default() })

@@ -21,7 +21,7 @@ const SECOND_FORMAT: u8 = 2;
 const THIRD_FORMAT: u8 = 3;
 /// A fold recurses through the joins.
 const JOINS_MAX: usize = 128;
-/// So many rounds of joins count as one for the size of a batch. Most of them end at a quick condition.
+/// The number of rounds of joins that count as one for the size of a batch. Most of them end at a quick condition.
 const ROUNDS_PER_WEIGHT: usize = 32;
 
 /// The part of a query that runs beside the rows.

@@ -7,13 +7,13 @@ use std::cell::Cell;
 use std::cmp::Ordering;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-/// The caller is told after so much work.
+/// Most work between two reports to the caller.
 const UNTOLD_WORK_MAX: usize = 128 << 10;
-/// The same for a sort.
+/// Most comparisons of a sort between two reports.
 const UNTOLD_COMPARISONS_MAX: usize = 1 << 14;
-/// A round of a join costs as much as so many pairs, …
+/// The cost of a round of a join, in pairs.
 const ROUND_PAIRS: usize = 16;
-/// … and a pair this much work, beside its expressions.
+/// The work of one pair, beside its expressions.
 const PAIR_WORK: usize = 2;
 
 /// What an evaluation has taken.

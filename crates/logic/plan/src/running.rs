@@ -18,7 +18,7 @@ use isotherm_types::fault;
 /// A plan with the further aggregates that a [`RunningPartial`] needs.
 pub struct RunningPlan {
     plan: Plan,
-    /// So many of the aggregates were asked for.
+    /// The number of aggregates that were asked for. The others are hidden counts.
     shown: usize,
     /// `None` if an accepted row cannot be retracted.
     counts: Option<HiddenCounts>,

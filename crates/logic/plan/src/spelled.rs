@@ -8,9 +8,9 @@ use crate::expr::{Comparison, Integers, Vector, Wide, vector::truth};
 use crate::sink::key_finder::{KeyFinder, Tokens, UNKNOWN, offsets, resolve};
 use std::cmp::Ordering;
 
-/// The groups of longer cells are not remembered, …
+/// The longest cell whose group is cached, in bytes.
 const CELL_BYTES_MAX: usize = 256;
-/// … nor those of more cells.
+/// Most cells whose groups are cached.
 const CELLS_MAX: usize = 1 << 16;
 
 fn row_at(rows: Option<&[u16]>, at: usize) -> usize {
@@ -21,7 +21,7 @@ fn row_at(rows: Option<&[u16]>, at: usize) -> usize {
 #[derive(Default)]
 pub struct CellGroups {
     finder: KeyFinder,
-    /// That of the integers which the finder knows without their spelling.
+    /// The spelling of the integers that the finder knows by their value alone.
     spelling: Option<u8>,
     cells: ByteSet,
     of_cells: Vec<u32>,

@@ -20,7 +20,7 @@ pub(crate) enum Extent {
     /// There are none.
     Nothing,
     Bools,
-    /// Without quotes: the least and the greatest, in units of so many decimal places.
+    /// Numbers without quotes: the least and the greatest as integers, and the decimal places of both.
     Numbers([i64; 2], u8),
     /// Texts of times, in microseconds, and whether they are dates.
     Times([i64; 2], bool),
@@ -33,7 +33,7 @@ pub(crate) enum Extent {
 pub struct Outline<'b> {
     /// The number of rows that the bounds are of.
     pub rows: usize,
-    /// So many of them do not count.
+    /// The number of rows that do not count.
     pub hidden: usize,
     /// The bounds of each field of the query, by its position.
     pub bounds: &'b dyn Fn(usize) -> &'b Bounds,
@@ -47,7 +47,7 @@ impl Outline<'_> {
 }
 
 impl Bounds {
-    /// Those of a field that no row has.
+    /// The bounds of a field that no row has.
     pub const MISSING: &'static Self =
         &Self { having: 0, has_nulls: true, extent: Extent::Nothing };
     /// No text of its bounds is longer. It is enough for a UUID with a prefix.

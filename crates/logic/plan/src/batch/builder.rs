@@ -83,7 +83,7 @@ impl BatchBuilder {
         }
     }
 
-    /// The same builder, whose batches have at most so many rows.
+    /// Limits the number of rows in each batch.
     pub fn with_rows_max(self, rows: usize) -> Self {
         Self { rows_max: self.rows_max.min(rows), ..self }
     }
@@ -105,7 +105,7 @@ impl BatchBuilder {
         self.places.names.as_ref().map(|(_, names)| names)
     }
 
-    /// The column that it would build of so many rows without the field.
+    /// The column of a field that none of the `rows` has.
     pub fn missing_column(rows: usize) -> Column {
         let codes = Packed::of(std::iter::repeat_n(0, rows), 0);
         Column::Dictionary { codes, entries: Cells::from_iter([Cell::Missing]) }

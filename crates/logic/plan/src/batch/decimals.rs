@@ -90,7 +90,7 @@ impl DecimalColumn {
         Self::pack(&digits, &places, &spellings)
     }
 
-    /// The most places. `None` if a number is too large with so many.
+    /// The largest of the `places`. `None` if a number is too large at that scale.
     fn scale(digits: &[i64], places: &[u8]) -> Option<u8> {
         let scale = *places.iter().max().filter(|scale| usize::from(**scale) < POWERS.len())?;
         for (digits, places) in digits.iter().zip(places) {

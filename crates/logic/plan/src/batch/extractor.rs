@@ -9,7 +9,7 @@ use isotherm_types::ValueKind;
 use isotherm_values::hash;
 
 const ROOT: usize = 0;
-/// A shape is taken from one in so many rows that lack the current one, so that irregular rows cost little more.
+/// The number of rows that miss the current shape before another is learned, so that irregular rows cost little more.
 const MISSES_PER_SHAPE: u64 = 64;
 
 /// A tree of paths. Each has a slot, in the order in which they were added.
@@ -49,7 +49,7 @@ pub struct Places {
     pub(super) unlisted: Option<Vec<u8>>,
     /// Whether a name has ever matched in another case.
     pub(super) has_other_case: bool,
-    /// That of an earlier value, and `has_other_case` after it.
+    /// The shape of an earlier value, and `has_other_case` after it.
     shape: Option<(Shape, bool)>,
     misses: u64,
     /// If set, it gets each top-level name, and its [bits](Extractor::name_bits). A row that has the shape has no new ones.

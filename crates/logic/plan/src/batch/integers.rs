@@ -7,13 +7,13 @@ use super::spellings::{self, FIRST_NULL, QUOTED, Spellings};
 use crate::value::{DAY, Exact, Time, Value};
 use std::ops::{Range, RangeInclusive};
 
-/// So many digits always fit into 64 bits.
+/// Most digits that always fit into 64 bits.
 const DIGITS_MAX: usize = 18;
 
 /// What integers stand for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Meaning {
-    /// Numbers with so many decimal places.
+    /// Numbers with this count of decimal places.
     Scaled(u32),
     /// Text of the form `YYYY-MM-DD`, as days since 1970.
     DateText,

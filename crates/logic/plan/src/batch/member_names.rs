@@ -33,7 +33,7 @@ impl MemberNames {
         }
     }
 
-    /// Those of both sets of rows.
+    /// The names in both sets of rows together.
     pub fn union(&self, other: &Self) -> Self {
         let (mut all, rest) =
             if other.has_others { (other.clone(), self) } else { (self.clone(), other) };

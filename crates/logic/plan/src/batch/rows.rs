@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 /// Most rows of a batch.
 pub const ROWS_MAX: usize = 4096;
-/// So many bytes are evaluated at once, divided by the number of expressions.
+/// The limit of the bytes that are evaluated at once, times the number of expressions.
 const BYTES: usize = 8 << 20;
-/// The same for rows.
+/// The limit of the rows that are evaluated at once, times the number of expressions.
 const VALUES: usize = 1 << 17;
 /// Most parts of a batch. A slice cannot end between them.
 const PARTS_MAX: usize = 32;
 
-/// The rows and the bytes of which so many expressions are computed at once. That bounds their memory and time.
+/// Most rows and bytes that are evaluated at once for this number of `expressions`. They bound memory and time.
 pub(super) fn limits(expressions: usize) -> (usize, usize) {
     let weight = expressions.max(8);
     ((VALUES / weight).clamp(1, ROWS_MAX), BYTES / weight)
@@ -34,12 +34,12 @@ impl Batch {
     /// Most expressions that a batch of [`ROWS_MAX`] rows [suits](Self::suits).
     pub const EXPRESSIONS_MAX: usize = PARTS_MAX * VALUES / ROWS_MAX;
 
-    /// Whether so many expressions can be computed of a batch that was not built for them, in bounded time.
+    /// Whether this number of `expressions` takes bounded time over a batch that was not built for them.
     pub fn suits(&self, expressions: usize) -> bool {
         self.parts(expressions).nth(PARTS_MAX).is_none()
     }
 
-    /// Divides the rows as a builder would for so many expressions. Otherwise a query could reach the limit on work only when it
+    /// Divides the rows as a builder would for this number of `expressions`. Otherwise a query could reach the limit on work only when it
     /// is cached.
     pub fn parts(&self, expressions: usize) -> impl Iterator<Item = Range<usize>> {
         let ((rows_max, bytes_max), mut start) = (limits(expressions), 0);

@@ -50,7 +50,7 @@ impl Column {
         out
     }
 
-    /// The reverse of [`Self::encode`]. `None` unless the `bytes` are a column of so many `rows`.
+    /// The reverse of [`Self::encode`]. `None` unless the `bytes` are a column with this number of `rows`.
     pub fn decode(bytes: &[u8], rows: usize) -> Option<Self> {
         let input = &mut Input(bytes);
         let column = match input.byte().filter(|_| rows <= 1 << 16)? {

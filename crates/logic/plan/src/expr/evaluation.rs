@@ -22,7 +22,7 @@ use std::rc::Rc;
 const WORK_MAX: usize = 128 << 20;
 /// The work of an operation on one value without a typed loop, beside its bytes.
 const SCALAR_WORK: usize = 32;
-/// An operation that decodes characters takes so many times as long for a byte.
+/// The factor by which an operation that decodes characters takes longer for each byte.
 const DECODING_FACTOR: usize = 8;
 
 /// What expressions are computed of.
@@ -94,7 +94,7 @@ impl<'a> Evaluation<'a> {
         self.bytes
     }
 
-    /// Counts `work`, during which its caller holds so many `further` bytes.
+    /// Counts `work`, during which its caller holds `further` bytes of memory.
     #[inline]
     pub(crate) fn spend(&self, work: usize, further: usize) -> Result<()> {
         self.tally.map_or(Ok(()), |tally| tally.spend(work, self.bytes + further))

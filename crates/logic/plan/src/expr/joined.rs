@@ -12,9 +12,9 @@ use std::sync::{Arc, OnceLock};
 
 /// The partner of a row that has none.
 pub(crate) const NO_ROW: u32 = u32::MAX;
-/// Up to so many entries are copied for each batch, whether its rows have them or not.
+/// Most entries that are copied for each batch, whether its rows have them or not.
 const FEW_ENTRIES: usize = 64;
-/// With up to so many entries for each row of a batch, an array finds the used ones more quickly than a hash table.
+/// Most entries for each row of a batch at which an array finds the used ones more quickly than a hash table.
 const ENTRIES_PER_ROW: usize = 16;
 
 /// A column of computed values. Cheap to clone.
@@ -48,7 +48,7 @@ pub(crate) struct Partners<'a> {
 }
 
 impl Partners<'_> {
-    /// Those of the `selected` rows, or of all.
+    /// The partners of the `selected` rows, or of all.
     pub(super) fn of(&self, selected: Option<&[u16]>) -> Cow<'_, [u32]> {
         selected
             .map_or(Cow::from(&self.rows), |rows| simd::gather(&self.rows, rows, |row| row).into())
@@ -182,7 +182,7 @@ impl Integers {
         Some(Self { meaning, values, bounds, nulls })
     }
 
-    /// Those of these rows, of which [`NO_ROW`] is null.
+    /// The integers of these `rows`, with null for [`NO_ROW`].
     pub(super) fn gather(&self, rows: &[u32]) -> Self {
         let (values, any) = (&self.values[..], self.bounds.0);
         let is_null = |row: &u32| *row == NO_ROW || self.get(*row as usize).is_none();

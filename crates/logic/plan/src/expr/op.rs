@@ -208,7 +208,7 @@ impl Op {
         }
     }
 
-    /// Whether it takes so many arguments.
+    /// Whether it takes `count` arguments.
     pub fn takes(self, count: usize) -> bool {
         match self {
             Self::And | Self::Or | Self::Coalesce | Self::Extreme(_) => count > 0,

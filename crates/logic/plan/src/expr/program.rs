@@ -132,7 +132,7 @@ impl Program {
         require(kept.is_some_and(|kept| kept.small() == number.small()), "a number is out of range")
     }
 
-    /// Checks that it can be evaluated over so many columns.
+    /// Checks that it can be evaluated over this number of `columns`.
     pub fn validate(&self, columns: usize) -> Result<()> {
         let mut depths: Vec<usize> = Vec::with_capacity(self.0.len());
         for expr in &self.0 {

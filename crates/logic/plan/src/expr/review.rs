@@ -26,7 +26,7 @@ pub enum TextOrder {
 pub struct Checks {
     /// The expressions that are sorted, or of which an extreme is taken, if they can be text.
     pub sorted: BTreeMap<ExprId, TextOrder>,
-    /// Those of them that are also compared with a text by `<` or `>`, as a program does that reads page after page. All
+    /// The sorted expressions that are also compared with a text by `<` or `>`, as a program does that reads page after page. All
     /// rows decide about their order, so that it is the same for every page, and the comparison follows it.
     pub bounded: BTreeSet<ExprId>,
     /// The fields that are read as text, ascending.

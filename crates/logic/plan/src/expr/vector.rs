@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
-/// Up to so many entries of a dictionary become values at once.
+/// Most entries of a dictionary that all become values at once.
 const FEW_ENTRIES: usize = 128;
 /// Longer entries are only copied for the rows that have them.
 const SHORT_BYTES: u32 = 256;
@@ -134,7 +134,7 @@ impl Integers {
         Self { meaning, values, bounds, nulls: self.nulls.clone() }
     }
 
-    /// Those of ascending `rows`, or of all rows.
+    /// The integers of ascending `rows`, or of all rows.
     pub fn of(column: &IntegerColumn, rows: Option<&[u16]>) -> Self {
         Self {
             meaning: column.meaning(),

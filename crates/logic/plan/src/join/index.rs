@@ -45,7 +45,7 @@ fn pair(bucket: u32, class: u32) -> u64 {
 }
 
 impl Index {
-    /// The index of a table with so many `rows` by these columns.
+    /// Indexes a table with this number of `rows` by these columns.
     pub fn of<'c>(columns: impl Iterator<Item = &'c Dictionary>, rows: usize) -> Self {
         let (mut keys, mut narrower, mut buckets) = (Vec::new(), Vec::new(), Vec::new());
         let mut count = 1;

@@ -119,7 +119,7 @@ impl<'a> Probe<'a> {
         Ok(round)
     }
 
-    /// Those of the rows at `positions` whose candidate in `rows` is a partner.
+    /// Keeps the rows at `positions` whose candidate in `rows` is a partner.
     fn pair(
         &self,
         positions: Vec<u16>,

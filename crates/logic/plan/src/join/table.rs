@@ -17,9 +17,9 @@ use std::sync::{Arc, OnceLock};
 pub enum JoinKind {
     /// They are left out.
     Inner,
-    /// Those of the input are kept.
+    /// Rows of the input are kept without a partner.
     Left,
-    /// Those of the table are kept. Only the coordinator can [add them](crate::Fold::of_unmatched), after it has all partials.
+    /// Rows of the table are kept without a partner. Only the coordinator can [add them](crate::Fold::of_unmatched), after it has all partials.
     Right,
 }
 
@@ -53,7 +53,7 @@ pub struct Join {
 }
 
 impl Join {
-    /// A join with a table of so many `rows`.
+    /// A join with a table that has this number of `rows`.
     pub fn new(kind: JoinKind, keys: Vec<JoinKey>, columns: Vec<Dictionary>, rows: usize) -> Self {
         let (index, kinds) = Default::default();
         Self { kind, on: None, filter: None, keys, columns, rows, index, kinds }

@@ -10,9 +10,9 @@ use crate::error::Result;
 use crate::expr::Vector;
 use std::rc::Rc;
 
-/// Up to so many combinations of codes are looked up again for each batch.
+/// Most combinations of codes that are looked up again for each batch.
 const FEW_CODES: usize = 64;
-/// Packed numbers of up to so many bits are positions in an array.
+/// Most bits of packed numbers that serve as positions in an array.
 const DENSE_BITS: u32 = 16;
 /// One of several keys gets an array for integers that are less far apart than this.
 const DENSE_WIDTH: u64 = 1 << 14;

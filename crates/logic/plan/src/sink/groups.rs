@@ -18,7 +18,7 @@ const ASKED_GROUPS: usize = 256;
 const MERGED_GROUPS: usize = 256;
 /// Most groups whose states stay in the cache of the processor.
 const CACHED_GROUPS: usize = 1 << 15;
-/// Most aggregates whose states are prefetched. Those of more would push each other out of the cache.
+/// Most aggregates whose states are prefetched. More states would push each other out of the cache.
 const PREFETCHED_MAX: usize = 3;
 
 /// A table of groups, with one accumulator for each aggregate. SQL and `aggregate` both collect their results in it.

@@ -149,7 +149,7 @@ pub(crate) fn resolve(
     Ok(codes)
 }
 
-/// The same for tokens that are too far apart for an array. That of a null means nothing.
+/// Finds the groups of tokens that are too far apart for an array. The token of a null means nothing.
 pub(super) fn remembered<T: Hash + Eq>(
     known: &mut foldhash::HashMap<T, u32>,
     tokens: impl Iterator<Item = T> + Clone,

@@ -19,7 +19,7 @@ impl Fraction {
     /// As many as a quotient has.
     const PLACES: u32 = 18;
     const WHOLE: u64 = 10_u64.pow(Self::PLACES);
-    /// That of the median.
+    /// The fraction of the median.
     pub const HALF: Self = Self { parts: Self::WHOLE / 2, descending: false };
 
     /// `None` unless the number is between 0 and 1, and has at most 18 places.

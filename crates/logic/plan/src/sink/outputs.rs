@@ -61,7 +61,7 @@ impl Outputs {
     }
 }
 
-/// Decodes a row of so many columns, and adds its diagnostics to `diagnostics`.
+/// Decodes a row with this number of `columns`, and adds its diagnostics to `diagnostics`.
 pub fn decode_row(
     mut encoded: &[u8],
     columns: usize,

@@ -5,7 +5,7 @@ use crate::value::{Value, tuple};
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 
-/// So many encoded values are recognized when they come again, as the days of many customers do.
+/// Most encoded values that are recognized when they come again, as the days of many customers do.
 const ADDED_MAX: usize = 4096;
 
 /// Keeps only hashes, so it takes far less memory than the values. A collision could only cause a needless error.

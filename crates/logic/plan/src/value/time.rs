@@ -52,7 +52,7 @@ pub struct Interval {
 }
 
 impl Interval {
-    /// So many microseconds.
+    /// An interval of microseconds, without months.
     pub fn of_micros(micros: i64) -> Self {
         Self { months: 0, micros }
     }
@@ -106,12 +106,12 @@ impl Interval {
 }
 
 impl Time {
-    /// The time so many microseconds after the start of 1970.
+    /// The time `micros` microseconds after the start of 1970.
     pub fn of_micros(micros: i64) -> Option<Self> {
         (micros, false).try_into().ok()
     }
 
-    /// The date so many days after the start of 1970.
+    /// The date `days` days after the start of 1970.
     pub fn of_days(days: i64) -> Option<Self> {
         (days.checked_mul(DAY)?, true).try_into().ok()
     }

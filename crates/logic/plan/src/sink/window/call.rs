@@ -15,7 +15,7 @@ pub enum WindowFunction {
     PercentRank,
     CumeDist,
     Ntile(NonZeroU64),
-    /// The first argument so many rows later. Beyond the partition it is the second argument, or else null.
+    /// The first argument in the row at this offset. Beyond the partition it is the second argument, or else null.
     Lead(i64),
     NthValue(NonZeroU64),
     LastValue,
@@ -25,11 +25,11 @@ pub enum WindowFunction {
 /// The first or the last row of a frame, as seen from the current row.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Edge {
-    /// That of the partition.
+    /// The edge of the partition.
     Unbounded,
-    /// So many rows later.
+    /// This number of rows later.
     Rows(i64),
-    /// So many groups of peers later.
+    /// This number of groups of peers later.
     Groups(i64),
     /// Where the one sort key, which is a number or null, is larger by this.
     Number(Exact),

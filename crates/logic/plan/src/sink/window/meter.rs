@@ -2,7 +2,7 @@
 
 use crate::error::{PlanError, Result};
 
-/// The caller is asked after about so many bytes of work. Each step counts as at least [`STEP_BYTES`].
+/// The work between two questions to the caller, in bytes. Each step counts as at least [`STEP_BYTES`].
 const UNCHECKED_BYTES_MAX: usize = 256 << 10;
 const STEP_BYTES: usize = 256;
 /// Most values that are looked at again, because the result of a frame does not follow from that of the one before it.
@@ -20,7 +20,7 @@ impl<'a> Meter<'a> {
         Self { check, bytes: 0, unchecked: 0, repeated: 0 }
     }
 
-    /// Counts a step of work that takes so much further memory.
+    /// Counts a step of work that takes `bytes` of further memory.
     #[inline]
     pub fn hold(&mut self, bytes: usize) -> Result<()> {
         self.bytes += bytes;
@@ -40,7 +40,7 @@ impl<'a> Meter<'a> {
         self.bytes -= bytes;
     }
 
-    /// Counts values that are looked at again, and have so many bytes.
+    /// Counts `values` that are looked at again, and their `bytes`.
     pub fn repeat(&mut self, values: usize, bytes: usize) -> Result<()> {
         self.repeated += values + bytes / STEP_BYTES;
         self.unchecked += bytes;
