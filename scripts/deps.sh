@@ -35,6 +35,7 @@ kubernetes       conda_environment kubernetes-server kubernetes-client kubernete
 openssl          programs    openssl
 sql-tools        libraries   crates/logic/sql/tests/reference/requirements.txt
 package-tools    libraries   client/tests/newest.txt client/tests/oldest.txt
+wheel-tools      libraries   deploy/wheel/requirements.txt
 redis-libraries  libraries   crates/serve/redis/tests/clients/requirements.txt crates/serve/redis/tests/clients/package-lock.json
 postgres-sample  libraries   crates/serve/postgres/tests/clients/sample.txt
 postgres-clients libraries   crates/serve/postgres/tests/clients/requirements.txt crates/serve/postgres/tests/clients/package-lock.json

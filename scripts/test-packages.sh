@@ -9,7 +9,7 @@ ISOTHERM_BIN=$(realpath -e "${ISOTHERM_BIN:?"the path of the isotherm binary"}")
 cd "$(dirname "$0")/.."
 
 scripts/deps.sh node || exec scripts/skip.sh "the tests of the client packages: Node.js is missing or too old"
-{ scripts/deps.sh package-tools && scripts/deps.sh --node-modules client/typescript; } ||
+{ scripts/deps.sh package-tools wheel-tools && scripts/deps.sh --node-modules client/typescript; } ||
     exec scripts/skip.sh "the tests of the client packages: their libraries could not be installed"
 tools=$(scripts/deps.sh --dir package-tools)
 out=$(mktemp -d -t isotherm-packages.XXXXXX)
@@ -22,7 +22,7 @@ export PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_ROOT_USER_ACTION=ignore PIP_NO_INDEX=
 # these meet the requirements of the package.
 install_python() {
     scripts/package-stubs.sh --check
-    "$tools/newest/bin/pip" wheel --no-build-isolation --no-deps --wheel-dir "$out" client/python
+    "$(scripts/deps.sh --dir wheel-tools)/python/bin/pip" wheel --no-build-isolation --no-deps --wheel-dir "$out" client/python
     "$tools/newest/bin/pip" install --prefix "$out/newest" "$out"/*.whl
     # A repository of its own, so that changes that are not committed yet are tested too. The variables of a Git hook
     # would point to the real one.

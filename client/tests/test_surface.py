@@ -9,6 +9,7 @@ import typing
 from collections.abc import Callable, Iterator
 
 import isotherm_client
+import pytest_isotherm
 
 from harness.process import ROOT
 from installed import NODE_PROJECT, output
@@ -89,6 +90,7 @@ def of_export(name: str, value: object) -> Iterator[str]:
 
 def test_python_surface_only_grows() -> None:
     exports = {name: getattr(isotherm_client, name) for name in isotherm_client.__all__}
+    exports |= {f"pytest_isotherm.{name}": getattr(pytest_isotherm, name) for name in pytest_isotherm.__all__}
     check("python-package", {line for name, value in exports.items() for line in of_export(name, value)})
 
 
