@@ -239,7 +239,7 @@ run-superset = ISOTHERM_BIN=$(TESTED_BIN) scripts/test-postgres.sh superset $(SE
 run-redis-clients = $(REDIS_TOOLS) && BIN=$(TESTED_BIN) scripts/test-redis.sh
 # console ## the console in Chromium; PICTURE=FILE keeps a picture
 run-console = BIN=$(abspath $(BIN)) scripts/test-pages.sh
-# deb ## the package on a new Debian system; needs root
+# deb ## the package and the tarball on a new Debian system; needs root
 run-deb = BIN=$(abspath $(BIN)) scripts/test-deb.sh
 # s3 ## backups in a bucket of SeaweedFS
 run-s3 = BIN=$(abspath $(BIN)) scripts/test-s3.sh
@@ -320,6 +320,12 @@ bench: dist ## Test: record the figures for choosing and sizing, or run the benc
 .PHONY: deb
 deb: dist ## Build: build the package for Debian
 	@BIN=$(DIST_BIN) scripts/deb.sh
+
+# BIN=FILE packs that binary, and compiles nothing. The files of an earlier release go, so that `release/*.whl` names one version.
+.PHONY: release
+release: $(if $(GIVEN_BIN),,dist) ## Build: write a tarball, the Debian package and the wheels into release/
+	@rm -f $(addprefix release/isotherm*.,tar.gz deb debug whl)
+	@BIN=$(or $(GIVEN_BIN),$(DIST_BIN)) OUT=release scripts/release.sh
 
 # With WORKLOAD or NEMESIS: runs a workload under faults for SECONDS, on NODES nodes with RANGES ranges and META_NODES
 # members of the meta service; IDLE_PERIODS=1 lets ranges hibernate. Without both: runs every workload under every fault, as

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Installs the package of BIN on a new Debian system, boots that in a container with a network of its own, and reloads,
 # stops and starts the services while clients write. No client may see an error. Needs root.
+# The other files of a release are built too, and the tarball is tried on that system.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -16,11 +17,15 @@ fi
 ROOT=$(mktemp -d /tmp/isotherm-deb.XXXXXX)
 trap 'rm -rf --one-file-system "$ROOT"' EXIT
 cp -a "$BASE/." "$ROOT"
-OUT=$ROOT/root scripts/deb.sh
+OUT=$ROOT/root scripts/release.sh
 
 cat >"$ROOT/root/test.sh" <<'END'
 set -eux
 dpkg -i /root/isotherm_*.deb
+tar -xzf /root/isotherm-*.tar.gz --strip-components=1 -C /opt
+/opt/bin/isotherm version
+cmp /opt/bin/isotherm /usr/bin/isotherm
+cmp /opt/share/doc/isotherm/NOTICE /usr/share/doc/isotherm/NOTICE
 sed -i 's/_NODES=1/_NODES=3/' /etc/isotherm/meta.env
 # Two more nodes with the same restrictions, in place of other machines.
 for n in 2 3; do

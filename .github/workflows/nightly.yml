@@ -54,6 +54,16 @@ jobs:
           node-version: latest
       - run: make test SUITE=packages
 
+  release:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/prepare
+      - run: make release
+      # The optimized binary links other libraries than that of the tests.
+      - run: make test SUITE=packages TEST=wheels BIN="$(make -s dist-binary)"
+
   jepsen:
     strategy:
       fail-fast: false
