@@ -15,21 +15,21 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-/// So few requests are not counted.
+/// A pipeline with at most this number of requests is not counted.
 const UNCOUNTED_MAX: usize = 4;
 /// Smaller batches would waste most of their commit.
 const SIZE_MIN: u32 = 64;
-/// A sender that is alone may begin so many at once.
+/// The requests that a sender may begin at once if it is alone.
 const FLOOR: u32 = 1024;
 /// A lagging sender waits for this part of the window, so that the batches of all are equal, and stay large.
 const LAGGING_PART: u32 = 8;
-/// After a slow batch or a long wait of another sender, the lagging ones get only their minimum for so long.
+/// How long lagging senders get only their minimum, after another sender has had a slow batch or a long wait.
 const CROWDED_FOR: Duration = Duration::from_secs(1);
-/// The port is strict for so long after a client has left, …
+/// How long the port is strict after a client has left.
 const STRICT_FOR: Duration = Duration::from_secs(3);
-/// … a sender then lags only after so many target times, because it also waits for capacity, …
+/// The target times after which a sender of a strict port lags. It gets more than one, because it also waits for capacity.
 const STRICT_PATIENCE: u32 = 3;
-/// … and its minimum is smaller, because it is probably served in vain.
+/// The minimum of a lagging sender of a strict port. It is small, because that sender is probably served in vain.
 const STRICT_LAGGING_SIZE: u32 = 16;
 /// A sender that waits begins one request in this time. Only the response shows whether its client has left.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
@@ -147,7 +147,7 @@ impl PipelineAdmission {
         }))
     }
 
-    /// Begins some of so many `waiting` requests; `None`: all of them, uncounted. `round` is the time of a round of replication
+    /// Begins a batch of the `waiting` requests; `None`: all of them, uncounted. `round` is the time of a round of replication
     /// without load. Cancel-safe.
     pub async fn take(
         &self,
@@ -192,7 +192,7 @@ impl PipelineAdmission {
         }
     }
 
-    /// Counts so many `requests` that are left of an earlier batch, and so do not wait again.
+    /// Counts the `requests` that are left of an earlier batch, and so do not wait again.
     pub fn resume(
         &self,
         requests: usize,
@@ -257,7 +257,7 @@ impl AdmittedBatch<'_> {
         self.size as usize
     }
 
-    /// Gives back the capacity for all but so many `requests`.
+    /// Reduces the batch to a size of `requests`, and gives back the other capacity.
     pub fn shrink_to(&mut self, requests: usize) {
         if requests < self.size() {
             let State { window, recent, .. } = &mut *self.pipelines.0.lock();
@@ -267,7 +267,7 @@ impl AdmittedBatch<'_> {
         }
     }
 
-    /// Ends it, after so many of its requests have `succeeded`.
+    /// Ends the batch. `succeeded` is the number of its requests that had no error.
     pub fn finish(self, succeeded: usize, now: Instant) {
         let (at, weight) = (Moment { now, target: self.target }, succeeded.min(self.size()));
         let mut state = self.pipelines.0.lock();

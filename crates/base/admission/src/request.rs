@@ -35,7 +35,7 @@ impl Resources {
         self.add(FixedState::default().hash_one(key) | Self::KEY_BIT);
     }
 
-    /// The same for a range.
+    /// Adds a range, unless all slots are taken.
     pub fn add_range(&mut self, range: impl Hash) {
         self.add(FixedState::default().hash_one(range) & !Self::KEY_BIT);
     }

@@ -19,7 +19,7 @@ pub struct Shares {
 }
 
 impl Shares {
-    /// Adds `bytes` to those of `origin`, unless it has its share of a memory in which so many are `free`.
+    /// Adds `bytes` to those of `origin`, unless it holds its share already. `free` is the unused part of the memory.
     pub fn try_take(&mut self, origin: &Origin, bytes: usize, free: usize) -> bool {
         let of_user = origin.user.as_ref().and_then(|user| self.users.get(user));
         let of_connection = self.connections.get(&origin.connection);

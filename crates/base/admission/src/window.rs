@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 /// How long admitted requests should take. It leaves time for full batches and for the pauses of a CPU quota, and is well below
 /// the second after which a transaction counts as abandoned.
 pub(crate) const TARGET: Duration = Duration::from_millis(250);
-/// The target grows by so many unloaded rounds of replication, so that distance is not taken for overload.
+/// The number of unloaded rounds of replication that are added to the target, so that distance is not taken for overload.
 const ROUNDS: u32 = 8;
 const TARGET_MAX: Duration = Duration::from_secs(2);
 /// The most that one request counts. A large one must leave capacity for others.
 const COST_MAX: u32 = 32;
 
-/// The target time, if a `round` of replication takes so long without load.
+/// The target time. `round` is the time of a round of replication without load.
 pub(crate) fn target(round: Duration) -> Duration {
     (TARGET + round * ROUNDS).min(TARGET_MAX)
 }
@@ -81,7 +81,7 @@ impl AdmissionWindow {
         floor + self.succeeded.0 as u32
     }
 
-    /// What is left of so many `times` the limit. Overdue requests count only if the others are slow too. Otherwise they wait
+    /// The unused part of the limit multiplied by `times`. Overdue requests count only if the others are slow too. Otherwise they wait
     /// for a key or a range, and take nothing from those.
     pub fn free_capacity(&mut self, times: u32, at: Moment) -> u32 {
         let overdue = if self.overdue > 0 && self.is_slow(at) { self.overdue } else { 0 };

@@ -14,10 +14,11 @@ const MAIN_FLOOR: u32 = 128;
 const SIDE_FLOOR: u32 = 32;
 const QUEUES_MAX: usize = 32;
 const SLOW_MAX: usize = 32;
-/// A resource stays slow for so long after one of its requests was overdue or had to wait.
+/// How long a resource stays slow after one of its requests was overdue or had to wait.
 const SLOW_FOR: Duration = Duration::from_secs(5);
-/// It becomes slow with so many overdue requests, if they are this part of their window and of all that is overdue there.
+/// The fewest overdue requests that make a resource slow.
 const OVERDUE_MIN: u32 = 4;
+/// Those requests must also be this part of their window, and of all that is overdue there.
 const OVERDUE_PART: u32 = 8;
 
 /// The kind of the requests, and a hash of their slow resources, which has [`Resources::KEY_BIT`] if any of these has.

@@ -95,7 +95,7 @@ impl Pool {
 pub struct MemoryPlan([usize; Pool::ALL.len()]);
 
 impl MemoryPlan {
-    /// The defaults for a node with so many `bytes`. From 512 MiB on they leave at least a sixteenth for all else.
+    /// The defaults for a node whose memory has `bytes`. From 512 MiB on they leave at least a sixteenth for all else.
     pub fn of(bytes: u64) -> Self {
         let mib = ((bytes >> 20) as usize).clamp(MEMORY_MIB_MIN, u32::MAX as usize);
         let mut plan = Self(std::array::from_fn(|at| Pool::ALL[at].share_of(mib)));

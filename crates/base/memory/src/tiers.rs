@@ -12,7 +12,7 @@ pub struct Tiers {
 }
 
 impl Tiers {
-    /// Divides so many `bytes` of `pool`. An eighth is only for requests that hold up to `small_max`.
+    /// Divides `pool`, whose size is `bytes`. An eighth is only for requests that hold up to `small_max`.
     pub fn new(pool: Pool, bytes: usize, small_max: usize) -> Self {
         Self { small: pool.budget(bytes / 8), large: pool.budget(bytes - bytes / 8), small_max }
     }
@@ -27,7 +27,7 @@ impl Tiers {
         Charge { held: self.small.none(), large: self.large.clone(), small_max: self.small_max }
     }
 
-    /// Takes `bytes` for a request that has taken so many `before`, if they fit now.
+    /// Takes `bytes` if they fit now. `before` is what the request has taken earlier.
     pub fn try_take(&self, bytes: usize, before: usize) -> Option<BytesHeld> {
         let small = (before + bytes <= self.small_max).then(|| self.small.try_take(bytes));
         small.flatten().or_else(|| self.large.try_take(bytes))

@@ -48,7 +48,7 @@ impl std::fmt::Debug for Pacer {
 }
 
 impl Pacer {
-    /// For a process whose CPU limit is so many `cores`, above zero.
+    /// A pacer for a process whose CPU limit is `cores`, which is above zero.
     pub fn new(cores: f64) -> Self {
         let permits = Class::ALL.map(|_| JobPermits::new());
         Self(Arc::new(Shared { pool: Arc::new(ThreadPool::new(cores)), permits }))
@@ -140,7 +140,7 @@ impl Drop for Awaited<'_> {
 }
 
 impl Account {
-    /// That of the caller's [scope](Self::scope).
+    /// The account of the caller's [scope](Self::scope).
     pub fn current() -> Option<Self> {
         ACCOUNT.try_with(Clone::clone).ok().flatten()
     }
@@ -188,7 +188,7 @@ impl Account {
         self.pacer.0.pool.charge_budget(self.class, took);
     }
 
-    /// For a thread of a library, which has `used` so much CPU time: blocks it until its class may run, for at most half a second.
+    /// Charges the CPU time that a thread of a library has `used`, and blocks it until its class may run, for at most half a second.
     /// Only the part `counted` of the time is charged, so that work which falls behind can catch up. Needs an entered runtime.
     pub fn pause_after(&self, used: Duration, counted: f64) {
         self.pacer.0.pool.pause(self.class, used, counted);

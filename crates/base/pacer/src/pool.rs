@@ -18,7 +18,7 @@ use tokio::runtime::Handle;
 /// The length of a grant beside foreground work, and without it.
 const SHORT_GRANT: Duration = Duration::from_millis(1);
 const LONG_GRANT: Duration = Duration::from_millis(4);
-/// A job that reaches no checkpoint for so long probably waits for the disk. Another may run beside it, up to two per core.
+/// A job that reaches no checkpoint within this time probably waits for the disk. Another may run beside it, up to two per core.
 const OVERDUE: Duration = Duration::from_millis(50);
 /// Interval between two samples of the foreground.
 const SAMPLE_EVERY: Duration = Duration::from_millis(10);

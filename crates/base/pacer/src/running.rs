@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-/// A thread offers its core so often. That takes the place of a low priority, which it could not raise again for its floor.
+/// The interval at which a thread offers its core to others. Yielding replaces a low priority, which it could not raise again for its floor.
 const YIELD_EVERY: Duration = Duration::from_micros(200);
 /// The CPU time after which a job should make way for the next of its queue, …
 const SLICE: Duration = Duration::from_millis(20);

@@ -22,7 +22,7 @@ const GRACE: Duration = Duration::from_millis(500);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of concurrent streams on one connection. Further streams wait.
 const STREAMS_MAX: u32 = 4096;
-/// A connection is closed if so many of its calls were cancelled before they were read. Nothing else drops a backlog of expired calls
+/// A connection is closed once this number of its calls were cancelled unread. Nothing else drops a backlog of expired calls
 /// without decoding it. Fewer must not fail the other calls of the connection.
 const CANCELLED_UNREAD_MAX: usize = 256;
 

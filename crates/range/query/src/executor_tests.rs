@@ -37,7 +37,7 @@ struct Memory {
     rows: u32,
     is_visible: fn(u32) -> bool,
     slice_time: Duration,
-    /// After so many slices the range is on another node.
+    /// The number of slices after which the range is on another node.
     slices_max: usize,
     /// The slice with this number fails after it has read its rows.
     failing_slice: Option<usize>,

@@ -7,9 +7,9 @@ use std::time::Duration;
 pub const ACTIVE_MAX: usize = 16;
 /// Most queries that wait to be read; more are refused as busy.
 pub const WAITING_MAX: usize = 256;
-/// While all permits are taken, so many further slices read cached columns or the rows that an index lacks, …
+/// Most brief slices at a time. While all permits are taken, they read cached columns or the rows that an index lacks.
 pub const BRIEF_SLICES_MAX: usize = 4;
-/// … each for a query that has had less than this time on the threads.
+/// A query gets brief slices until it has had this time on the threads.
 pub const BRIEF_TIME: Duration = Duration::from_millis(100);
 /// The suggested pause before a retry when too many queries wait.
 pub const BUSY_PAUSE: Duration = Duration::from_millis(200);
@@ -18,14 +18,14 @@ pub const BUSY_PAUSE: Duration = Duration::from_millis(200);
 pub const SMALL_PLAN_BYTES: usize = 8 << 10;
 /// … and one up to this size not for that of larger ones.
 pub const LARGE_PLAN_BYTES: usize = 128 << 10;
-/// Until it is decoded, a plan counts so many times its encoded size.
+/// The memory that a plan counts until it is decoded, as a multiple of its encoded size.
 pub const DECODED_FACTOR: usize = 32;
 /// Time limit for getting the memory of a plan. The caller gets no keep-alive message meanwhile.
 pub const PLAN_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Number of parts that are read from indexes at the same time. Each mostly waits for a check of the leadership.
 pub const INDEX_READS: usize = 512;
-/// With groups, only so many parts that they have at most this number of groups together.
+/// Most groups of all parts that are read from indexes at the same time.
 pub const INDEX_GROUPS: usize = 40_000;
 /// Time limit for the range of a slice, but not for the pacer or the work. It is reached when the range has no quorum, for example.
 pub const SLICE_TIMEOUT: Duration = Duration::from_secs(5);

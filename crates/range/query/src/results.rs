@@ -19,9 +19,9 @@ pub type ScanReason = &'static str;
 pub struct Work {
     /// Visible rows that were read.
     pub rows: u64,
-    /// Those of them that came from cached columns.
+    /// The part of `rows` that came from cached columns.
     pub cached_rows: u64,
-    /// Those of these whose columns were on disk.
+    /// The part of `cached_rows` whose columns were on disk.
     pub disk_rows: u64,
     /// Further rows, which the bounds of their columns have ruled out.
     pub skipped_rows: u64,

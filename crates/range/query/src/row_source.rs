@@ -84,7 +84,7 @@ pub trait RowSource: Send + Sync + 'static {
         timeout: Duration,
     ) -> impl Future<Output = Result<Result<KeptAnswer, MissReason>, Self::Error>> + Send;
 
-    /// Notes that a query has read so many `rows` of `part`, because no index and no total has answered it.
+    /// Notes that a query has read `rows` rows of `part`, because no index and no total has answered it.
     fn note_scanned(&self, part: &Part, query: &Repeatable, rows: u64);
 
     /// Reads the first rows of a slice, by [`Slice::read`]. Runs outside of the async threads, within a time budget

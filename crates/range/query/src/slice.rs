@@ -15,7 +15,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The size of a fold is checked after so many single rows.
+/// The number of single rows between two checks of the size of a fold.
 const MEASURED_ROWS: u64 = 64;
 
 /// A read of the first rows of a part.
@@ -28,7 +28,7 @@ pub struct Slice {
     pub(crate) no_index: bool,
     /// The fold to continue. It stays here if the slice is refused before a row is read.
     pub(crate) fold: Arc<Mutex<Option<PausedFold>>>,
-    /// The slice ends when the fold has grown by so many bytes.
+    /// The growth of the fold, in bytes, at which the slice ends.
     pub(crate) growth_max: usize,
     pub(crate) stride: Stride,
     pub(crate) memory: ByteBudget,

@@ -17,7 +17,7 @@ const FACTOR: usize = 8;
 pub(crate) enum Stride {
     /// Whole chunks of columns, or full batches.
     Full,
-    /// So many stored rows.
+    /// A fixed number of stored rows.
     Rows(usize),
     /// One row, which may take more memory than the pool has. Only one slice of a node has this stride at a time.
     Oversized,

@@ -12,7 +12,7 @@ use isotherm_transport::Principal;
 use isotherm_types::{Key, KeyRange, Timestamp};
 use std::time::Duration;
 
-/// Keys are shown with at most so many bytes.
+/// Most bytes of a key that an error shows.
 const SHOWN_BYTES_MAX: usize = 128;
 
 /// A message whose sender may use everything that it names.

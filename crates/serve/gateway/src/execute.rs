@@ -38,7 +38,7 @@ use tokio::sync::Semaphore;
 /// Most messages that wait for a slow client, and their bytes; the scan stops at this limit.
 const MESSAGES_AHEAD: usize = 2;
 const BYTES_AHEAD: usize = 2 << 20;
-/// The pages of so many scans fit into the pool of streams.
+/// The number of scans whose pages fit into the pool of streams.
 const SCANS: usize = 64;
 
 /// The memory of the rows that one request keeps.
@@ -166,7 +166,7 @@ impl Gateway {
         ReadMemory(self.pools.reads.charge())
     }
 
-    /// The same for `bytes` that are released by themselves, of a request that has read so many `before`.
+    /// Takes `bytes` of the pool of reads, which are released separately. `before` is what the request has read earlier.
     pub fn try_reserve(&self, bytes: usize, before: usize) -> Result<BytesHeld, GatewayError> {
         self.pools.reads.try_take(bytes, before).ok_or_else(|| exhausted(Pool::Reads))
     }

@@ -11,7 +11,7 @@ pub(crate) struct WorkDone {
     pub ranges: BTreeSet<RangeId>,
     pub rows: u64,
     cached_rows: u64,
-    /// Those of them whose columns were on disk.
+    /// The part of `cached_rows` whose columns were on disk.
     disk_rows: u64,
     /// Rows that were not read, because the bounds of their columns could not match.
     skipped_rows: u64,

@@ -30,7 +30,7 @@ pub const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Approximate memory of a unary call, in addition to its message. A small transaction allocates about 10 KB.
 const CALL_BYTES: usize = 12 << 10;
-/// The same for a call that waits: its stream, headers and task.
+/// Approximate memory of a call that waits: its stream, headers and task.
 const WAITING_BYTES: usize = 3 << 10;
 /// Calls up to this size never take the overdraft, because their number would keep it from the others.
 const SMALL_BYTES: usize = 64 << 10;

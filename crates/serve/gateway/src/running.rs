@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-/// So many cancellations are remembered, for parts and retries that arrive after them.
+/// Most cancellations that are kept for parts and retries that arrive after them.
 const CANCELLED_MAX: usize = 256;
 /// Most slow queries that are logged in one period.
 const LOGGED_MAX: usize = 60;

@@ -8,9 +8,9 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// All files together may have so many times the memory of queries, …
+/// The limit of all files together, as a multiple of the memory of queries.
 const MEMORY_FACTOR: usize = 16;
-/// … and this part of the free space, which writes need more.
+/// The files also take at most this part of the free space, which writes need more.
 const FREE_PART: u64 = 8;
 const WRITE_BYTES: usize = 256 << 10;
 /// A growing file takes its space in steps of this size.
@@ -48,7 +48,7 @@ impl SpillSpace {
         Self { dir: dir.into(), budget, kept_bytes: KEPT_BYTES_MIN.max(memory_bytes / KEPT_PART) }
     }
 
-    /// Adds so many `bytes` to what a file has `held`.
+    /// Adds `bytes` to what a file has `held`.
     fn reserve(&self, held: &mut BytesHeld, bytes: usize) -> io::Result<()> {
         let disk = rustix::fs::statvfs(&*self.dir)?;
         let capacity = disk.f_bavail.saturating_mul(disk.f_frsize) / FREE_PART;

@@ -40,7 +40,7 @@ impl StatementCosts {
         }
     }
 
-    /// Those of one `user`, or of all.
+    /// The costs of the statements of one `user`, or of all users.
     pub(crate) fn of(&self, user: Option<&str>) -> Vec<StatementCost> {
         self.0.iter().filter(|of| user.is_none_or(|user| user == of.user)).cloned().collect()
     }

@@ -83,7 +83,7 @@ fn size_class(sql: &str) -> usize {
 }
 
 impl Gateway {
-    /// Waits for the memory of the syntax tree of `sql`, and for so many bytes `more`.
+    /// Waits for the memory of the syntax tree of `sql`, and for `more` bytes beyond that.
     pub async fn tree_memory(&self, sql: &str, more: usize) -> Result<BytesHeld, GatewayError> {
         let pool = &self.pools.statements[size_class(sql)];
         // Otherwise a long statement would wait until a small node runs no other.

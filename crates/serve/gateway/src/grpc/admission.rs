@@ -22,13 +22,14 @@ use tonic::codegen::{Service, http};
 use tonic::server::NamedService;
 use tonic::{Code, Status};
 
-/// These ask no leader, and work that has begun depends on them.
+/// The methods that are never shed, because they ask no leader and work that has begun depends on them.
 const NEVER_SHED: [&str; 3] = ["/Timestamp", "/Hold", "/Release"];
+/// The methods that carry many transactions.
 const WITH_MANY: [&str; 2] = ["/TransactMany", "/TransactEach"];
 
 /// A shorter wait in the socket is no overload, even if it is too long for a hasty caller.
 const OVERLOAD_DELAY: Duration = Duration::from_millis(250);
-/// A call waits for memory for a quarter of its time, and at most so long.
+/// Longest wait of a call for memory. It also waits for at most a quarter of its time.
 const MEMORY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The refusal of a call that is not decoded. It is built once, because a flood gets little else.
@@ -71,7 +72,7 @@ pub(super) struct AdmittedCall {
     pub memory: Arc<Mutex<CallMemory>>,
     pub origin: Origin,
     pub deadline: Option<Instant>,
-    /// It has to be told how the transactions have ended, which no status shows.
+    /// The call itself tells the throttle how its transactions have ended, because no status shows that.
     pub throttle: Arc<ConnectionThrottles>,
 }
 

@@ -7,7 +7,7 @@ use crate::resp::Reply;
 use isotherm_client::{ClientError, ErrorKind};
 use isotherm_gateway::GatewayError;
 
-/// The reply for `error`. That of a write says whether it may have been applied.
+/// The reply for `error`. The reply to a write says whether it may have been applied.
 pub fn error_reply(error: GatewayError, is_write: bool) -> Reply {
     match &error {
         GatewayError::Denied(_) => Reply::error(format!("NOPERM {error}")),

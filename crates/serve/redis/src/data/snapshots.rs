@@ -1,7 +1,7 @@
 //! The snapshots that the connections of a node share.
 //!
-//! A pipeline of random keys has few keys in each range, and a script often one. So much of their cost is that of their timestamps
-//! and requests. Several together need no more of those than one.
+//! A pipeline of random keys has few keys in each range, and a script often one. Timestamps and requests are therefore most of
+//! their cost, and several readers together need no more of them than one.
 
 use super::combiner::Combiner;
 use futures::future::join_all;

@@ -20,7 +20,7 @@ use tokio::time::{timeout, timeout_at};
 
 /// How long a command or a commit may hold up other scripts.
 pub(super) const PATIENCE: Duration = Duration::from_millis(100);
-/// The same for a command during an outage, when hundreds of scripts can stall one after the other.
+/// The patience with a command during an outage, when hundreds of scripts can stall one after the other.
 const OUTAGE_PATIENCE: Duration = Duration::from_millis(2);
 /// A row that takes this long indicates an outage.
 const OUTAGE_AFTER: Duration = Duration::from_millis(500);

@@ -17,7 +17,7 @@ pub(super) struct BlockMemory {
 }
 
 impl BlockMemory {
-    /// Takes so much of `whole` that a user who is alone gets `user_bytes`.
+    /// Takes a share of `whole` in which a user who is alone gets `user_bytes`.
     pub fn new(whole: &ByteBudget, user_bytes: usize) -> Arc<Self> {
         let all = whole.share(user_bytes + user_bytes.div_ceil(HELD_PER_FREE));
         Arc::new(Self { all, users: Mutex::default() })

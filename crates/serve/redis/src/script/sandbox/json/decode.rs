@@ -37,7 +37,7 @@ struct Decoder<'a> {
     /// The current token, and where it is.
     token: Token<'a>,
     offset: usize,
-    /// The tables that have not ended, each with the key of its next value. That of an array is an integer.
+    /// The tables that have not ended, each with the key of its next value. The key in an array is an integer.
     open: Vec<(Table, Value)>,
 }
 
