@@ -1,4 +1,4 @@
-//! Transactions that this node coordinates, and the admission of the steps that it receives.
+//! Transactions that this node coordinates, and the memory limit for the steps that it receives.
 //!
 //! Steps have a memory budget of their own, because requests that wait for them can fill the common one.
 
@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// The part of a node in transactions.
+/// The coordinator of a node, and its memory for the steps that it receives.
 pub struct Transactions {
     coordinator: Coordinator<StepSender>,
     pub(super) step_memory: ByteBudget,
@@ -34,7 +34,7 @@ impl Transactions {
         memory: &MemoryPlan,
         stop: CancellationToken,
     ) -> Arc<Self> {
-        // The coordinator waits for steps, so each has its own half.
+        // Transactions wait for steps, so the coordinator and the steps each get half of the pool.
         let bytes_max = memory.bytes(Pool::Transactions) / 2;
         let coordinator = Coordinator::new(sender, bytes_max);
         let transactions =
@@ -71,7 +71,8 @@ impl Transactions {
         body(finished)
     }
 
-    /// Whether `transaction` can be written as its [`Transaction::lone_commit`]. Only a coordinator ends the mark of a failing range.
+    /// Whether `transaction` can be written as its [`Transaction::lone_commit`]. A failing range needs the coordinator,
+    /// because only the coordinator notes that the range answers again.
     pub(super) fn needs_no_coordinator(
         &self,
         store: &Store,
@@ -95,7 +96,7 @@ impl Transactions {
             Ok(_) => Err(wire_error(RangeError::Indeterminate)),
             Err(error) => Err(wire_error(error)),
         };
-        // A redirected one is counted where it ends.
+        // A redirected transaction is counted where it ends.
         if !finished.as_ref().is_err_and(|error| error.retry() == Retry::Reroute) {
             self.coordinator.count(&finished, time);
         }
@@ -107,7 +108,8 @@ impl Transactions {
         self.coordinator.is_failing(key)
     }
 
-    /// The write of a step whose message takes `message_bytes`. Half of the memory is kept for steps that free keys.
+    /// Decodes a step into a write, or refuses it as busy. Its message takes `message_bytes`. Half of the memory is kept
+    /// for steps that free keys.
     pub(super) fn admit(
         &self,
         step: &[u8],
@@ -135,7 +137,7 @@ pub(super) fn is_step(request: &RangeRequest) -> bool {
     matches!(request.body, Some(range_request::Body::Step(_)))
 }
 
-/// Whether `sender` has the rights of a node. Without certificates every sender has.
+/// Whether `sender` has the rights of a node. Without certificates, every sender has them.
 pub(super) fn is_node(sender: &Principal) -> bool {
     sender.peer().is_none_or(|peer| peer.role == Role::Node)
 }

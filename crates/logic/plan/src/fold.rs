@@ -1,4 +1,4 @@
-//! Folds batches into a partial.
+//! Evaluates a plan on batches of rows, and collects the outcome in a partial result.
 
 use crate::batch::{Batch, BatchBuilder, Cell, Column, Field, Outline};
 use crate::broken;
@@ -19,7 +19,7 @@ use isotherm_types::limits::{SQL_NAME_BYTES_MAX, SQL_PAGE_BYTES};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-/// Folds batches under one plan. Only for a [`Sink::Page`] they must come in key order.
+/// Folds batches under one plan. They may come in any order, except that a [`Sink::Page`] needs key order.
 #[derive(Default)]
 pub struct Fold {
     partial: Partial,
@@ -57,7 +57,7 @@ impl Fold {
         self.add_within(plan, batch, &|_| Ok(()))
     }
 
-    /// The same, for as long as `progress` lets it.
+    /// As [`Self::add`], but reports its work to `progress`, which can end it with an error.
     pub fn add_within(
         &mut self,
         plan: &Plan,
@@ -74,7 +74,8 @@ impl Fold {
         self.pruner.get_or_insert_with(|| Pruner::of(plan)).is_some()
     }
 
-    /// Adds rows without their cells, if their bounds tell all that they would add. Returns whether they do. Not for a page.
+    /// Counts rows without reading their values, if the bounds of their columns show that the condition accepts none of them.
+    /// Returns whether it has skipped them. The sink must not be a page.
     pub fn skip(&mut self, plan: &Plan, parts: &[Outline<'_>]) -> bool {
         let pruner = self.pruner.get_or_insert_with(|| Pruner::of(plan));
         pruner.as_ref().is_some_and(|pruner| pruner.skip(plan, parts, &mut self.partial.report))

@@ -6,12 +6,12 @@
 //! | [`batch`] | finds the fields of rows in one pass, and stores them as columns |
 //! | [`expr`] | expressions: one scalar function defines each operation, and typed loops speed up the usual ones |
 //! | [`join`] | pairs rows with those of small tables |
-//! | [`diagnostics`] | what the rows show that can surprise the reader of a result |
+//! | [`diagnostics`] | records of suspicious values, which can make a result wrong or surprising |
 //! | [`sink`] | what is kept of the accepted rows: groups, the best rows, or a page; and windows over such rows |
 //!
 //! A node folds batches under a [`Plan`] into a [`Partial`]. Partials of disjoint spans merge in any order, and
 //! [`Finish`] makes rows of their groups. No result depends on how the rows were divided into spans and batches.
-//! A [`RunningPartial`] can also take rows back.
+//! A [`RunningPartial`] can also remove rows that it has added.
 
 pub mod batch;
 mod broken;

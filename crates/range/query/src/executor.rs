@@ -1,4 +1,4 @@
-//! The executor: takes queries of all callers.
+//! The executor, which admits and runs the queries of all callers of a node.
 
 use crate::admission::{QueryAdmission, QueryTicket};
 use crate::gather::send_all;

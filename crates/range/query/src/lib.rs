@@ -1,28 +1,28 @@
-//! The executor of queries: computes aggregates over the ranges of one node, next to their rows, so that only
+//! The executor of queries: computes SQL plans and aggregates over the ranges of one node, next to their rows, so that only
 //! partial results are sent. Other systems call it the coprocessor.
 //!
 //! | file | what |
 //! |---|---|
 //! | `executor.rs`, `admission.rs` | [`Executor`]: how many queries run, and how many wait |
-//! | `plan_memory.rs` | [`PlanMemory`]: limits the tables that plans bring along |
+//! | `plan_memory.rs` | [`PlanMemory`]: limits the memory of plans, which can contain the tables of joins |
 //! | `reader.rs` | reads the parts of a [`Query`] slice by slice, large ones in parallel |
 //! | `repeated.rs` | [`Repeatable`]: a query that kept totals may answer |
 //! | `slice.rs`, `slice_budget.rs` | [`Slice`]: folds rows until a time budget is spent |
 //! | `stride.rs` | how many rows a slice evaluates at once |
 //! | `partial_fold.rs` | the fold that one thread continues until it is sent |
-//! | `results.rs`, `gather.rs` | merges what is complete at about the same time |
+//! | `results.rs`, `gather.rs` | merges the partial results that are complete at about the same time |
 //! | `row_source.rs` | [`RowSource`]: where the rows come from; the range store implements it |
 //! | `result_sink.rs` | [`ResultSink`]: where the results go; the gRPC layer implements it |
 //! | `limits.rs` | all limits |
 //!
-//! Each slice takes some milliseconds, with its own leadership check (read index) and its own snapshot of the
+//! Each slice takes about 20 ms of CPU time, with its own leadership check (read index) and its own snapshot of the
 //! rows. All slices of a query read at the same timestamp, so the result does not depend on the slicing, no
 //! snapshot is kept for long, and many queries share the scan threads fairly. If a slice cannot be read (the
 //! range was split, or the leader changed), the rest of the part is refused, and the caller requests it from
 //! the current leader.
 //!
-//! Partial results count toward a budget until they are sent. No query waits for it: when it is half full, queries send small
-//! pieces, and read on only when those have left.
+//! Partial results count toward a budget until they are sent. When the budget is half full, queries do not wait for memory.
+//! They send small pieces instead, and continue to read only after those are sent.
 
 mod admission;
 mod error;

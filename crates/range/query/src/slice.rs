@@ -1,4 +1,4 @@
-//! One slice of a part: its first rows, as many as a time budget allows.
+//! A slice reads the first unread rows of a part of a range, as many as its time budget allows.
 
 use crate::results::Work;
 use crate::stride::{Stride, StrideMeter};
@@ -61,7 +61,7 @@ impl Slice {
         budget: &mut SliceBudget<'_>,
     ) -> Result<(SliceResult, ReadOutcome), S::Error> {
         let (span, at, started) = (&self.part.span, self.at, Instant::now());
-        // It is gone only if the caller has stopped waiting.
+        // The paused fold is missing only if the caller has stopped waiting.
         let paused = self.fold.lock().take().unwrap_or_default();
         let bytes_max = paused.size_bytes() + self.growth_max;
         let meter = RefCell::new(StrideMeter::new(
@@ -196,7 +196,7 @@ pub(crate) struct Advance {
     pub work: Work,
     /// The rest of its span.
     pub rest: Option<KeyRange>,
-    /// Whether a longer stride would have done.
+    /// Whether a longer stride would have stayed within the limits.
     pub is_light: bool,
 }
 
@@ -206,5 +206,5 @@ pub(crate) enum Sliced {
     Overrun(Duration),
 }
 
-/// What has become of a slice.
+/// The outcome of a slice: its fold and progress, an overrun, or an error.
 pub struct SliceResult(pub(crate) Result<Sliced, AggregateError>);

@@ -14,7 +14,7 @@ use isotherm_types::{Fault, Key, KeyRange, Timestamp};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Most time at the end of a request in which no Prepare or Commit runs.
+/// The longest time that is reserved at the end of a request for learning its outcome. No Prepare or Commit runs in it.
 const RESERVE_MAX: Duration = Duration::from_millis(400);
 
 /// How long an attempt that has failed keeps its intents while it asks the primary range.
@@ -109,7 +109,7 @@ pub struct Attempting<'a, R> {
     pub transaction: &'a Transaction,
     pub deadlines: TxnDeadlines,
     pub attempt: Attempt,
-    /// Keys that may have intents. Unless this attempt is the committed one, the verdict permits to remove them.
+    /// Keys that may have intents. Once the attempt has ended, these intents may be removed unless it has committed.
     pub prepared: Vec<Key>,
     /// Whether a Commit may have taken effect, or may still, although the verdict does not say so.
     pub is_in_doubt: bool,
@@ -211,7 +211,7 @@ impl<R: Ranges> Attempting<'_, R> {
         }
     }
 
-    /// After a step that was refused, when this attempt cannot commit. The cause may be that an earlier attempt has
+    /// Ends an attempt that cannot commit because a step was refused. The cause may be that an earlier attempt has
     /// committed, so only the primary range can make a failure final.
     async fn settle(&self, verdict: AttemptEnd) -> AttemptEnd {
         if self.steps.shared.faults.is_on(Fault::UnsettledFailure) {
@@ -240,7 +240,8 @@ impl<R: Ranges> Attempting<'_, R> {
         }
     }
 
-    /// After a Commit without a decision. A copy of it could still succeed, so only the primary range can abort.
+    /// Ends an attempt whose Commit has returned no decision. A copy of that Commit could still succeed,
+    /// so only the primary range can abort.
     async fn withdraw(&mut self, verdict: AttemptEnd) -> AttemptEnd {
         match self.abort(None, self.deadlines.response).await {
             AttemptEnd::Again(_) => {

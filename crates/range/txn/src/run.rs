@@ -146,8 +146,8 @@ impl<R: Ranges> Run<R> {
         let _ = self.steps.resolve(attempt, None, keys, Instant::now() + CLEANUP_TIMEOUT).await;
     }
 
-    /// Responds with the results of the committed `attempt`, and resolves its intents on the `undecided` keys. Without
-    /// such keys it has no record, or another coordinator.
+    /// Responds with the results of the committed `attempt`, and resolves its intents on the `undecided` keys. If there
+    /// are no such keys, the attempt has no record, or another coordinator completes it.
     async fn finish(
         &self,
         caller: Responder,

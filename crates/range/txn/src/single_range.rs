@@ -1,6 +1,6 @@
 //! Transactions whose keys are all in their primary range. Each is a single Commit, which its node writes like a put.
 //!
-//! The Commit is the one that a coordinator would send, so a repetition finds the same outcome on either way.
+//! The Commit is the one that a coordinator would send, so a repetition finds the same outcome with or without a coordinator.
 
 use crate::attempt::AttemptEnd;
 use crate::ranges::busy;

@@ -1,7 +1,7 @@
 //! Passes the reads and writes of a stream through the admission controller of the node (ADR 0056).
 //!
-//! Every port reaches the ranges through such streams, so this is the one place of admission. Steps pass freely, because their
-//! transaction was admitted and may hold keys. Scans and bulk writes are paced instead.
+//! Every port reaches the ranges through such streams, so only here do requests wait for the controller. The steps of a
+//! transaction skip it, because the transaction was admitted and may hold keys. Scans and bulk writes are paced instead.
 
 use super::{Context, OPERATION_BYTES, Served};
 use crate::metrics as names;
@@ -18,11 +18,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The further keys of a request, and the bytes, that cost about as much as one put.
+/// This many keys of a request, or `BYTES_PER_COST` of its bytes, add about the cost of one put.
 const KEYS_PER_COST: usize = 4;
 const BYTES_PER_COST: usize = 8 << 10;
 const TRANSACTION_COST: usize = 4;
-/// A stream that is behind for less may only have waited for the next period of a CPU quota.
+/// The shortest delay of a stream at which requests are shed. A shorter one may only be a wait for the next period of a CPU quota.
 const LATE_MIN: Duration = Duration::from_millis(250);
 const LATE_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Upper bound of the timeout in a request.
@@ -61,7 +61,7 @@ impl StreamAdmission {
         refused: &mut Vec<RangeResponse>,
     ) -> Vec<AdmittedRequest> {
         let stream = &*context.stream;
-        // Other ranges only redirect, or hold their requests for an election.
+        // Requests for ranges that this node does not serve need no admission: they are redirected, or held for an election.
         let mut served = foldhash::HashMap::default();
         let mut serves =
             |range| *served.entry(range).or_insert_with(|| stream.store.serves(RangeId(range)));
@@ -86,12 +86,12 @@ impl StreamAdmission {
         admitted
     }
 
-    /// Waits for the end of some waits. Cancel-safe.
+    /// Waits until the controller has admitted or refused some waiting requests, and returns their ids and verdicts. Cancel-safe.
     pub async fn verdicts(&self) -> Vec<(u64, Verdict)> {
         self.handle.verdicts().await
     }
 
-    /// Returns the requests that `verdicts` admit, by the message in which they came. Adds the others to `refused`.
+    /// Returns the requests that `verdicts` admit, grouped by the message in which they came. Adds the others to `refused`.
     pub fn resume(
         &mut self,
         verdicts: Vec<(u64, Verdict)>,
@@ -125,8 +125,8 @@ impl StreamAdmission {
     }
 }
 
-/// Moves the reads and writes to `refused` that may have spent a quarter of their time in the stream, which has been behind for
-/// `delay`. Admission would cost several times as much, and take them for new ones.
+/// Refuses the reads and writes that may have spent a quarter of their timeout in the stream, which has been behind for `delay`.
+/// The admission controller would take several times as long to refuse them, and would treat them as newly arrived.
 pub(super) fn shed_late(
     stream: &Served,
     requests: &mut Vec<RangeRequest>,
@@ -157,7 +157,7 @@ fn timeout_of(ms: u32) -> Duration {
     if ms == 0 { TIMEOUT_MAX } else { Duration::from_millis(ms.into()).min(TIMEOUT_MAX) }
 }
 
-/// The keys that stand for all of `ops`.
+/// The keys of the first two and the last of `ops`, which admission takes as a sample of all.
 fn some_keys(ops: &[WriteOp]) -> impl Iterator<Item = &Key> {
     ops.iter().take(2).chain(ops.iter().skip(2).next_back()).map(|op| &op.key)
 }
@@ -202,7 +202,7 @@ fn arrival<'a>(stream: &'a Served, request: &'a RangeRequest) -> Option<Arrival<
             resources.add_range(stream.relay.known_range_of(key).filter(|_| !is_failing));
         }
     }
-    // Only a gateway speaks for others.
+    // Only a node may name the user and the connection for which its gateway forwards a request.
     let (user, connection) = match stream.sender.peer() {
         Some(peer) if !is_node(&stream.sender) => (&*peer.name, 0),
         _ => (request.user.as_str(), request.connection),

@@ -23,7 +23,7 @@ pub struct Summary {
     pub max: Option<Exact>,
 }
 
-/// The state of one function for one group. Partials contain the position of a variant, so new ones go to the end.
+/// The state of one function for one group. Encoded partials identify a variant by its position, so add new variants at the end.
 #[derive(Clone, Serialize, Deserialize)]
 #[allow(missing_docs)]
 pub enum Accumulator {
@@ -31,7 +31,7 @@ pub enum Accumulator {
     Empty,
     Count(u64),
     Sum(Exact),
-    /// The best value, and how many were not numbers.
+    /// The minimum or maximum so far, and the number of values that were not numbers.
     Extreme(Box<(Value, u64)>),
     Moments(Box<Moments>),
     /// How often each encoded value occurs.
@@ -50,11 +50,11 @@ pub enum Accumulator {
     Digest(u128),
 }
 
-/// The value with the best ordinal.
+/// The minimum or maximum so far, compared by [`Value::ordinal`].
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Ranked {
     ordinal: Value,
-    /// Null if it is the ordinal, which a long text would otherwise be sent beside.
+    /// Null if the value equals its ordinal, so that a long text is not sent twice.
     value: Value,
     /// How many ordinals were not numbers.
     others: u64,
@@ -163,7 +163,7 @@ impl Accumulator {
         }
     }
 
-    /// Adds a value that is not null. Functions of numbers get nothing else, because the planner converts their argument.
+    /// Adds a value that is not null. Numeric functions get only numbers, because the planner converts their argument.
     pub fn add(&mut self, function: Function, value: &Value, buffer: &mut Vec<u8>) {
         if let (Function::Choice(choice), Value::Text(pair)) = (function, value)
             && let Ok([by, value]) = tuple::decode(pair, 2).as_deref()

@@ -1,4 +1,4 @@
-//! An increment that is a guard.
+//! The operation `add`: an increment with bounds, such as a quota. It is a guard of its transaction.
 
 use super::attempt::GuardReason;
 use super::incr::{Incr, counter_value};
@@ -6,7 +6,7 @@ use super::{Bounds, ConflictClass, Dump, OpResult, Operation, Row, Weight};
 use crate::Change;
 use isotherm_types::{ClusterVersion, Expiry, Key, Timestamp};
 
-/// Adds to a decimal 64-bit integer, or cancels its transaction if there is no sum within the bounds.
+/// Adds to a decimal 64-bit integer, or cancels its transaction if the value is no such integer, or the sum overflows or breaks a bound.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Add {
     /// Key to write.
@@ -26,7 +26,7 @@ impl Add {
         Incr { key: Key::new(), by: self.by, expiry: self.expiry }
     }
 
-    /// Why it fails on `row`, if it does.
+    /// Why this add fails on `row`; `None` if it succeeds.
     pub fn failure(&self, row: Option<&Row>) -> Option<GuardReason> {
         let Some(current) = counter_value(row) else { return Some(GuardReason::NotANumber) };
         let Some(sum) = current.checked_add(self.by) else { return Some(GuardReason::Overflow) };
@@ -66,7 +66,7 @@ impl Operation for Add {
     }
 
     fn evaluate(self, row: Option<Row>, ts: Timestamp) -> (Change, OpResult) {
-        // Admission ensures the bounds for every order of the queue.
+        // The guard was tested before, for every order in which the intents of the key can commit.
         self.unguarded().evaluate(row, ts)
     }
 

@@ -1,8 +1,9 @@
-//! Whether operations may join the queue of their key.
+//! Tests guards, such as the quota of an add, and decides whether operations may join the queue of intents on their key.
+//! This is a part of apply, and unrelated to the admission control of a node.
 //!
 //! Invariant: every guard in a queue holds, whichever undecided intents commit and in whichever order, provided that
-//! each commits below its `before`. Nothing here writes, not even to an expired row: a queued intent may still
-//! execute below the deadline.
+//! each commits below its timestamp `before`. Nothing here writes or deletes, not even an expired row, because a queued
+//! intent may still execute at a timestamp below the row's deadline.
 
 use super::access::{OpCounts, amount};
 use super::queue::Queue;
@@ -17,14 +18,16 @@ pub(crate) type Seen = Option<Bytes>;
 
 /// The decision about the operations of one request on one key.
 pub(crate) enum Verdict {
-    /// Their guards hold, below this timestamp if there is one.
+    /// Their guards hold. If a timestamp is given, they hold only for a commit below it.
     Admitted(Option<Timestamp>),
     /// This guard fails, whatever becomes of the queue.
     Failed(GuardFailure, Option<Seen>),
+    /// The operations conflict with intents in the queue.
     Blocked,
 }
 
-/// Decides about `ops` at `ts`. `row` is the newest version, expired or not. `incr_ignores_bounds` is a fault switch.
+/// Decides whether `ops`, which have one key, may join its `queue` at `ts`.
+/// `row` is the newest version, expired or not. `incr_ignores_bounds` is a fault switch.
 pub(crate) fn admit(
     queue: Option<&Queue>,
     row: Option<Row>,
@@ -44,9 +47,9 @@ pub(crate) fn admit(
     if incr_ignores_bounds && !access.has_guards() {
         return Verdict::Admitted(None);
     }
-    // The escrow test needs one starting value for all guards. Intents below a passed deadline start from the old
-    // value and later ones from 0, and a new deadline would do the same to the guards behind it. A deadline that is
-    // still ahead does no harm, because every guard commits below it.
+    // The escrow test needs one starting value for all guards. If the row has expired, intents from before its deadline
+    // start from the old value, and later ones from 0. An operation that sets a deadline would divide the guards behind it
+    // in the same way. An existing deadline in the future does no harm, because every guard commits below it.
     let has_deadline = row.as_ref().is_some_and(|row| row.expires_at.is_some());
     let sets_deadline = !has_deadline && access.expiring + queue.access.expiring > 0;
     if sets_deadline || expired_at.is_some_and(|at| queue.starts_before(at)) {
@@ -73,7 +76,7 @@ fn try_guards(mut row: Option<Row>, ops: &[TxnOp], ts: Timestamp) -> Verdict {
         if at == last {
             break;
         }
-        // From an absolute deadline on, the operation deletes the row that the next guard sees here.
+        // A commit at or after an absolute deadline would delete the row that the next guard sees, so it must come earlier.
         if let Some(expiry @ Expiry::At(_)) = op.expiry()
             && expiry.deadline(ts) > ts
         {

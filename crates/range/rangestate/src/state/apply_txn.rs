@@ -1,4 +1,4 @@
-//! The steps of transactions, sweeps of expired rows, and deletes of spans.
+//! Applies the steps of transactions, sweeps of expired rows, and deletes of spans.
 
 use super::bounds::REPLACED_BYTES_MAX;
 use super::entry::OpenEntry;
@@ -24,7 +24,7 @@ struct Commit {
 }
 
 impl OpenEntry<'_> {
-    /// Applies the step that is operation number `index` of the entry. It has a reply only if the entry is awaited.
+    /// Applies the step that is operation number `index` of the entry. Returns a reply only if a request on this node waits for the entry.
     pub fn step(&mut self, step: TxnStep, index: u32) -> Result<Option<WriteReply>, StorageError> {
         let at = Position { ts: self.ts, index };
         let reply = match step {
@@ -39,7 +39,7 @@ impl OpenEntry<'_> {
                 let outcome = self.abort(&attempt, request.as_ref(), digest, failure);
                 outcome.map(|outcome| StepReply::Decided { outcome, results: Vec::new() })
             }
-            // The next write of these keys could otherwise lie below their newest version.
+            // Resolve must have a later timestamp than Commit, or the next write of these keys could lie below their newest version.
             TxnStep::Resolve { commit: Some(commit), .. } if commit.ts >= at.ts => {
                 Err(WriteReply::Busy)
             }
@@ -199,7 +199,7 @@ impl OpenEntry<'_> {
                 let Some(row) = self.overlay.get(key)? else { continue };
                 bytes += row.value.len() as u64;
                 let Some(deadline) = row.expires_at else { continue };
-                // Such an intent may still read or renew the row.
+                // An intent from before the deadline may still read or renew the row.
                 let is_needed = self.table.has_intent_before(key, deadline);
                 if !is_needed || self.rules.txn_faults.sweep_ignores_intents {
                     self.overlay.expire(key, self.ts)?;

@@ -1,4 +1,4 @@
-//! What the requests of one entry work on.
+//! The state that the requests of one log entry read and change while it is applied.
 
 use super::digests::Digests;
 use super::entry_results::EntryResults;

@@ -17,7 +17,7 @@ pub(super) type Results = Vec<(u32, OpResult)>;
 #[derive(Clone, Copy)]
 struct Part {
     count: usize,
-    /// The fields of their [`Intent`]; `None` if they have one already.
+    /// `before` and `met_bytes` for the new [`Intent`] of these operations; `None` if they have an intent already.
     new: Option<(Option<Timestamp>, u64)>,
 }
 
@@ -85,7 +85,7 @@ impl OpenEntry<'_> {
                 }
             }
         }
-        // The caller learns the first guard that fails, and a blocked one before it may still do so.
+        // The caller must learn the first guard that fails. So a failure is reported only if no earlier operation is blocked.
         let failure = failures.into_iter().min_by_key(|(failure, _)| failure.number);
         if let Some((failure, seen)) =
             failure.filter(|(failure, _)| failure.number <= first_blocked)

@@ -4,8 +4,8 @@
 //! * an entry is applied only after it is durable in the LOCAL log, so that the data is never ahead of the
 //!   log that explains it after a crash;
 //! * an entry is applied only when the disk has space for it (`disk_space.rs`);
-//! * replies are sent after the write, in order;
-//! * what may take long runs on a blocking thread. Small batches do not, because the hop would cost more than they do.
+//! * replies are sent in order, after the entries are applied. Their rows may still be in the row buffer;
+//! * what may take long runs on a blocking thread. Small batches do not, because the change of thread would cost more than their apply.
 
 use super::Replica;
 use super::apply::{apply_plain, apply_structural};
@@ -125,7 +125,7 @@ impl RangeStateMachine {
             && work.iter().flat_map(|step| step.work.writes()).any(|w| w.as_step().is_some());
         let ops = if may_run_queues { ops.max(LARGE_OPS) } else { ops };
         let ctx = &self.replica.ctx;
-        // Here, because followers see no requests. Sweeps are paced themselves.
+        // The pacer learns of writes during apply, because followers see no requests. Sweeps do not count, as they are paced.
         if work
             .iter()
             .flat_map(|step| step.work.writes())

@@ -1,9 +1,8 @@
-//! What the log entries of one range have changed, before it is in the engine.
+//! The changes that the applied log entries of one range have made, until they are written to the data engine (RocksDB).
 //!
-//! The engine sorts every row into a tree of millions. For a single row that costs ten times as much as for one of
-//! many that arrive in the order of their keys, so the changes of many entries are written together. Nothing is
-//! lost by that: the engine itself has only memory until its next flush, and every entry is replayed from the log
-//! that a flush did not cover.
+//! The engine inserts every row into a sorted structure with millions of rows. A row that arrives alone costs ten times as
+//! much as one in a batch in key order, so the changes of many entries are written together. The delay risks no data: the
+//! engine also keeps writes only in memory until its next flush, and after a crash the log replays all entries since then.
 //!
 //! A batch contains everything that its entries changed, and the progress of the range: the engine never has a part
 //! of an entry.
@@ -27,7 +26,7 @@ pub struct RowBuffer {
     engine: DataEngine,
     overlay: Overlay,
     batch: DataBatch,
-    /// The rows with the progress of the range, which belong to the changes so far.
+    /// The internal rows that record how far the range has applied its log, as of the buffered changes.
     progress: Vec<(LocalKey, Vec<u8>)>,
     /// Garbage in all that was written since [`RowBuffer::reset`].
     garbage: Garbage,
@@ -36,7 +35,7 @@ pub struct RowBuffer {
     broken: Option<String>,
     /// Whether there were changes since [`RowBuffer::write_and_trim`] was last called.
     is_busy: bool,
-    /// Its part of [`DataEngine::pending_bytes`].
+    /// This buffer's share of [`DataEngine::pending_bytes`].
     buffered: RowMemory,
 }
 
@@ -56,7 +55,7 @@ impl RowBuffer {
         }
     }
 
-    /// User rows, and all other rows.
+    /// The changes to the rows of users, and the changes to all other rows.
     pub fn parts(&mut self) -> (&mut Overlay, &mut DataBatch) {
         (&mut self.overlay, &mut self.batch)
     }
@@ -76,7 +75,7 @@ impl RowBuffer {
         self.overlay.is_memory_exhausted()
     }
 
-    /// Whether the engine has everything.
+    /// Whether all changes are written to the engine.
     pub fn is_written(&self) -> bool {
         self.progress.is_empty() && self.broken.is_none()
     }
@@ -86,12 +85,12 @@ impl RowBuffer {
         self.garbage
     }
 
-    /// Has the next batch `add` its garbage to the statistics under `key`, unless they are missing or to be deleted.
+    /// Makes the next batch `add` its garbage to the statistics under `key`, unless they are missing or to be deleted.
     pub fn update_stats(&mut self, key: LocalKey, add: AddGarbage) {
         self.stats.get_or_insert(StatsChange::Add(key, add));
     }
 
-    /// Has the next batch delete the statistics under `key`.
+    /// Makes the next batch delete the statistics under `key`.
     pub fn delete_stats(&mut self, key: LocalKey) {
         self.stats = Some(StatsChange::Delete(key));
     }
@@ -110,7 +109,7 @@ impl RowBuffer {
         Ok(())
     }
 
-    /// Ends an entry, or several. `progress` are the rows that say so.
+    /// Marks the entries so far as completely applied. `progress` has the internal rows that record this.
     pub fn end_entries(&mut self, progress: Vec<(LocalKey, Vec<u8>)>) {
         self.progress = progress;
         self.is_busy = true;
@@ -122,7 +121,7 @@ impl RowBuffer {
         self.overlay.row_count()
     }
 
-    /// A row that the engine has beside those of users.
+    /// Reads an internal row, which belongs to no user, from the engine.
     pub fn local(&self, key: &LocalKey) -> Result<Option<Vec<u8>>> {
         self.engine.local(key)
     }
@@ -152,14 +151,14 @@ impl RowBuffer {
         Ok(())
     }
 
-    /// Writes everything, and forgets what the engine has: other writers can change it now.
+    /// Writes everything, and drops the cached rows, so that other writers may change them in the engine.
     pub fn write_and_forget(&mut self) -> Result<()> {
         self.write()?;
         self.overlay.forget();
         Ok(())
     }
 
-    /// Marks the buffer as broken, because an entry was applied only in part. `why` it ended.
+    /// Marks the buffer as broken, because an entry was applied only in part. `why` is the cause.
     pub fn break_off(&mut self, why: &str) {
         self.broken.get_or_insert_with(|| why.to_owned());
     }

@@ -1,4 +1,4 @@
-//! Counts gRPC requests toward the memory budget, limits their time, and refuses those of a flood.
+//! Counts gRPC requests toward the memory budget, limits their time, and refuses them undecoded during overload.
 
 use super::throttle::{ConnectionThrottles, Ending};
 use super::{body, deadline};
@@ -22,17 +22,17 @@ use tonic::codegen::{Service, http};
 use tonic::server::NamedService;
 use tonic::{Code, Status};
 
-/// The methods that are never shed, because they ask no leader and work that has begun depends on them.
+/// The methods that are never shed, because they need no leader of a range, and work in progress depends on them.
 const NEVER_SHED: [&str; 3] = ["/Timestamp", "/Hold", "/Release"];
 /// The methods that carry many transactions.
 const WITH_MANY: [&str; 2] = ["/TransactMany", "/TransactEach"];
 
-/// A shorter wait in the socket is no overload, even if it is too long for a hasty caller.
+/// The shortest wait in the socket that counts as overload. A call with a short deadline can be shed after less.
 const OVERLOAD_DELAY: Duration = Duration::from_millis(250);
 /// Longest wait of a call for memory. It also waits for at most a quarter of its time.
 const MEMORY_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// The refusal of a call that is not decoded. It is built once, because a flood gets little else.
+/// The refusal of a call that is not decoded. Its headers are built once, because most calls get it during overload.
 fn overloaded() -> http::Response<Body> {
     static HEADERS: LazyLock<http::HeaderMap> = LazyLock::new(|| {
         let why = "the cluster is overloaded, and did not begin this attempt: send less at a time";
@@ -66,7 +66,7 @@ fn origin_of(request: &http::Request<Body>) -> Option<Origin> {
     Some(Origin::new(user, request.extensions().get::<Caller>()?.address()))
 }
 
-/// What a call with many transactions gets in its extensions, because its work takes more memory, and can outlast its response.
+/// The request extension of a call with many transactions. The work of such a call takes more memory, and can outlast its response.
 #[derive(Clone)]
 pub(super) struct AdmittedCall {
     pub memory: Arc<Mutex<CallMemory>>,
@@ -91,7 +91,7 @@ impl<S> AdmissionService<S> {
         Self { service, memory: memory.clone(), throttle: Arc::default(), controller }
     }
 
-    /// Whether to refuse a call undecoded, which may have waited in its socket for `delay`.
+    /// Whether to refuse a call without decoding it. The call may have waited in its socket for `delay`.
     fn sheds(
         &self,
         origin: &Origin,
@@ -99,7 +99,7 @@ impl<S> AdmissionService<S> {
         delay: Duration,
         now: Instant,
     ) -> bool {
-        // It may have spent a quarter of its time there, so the node has to catch up.
+        // A call is late if it may have spent a quarter of its time in the socket. Refusing it lets the node catch up.
         let is_late = deadline.is_some_and(|deadline| deadline < now + delay * 3);
         if is_late && delay >= OVERLOAD_DELAY {
             self.controller.note_late_call(origin);
@@ -172,8 +172,8 @@ where
     }
 }
 
-/// Receives `request`, and returns all of its memory. `held` is that of the call itself, if it was free. The call and its request
-/// each wait for memory for at most `time`.
+/// Receives the body of `request`, and returns the memory reserved for the call and its body. `held` is the memory of the call,
+/// if it was reserved without a wait. Each of the two reservations waits for at most `time`.
 async fn admit(
     memory: &RequestMemory,
     request: &mut http::Request<Body>,
