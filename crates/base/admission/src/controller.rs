@@ -17,7 +17,7 @@ const TICK: Duration = Duration::from_millis(20);
 /// Admits the reads and writes of a node.
 pub struct AdmissionController {
     state: Mutex<AdmissionState>,
-    /// Starts the ticks, which an idle node does without.
+    /// Wakes the periodic tick, which does not run on an idle node.
     contended: Notify,
     /// The calls that the gateway has refused undecoded.
     shed: AtomicU64,
@@ -35,8 +35,8 @@ impl AdmissionController {
         AdmissionHandle { stream: self.state.lock().next_number(), controller: self.clone() }
     }
 
-    /// Never returns. `round` is the time of a round of replication without load, and `on_overload` is called again and again
-    /// while the node is overloaded.
+    /// Runs the periodic tick, and never returns. `round` is the time of a round of replication without load, and `on_overload`
+    /// is called again and again while the node is overloaded.
     pub async fn run(&self, round: impl Fn() -> Duration, on_overload: impl Fn()) {
         loop {
             let (is_overloaded, needs_ticks) = self.tick(round());
@@ -64,7 +64,8 @@ impl AdmissionController {
         self.shed.fetch_add(1, Relaxed);
     }
 
-    /// Notes a call that this node could not even read in time. Its leader may be idle, and so cannot report the overload.
+    /// Notes a call that this node could not even read in time. The leader of the call's range may be idle, and then
+    /// reports no overload.
     pub fn note_late_call(&self, origin: &Origin) {
         self.state.lock().note_overload("calls", origin, 1, Instant::now());
         self.contended.notify_one();
@@ -88,7 +89,7 @@ pub struct AdmissionHandle {
 }
 
 impl AdmissionHandle {
-    /// One verdict for each of `requests`, or `None` if it has to wait for [`Self::verdicts`]. A request without a description
+    /// One verdict for each of `requests`, or `None` if it has to wait for [`Self::verdicts`]. A `None` in `requests`
     /// needs no admission.
     pub fn arrive(&self, requests: &[Option<Arrival<'_>>]) -> Vec<Option<Verdict>> {
         let (mut state, now) = (self.controller.state.lock(), Instant::now());
@@ -108,7 +109,7 @@ impl AdmissionHandle {
         poll_fn(|cx| self.controller.state.lock().poll_verdicts(self.stream, cx.waker())).await
     }
 
-    /// Ends the requests with these ids, as far as they were admitted. Each comes with whether it has succeeded.
+    /// Ends the requests with these ids, if they were admitted. The flag says whether a request has succeeded.
     pub fn finish(&self, ended: impl Iterator<Item = (u64, bool)>) {
         self.controller.state.lock().finish(self.stream, ended, Instant::now());
     }

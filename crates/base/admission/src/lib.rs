@@ -4,12 +4,12 @@
 //! |---|---|
 //! | `request` | what admission knows of a request, and what it decides |
 //! | `window` | how much may be in progress |
-//! | `origin_queue` | the order in which the rest waits |
+//! | `origin_queue` | the order of the waiting requests |
 //! | `work_queues` | separate windows for the requests that a key or a range holds up |
 //! | `shares` | how much memory one user or connection may fill |
 //! | `state` | all decisions, without a clock or a lock |
 //! | `controller` | the lock and the clock around that state, which the request streams of a node share |
-//! | `pipelines` | how much of a pipeline may begin |
+//! | `pipelines` | how much of a Redis pipeline may begin |
 
 mod controller;
 mod origin_queue;

@@ -79,7 +79,7 @@ pub struct Arrival<'a> {
 pub enum Refusal {
     /// More requests arrive than the node finishes. The sender should pause for this time.
     Overloaded(Duration),
-    /// The requests before it do not finish, so they wait for something other than their turn.
+    /// The requests before it do not finish, because they wait for a key, a range or a disk.
     Stalled,
 }
 

@@ -152,7 +152,7 @@ impl AdmissionState {
         }
     }
 
-    /// Ends the requests with these ids, as far as they were admitted. Each comes with whether it has succeeded.
+    /// Ends the requests with these ids, if they were admitted. The flag says whether a request has succeeded.
     pub fn finish(&mut self, stream: u64, ended: impl Iterator<Item = (u64, bool)>, now: Instant) {
         let at = self.at(now);
         for (id, has_succeeded) in ended {

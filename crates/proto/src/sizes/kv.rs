@@ -103,7 +103,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.v1.FailedGuard.value",
         Bytes(SEEN_BYTES_MAX),
-        "crates/range/rangestate/src/locks/admission.rs",
+        "crates/range/rangestate/src/locks/guards.rs",
     ),
     (
         "isotherm.v1.TransactManyRequest.transactions",

@@ -189,7 +189,7 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     (
         "isotherm.internal.v1.FailedGuard.value",
         Bytes(SEEN_BYTES_MAX),
-        "crates/range/rangestate/src/locks/admission.rs",
+        "crates/range/rangestate/src/locks/guards.rs",
     ),
     (
         "isotherm.internal.v1.RangeRequest.step",

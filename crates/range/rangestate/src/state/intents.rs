@@ -4,7 +4,7 @@ use super::bounds;
 use super::entry::OpenEntry;
 use super::evaluate::{evaluate, met};
 use crate::command::{OpResult, WriteReply};
-use crate::locks::{Intent, RESPONSE_BYTES_MAX, ResultId, Seen, Usage, Verdict, admit};
+use crate::locks::{GuardOutcome, Intent, RESPONSE_BYTES_MAX, ResultId, Seen, Usage, check_guards};
 use crate::ops::Op;
 use crate::txn::{Attempt, AttemptId, GuardFailure, Position, TxnOp};
 use isotherm_storage::StorageError;
@@ -69,8 +69,8 @@ impl OpenEntry<'_> {
             }
             let row = self.overlay.get(key)?;
             let met_bytes = row.as_ref().map_or(0, |row| row.value.len() as u64);
-            match admit(queue, row.map(met), ops, at.ts, ignores_bounds) {
-                Verdict::Admitted(before) => {
+            match check_guards(queue, row.map(met), ops, at.ts, ignores_bounds) {
+                GuardOutcome::Hold(before) => {
                     all.before = all.before.into_iter().chain(before).min();
                     let worst_case = || Usage::worst_case(ops, met_bytes, &attempt.primary);
                     if queue.is_some_and(|queue| !claim.join(queue, worst_case())) {
@@ -78,8 +78,8 @@ impl OpenEntry<'_> {
                     }
                     all.parts.push(Part { count: ops.len(), new: Some((before, met_bytes)) });
                 }
-                Verdict::Failed(failure, seen) => failures.push((failure, seen)),
-                Verdict::Blocked => {
+                GuardOutcome::Failed(failure, seen) => failures.push((failure, seen)),
+                GuardOutcome::Blocked => {
                     blocked.push(key);
                     first_blocked = first_blocked.min(ops[0].number);
                 }

@@ -3,7 +3,7 @@
 use super::entry::OpenEntry;
 use super::evaluate::{evaluate, evaluate_all, met};
 use crate::command::{OpResult, WriteOp, WriteReply};
-use crate::locks::{Intent, ResultId, Usage, Verdict, admit};
+use crate::locks::{GuardOutcome, Intent, ResultId, Usage, check_guards};
 use crate::ops::Op;
 use crate::txn::{Position, TxnOp};
 use isotherm_storage::StorageError;
@@ -59,8 +59,8 @@ impl OpenEntry<'_> {
             let met_bytes = row.as_ref().map_or(0, |row| (row.value.len() * ops.len()) as u64);
             let worst_case = Usage::worst_case(&ops, met_bytes, &[]);
             let fits = queue.is_none_or(|queue| claim.join(queue, worst_case));
-            let verdict = admit(queue, row.map(met), &ops, self.ts, ignores_bounds);
-            if !fits || !matches!(verdict, Verdict::Admitted(_)) {
+            let guards = check_guards(queue, row.map(met), &ops, self.ts, ignores_bounds);
+            if !fits || !matches!(guards, GuardOutcome::Hold(_)) {
                 blocked.push(key);
             }
         }

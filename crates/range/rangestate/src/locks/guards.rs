@@ -1,5 +1,4 @@
 //! Tests guards, such as the quota of an add, and decides whether operations may join the queue of intents on their key.
-//! This is a part of apply, and unrelated to the admission control of a node.
 //!
 //! Invariant: every guard in a queue holds, whichever undecided intents commit and in whichever order, provided that
 //! each commits below its timestamp `before`. Nothing here writes or deletes, not even an expired row, because a queued
@@ -17,7 +16,7 @@ use isotherm_types::{Expiry, Timestamp, ValueKind};
 pub(crate) type Seen = Option<Bytes>;
 
 /// The decision about the operations of one request on one key.
-pub(crate) enum Verdict {
+pub(crate) enum GuardOutcome {
     /// Their guards hold. If a timestamp is given, they hold only for a commit below it.
     Admitted(Option<Timestamp>),
     /// This guard fails, whatever becomes of the queue.
@@ -28,13 +27,13 @@ pub(crate) enum Verdict {
 
 /// Decides whether `ops`, which have one key, may join its `queue` at `ts`.
 /// `row` is the newest version, expired or not. `incr_ignores_bounds` is a fault switch.
-pub(crate) fn admit(
+pub(crate) fn check_guards(
     queue: Option<&Queue>,
     row: Option<Row>,
     ops: &[TxnOp],
     ts: Timestamp,
     incr_ignores_bounds: bool,
-) -> Verdict {
+) -> GuardOutcome {
     let access = OpCounts::of(ops.iter().map(|op| &op.op));
     let expired_at = row.as_ref().and_then(|row| row.expires_at).filter(|at| *at <= ts);
     let row = row.filter(|_| expired_at.is_none());
@@ -42,10 +41,10 @@ pub(crate) fn admit(
         return try_guards(row, ops, ts);
     };
     if !access.only_counts() || !queue.access.only_counts() {
-        return Verdict::Blocked;
+        return GuardOutcome::Blocked;
     }
     if incr_ignores_bounds && !access.has_guards() {
-        return Verdict::Admitted(None);
+        return GuardOutcome::Hold(None);
     }
     // The escrow test needs one starting value for all guards. If the row has expired, intents from before its deadline
     // start from the old value, and later ones from 0. An operation that sets a deadline would divide the guards behind it
@@ -53,15 +52,15 @@ pub(crate) fn admit(
     let has_deadline = row.as_ref().is_some_and(|row| row.expires_at.is_some());
     let sets_deadline = !has_deadline && access.expiring + queue.access.expiring > 0;
     if sets_deadline || expired_at.is_some_and(|at| queue.starts_before(at)) {
-        return Verdict::Blocked;
+        return GuardOutcome::Blocked;
     }
     escrow(queue, row.as_ref(), ops, &access)
 }
 
 /// Tests the guards among `ops` against a row that no other request changes before them.
-fn try_guards(mut row: Option<Row>, ops: &[TxnOp], ts: Timestamp) -> Verdict {
+fn try_guards(mut row: Option<Row>, ops: &[TxnOp], ts: Timestamp) -> GuardOutcome {
     let Some(last) = ops.iter().rposition(|op| op.op.is_guard()) else {
-        return Verdict::Admitted(None);
+        return GuardOutcome::Hold(None);
     };
     let mut before = row.as_ref().and_then(|row| row.expires_at);
     for (at, TxnOp { number, op }) in ops.iter().enumerate() {
@@ -71,7 +70,7 @@ fn try_guards(mut row: Option<Row>, ops: &[TxnOp], ts: Timestamp) -> Verdict {
                 |row: &Row| row.kind == ValueKind::String && row.value.len() <= SEEN_BYTES_MAX;
             let seen = (is_stored && row.as_ref().is_none_or(can_be_sent))
                 .then(|| row.map(|row| row.value));
-            return Verdict::Failed(GuardFailure { number: *number, reason }, seen);
+            return GuardOutcome::Failed(GuardFailure { number: *number, reason }, seen);
         }
         if at == last {
             break;
@@ -84,17 +83,17 @@ fn try_guards(mut row: Option<Row>, ops: &[TxnOp], ts: Timestamp) -> Verdict {
         }
         op.apply_to_copy(&mut row, ts);
     }
-    Verdict::Admitted(before)
+    GuardOutcome::Hold(before)
 }
 
 /// Admits `ops` if the lowest and the highest value that the counter can reach respect the bounds of every add.
-fn escrow(queue: &Queue, row: Option<&Row>, ops: &[TxnOp], access: &OpCounts) -> Verdict {
-    let Some(value) = counter_value(row).map(i128::from) else { return Verdict::Blocked };
+fn escrow(queue: &Queue, row: Option<&Row>, ops: &[TxnOp], access: &OpCounts) -> GuardOutcome {
+    let Some(value) = counter_value(row).map(i128::from) else { return GuardOutcome::Blocked };
     let (mut low, mut high) = (value + queue.access.down, value + queue.access.up);
     let (Ok(lowest), Ok(highest)) =
         (i64::try_from(low + access.down), i64::try_from(high + access.up))
     else {
-        return Verdict::Blocked;
+        return GuardOutcome::Blocked;
     };
     let (mut min, mut max) = queue.bounds();
     for TxnOp { number, op } in ops {
@@ -103,13 +102,13 @@ fn escrow(queue: &Queue, row: Option<&Row>, ops: &[TxnOp], access: &OpCounts) ->
         (low, high) = (low + most.min(least), high + most.max(least));
         let Op::Add(add) = op else { continue };
         if let Some(reason) = add.broken_bound(low, high) {
-            return Verdict::Failed(GuardFailure { number: *number, reason }, None);
+            return GuardOutcome::Failed(GuardFailure { number: *number, reason }, None);
         }
         min = min.max(add.min.unwrap_or(i64::MIN));
         max = max.min(add.max.unwrap_or(i64::MAX));
     }
     if lowest < min || highest > max {
-        return Verdict::Blocked;
+        return GuardOutcome::Blocked;
     }
-    Verdict::Admitted(row.and_then(|row| row.expires_at).filter(|_| access.has_guards()))
+    GuardOutcome::Hold(row.and_then(|row| row.expires_at).filter(|_| access.has_guards()))
 }
