@@ -7,13 +7,15 @@ import sys
 from pathlib import Path
 
 TABLE = "scripts/private-terms.txt"
+EXACT_CASE = "(?-i)"
 
 
 def terms():
     for line in Path(TABLE).read_text().splitlines():
         if line and not line.startswith("#"):
             expression, instead = re.split(r"\s{2,}", line, maxsplit=1)
-            yield re.compile(expression, re.IGNORECASE), instead
+            flags = 0 if expression.startswith(EXACT_CASE) else re.IGNORECASE
+            yield re.compile(expression.removeprefix(EXACT_CASE), flags), instead
 
 
 def lines(expressions):
