@@ -21,7 +21,7 @@ EVENTS_TABLE, COUNTERS_TABLE = "meter_events", "meter_counters"
 COLUMNS = ("customer:text", "feature:text", "units:bigint", "time:timestamptz", "counted:boolean")
 HOUR_MS = 3_600_000
 WEEK_MS, MONTH_MS = 7 * 24 * HOUR_MS, 30 * 24 * HOUR_MS
-# These values must match crates/logic/metering/src/events.rs.
+# These values must match crates/logic/sample-events/src/events.rs.
 LIVE_MONTH, LIVE_START_MS, LIVE_MS = "2026-03", 1_772_323_200_000, 31 * 24 * HOUR_MS
 FEATURES, UNITS_MAX, REFUSED_PERCENT = ("search", "export", "upload", "render", "translate"), 100, 2
 PAYING, SKEW = [customer for customer in range(5000) if customer % 100], 0.99

@@ -3,8 +3,8 @@
 use super::{MS, S};
 use crate::numbers::{DAY, duration, number};
 use clap::{Args as ClapArgs, Subcommand, ValueEnum};
-use isotherm_load::Step;
-use isotherm_metering::Mix;
+use isotherm_loadgen::Step;
+use isotherm_sample_events::Mix;
 use isotherm_types::limits;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Keeps the files of a process from the other users of its machine.
 
 use crate::output;
-use isotherm_permissions::{group_bits, restrict_dir};
+use isotherm_file_modes::{group_bits, restrict_dir};
 use isotherm_storage::DataDir;
 use rustix::fs::Mode;
 use std::fs;

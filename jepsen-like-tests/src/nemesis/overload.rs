@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use isotherm_client::{Client, ClientOptions};
-use isotherm_load::{
+use isotherm_loadgen::{
     CallError, Interval, Links, Offer, Operation, Patience, Step, Tries, Work, top_rate,
 };
 use tokio::runtime::Builder;

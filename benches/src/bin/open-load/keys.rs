@@ -1,7 +1,7 @@
 //! Puts, gets and transfers of uniformly chosen keys.
 
 use isotherm_client::{BoxFuture, Bytes, ClientError, ErrorKind};
-use isotherm_load::{CallError, Links, Operation, Tries, Work};
+use isotherm_loadgen::{CallError, Links, Operation, Tries, Work};
 
 const KEYS: u32 = 10_000;
 const FILLED_AT_ONCE: u32 = 100;

@@ -5,8 +5,8 @@ mod redis_port;
 
 use clap::{Parser, ValueEnum};
 use isotherm_client::{Client, ClientOptions};
-use isotherm_load::{Interval, Links, Metering, Offer, Patience, Recipe, Step, Work, top_rate};
-use isotherm_metering::{Ledger, Mix};
+use isotherm_loadgen::{Interval, Links, Metering, Offer, Patience, Recipe, Step, Work, top_rate};
+use isotherm_sample_events::{Ledger, Mix};
 use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;

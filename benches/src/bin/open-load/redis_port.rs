@@ -5,7 +5,7 @@
 
 use crate::keys::{VALUE, random_key};
 use isotherm_client::{BoxFuture, ClientError, ErrorKind};
-use isotherm_load::{CallError, Tries, Work};
+use isotherm_loadgen::{CallError, Tries, Work};
 use redis::aio::MultiplexedConnection;
 use redis::io::tcp::TcpSettings;
 use redis::{AsyncConnectionConfig, Cmd, IntoConnectionInfo, RedisResult};

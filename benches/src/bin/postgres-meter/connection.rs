@@ -1,7 +1,7 @@
 //! A connection to PostgreSQL, and the statements of metering.
 
 use anyhow::Result;
-use isotherm_metering::{Event, Events, MONTH, Mix, Outcome, Usages};
+use isotherm_sample_events::{Event, Events, MONTH, Mix, Outcome, Usages};
 use tokio::task::JoinSet;
 use tokio_postgres::{Client, NoTls, Statement};
 

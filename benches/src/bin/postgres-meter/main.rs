@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use clap::Parser;
 use connection::{Connection, Writer};
 use hdrhistogram::Histogram;
-use isotherm_metering::{Event, Ledger, Mix, Outcome, Sender};
+use isotherm_sample_events::{Event, Ledger, Mix, Outcome, Sender};
 use serde_json::{Value, json};
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -5,7 +5,7 @@ use crate::args::Workload;
 use crate::failure::{Failure, UNREACHABLE};
 use bytes::Bytes;
 use isotherm_client::{Client, ClientError, NodeState};
-use isotherm_load::CallError;
+use isotherm_loadgen::CallError;
 use isotherm_proto::v1::kv_client::KvClient;
 use isotherm_proto::v1::{GetRequest, PutRequest};
 use isotherm_transport::{Channel, channel};

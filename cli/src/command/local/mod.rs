@@ -165,7 +165,7 @@ fn print_ready(
 /// Closes the logs that exist already, because they can contain keys. `dir` itself can have other contents, and each process
 /// closes its own data directory.
 fn restrict_logs(dir: &Path, cluster: &Cluster) {
-    if isotherm_permissions::group_bits(dir) == 0 {
+    if isotherm_file_modes::group_bits(dir) == 0 {
         for process in cluster.processes() {
             // A new cluster has no logs yet.
             let _ = fs::set_permissions(&process.log, fs::Permissions::from_mode(0o600));

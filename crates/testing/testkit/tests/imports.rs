@@ -43,18 +43,18 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("isotherm-columns", &["codec", "plan", "types"]),
     ("isotherm-totals", &["memory", "plan", "types"]),
     // Knows files, and not where the rows come from.
-    ("isotherm-backup", &["permissions", "types"]),
+    ("isotherm-backup", &["file-modes", "types"]),
     // Reads files, and does not know where the rows go.
     ("isotherm-formats", &["plan", "types", "values"]),
     // Pure functions: no clock, no thread, no network.
     ("isotherm-scheduler", &["types"]),
     // Knows no store, because the load generator for PostgreSQL uses it too.
-    ("isotherm-metering", &[]),
+    ("isotherm-sample-events", &[]),
     // Calls a cluster as programs do.
-    ("isotherm-load", &["client", "metering", "proto", "task", "transport"]),
+    ("isotherm-loadgen", &["client", "sample-events", "proto", "task", "transport"]),
     ("isotherm-proto", &["types"]),
     ("isotherm-codec", &[]),
-    ("isotherm-permissions", &[]),
+    ("isotherm-file-modes", &[]),
     // Pure and deterministic, because replicas apply it.
     ("isotherm-values", &["codec", "types"]),
     ("isotherm-storage", &["codec", "task", "memory", "types"]),
@@ -228,9 +228,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "net",
             "node",
             "meta",
-            "metering",
-            "load",
-            "permissions",
+            "sample-events",
+            "loadgen",
+            "file-modes",
             "proto",
             "rangestore",
             "recovery",
@@ -253,7 +253,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "backup",
             "client",
             "copier",
-            "load",
+            "loadgen",
             "proto",
             "schema",
             "task",
@@ -285,7 +285,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "values",
         ],
     ),
-    ("isotherm-benches", &["client", "load", "metering", "proto", "types"]),
+    ("isotherm-benches", &["client", "loadgen", "sample-events", "proto", "types"]),
 ];
 
 /// External libraries, each with the only crates that may use it.

@@ -21,8 +21,8 @@ use crate::command::signals::stop_signal;
 use crate::failure::{Failure, INTERRUPTED};
 use crate::output;
 use clients::Clients;
-use isotherm_load::RequestIds;
-use isotherm_metering::Ledger;
+use isotherm_loadgen::RequestIds;
+use isotherm_sample_events::Ledger;
 use tables::Tables;
 
 pub async fn run(global: &Global, args: Meter) -> Result<(), Failure> {

@@ -8,8 +8,8 @@ use crate::command::client;
 use crate::command::signals::stop_signal;
 use crate::failure::{Failure, INTERRUPTED};
 use crate::output::{self, OutputFormat};
-use isotherm_load::{Interval, Links, Metering, Offer, Patience};
-use isotherm_metering::Ledger;
+use isotherm_loadgen::{Interval, Links, Metering, Offer, Patience};
+use isotherm_sample_events::Ledger;
 use std::sync::Arc;
 
 pub async fn run(global: &Global, args: Meter) -> Result<(), Failure> {

@@ -6,8 +6,8 @@ use crate::command::bench::recorder::Recorder;
 use crate::command::bench::result;
 use crate::failure::{Failure, UNEXPECTED};
 use crate::output::{self, OutputFormat};
-use isotherm_load::Interval;
-use isotherm_metering::{Answers, Usages};
+use isotherm_loadgen::Interval;
+use isotherm_sample_events::{Answers, Usages};
 use serde_json::{Value, json};
 
 const NAME: &str = "meter";

@@ -4,8 +4,8 @@ use crate::args::Meter;
 use crate::failure::{CONDITION, Failure, UNEXPECTED};
 use futures::{StreamExt, TryStreamExt};
 use isotherm_client::{Client, ClientError, ScanOptions, Sql, SqlValue, Write};
-use isotherm_load::Recipe;
-use isotherm_metering::{Events, Mix, Usages};
+use isotherm_loadgen::Recipe;
+use isotherm_sample_events::{Events, Mix, Usages};
 use isotherm_types::{KeyRange, Timestamp};
 use std::str::FromStr;
 

@@ -2,7 +2,7 @@
 
 use super::storage::{Entries, Storage};
 use crate::plan::LOCK;
-use isotherm_permissions::{create_dir, create_file, restrict_dir};
+use isotherm_file_modes::{create_dir, create_file, restrict_dir};
 use rustix::fs::{Access, CWD, FlockOperation, RenameFlags, access, flock, renameat_with};
 use rustix::io::Errno;
 use std::fmt::{self, Display};

@@ -142,7 +142,7 @@ impl Place {
             return;
         }
         for (backup, _) in self.backups().into_iter().flatten().flatten() {
-            let _ = backup.storage.path().map(isotherm_permissions::restrict_dir);
+            let _ = backup.storage.path().map(isotherm_file_modes::restrict_dir);
         }
     }
 

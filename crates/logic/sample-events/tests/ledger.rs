@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use isotherm_metering::{Event, Events, Ledger, MONTH, Mix, Outcome, Sender, Usage, Usages};
+use isotherm_sample_events::{Event, Events, Ledger, MONTH, Mix, Outcome, Sender, Usage, Usages};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]

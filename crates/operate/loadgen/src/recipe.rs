@@ -3,8 +3,8 @@
 use crate::link::{Ending, transact_many};
 use crate::{CallError, Link, Operation, RequestIds};
 use isotherm_client::{BoxFuture, Bytes, RequestId};
-use isotherm_metering::{Event, MONTH, Outcome};
 use isotherm_proto::v1::kv_client::KvClient;
+use isotherm_sample_events::{Event, MONTH, Outcome};
 use isotherm_transport::Channel;
 
 /// A table of counters and one of events.

@@ -5,7 +5,7 @@
 
 use crate::{CallError, Links, Recipe, Tries, Work};
 use isotherm_client::{BoxFuture, Client, ClientError, Timestamp};
-use isotherm_metering::{Ledger, Mix, Sender};
+use isotherm_sample_events::{Ledger, Mix, Sender};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 
