@@ -4,7 +4,7 @@
 use crate::message_budget::MessageBudget;
 use crate::reports::ReportedSize;
 use isotherm_proto::internal as pb;
-use isotherm_rangestore::{LoadReporter, RangeLoadRates, Store};
+use isotherm_rangestore::{LoadMeter, RangeLoadRates, Store};
 use isotherm_telemetry::{CpuMeter, PoolMeter, cpu_capacity};
 use isotherm_types::limits::{LOADS_BYTES_MAX, SAMPLE_BYTES_MAX};
 use isotherm_types::load::{CpuPool, KeySample, RangeLoad};
@@ -59,7 +59,7 @@ pub struct Measured {
 pub struct LoadReporter {
     cpu: CpuMeter,
     pools: PoolMeter,
-    meter: LoadReporter,
+    meter: LoadMeter,
     capacity: (Instant, f64),
     reported: HashMap<RangeId, Reported>,
     middles: HashMap<RangeId, Middle>,
@@ -110,7 +110,7 @@ impl Default for LoadReporter {
         Self {
             cpu: CpuMeter::default(),
             pools: PoolMeter::default(),
-            meter: LoadReporter::default(),
+            meter: LoadMeter::default(),
             capacity: (now, cpu_capacity()),
             reported: HashMap::new(),
             middles: HashMap::new(),
