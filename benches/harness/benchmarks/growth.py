@@ -1,7 +1,7 @@
 """The same work on few and on many JSON records, with default settings and 2 GiB of memory for each node.
 
 The gets read 10,000 keys, which fit the caches. The total sums a field of all rows, without an index. Its first round
-is the slowest, and later ones use columns (see `large-total`). If the binary stores those on disk, each round waits for that,
+is the slowest, and later ones use columns. If the binary stores those on disk, each round waits for that,
 and the later parts include their cost. A restart follows a
 kill during puts, and a node is idle once all nodes use less than 0.2 cores. A replaced node begins with an empty disk.
 `double` imports as many rows again, while a node is killed and misses 10 seconds. Then all replicas must have equal
