@@ -271,7 +271,7 @@ impl Client {
         keeper.release().await;
         self.connection.observe_ts(at);
         self.mark(TracePart::Read);
-        Ok((done, query))
+        Ok((*done, query))
     }
 
     /// The fields of the first rows of `span`. They only improve a message, so there are none if the rows cannot be read.

@@ -40,7 +40,7 @@ const PARTS_MAX: usize = 50_000;
 
 /// The outcome of a coordinator.
 pub(super) enum Outcome {
-    Done(Sum),
+    Done(Box<Sum>),
     /// Another query needs the memory that the earlier stages of this statement hold.
     GaveWay,
 }
@@ -241,7 +241,7 @@ impl QueryCoordinator {
         if !self.is_complete() {
             return Err(self.timeout_error(last_error));
         }
-        Ok(Some(Outcome::Done(self.into_sum())))
+        Ok(Some(Outcome::Done(self.into_sum().into())))
     }
 
     /// The memory of its partials.

@@ -114,7 +114,7 @@ fn memory_is_bounded_for_values_that_are_far_apart() {
         });
         assert!(matches!(refused, Some(AggregateError::TooLarge { .. })), "{refused:?}");
         // The buckets between two distant values are counted at once.
-        assert!(groups < if functions == "p50" { 100 } else { 70_000 }, "{groups}");
+        assert!(groups < if functions == "p50" { 100 } else { 40_000 }, "{groups}");
     }
 }
 

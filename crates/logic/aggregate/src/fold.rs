@@ -151,7 +151,11 @@ impl<'q> Fold<'q> {
         let is_direct = layout.distinct.is_none() && reader.is_direct(batch);
         let spells_decimals = match column {
             Column::Integers(own) | Column::Quoted(own) => decimal_places(own, source).is_some(),
-            _ => matches!(source, ValueSource::Text | ValueSource::Json(..)),
+            // Quantiles need doubles, which are quicker to make at the scale of each number than at that of its column.
+            _ => {
+                layout.quantiles.is_none()
+                    && matches!(source, ValueSource::Text | ValueSource::Json(..))
+            }
         };
         if is_direct
             && spells_decimals

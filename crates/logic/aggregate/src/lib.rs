@@ -60,6 +60,8 @@ mod query;
 mod reader;
 #[cfg(test)]
 mod refusal_tests;
+#[cfg(test)]
+mod released_tests;
 mod result;
 mod scalar;
 mod similar_names;

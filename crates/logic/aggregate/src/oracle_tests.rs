@@ -3,15 +3,16 @@
 use crate::filter::{Node, Operand};
 use crate::fold::is_unusable;
 use crate::input::{Input, Place};
-use crate::number::Number;
+use crate::number::{Number, ordinal};
 use crate::scalar::{Manner, Scalar};
-use crate::sink::{Numbers, Sink};
 use crate::tests::query;
 use crate::{
     AggregateError, Digest, Fold, Job, LiveAggregate, Partial, PausedFold, Query, ValueSource,
+    distinct,
 };
 use isotherm_plan::batch::{Cell, Extractor, Field, Places, begins_like_object};
 use isotherm_plan::expr::Comparison;
+use isotherm_plan::sink::{Accumulator, FloatMoments};
 use isotherm_types::ValueKind;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -105,26 +106,46 @@ impl<'r> Row<'r> {
         if layout.has_numbers() && is_unusable(cell, number.as_ref()) && !query.value.is_tried {
             return None;
         }
-        if let Some(Number::Decimal(decimal)) = &number {
-            // Decimals take the general function of each accumulator, and none of the typed loops.
-            for (at, function) in layout.of_decimals() {
-                partial
-                    .groups
-                    .add_number(at, function, group, decimal.clone())
-                    .expect("few groups");
-            }
-        }
-        let (mut sink, mut digest) =
-            (Sink::new(partial, query, vec![group]).expect("few groups"), Digest::default());
+        let is_skipped = !number.as_ref().is_some_and(Number::is_summable);
+        partial.add_counts(group, [1, is_skipped.into()], query).expect("few groups");
+        let mut digest = Digest::default();
         digest.add_typed(self.key, self.value, self.kind, None, &mut Vec::new());
-        sink.add_digests(|_| digest).expect("few groups");
-        if let Some(part) = cell.bytes() {
-            sink.add_distinct(0, number.as_ref(), part).expect("few groups");
+        partial
+            .add_state(group, layout.digest, Accumulator::Digest(digest.0), query)
+            .expect("few groups");
+        if let Some((at, part)) = layout.distinct.zip(cell.bytes()) {
+            let changed = partial.groups.change(at, group, |state| {
+                let mut sketch = if let Accumulator::Distinct(own) = state {
+                    own.clone()
+                } else {
+                    Box::default()
+                };
+                distinct::add(&mut sketch, number.as_ref(), &query.source, part);
+                *state = Accumulator::Distinct(sketch);
+                Ok(())
+            });
+            changed.expect("few groups");
         }
-        if layout.has_numbers() && !matches!(number, Some(Number::Decimal(_))) {
-            let mut numbers = Numbers::with_capacity(layout, 1);
-            numbers.push(0, number);
-            sink.add_numbers(numbers).expect("few groups");
+        // Each number takes the general functions of the accumulators, and none of the typed loops.
+        match number {
+            Some(Number::Decimal(decimal)) => {
+                for (at, function) in layout.of_decimals() {
+                    partial
+                        .groups
+                        .add_number(at, function, group, decimal.clone())
+                        .expect("few groups");
+                }
+            }
+            Some(Number::Float(float)) => {
+                let mut sums = FloatMoments::new(layout.has_squares);
+                sums.change(float, true);
+                partial
+                    .add_state(group, layout.sums, Accumulator::Floats(sums.into()), query)
+                    .expect("few groups");
+                let bounds = [ordinal(float); 2].map(|bound| Some(bound.into()));
+                partial.add_bounds(group, bounds, query).expect("few groups");
+            }
+            _ => {}
         }
         Some(())
     }

@@ -317,3 +317,32 @@ impl Partial {
         self.add_bounds(group, [Some(min?), Some(max?)], query)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn limbs_keep_every_sum_and_its_square(digits in "-?[0-9]{1,40}", exponent in -342..268) {
+            let number = Exact::parse(format!("{digits}e{exponent}").as_bytes()).expect("in range");
+            for (number, is_of_squares) in [(number.times(&number), true), (number, false)] {
+                let limbs = Limbs::of(&number, is_of_squares).expect("in range");
+                prop_assert_eq!(limbs.read(!is_of_squares), None);
+                prop_assert_eq!(limbs.read(is_of_squares), Some(number));
+            }
+        }
+    }
+
+    #[test]
+    fn malformed_limbs_are_rejected() {
+        for limb in [(76, 1), (200, 1), (0, Limbs::RADIX), (0, -1), (75, 1), (75, -2)] {
+            assert_eq!(
+                Limbs { is_of_squares: false, limbs: vec![limb] }.read(false),
+                None,
+                "{limb:?}"
+            );
+        }
+    }
+}

@@ -63,10 +63,9 @@ impl Tally {
             (sums, Some(Number::Decimal(value))) => {
                 let Some(units) = fixed(value) else { return count(&mut self.wide) };
                 match sums {
-                    Accumulator::Moments(sums) => sums.change(&Exact::new(units, PLACES), adds),
-                    Accumulator::Sum(sum) => {
-                        *sum = sum.plus(&Exact::new(if adds { units } else { -units }, PLACES));
-                    }
+                    Accumulator::Moments(sums) => sums.change(value, adds),
+                    Accumulator::Sum(sum) if adds => *sum = sum.plus(value),
+                    Accumulator::Sum(sum) => *sum = sum.plus(&value.negated()),
                     _ => unreachable!("one source gives numbers of one kind"),
                 }
                 if !is_bigint(units) {

@@ -217,13 +217,14 @@ impl Accumulator {
             Self::Sum(sum) => sum.try_add(units, scale),
             Self::Moments(sums) => sums.try_change(units, scale, true),
             Self::Extreme(extreme) => match &mut extreme.0 {
-                Value::Number(best) if best.small().is_some() => {
+                Value::Number(best) => {
                     let number = Exact::new(units, scale);
                     let is_better = if function.is_min() { number < *best } else { number > *best };
-                    if is_better {
+                    let is_done = !is_better || best.small().is_some();
+                    if is_better && is_done {
                         *best = number;
                     }
-                    true
+                    is_done
                 }
                 _ => false,
             },
@@ -320,8 +321,11 @@ impl Accumulator {
     pub fn heap_bytes(&self) -> usize {
         match self {
             Self::Empty | Self::Count(_) | Self::Digest(_) => 0,
-            Self::Sum(sum) => sum.heap_bytes(),
-            Self::Extreme(extreme) => size_of_val(&**extreme) + extreme.0.heap_bytes(),
+            Self::Sum(sum) => sum.kept_bytes(),
+            Self::Extreme(extreme) => match &extreme.0 {
+                Value::Number(best) => size_of_val(&**extreme) + best.kept_bytes(),
+                best => size_of_val(&**extreme) + best.heap_bytes(),
+            },
             Self::Moments(sums) => sums.size_bytes(),
             Self::Floats(sums) => sums.size_bytes(),
             Self::Ranked(ranked) => {

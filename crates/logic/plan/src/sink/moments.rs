@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The count of some decimals, their sum, and the sum of their squares.
 ///
-/// Numbers of one scale are added in fixed widths, because squares soon exceed the 128 bits within which [`Exact`] allocates nothing.
+/// Numbers are added in fixed widths, because squares soon exceed the 128 bits within which [`Exact`] allocates nothing.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(from = "(u64, Exact, Exact)", into = "(u64, Exact, Exact)")]
 pub struct Moments {
@@ -16,7 +16,7 @@ pub struct Moments {
     /// In the squares of those units: 320 bits in two's complement, the lowest first. The squares of 2⁶⁴ numbers fit.
     squares: [u64; 5],
     scale: u32,
-    /// The part of both sums that had another scale, or would have overflowed.
+    /// The part of both sums that would have overflowed the fixed widths.
     spilled: Option<Box<[Exact; 2]>>,
 }
 
@@ -38,7 +38,28 @@ fn square(units: i128) -> [u64; 5] {
 impl Moments {
     /// The state of `count` numbers. The `squares` are limbs, the lowest first, in the squares of the unit 10^-scale.
     pub fn of_limbs(count: u64, sum: Exact, squares: [u64; 5], scale: u32) -> Self {
-        Self { count, sum: 0, squares, scale, spilled: Some(Box::new([sum, Exact::ZERO])) }
+        let units = sum.small_units(scale);
+        let spilled = units.is_none().then(|| Box::new([sum, Exact::ZERO]));
+        Self { count, sum: units.unwrap_or(0), squares, scale, spilled }
+    }
+
+    fn fixed_squares(&self) -> BigInt {
+        BigInt::from_signed_bytes_le(self.squares.map(u64::to_le_bytes).as_flattened())
+    }
+
+    /// Brings the fixed widths to a `scale` that is no smaller, if they can take that; returns whether they have it.
+    fn rescale(&mut self, scale: u32) -> bool {
+        let Some(sum) = Exact::new(self.sum, self.scale).small_units(scale) else { return false };
+        if scale != self.scale && self.squares != [0; 5] {
+            let units = self.fixed_squares() * BigInt::from(10).pow(2 * (scale - self.scale));
+            let Some(units) = units.to_biguint().filter(|units| units.bits() <= 256) else {
+                return false;
+            };
+            let mut limbs = units.iter_u64_digits();
+            self.squares = std::array::from_fn(|_| limbs.next().unwrap_or(0));
+        }
+        (self.sum, self.scale) = (sum, scale);
+        true
     }
 
     /// Adds or removes `units / 10^scale` if the fixed widths can take it; returns whether they did.
@@ -56,7 +77,9 @@ impl Moments {
     /// Adds a number, or removes one that was added.
     pub fn change(&mut self, number: &Exact, adds: bool) {
         if let Some((units, scale)) = number.small() {
-            if self.try_change(units, scale, adds) {
+            if self.try_change(units, scale, adds)
+                || (self.rescale(scale) && self.try_change(units, scale, adds))
+            {
                 return;
             }
             if self.sum != 0 || self.squares != [0; 5] {
@@ -80,7 +103,14 @@ impl Moments {
 
     /// Adds the state of other numbers, or removes that of some of its own.
     pub fn merge(&mut self, other: &Self, adds: bool) {
-        match self.sum.checked_add(other.sum).filter(|_| adds && self.scale == other.scale) {
+        if other.scale < self.scale {
+            let mut other = other.clone();
+            if other.rescale(self.scale) {
+                return self.merge(&other, adds);
+            }
+        }
+        let has_one_scale = adds && self.rescale(other.scale);
+        match self.sum.checked_add(other.sum).filter(|_| has_one_scale) {
             Some(sum) => {
                 (self.count, self.sum) = (self.count + other.count, sum);
                 add_limbs(&mut self.squares, other.squares, true);
@@ -106,8 +136,7 @@ impl Moments {
 
     /// The sum of their squares.
     pub fn squares(&self) -> Exact {
-        let units = BigInt::from_signed_bytes_le(self.squares.map(u64::to_le_bytes).as_flattened());
-        self.with_spilled(Exact::of_big(units, -2 * i64::from(self.scale)), 1)
+        self.with_spilled(Exact::of_big(self.fixed_squares(), -2 * i64::from(self.scale)), 1)
     }
 
     /// The standard deviation of the numbers as a sample; `None` for fewer than two.
@@ -117,7 +146,7 @@ impl Moments {
 
     pub(super) fn size_bytes(&self) -> usize {
         let spilled = self.spilled.iter().flat_map(|both| both.iter());
-        size_of::<Self>() + spilled.map(|sum| size_of_val(sum) + sum.heap_bytes()).sum::<usize>()
+        size_of::<Self>() + spilled.map(|sum| size_of_val(sum) + sum.kept_bytes()).sum::<usize>()
     }
 }
 

@@ -5,6 +5,7 @@ use num_bigint::{BigInt, Sign};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::fmt;
+use std::sync::OnceLock;
 
 /// Numbers have digits from 10⁻³⁴² to below 10³⁰⁹, which includes the text of every double.
 const PLACES_MAX: u32 = 342;
@@ -46,7 +47,10 @@ pub enum Rounding {
 }
 
 fn power(exponent: u32) -> BigInt {
-    BigInt::from(10).pow(exponent)
+    // Every operation on a large number needs one, and computing it takes longer than the operation.
+    static KNOWN: [OnceLock<BigInt>; DECODED_DIGITS_MAX as usize] = [const { OnceLock::new() }; _];
+    let compute = || BigInt::from(10).pow(exponent);
+    KNOWN.get(exponent as usize).map_or_else(compute, |known| known.get_or_init(compute).clone())
 }
 
 #[inline]
@@ -78,10 +82,7 @@ impl Exact {
     pub fn parse(text: &[u8]) -> Option<Self> {
         let unsigned = text.strip_prefix(b"-").or(text.strip_prefix(b"+")).unwrap_or(text);
         if let Some((units, scale)) = short(unsigned) {
-            return Some(Self::new(
-                i128::from(if text[0] == b'-' { -units } else { units }),
-                scale,
-            ));
+            return Some(Self::new(if text[0] == b'-' { -units } else { units }, scale));
         }
         let (whole, rest) = split_digits(unsigned);
         let (fraction, rest) = rest.strip_prefix(b".").map_or((&[][..], rest), split_digits);
@@ -372,31 +373,46 @@ impl Exact {
         }
     }
 
+    /// The bits of the magnitude of its units.
+    fn bits(&self) -> u64 {
+        match &self.0 {
+            Form::Small(units, _) => (128 - units.unsigned_abs().leading_zeros()).into(),
+            Form::Big(units, _) => units.bits(),
+        }
+    }
+
+    /// A closer bound than [`Self::heap_bytes`], for states that are kept for each group: a byte for each digit, which also covers
+    /// the spare capacity of the integer.
+    #[inline]
+    pub(crate) fn kept_bytes(&self) -> usize {
+        if self.small().is_some() { 0 } else { 64 + self.bits() as usize / 3 }
+    }
+
     /// Upper bound of its memory on the heap, in bytes.
     pub fn heap_bytes(&self) -> usize {
         if self.small().is_some() { 0 } else { DECODED_DIGITS_MAX as usize }
     }
 }
 
-/// The units and the least scale of at most 18 digits, with or without a point between them. Most numbers need only this one pass.
+/// The units and the least scale of digits that have 64 bits, with or without a point between them. Most numbers need only this one pass.
 #[inline]
-fn short(text: &[u8]) -> Option<(i64, u32)> {
-    let (mut units, mut scale) = (0_i64, None);
-    if !(1..=18).contains(&text.len()) {
+fn short(text: &[u8]) -> Option<(i128, u32)> {
+    let (mut units, mut scale) = (0_u64, None);
+    if !(1..=24).contains(&text.len()) {
         return None;
     }
     for (at, byte) in text.iter().enumerate() {
         match byte {
-            b'0'..=b'9' => units = 10 * units + i64::from(byte - b'0'),
+            b'0'..=b'9' => units = units.checked_mul(10)?.checked_add(u64::from(byte - b'0'))?,
             b'.' if at > 0 && scale.is_none() => scale = Some((text.len() - at - 1) as u32),
             _ => return None,
         }
     }
     let mut scale = scale.unwrap_or(0);
-    while scale > 0 && units % 10 == 0 {
+    while scale > 0 && units.is_multiple_of(10) {
         (units, scale) = (units / 10, scale - 1);
     }
-    Some((units, scale))
+    Some((units.into(), scale))
 }
 
 fn split_digits(text: &[u8]) -> (&[u8], &[u8]) {
@@ -425,6 +441,17 @@ impl Ord for Exact {
     fn cmp(&self, other: &Self) -> Ordering {
         if let Some((a, b, _)) = self.aligned(other) {
             return a.cmp(&b);
+        }
+        // Signs and sizes mostly decide, without an allocation.
+        let sign = self.sign();
+        if sign != other.sign() || sign.is_eq() {
+            return sign.cmp(&other.sign());
+        }
+        let log2 =
+            |own: &Self| own.bits() as f64 - f64::from(own.scale()) * std::f64::consts::LOG2_10;
+        let distance = log2(self) - log2(other);
+        if distance.abs() > 2.0 {
+            return if distance > 0.0 { sign } else { sign.reverse() };
         }
         let (a, b, _) = self.aligned_big(other);
         a.cmp(&b)

@@ -116,10 +116,26 @@ fn short_text_gives_the_units_and_scale_of_a_long_one() {
         "100.0",
         "0.000",
         "99999999999999999.",
-        "0.0000000000000001",
+        "0.00012345678901234567",
+        "18446744073709551615",
+        "18446744073709551616",
     ] {
         let [short, long] = [text.to_owned(), format!("{text}e0")]
             .map(|text| Exact::parse(text.as_bytes()).and_then(|number| number.small()));
         assert!(short.is_some() && short == long, "{text}: {short:?}, {long:?}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn distant_and_close_numbers_are_ordered_like_large_integers(
+        (a, b, near) in (units(), units(), -2..3_i128),
+        (own, others) in (0..340_u32, 0..340_u32),
+    ) {
+        let at_340 = |units: i128, scale: u32| BigInt::from(10).pow(340 - scale) * units;
+        for units in [at_340(b, others), at_340(a, own) + near, at_340(a, own) * near] {
+            let expected = at_340(a, own).cmp(&units);
+            prop_assert_eq!(Exact::new(a, own).cmp(&Exact::of_big(units, -340)), expected);
+        }
     }
 }
