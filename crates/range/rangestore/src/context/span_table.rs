@@ -16,7 +16,7 @@ pub struct SpanTable {
     by_start: Mutex<BTreeMap<Key, (KeyRange, RangeId)>>,
     /// No range may gain a part of these, because a damaged file has lost their rows. Locked after `by_start`.
     closed: Mutex<Vec<KeyRange>>,
-    /// Whether a range was refused a closed span since all were last open.
+    /// Whether a range was refused a closed span since the last [`SpanTable::take_refusal`].
     has_refused: AtomicBool,
 }
 
@@ -127,14 +127,12 @@ impl SpanTable {
 
     /// Replaces the closed spans. From then on, one without [`SpanTable::owners`] gets none.
     pub fn set_closed(&self, spans: Vec<KeyRange>) {
-        let mut closed = self.closed.lock();
-        self.has_refused.fetch_and(!spans.is_empty(), Ordering::Relaxed);
-        *closed = spans;
+        *self.closed.lock() = spans;
     }
 
-    /// Whether a range may wait for a closed span to open.
-    pub fn has_refused(&self) -> bool {
-        self.has_refused.load(Ordering::Relaxed)
+    /// Whether a range was refused a closed span since the last call. One that waits for the span asks again and again.
+    pub fn take_refusal(&self) -> bool {
+        self.has_refused.swap(false, Ordering::Relaxed)
     }
 
     /// Whether a part of `span` is closed.
@@ -291,15 +289,15 @@ mod tests {
         table.reserve(RangeId(1), &span("", "g")).expect("free");
         table.set_closed(vec![span("f", "h")]);
         table.reserve(RangeId(1), &span("", "g")).expect("a snapshot of its owner");
-        assert!(!table.has_refused());
+        assert!(!table.take_refusal());
         assert!(table.reserve(RangeId(1), &span("", "m")).is_err());
         assert!(table.reserve_new(RangeId(2), &span("g", "m")).is_err());
         table.reserve(RangeId(3), &span("m", "")).expect("beside it");
         table.release(RangeId(1));
         assert!(table.reserve_new(RangeId(1), &span("", "g")).is_err());
-        assert!(table.has_refused());
+        assert!(table.take_refusal());
+        assert!(!table.take_refusal(), "an old refusal shows no wait");
         table.set_closed(Vec::new());
-        assert!(!table.has_refused());
         table.reserve(RangeId(1), &span("", "g")).expect("open again");
     }
 }

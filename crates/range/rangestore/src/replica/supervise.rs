@@ -117,8 +117,8 @@ impl Replica {
         self.build_instance(true).await
     }
 
-    /// Blocking.
-    fn load_log_position(&self) -> Result<Option<ReplicaState>, StorageError> {
+    /// Loads the state with which this replica can keep its log. Blocking.
+    pub(crate) fn load_log_position(&self) -> Result<Option<ReplicaState>, StorageError> {
         let descriptor = match self.ctx.data.local(&LocalKey::Descriptor(self.range))? {
             Some(row) => codec::decode(&row)?,
             None => (*self.descriptor()).clone(),

@@ -8,14 +8,13 @@
 //! rows, and in the same batch its descriptor row → flush → delete its log and vote → mark the tombstone →
 //! release the span. After a crash the next start continues from the tombstone, before any replica starts.
 //! The descriptor row says which rows belong to the replica: the two change in one batch, so that they agree
-//! after a crash. The applied row does that for a log-only replica.
+//! after a crash.
 //!
 //! The tombstone is kept: the replica id is never used again, and messages to it are refused. Deduplication
 //! records are not deleted with the replica, because children on the same node may need them; the next start
 //! deletes those that no range needs.
 
 use super::Store;
-use super::file_repair::log_only_descriptor;
 use crate::context::{StoreContext, StoreError, StoreEvent};
 use crate::metrics as names;
 use crate::replica::{
@@ -136,11 +135,8 @@ impl Store {
 fn erase(ctx: &StoreContext, key: ReplicaKey, conf_ver: u64) -> Result<(), StorageError> {
     let range = key.range;
     let mut batch = DataBatch::new();
-    let descriptor: Option<RangeDescriptor> = match ctx.data.local(&LocalKey::Descriptor(range))? {
-        Some(bytes) => Some(codec::decode(&bytes)?),
-        None => log_only_descriptor(ctx, key)?,
-    };
-    if let Some(descriptor) = descriptor {
+    if let Some(bytes) = ctx.data.local(&LocalKey::Descriptor(range))? {
+        let descriptor: RangeDescriptor = codec::decode(&bytes)?;
         if is_noted_lossy(ctx, key)? {
             // Drops whole files unread: a compaction would fail on the damaged blocks.
             ctx.data.drop_files(&descriptor.span)?;

@@ -3,7 +3,6 @@
 use super::Store;
 use super::admin::{disable_voting, enable_voting, take_log_loss_report};
 use super::columns::answer_wanted_columns;
-use super::file_repair::answer_copy_check;
 use super::purge::answer_replicated;
 use crate::context::{FreeSpace, StoreMethod, answer_vote_checks};
 use crate::replica::{Instance, Replica};
@@ -86,7 +85,10 @@ impl Store {
                 let replica = self.named(header)?;
                 enable_voting(&self.ctx, &replica, header.from_replica).await.map(done)
             }
-            StoreMethod::CheckCopy => answer_copy_check(&self.ctx, &self.named(header)?).await,
+            StoreMethod::CheckCopy => {
+                let state = self.named(header)?.copy_state().await;
+                Ok(Bytes::copy_from_slice(&[state as u8]))
+            }
             StoreMethod::Contention => Ok(self.admission.report()),
             StoreMethod::Replicated => answer_replicated(&self.replicas, payload),
             StoreMethod::WantedColumns => {

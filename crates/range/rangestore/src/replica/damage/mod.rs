@@ -12,8 +12,11 @@
 //!
 //! Some errors affect the whole node, for example a failed flush. The store reports them, and the process ends.
 
+mod copy_state;
 mod interim;
 mod lossy;
+
+pub use copy_state::CopyState;
 
 use super::Replica;
 use crate::context::{RangeError, StoreContext};

@@ -8,9 +8,24 @@
 
 use super::RangeAdmin;
 use crate::context::RangeError;
+use crate::replica::{CopyState, Replica};
 use isotherm_rangestate::command::{Split, SplitChild};
 use isotherm_types::limits::SPLIT_KEYS_MAX;
 use isotherm_types::{Key, RangeDescriptor, RangeEpoch, RangeId, ReplicaId};
+
+/// Whether the range that `leader` leads has no quorum without its lossy or damaged replicas.
+async fn needs_lossy_voter(leader: &Replica) -> bool {
+    for lossy in leader.lossy_members() {
+        if !leader.has_quorum_without(lossy.id).await {
+            return true;
+        }
+    }
+    // A leader forgets the report of its only follower, because it cannot remove that one.
+    let descriptor = leader.descriptor();
+    let followers: Vec<_> = descriptor.voters().filter(|voter| voter.id != leader.id).collect();
+    let [follower] = followers[..] else { return false };
+    leader.copy_state_of(follower).await == Some(CopyState::Unusable)
+}
 
 impl RangeAdmin {
     /// Splits `range` at `keys`. `children` are unused range ids, one per key. Returns the new descriptors of
@@ -53,12 +68,9 @@ impl RangeAdmin {
             return Err(RangeError::Condition(why));
         }
         // A damaged replica may never apply the split, and the children need a quorum to get new replicas.
-        for lossy in replica.lossy_members() {
-            if !replica.has_quorum_without(lossy.id).await {
-                let why =
-                    format!("replicas of {range} are rebuilt: split it when that is complete");
-                return Err(RangeError::Condition(why));
-            }
+        if needs_lossy_voter(&replica).await {
+            let why = format!("replicas of {range} are rebuilt: split it when that is complete");
+            return Err(RangeError::Condition(why));
         }
         let replicas: Vec<_> = (1..=descriptor.replicas.len() as u64).map(ReplicaId).collect();
         let child = |range| SplitChild { range, replicas: replicas.clone() };

@@ -1,24 +1,26 @@
-//! Log-only replicas: damaged replicas that no longer depend on their rows, but keep their log and their vote (ADR 0068).
+//! Log-only replicas: damaged replicas that have given up their rows, but keep their log and their vote (ADR 0068).
 //!
 //! A range cannot remove a damaged voter while it needs that vote, and the node that could give it another voter may wait for a
 //! repair of its own. A log-only replica ends that circle: its file can be repaired while it stays in its range.
 //!
-//! On disk, such a replica has an applied row but no descriptor row. Its descriptor is in its creation record. Its rows stay
-//! until it is destroyed, so that an operator can save them, but nothing reads them. An older release takes it for a damaged
-//! replica without data, and never starts it.
+//! On disk, such a replica has an applied row, but no descriptor row and no user rows. Its descriptor is in its creation record.
+//! An older release takes it for a damaged replica without data, and never starts it.
 
-use crate::context::{StoreContext, StoreError, StoreMethod};
-use crate::replica::{DAMAGED, Replica, finish_install};
+use crate::context::{FreeSpace, StoreContext, StoreError};
+use crate::replica::{CopyState, DAMAGED, Host, Replica, finish_install, is_noted_lossy};
 use crate::store::Store;
 use crate::store::admin::known_voters;
 use crate::store::create::CreationRecord;
 use crate::store::distrust::put_all;
-use bytes::Bytes;
 use isotherm_codec as codec;
 use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::{DataBatch, LocalKey, ReplicaKey, StateKind, StorageError};
+use isotherm_task::guarded;
 use isotherm_types::RangeDescriptor;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The descriptor of the replica `key` if it is log-only.
 pub fn log_only_descriptor(
@@ -34,38 +36,11 @@ pub fn log_only_descriptor(
     Ok(Some(codec::decode::<CreationRecord, _>(&record)?.descriptor))
 }
 
-/// Answers [`StoreMethod::CheckCopy`]. An error is the reason of a refusal.
-pub async fn answer_copy_check(
-    ctx: &StoreContext,
-    replica: &Arc<Replica>,
-) -> Result<Bytes, String> {
-    // A confirmed leader has applied every acknowledged write.
-    let leads = replica.status().is_leader && replica.ensure_leadership().await.is_ok();
-    // A replica in a damaged file is marked only when those before it are gone.
-    let is_in_damaged_file =
-        ctx.spans.is_closed(&replica.descriptor().span) || ctx.repairs.lock().total_loss.is_some();
-    if is_in_damaged_file || !replica.has_rows() || !replica.may_lead() {
-        return Err("this replica has no intact copy".into());
-    }
-    Ok(Bytes::copy_from_slice(&[u8::from(leads)]))
-}
-
-/// The best copy that the other voters of a range have.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum OtherCopy {
-    Missing,
-    IntactFollower,
-    IntactLeader,
-}
-
-async fn ask_other_voters(replica: &Replica) -> OtherCopy {
-    let mut best = OtherCopy::Missing;
+/// The best copy that the other voters of a range report.
+async fn best_other_copy(replica: &Replica) -> CopyState {
+    let mut best = CopyState::Unusable;
     for other in known_voters(replica).iter().filter(|voter| voter.id != replica.id) {
-        best = best.max(match replica.request(other, StoreMethod::CheckCopy, Bytes::new()).await {
-            Ok(leads) if leads[..] == [1] => OtherCopy::IntactLeader,
-            Ok(_) => OtherCopy::IntactFollower,
-            Err(_) => OtherCopy::Missing,
-        });
+        best = best.max(replica.copy_state_of(other).await.unwrap_or(CopyState::Unusable));
     }
     best
 }
@@ -78,76 +53,103 @@ impl Store {
     }
 
     /// Takes the next step to make `replica` log-only, if its range has an intact copy now. `error` is the damage of its file.
+    /// Returns whether the last step has begun.
     pub(super) async fn step_to_log_only(
         self: &Arc<Self>,
-        replica: Arc<Replica>,
+        replica: &Arc<Replica>,
         error: &str,
-    ) -> Result<(), StoreError> {
+    ) -> bool {
         // An empty replica needs a snapshot to follow, and one that has lost entries has no valid vote to keep.
-        if replica.applied_index() == 0 || replica.is_voting_disabled() {
-            return Ok(());
+        let can_follow = replica.applied_index() > 0 && !replica.is_voting_disabled();
+        // The range would lack this vote for as long as a flush waits for space.
+        let can_flush = self.ctx.free_space() == FreeSpace::Enough && self.ctx.disk.can_flush();
+        if !can_follow || !can_flush {
+            return false;
         }
-        match (ask_other_voters(&replica).await, replica.is_damaged()) {
-            (OtherCopy::Missing, _) | (OtherCopy::IntactFollower, true) => Ok(()),
+        // Read first, because only a damaged replica cannot become the leader after the answer.
+        let is_damaged = replica.is_damaged();
+        match (best_other_copy(replica).await, is_damaged) {
+            (CopyState::Unusable, _) | (CopyState::Intact, true) => false,
             (_, false) => {
                 // From now on it wins no election, and hands over a leadership that it has.
                 replica.found_damage(&error);
-                Ok(())
+                false
             }
-            (OtherCopy::IntactLeader, true) => {
-                // A separate task, so that a stop of the store does not interrupt the start.
-                let restart = self.ctx.tasks.spawn(self.clone().restart_log_only(replica));
-                restart.await.map_err(|error| StoreError::Corrupt(error.to_string()))?
+            (CopyState::IntactLeader, true) => {
+                let restart = self.clone().restart_until_log_only(replica.key());
+                self.ctx.tasks.spawn(guarded("restart of a replica without its rows", restart));
+                true
             }
         }
     }
 
-    /// Replaces `old` by a log-only replica with the same id. Can be repeated after an error.
-    async fn restart_log_only(self: Arc<Self>, old: Arc<Replica>) -> Result<(), StoreError> {
-        let Some(_claim) = self.ctx.claims.take(old.range) else { return Ok(()) };
-        if self.replica(old.range).is_none_or(|hosted| !Arc::ptr_eq(&hosted, &old)) {
-            return Ok(());
+    /// Repeats the restart after errors without asking again: while the replica is down, its range may have no leader to ask.
+    async fn restart_until_log_only(self: Arc<Self>, key: ReplicaKey) {
+        while let Err(error) = self.restart_log_only(key).await {
+            tracing::warn!(range_id = %key.range, %error, "cannot make a damaged replica log-only yet");
+            let pause = tokio::time::sleep(RETRY_PAUSE);
+            if self.ctx.stop.run_until_cancelled(pause).await.is_none() {
+                return;
+            }
         }
+    }
+
+    /// Replaces the replica `key` by a log-only one with the same id, unless it is gone or runs as one.
+    async fn restart_log_only(self: &Arc<Self>, key: ReplicaKey) -> Result<(), StoreError> {
+        let failed = |error: &dyn std::fmt::Display| StoreError::Corrupt(error.to_string());
+        let claim = self.ctx.claims.take(key.range);
+        let _claim = claim.ok_or_else(|| failed(&"another task changes the replica"))?;
+        let is_pending = |old: &Arc<Replica>| {
+            old.id == key.replica && !(self.is_log_only(old) && old.instance().is_some())
+        };
+        let Some(old) = self.replica(key.range).filter(is_pending) else { return Ok(()) };
+        // Leaves little for the flush during which the replica is down.
+        let ctx = self.ctx.clone();
+        let flushed = isotherm_task::blocking(move || ctx.data_flushes.flush()).await;
+        flushed.map_err(|error| failed(&error))??;
         old.end().await;
-        let (ctx, ended) = (self.ctx.clone(), old.clone());
-        let detached = isotherm_task::blocking(move || detach_rows(&ctx, &ended)).await;
-        let detached = detached.map_err(|error| StoreError::Corrupt(error.to_string()))??;
-        let Some(state) = detached else { return Ok(()) };
-        tracing::warn!(range_id = %old.range, replica_id = %old.id, "a damaged replica keeps only its log, so that its file can be repaired");
-        let (replica, queue) = self.host(old.id, state);
+        let ctx = self.ctx.clone();
+        let deleted = isotherm_task::blocking(move || delete_rows(&ctx, &old)).await;
+        let Some(state) = deleted.map_err(|error| failed(&error))?? else { return Ok(()) };
+        tracing::warn!(range_id = %key.range, replica_id = %key.replica, "a damaged replica keeps only its log, so that its file can be repaired");
+        let host: Weak<dyn Host> = Arc::<Self>::downgrade(self);
+        let (replica, queue) = Replica::new(self.ctx.clone(), host, key.replica, state);
+        // Before other tasks can see it.
         replica.set_damaged();
         replica.stop_applying();
+        self.replicas.insert(replica.clone());
         replica.start(queue, true).await
     }
 }
 
 /// Makes a replica that has ended log-only on disk, with the next flush. Returns its new state; `None` if a merge has absorbed
-/// it meanwhile. Blocking.
-fn detach_rows(
+/// it meanwhile. Can be repeated. Blocking.
+fn delete_rows(
     ctx: &StoreContext,
     replica: &Replica,
 ) -> Result<Option<ReplicaState>, StorageError> {
+    let key = replica.key();
     replica.refuse_changes();
     if !replica.refuse_merge() {
         return Ok(None);
     }
-    // An install that is finished later would bring the descriptor row back.
+    // An install that is finished later would bring the rows back.
     finish_install(replica)?;
-    let row = ctx.data.local(&LocalKey::Descriptor(replica.range))?;
-    let row = row.ok_or_else(|| StorageError::corrupt("replica", "it has no descriptor row"))?;
-    let descriptor: RangeDescriptor = codec::decode(&row)?;
     // A new replica takes its applied entry for durable, and purges its log up to there.
     ctx.data_flushes.flush()?;
-    let creation = codec::encode(&CreationRecord { descriptor: descriptor.clone() });
-    let state = ReplicaState::load_log_position(&ctx.data, descriptor)?;
+    let state = replica.load_log_position()?;
     let state = state.ok_or_else(|| StorageError::corrupt("replica", "it has no applied row"))?;
-    let records = vec![
-        (replica.key(), StateKind::Lost, Some(vec![DAMAGED])),
-        (replica.key(), StateKind::Creation, Some(creation)),
-    ];
+    let creation = codec::encode(&CreationRecord { descriptor: (*state.descriptor).clone() });
+    let mut records = vec![(key, StateKind::Creation, Some(creation))];
+    // A record of lost entries counts for more.
+    if !is_noted_lossy(ctx, key)? {
+        records.push((key, StateKind::Lost, Some(vec![DAMAGED])));
+    }
     put_all(&*ctx.log, records)?;
+    // One batch, because every release finds the rows of a replica only by its descriptor row.
     let mut batch = DataBatch::new();
-    batch.delete_local(&LocalKey::Descriptor(replica.range));
+    batch.delete_span(&state.descriptor.span);
+    batch.delete_local(&LocalKey::Descriptor(key.range));
     ctx.data.write(batch)?;
     Ok(Some(state))
 }
@@ -155,15 +157,17 @@ fn detach_rows(
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use super::*;
     use crate::context::StoreTuning;
     use crate::testing::{Cluster, put};
     use isotherm_types::{KeyRange, NodeId, RangeId};
+    use std::time::Instant;
 
     const R: RangeId = RangeId(1);
 
-    /// Node 1 leads, and node 2 is its only follower.
-    async fn two_voters() -> Cluster {
-        let cluster = Cluster::start(2, StoreTuning::default()).await;
+    /// Node 1 leads.
+    async fn with_voters(count: u64) -> Cluster {
+        let cluster = Cluster::start(count, StoreTuning::default()).await;
         cluster.seed(&[("", "")]).await;
         cluster.lead(R, 1).await;
         cluster.write(vec![put("k", "old")]).await;
@@ -171,51 +175,107 @@ mod tests {
         cluster
     }
 
-    /// Returns whether the replica of `node` is log-only afterwards.
+    fn replica(cluster: &Cluster, node: u64) -> Arc<Replica> {
+        cluster.store(node).replica(R).unwrap()
+    }
+
     async fn step(cluster: &Cluster, node: u64) -> bool {
-        let store = cluster.store(node);
-        store.step_to_log_only(store.replica(R).unwrap(), "a bad block").await.unwrap();
-        store.is_log_only(&store.replica(R).unwrap())
+        cluster.store(node).step_to_log_only(&replica(cluster, node), "a bad block").await
+    }
+
+    async fn begin_last_step(cluster: &Cluster, node: u64) {
+        let deadline = Instant::now() + Duration::from_secs(30);
+        while !step(cluster, node).await {
+            assert!(Instant::now() < deadline, "no intact leader has answered");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    async fn wait_until_log_only(cluster: &Cluster, node: u64) {
+        let runs = || {
+            let replica = replica(cluster, node);
+            cluster.store(node).is_log_only(&replica) && replica.instance().is_some()
+        };
+        cluster.wait_for("the log-only replica runs", runs).await;
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn replica_becomes_log_only_only_if_another_one_is_intact() {
-        let cluster = two_voters().await;
-        let is_untouched =
-            async || !step(&cluster, 2).await && !cluster.store(2).replica(R).unwrap().is_damaged();
+        let cluster = with_voters(2).await;
+        let is_untouched = async || !step(&cluster, 2).await && !replica(&cluster, 2).is_damaged();
         cluster.store(1).ctx.spans.set_closed(vec![KeyRange::point(b"k")]);
         assert!(is_untouched().await, "the leader has rows in a damaged file");
         cluster.store(1).ctx.spans.set_closed(Vec::new());
-        cluster.net.isolate(NodeId(1), true);
-        assert!(is_untouched().await, "the leader does not respond");
-        cluster.store(1).replica(R).unwrap().set_damaged();
-        cluster.net.isolate(NodeId(1), false);
+        replica(&cluster, 1).set_damaged();
+        let leader = *replica(&cluster, 2).descriptor().replica_on(NodeId(1)).unwrap();
+        assert_eq!(replica(&cluster, 2).copy_state_of(&leader).await, Some(CopyState::Unusable));
         assert!(is_untouched().await, "the leader is damaged");
         cluster.stop().await;
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn log_only_replica_keeps_the_quorum_and_its_old_rows_until_it_is_destroyed() {
-        let mut cluster = two_voters().await;
+    async fn damaged_replica_keeps_its_rows_beside_an_intact_one_that_does_not_lead() {
+        let cluster = with_voters(3).await;
+        // Node 3 can win no election, and no leader answers.
+        replica(&cluster, 3).instance().unwrap().set_elections(false);
+        cluster.net.isolate(NodeId(1), true);
+        replica(&cluster, 2).set_damaged();
+        assert_eq!(best_other_copy(&replica(&cluster, 2)).await, CopyState::Intact);
+        assert!(!step(&cluster, 2).await);
+        cluster.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn replica_does_not_become_log_only_on_a_full_disk() {
+        let cluster = with_voters(2).await;
+        cluster.store(2).ctx.disk.pretend(0);
+        assert!(!step(&cluster, 2).await && !replica(&cluster, 2).is_damaged());
+        cluster.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn restart_without_rows_is_repeated_after_an_error() {
+        let cluster = with_voters(2).await;
+        let (ctx, old) = (&cluster.store(2).ctx, replica(&cluster, 2));
+        ctx.put_record(old.key(), StateKind::InstallMarker, b"unreadable".to_vec()).await.unwrap();
+        begin_last_step(&cluster, 2).await;
+        let has_failed = || old.instance().is_none() && ctx.claims.take(R).is_some();
+        cluster.wait_for("the first attempt fails", has_failed).await;
+        assert!(!cluster.store(2).is_log_only(&old));
+        ctx.delete_record(old.key(), StateKind::InstallMarker).await.unwrap();
+        wait_until_log_only(&cluster, 2).await;
+        cluster.write(vec![put("k", "needs both replicas")]).await;
+        drop(old);
+        cluster.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn log_only_replica_has_no_rows_and_keeps_the_quorum() {
+        let mut cluster = with_voters(2).await;
         // The leader has to hand over first.
-        while !step(&cluster, 1).await {
-            tokio::task::yield_now().await;
-        }
-        assert_eq!(cluster.leader(R).await, 2);
+        begin_last_step(&cluster, 1).await;
+        wait_until_log_only(&cluster, 1).await;
         cluster.write(vec![put("k", "after the change")]).await;
-        cluster.store(1).replica(R).unwrap().instance().unwrap().shutdown().await;
+        replica(&cluster, 1).instance().unwrap().shutdown().await;
         cluster.write(vec![put("k", "after a new instance")]).await;
         cluster.stop_node(1).await;
         cluster.start_node(1).await;
         cluster.write(vec![put("k", "after a restart")]).await;
+        wait_until_log_only(&cluster, 1).await;
+        // An older release deletes no rows of a replica without a descriptor row.
+        assert!(cluster.store(1).ctx.data.snapshot().get(b"k", None).unwrap().is_none());
+        cluster.stop().await;
+    }
 
-        let store = cluster.store(1);
-        let replica = store.replica(R).unwrap();
-        let stored = || store.ctx.data.snapshot().get(b"k", None).unwrap().map(|row| row.value);
-        assert!(store.is_log_only(&replica) && !replica.has_rows());
-        assert_eq!(stored().unwrap(), "old");
-        store.destroy_claimed(replica, 0).await.unwrap();
-        assert_eq!(stored(), None);
+    /// It would never start the children, which could then elect no leader.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn range_that_needs_a_log_only_replica_is_not_split() {
+        let cluster = with_voters(2).await;
+        begin_last_step(&cluster, 2).await;
+        wait_until_log_only(&cluster, 2).await;
+        let (admin, epoch) = (cluster.store(1).admin(), cluster.locate(b"k").epoch);
+        let split = admin.split(R, epoch, vec!["m".into()], vec![RangeId(2)]).await;
+        assert!(split.unwrap_err().to_string().contains("are rebuilt"));
         cluster.stop().await;
     }
 }

@@ -12,7 +12,7 @@ mod log_only;
 mod record;
 mod start_over;
 
-pub(super) use log_only::{answer_copy_check, log_only_descriptor};
+pub(super) use log_only::log_only_descriptor;
 pub(crate) use record::{DamageRecord, RECORDED_MAX};
 pub use start_over::start_over;
 
@@ -63,6 +63,8 @@ pub struct FileRepairer {
     store: Arc<Store>,
     record: DamageRecord,
     repairs: BTreeMap<TableNumber, Repair>,
+    /// Whether a range has asked for a closed span since the round before this one.
+    is_awaited: bool,
 }
 
 impl FileRepairer {
@@ -71,7 +73,13 @@ impl FileRepairer {
         let ctx = &store.ctx;
         let record = DamageRecord::load(&*ctx.log);
         record.tables().for_each(|table| ctx.data.suspect(table));
-        Self { ctx: ctx.clone(), store: store.clone(), record, repairs: BTreeMap::new() }
+        Self {
+            ctx: ctx.clone(),
+            store: store.clone(),
+            record,
+            repairs: BTreeMap::new(),
+            is_awaited: false,
+        }
     }
 
     /// Runs until the store stops.
@@ -89,6 +97,7 @@ impl FileRepairer {
     /// Returns the pause before the next round.
     async fn round(&mut self) -> Duration {
         let (suspects, mut pause) = (self.ctx.data.suspects(), INTERVAL);
+        self.is_awaited = self.ctx.spans.take_refusal();
         if !suspects.is_empty() {
             self.adjust_pauses().await;
             for table in suspects {
@@ -205,12 +214,11 @@ impl FileRepairer {
         let other_voters = first.descriptor().voters().filter(|voter| voter.id != first.id).count();
         if !first.is_damaged() && other_voters >= 2 {
             first.found_damage(&error);
-        } else if self.ctx.spans.has_refused()
+        } else if self.is_awaited
             && self.repairs[&table].is_waiting()
             && !self.record.is_exhausted()
-            && let Err(error) = self.store.step_to_log_only(first.clone(), &error).await
         {
-            tracing::warn!(range_id = %first.range, %error, "cannot make a damaged replica log-only yet");
+            self.store.step_to_log_only(first, &error).await;
         }
         false
     }
