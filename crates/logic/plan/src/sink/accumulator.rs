@@ -211,18 +211,25 @@ impl Accumulator {
     }
 
     /// Adds `units / 10^scale` to a state of numbers if its memory stays the same; returns whether it did.
-    #[inline]
+    #[inline(always)]
     pub(super) fn try_add(&mut self, function: Function, units: i128, scale: u32) -> bool {
         match self {
             Self::Sum(sum) => sum.try_add(units, scale),
             Self::Moments(sums) => sums.try_change(units, scale, true),
             Self::Extreme(extreme) => match &mut extreme.0 {
                 Value::Number(best) => {
-                    let number = Exact::new(units, scale);
-                    let is_better = if function.is_min() { number < *best } else { number > *best };
+                    let order = match best.small() {
+                        Some((own, places)) if places == scale => units.cmp(&own),
+                        _ => Exact::new(units, scale).cmp(best),
+                    };
+                    let is_better = if matches!(function, Function::Min) {
+                        order.is_lt()
+                    } else {
+                        order.is_gt()
+                    };
                     let is_done = !is_better || best.small().is_some();
                     if is_better && is_done {
-                        *best = number;
+                        *best = Exact::new(units, scale);
                     }
                     is_done
                 }
