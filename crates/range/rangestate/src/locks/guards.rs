@@ -18,7 +18,7 @@ pub(crate) type Seen = Option<Bytes>;
 /// The decision about the operations of one request on one key.
 pub(crate) enum GuardOutcome {
     /// Their guards hold. If a timestamp is given, they hold only for a commit below it.
-    Admitted(Option<Timestamp>),
+    Hold(Option<Timestamp>),
     /// This guard fails, whatever becomes of the queue.
     Failed(GuardFailure, Option<Seen>),
     /// The operations conflict with intents in the queue.
