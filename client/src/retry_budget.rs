@@ -1,6 +1,7 @@
 //! Limits the retries of all operations of a client together, so that an overloaded cluster gets few more requests than a healthy one.
 
 use isotherm_flow::TokenBucket;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::timeout_at;
@@ -16,6 +17,8 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub(crate) struct RetryBudget {
     bucket: parking_lot::Mutex<TokenBucket>,
+    /// Spares the successes of a healthy cluster the lock, which all threads of a gateway share. Written under that lock.
+    is_full: AtomicBool,
     /// Held by the first of the retries that wait. The others need no timer and no wake-up. It has the time of the next probe,
     /// because in a long queue no retry stays the first for a whole interval.
     front: Mutex<Instant>,
@@ -27,6 +30,7 @@ impl RetryBudget {
         let full = TokenBucket { level: MAX, rate: 0.0, capacity: MAX, debt_max: 0.0 };
         Self {
             bucket: parking_lot::Mutex::new(full),
+            is_full: AtomicBool::new(true),
             front: Mutex::new(Instant::now()),
             refilled: Notify::new(),
         }
@@ -34,9 +38,10 @@ impl RetryBudget {
 
     /// A retry from [`Self::acquire`] that succeeds `is_refunded`, so that a backlog drains as fast as the cluster takes it.
     pub fn succeeded(&self, is_refunded: bool) {
-        let mut bucket = self.bucket.lock();
-        if bucket.level < MAX {
+        if !self.is_full.load(Relaxed) {
+            let mut bucket = self.bucket.lock();
             bucket.add(if is_refunded { RETRY + EARNED } else { EARNED });
+            self.is_full.store(bucket.level >= MAX, Relaxed);
             drop(bucket);
             self.refilled.notify_one();
         }
@@ -44,7 +49,9 @@ impl RetryBudget {
 
     /// Takes one retry; `false` if there is none.
     pub fn take(&self) -> bool {
-        self.bucket.lock().try_take(RETRY)
+        let mut bucket = self.bucket.lock();
+        self.is_full.store(false, Relaxed);
+        bucket.try_take(RETRY)
     }
 
     /// Waits for one retry, in the order of arrival. Cancel-safe.
