@@ -82,7 +82,7 @@ mod write_cost;
 
 pub(crate) use column_hints::MANY_COLUMN_ROWS;
 pub(crate) use column_source::{OnDisk, Stored};
-pub use damage::{CopyState, DAMAGED, LOG_LOSS, is_noted_lossy, note_lossy};
+pub use damage::{CopyScrub, CopyState, DAMAGED, LOG_LOSS, is_noted_lossy, note_lossy};
 pub use expiry::REFILL_LEAD_MS;
 pub use feed::{ChangePage, ChangeRead, Quiet};
 pub use hibernation::{Hibernation, Phase, WakeReason};

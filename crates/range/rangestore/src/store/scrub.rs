@@ -45,6 +45,13 @@ fn now_ms() -> u64 {
     u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// The result of the scrub of one replica.
+pub struct Scrubbed {
+    bytes: u64,
+    /// Whether all rows were read without an error.
+    pub is_complete: bool,
+}
+
 /// Scrubs all replicas of a node.
 pub struct Scrubber {
     ctx: Arc<StoreContext>,
@@ -130,7 +137,7 @@ impl Scrubber {
             if replica.is_ending() || replica.is_retired() {
                 continue;
             }
-            bytes += self.scrub(&replica).await;
+            bytes += self.scrub(&replica).await.bytes;
             ranges += 1;
             damaged += u64::from(replica.is_damaged());
         }
@@ -142,27 +149,27 @@ impl Scrubber {
         ranges
     }
 
-    /// Scrubs one replica and returns the number of bytes that it read.
-    pub async fn scrub(&self, replica: &Arc<Replica>) -> u64 {
+    /// Scrubs one replica.
+    pub async fn scrub(&self, replica: &Arc<Replica>) -> Scrubbed {
         let (mut position, mut sum) = (None, 0);
         loop {
             let (data, span) = (self.ctx.data.clone(), replica.descriptor().span.clone());
             let from = position.take();
             let read = move || data.verify(&span, from, SLICE_BYTES);
             let Ok(read) = self.ctx.pacer.account(Class::Scrubs).run(read).await else {
-                return sum;
+                return Scrubbed { bytes: sum, is_complete: false };
             };
             let (bytes, next) = match read {
                 Ok(read) => read,
                 Err(error) => {
                     replica.disk_failed(&error);
-                    return sum;
+                    return Scrubbed { bytes: sum, is_complete: false };
                 }
             };
             sum += bytes;
             metrics::counter!(names::SCRUB_BYTES).increment(bytes);
             if next.is_none() || replica.is_ending() {
-                return sum;
+                return Scrubbed { bytes: sum, is_complete: next.is_none() };
             }
             position = next;
             let rate = self.ctx.tuning.scrub_bytes_per_second.max(1);

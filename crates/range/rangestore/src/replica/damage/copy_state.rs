@@ -4,7 +4,9 @@ use crate::context::StoreMethod;
 use crate::replica::Replica;
 use bytes::Bytes;
 use isotherm_types::ReplicaDescriptor;
+use parking_lot::MutexGuard;
 use std::sync::Arc;
+use std::time::Instant;
 
 /// What a replica reports about its rows, the worst first. The numbers are the response to [`StoreMethod::CheckCopy`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,12 +16,35 @@ pub enum CopyState {
     Unusable = 0,
     /// The replica knows of no damage.
     Intact = 1,
-    /// The replica is also the confirmed leader, and so has applied every acknowledged write.
+    /// The replica is also the confirmed leader, and so has applied every acknowledged write. A response says this only after a
+    /// recent scrub of the whole copy.
     IntactLeader = 2,
 }
 
+/// The last scrub that a damaged follower has asked for.
+#[derive(Clone, Copy, Default)]
+pub enum CopyScrub {
+    /// None has run to its end.
+    #[default]
+    NotRun,
+    /// One is running.
+    Running,
+    /// One has read everything.
+    Passed {
+        /// When it ended.
+        at: Instant,
+        /// The version of the range's epoch when it began, which changes with the span.
+        of_version: u64,
+    },
+}
+
 impl Replica {
-    /// The state of this replica's rows now.
+    /// Locks the state of the last scrub that a follower has asked for.
+    pub(crate) fn copy_scrub(&self) -> MutexGuard<'_, CopyScrub> {
+        self.damage.copy_scrub.lock()
+    }
+
+    /// What this replica knows about its rows, without reading them.
     pub(crate) async fn copy_state(self: &Arc<Self>) -> CopyState {
         let leads = self.status().is_leader && self.ensure_leadership().await.is_ok();
         // A replica in a damaged file is marked only when those before it are gone.
@@ -32,9 +57,15 @@ impl Replica {
         }
     }
 
-    /// The state of the rows of `other`; `None` if it does not respond, or runs an older release.
-    pub(crate) async fn copy_state_of(&self, other: &ReplicaDescriptor) -> Option<CopyState> {
-        let response = self.request(other, StoreMethod::CheckCopy, Bytes::new()).await.ok()?;
+    /// The state of the rows of `other`; `None` if it does not respond, or runs an older release. `wants_scrub` has a leader
+    /// begin the scrub that it needs to answer [`CopyState::IntactLeader`].
+    pub(crate) async fn copy_state_of(
+        &self,
+        other: &ReplicaDescriptor,
+        wants_scrub: bool,
+    ) -> Option<CopyState> {
+        let payload = if wants_scrub { Bytes::from_static(&[1]) } else { Bytes::new() };
+        let response = self.request(other, StoreMethod::CheckCopy, payload).await.ok()?;
         let states = [CopyState::Unusable, CopyState::Intact, CopyState::IntactLeader];
         states.into_iter().find(|state| response[..] == [*state as u8])
     }

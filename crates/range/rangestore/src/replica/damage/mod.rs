@@ -16,7 +16,7 @@ mod copy_state;
 mod interim;
 mod lossy;
 
-pub use copy_state::CopyState;
+pub use copy_state::{CopyScrub, CopyState};
 
 use super::Replica;
 use crate::context::{RangeError, StoreContext};
@@ -52,6 +52,7 @@ pub struct Damage {
     /// [`DAMAGED`].
     lossy: Mutex<BTreeMap<ReplicaId, u8>>,
     interim: Interim,
+    copy_scrub: Mutex<CopyScrub>,
 }
 
 /// Records that a replica lost acknowledged log entries, or may have lost some.

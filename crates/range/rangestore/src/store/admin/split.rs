@@ -24,7 +24,7 @@ async fn needs_lossy_voter(leader: &Replica) -> bool {
     let descriptor = leader.descriptor();
     let followers: Vec<_> = descriptor.voters().filter(|voter| voter.id != leader.id).collect();
     let [follower] = followers[..] else { return false };
-    leader.copy_state_of(follower).await == Some(CopyState::Unusable)
+    leader.copy_state_of(follower, false).await == Some(CopyState::Unusable)
 }
 
 impl RangeAdmin {

@@ -16,11 +16,12 @@ use isotherm_codec as codec;
 use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::{DataBatch, LocalKey, ReplicaKey, StateKind, StorageError};
 use isotherm_task::guarded;
-use isotherm_types::RangeDescriptor;
+use isotherm_types::{Backoff, RangeDescriptor};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// The pause between two attempts to restart a replica.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 
 /// The descriptor of the replica `key` if it is log-only.
 pub fn log_only_descriptor(
@@ -40,7 +41,7 @@ pub fn log_only_descriptor(
 async fn best_other_copy(replica: &Replica) -> CopyState {
     let mut best = CopyState::Unusable;
     for other in known_voters(replica).iter().filter(|voter| voter.id != replica.id) {
-        best = best.max(replica.copy_state_of(other).await.unwrap_or(CopyState::Unusable));
+        best = best.max(replica.copy_state_of(other, true).await.unwrap_or(CopyState::Unusable));
     }
     best
 }
@@ -54,7 +55,7 @@ impl Store {
 
     /// Takes the next step to make `replica` log-only, if its range has an intact copy now. `error` is the damage of its file.
     /// Returns whether the last step has begun.
-    pub(super) async fn step_to_log_only(
+    pub(in crate::store) async fn step_to_log_only(
         self: &Arc<Self>,
         replica: &Arc<Replica>,
         error: &str,
@@ -85,9 +86,11 @@ impl Store {
 
     /// Repeats the restart after errors without asking again: while the replica is down, its range may have no leader to ask.
     async fn restart_until_log_only(self: Arc<Self>, key: ReplicaKey) {
+        let mut failures = 0;
         while let Err(error) = self.restart_log_only(key).await {
             tracing::warn!(range_id = %key.range, %error, "cannot make a damaged replica log-only yet");
-            let pause = tokio::time::sleep(RETRY_PAUSE);
+            let pause = tokio::time::sleep(BACKOFF.pause(failures));
+            failures += 1;
             if self.ctx.stop.run_until_cancelled(pause).await.is_none() {
                 return;
             }
@@ -208,7 +211,10 @@ mod tests {
         cluster.store(1).ctx.spans.set_closed(Vec::new());
         replica(&cluster, 1).set_damaged();
         let leader = *replica(&cluster, 2).descriptor().replica_on(NodeId(1)).unwrap();
-        assert_eq!(replica(&cluster, 2).copy_state_of(&leader).await, Some(CopyState::Unusable));
+        assert_eq!(
+            replica(&cluster, 2).copy_state_of(&leader, false).await,
+            Some(CopyState::Unusable)
+        );
         assert!(is_untouched().await, "the leader is damaged");
         cluster.stop().await;
     }

@@ -8,6 +8,7 @@
 //! no replica is left that could read what the removal uncovers. If the removal of a replica takes long and another range waits
 //! for this node, the replica becomes log-only instead (`log_only.rs`).
 
+mod leader_scrub;
 mod log_only;
 mod record;
 mod start_over;

@@ -235,6 +235,33 @@ async fn repair_of_a_file_waits_for_the_range_and_continues_after_a_crash() {
     cluster.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_follower_keeps_its_rows_beside_a_leader_with_undetected_damage() {
+    let cluster = Cluster::start(2, without_background_work()).await;
+    cluster.seed(&[("", "")]).await;
+    cluster.lead(R, 1).await;
+    let [leader, follower] = [1, 2].map(|node| cluster.store(node).replica(R).unwrap());
+    // Counting the rows later would find the damage before the test does.
+    cluster.wait_for("the rows are counted", || leader.rows().is_counted()).await;
+    cluster.write(vec![put("k", "a value that is long enough to fill the start of a block")]).await;
+    leader.rows().write().unwrap();
+    cluster
+        .wait_for("the follower applies", || follower.applied_index() >= leader.applied_index())
+        .await;
+    cluster.store(1).ctx.data.flush().unwrap();
+    // RocksDB would otherwise rewrite the new file by itself, and find the damage.
+    cluster.store(1).ctx.data.collect_tombstones(&KeyRange::all());
+    assert!(flip_bits(&cluster.path(1).join("data")) > 0, "the rows are not in the files");
+    follower.found_damage(&"a bad block");
+    let store = cluster.store(2);
+    assert!(!store.step_to_log_only(&follower, "a bad block").await);
+    cluster.wait_for("the scrub finds the damage of the leader", || leader.is_damaged()).await;
+    assert!(!store.step_to_log_only(&follower, "a bad block").await);
+    assert!(follower.rows().snapshot().unwrap().get(b"k", None).unwrap().is_some());
+    drop((leader, follower));
+    cluster.stop().await;
+}
+
 /// Waits until `range` has removed its replica on `node`, and has that node destroy it.
 async fn destroy_when_removed(cluster: &Cluster, range: RangeId, node: u64) {
     let descriptor = || cluster.store(3).replica(range).unwrap().descriptor();
