@@ -106,7 +106,9 @@ fn memory_is_bounded_for_values_that_are_far_apart() {
         };
         let query = Query::parse(&text).unwrap();
         let mut fold = Fold::new(&query);
-        let values = [&b"1e-300"[..], b"1e300", b"-1e-300", b"-1e300"];
+        // The sums take memory only for the digits that they have, and the last value has 600.
+        let long = format!("{0}.{0}", "7".repeat(300));
+        let values = [&b"1e-300"[..], b"1e300", b"-1e-300", b"-1e300", long.as_bytes()];
         let mut groups = 0_u32;
         let refused = (0..1_000_000_u32).find_map(|n| {
             groups = n;

@@ -18,7 +18,7 @@ pub(crate) enum Number {
 }
 
 /// A decimal in units of 10⁻¹⁸, if it is a multiple of them below about 1.7 × 10²⁰. Indexes and sent partials have that form.
-#[inline]
+#[inline(always)]
 pub(crate) fn fixed(number: &Exact) -> Option<i128> {
     let units = match number.small() {
         Some((_, ..=PLACES)) => number.small_units(PLACES),

@@ -30,7 +30,7 @@ impl Numbers {
     }
 
     /// Appends the number of the next `row`.
-    #[inline]
+    #[inline(always)]
     pub fn push(&mut self, row: usize, number: Option<Number>) {
         match number {
             Some(Number::Decimal(decimal)) => self.decimals.push(Some(decimal)),
@@ -90,7 +90,7 @@ impl<'p> Sink<'p> {
     }
 
     /// Gives `distinct`, if the query has it, the `part` of a row, and the number that was read from it.
-    #[inline]
+    #[inline(always)]
     pub fn add_distinct(&mut self, row: usize, number: Option<&Number>, part: &[u8]) -> Result<()> {
         let query = self.query;
         let Some(at) = query.layout.distinct else { return Ok(()) };

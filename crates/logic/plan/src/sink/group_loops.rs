@@ -15,6 +15,9 @@ use std::ops::Range;
 /// Most neighbouring groups that are summed in an array, so that their accumulators change only once per batch.
 const FEW: usize = 64;
 
+/// The units of each row, whether it is null, and their scale. The sum of the units has 128 bits.
+type Numbers<'v, T> = (&'v [T], Option<&'v [bool]>, u32);
+
 /// The groups of the rows of a batch.
 pub struct Assignment {
     pub(super) of_rows: Vec<u32>,
@@ -123,15 +126,20 @@ impl Groups {
                 Vector::Integers(integers @ Integers { meaning: Meaning::Scaled(scale), .. }),
             ) => self.sum(aggregate, rows, integers, *scale),
             (Function::Min | Function::Max | Function::Stddev, Vector::Wide(wide)) => {
-                self.add_each(aggregate, function, groups, wide.scale, |row| wide.get(row))
+                let numbers = (&wide.units[..], wide.nulls.as_deref(), wide.scale);
+                self.add_reduced(aggregate, function, groups, numbers)
             }
             (
                 Function::Min | Function::Max | Function::Stddev,
-                Vector::Integers(integers @ Integers { meaning: Meaning::Scaled(scale), .. }),
-            ) if function == Function::Stddev || self.count() > FEW => {
-                let units_of = |row| integers.get(row).map(i128::from);
-                self.add_each(aggregate, function, groups, *scale, units_of)
-            }
+                Vector::Integers(Integers {
+                    meaning: Meaning::Scaled(scale), values, nulls, ..
+                }),
+            ) => self.add_reduced(
+                aggregate,
+                function,
+                groups,
+                (&values[..], nulls.as_deref(), *scale),
+            ),
             (_, Vector::Integers(integers))
                 if function.is_extreme() && self.count() < groups.len() =>
             {
@@ -224,9 +232,8 @@ impl Groups {
             };
             return self.merge_state(aggregate, range.start, Function::Sum, of(sum));
         }
-        self.add_each(aggregate, Function::Sum, groups, scale, |row| {
-            integers.get(row).map(i128::from)
-        })
+        let numbers = (&integers.values[..], integers.nulls.as_deref(), scale);
+        self.add_each(aggregate, Function::Sum, groups, numbers)
     }
 
     fn sum_wide(
@@ -244,33 +251,62 @@ impl Groups {
                 Accumulator::Sum(Exact::new(sum, wide.scale)),
             );
         }
-        self.add_each(aggregate, Function::Sum, groups, wide.scale, |row| wide.get(row))
+        let numbers = (&wide.units[..], wide.nulls.as_deref(), wide.scale);
+        self.add_each(aggregate, Function::Sum, groups, numbers)
     }
 
-    /// Adds numbers of one scale, whose sum has 128 bits. The inner loop ends only where the memory of a state changes.
-    fn add_each(
+    /// Gives a minimum or maximum only the best number of each group, if the groups repeat. Other functions get all numbers.
+    fn add_reduced<T: Copy + Default + Ord + Into<i128>>(
         &mut self,
         aggregate: usize,
         function: Function,
         groups: &[u32],
-        scale: u32,
-        units_of: impl Fn(usize) -> Option<i128>,
+        numbers @ (values, nulls, scale): Numbers<'_, T>,
     ) -> Result<()> {
-        let mut rows =
-            groups.iter().enumerate().filter_map(|(row, group)| Some((*group, units_of(row)?)));
+        if !function.is_extreme() || 2 * self.count() > groups.len() {
+            return self.add_each(aggregate, function, groups, numbers);
+        }
+        let (mut best, mut is_empty) = (vec![T::default(); self.count()], vec![true; self.count()]);
+        let is_min = function.is_min();
+        if self.count() == 1 && nulls.is_none() {
+            let all = values.iter().copied();
+            let only = if is_min { all.min() } else { all.max() };
+            (best[0], is_empty[0]) = (only.unwrap_or_default(), only.is_none());
+        } else {
+            for (row, (group, value)) in groups.iter().zip(values).enumerate() {
+                let (group, value) = (*group as usize, *value);
+                let is_better = if is_min { value < best[group] } else { value > best[group] };
+                if (is_better || is_empty[group]) && nulls.is_none_or(|nulls| !nulls[row]) {
+                    (best[group], is_empty[group]) = (value, false);
+                }
+            }
+        }
+        let all = Vec::from_iter(0..self.count() as u32);
+        self.add_each(aggregate, function, &all, (&best[..], Some(&is_empty[..]), scale))
+    }
+
+    /// Adds each number to the state of its group, in place unless the memory of that state changes.
+    fn add_each<T: Copy + Into<i128>>(
+        &mut self,
+        aggregate: usize,
+        function: Function,
+        groups: &[u32],
+        (values, nulls, scale): Numbers<'_, T>,
+    ) -> Result<()> {
         // Each addition to a sum beyond 128 bits allocates, so such a sum gets one per batch.
         let mut deferred = BTreeMap::<u32, i128>::new();
-        loop {
-            let states = &mut self.states[aggregate][..];
-            let needs_more = |(group, units): &(u32, i128)| {
-                !states[*group as usize].try_add(function, *units, scale)
-            };
-            let Some((group, units)) = rows.find(needs_more) else { break };
-            if matches!(self.state(aggregate, group), Accumulator::Sum(sum) if sum.small().is_none())
-            {
-                *deferred.entry(group).or_default() += units;
+        let mut states = &mut self.states[aggregate][..];
+        for (row, (group, value)) in groups.iter().zip(values).enumerate() {
+            let state = &mut states[*group as usize];
+            let units: i128 = (*value).into();
+            if nulls.is_some_and(|nulls| nulls[row]) || state.try_add(function, units, scale) {
+                continue;
+            }
+            if matches!(state, Accumulator::Sum(sum) if sum.small().is_none()) {
+                *deferred.entry(*group).or_default() += units;
             } else {
-                self.add_number(aggregate, function, group, Exact::new(units, scale))?;
+                self.add_number(aggregate, function, *group, Exact::new(units, scale))?;
+                states = &mut self.states[aggregate][..];
             }
         }
         deferred.into_iter().try_for_each(|(group, units)| {
@@ -382,16 +418,10 @@ impl Groups {
         integers: &Integers,
     ) -> Result<()> {
         let mut found = vec![(i64::MAX, i64::MIN, 0_u64); self.count()];
-        let step = |(min, max, count): (i64, i64, u64), value: i64| {
-            (value.min(min), value.max(max), count + 1)
-        };
-        if let ([only], None) = (&mut found[..], &integers.nulls) {
-            *only = integers.values.iter().copied().fold(*only, step);
-        } else {
-            for (row, group) in groups.iter().enumerate() {
-                if let Some(value) = integers.get(row) {
-                    found[*group as usize] = step(found[*group as usize], value);
-                }
+        for (row, group) in groups.iter().enumerate() {
+            if let Some(value) = integers.get(row) {
+                let (min, max, count) = &mut found[*group as usize];
+                (*min, *max, *count) = (value.min(*min), value.max(*max), *count + 1);
             }
         }
         for (group, (min, max, count)) in (0..).zip(found).filter(|(_, found)| found.2 > 0) {

@@ -53,9 +53,16 @@ fn power(exponent: u32) -> BigInt {
     KNOWN.get(exponent as usize).map_or_else(compute, |known| known.get_or_init(compute).clone())
 }
 
-#[inline]
+#[inline(always)]
 fn shifted(units: i128, places: u32) -> Option<i128> {
-    if places == 0 { Some(units) } else { units.checked_mul(*POWERS.get(places as usize)?) }
+    match places {
+        0 => Some(units),
+        // Two factors of 64 bits need no check for an overflow, which takes longer than their product.
+        1..=18 if units == i128::from(units as i64) => {
+            Some(units.wrapping_mul(POWERS[places as usize]))
+        }
+        _ => units.checked_mul(*POWERS.get(places as usize)?),
+    }
 }
 
 impl Exact {
@@ -186,14 +193,14 @@ impl Exact {
     }
 
     /// The number in units of 10^-scale, if those have 128 bits, and its own scale is no larger. A parsed number has the least scale.
-    #[inline]
+    #[inline(always)]
     pub fn small_units(&self, scale: u32) -> Option<i128> {
         let (units, own) = self.small()?;
         shifted(units, scale.checked_sub(own)?)
     }
 
     /// Units and scale, if the units have 128 bits.
-    #[inline]
+    #[inline(always)]
     pub fn small(&self) -> Option<(i128, u32)> {
         match self.0 {
             Form::Small(units, scale) => Some((units, scale)),
