@@ -290,7 +290,8 @@ async fn slow_fold_with_many_groups_reports_progress_and_counts_each_row_once() 
     let (memory, _slices) = Memory::new(ROWS);
     let memory = Arc::new(Memory { slice_time: SOON, gate: Semaphore::new(1), ..memory });
     let text = QueryText {
-        functions: "count".into(),
+        // These groups take about 30 MiB, which several slices must share.
+        functions: "count,sum,min,max".into(),
         group_by: "prefix:10".into(),
         groups_max: ROWS,
         ..QueryText::default()
