@@ -44,8 +44,8 @@ pub enum StoreMethod {
     ReportLogLoss = 132,
     /// Orders a lossy replica to vote again, because the range has no quorum without it.
     EnableVoting = 133,
-    /// Whether the replica has an intact copy of its rows. The response is a `CopyState`, as one byte. With a payload, a
-    /// leader begins to scrub its copy.
+    /// Whether the replica has an intact copy of its rows. The response is a `CopyState`, as one byte. A payload is the
+    /// byte 1 and the end of the sender's span: a leader whose span covers that begins to scrub its copy.
     CheckCopy = 134,
     /// Whether the disk of the node responds.
     Probe = 141,

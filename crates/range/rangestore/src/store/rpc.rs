@@ -86,7 +86,7 @@ impl Store {
                 enable_voting(&self.ctx, &replica, header.from_replica).await.map(done)
             }
             StoreMethod::CheckCopy => {
-                let state = self.check_copy(self.named(header)?, !payload.is_empty()).await;
+                let state = self.check_copy(self.named(header)?, payload.get(1..)).await;
                 Ok(Bytes::copy_from_slice(&[state as u8]))
             }
             StoreMethod::Contention => Ok(self.admission.report()),

@@ -3,7 +3,8 @@
 use crate::context::StoreMethod;
 use crate::replica::Replica;
 use bytes::Bytes;
-use isotherm_types::ReplicaDescriptor;
+use isotherm_raft::SendError;
+use isotherm_types::{KeyRange, ReplicaDescriptor};
 use parking_lot::MutexGuard;
 use std::sync::Arc;
 use std::time::Instant;
@@ -17,7 +18,7 @@ pub enum CopyState {
     /// The replica knows of no damage.
     Intact = 1,
     /// The replica is also the confirmed leader, and so has applied every acknowledged write. A response says this only after a
-    /// recent scrub of the whole copy.
+    /// recent scrub of the whole copy, and only if that covers the span in the question.
     IntactLeader = 2,
 }
 
@@ -57,16 +58,19 @@ impl Replica {
         }
     }
 
-    /// The state of the rows of `other`; `None` if it does not respond, or runs an older release. `wants_scrub` has a leader
-    /// begin the scrub that it needs to answer [`CopyState::IntactLeader`].
+    /// The state of the rows of `other`. An older release refuses the question. With `to_delete`, the span of this replica, a
+    /// leader begins the scrub that it needs to answer [`CopyState::IntactLeader`].
     pub(crate) async fn copy_state_of(
         &self,
         other: &ReplicaDescriptor,
-        wants_scrub: bool,
-    ) -> Option<CopyState> {
-        let payload = if wants_scrub { Bytes::from_static(&[1]) } else { Bytes::new() };
-        let response = self.request(other, StoreMethod::CheckCopy, payload).await.ok()?;
-        let states = [CopyState::Unusable, CopyState::Intact, CopyState::IntactLeader];
-        states.into_iter().find(|state| response[..] == [*state as u8])
+        to_delete: Option<&KeyRange>,
+    ) -> Result<CopyState, SendError> {
+        // A range keeps its first key for ever, so the end identifies the span.
+        let payload = to_delete.map(|span| [&[1_u8][..], &span.end()[..]].concat());
+        let payload = Bytes::from(payload.unwrap_or_default());
+        let response = self.request(other, StoreMethod::CheckCopy, payload).await?;
+        let usable = [CopyState::Intact, CopyState::IntactLeader];
+        let state = usable.into_iter().find(|state| response[..] == [*state as u8]);
+        Ok(state.unwrap_or(CopyState::Unusable))
     }
 }

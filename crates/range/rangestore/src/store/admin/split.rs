@@ -7,13 +7,16 @@
 //! (`store/campaign.rs`).
 
 use super::RangeAdmin;
-use crate::context::RangeError;
+use crate::context::{RangeError, StoreMethod};
 use crate::replica::{CopyState, Replica};
+use isotherm_raft::SendError;
+use isotherm_raft::network::Method;
 use isotherm_rangestate::command::{Split, SplitChild};
 use isotherm_types::limits::SPLIT_KEYS_MAX;
 use isotherm_types::{Key, RangeDescriptor, RangeEpoch, RangeId, ReplicaId};
 
-/// Whether the range that `leader` leads has no quorum without its lossy or damaged replicas.
+/// Whether the range that `leader` leads has no quorum without its lossy or damaged replicas. An only follower that does not
+/// respond may be one of them.
 async fn needs_lossy_voter(leader: &Replica) -> bool {
     for lossy in leader.lossy_members() {
         if !leader.has_quorum_without(lossy.id).await {
@@ -24,7 +27,17 @@ async fn needs_lossy_voter(leader: &Replica) -> bool {
     let descriptor = leader.descriptor();
     let followers: Vec<_> = descriptor.voters().filter(|voter| voter.id != leader.id).collect();
     let [follower] = followers[..] else { return false };
-    leader.copy_state_of(follower, false).await == Some(CopyState::Unusable)
+    match leader.copy_state_of(follower, None).await {
+        Ok(state) => state == CopyState::Unusable,
+        // An older release does not know the question, and runs no log-only replica.
+        Err(SendError::Refused(why)) => !is_unknown_method(&why),
+        Err(SendError::Unreachable(_) | SendError::TimedOut) => true,
+    }
+}
+
+/// Whether `refusal` comes from a release without [`StoreMethod::CheckCopy`].
+fn is_unknown_method(refusal: &str) -> bool {
+    Method::try_from(StoreMethod::CheckCopy as u32).is_err_and(|text| refusal.contains(&text))
 }
 
 impl RangeAdmin {
@@ -69,12 +82,23 @@ impl RangeAdmin {
         }
         // A damaged replica may never apply the split, and the children need a quorum to get new replicas.
         if needs_lossy_voter(&replica).await {
-            let why = format!("replicas of {range} are rebuilt: split it when that is complete");
+            let why = format!("replicas of {range} are rebuilt or do not respond: split it later");
             return Err(RangeError::Condition(why));
         }
         let replicas: Vec<_> = (1..=descriptor.replicas.len() as u64).map(ReplicaId).collect();
         let child = |range| SplitChild { range, replicas: replicas.clone() };
         let children = children.into_iter().map(child).collect();
         replica.split(Split { epoch, keys, children }).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_refusal_of_an_older_release_permits_a_split() {
+        assert!(is_unknown_method("method 134 is not known here"));
+        assert!(!is_unknown_method("this node does not have that replica"));
     }
 }

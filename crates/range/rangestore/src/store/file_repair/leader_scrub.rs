@@ -5,6 +5,7 @@ use crate::store::Store;
 use crate::store::scrub::Scrubber;
 use isotherm_pacer::Class;
 use isotherm_task::guarded;
+use isotherm_types::{Key, KeyRange};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,17 +14,26 @@ const VALID_FOR: Duration = Duration::from_secs(30);
 
 impl Store {
     /// Answers [`StoreMethod::CheckCopy`](crate::context::StoreMethod::CheckCopy). A leader counts only as intact until it has
-    /// scrubbed its copy, which it begins if the sender `wants_scrub`.
+    /// scrubbed its copy, which it begins if that covers the sender's span. That span ends at `sender_end`.
     pub(in crate::store) async fn check_copy(
         self: &Arc<Self>,
         replica: Arc<Replica>,
-        wants_scrub: bool,
+        sender_end: Option<&[u8]>,
     ) -> CopyState {
         let state = replica.copy_state().await;
         if state != CopyState::IntactLeader {
             return state;
         }
-        let version = replica.descriptor().epoch.version;
+        let descriptor = replica.descriptor();
+        let (span, version) = (&descriptor.span, descriptor.epoch.version);
+        // A sender that has missed a split also has rows of other ranges, which this scrub would not read.
+        let is_covered = sender_end.is_some_and(|end| {
+            let asked = KeyRange::new(span.start().clone(), Key::copy_from_slice(end));
+            asked.is_ok_and(|asked| span.covers(&asked))
+        });
+        if !is_covered {
+            return CopyState::Intact;
+        }
         let mut scrub = replica.copy_scrub();
         match *scrub {
             CopyScrub::Passed { at, of_version }
@@ -32,7 +42,7 @@ impl Store {
                 return CopyState::IntactLeader;
             }
             CopyScrub::Running => {}
-            _ if wants_scrub => {
+            _ => {
                 *scrub = CopyScrub::Running;
                 let (store, replica) = (self.clone(), replica.clone());
                 self.ctx.tasks.spawn(guarded("scrub of a leader", async move {
@@ -44,7 +54,6 @@ impl Store {
                     };
                 }));
             }
-            _ => {}
         }
         CopyState::Intact
     }

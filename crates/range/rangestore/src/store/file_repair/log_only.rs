@@ -16,12 +16,28 @@ use isotherm_codec as codec;
 use isotherm_rangestate::state::ReplicaState;
 use isotherm_storage::{DataBatch, LocalKey, ReplicaKey, StateKind, StorageError};
 use isotherm_task::guarded;
-use isotherm_types::{Backoff, RangeDescriptor};
+use isotherm_types::{Backoff, KeyRange, RangeDescriptor};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The pause between two attempts to restart a replica.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
+/// Time after the question within which the rows may be deleted.
+const ANSWER_VALID_FOR: Duration = Duration::from_secs(30);
+
+/// A leader's answer that it has an intact copy of `span`.
+#[derive(Clone)]
+struct Proof {
+    span: KeyRange,
+    expires: Instant,
+}
+
+impl Proof {
+    /// Whether the rows of `span` may be deleted now.
+    fn permits(&self, span: &KeyRange) -> bool {
+        self.span.covers(span) && Instant::now() < self.expires
+    }
+}
 
 /// The descriptor of the replica `key` if it is log-only.
 pub fn log_only_descriptor(
@@ -37,11 +53,12 @@ pub fn log_only_descriptor(
     Ok(Some(codec::decode::<CreationRecord, _>(&record)?.descriptor))
 }
 
-/// The best copy that the other voters of a range report.
-async fn best_other_copy(replica: &Replica) -> CopyState {
+/// The best copy of `span` that the other voters of a range report.
+async fn best_other_copy(replica: &Replica, span: &KeyRange) -> CopyState {
     let mut best = CopyState::Unusable;
     for other in known_voters(replica).iter().filter(|voter| voter.id != replica.id) {
-        best = best.max(replica.copy_state_of(other, true).await.unwrap_or(CopyState::Unusable));
+        let state = replica.copy_state_of(other, Some(span)).await;
+        best = best.max(state.unwrap_or(CopyState::Unusable));
     }
     best
 }
@@ -64,12 +81,14 @@ impl Store {
         let can_follow = replica.applied_index() > 0 && !replica.is_voting_disabled();
         // The range would lack this vote for as long as a flush waits for space.
         let can_flush = self.ctx.free_space() == FreeSpace::Enough && self.ctx.disk.can_flush();
-        if !can_follow || !can_flush {
+        if !can_follow || !can_flush || replica.is_ending() {
             return false;
         }
         // Read first, because only a damaged replica cannot become the leader after the answer.
         let is_damaged = replica.is_damaged();
-        match (best_other_copy(replica).await, is_damaged) {
+        let (span, asked) = (replica.descriptor().span.clone(), Instant::now());
+        let best = best_other_copy(replica, &span).await;
+        match (best, is_damaged) {
             (CopyState::Unusable, _) | (CopyState::Intact, true) => false,
             (_, false) => {
                 // From now on it wins no election, and hands over a leadership that it has.
@@ -77,18 +96,23 @@ impl Store {
                 false
             }
             (CopyState::IntactLeader, true) => {
-                let restart = self.clone().restart_until_log_only(replica.key());
+                let proof = Proof { span, expires: asked + ANSWER_VALID_FOR };
+                let restart = self.clone().restart_until_running(replica.key(), proof);
                 self.ctx.tasks.spawn(guarded("restart of a replica without its rows", restart));
                 true
             }
         }
     }
 
-    /// Repeats the restart after errors without asking again: while the replica is down, its range may have no leader to ask.
-    async fn restart_until_log_only(self: Arc<Self>, key: ReplicaKey) {
-        let mut failures = 0;
-        while let Err(error) = self.restart_log_only(key).await {
+    /// Repeats the restart after errors once the replica has ended, because its range may then have no leader to ask. After an
+    /// earlier error the repairer asks again.
+    async fn restart_until_running(self: Arc<Self>, key: ReplicaKey, proof: Proof) {
+        let (mut failures, mut has_ended) = (0, false);
+        while let Err(error) = self.restart_log_only(key, &proof, &mut has_ended).await {
             tracing::warn!(range_id = %key.range, %error, "cannot make a damaged replica log-only yet");
+            if !has_ended {
+                return;
+            }
             let pause = tokio::time::sleep(BACKOFF.pause(failures));
             failures += 1;
             if self.ctx.stop.run_until_cancelled(pause).await.is_none() {
@@ -97,8 +121,14 @@ impl Store {
         }
     }
 
-    /// Replaces the replica `key` by a log-only one with the same id, unless it is gone or runs as one.
-    async fn restart_log_only(self: &Arc<Self>, key: ReplicaKey) -> Result<(), StoreError> {
+    /// Replaces the replica `key` by a log-only one with the same id, unless it is gone or runs as one. If `proof` ceases to hold
+    /// after the replica `has_ended`, the new one keeps the rows, and applies nothing either.
+    async fn restart_log_only(
+        self: &Arc<Self>,
+        key: ReplicaKey,
+        proof: &Proof,
+        has_ended: &mut bool,
+    ) -> Result<(), StoreError> {
         let failed = |error: &dyn std::fmt::Display| StoreError::Corrupt(error.to_string());
         let claim = self.ctx.claims.take(key.range);
         let _claim = claim.ok_or_else(|| failed(&"another task changes the replica"))?;
@@ -106,15 +136,22 @@ impl Store {
             old.id == key.replica && !(self.is_log_only(old) && old.instance().is_some())
         };
         let Some(old) = self.replica(key.range).filter(is_pending) else { return Ok(()) };
+        // An install can outlast its claim on a replica that it absorbs, but not its reservation of the span.
+        if self.ctx.spans.owners(&old.descriptor().span).iter().any(|range| *range != key.range) {
+            return Err(failed(&"another range takes over the keys of the replica"));
+        }
         // Leaves little for the flush during which the replica is down.
         let ctx = self.ctx.clone();
         let flushed = isotherm_task::blocking(move || ctx.data_flushes.flush()).await;
         flushed.map_err(|error| failed(&error))??;
+        if !*has_ended && !proof.permits(&old.descriptor().span) {
+            return Ok(());
+        }
+        *has_ended = true;
         old.end().await;
-        let ctx = self.ctx.clone();
-        let deleted = isotherm_task::blocking(move || delete_rows(&ctx, &old)).await;
+        let (ctx, proof) = (self.ctx.clone(), proof.clone());
+        let deleted = isotherm_task::blocking(move || delete_rows(&ctx, &old, &proof)).await;
         let Some(state) = deleted.map_err(|error| failed(&error))?? else { return Ok(()) };
-        tracing::warn!(range_id = %key.range, replica_id = %key.replica, "a damaged replica keeps only its log, so that its file can be repaired");
         let host: Weak<dyn Host> = Arc::<Self>::downgrade(self);
         let (replica, queue) = Replica::new(self.ctx.clone(), host, key.replica, state);
         // Before other tasks can see it.
@@ -125,11 +162,12 @@ impl Store {
     }
 }
 
-/// Makes a replica that has ended log-only on disk, with the next flush. Returns its new state; `None` if a merge has absorbed
-/// it meanwhile. Can be repeated. Blocking.
+/// Makes a replica that has ended log-only on disk, with the next flush, if `proof` permits that. Returns the state with which it
+/// keeps its log; `None` if a merge has absorbed it meanwhile. Can be repeated. Blocking.
 fn delete_rows(
     ctx: &StoreContext,
     replica: &Replica,
+    proof: &Proof,
 ) -> Result<Option<ReplicaState>, StorageError> {
     let key = replica.key();
     replica.refuse_changes();
@@ -149,11 +187,16 @@ fn delete_rows(
         records.push((key, StateKind::Lost, Some(vec![DAMAGED])));
     }
     put_all(&*ctx.log, records)?;
+    // Checked last, because each step above can take any time, and the replica may have applied a merge before its end.
+    if !proof.permits(&state.descriptor.span) {
+        return Ok(Some(state));
+    }
     // One batch, because every release finds the rows of a replica only by its descriptor row.
     let mut batch = DataBatch::new();
     batch.delete_span(&state.descriptor.span);
     batch.delete_local(&LocalKey::Descriptor(key.range));
     ctx.data.write(batch)?;
+    tracing::warn!(range_id = %key.range, replica_id = %key.replica, "a damaged replica keeps only its log, so that its file can be repaired");
     Ok(Some(state))
 }
 
@@ -163,8 +206,7 @@ mod tests {
     use super::*;
     use crate::context::StoreTuning;
     use crate::testing::{Cluster, put};
-    use isotherm_types::{KeyRange, NodeId, RangeId};
-    use std::time::Instant;
+    use isotherm_types::{NodeId, RangeId};
 
     const R: RangeId = RangeId(1);
 
@@ -194,6 +236,23 @@ mod tests {
         }
     }
 
+    /// What `node` reports to node 2. Repeats a question that gets no answer in time.
+    async fn answer_of(cluster: &Cluster, node: u64) -> CopyState {
+        let (asker, deadline) = (replica(cluster, 2), Instant::now() + Duration::from_secs(30));
+        let other = *asker.descriptor().replica_on(NodeId(node)).unwrap();
+        loop {
+            match asker.copy_state_of(&other, Some(&KeyRange::all())).await {
+                Ok(state) => return state,
+                Err(error) => assert!(Instant::now() < deadline, "{error}"),
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    fn proof_of(span: KeyRange) -> Proof {
+        Proof { span, expires: Instant::now() + Duration::from_secs(3600) }
+    }
+
     async fn wait_until_log_only(cluster: &Cluster, node: u64) {
         let runs = || {
             let replica = replica(cluster, node);
@@ -207,14 +266,11 @@ mod tests {
         let cluster = with_voters(2).await;
         let is_untouched = async || !step(&cluster, 2).await && !replica(&cluster, 2).is_damaged();
         cluster.store(1).ctx.spans.set_closed(vec![KeyRange::point(b"k")]);
+        assert_eq!(answer_of(&cluster, 1).await, CopyState::Unusable);
         assert!(is_untouched().await, "the leader has rows in a damaged file");
         cluster.store(1).ctx.spans.set_closed(Vec::new());
         replica(&cluster, 1).set_damaged();
-        let leader = *replica(&cluster, 2).descriptor().replica_on(NodeId(1)).unwrap();
-        assert_eq!(
-            replica(&cluster, 2).copy_state_of(&leader, false).await,
-            Some(CopyState::Unusable)
-        );
+        assert_eq!(answer_of(&cluster, 1).await, CopyState::Unusable);
         assert!(is_untouched().await, "the leader is damaged");
         cluster.stop().await;
     }
@@ -226,8 +282,56 @@ mod tests {
         replica(&cluster, 3).instance().unwrap().set_elections(false);
         cluster.net.isolate(NodeId(1), true);
         replica(&cluster, 2).set_damaged();
-        assert_eq!(best_other_copy(&replica(&cluster, 2)).await, CopyState::Intact);
+        assert_eq!(answer_of(&cluster, 3).await, CopyState::Intact);
         assert!(!step(&cluster, 2).await);
+        cluster.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn scrub_of_a_leader_does_not_count_for_a_wider_span() {
+        let cluster = Cluster::start(1, StoreTuning::default()).await;
+        cluster.seed(&[("", "m"), ("m", "")]).await;
+        let (store, deadline) = (cluster.store(1), Instant::now() + Duration::from_secs(30));
+        let ask = |end: &'static str| store.check_copy(replica(&cluster, 1), Some(end.as_bytes()));
+        while ask("m").await != CopyState::IntactLeader {
+            assert!(Instant::now() < deadline, "the leader has not scrubbed its copy");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        for end in ["z", ""] {
+            assert_eq!(ask(end).await, CopyState::Intact, "up to {end:?}");
+        }
+        cluster.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn replica_keeps_its_rows_if_the_answer_is_too_old_or_too_narrow() {
+        let cluster = with_voters(2).await;
+        let (store, key) = (cluster.store(2), replica(&cluster, 2).key());
+        let expired = Proof { span: KeyRange::all(), expires: Instant::now() };
+        store.restart_log_only(key, &expired, &mut false).await.unwrap();
+        assert!(!replica(&cluster, 2).cannot_apply(), "a running replica is left alone");
+        for proof in [expired, proof_of(KeyRange::point(b"k"))] {
+            store.restart_log_only(key, &proof, &mut true).await.unwrap();
+            assert!(!store.is_log_only(&replica(&cluster, 2)));
+            assert!(store.ctx.data.snapshot().get(b"k", None).unwrap().is_some());
+            cluster.write(vec![put("k", "needs both replicas")]).await;
+        }
+        begin_last_step(&cluster, 2).await;
+        wait_until_log_only(&cluster, 2).await;
+        cluster.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn replica_deletes_no_rows_in_the_span_of_an_incoming_snapshot() {
+        let cluster = Cluster::start(1, StoreTuning::default()).await;
+        cluster.seed(&[("", "m"), ("m", "")]).await;
+        cluster.write(vec![put("z", "v")]).await;
+        let (store, right) = (cluster.store(1), RangeId(2));
+        store.ctx.spans.reserve_over(R, &KeyRange::all(), &[right]).unwrap();
+        let (key, proof) = (store.replica(right).unwrap().key(), proof_of(KeyRange::all()));
+        let refused = store.restart_log_only(key, &proof, &mut true).await.unwrap_err();
+        assert!(refused.to_string().contains("takes over"), "{refused}");
+        assert!(log_only_descriptor(&store.ctx, key).unwrap().is_none());
         cluster.stop().await;
     }
 
@@ -282,6 +386,9 @@ mod tests {
         let (admin, epoch) = (cluster.store(1).admin(), cluster.locate(b"k").epoch);
         let split = admin.split(R, epoch, vec!["m".into()], vec![RangeId(2)]).await;
         assert!(split.unwrap_err().to_string().contains("are rebuilt"));
+        cluster.net.isolate(NodeId(2), true);
+        let split = admin.split(R, epoch, vec!["m".into()], vec![RangeId(2)]).await;
+        assert!(split.unwrap_err().to_string().contains("do not respond"));
         cluster.stop().await;
     }
 }

@@ -14,7 +14,7 @@ use std::io::{ErrorKind, Read};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const R: RangeId = RangeId(1);
 
@@ -254,8 +254,12 @@ async fn damaged_follower_keeps_its_rows_beside_a_leader_with_undetected_damage(
     assert!(flip_bits(&cluster.path(1).join("data")) > 0, "the rows are not in the files");
     follower.found_damage(&"a bad block");
     let store = cluster.store(2);
-    assert!(!store.step_to_log_only(&follower, "a bad block").await);
-    cluster.wait_for("the scrub finds the damage of the leader", || leader.is_damaged()).await;
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while !leader.is_damaged() {
+        assert!(Instant::now() < deadline, "the scrub has not found the damage of the leader");
+        assert!(!store.step_to_log_only(&follower, "a bad block").await);
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
     assert!(!store.step_to_log_only(&follower, "a bad block").await);
     assert!(follower.rows().snapshot().unwrap().get(b"k", None).unwrap().is_some());
     drop((leader, follower));
