@@ -147,8 +147,7 @@ impl<'q> Fold<'q> {
         }
         let Some(reader) = &lowered.value else { return Ok(()) };
         let (source, column) = (&query.source, &*batch.columns[reader.column]);
-        // `distinct` needs the text of each cell.
-        let is_direct = layout.distinct.is_none() && reader.is_direct(batch);
+        let is_direct = reader.is_direct(batch);
         let spells_decimals = match column {
             Column::Integers(own) | Column::Quoted(own) => decimal_places(own, source).is_some(),
             // Quantiles need doubles, which are quicker to make at the scale of each number than at that of its column.
@@ -159,6 +158,7 @@ impl<'q> Fold<'q> {
         };
         if is_direct
             && spells_decimals
+            && layout.distinct.is_none()
             && !query.needs_integers
             && let Some(decimals) = spelled::numbers(column, rows.selection())
         {
@@ -169,7 +169,10 @@ impl<'q> Fold<'q> {
             let row = rows.row(at);
             let packed = bare_number(column, row).filter(|_| is_direct);
             let mut number = packed.and_then(|units| source.number_of_units(units));
-            if number.is_none() {
+            if number.is_some() {
+                // `distinct` reads the text only of a string, or of what is no number.
+                sink.add_distinct(at, number.as_ref(), b"")?;
+            } else {
                 let error = |flaw| reader.error(batch, row, flaw);
                 let cell = reader.cell(batch, row, &mut buffer).map_err(error)?;
                 number = cell.bytes().and_then(|part| source.number(part));

@@ -2,8 +2,10 @@
 
 use crate::big_decimal::BigDecimal;
 use isotherm_plan::value::Exact;
+use num_bigint::BigInt;
 use std::borrow::Cow;
 use std::cmp::Ordering;
+use std::sync::LazyLock;
 
 /// The decimal places of [`fixed`] numbers.
 pub(crate) const PLACES: u32 = 18;
@@ -48,12 +50,22 @@ pub(crate) fn double(ordinal: &Exact) -> f64 {
     ordinal.to_i64().map_or(f64::NAN, |ordinal| f64::from_bits(flipped(ordinal) as u64))
 }
 
+/// Whether the nearest double of `number` is finite. Converting it would take far longer than comparing it.
+fn is_finite_as_double(number: &Exact) -> bool {
+    // Half way between the largest double and 2¹⁰²⁴, from where numbers are rounded to infinity.
+    static ENDS: LazyLock<[Exact; 2]> = LazyLock::new(|| {
+        let end = Exact::of_big(BigInt::from((1_u64 << 54) - 1) << 970_u32, 0);
+        [end.negated(), end]
+    });
+    ENDS[0] < *number && *number < ENDS[1]
+}
+
 impl Number {
     /// Parses a decimal of any size, with or without an exponent.
     #[inline]
     pub fn decimal(text: &[u8]) -> Option<Self> {
         // SQL also has the numbers between the largest double and 10³⁰⁹.
-        let is_summable = |number: &Exact| number.small().is_some() || number.to_f64().is_finite();
+        let is_summable = |number: &Exact| number.small().is_some() || is_finite_as_double(number);
         match Exact::parse(text).filter(is_summable) {
             Some(number) => Some(Self::Decimal(number)),
             None => BigDecimal::parse(text).map(|big| Self::Unsummable(big.into())),
@@ -134,6 +146,8 @@ mod tests {
             ("1e-342", "wide"),
             ("4.9406564584124654e-324", "wide"),
             ("1.7976931348623157e308", "wide"),
+            ("-1.797693134862315807e308", "wide"),
+            ("-1.797693134862315808e308", "unsummable"),
             ("1e-343", "unsummable"),
             ("1.8e308", "unsummable"),
             ("1e309", "unsummable"),

@@ -86,11 +86,21 @@ impl Exact {
     }
 
     /// Parses a sign, digits with or without a point, and an optional exponent. `None` also beyond the range of numbers.
+    #[inline]
     pub fn parse(text: &[u8]) -> Option<Self> {
-        let unsigned = text.strip_prefix(b"-").or(text.strip_prefix(b"+")).unwrap_or(text);
-        if let Some((units, scale)) = short(unsigned) {
-            return Some(Self::new(if text[0] == b'-' { -units } else { units }, scale));
+        let (is_negative, unsigned) = match text {
+            [sign @ (b'-' | b'+'), rest @ ..] => (*sign == b'-', rest),
+            _ => (false, text),
+        };
+        match short(unsigned) {
+            Some((units, scale)) => {
+                Some(Self::new(if is_negative { -units } else { units }, scale))
+            }
+            None => Self::parse_long(is_negative, unsigned),
         }
+    }
+
+    fn parse_long(is_negative: bool, unsigned: &[u8]) -> Option<Self> {
         let (whole, rest) = split_digits(unsigned);
         let (fraction, rest) = rest.strip_prefix(b".").map_or((&[][..], rest), split_digits);
         let exponent: i32 = match rest {
@@ -116,7 +126,7 @@ impl Exact {
         let is_in_range =
             -exponent <= PLACES_MAX.into() && exponent + count as i64 <= WHOLE_DIGITS_MAX.into();
         is_in_range
-            .then(|| Self::of_digits(text[0] == b'-', digits().skip(leading).take(count), exponent))
+            .then(|| Self::of_digits(is_negative, digits().skip(leading).take(count), exponent))
     }
 
     /// The number with these ASCII digits, the last of which counts 10^exponent.
