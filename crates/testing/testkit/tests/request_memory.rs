@@ -24,7 +24,7 @@ use tonic_prost::ProstDecoder;
 
 const GROWTH_MIB_MAX: u64 = 64;
 /// A batch is one log entry, of which the log, apply and RocksDB make about ten copies.
-const BATCH_GROWTH_MIB_MAX: u64 = 112;
+const BATCH_GROWTH_MIB_MAX: u64 = 100;
 const REDIS_ARGUMENTS_MAX: usize = 128 << 10;
 const POSTGRES_MESSAGE_BYTES_MAX: usize = 256 << 10;
 
