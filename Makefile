@@ -311,7 +311,7 @@ fix: tools ## Check: format the code and apply lints
 	$(COMPILE) clippy $(CHECKED) $(POSTGRES) --all-targets --fix --allow-dirty --allow-staged
 
 # The benchmarks write benches/results/ and the pages of figures (benches/README.md). BASELINE is an older binary.
-# Without PARTS, the set of figures takes a calculated 85 minutes after the build, and parts of it need root.
+# Without PARTS, the set of figures takes a calculated 89 minutes after the build, and parts of it need root.
 bench: DIST_TOOLS = compare disk-sync etcd-transfers open-load port-load postgres-meter
 bench: dist ## Test: record the figures for choosing and sizing, or run the benchmarks PARTS
 	@BIN=$(DIST_BIN) benches/run $(or $(PARTS),--figures)

@@ -17,8 +17,8 @@ class Member:
 
 # Each comment has the calculation: rounds × variants × the seconds of a turn with its checks and waits, and the rest.
 SET = {
-    # 5 × 19 × 6 s, 60 s for the trials of pools, 90 s of loading.
-    "meter": Member(12, {"BENCH_PARTS": "clients,batches,nodes", "BENCH_LAYOUTS": "spread,one-range"}),
+    # 5 × 19 × 6 s, 60 s for the trials of pools, 90 s of loading, 2 × 60 s of warm-ups.
+    "meter": Member(14, {"BENCH_PARTS": "clients,batches,nodes", "BENCH_LAYOUTS": "spread,one-range"}),
     # 5 × 5 × 6 s, 105 s of starts and warm-ups.
     "merging": Member(4, {"BENCH_CLIENTS": "64"}),
     # 5 × 8 × 3.5 s, 60 s of warm-ups, 120 s of loading.
@@ -48,8 +48,8 @@ SET = {
     "growth": Member(10, {"BENCH_SIZES": "1000000 10000000", "BENCH_PARTS": "put,get,total,size,failover,restart,replace"}),
     # 5 × (26 + 5 + 6 + 26) s, 10 s of loading.
     "backup": Member(5, {"BENCH_MB": "100", "BENCH_ROUNDS": "5"}),
-    # 5 × 6 × 2.5 s, 5 × 3 × 6.5 s at 80 ms, 60 s of starts.
-    "zone-latency": Member(4),
+    # 3 × 8 × 4.5 s, 3 × 60 s of warm-ups, 45 s of starts.
+    "zone-latency": Member(6),
 }
 MINUTES = sum(member.minutes for member in SET.values())
 

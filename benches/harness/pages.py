@@ -65,7 +65,8 @@ IN_README = list(dict.fromkeys(name for name, *_ in HEADLINES))
 UNPUBLISHED = {
     # This difference to a new node includes the Raft log, whose size varies so much that the figure can be negative.
     "expiry": {"MB after"},
-    "meter": {"timestamp requests", "TCP packets", "of meta, µs", "of the load generator, µs", "ranges afterwards"},
+    "meter": {"timestamp requests", "TCP packets", "of meta, µs", "of the load generator, µs", "ranges afterwards"}
+    | {"of flushes and compactions, µs"},
     "column-writes": {"chunks built", "rows from memory", "from disk", "scanned"},
     "dashboard-faults": {"answers", "rows from memory", "patches", "chunks built", "chunks merged", "chunks dropped"},
     "soak": {"max, ms", "other nodes, MiB", "meta member, MiB", "follower, MiB", "disk of a node, MB", "of the backup"}
@@ -254,9 +255,10 @@ def zone_latencies(result: Result | None) -> str:
         return "No figures are recorded. `benches/run zone-latency` measures them."
     rows: dict[str, dict[str, str]] = {}
     for series in published(result).series:
-        round_trip, _, request = series.variant.partition(": ")
-        p50, p99 = (number(median(series.values(name))) for name in ("p50, ms", "p99, ms"))
-        rows.setdefault(round_trip, {"round trip between zones": round_trip})[request] = f"{p50} ms (p99 {p99})"
+        case, _, load = series.variant.partition(": ")
+        round_trip, _, request = case.partition(", ")
+        cells = rows.setdefault(case, {"request": request, "round trip between zones": round_trip})
+        cells[load] = f"{number(median(series.values()))} (p99 {number(median(series.values('p99, ms')))} ms)"
     return f"{table(rows.values())}\n\n`{result.command}` measured {built(result)} on {hardware(result)}."
 
 

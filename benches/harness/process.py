@@ -67,14 +67,22 @@ def cpu_seconds(pid: int) -> float:
     return time.clock_gettime(~pid << 3 | 2)
 
 
-def background_bytes(pid: int) -> int:
-    """The bytes that RocksDB's flushes and compactions have written. Their threads never end."""
-    total = 0
+def background_files(pid: int, name: str) -> Iterator[str]:
+    """A file of each thread of RocksDB's flushes and compactions. These threads never end."""
     for task in Path(f"/proc/{pid}/task").iterdir():
         with suppress(FileNotFoundError, ProcessLookupError):
             if (task / "comm").read_text().startswith("rocksdb:"):
-                total += int(dict(line.split(": ") for line in (task / "io").read_text().splitlines())["wchar"])
-    return total
+                yield (task / name).read_text()
+
+
+def background_bytes(pid: int) -> int:
+    """The bytes that flushes and compactions have written."""
+    return sum(int(dict(line.split(": ") for line in text.splitlines())["wchar"]) for text in background_files(pid, "io"))
+
+
+def background_cpu_seconds(pid: int) -> float:
+    ticks = sum(int(field) for text in background_files(pid, "stat") for field in text.rpartition(") ")[2].split()[11:13])
+    return ticks / os.sysconf("SC_CLK_TCK")
 
 
 def family_cpu_seconds(parents: Collection[int]) -> float:

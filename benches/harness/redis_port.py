@@ -35,6 +35,8 @@ class Target:
     clients: int = CLIENTS
     keys: int = USERS
     flags: tuple[object, ...] = ()
+    # Replaces the length of a turn.
+    seconds: int = 0
     cluster: Cluster | None = None
     # The values of the users' counters, or nothing while they are unknown. The copies of a target share this.
     counts: dict[str, int] = field(default_factory=dict)
@@ -52,7 +54,7 @@ class Target:
 
     def load(self, *workload: object) -> Json:
         flags = ["--servers", ",".join(self.servers), "--clients", self.clients, "--connections", self.connections]
-        flags += ["--keys", self.keys, "--seconds", self.run.seconds(1), "--records", *self.flags]
+        flags += ["--keys", self.keys, "--seconds", self.seconds or self.run.seconds(1), "--records", *self.flags]
         # The metrics are read outside of the measured CPU time.
         work = self.work()
         before = sum(map(cpu_seconds, self.pids))

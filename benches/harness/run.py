@@ -151,6 +151,15 @@ class Run:
         """Like `new_cluster`, but the cluster lasts for all rounds."""
         return self.stack.enter_context(self.new_cluster(binary, *flags, ranges=ranges, sync_delay_ms=sync_delay_ms, env=env))
 
+    def start_scheduler(self, cluster: Cluster, load: Callable[[int], object], default_s: int = 0) -> None:
+        """Switches the scheduler on, and gives it `BENCH_WARM_UP` seconds of a load. With 0 it stays off."""
+        text = self.text("BENCH_WARM_UP", str(default_s))
+        require(text.isdecimal(), "BENCH_WARM_UP takes a whole number from 0, such as 60")
+        if seconds := int(text):
+            cluster.schedule(True)
+            load(seconds)
+            self.note(f"The scheduler was on, and had {seconds} s of load before the first turn.")
+
     def wait_for_idle(self, limit_s: int = 5) -> None:
         """Waits for the compactions of one load, which would slow down the next."""
         deadline = time.monotonic() + limit_s

@@ -19,6 +19,7 @@ def variants(run: Run, binary: Path) -> Iterator[Variant]:
     delay_ms = run.count("BENCH_SYNC_DELAY_MS", 5) if run.text("BENCH_SYNC_DELAY_MS", "") else 0
     if "puts" in parts:
         cluster = run.cluster(binary, ranges=ranges, sync_delay_ms=delay_ms)
+        run.start_scheduler(cluster, lambda length: loads.bench(cluster, length, *loads.PUTS))
         for clients in run.counts("BENCH_CLIENTS", "1 64 256 1024"):
             name = f"put, {clients:,} client{'s' if clients > 1 else ''}"
             yield loads.variant(name, cluster, seconds, "put", "--clients", clients)
@@ -28,7 +29,9 @@ def variants(run: Run, binary: Path) -> Iterator[Variant]:
     if "gets" in parts:
         # Writes every key.
         loads.bench(cluster, 1, "get")
-        yield loads.variant("get, 256 clients", cluster, seconds, "get", "--no-load", *READERS)
+        run.start_scheduler(cluster, lambda length: loads.bench(cluster, length, "get", "--no-load", *READERS))
+        for clients in (16, 256):
+            yield loads.variant(f"get, {clients} clients", cluster, seconds, "get", "--no-load", "--clients", clients)
     if "one-key" in parts:
         gets = loads.one_record(cluster, "hot/")
         yield loads.variant("get of one key, 256 clients", cluster, seconds, *gets, *READERS)

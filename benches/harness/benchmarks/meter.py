@@ -2,7 +2,7 @@
 
 An event is the core of the transaction of [the manual's recipe](../docs/book/programming/recipes.md#usage-metering-with-a-quota), by
 unary gRPC. There are 5,000 customers of skewed sizes, 2 % duplicates and 2 % refusals. "Spread" has `BENCH_RANGES` ranges
-of similar load and no scheduler, and every transaction has leaders on two nodes. "One-range" has such ranges too, but each
+of similar load, and every transaction spans two of them, whose leaders begin on two nodes. "One-range" has such ranges too, but each
 counter lies beside its events. "Default" has the default ranges and settings. PostgreSQL waits for one of two standbys,
 and gets one prepared statement per event or batch, and its best pool size.
 
@@ -53,9 +53,7 @@ def prepare(run: Run, binary: Path, layout: str) -> meters.Isotherm:
     # Both binaries get their load from the same generator.
     cluster = run.cluster(binary, ranges=1 if ranges else None).driven_by(run.binaries[CURRENT])
     system = meters.Isotherm(cluster, earlier_events(run), ranges, is_together=layout == "one-range")
-    if not ranges:
-        # The scheduler adapts the ranges to the load.
-        system.measure(Load(WARM_UP_CLIENTS), run.count("BENCH_WARM_UP", 20))
+    run.start_scheduler(cluster, partial(system.warm_up, Load(WARM_UP_CLIENTS)), 60)
     return system
 
 

@@ -44,6 +44,9 @@ def cpu_first(turn: Callable[[Target], Figures], target: Target) -> Figures:
 def variants(run: Run, binary: Path) -> Iterator[Variant]:
     parts = run.choices("BENCH_PARTS", list(LOADS))
     usual = redis_port.with_users(run, binary)
+    port = usual["Isotherm"]
+    assert port.cluster
+    run.start_scheduler(port.cluster, lambda seconds: LOADS[parts[0]][1](replace(port, seconds=seconds)))
     for part in parts:
         (name, turn), targets = LOADS[part], dict(usual)
         if part == "get-default":

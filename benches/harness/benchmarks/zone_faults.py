@@ -1,9 +1,10 @@
 """Recovery from a lasting fault of one zone, for clients in the other two.
 
-Each of three zones has a member, a node and leaders of the 6 ranges. Their round trip is 2 ms, and the scheduler is on.
-Times count from the start of the fault, until every key is written and read again, until the p50 of writes is within 1.5
-times of normal, and until `status` names the fault. Each must then stay so. A time of `BENCH_SECONDS` means "not by the
-end", and 0 means "throughout". `BENCH_CLUSTERS` clusters share the machine. The [method](README.md#zones) has the details.
+Each of three zones has a member and a node. The leaders of the 6 ranges are spread, or all in the faulty zone. The round
+trip is 2 ms, and the scheduler is on. Times count from the start of the fault, until every key is written again, until no
+more requests fail, until the p50 of writes is within 1.5 times of normal, and until `status` names the fault.
+The last three must then stay so. A time of `BENCH_SECONDS` means "not by the end", and 0 means "throughout".
+`BENCH_CLUSTERS` clusters share the machine. The [method](README.md#zones) has the details.
 """
 
 import asyncio
@@ -39,7 +40,10 @@ FAULTS = {name: f"round trip of {ms:,} ms" for name, ms in ROUND_TRIPS_MS.items(
     "one-way": "cut in one direction",
     "link": "cut to one zone",
     "disk": f"syncs of {SLOW_SYNC_MS} ms",
+    "killed": "killed",
+    "silent": "silent",
 }
+LAYOUTS = {"with": "with the meta leader", "without": "without the meta leader", "all": "with all leaders"}
 
 
 @dataclass(frozen=True)
@@ -48,17 +52,19 @@ class Case:
     layout: str
 
     def __str__(self) -> str:
-        return f"{FAULTS[self.fault]}, {self.layout} the meta leader"
+        return f"{FAULTS[self.fault]}, {LAYOUTS[self.layout]}"
 
     def faulty(self, zones: list[int]) -> list[int]:
         """The zone, or the two ends of the link. The meta leader is in the first of `zones`."""
-        candidates = zones if self.layout == "with" else zones[1:]
+        candidates = zones[1:] if self.layout == "without" else zones
         return candidates[: 2 if self.fault == "link" else 1]
 
     def begin(self, cluster: ZonedCluster, faulty: list[int]) -> None:
         links = [link for link in LINKS if set(faulty) <= set(link)]
         if self.fault == "disk":
             cluster.slow_syncs(faulty[0])
+        elif self.fault == "killed":
+            cluster.kill(faulty[0])
         elif self.fault == "one-way":
             cluster.network.shape([link for link in links if link[0] in faulty], loss=1)
         elif self.fault in ROUND_TRIPS_MS:
@@ -88,6 +94,7 @@ async def normal_p50s(probes: Probes) -> tuple[float, float]:
 def recovered(probes: Probes, normal_s: float, slowest_s: float, start: float, end: float) -> Figures:
     keys = probes.keys.values()
     times = {
+        "written again, s": max(recovery.written_again(key, start) for key in keys),
         "served, s": max(recovery.served_since(key, start) for key in keys),
         "p50 back, s": recovery.fast_since(list(itertools.chain(*keys)), normal_s * SLOWER_MAX, start, end),
         # Each key is compared with the slowest one before the fault, since a leader that left the client's zone adds a round trip.
@@ -101,12 +108,14 @@ async def observe(cluster: ZonedCluster, case: Case, limit_s: int, is_stopped: C
     zones = cluster.zones_from_meta_leader()
     faulty = case.faulty(zones)
     healthy = [zone for zone in zones if zone not in faulty]
-    cluster.home = healthy[0]
+    cluster.home, leading = healthy[0], zones[:1] if case.layout == "all" else zones
+    cluster.split()
+    cluster.lead_from(leading)
     async with aclosing(Probes(cluster, ZONES if case.fault == "link" else healthy)) as probes:
         probes.spawn(probes.use_keys())
         normal_s, slowest_s = await normal_p50s(probes)
         leaders = cluster.leaders()
-        require(set(leaders) >= set(ZONES), f"a zone has lost its leaders without a fault: {leaders}")
+        require(set(leaders) == set(leading), f"the leaders have moved without a fault: {leaders}")
         require(cluster.zones_from_meta_leader() == zones, "the meta leader has changed without a fault")
         facts = f"{case}; faulty zones {faulty}, meta leader {zones[0]}, leaders of the ranges {leaders}"
         (cluster.logs / "fault.log").write_text(f"{datetime.now().astimezone().isoformat()} {facts}\n")
@@ -127,7 +136,7 @@ async def observe(cluster: ZonedCluster, case: Case, limit_s: int, is_stopped: C
 
 
 def measure(run: Run) -> None:
-    faults, layouts = run.choices("BENCH_PARTS", list(FAULTS)), run.choices("BENCH_LAYOUTS", ("with", "without"))
+    faults, layouts = run.choices("BENCH_PARTS", list(FAULTS)), run.choices("BENCH_LAYOUTS", list(LAYOUTS))
     rounds, limit_s, clusters = run.count("BENCH_ROUNDS", 5), run.seconds(35), run.count("BENCH_CLUSTERS", 4)
     require(limit_s > HOLD_S, f"BENCH_SECONDS takes more than {HOLD_S}, the time for which a recovery must hold")
     library = slow_sync_library(run.folder()) if "disk" in faults else None
@@ -142,8 +151,8 @@ def measure(run: Run) -> None:
         preload = library if case.fault == "disk" else None
         with run.surviving(name), zoned_cluster(run.binaries[series.build], ROUND_TRIP_MS, logs, preload) as cluster:
             figures = asyncio.run(observe(cluster, case, limit_s, stopped.is_set))
-            sys.stderr.write(f"{name}: {'; '.join(f'{what}: {value:.1f}' for what, value in figures.items())}\n")
-            return {what: round(value, 1) for what, value in figures.items()}
+            sys.stderr.write(f"{name}: {'; '.join(f'{what}: {value:.2f}' for what, value in figures.items())}\n")
+            return {what: round(value, 2) for what, value in figures.items()}
         return None
 
     pool = ThreadPoolExecutor(clusters)

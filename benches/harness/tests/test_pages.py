@@ -65,12 +65,12 @@ class PagesTest(unittest.TestCase):
         self.assertIn("| one | 1 | 2 |\n", pages.section(result, ""))
         self.assertIn("| one | 1 |\n", pages.page(DESCRIPTIONS, {"meter": result}))
 
-    def test_the_manual_has_a_row_for_each_round_trip(self) -> None:
-        rounds = [{"p50, ms": p50, "p99, ms": 2 * p50} for p50 in (3.0, 9.0, 4.0)]
-        series = [Series("1 ms: put", rounds=rounds), Series("1 ms: total", rounds=rounds[:1])]
+    def test_the_manual_has_a_row_for_each_request_between_zones(self) -> None:
+        rounds = [{"mean, round trips": mean, "p99, ms": 40 * mean} for mean in (3.0, 9.0, 4.0)]
+        series = [Series("20 ms, a total: alone", rounds=rounds), Series("20 ms, a total: at 9 events/s", rounds=rounds[:1])]
         results.write(replace(self.result, benchmark="zone-latency", series=series), self.results)
         pages.update(self.root, DESCRIPTIONS)
-        self.assertIn("| 1 ms | 4 ms (p99 8) | 3 ms (p99 6) |", self.production.read_text())
+        self.assertIn("| a total | 20 ms | 4 (p99 160 ms) | 3 (p99 120 ms) |", self.production.read_text())
 
     def test_the_needs_of_a_service_follow_from_the_costs_of_an_event(self) -> None:
         each = {"CPU of all nodes, µs": 400.0, "disk of a node, bytes": 100, "base of the backup, bytes": 40}

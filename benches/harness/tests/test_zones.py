@@ -4,7 +4,13 @@ import math
 import unittest
 
 from harness.benchmarks.zone_faults import Case
-from harness.zones.recovery import Attempt, fast_since, names, served_since
+from harness.zones.recovery import (
+    Attempt,
+    fast_since,
+    names,
+    served_since,
+    written_again,
+)
 
 
 def attempts(pattern: str) -> list[Attempt]:
@@ -21,6 +27,10 @@ class RecoveryTest(unittest.TestCase):
         cases = {"x.s.": 1, ".xx..": 3.5, ".x..x.?": 5.5, "...x": math.inf, ".x?": math.inf, ".?": math.inf}
         for pattern, since in cases.items():
             self.assertEqual(served_since(attempts(pattern), 1), since, pattern)
+
+    def test_a_pause_ends_with_the_first_write_that_began_after_the_fault(self) -> None:
+        for pattern, at in {"..": 1.01, ".xs.": 2.4, ".x.x": 2.01, ".x?": math.inf, ".": math.inf}.items():
+            self.assertAlmostEqual(written_again(attempts(pattern), 1), at, msg=pattern)
 
     def test_the_p50_ignores_an_outlier_but_not_a_relapse_or_failures(self) -> None:
         cases = {"...s...": 0, "ssss....": 3.75, "ss....xx....": 7.75, "....sss": math.inf, "..": math.inf}
@@ -44,3 +54,4 @@ class RecoveryTest(unittest.TestCase):
     def test_the_meta_leader_decides_where_the_fault_is(self) -> None:
         found = [Case(fault, layout).faulty([2, 3, 1]) for fault in ("loss", "link") for layout in ("with", "without")]
         self.assertEqual(found, [[2], [3], [2, 3], [3, 1]])
+        self.assertEqual(Case("killed", "all").faulty([2, 3, 1]), [2])

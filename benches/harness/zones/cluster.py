@@ -1,5 +1,7 @@
 """A cluster with default settings, of which member N and node N run in zone N."""
 
+import os
+import signal
 import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -34,6 +36,7 @@ class ZonedCluster(Cluster):
         self.network, self.logs, self.preload, self.home = network, logs, preload, ZONES[0]
         self.env["ISOTHERM_META"] = ",".join(f"{host(zone)}:{META_PORT}" for zone in ZONES)
         self.servers: dict[str, list[Json]] = {"meta": [], "node": []}
+        self.killed: int | None = None
 
     def up(self, wrapper: Sequence[object] = ()) -> None:
         join = ",".join(f"{zone}={host(zone)}:{META_PORT}" for zone in ZONES)
@@ -79,10 +82,10 @@ class ZonedCluster(Cluster):
             self.run("range", "split", f"redis/0/{prefix}")
         wait_until("all ranges are listed", lambda: len(self.leaders()) == len(PREFIXES), 30)
 
-    def spread(self) -> None:
-        """Gives the ranges leaders in the zones in turn."""
-        places = [[ZONES[(part + n) % len(ZONES)] for n in range(len(ZONES))] for part in range(len(PREFIXES))]
-        self.place(places)
+    def lead_from(self, zones: Sequence[int]) -> None:
+        """Gives the ranges leaders in these zones in turn."""
+        leaders = [zones[part % len(zones)] for part in range(len(PREFIXES))]
+        self.place([[leader, *(zone for zone in ZONES if zone != leader)] for leader in leaders])
 
     def leaders(self) -> list[int | None]:
         return [part["leader"] for part in self.run("range", "list")]
@@ -97,12 +100,17 @@ class ZonedCluster(Cluster):
         for role in self.servers:
             (self.dir / f"{role}-{zone}.slow").touch()
 
+    def kill(self, zone: int) -> None:
+        self.killed = zone
+        for servers in self.servers.values():
+            os.kill(servers[ZONES.index(zone)]["pid"], signal.SIGKILL)
+
     def verify(self) -> None:
         """Fails if the cluster has had another fault than the intended one."""
         require(self.network.router.poll() is None, "the router between the zones has ended")
         for role, servers in self.servers.items():
             for server in servers:
-                require(not has_ended(server["pid"]), f"{role} {server['id']} has ended")
+                require(server["id"] == self.killed or not has_ended(server["pid"]), f"{role} {server['id']} has ended")
         for switch in self.dir.glob("*.slow"):
             require(switch.stat().st_size, f"no sync of {switch.stem} was delayed: use a dynamically linked binary")
 
@@ -118,7 +126,5 @@ def zoned_cluster(
         cluster.logs.mkdir(parents=True, exist_ok=True)
         stack.callback(cluster.down)
         cluster.up()
-        cluster.split()
-        cluster.spread()
         yield cluster
         cluster.check_logs()

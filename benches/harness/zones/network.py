@@ -1,4 +1,4 @@
-"""Three network namespaces that reach only each other. They have no names, so they vanish with their processes."""
+"""Network namespaces that reach only each other. They have no names, so they vanish with their processes."""
 
 import ctypes
 import fcntl
@@ -15,6 +15,8 @@ from harness.process import Skipped, installed, output, require
 from harness.zones import router
 
 ZONES = (1, 2, 3)
+# It has no delay to any zone, so one load generator there stands for a caller beside each node.
+EVERYWHERE = 4
 # The sending and the receiving zone.
 Link = tuple[int, int]
 LINKS: list[Link] = list(itertools.permutations(ZONES, 2))
@@ -50,7 +52,7 @@ class Network:
         self.stack, self.round_trip_ms = stack, round_trip_ms
         self.namespaces: dict[int, int] = {}
         try:
-            devices = [self.add(zone) for zone in ZONES]
+            devices = [self.add(zone) for zone in (*ZONES, EVERYWHERE)]
         except (PermissionError, FileNotFoundError) as error:
             raise Skipped(f"zones need root, /dev/net/tun and the program ip of iproute2 ({error})") from error
         argv, pipe = [sys.executable, router.__file__, *map(str, devices)], subprocess.PIPE
@@ -58,6 +60,7 @@ class Network:
             subprocess.Popen(argv, stdin=pipe, stdout=pipe, text=True, pass_fds=devices, start_new_session=True)
         )
         self.shape(LINKS)
+        self.set_links([link for zone in ZONES for link in ((zone, EVERYWHERE), (EVERYWHERE, zone))], 0, 0)
 
     def hold(self, path: str, flags: int) -> int:
         descriptor = os.open(path, flags)
@@ -82,7 +85,9 @@ class Network:
 
     def shape(self, links: Iterable[Link], round_trip_ms: float = 0, loss: float = 0) -> None:
         """Sets the delay and the loss of links. Each gets half of the round trip, by default of the network's."""
+        self.set_links(links, (round_trip_ms or self.round_trip_ms) / 2000, loss)
+
+    def set_links(self, links: Iterable[Link], delay_s: float, loss: float) -> None:
         assert self.router.stdin and self.router.stdout
-        delay_s = (round_trip_ms or self.round_trip_ms) / 2000
         print(json.dumps([[*link, delay_s, loss] for link in links]), file=self.router.stdin, flush=True)
         require(self.router.stdout.readline(), "the router between the zones has ended")

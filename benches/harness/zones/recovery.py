@@ -35,6 +35,11 @@ def served_since(attempts: Sequence[Attempt], start: float) -> float:
     return start if ended and all(attempt.is_good for attempt in ended) else good_since(ended)
 
 
+def written_again(attempts: Sequence[Attempt], start: float) -> float:
+    """The first acknowledgement of a write that began at `start` or later."""
+    return min((attempt.began + attempt.write_s for attempt in attempts if attempt.began >= start), default=math.inf)
+
+
 def p50(attempts: Sequence[Attempt]) -> float:
     """A failed write counts as endless."""
     return median([attempt.write_s for attempt in attempts] or [math.inf])
