@@ -1,7 +1,7 @@
 //! The client. Its operations are in `request` and `admin`.
 
 use crate::connection::Connection;
-use crate::local_node::LocalNode;
+use crate::local_node::{EarlyTimestamp, LocalNode};
 use crate::retry::{Attempts, Next};
 use crate::tracer::{TracePart, Tracer};
 use crate::{ClientError, ClientOptions, ErrorKind, Identity};
@@ -160,6 +160,17 @@ impl Client {
     /// A current timestamp of the cluster.
     pub async fn timestamp(&self) -> Result<Timestamp, ClientError> {
         self.timestamp_with_retries().await
+    }
+
+    /// A timestamp for a read that holds its results back until the timestamp is confirmed. Only the client inside of a node gets
+    /// it ahead of the quorum round. Not a stable API.
+    #[doc(hidden)]
+    pub async fn early_timestamp(&self) -> Result<EarlyTimestamp, ClientError> {
+        if let Some(early) = self.connection.local_early_timestamp().await {
+            return Ok(early);
+        }
+        let at = self.timestamp_with_retries().await?;
+        Ok(EarlyTimestamp { at, is_confirmed: Box::pin(std::future::ready(true)) })
     }
 
     fn timestamp_with_retries(&self) -> BoxFuture<'_, Result<Timestamp, ClientError>> {

@@ -109,7 +109,7 @@ pub use isotherm_net::{CertificateError, Grant, Right, secure};
 #[doc(hidden)]
 pub use isotherm_values as values;
 #[doc(hidden)]
-pub use local_node::LocalNode;
+pub use local_node::{EarlyTimestamp, LocalNode};
 pub use options::ClientOptions;
 #[doc(hidden)]
 pub use query_tag::QueryTag;

@@ -6,6 +6,15 @@ use isotherm_proto::internal::{RangeRequests, RangeResponses};
 use isotherm_types::{NodeId, Timestamp};
 use tonic::Status;
 
+/// A timestamp for a read that computes while a quorum confirms it. Not a stable API.
+#[doc(hidden)]
+pub struct EarlyTimestamp {
+    /// A read at it is exact, but may lack acknowledged writes unless it is confirmed.
+    pub at: Timestamp,
+    /// Whether `at` lies above all timestamps that were issued before its request. The round runs without being polled.
+    pub is_confirmed: BoxFuture<'static, bool>,
+}
+
 /// A node that a client reaches without a socket. For the client inside of a node; not a stable API.
 #[doc(hidden)]
 pub trait LocalNode: Send + Sync {
@@ -14,6 +23,11 @@ pub trait LocalNode: Send + Sync {
 
     /// A timestamp that was requested after this call began; `None` if the node cannot get one.
     fn timestamp(&self) -> BoxFuture<'static, Option<Timestamp>> {
+        Box::pin(std::future::ready(None))
+    }
+
+    /// Like [`Self::timestamp`], ahead of its quorum round.
+    fn early_timestamp(&self) -> BoxFuture<'static, Option<EarlyTimestamp>> {
         Box::pin(std::future::ready(None))
     }
 

@@ -5,6 +5,9 @@
 //! between the start and the end of the caller's operation. A broken stream fails the requests in
 //! flight, which is safe: no write was proposed under a timestamp that never arrived.
 //!
+//! A caller can ask for its timestamp ahead of the quorum round. Its request then gets two responses, and stays in flight until
+//! the second one.
+//!
 //! The oracle is marked as down when it cannot be reached or does not respond in time. Callers are then
 //! refused at once instead of queueing, until a probe request of this task succeeds. During the first seconds the
 //! store holds writes before they become callers (`Store::hold`).
@@ -16,7 +19,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{TimestampsRequest, TimestampsResponse};
-use isotherm_rangestore::{OracleError, TimestampSource};
+use isotherm_rangestore::{EarlyTimestamp, OracleError, TimestampSource};
 use isotherm_storage::Identity;
 use isotherm_transport::{DOUBTFUL_CLOCK, MetaLink};
 use isotherm_types::Timestamp;
@@ -47,6 +50,8 @@ const ELECTION_MAX: Duration = Duration::from_secs(2);
 
 struct Caller {
     accepts_lease: bool,
+    /// Gets the timestamp ahead of `response`, if the oracle sends it early.
+    early: Option<oneshot::Sender<Timestamp>>,
     response: oneshot::Sender<Result<Timestamp, OracleError>>,
 }
 
@@ -90,14 +95,18 @@ impl OracleStream {
         Self { meta, waiting, notice, is_down, down_since }
     }
 
-    fn request(&self, accepts_lease: bool) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
+    fn request(
+        &self,
+        accepts_lease: bool,
+        early: Option<oneshot::Sender<Timestamp>>,
+    ) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
         if self.is_down() {
             let why =
                 if self.meta.waits_for_clock() { DOUBTFUL_CLOCK } else { "it does not respond" };
             return Box::pin(async move { Err(OracleError(why.to_owned())) });
         }
         let (caller, response) = oneshot::channel();
-        let sent = self.waiting.try_send(Caller { accepts_lease, response: caller });
+        let sent = self.waiting.try_send(Caller { accepts_lease, early, response: caller });
         Box::pin(async move {
             sent.map_err(|_| OracleError("too many operations wait for timestamps".to_owned()))?;
             response.await.unwrap_or_else(|_| Err(OracleError("stopping".to_owned())))
@@ -107,11 +116,26 @@ impl OracleStream {
 
 impl TimestampSource for OracleStream {
     fn timestamp(&self) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
-        self.request(false)
+        self.request(false, None)
     }
 
     fn leased_timestamp(&self) -> BoxFuture<'static, Result<Timestamp, OracleError>> {
-        self.request(true)
+        self.request(true, None)
+    }
+
+    fn early_timestamp(&self) -> BoxFuture<'static, Result<EarlyTimestamp, OracleError>> {
+        let (early, issued) = oneshot::channel();
+        let confirmed = self.request(false, Some(early));
+        Box::pin(async move {
+            match issued.await {
+                Ok(ts) => {
+                    let confirmation = confirmed.map(|confirmed| confirmed.map(drop)).boxed();
+                    Ok(EarlyTimestamp { ts, confirmation })
+                }
+                // The request has ended without an early response.
+                Err(_) => confirmed.await.map(EarlyTimestamp::confirmed),
+            }
+        })
     }
 
     fn announce_expiry(&self) -> Option<BoxFuture<'static, Result<(), String>>> {
@@ -233,7 +257,9 @@ impl Task {
                         if let Err(error) = newest.admit(generation) {
                             break error;
                         }
-                        if let Err(error) = self.deliver(response, &mut in_flight) {
+                        if response.is_early {
+                            deliver_early(&response, &mut in_flight);
+                        } else if let Err(error) = self.deliver(response, &mut in_flight) {
                             break error;
                         }
                         request.high_water = None;
@@ -256,6 +282,7 @@ impl Task {
                     }
                     let count = callers.len() as u32;
                     request.accepts_lease = callers.iter().all(|caller| caller.accepts_lease);
+                    request.wants_early = callers.iter().any(|caller| caller.early.is_some());
                     metrics::counter!(names::TIMESTAMP_REQUESTS).increment(1);
                     metrics::counter!(names::TIMESTAMPS).increment(u64::from(count));
                     in_flight.push_back(Request { id: next, sent: Instant::now(), callers });
@@ -307,6 +334,19 @@ impl Task {
             let _ = caller.response.send(Ok(Timestamp(ts)));
         }
         Ok(())
+    }
+}
+
+/// Passes on the timestamps of an early response. Its request has ended already if the regular response came first.
+fn deliver_early(response: &TimestampsResponse, in_flight: &mut VecDeque<Request>) {
+    let Some(request) = in_flight.iter_mut().find(|request| request.id == response.id) else {
+        return;
+    };
+    let callers = request.callers.iter_mut().take(response.count as usize);
+    for (ts, caller) in (response.first..).zip(callers) {
+        if let Some(early) = caller.early.take() {
+            let _ = early.send(Timestamp(ts));
+        }
     }
 }
 

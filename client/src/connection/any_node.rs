@@ -3,6 +3,7 @@
 use super::{Connection, REFRESH_TIMEOUT};
 use crate::call_error::{CallError, NoResponse};
 use crate::if_dropped::IfDropped;
+use crate::local_node::EarlyTimestamp;
 use crate::retry::Attempts;
 use crate::session::Session;
 use crate::{ClientError, ErrorKind};
@@ -139,6 +140,14 @@ impl Connection {
             }
             Ok(Box::pin(self.timestamp_of_any_node("no timestamp")).await?.1)
         })
+    }
+
+    /// A timestamp of the own node ahead of its quorum round, if there is such a node and it responds in time.
+    pub async fn local_early_timestamp(&self) -> Option<EarlyTimestamp> {
+        let asked = self.local.get()?.early_timestamp();
+        let early = tokio::time::timeout(NEXT_AFTER, asked).await.ok()??;
+        self.observe_ts(early.at);
+        Some(early)
     }
 
     async fn timestamp_of_any_node(

@@ -23,6 +23,9 @@ pub const COUNT_MAX: u32 = 10_000;
 /// Maximum requests that wait for a quorum round.
 const QUEUE: usize = 4096;
 
+/// Receives the first timestamp of a request after its quorum round.
+pub type Confirmed = oneshot::Receiver<Result<Timestamp, OracleRefusal>>;
+
 /// Issues timestamps. Cheap to clone.
 #[derive(Clone)]
 pub struct Oracle {
@@ -56,9 +59,19 @@ impl Oracle {
 
     /// Requests `count` (1 to [`COUNT_MAX`]) consecutive timestamps. The request is queued when this
     /// returns; the receiver gets the first timestamp.
-    pub fn request(&self, count: u32) -> oneshot::Receiver<Result<Timestamp, OracleRefusal>> {
+    pub fn request(&self, count: u32) -> Confirmed {
+        self.enqueue(count, None)
+    }
+
+    /// Like [`Self::request`]. If this member has a lease and a window, it also returns the first timestamp at once.
+    pub fn request_early(&self, count: u32) -> (Option<Timestamp>, Confirmed) {
+        let early = self.issue_in_leased_term(count);
+        (early.map(|(_, first)| first), self.enqueue(count, early))
+    }
+
+    fn enqueue(&self, count: u32, early: Option<(u64, Timestamp)>) -> Confirmed {
         let (reply, response) = oneshot::channel();
-        let request = Request { count: count.clamp(1, COUNT_MAX), reply };
+        let request = Request { count: count.clamp(1, COUNT_MAX), early, reply };
         if let Err(refused) = self.queue.try_send(request) {
             let (refusal, request) = match refused {
                 mpsc::error::TrySendError::Full(request) => (OracleRefusal::Busy, request),
@@ -74,6 +87,10 @@ impl Oracle {
 
     /// Issues `count` timestamps at once if this member has a lease and a window, and returns the first.
     pub fn issue_by_lease(&self, count: u32) -> Option<Timestamp> {
+        self.issue_in_leased_term(count).map(|(_, first)| first)
+    }
+
+    fn issue_in_leased_term(&self, count: u32) -> Option<(u64, Timestamp)> {
         let Shared { me, group, issuer, faults, .. } = &*self.shared;
         let window = group.state().read().window();
         let term = match faults.is_on(Fault::FrozenOracleClock) {
@@ -84,7 +101,7 @@ impl Oracle {
         let first =
             issuer.lock().issue(window, leader_id, count, Instant::now(), wall_us()).ok()?;
         metrics::counter!(names::TIMESTAMPS_ISSUED).increment(count.into());
-        Some(first)
+        Some((term, first))
     }
 
     /// Waits for `count` consecutive timestamps and returns the first.

@@ -20,6 +20,8 @@
 //!   timestamps returned before the request. No more than that is guaranteed.
 //! * If a request accepts that, the lease of the leader replaces the round. Its sender then has to guard against clocks that
 //!   have stood still (ADR 0001).
+//! * A request can also get its timestamps by the lease, and their confirmation afterwards. The round then has to confirm
+//!   the term in which they were issued.
 //!
 //! The physical part of timestamps is for operators, the retention and deadlines: see [`PhysicalClock`].
 //!

@@ -29,6 +29,8 @@ const UNDECIDED_PAUSE: Duration = Duration::from_millis(5);
 /// One request for consecutive timestamps.
 pub(super) struct Request {
     pub(super) count: u32,
+    /// The term and the first timestamp, if they were issued ahead of the round, which then only confirms them.
+    pub(super) early: Option<(u64, Timestamp)>,
     pub(super) reply: oneshot::Sender<Result<Timestamp, OracleRefusal>>,
 }
 
@@ -74,11 +76,16 @@ async fn round(shared: &Shared, batch: Vec<Request>, previous: oneshot::Receiver
     let _ = previous.await;
     let mut issued = 0;
     for request in batch {
-        let response = match &leadership {
-            Ok(term) => issue(shared, *term, request.count).await,
-            Err(refusal) => Err(refusal.clone()),
+        let response = match (&leadership, request.early) {
+            (Ok(term), None) => issue(shared, *term, request.count).await,
+            (Ok(term), Some((issued_in, first))) if *term == issued_in => Ok(first),
+            // Another member may have led between the two terms.
+            (Ok(_), Some(_)) => Err(OracleRefusal::NotLeader(Some(shared.me))),
+            (Err(refusal), _) => Err(refusal.clone()),
         };
-        issued += if response.is_ok() { u64::from(request.count) } else { 0 };
+        if response.is_ok() && request.early.is_none() {
+            issued += u64::from(request.count);
+        }
         // The requester may be gone. Unused timestamps are lost, which does no harm.
         let _ = request.reply.send(response);
     }

@@ -13,9 +13,11 @@ use futures::{FutureExt, StreamExt};
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
-use isotherm_types::{HighWater, NodeId};
+use isotherm_types::{HighWater, NodeId, Timestamp};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
+use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 
 /// Maximum requests of one stream in flight.
@@ -25,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 
 impl Service {
     /// Responds in the order of the requests. Each request is passed to the oracle as soon as it is read, so
-    /// that several share a quorum round.
+    /// that several share a quorum round. Early responses wait for none of the others.
     pub(super) fn serve_timestamps(
         &self,
         requests: Streaming<pb::TimestampsRequest>,
@@ -33,6 +35,7 @@ impl Service {
         let Parts { meta, oracle, high_water_check, .. } = self.parts.clone();
         let stop = self.stop.clone();
         let mut is_compared = false;
+        let (early, mut early_responses) = mpsc::channel(IN_FLIGHT_MAX);
         let serve = move |request: Result<pb::TimestampsRequest, Status>| match request {
             Err(status) => futures::future::ready(Err(status)).boxed(),
             Ok(request) => {
@@ -45,12 +48,17 @@ impl Service {
                     is_compared = checked.is_ok();
                 }
                 match checked {
-                    Ok(()) => begin(&oracle, meta.clone(), request),
+                    Ok(()) => begin(&oracle, meta.clone(), request, &early),
                     Err(error) => refuse(request.id, error.into()),
                 }
             }
         };
-        requests.map(serve).buffered(IN_FLIGHT_MAX).take_until(stop.cancelled_owned()).boxed()
+        let mut ordered = requests.map(serve).buffered(IN_FLIGHT_MAX).boxed();
+        let responses = futures::stream::poll_fn(move |cx| match early_responses.poll_recv(cx) {
+            Poll::Ready(Some(response)) => Poll::Ready(Some(Ok(response))),
+            Poll::Ready(None) | Poll::Pending => ordered.poll_next_unpin(cx),
+        });
+        responses.take_until(stop.cancelled_owned()).boxed()
     }
 }
 
@@ -58,18 +66,40 @@ type PendingResponse = BoxFuture<'static, Result<pb::TimestampsResponse, Status>
 
 fn refuse(id: u64, error: WireError) -> PendingResponse {
     let error = Some(error.into());
-    futures::future::ready(Ok(pb::TimestampsResponse { id, error, first: 0, count: 0 })).boxed()
+    futures::future::ready(Ok(pb::TimestampsResponse { id, error, ..Default::default() })).boxed()
 }
 
 /// Passes the request to the oracle at once; the future waits for the response.
-fn begin(oracle: &Oracle, meta: Arc<Meta>, request: pb::TimestampsRequest) -> PendingResponse {
-    let pb::TimestampsRequest { id, count, node_id, accepts_lease, .. } = request;
+fn begin(
+    oracle: &Oracle,
+    meta: Arc<Meta>,
+    request: pb::TimestampsRequest,
+    early: &mpsc::Sender<pb::TimestampsResponse>,
+) -> PendingResponse {
+    let pb::TimestampsRequest { id, count, node_id, accepts_lease, wants_early, .. } = request;
     if !(1..=COUNT_MAX).contains(&count) {
         let why = format!("{count} timestamps cannot be given at once, only 1 to {COUNT_MAX}");
         return refuse(id, invalid(why));
     }
+    let response_with = move |first: Timestamp, is_early: bool| pb::TimestampsResponse {
+        id,
+        error: None,
+        first: first.get(),
+        count,
+        is_early,
+    };
     let response = match accepts_lease.then(|| oracle.issue_by_lease(count)).flatten() {
         Some(first) => futures::future::ready(Ok(Ok(first))).left_future(),
+        None if wants_early => {
+            let (first, confirmed) = oracle.request_early(count);
+            if let Some(first) = first
+                && meta.state().recoveries().refusal_of(NodeId(node_id)).is_none()
+            {
+                // If the node reads too slowly, it gets only the regular response.
+                let _ = early.try_send(response_with(first, true));
+            }
+            confirmed.right_future()
+        }
         None => oracle.request(count).right_future(),
     };
     async move {
@@ -86,11 +116,11 @@ fn begin(oracle: &Oracle, meta: Arc<Meta>, request: pb::TimestampsRequest) -> Pe
             return refuse(id, WireError::new(Code::Unavailable, why)).await;
         }
         Ok(match issued {
-            Ok(first) => pb::TimestampsResponse { id, error: None, first: first.get(), count },
+            Ok(first) => response_with(first, false),
             Err(refusal) => {
                 let error = WireError::from(RequestError::from(refusal));
                 let error = Some(error.into());
-                pb::TimestampsResponse { id, error, first: 0, count: 0 }
+                pb::TimestampsResponse { id, error, ..Default::default() }
             }
         })
     }

@@ -6,7 +6,7 @@ use crate::service::{RangeRpc, Ready};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use isotherm_client::LocalNode;
+use isotherm_client::{EarlyTimestamp, LocalNode};
 use isotherm_proto::internal::{RangeRequests, RangeResponses};
 use isotherm_transport::Principal;
 use isotherm_types::{NodeId, Timestamp};
@@ -37,6 +37,17 @@ impl LocalNode for Loopback {
     fn timestamp(&self) -> BoxFuture<'static, Option<Timestamp>> {
         let asked = self.ready.upgrade().and_then(|ready| Some(ready.get()?.oracle.timestamp()));
         Box::pin(async move { asked?.await.ok() })
+    }
+
+    fn early_timestamp(&self) -> BoxFuture<'static, Option<EarlyTimestamp>> {
+        let ready = self.ready.upgrade();
+        let asked = ready.and_then(|ready| Some(ready.get()?.oracle.early_timestamp()));
+        Box::pin(async move {
+            let early = asked?.await.ok()?;
+            let confirmation = early.confirmation;
+            let is_confirmed = Box::pin(async move { confirmation.await.is_ok() });
+            Some(EarlyTimestamp { at: early.ts, is_confirmed })
+        })
     }
 
     fn note_unserved(&self) {

@@ -29,8 +29,8 @@ mod store;
 mod testing;
 
 pub use context::{
-    FreeSpace, OracleError, Progress, RangeError, Repairs, SpanOverlap, StoreError, StoreEvent,
-    StoreOptions, StoreTuning, TimestampSource, Wait, WakePosition, disk_margin,
+    EarlyTimestamp, FreeSpace, OracleError, Progress, RangeError, Repairs, SpanOverlap, StoreError,
+    StoreEvent, StoreOptions, StoreTuning, TimestampSource, Wait, WakePosition, disk_margin,
 };
 pub use isotherm_rangestate::command::{OpResult, Refusal, WriteOp, WriteOutcome, WriteRequest};
 pub use isotherm_rangestate::ops::Op;

@@ -23,6 +23,12 @@ pub trait TimestampSource: Send + Sync + 'static {
         self.timestamp()
     }
 
+    /// Like [`Self::leased_timestamp`], with a quorum round that runs while the caller uses the timestamp.
+    fn early_timestamp(&self) -> BoxFuture<'static, Result<EarlyTimestamp, OracleError>> {
+        let ts = self.timestamp();
+        Box::pin(async move { ts.await.map(EarlyTimestamp::confirmed) })
+    }
+
     /// Makes the oracle record durably that rows have deadlines. `None`: it has done so.
     fn announce_expiry(&self) -> Option<BoxFuture<'static, Result<(), String>>> {
         None
@@ -37,6 +43,21 @@ pub trait TimestampSource: Send + Sync + 'static {
     /// Whether the oracle is down, but not for longer than an election of the meta service takes.
     fn may_be_electing(&self) -> bool {
         self.is_down()
+    }
+}
+
+/// A timestamp that was issued ahead of its quorum round.
+pub struct EarlyTimestamp {
+    /// It may lie below timestamps of a newer oracle.
+    pub ts: Timestamp,
+    /// Succeeds only if `ts` lies above all timestamps that were issued before its request. The round runs without being polled.
+    pub confirmation: BoxFuture<'static, Result<(), OracleError>>,
+}
+
+impl EarlyTimestamp {
+    /// A timestamp whose round has succeeded already.
+    pub fn confirmed(ts: Timestamp) -> Self {
+        Self { ts, confirmation: Box::pin(std::future::ready(Ok(()))) }
     }
 }
 
