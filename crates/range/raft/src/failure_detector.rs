@@ -108,6 +108,10 @@ impl Peer {
         }
     }
 
+    fn best_round_trip(&self) -> Option<Duration> {
+        self.pings.iter().filter(|ping| ping.is_answered()).filter_map(|ping| ping.time()).min()
+    }
+
     fn round_trip(&self) -> Option<Duration> {
         self.pings.iter().take(LINK_SAMPLES).find(|ping| ping.is_answered())?;
         // The figure of a suspect shows its late answers, even if most come in time.
@@ -185,12 +189,21 @@ impl FailureDetector {
     /// The time of a round of replication that waits in no queue: the best round trip to a majority, and the best sync.
     pub fn unloaded_round(&self) -> Duration {
         let state = self.state.lock();
-        let best = |peer: &Peer| {
-            peer.pings.iter().filter(|ping| ping.is_answered()).filter_map(|ping| ping.time()).min()
-        };
-        let trips: Vec<_> = state.peers.values().filter_map(best).collect();
+        let trips: Vec<_> = state.peers.values().filter_map(Peer::best_round_trip).collect();
         let trip = reached_by(trips.len() / 2 + 1, trips.into_iter());
         trip.unwrap_or_default() + state.syncs.iter().min().copied().unwrap_or_default()
+    }
+
+    /// The best recent round trip to a majority of `voters`; `None` if too few of them have answered.
+    pub fn quorum_round_trip(&self, voters: impl Iterator<Item = NodeId>) -> Option<Duration> {
+        let state = self.state.lock();
+        let best = |voter: NodeId| match voter == self.me {
+            true => Some(Duration::ZERO),
+            false => state.peers.get(&voter).and_then(Peer::best_round_trip),
+        };
+        let mut trips: Vec<_> = voters.map(best).collect();
+        trips.sort_unstable_by_key(|trip| trip.unwrap_or(Duration::MAX));
+        trips.get(trips.len() / 2).copied().flatten()
     }
 
     /// The figures of the last seconds. Of too many links it has those to the next ids, so that every process is in some report.
@@ -271,6 +284,16 @@ mod tests {
             !detector(&[Answered(MS), Answered(MS * 300)], MS * 400, Answered(MS)).suspects(PEER)
         );
         assert!(!detector(&[TimedOut(MS * 500)], Duration::ZERO, TimedOut(MS * 500)).trusts_most());
+    }
+
+    #[test]
+    fn quorum_is_as_far_as_the_best_ping_of_its_last_voter() {
+        let detector = detector(&[Answered(MS * 20), Answered(MS * 90)], MS, Answered(MS * 50));
+        let trip = |voters: &[u64]| detector.quorum_round_trip(voters.iter().copied().map(NodeId));
+        assert_eq!(trip(&[1]), Some(Duration::ZERO));
+        assert_eq!(trip(&[1, 2, 3]), Some(MS * 20));
+        assert_eq!(trip(&[1, 3, 4]), Some(MS * 50));
+        assert_eq!(trip(&[1, 2, 4, 5, 6]), None);
     }
 
     #[test]

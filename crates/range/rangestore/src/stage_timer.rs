@@ -73,8 +73,7 @@ pub(crate) async fn time_commit<E>(
     mut flushed: watch::Receiver<u64>,
     committed: impl Future<Output = Result<LogId, E>>,
 ) {
-    // The index of the entry is known only when it is committed. Until then few entries are in flight, and
-    // so there are few syncs.
+    // The index of the entry is known only when it is committed. The syncs until then are limited by the entries in flight.
     let mut syncs = Vec::new();
     let mut committed = pin!(committed);
     let index = loop {

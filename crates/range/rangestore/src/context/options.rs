@@ -40,8 +40,8 @@ pub struct StoreTuning {
     pub entry_ops_max: usize,
     /// Largest size of a log entry in bytes, with the same exception.
     pub entry_bytes_max: usize,
-    /// Largest number of in-flight entries per range.
-    pub entries_in_flight: usize,
+    /// Largest number of in-flight entries per range, apart from those that wait for a slow link.
+    pub entry_slots: usize,
     /// Largest number of queued writes per range; further ones are refused as `Busy`.
     pub queue_writes_max: usize,
     /// Largest write batch in bytes when entries are applied.
@@ -127,7 +127,7 @@ impl Default for StoreTuning {
         Self {
             entry_ops_max: SHARED_ENTRY_OPS_MAX,
             entry_bytes_max: SHARED_ENTRY_BYTES_MAX,
-            entries_in_flight: 2,
+            entry_slots: 2,
             queue_writes_max: 4096,
             apply_bytes_max: 4 << 20,
             row_buffer_bytes: 256 << 10,

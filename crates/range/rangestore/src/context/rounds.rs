@@ -59,6 +59,12 @@ impl Drop for Opener<'_> {
 pub struct BaseTime(Mutex<Option<Duration>>);
 
 impl BaseTime {
+    /// Notes that no entry is faster than `round_trip`, so that a link which has become slow is not taken for a queue.
+    pub fn raise_to(&self, round_trip: Duration) {
+        let mut known = self.0.lock();
+        *known = known.map(|base| base.max(round_trip));
+    }
+
     /// The part of the time that an entry `took` which was spent in queues.
     fn excess(&self, took: Duration) -> Duration {
         let mut known = self.0.lock();
@@ -138,6 +144,15 @@ mod tests {
             let stuck = rounds.join().await;
             assert!(!Arc::ptr_eq(&stuck, &rounds.join().await));
         }
+    }
+
+    #[test]
+    fn link_that_has_become_slow_is_no_queue() {
+        let (base, far) = (BaseTime::default(), Duration::from_millis(20));
+        base.excess(Duration::from_millis(1));
+        assert!(base.excess(far) > SPACING_MAX);
+        base.raise_to(far);
+        assert_eq!(base.excess(far), Duration::ZERO);
     }
 
     #[tokio::test]

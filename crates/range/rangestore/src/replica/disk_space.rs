@@ -4,6 +4,7 @@
 //! waits there fits at the latest when the safe point has passed it, because it then writes no history.
 
 use super::Replica;
+use super::proposer::IN_FLIGHT_ENTRIES_MAX;
 use super::state_machine::decode;
 use super::write_cost::Footprint;
 use crate::context::{Floor, FreeSpace, Purpose, RangeError, Reservation, Shortage};
@@ -52,7 +53,7 @@ impl Replica {
         let new = &entries[entries.partition_point(|entry| entry.log_id.index <= last)..];
         let is_blank = |entry: &Entry| matches!(entry.payload, EntryPayload::Blank);
         let is_inherited =
-            new.len() <= self.ctx.tuning.entries_in_flight + 1 && new.last().is_some_and(is_blank);
+            new.len() <= IN_FLIGHT_ENTRIES_MAX + 1 && new.last().is_some_and(is_blank);
         new.iter().all(is_blank)
             || (self.has_margin() && (is_inherited || new.iter().all(only_cleans_up)))
     }

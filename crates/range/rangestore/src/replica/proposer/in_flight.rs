@@ -1,27 +1,17 @@
-//! The in-flight entries of one proposer, and when the next one may begin.
-//!
-//! Every replica pays about the same for each entry, however many writes are in it, so a small entry beside a
-//! large one is inefficient. So the next entry begins when no other is in flight, or when at least as many
-//! writes wait for it as the entries in flight have on average. Half of a range's closed-loop clients are
-//! then in one entry and half in the other. If an entry began with the first write that arrives, one entry
-//! would hold a single write and the other all the rest. No timer delays an entry: when one ends, the next
-//! takes whatever waits.
+//! The queued writes and the in-flight entries of one proposer, and the wait until `window.rs` lets the next entry begin.
 
+use super::window::{EntrySize, EntryWindow};
+use crate::context::StoreTuning;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering, fence};
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
-
-#[derive(Debug, Default)]
-struct State {
-    entries: usize,
-    writes: usize,
-}
 
 /// The in-flight entries of one proposer.
 #[derive(Debug)]
 pub struct InflightEntries {
-    state: Mutex<State>,
+    window: Mutex<EntryWindow>,
     /// Number of writes that wait for an entry.
     queued: AtomicUsize,
     /// Number of queued writes that the proposer waits for. Queueing fewer does not wake it.
@@ -31,8 +21,8 @@ pub struct InflightEntries {
 
 impl Default for InflightEntries {
     fn default() -> Self {
-        let (state, queued, changed) = Default::default();
-        Self { state, queued, wanted: AtomicUsize::new(usize::MAX), changed }
+        let (window, queued, changed) = Default::default();
+        Self { window, queued, wanted: AtomicUsize::new(usize::MAX), changed }
     }
 }
 
@@ -40,7 +30,7 @@ impl Default for InflightEntries {
 #[derive(Debug)]
 pub struct InflightGuard {
     of: Arc<InflightEntries>,
-    writes: usize,
+    number: u64,
 }
 
 /// Counts writes as queued until it is dropped.
@@ -69,15 +59,9 @@ impl InflightEntries {
         self.queued.load(Ordering::Relaxed)
     }
 
-    /// Number of writes that must wait before another entry may begin. `full` writes are always enough;
-    /// `None`: there are `entries_max` entries in flight already.
-    fn enough(&self, full: usize, entries_max: usize) -> Option<usize> {
-        let state = self.state.lock();
-        match state.entries {
-            0 => Some(0),
-            entries if entries < entries_max => Some(state.writes.div_ceil(entries).min(full)),
-            _ => None,
-        }
+    /// Notes the best recent round trip to a quorum.
+    pub fn set_round_trip(&self, round_trip: Duration) {
+        self.window.lock().set_round_trip(round_trip);
     }
 
     /// Waits until an entry may begin with the `buffered` writes and those that `queued` counts. Supports one
@@ -86,12 +70,11 @@ impl InflightEntries {
         &self,
         buffered: usize,
         queued: impl Fn() -> usize,
-        full: usize,
-        entries_max: usize,
+        tuning: &StoreTuning,
     ) {
         loop {
-            let enough = self.enough(full, entries_max).unwrap_or(usize::MAX);
-            let enough = enough.saturating_sub(buffered);
+            let opening = self.window.lock().opening(Instant::now(), tuning);
+            let enough = opening.writes.unwrap_or(usize::MAX).saturating_sub(buffered);
             if queued() >= enough {
                 return;
             }
@@ -100,7 +83,11 @@ impl InflightEntries {
             // queue afterwards.
             fence(Ordering::SeqCst);
             if queued() < enough {
-                self.changed.notified().await;
+                let changed = self.changed.notified();
+                match opening.changes_at {
+                    Some(at) => tokio::time::timeout_at(at.into(), changed).await.unwrap_or(()),
+                    None => changed.await,
+                }
             }
             self.wanted.store(usize::MAX, Ordering::Relaxed);
         }
@@ -114,21 +101,15 @@ impl InflightEntries {
         }
     }
 
-    /// Begins an entry of `writes` writes.
-    pub fn begin(self: &Arc<Self>, writes: usize) -> InflightGuard {
-        let mut state = self.state.lock();
-        state.entries += 1;
-        state.writes += writes;
-        InflightGuard { of: self.clone(), writes }
+    /// Begins an entry.
+    pub fn begin(self: &Arc<Self>, size: EntrySize) -> InflightGuard {
+        InflightGuard { of: self.clone(), number: self.window.lock().begin(size, Instant::now()) }
     }
 }
 
 impl Drop for InflightGuard {
     fn drop(&mut self) {
-        let mut state = self.of.state.lock();
-        state.entries -= 1;
-        state.writes -= self.writes;
-        drop(state);
+        self.of.window.lock().end(self.number, Instant::now());
         self.of.changed.notify_one();
     }
 }
@@ -137,41 +118,7 @@ impl Drop for InflightGuard {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use std::time::Duration;
     use tokio::time::timeout;
-
-    /// Whether an entry of `waiting` writes may begin, with at most two in flight.
-    async fn may_begin_with(entries: &InflightEntries, waiting: usize) -> bool {
-        let may_begin = entries.may_begin(1, || waiting - 1, 64, 2);
-        timeout(Duration::from_millis(10), may_begin).await.is_ok()
-    }
-
-    #[tokio::test]
-    async fn small_entry_waits_for_a_large_one_but_not_the_reverse() {
-        let entries = Arc::new(InflightEntries::default());
-        assert!(may_begin_with(&entries, 1).await, "an entry waits although none is in flight");
-        let small = entries.begin(1);
-        assert!(may_begin_with(&entries, 1).await && may_begin_with(&entries, 7).await);
-        let large = entries.begin(7);
-        assert!(!may_begin_with(&entries, 64).await, "a third entry began");
-        drop(small);
-        assert!(!may_begin_with(&entries, 6).await && may_begin_with(&entries, 7).await);
-        drop(large);
-        assert!(may_begin_with(&entries, 1).await);
-        let _larger_than_an_entry = entries.begin(90);
-        assert!(
-            !may_begin_with(&entries, 63).await && may_begin_with(&entries, 64).await,
-            "a full entry is enough"
-        );
-    }
-
-    #[tokio::test]
-    async fn next_entry_needs_the_average_size_of_those_in_flight() {
-        let entries = Arc::new(InflightEntries::default());
-        let _others = [entries.begin(10), entries.begin(4)];
-        assert_eq!(entries.enough(64, 3), Some(7));
-        assert_eq!(entries.enough(64, 2), None);
-    }
 
     #[test]
     fn queue_is_limited_in_writes_and_not_in_groups() {
@@ -191,12 +138,13 @@ mod tests {
         let wait = || {
             let (entries, queued) = (entries.clone(), queued.clone());
             isotherm_task::spawn(async move {
-                entries.may_begin(0, || queued.load(Ordering::SeqCst), 64, 2).await;
+                let tuning = StoreTuning::default();
+                entries.may_begin(0, || queued.load(Ordering::SeqCst), &tuning).await;
             })
         };
         for round in 0..200 {
             queued.store(0, Ordering::SeqCst);
-            let entry = entries.begin(3);
+            let entry = entries.begin(EntrySize { writes: 3, awaited: 3, ..EntrySize::default() });
             let waiter = wait();
             if round % 2 == 0 {
                 for _ in 0..3 {

@@ -15,7 +15,7 @@
 //! | `waiting.rs` | moves on the reads and writes that wait for transactions |
 //! | `changes.rs` | splits, steps of a merge, raises and checksums: one entry each |
 //! | `limits.rs` | checks before an entry is proposed |
-//! | `in_flight.rs` | when the next entry may begin |
+//! | `in_flight.rs`, `window.rs`, `round_trip.rs` | when the next entry may begin |
 //! | `deferral.rs` | steps that wait for the next entry |
 //! | `completions.rs` | waits for the entries in flight |
 
@@ -30,11 +30,16 @@ mod parking_tests;
 mod proposal;
 mod queued;
 mod reservations;
+mod round_trip;
 mod waiting;
+mod window;
+#[cfg(test)]
+mod window_tests;
 mod writes;
 
 pub use limits::{check_entry, check_origins};
 pub use proposal::{Proposal, ProposalQueue};
+pub use window::ENTRIES_MAX as IN_FLIGHT_ENTRIES_MAX;
 
 use super::{BatchNumber, Instance, Replica};
 use crate::context::{BaseTime, RangeError};
@@ -108,6 +113,8 @@ pub struct Proposer {
     buffered: VecDeque<Proposal>,
     /// The number of deduplication records for which writes are refused, and when it was first seen.
     too_many_results: Option<(usize, Instant)>,
+    /// When the round trip to a quorum was last looked up.
+    round_trip_at: Option<Instant>,
 }
 
 impl Proposer {
@@ -120,6 +127,7 @@ impl Proposer {
             confirmed: None,
             buffered: VecDeque::new(),
             too_many_results: None,
+            round_trip_at: None,
         }
     }
 
@@ -167,15 +175,14 @@ impl Proposer {
 
     /// Returns the next proposal as soon as an entry for it may begin; `None` if the queue is closed.
     async fn next(&mut self) -> Option<Proposal> {
+        self.refresh_round_trip();
         let (replica, tuning) = (&self.replica, &self.replica.ctx.tuning);
-        let (full, entries_max) = (tuning.entry_ops_max, tuning.entries_in_flight);
         loop {
             // Buffered writes still count as queued.
             let buffered =
                 usize::from(!matches!(self.buffered.back(), None | Some(Proposal::Write(_))));
             let queued = || replica.queued_writes();
-            let may_begin =
-                replica.proposals.in_flight.may_begin(buffered, queued, full, entries_max);
+            let may_begin = replica.proposals.in_flight.may_begin(buffered, queued, tuning);
             if tokio::time::timeout(LEADERSHIP_CHECK_INTERVAL, may_begin).await.is_ok() {
                 break;
             }

@@ -5,6 +5,7 @@ use super::limits::weight;
 use super::parking::no_capacity;
 use super::proposal::{Response, Sent, WriteProposal, WriteResults};
 use super::queued;
+use super::window::EntrySize;
 use super::{Applied, Proposal, Proposer};
 use crate::context::{Progress, RangeError, Wait};
 use crate::replica::Replica;
@@ -37,6 +38,7 @@ struct Batch {
     writes: Vec<WriteRequest>,
     waiters: Vec<Waiter>,
     timers: Vec<Arc<StageTimer>>,
+    size: EntrySize,
 }
 
 /// Waits for the results of one group.
@@ -69,14 +71,14 @@ impl Proposer {
             true => Some(self.replica.ctx.rounds.join().await),
             false => None,
         };
-        let Batch { version, writes, waiters, timers } = self.gather(first);
+        let Batch { version, writes, waiters, timers, size } = self.gather(first);
         if writes.is_empty() {
             return;
         }
         let round = round.filter(|_| is_small(&writes));
         timers.iter().for_each(|timer| timer.end(Stage::Queue));
         let (count, gathered) = (writes.len() as u64, Instant::now());
-        let in_flight = self.replica.proposals.in_flight.begin(writes.len());
+        let in_flight = self.replica.proposals.in_flight.begin(size);
         let (mut keys, written) = keys_of(&writes);
         self.replica.load.note_proposed(keys.iter().copied());
         writes.iter().for_each(|write| self.replica.load.sample_write(write));
@@ -128,10 +130,11 @@ impl Proposer {
         let descriptor = self.replica.descriptor();
         // After the descriptor, so that it covers the rows of a merge that led to this version.
         let has_small_values = self.has_small_values();
-        let (mut ops, mut bytes) = (0, 0);
+        let (mut ops, mut bytes, mut tidying) = (0, 0, 0);
         let version = descriptor.epoch.version;
         let writes = Vec::with_capacity(self.replica.queued_writes().min(ops_max));
-        let mut batch = Batch { version, writes, waiters: Vec::new(), timers: Vec::new() };
+        let (waiters, timers, size) = Default::default();
+        let mut batch = Batch { version, writes, waiters, timers, size };
         let mut next = Some(first);
         while let Some(proposal) = next.take() {
             let Proposal::Write(group) = proposal else {
@@ -141,6 +144,7 @@ impl Proposer {
             let more_ops: usize =
                 group.requests.iter().map(|request| weight(request, has_small_values)).sum();
             let more_bytes: usize = group.requests.iter().map(WriteRequest::size_bytes).sum();
+            let (tidies_up, before) = (group.only_tidies_up(), batch.writes.len());
             let fits = ops + more_ops <= ops_max && bytes + more_bytes <= bytes_max;
             if !fits && !batch.writes.is_empty() {
                 self.buffered.push_front(Proposal::Write(group));
@@ -159,9 +163,12 @@ impl Proposer {
             } else if self.add(group, &descriptor, &mut batch) {
                 ops += more_ops;
                 bytes += more_bytes;
+                tidying += if tidies_up { batch.writes.len() - before } else { 0 };
             }
             next = self.take();
         }
+        let writes = batch.writes.len();
+        batch.size = EntrySize { writes, awaited: writes - tidying, ops, bytes };
         // The next entry can be gathered before this one is applied.
         self.replica.value_sizes.note_writes(&batch.writes);
         batch
