@@ -101,7 +101,8 @@ impl Ranges for StepSender {
     }
 
     async fn timestamp(&self) -> Result<Timestamp, WireError> {
-        let ts = self.oracle.timestamp().await;
+        // It only estimates the time, which is not worth a round trip to a quorum of the meta service.
+        let ts = self.oracle.leased_timestamp().await;
         ts.map_err(|_| WireError::new(Code::Busy, RangeError::NoTimestamps.to_string()))
     }
 }

@@ -22,7 +22,7 @@ pub trait Ranges: Send + Sync + 'static {
     /// queued behind an intent that the other has yet to resolve.
     fn send(&self, step: &TxnStep, timeout: Duration) -> impl Future<Output = Sent> + Send;
 
-    /// A new timestamp of the oracle.
+    /// A new timestamp of the oracle. It need not be confirmed by a quorum.
     fn timestamp(&self) -> impl Future<Output = Result<Timestamp, WireError>> + Send;
 }
 
