@@ -4,6 +4,7 @@
 //! Operations are boxed as well: without it every crate that awaits one compiles all of it again.
 
 mod any_node;
+mod successor;
 
 use crate::call_error::{CallError, NoResponse};
 use crate::caller_deadline;
@@ -349,10 +350,11 @@ impl Connection {
         let begun = route.begin(started);
         let waiting = IfDropped::new(move || self.note_abandoned(node, [(route, begun)]));
         let sent = match &link {
-            Ok(link) => {
-                link.send(d.id.get(), d.epoch.version, timeout, attempts.age(started), timed, body)
-                    .await
-            }
+            Ok(link) => tokio::select! {
+                biased;
+                sent = link.send(d.id.get(), d.epoch.version, timeout, attempts.age(started), timed, body) => sent,
+                lost = self.until_replaced(route, node, attempts.is_first()) => Err(lost),
+            },
             Err(why) => Err(NoResponse::new(why.clone())),
         };
         if let Some(throttle) = throttle {

@@ -3,7 +3,8 @@
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use isotherm_proto::internal::{RangeRequests, RangeResponses};
-use isotherm_types::{NodeId, Timestamp};
+use isotherm_types::{NodeId, RangeId, Timestamp};
+use std::time::Duration;
 use tonic::Status;
 
 /// A timestamp for a read that computes while a quorum confirms it. Not a stable API.
@@ -29,6 +30,11 @@ pub trait LocalNode: Send + Sync {
     /// Like [`Self::timestamp`], ahead of its quorum round.
     fn early_timestamp(&self) -> BoxFuture<'static, Option<EarlyTimestamp>> {
         Box::pin(std::future::ready(None))
+    }
+
+    /// The node that has taken `range` over from the silent `node`, or else the time after which to ask again.
+    fn successor(&self, _range: RangeId, _node: NodeId) -> Result<NodeId, Duration> {
+        Err(Duration::from_secs(1))
     }
 
     /// Counts a request that no leader has served within its time limit.

@@ -9,10 +9,14 @@ use futures::stream::BoxStream;
 use isotherm_client::{EarlyTimestamp, LocalNode};
 use isotherm_proto::internal::{RangeRequests, RangeResponses};
 use isotherm_transport::Principal;
-use isotherm_types::{NodeId, Timestamp};
+use isotherm_types::{NodeId, RangeId, Timestamp};
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
+
+/// Pause between two questions to a node that starts or stops.
+const NOT_READY_PAUSE: Duration = Duration::from_secs(1);
 
 /// This node as its own client sees it.
 pub struct Loopback {
@@ -48,6 +52,11 @@ impl LocalNode for Loopback {
             let is_confirmed = Box::pin(async move { confirmation.await.is_ok() });
             Some(EarlyTimestamp { at: early.ts, is_confirmed })
         })
+    }
+
+    fn successor(&self, range: RangeId, node: NodeId) -> Result<NodeId, Duration> {
+        let ready = self.ready.upgrade().ok_or(NOT_READY_PAUSE)?;
+        ready.get().ok_or(NOT_READY_PAUSE)?.store.successor(range, node)
     }
 
     fn note_unserved(&self) {

@@ -274,6 +274,10 @@ faults! {
         found by excluded_node_is_refused_on_open_and_new_links;
     /// A client keeps its route to a leader that goes on refusing writes.
     KeepRefusingLeaders = KEEP_REFUSING_LEADERS;
+    /// A gateway waits for a silent leader until its attempt times out, although the range has a new one.
+    WaitForSilentLeader = WAIT_FOR_SILENT_LEADER;
+    /// A node waits for a silent oracle until its request times out, although the meta service has a new leader.
+    WaitForSilentOracle = WAIT_FOR_SILENT_ORACLE;
     /// A read joins a shared request that was sent already.
     JoinSentRead = JOIN_SENT_READ,
         found by read_after_an_acknowledged_write_joins_no_request_that_was_sent;

@@ -179,8 +179,13 @@ impl StoreLiveness {
 
     /// Whether `node` sent a ping so recently that its leaders are not considered failed.
     pub fn sends_pings(&self, node: NodeId, now: Instant) -> bool {
-        let pinged_at = self.peers.lock().get(&node).and_then(|p| p.pinged_at);
-        pinged_at.is_some_and(|at| now.saturating_duration_since(at) < self.silence * 2 / 3)
+        self.sends_pings_until(node).is_some_and(|until| now < until)
+    }
+
+    /// When [`Self::sends_pings`] ends without a further ping; `None` if `node` never sent one.
+    pub fn sends_pings_until(&self, node: NodeId) -> Option<Instant> {
+        let pinged_at = self.peers.lock().get(&node)?.pinged_at?;
+        Some(pinged_at + self.silence * 2 / 3)
     }
 
     /// Whether `node` responds to pings.

@@ -7,7 +7,7 @@ use super::Store;
 use super::leader_search::{LeaderSearches, names_a_leader, serves};
 use crate::context::FreeSpace;
 use crate::replica::Replica;
-use isotherm_types::RangeId;
+use isotherm_types::{NodeId, RangeId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -21,7 +21,8 @@ const RESPONSE_TIME: Duration = Duration::from_millis(200);
 const HELD_BYTES_MAX: usize = 8 << 20;
 /// What a request counts beside its keys and values.
 const REQUEST_BYTES: usize = 2 << 10;
-const ORACLE_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Pause between two looks at an election.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Requests to one range that are held together.
 #[derive(Debug, Clone, Copy)]
@@ -89,6 +90,22 @@ impl Store {
         timeout.saturating_sub(began.elapsed())
     }
 
+    /// The node that leads `range`, if that is not `node` and `node` has fallen silent. Otherwise the time after which that may
+    /// have changed. It is long while `node` sends pings, so that the late requests of an overloaded cluster rarely ask.
+    pub fn successor(&self, range: RangeId, node: NodeId) -> Result<NodeId, Duration> {
+        let liveness = &self.ctx.liveness;
+        let until = liveness.sends_pings_until(node).ok_or(liveness.silence())?;
+        let left = until.saturating_duration_since(Instant::now());
+        if !left.is_zero() {
+            return Err(left);
+        }
+        let replica = self.replica(range).ok_or(liveness.silence())?;
+        let leader = replica.instance().and_then(|instance| instance.leader());
+        let descriptor = replica.descriptor();
+        let host = leader.and_then(|id| descriptor.replica(id)).map(|leader| leader.node);
+        host.filter(|host| *host != node).ok_or(POLL_INTERVAL)
+    }
+
     /// Number of requests since the last call that were redirected to a leader that has not responded for longer than an election.
     pub fn take_vain_redirects(&self) -> u64 {
         self.holds.vain_redirects.swap(0, Relaxed)
@@ -112,7 +129,7 @@ impl Store {
             release.cancelled_owned().await;
         }
         while requests.are_writes && self.ctx.oracle.may_be_electing() && serves(replica) {
-            tokio::time::sleep(ORACLE_POLL_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
