@@ -3,7 +3,8 @@
 //! One task batches the waiting callers into one request; several requests are in flight. A caller
 //! joins only a request that is not yet sent, and no timestamp is prefetched: the oracle issues it
 //! between the start and the end of the caller's operation. A broken stream fails the requests in
-//! flight, which is safe: no write was proposed under a timestamp that never arrived.
+//! flight, which is safe: no write was proposed under a timestamp that never arrived. If the meta service
+//! changes its leader, their callers join a request to the new one instead (ADR 0048).
 //!
 //! A caller can ask for its timestamp ahead of the quorum round. Its request then gets two responses, and stays in flight until
 //! the second one.
@@ -22,7 +23,7 @@ use isotherm_proto::internal::{TimestampsRequest, TimestampsResponse};
 use isotherm_rangestore::{EarlyTimestamp, OracleError, TimestampSource};
 use isotherm_storage::Identity;
 use isotherm_transport::{DOUBTFUL_CLOCK, MetaLink};
-use isotherm_types::Timestamp;
+use isotherm_types::{NodeId, Timestamp, fault};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -45,6 +46,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const DOWN_AFTER: Duration = Duration::from_millis(500);
 /// The stream is closed when a response takes longer.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The members are asked for a new leader when a response takes twice as long as the last one, and at least this long.
+const PATIENCE_MIN: Duration = Duration::from_millis(100);
 /// An outage that lasts longer is not taken for an election of the meta service.
 const ELECTION_MAX: Duration = Duration::from_secs(2);
 
@@ -85,6 +88,8 @@ impl OracleStream {
             identity,
             high_water,
             callers,
+            unanswered: Vec::new(),
+            patience: PATIENCE_MIN,
             notice: notice.clone(),
             is_down: is_down.clone(),
             down_since: down_since.clone(),
@@ -156,6 +161,10 @@ struct Task {
     identity: Identity,
     high_water: HighWaterRecord,
     callers: mpsc::Receiver<Caller>,
+    /// The callers that a former leader has not served. They came before all that are in `callers`.
+    unanswered: Vec<Caller>,
+    /// See [`PATIENCE_MIN`].
+    patience: Duration,
     notice: Arc<ExpiryNotice>,
     is_down: Arc<AtomicBool>,
     down_since: Arc<Mutex<Instant>>,
@@ -166,12 +175,28 @@ struct Stream {
     responses: Streaming<TimestampsResponse>,
     /// The member has at least this generation.
     generation: u64,
+    member: Option<NodeId>,
+}
+
+/// Why a stream has ended.
+enum End {
+    /// Its member has a successor, which the link knows.
+    Replaced,
+    Broken(String),
 }
 
 struct Request {
     id: u64,
     sent: Instant,
     callers: Vec<Caller>,
+    /// Whether callers may be using timestamps of an early response.
+    was_early: bool,
+}
+
+impl Request {
+    fn new(id: u64, callers: Vec<Caller>) -> Self {
+        Self { id, sent: Instant::now(), callers, was_early: false }
+    }
 }
 
 impl Task {
@@ -188,7 +213,10 @@ impl Task {
             };
             match connected {
                 Ok(stream) => {
-                    let error = self.serve(stream).await;
+                    let End::Broken(error) = self.serve(stream).await else {
+                        self.notice.forget();
+                        continue;
+                    };
                     tracing::debug!(error, "timestamp stream ended");
                     self.notice.forget();
                     self.meta.forget_leader();
@@ -212,15 +240,17 @@ impl Task {
             self.is_down.store(true, Ordering::Release);
             tracing::warn!(why, "timestamp oracle unavailable: writes are refused");
         }
-        while let Ok(caller) = self.callers.try_recv() {
+        let queued = std::iter::from_fn(|| self.callers.try_recv().ok());
+        for caller in self.unanswered.drain(..).chain(queued) {
             let _ = caller.response.send(Err(OracleError(why.to_owned())));
         }
     }
 
-    /// Requests timestamps over one stream until it breaks; returns the reason.
-    async fn serve(&mut self, stream: Stream) -> String {
-        let Stream { requests, mut responses, generation } = stream;
-        let newest = self.meta.generation();
+    /// Requests timestamps over one stream until it ends.
+    async fn serve(&mut self, stream: Stream) -> End {
+        let Stream { requests, mut responses, generation, member } = stream;
+        let (meta, newest) = (self.meta.clone(), self.meta.generation());
+        let mut has_served = false;
         let mut in_flight: VecDeque<Request> = VecDeque::new();
         let mut next = 1;
         let mut request = TimestampsRequest {
@@ -231,21 +261,15 @@ impl Task {
         };
         if self.is_down.load(Ordering::Acquire) {
             // A probe without callers: they are refused until it succeeds.
-            in_flight.push_back(Request { id: next, sent: Instant::now(), callers: Vec::new() });
+            in_flight.push_back(Request::new(next, Vec::new()));
             let probe = TimestampsRequest { id: next, count: 1, ..request };
             if requests.send(probe).await.is_err() {
-                return "closed by the meta service".to_owned();
+                return End::Broken("closed by the meta service".to_owned());
             }
             next += 1;
         }
         let error = loop {
-            let deadline = in_flight.front().map(|r| r.sent + RESPONSE_TIMEOUT);
-            let late = async {
-                match deadline {
-                    Some(deadline) => tokio::time::sleep_until(deadline.into()).await,
-                    None => std::future::pending().await,
-                }
-            };
+            let late = until_late(&meta, member, in_flight.front().map(|r| r.sent), self.patience);
             let mut callers = Vec::new();
             tokio::select! {
                 biased;
@@ -257,6 +281,15 @@ impl Task {
                         if let Err(error) = newest.admit(generation) {
                             break error;
                         }
+                        let is_refused = response.error.as_ref().is_some_and(|error| error.code() == Code::NotLeader);
+                        // Not on a new stream: members that name each other would keep the callers waiting.
+                        if is_refused && has_served {
+                            if tokio::time::timeout(DOWN_AFTER, meta.successor(None)).await.is_ok() {
+                                return self.carry_over(in_flight);
+                            }
+                            self.mark_down("it has no leader");
+                        }
+                        has_served = true;
                         if response.is_early {
                             deliver_early(&response, &mut in_flight);
                         } else if let Err(error) = self.deliver(response, &mut in_flight) {
@@ -267,7 +300,7 @@ impl Task {
                     Ok(None) => break "closed by the meta service".to_owned(),
                     Err(status) => break status.message().to_owned(),
                 },
-                n = self.callers.recv_many(&mut callers, SHARE_MAX), if in_flight.len() < IN_FLIGHT_MAX => {
+                n = next_callers(&mut self.unanswered, &mut self.callers, &mut callers), if in_flight.len() < IN_FLIGHT_MAX => {
                     if n == 0 {
                         break "stopping".to_owned();
                     }
@@ -285,13 +318,16 @@ impl Task {
                     request.wants_early = callers.iter().any(|caller| caller.early.is_some());
                     metrics::counter!(names::TIMESTAMP_REQUESTS).increment(1);
                     metrics::counter!(names::TIMESTAMPS).increment(u64::from(count));
-                    in_flight.push_back(Request { id: next, sent: Instant::now(), callers });
+                    in_flight.push_back(Request::new(next, callers));
                     if requests.send(TimestampsRequest { id: next, count, ..request }).await.is_err() {
                         break "closed by the meta service".to_owned();
                     }
                     next += 1;
                 }
-                () = late => {
+                has_successor = late => {
+                    if has_successor {
+                        return self.carry_over(in_flight);
+                    }
                     self.mark_down("no response in time");
                     break "no response in time".to_owned();
                 }
@@ -300,7 +336,25 @@ impl Task {
         for caller in in_flight.into_iter().flat_map(|r| r.callers) {
             let _ = caller.response.send(Err(OracleError(error.clone())));
         }
-        error
+        End::Broken(error)
+    }
+
+    /// Keeps the callers of the requests `in_flight` for the next stream.
+    fn carry_over(&mut self, in_flight: VecDeque<Request>) -> End {
+        let later = std::mem::take(&mut self.unanswered);
+        for request in in_flight {
+            if request.was_early {
+                // The response of another leader would pass for the confirmation of the early timestamps.
+                for caller in request.callers {
+                    let _ =
+                        caller.response.send(Err(OracleError("it has another leader".to_owned())));
+                }
+            } else {
+                self.unanswered.extend(request.callers);
+            }
+        }
+        self.unanswered.extend(later);
+        End::Replaced
     }
 
     fn deliver(
@@ -311,8 +365,9 @@ impl Task {
         let Some(request) = in_flight.pop_front().filter(|r| r.id == response.id) else {
             return Err("responses are out of order".to_owned());
         };
-        let seconds = request.sent.elapsed().as_secs_f64();
-        metrics::histogram!(names::TIMESTAMP_WAIT_SECONDS).record(seconds);
+        let waited = request.sent.elapsed();
+        self.patience = (waited * 2).clamp(PATIENCE_MIN, DOWN_AFTER);
+        metrics::histogram!(names::TIMESTAMP_WAIT_SECONDS).record(waited.as_secs_f64());
         if let Err(error) = self.meta.check(response.error) {
             let text = error.to_string();
             if error.code() != Code::NotLeader {
@@ -342,6 +397,7 @@ fn deliver_early(response: &TimestampsResponse, in_flight: &mut VecDeque<Request
     let Some(request) = in_flight.iter_mut().find(|request| request.id == response.id) else {
         return;
     };
+    request.was_early = true;
     let callers = request.callers.iter_mut().take(response.count as usize);
     for (ts, caller) in (response.first..).zip(callers) {
         if let Some(early) = caller.early.take() {
@@ -350,14 +406,45 @@ fn deliver_early(response: &TimestampsResponse, in_flight: &mut VecDeque<Request
     }
 }
 
+/// Moves up to [`SHARE_MAX`] callers into the empty `batch`, and returns their number. 0: the queue is closed.
+async fn next_callers(
+    unanswered: &mut Vec<Caller>,
+    queue: &mut mpsc::Receiver<Caller>,
+    batch: &mut Vec<Caller>,
+) -> usize {
+    if unanswered.is_empty() {
+        return queue.recv_many(batch, SHARE_MAX).await;
+    }
+    let count = unanswered.len().min(SHARE_MAX);
+    batch.extend(unanswered.drain(..count));
+    count
+}
+
+/// Ends when a request that was `sent` to `member` is given up. Returns whether that is because the member has a successor.
+async fn until_late(
+    meta: &MetaLink,
+    member: Option<NodeId>,
+    sent: Option<Instant>,
+    patience: Duration,
+) -> bool {
+    let Some(sent) = sent else { return std::future::pending().await };
+    tokio::time::sleep_until((sent + patience).into()).await;
+    let deadline = tokio::time::Instant::from_std(sent + RESPONSE_TIMEOUT);
+    if member.is_none() || fault!(WaitForSilentOracle) {
+        tokio::time::sleep_until(deadline).await;
+        return false;
+    }
+    tokio::time::timeout_at(deadline, meta.successor(member)).await.is_ok()
+}
+
 /// Opens a stream of timestamps to the meta leader.
 async fn connect(meta: Arc<MetaLink>) -> Result<Stream, String> {
     let mut leader = meta.leader().await.map_err(|e| e.to_string())?;
-    let generation = meta.generation().number();
+    let (generation, member) = (meta.generation().number(), meta.leader_id());
     let (requests, sent) = mpsc::channel(IN_FLIGHT_MAX);
     let opened = leader.timestamps(ReceiverStream::new(sent));
     let opened = tokio::time::timeout(CONNECT_TIMEOUT, opened).await;
     let opened = opened.map_err(|_| "no response in time".to_owned())?;
     let responses = opened.map_err(|s| s.message().to_owned())?.into_inner();
-    Ok(Stream { requests, responses, generation })
+    Ok(Stream { requests, responses, generation, member })
 }

@@ -9,6 +9,7 @@ mod members;
 mod named_cluster;
 mod refresh;
 mod search;
+mod successor;
 mod through_node;
 
 pub use named_cluster::NameCluster;
