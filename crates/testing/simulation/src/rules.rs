@@ -75,6 +75,7 @@ impl Rule {
         match self.name {
             SUSPICION => Some(ZoneFault::Slow800),
             IMPAIRMENTS => Some(ZoneFault::CutLink),
+            LEADER_SUCCESSOR | ORACLE_SUCCESSOR => Some(ZoneFault::Silent),
             _ => None,
         }
     }
@@ -94,6 +95,8 @@ const ROOM_YIELD: &str = "room-yield";
 const DISK_BUDGET: &str = "disk-budget";
 const SUSPICION: &str = "suspicion";
 const IMPAIRMENTS: &str = "impairments";
+const LEADER_SUCCESSOR: &str = "leader-successor";
+const ORACLE_SUCCESSOR: &str = "oracle-successor";
 const TOTAL_DEADLINES: &str = "total-deadlines";
 const TOTAL_INTENTS: &str = "total-intents";
 const WATCH_DEADLINES: &str = "watch-deadlines";
@@ -145,6 +148,8 @@ const RULES: &[Rule] = &[
     Rule { name: DISK_BUDGET, switches: &[(Fault::NoDiskBudget, 1)] },
     Rule { name: SUSPICION, switches: &[(Fault::FollowSuspects, 1)] },
     Rule { name: IMPAIRMENTS, switches: &[(Fault::NoImpairments, 1)] },
+    Rule { name: LEADER_SUCCESSOR, switches: &[(Fault::WaitForSilentLeader, 1)] },
+    Rule { name: ORACLE_SUCCESSOR, switches: &[(Fault::WaitForSilentOracle, 1)] },
     Rule { name: "chunk-claims", switches: &[(Fault::ChunksCoveredLate, 1)] },
     Rule { name: "chunk-patches", switches: &[(Fault::ChunksLosePatches, 1)] },
     Rule { name: "chunk-loading", switches: &[(Fault::ChunksLoadedLate, 1)] },

@@ -121,6 +121,21 @@ fn every_range_serves_all_zones_while_two_have_no_link() {
 }
 
 #[test]
+fn writes_wait_for_one_election_when_the_zone_of_all_leaders_is_lost() {
+    for kind in ["killed", "silent"] {
+        assert_green(2, &["--zones", kind, "--keep-going"]);
+    }
+}
+
+#[test]
+fn a_silent_zone_finds_writes_that_wait_for_a_timeout() {
+    for rule in ["leader-successor", "oracle-successor"] {
+        let output = text(&seeds(&["--without", rule, "--count", "2", "--keep-going"]));
+        assert!(output.contains("the loss of all leaders held a write"), "{rule}: {output}");
+    }
+}
+
+#[test]
 fn transactions_and_expiry_keep_their_guarantees_under_faults() {
     // One of each workload.
     assert_green(5, &["--transactions", "--keep-going"]);

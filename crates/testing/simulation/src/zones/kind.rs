@@ -29,18 +29,29 @@ pub enum ZoneFault {
     CutIn,
     /// Its disks are slow
     SlowDisk,
+    /// It has all leaders, and its processes are killed
+    Killed,
+    /// It has all leaders, and no message leaves or reaches it
+    Silent,
 }
+
+/// The number of kinds that take turns. The losses of all leaders follow them, and have to be named.
+const IN_TURN: u64 = 10;
 
 impl ZoneFault {
     /// The fault of `seed`. The kinds take turns, so that a few seeds cover all of them.
     pub fn of(seed: u64) -> Self {
-        let all = Self::value_variants();
-        all[(seed % all.len() as u64) as usize]
+        Self::value_variants()[(seed % IN_TURN) as usize]
     }
 
     /// Whether the fault of `seed` hits the zone of the meta leader: in every other round of the kinds.
     pub fn hits_meta_leader(seed: u64) -> bool {
-        (seed / Self::value_variants().len() as u64).is_multiple_of(2)
+        (seed / IN_TURN).is_multiple_of(2)
+    }
+
+    /// Whether the zone gets all leaders, and is then lost.
+    pub fn is_loss(self) -> bool {
+        matches!(self, Self::Killed | Self::Silent)
     }
 
     /// Name on the command line.

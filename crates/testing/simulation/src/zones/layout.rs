@@ -1,6 +1,7 @@
 //! Which hosts are in which zone, and what a fault does to them.
 
 use super::kind::ZoneFault;
+use crate::disk::Crash;
 use crate::network::{HostId, Quality};
 use crate::world::{Event, FIRST_NODE};
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,6 +53,10 @@ impl Placed {
             ZoneFault::CutIn => Event::Cut(incoming),
             ZoneFault::CutLink => Event::Cut(self.ways(&[(own, next), (next, own)])),
             ZoneFault::SlowDisk => return self.disks(SLOW_DISK),
+            ZoneFault::Silent => Event::Cut(both),
+            ZoneFault::Killed => {
+                return self.processes(own).map(|host| Event::Kill(host, Crash::Process)).collect();
+            }
         }]
     }
 
@@ -60,6 +65,7 @@ impl Placed {
         match self.fault {
             ZoneFault::Distant => Vec::new(),
             ZoneFault::SlowDisk => self.disks(Duration::ZERO),
+            ZoneFault::Killed => self.processes(self.zone).map(Event::Start).collect(),
             _ => vec![Event::Cut(BTreeSet::new()), Event::Degrade(BTreeMap::new())],
         }
     }

@@ -6,6 +6,7 @@
 mod client_host;
 mod kind;
 mod layout;
+mod loss;
 
 pub use kind::ZoneFault;
 
@@ -49,7 +50,8 @@ const PAYMENT_PAUSE: Duration = Duration::from_secs(1);
 /// Runs a life with `fault`. An error is a fault of the store, or of the simulation.
 pub fn live(seed: u64, fault: ZoneFault) -> anyhow::Result<Summary> {
     let mut rng = Rng::with_seed(!seed);
-    let nodes: u8 = if rng.u8(..4) == 0 { 6 } else { 3 };
+    // A node learns of a new leader from its own replica, so for a loss each has all ranges.
+    let nodes: u8 = if rng.u8(..4) == 0 && !fault.is_loss() { 6 } else { 3 };
     let workload = if rng.bool() { Workload::Counter } else { Workload::Register };
     let name = format!("zones {}", fault.name());
     let life = Planned { seed, name: name.clone(), workload: workload.name(), metas: 3, nodes };
@@ -165,6 +167,12 @@ impl Scenario {
 
     /// Lets the idle ranges fall asleep, and probes all ranges under the fault.
     async fn disturb(&self, rng: &mut Rng) -> anyhow::Result<String> {
+        if self.fault.is_loss() {
+            let placed =
+                Placed { fault: self.fault, zone: rng.usize(..ZONES.len()), nodes: self.nodes };
+            let calm = Duration::from_millis(rng.u64(CALM_MS[0]..=CALM_MS[1]));
+            return loss::lose_zone(&self.operator, placed, calm).boxed_local().await;
+        }
         let prepared = self.hosts.iter().map(|host| host.run(new_prober()));
         let probers: anyhow::Result<Vec<Prober>> =
             try_join_all(prepared).await?.into_iter().collect();
