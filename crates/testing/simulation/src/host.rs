@@ -39,7 +39,7 @@ pub struct Host {
     process: Option<Process>,
     /// Simulated time after which its process gets a turn for its timers, if no message has woken a task.
     /// Most other turns would find nothing to do, and take a third of the real time of a simulation.
-    timers_every: Duration,
+    pub timers_every: Duration,
     /// Longest duration of work that may wait for its disk.
     pub work_max: Duration,
     /// What each sync of its log takes in addition.

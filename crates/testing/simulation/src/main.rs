@@ -31,6 +31,7 @@
 //! seeds --count 10000 --results F runs the seeds that have not passed according to the folder F
 //! seeds --all-kinds               divides the seeds among the kinds below, as --results does
 //! seeds --seed 17                 runs one, with its log
+//! seeds --seed 17 --round-trips   runs one that counts the round trips of events between zones
 //! seeds --without dedup           breaks a rule: a life must fail
 //! seeds --mistakes [KIND]         runs lives in which an operator makes a mistake
 //! seeds --losses [KIND]           runs lives in which processes are lost for good
@@ -129,6 +130,9 @@ struct Args {
     /// With --seed: end with this situation instead of a random one
     #[arg(long, requires = "seed")]
     situation: Option<Situation>,
+    /// With --seed: instead of any faults, count the round trips for which events wait between three zones
+    #[arg(long, requires = "seed", conflicts_with_all = ["events", "situation", "mistakes", "losses", "shortages", "zones", "transactions", "watches", "frozen_clocks"])]
+    round_trips: bool,
     /// Break this rule of the protocol
     #[arg(long, conflicts_with = "seed")]
     without: Option<String>,
@@ -275,7 +279,7 @@ fn main() -> ExitCode {
         system::set_default_switch(isotherm_types::Fault::AdmitAll, 1);
     }
     // Otherwise the cluster is that of a release.
-    if args.transactions || args.frozen_clocks || is_any_broken() {
+    if args.transactions || args.frozen_clocks || args.round_trips || is_any_broken() {
         isotherm_types::enable_fault_switches();
     }
     let filter = std::env::var("ISOTHERM_LOG").unwrap_or_else(|_| "info".to_owned());
@@ -310,6 +314,7 @@ fn main() -> ExitCode {
             (.., Some(shortage), _) => shortages::live(seed, shortage),
             (.., Some(fault)) => zones::live(seed, fault),
             _ if args.frozen_clocks => situations::frozen_clocks::live(seed),
+            _ if args.round_trips => zones::round_trips::live(seed),
             _ if args.transactions => transactions::live(seed),
             _ => life::live(Life { seed, events: args.events, situation: args.situation }),
         }

@@ -298,6 +298,12 @@ impl World {
         }
     }
 
+    /// Lets the timers of the cluster and of the scenario fire in time. A late timer also delays the arrival of a message.
+    pub fn make_timers_exact(&mut self) {
+        let hosts = self.hosts.values_mut().map(|(host, _)| host);
+        hosts.chain([&mut self.clients]).for_each(|host| host.timers_every = TURN);
+    }
+
     /// Adds a host of clients that runs `main`.
     pub fn add_clients(
         &mut self,

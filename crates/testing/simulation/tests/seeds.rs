@@ -136,6 +136,12 @@ fn a_silent_zone_finds_writes_that_wait_for_a_timeout() {
 }
 
 #[test]
+fn events_between_zones_wait_for_one_round_trip_in_each_range() {
+    let output = seeds(&["--seed", "1", "--round-trips"]);
+    assert!(output.status.success(), "{}", text(&output));
+}
+
+#[test]
 fn transactions_and_expiry_keep_their_guarantees_under_faults() {
     // One of each workload.
     assert_green(5, &["--transactions", "--keep-going"]);

@@ -68,7 +68,8 @@ faults! {
     /// Milliseconds that the proposer waits between getting a timestamp and proposing under it.
     HoldTsMs = HOLD_TS_MS;
     /// An entry keeps its slot while it crosses a slow link.
-    SlotsIgnoreLinks = SLOTS_IGNORE_LINKS;
+    SlotsIgnoreLinks = SLOTS_IGNORE_LINKS,
+        found by events_between_zones_wait_for_one_round_trip_in_each_range;
     /// Milliseconds that applying a split takes before its flush, as on a slow disk.
     StallSplitMs = STALL_SPLIT_MS;
     /// The leader serves reads of a span that it has proposed to split off.

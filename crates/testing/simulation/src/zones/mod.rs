@@ -7,6 +7,7 @@ mod client_host;
 mod kind;
 mod layout;
 mod loss;
+pub mod round_trips;
 
 pub use kind::ZoneFault;
 
