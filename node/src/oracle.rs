@@ -34,8 +34,12 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
 
+/// Requests that are sent without a pause. While these are in flight, callers gather to share the next one.
+const PROMPT_REQUESTS: usize = 4;
+/// Least time before each further request. On a slow link a caller thus waits this long at most, and not for an earlier response.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(1);
 /// Most requests in flight.
-const IN_FLIGHT_MAX: usize = 4;
+const IN_FLIGHT_MAX: usize = 128;
 /// Most callers that share a request.
 const SHARE_MAX: usize = 4096;
 /// Most callers that wait for a request; more are refused.
@@ -270,7 +274,20 @@ impl Task {
         }
         let error = loop {
             let late = until_late(&meta, member, in_flight.front().map(|r| r.sent), self.patience);
+            // A leader that is late gets few requests: each would interrupt the search for its successor.
+            let is_late = in_flight.front().is_some_and(|r| r.sent.elapsed() >= self.patience);
+            let may_send = in_flight.len() < if is_late { PROMPT_REQUESTS } else { IN_FLIGHT_MAX };
+            let pause_until = in_flight
+                .back()
+                .map(|last| last.sent + REQUEST_INTERVAL)
+                .filter(|until| in_flight.len() >= PROMPT_REQUESTS && *until > Instant::now());
             let mut callers = Vec::new();
+            let gathered = async {
+                if let Some(until) = pause_until {
+                    tokio::time::sleep_until(until.into()).await;
+                }
+                next_callers(&mut self.unanswered, &mut self.callers, &mut callers).await
+            };
             tokio::select! {
                 biased;
                 response = responses.message() => match response {
@@ -300,7 +317,7 @@ impl Task {
                     Ok(None) => break "closed by the meta service".to_owned(),
                     Err(status) => break status.message().to_owned(),
                 },
-                n = next_callers(&mut self.unanswered, &mut self.callers, &mut callers), if in_flight.len() < IN_FLIGHT_MAX => {
+                n = gathered, if may_send => {
                     if n == 0 {
                         break "stopping".to_owned();
                     }

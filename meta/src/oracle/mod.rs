@@ -3,7 +3,7 @@
 //! ```text
 //!  request ─┐
 //!  request ─┼→ queue ─→ collector ─→ one quorum round ─→ timestamps for exactly these requests
-//!  request ─┘             (two rounds in flight at most)
+//!  request ─┘             (rounds overlap on a slow link)
 //!
 //!  windows:  … | lead 3: low ... high | lead 4: low .. next ... target ...... high |
 //!                                                    issued ↑          ↑ clock   ↑ 3 s ahead

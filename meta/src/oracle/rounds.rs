@@ -14,9 +14,12 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-/// Maximum rounds in flight. With two, a request waits one and a half round trips on average, and rounds
-/// do not pile up.
-const ROUNDS_MAX: usize = 2;
+/// Rounds that begin without a pause. While these are in flight, requests gather to share the next one.
+const PROMPT_ROUNDS: usize = 2;
+/// Least time before each further round. On a slow link a request thus waits this long at most, and not for an earlier round.
+const ROUND_INTERVAL: Duration = Duration::from_millis(1);
+/// Maximum rounds in flight.
+const ROUNDS_MAX: usize = 128;
 /// Maximum requests per round.
 const BATCH_MAX: usize = 1024;
 /// How long a request may wait for a window.
@@ -42,22 +45,27 @@ pub(super) async fn collect(
     stop: CancellationToken,
 ) {
     let rounds = Arc::new(Semaphore::new(ROUNDS_MAX));
+    let prompt_rounds = Arc::new(Semaphore::new(PROMPT_ROUNDS));
     let collect = async {
+        let mut began = tokio::time::Instant::now();
         // Rounds issue timestamps in the order in which they began, whichever is confirmed first: of
         // two requests of one stream the later one gets the higher timestamps.
         let (_, mut previous) = oneshot::channel();
-        // The permit comes first: requests that arrive while none is free join the next round.
+        // The permits come first: requests that arrive while none is free join the next round.
         while let Ok(permit) = rounds.clone().acquire_owned().await {
+            let prompt = prompt_rounds.clone().acquire_owned();
+            let prompt = tokio::time::timeout_at(began + ROUND_INTERVAL, prompt).await.ok();
             let mut batch = Vec::new();
             if requests.recv_many(&mut batch, BATCH_MAX).await == 0 {
                 return;
             }
+            began = tokio::time::Instant::now();
             let (issued, next) = oneshot::channel::<()>();
             let previous = std::mem::replace(&mut previous, next);
             let shared = shared.clone();
             tasks.spawn(guarded("oracle round", async move {
                 round(&shared, batch, previous).await;
-                drop((issued, permit));
+                drop((issued, permit, prompt));
             }));
         }
     };
@@ -103,7 +111,7 @@ async fn ensure_leadership(shared: &Shared) -> Result<u64, OracleRefusal> {
     }
     let deadline = Instant::now() + UNDECIDED_TIMEOUT;
     loop {
-        let result = shared.group.ensure_leadership().await;
+        let result = shared.group.confirm_term().await;
         // For moments no leader is known although this member may still lead: try again, in a new
         // round.
         let is_undecided = result == Err(GroupError::NotLeader { leader: None })

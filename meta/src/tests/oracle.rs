@@ -6,7 +6,8 @@ use crate::oracle::OracleRefusal;
 use crate::state::Founding;
 use futures::FutureExt;
 use isotherm_local_net::Net;
-use isotherm_types::{Fault, Timestamp};
+use isotherm_raft::{FrameHeader, FrameReceiver};
+use isotherm_types::{Fault, RangeId, ReplicaId, Timestamp};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -195,6 +196,66 @@ async fn lease_of_an_isolated_leader_ends_before_its_successor_issues() {
     assert_eq!(oracle.issue_by_lease(1), None);
     oracle.faults().set(Fault::FrozenOracleClock, 1);
     assert!(oracle.issue_by_lease(1).unwrap() < later, "the control issues a stale timestamp");
+    for member in members {
+        member.close().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn early_timestamp_is_confirmed_only_while_its_issuer_leads() {
+    let dir = tempfile::tempdir().unwrap();
+    let net = Arc::new(Net::default());
+    let members = three_members(&net, dir.path()).await;
+    let old = loop {
+        let (leader, before) = request_any(&members, None, 1).await;
+        let (early, confirmed) = members[leader].parts.oracle.request_early(1);
+        // On a busy machine the lease or the leadership may have ended.
+        if let (Some(early), Ok(confirmed)) = (early, confirmed.await.unwrap()) {
+            assert!(early > before);
+            assert_eq!(confirmed, early);
+            break leader;
+        }
+    };
+    let oracle = &members[old].parts.oracle;
+    oracle.faults().set(Fault::FrozenOracleClock, 1);
+    net.isolate(members[old].id(), true);
+    let (_, later) = request_any(&members, Some(old), 1).await;
+    let (early, confirmed) = oracle.request_early(1);
+    assert!(early.is_none_or(|early| early < later));
+    assert!(confirmed.await.unwrap().is_err());
+    for member in members {
+        member.close().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_confirms_only_the_leader_of_its_newest_vote() {
+    const CHECK_VOTE: u32 = 181;
+    let dir = tempfile::tempdir().unwrap();
+    let net = Arc::new(Net::default());
+    let members = three_members(&net, dir.path()).await;
+    let confirms = async |member: &TestMember, leader: &TestMember, term: u64| {
+        let header = FrameHeader {
+            range: RangeId::META,
+            from_replica: ReplicaId(leader.id().get()),
+            to_replica: ReplicaId(member.id().get()),
+            method: CHECK_VOTE,
+        };
+        let payload = term.to_be_bytes().to_vec().into();
+        FrameReceiver::call(member.group.clone(), leader.id(), header, payload).await.is_ok()
+    };
+    let (old, term) = loop {
+        let (leader, _) = request_any(&members, None, 1).await;
+        let term = members[leader].group.leadership().borrow().term;
+        if confirms(&members[(leader + 1) % 3], &members[leader], term).await {
+            break (leader, term);
+        }
+    };
+    net.isolate(members[old].id(), true);
+    request_any(&members, Some(old), 1).await;
+    for other in [(old + 1) % 3, (old + 2) % 3] {
+        assert!(!confirms(&members[other], &members[old], term).await);
+    }
     for member in members {
         member.close().await;
     }

@@ -12,11 +12,14 @@ pub(super) enum GroupMethod {
     Campaign,
     /// Whether the disk of the member responds.
     Probe,
+    /// Whether the newest vote of the member is for the sender. The payload is its term, as 8 bytes in big-endian order.
+    CheckVote,
 }
 
 /// Numbers on the wire, above those of openraft. They never change.
 const CAMPAIGN: u32 = 101;
 const PROBE: u32 = 141;
+const CHECK_VOTE: u32 = 181;
 
 impl GroupMethod {
     /// Its number on the wire.
@@ -25,6 +28,7 @@ impl GroupMethod {
             Self::Raft(method) => method.number(),
             Self::Campaign => CAMPAIGN,
             Self::Probe => PROBE,
+            Self::CheckVote => CHECK_VOTE,
         }
     }
 }
@@ -36,6 +40,7 @@ impl TryFrom<u32> for GroupMethod {
         match number {
             CAMPAIGN => Ok(Self::Campaign),
             PROBE => Ok(Self::Probe),
+            CHECK_VOTE => Ok(Self::CheckVote),
             number => Method::try_from(number).map(Self::Raft),
         }
     }
@@ -48,8 +53,13 @@ mod tests {
     /// Members of older versions use these numbers.
     #[test]
     fn numbers_on_the_wire_stay() {
-        let methods = [GroupMethod::Campaign, GroupMethod::Probe, GroupMethod::Raft(Method::Vote)];
-        assert_eq!(methods.map(GroupMethod::number), [101, 141, 3]);
+        let methods = [
+            GroupMethod::Campaign,
+            GroupMethod::Probe,
+            GroupMethod::CheckVote,
+            GroupMethod::Raft(Method::Vote),
+        ];
+        assert_eq!(methods.map(GroupMethod::number), [101, 141, 181, 3]);
         assert_eq!(methods.map(|method| GroupMethod::try_from(method.number())), methods.map(Ok));
     }
 }

@@ -59,6 +59,9 @@ impl<M: StateMachine> FrameReceiver for Group<M> {
                     true => Ok(Bytes::new()),
                     false => Err("the disk does not respond".into()),
                 },
+                GroupMethod::CheckVote => {
+                    self.answer_vote_check(&instance, header.from_replica, &payload)
+                }
                 GroupMethod::Campaign => {
                     gate.check()?;
                     instance.campaign_for(header.from_replica, &payload).await?;

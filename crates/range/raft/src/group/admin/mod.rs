@@ -1,5 +1,6 @@
 //! Requests to a member, one file each.
 
+mod check_votes;
 mod configure;
 mod ensure_leadership;
 mod initialize;

@@ -14,6 +14,8 @@ use crate::situations::quiet_cluster::QuietCluster;
 use crate::world::{Event, PORT};
 use anyhow::{Context, bail, ensure};
 use fastrand::Rng;
+use isotherm_proto::internal::StatusRequest;
+use isotherm_proto::internal::meta_service_client::MetaServiceClient;
 use isotherm_transport::{Channel, channel};
 use isotherm_types::{Key, Timestamp};
 use std::time::Duration;
@@ -68,13 +70,13 @@ impl Plot {
             cluster.metas.iter().copied().filter(|id| *id != old).collect();
         rng.shuffle(&mut others);
 
-        isolate(cluster, fresh, old, &others[..1]).await?;
+        isolate(cluster, old, &others[..1]).await?;
         let cut_at = Instant::now() + HEAD_START;
         sleep_until(cut_at - WRITE_MAX).await;
         // Confirms both leaderships, and gives the coordinator its routes and an estimate of the time, which lasts 1 s.
         history.write(&primary, &[PRIMARY, OTHER]).await.context("no commit before the cut")?;
         sleep_until(cut_at).await;
-        isolate(cluster, fresh, old, &others).await?;
+        isolate(cluster, old, &others).await?;
         let at = first_timestamp(&others).await?;
 
         if self == Self::Return {
@@ -104,14 +106,15 @@ async fn lead<'a>(
     Leadership::transfer(nodes, &key, to).await.context("a leadership is not transferred")
 }
 
-/// Cuts the meta leader `old` from `members` right after a quorum round, which `node` asks for. So their timers start now.
+/// Cuts the meta leader `old` from `members` right after the round of heartbeats that a status needs. So their timers start now.
 async fn isolate(
     cluster: &QuietCluster<'_>,
-    node: &Node,
     old: HostId,
     members: &[HostId],
 ) -> anyhow::Result<()> {
-    node.open_session().await.context("no quorum round before the cut")?;
+    let mut leader = MetaServiceClient::new(connect(old)?);
+    let status = leader.status(StatusRequest {}).await?.into_inner();
+    ensure!(status.error.is_none(), "no quorum round before the cut");
     cluster.control.send(Event::isolate(old, members.iter().copied()));
     Ok(())
 }

@@ -1,0 +1,112 @@
+//! Confirms the leader by a quorum whose newest vote is for it.
+//!
+//! A later leader needs the votes of a quorum. One of its voters is also in the quorum that is asked here, and its vote is in its
+//! log before the candidate gets it. So if all of them still have the old vote, the later leader is elected after the check began.
+//!
+//! A round of openraft asks every member, and waits for the heartbeat before it. These checks do neither.
+
+use crate::consensus::Instance;
+use crate::group::applied::StateMachine;
+use crate::group::method::GroupMethod;
+use crate::group::{Group, GroupError};
+use crate::types::CommittedLeaderId;
+use bytes::Bytes;
+use futures::future::{Either, select, try_join_all};
+use isotherm_types::{NodeId, ReplicaId};
+use std::pin::pin;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// A member is late after twice its usual round trip and this time.
+const LATE_MARGIN: Duration = Duration::from_millis(10);
+
+impl<M: StateMachine> Group<M> {
+    /// The term in which this member leads, confirmed by a quorum after this call began. It costs less than
+    /// [`Self::ensure_leadership`], but entries of earlier leaders may not be applied yet.
+    pub async fn confirm_term(&self) -> Result<u64, GroupError> {
+        let instance = self.running()?;
+        let (Some(leadership), Some((members, round_trip))) =
+            (instance.leadership(), self.nearest_quorum(&instance))
+        else {
+            return self.ensure_leadership().await;
+        };
+        let mut checked = pin!(self.check_votes(&instance, leadership, members));
+        match tokio::time::timeout(round_trip * 2 + LATE_MARGIN, checked.as_mut()).await {
+            Ok(true) => Ok(leadership.term),
+            // Members of older versions refuse the check, too.
+            Ok(false) => self.ensure_leadership().await,
+            Err(_) => {
+                let round = pin!(self.ensure_leadership());
+                match select(checked, round).await {
+                    Either::Left((true, _)) => Ok(leadership.term),
+                    Either::Left((false, round)) => round.await,
+                    Either::Right((ensured, _)) => ensured,
+                }
+            }
+        }
+    }
+
+    /// The fewest other voters that form a quorum with this leader, and the longest of their round trips. `None` while the
+    /// leadership is in doubt or the members change.
+    fn nearest_quorum(&self, instance: &Instance) -> Option<(Vec<u64>, Duration)> {
+        self.leased_term()?;
+        let (silences, voters) = {
+            let status = instance.status();
+            let [voters] = &status.membership().get_joint_config()[..] else { return None };
+            let silences = status.silences().filter(|(id, _)| voters.contains(&id.get()));
+            (silences.collect::<Vec<_>>(), voters.len())
+        };
+        let heartbeat = Duration::from_millis(self.timing.heartbeat_ms);
+        let mut others = Vec::new();
+        for (id, silence) in silences.into_iter().filter(|(id, _)| id.get() != self.member.get()) {
+            let round_trip = self.detector.round_trip_to(NodeId(id.get())).unwrap_or_default();
+            let is_silent = silence.is_none_or(|silence| silence > (heartbeat + round_trip) * 2);
+            others.push((is_silent, round_trip, id.get()));
+        }
+        others.sort_unstable();
+        let asked = others.get(..voters / 2)?;
+        let round_trip = asked.iter().map(|(_, round_trip, _)| *round_trip).max();
+        Some((asked.iter().map(|(_, _, id)| *id).collect(), round_trip.unwrap_or_default()))
+    }
+
+    /// Whether this member and all `members` still have their vote for `leadership`.
+    async fn check_votes(
+        &self,
+        instance: &Instance,
+        leadership: CommittedLeaderId,
+        members: Vec<u64>,
+    ) -> bool {
+        let timeout = Duration::from_millis(self.timing.election_max_ms);
+        let term = Bytes::copy_from_slice(&leadership.term.to_be_bytes());
+        let mut checks = Vec::new();
+        for member in members {
+            checks.push(self.call_member(member, GroupMethod::CheckVote, term.clone(), timeout));
+        }
+        try_join_all(checks).await.is_ok()
+            && self.has_voted_for(instance, leadership)
+            && self.pause_gate().is_open()
+    }
+
+    /// Answers the check of `leader`, whose `payload` is its term. An error is the reason of a refusal.
+    pub(in crate::group) fn answer_vote_check(
+        &self,
+        instance: &Instance,
+        leader: ReplicaId,
+        payload: &[u8],
+    ) -> Result<Bytes, String> {
+        let term: [u8; 8] = payload.try_into().map_err(|_| "a term has 8 bytes".to_owned())?;
+        let leadership =
+            CommittedLeaderId { term: u64::from_be_bytes(term), node_id: leader.get() };
+        match self.has_voted_for(instance, leadership) {
+            true => Ok(Bytes::new()),
+            false => Err("this member does not follow that leader".to_owned()),
+        }
+    }
+
+    /// A member that does not vote may have lost a later vote, and a replaced instance does not see one.
+    fn has_voted_for(&self, instance: &Instance, leadership: CommittedLeaderId) -> bool {
+        self.votes()
+            && instance.log.has_voted_for(leadership)
+            && self.generation.load(Ordering::Acquire) == instance.generation
+    }
+}
