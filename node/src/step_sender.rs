@@ -102,7 +102,7 @@ impl Ranges for StepSender {
 
     async fn timestamp(&self) -> Result<Timestamp, WireError> {
         // It only estimates the time, which is not worth a round trip to a quorum of the meta service.
-        let ts = self.oracle.leased_timestamp().await;
+        let ts = self.oracle.early_timestamp().await.map(|early| early.ts);
         ts.map_err(|_| WireError::new(Code::Busy, RangeError::NoTimestamps.to_string()))
     }
 }

@@ -63,6 +63,8 @@ faults! {
     LeaseAtOnce = LEASE_AT_ONCE;
     /// A Commit takes a leased timestamp below those of its Prepares.
     LeaseBelowPrepares = LEASE_BELOW_PREPARES;
+    /// A write is acknowledged without the confirmation of its timestamp.
+    AckUnconfirmed = ACK_UNCONFIRMED;
     /// The clock of a node stands still for the lease of the oracle.
     FrozenNodeClock = FROZEN_NODE_CLOCK;
     /// Milliseconds that the proposer waits between getting a timestamp and proposing under it.

@@ -61,7 +61,9 @@ pub use error::{RangeError, StoreError, Wait};
 pub use events::{Events, StoreEvent};
 pub use liveness::{LivenessChange, Ping, StoreLiveness};
 pub use options::{FreeSpace, StoreOptions, StoreTuning};
-pub use oracle_client::{EarlyTimestamp, OracleClient, OracleError, TimestampSource};
+pub use oracle_client::{
+    Confirmation, EarlyTimestamp, LeaseUse, OracleClient, OracleError, TimestampSource,
+};
 pub use payload::{Payload, decode_message, decode_payload, encode_payload};
 pub use peer_free_space::PeerFreeSpace;
 pub use progress::Progress;

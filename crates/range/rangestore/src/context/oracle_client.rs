@@ -1,7 +1,7 @@
 //! Timestamps of the meta service.
 
 use super::RangeError;
-use super::oracle_lease::OracleLease;
+use super::oracle_lease::{OracleLease, Renewal};
 use crate::faults::Faults;
 use crate::metrics as names;
 use futures::future::BoxFuture;
@@ -66,6 +66,21 @@ impl EarlyTimestamp {
 #[error("no timestamp from the meta service: {0}")]
 pub struct OracleError(pub String);
 
+/// How far the timestamp of an entry of writes relies on the lease of the oracle.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LeaseUse {
+    /// Not at all: a quorum confirms the timestamp first.
+    None,
+    /// For the proposal. A quorum confirms the timestamp meanwhile, and the results wait for that.
+    Proposal,
+    /// For the proposal and the results.
+    Results,
+}
+
+/// The quorum round that the results of an entry still have to wait for, if there is one.
+#[derive(Default)]
+pub struct Confirmation(Option<(BoxFuture<'static, Result<(), OracleError>>, Renewal)>);
+
 /// Requests timestamps, each within a time limit, and knows the newest one.
 pub struct OracleClient {
     source: Arc<dyn TimestampSource>,
@@ -89,39 +104,72 @@ impl OracleClient {
         Ok(ts)
     }
 
-    /// A cheaper timestamp, for writes that are pending already. Whatever the clocks do, it lies above all that this node knew
+    /// A timestamp for writes that are pending already, which may be leased. Whatever the clocks do, it lies above all that this node knew
     /// before the call, and so above every read that has not waited for these writes ([`Self::check_issued`]). It also lies
     /// `above` a further timestamp, if that was issued.
-    pub async fn leased_timestamp(
+    pub async fn timestamp_for_writes(
         &self,
+        lease_use: LeaseUse,
         above: Timestamp,
         faults: &Faults,
-    ) -> Result<Timestamp, RangeError> {
+    ) -> Result<(Timestamp, Confirmation), RangeError> {
         let is_frozen = faults.is_on(Fault::FrozenNodeClock);
-        if let Some(terms) = self.lease.terms().filter(|terms| is_frozen || !terms.is_ending()) {
+        let terms = self.lease.terms().filter(|_| lease_use != LeaseUse::None);
+        if let Some(terms) = terms.filter(|terms| is_frozen || !terms.is_ending()) {
             // After the terms, so that it covers the timestamp that has renewed them.
             let floor = match faults.is_on(Fault::LeaseBelowReads) {
                 false => terms.floor.max(self.newest()),
                 true => terms.floor,
             };
-            let ts = self.receive(self.source.leased_timestamp()).await?;
+            let (ts, round) = if lease_use == LeaseUse::Results {
+                (self.receive(self.source.leased_timestamp()).await?, None)
+            } else {
+                let renewal = self.lease.begin_renewal();
+                let early = self.early_timestamp().await?;
+                (early.ts, Some((early.confirmation, renewal)))
+            };
             if ts > floor.max(above) && (is_frozen || Instant::now() < terms.end) {
-                return Ok(ts);
+                let round = round.filter(|_| !faults.is_on(Fault::AckUnconfirmed));
+                return Ok((ts, Confirmation(round)));
             }
         }
-        self.timestamp().await
+        Ok((self.timestamp().await?, Confirmation::default()))
+    }
+
+    /// Waits until the results of an entry may be returned. The entry has taken effect, so a failure is
+    /// [`RangeError::Indeterminate`]. It also ends the lease, because the oracle may have been replaced.
+    pub async fn confirm(&self, confirmation: Confirmation) -> Result<(), RangeError> {
+        let Some((round, renewal)) = confirmation.0 else { return Ok(()) };
+        if let Err(error) = self.within_timeout(round).await {
+            tracing::debug!(%error, "the timestamp of an entry was not confirmed");
+            self.lease.revoke();
+            return Err(RangeError::Indeterminate);
+        }
+        self.lease.renew(&renewal);
+        Ok(())
+    }
+
+    async fn early_timestamp(&self) -> Result<EarlyTimestamp, RangeError> {
+        let early = self.within_timeout(self.source.early_timestamp()).await?;
+        self.newest.fetch_max(early.ts.get(), Ordering::AcqRel);
+        Ok(early)
     }
 
     async fn receive(
         &self,
         request: BoxFuture<'static, Result<Timestamp, OracleError>>,
     ) -> Result<Timestamp, RangeError> {
+        let ts = self.within_timeout(request).await?;
+        self.newest.fetch_max(ts.get(), Ordering::AcqRel);
+        Ok(ts)
+    }
+
+    async fn within_timeout<T>(
+        &self,
+        request: BoxFuture<'static, Result<T, OracleError>>,
+    ) -> Result<T, RangeError> {
         match tokio::time::timeout(self.timeout, request).await {
-            Ok(Ok(ts)) => {
-                self.newest.fetch_max(ts.get(), Ordering::AcqRel);
-                Ok(ts)
-            }
-            Ok(Err(error)) => Err(RangeError::Unavailable(error.to_string())),
+            Ok(response) => response.map_err(|error| RangeError::Unavailable(error.to_string())),
             Err(_) => Err(RangeError::Unavailable("the meta service did not answer".into())),
         }
     }
@@ -168,6 +216,10 @@ impl OracleClient {
     /// afterwards get higher timestamps.
     pub async fn check_issued(&self, at: Timestamp) -> Result<(), RangeError> {
         if at.get() <= self.newest.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        // Even a deposed oracle proves that `at` was issued. Only a refusal needs a quorum.
+        if at <= self.early_timestamp().await?.ts {
             return Ok(());
         }
         if at <= self.timestamp().await? { Ok(()) } else { Err(RangeError::TsTooNew) }

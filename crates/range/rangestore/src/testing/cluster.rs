@@ -2,7 +2,7 @@
 
 use super::crash_copy::copy_at_one_moment;
 use crate::context::{
-    OracleError, RangeError, StoreError, StoreOptions, StoreTuning, TimestampSource,
+    EarlyTimestamp, OracleError, RangeError, StoreError, StoreOptions, StoreTuning, TimestampSource,
 };
 use crate::replica::{PageRead, PointRead};
 use crate::store::Store;
@@ -33,6 +33,8 @@ pub struct Oracle {
     next: AtomicU64,
     /// While this lock is held for writing, no timestamp arrives.
     pub gate: Arc<tokio::sync::RwLock<()>>,
+    /// While this lock is held for writing, no early timestamp is confirmed.
+    pub confirmation_gate: Arc<tokio::sync::RwLock<()>>,
     /// Whether the oracle reports itself as unavailable.
     pub is_down: AtomicBool,
     /// The next leased timestamp of a deposed oracle; 0: there is none.
@@ -68,6 +70,16 @@ impl TimestampSource for Oracle {
         }
         let ts = Timestamp(self.deposed_next.fetch_add(1, Ordering::SeqCst));
         Box::pin(std::future::ready(Ok(ts)))
+    }
+
+    fn early_timestamp(&self) -> BoxFuture<'static, Result<EarlyTimestamp, OracleError>> {
+        let is_deposed = self.deposed_next.load(Ordering::SeqCst) != 0;
+        let (ts, gate) = (self.leased_timestamp(), self.confirmation_gate.clone());
+        let confirmation = Box::pin(async move {
+            let _open = gate.read().await;
+            if is_deposed { Err(OracleError("it was replaced".to_owned())) } else { Ok(()) }
+        });
+        Box::pin(async move { Ok(EarlyTimestamp { ts: ts.await?, confirmation }) })
     }
 
     fn is_down(&self) -> bool {
@@ -147,6 +159,7 @@ impl Cluster {
                 deposed_next: AtomicU64::new(0),
                 next: AtomicU64::new(1),
                 gate: Arc::default(),
+                confirmation_gate: Arc::default(),
                 is_down: AtomicBool::new(false),
             }),
             timing,

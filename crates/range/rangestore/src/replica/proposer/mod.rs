@@ -3,7 +3,7 @@
 //! Life of a batch: wait until an entry may begin (`in_flight.rs`, `context/rounds.rs`) → collect the queued writes → refuse those
 //! that cannot be served (nothing is proposed yet, so every refusal is safe to retry elsewhere) → add the
 //! batch to `pending` → request ONE timestamp → propose ONE entry under the leadership that was held when the
-//! timestamp was requested → send the results when the entry is applied here. Several entries are in flight.
+//! timestamp was requested → send the results when the entry is applied here and its timestamp is confirmed. Several entries are in flight.
 //! They are proposed in the order in which their timestamps were requested, because one task does both.
 //!
 //! | file | what |
@@ -42,7 +42,7 @@ pub use proposal::{Proposal, ProposalQueue};
 pub use window::ENTRIES_MAX as IN_FLIGHT_ENTRIES_MAX;
 
 use super::{BatchNumber, Instance, Replica};
-use crate::context::{BaseTime, RangeError};
+use crate::context::{BaseTime, Confirmation, RangeError};
 use crate::stage_timer::{StageTimer, time_commit};
 use completions::Completions;
 use in_flight::InflightEntries;
@@ -204,13 +204,18 @@ impl Proposer {
         self.buffered.pop_front().or_else(|| self.queue.try_recv().ok())
     }
 
+    /// Like [`Self::prepare`], for an entry without writes. Its timestamp is confirmed.
+    async fn prepare_change(&mut self) -> Result<ProposalContext, RangeError> {
+        Ok(self.prepare(std::iter::empty(), None).await?.0)
+    }
+
     /// Adds a batch to `pending` and requests its timestamp, under the current leadership. With `lease_above`, a leased
-    /// timestamp above that one may do.
+    /// timestamp above that one may do, and the results have to wait for the returned confirmation.
     async fn prepare<'a>(
         &mut self,
         keys: impl Iterator<Item = &'a [u8]>,
         lease_above: Option<Timestamp>,
-    ) -> Result<ProposalContext, RangeError> {
+    ) -> Result<(ProposalContext, Confirmation), RangeError> {
         let replica = &self.replica;
         let Some(instance) = replica.instance() else {
             return Err(RangeError::NotLeader { leader: None });
@@ -227,24 +232,27 @@ impl Proposer {
         // It may have fallen asleep meanwhile, and cannot from now on. Watches rely on a wake before the timestamp.
         replica.touch();
         let (ctx, tenure) = (&replica.ctx, Some((leadership, replica.descriptor().epoch.version)));
-        let accepts_lease = (self.confirmed == tenure || ctx.faults.is_on(Fault::LeaseAtOnce))
-            && !ctx.reads_by_quorum()
-            && !ctx.clock.was_suspended();
+        let accepts_lease = self.confirmed == tenure || ctx.faults.is_on(Fault::LeaseAtOnce);
         let mut lease_above = lease_above.filter(|_| accepts_lease);
         loop {
             let ts = match lease_above.take() {
-                Some(above) => ctx.oracle.leased_timestamp(above, &ctx.faults).await,
-                None => ctx.oracle.timestamp().await,
+                Some(above) => {
+                    ctx.oracle
+                        .timestamp_for_writes(ctx.oracle_lease_use(), above, &ctx.faults)
+                        .await
+                }
+                None => ctx.oracle.timestamp().await.map(|ts| (ts, Confirmation::default())),
             };
             match ts {
                 // An entry whose timestamp is not above the last proposed one would be a no-op.
-                Ok(ts) if ts <= self.last_proposed => continue,
-                Ok(ts) => {
+                Ok((ts, _)) if ts <= self.last_proposed => continue,
+                Ok((ts, confirmation)) => {
                     self.confirmed = tenure;
                     replica.pending.set_ts(number, ts);
                     replica.ctx.faults.after_timestamp().await;
                     let timers = Vec::new();
-                    return Ok(ProposalContext { number, ts, leadership, instance, timers });
+                    let context = ProposalContext { number, ts, leadership, instance, timers };
+                    return Ok((context, confirmation));
                 }
                 Err(error) => {
                     replica.pending.finish(number);

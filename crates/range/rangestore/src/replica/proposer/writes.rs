@@ -84,8 +84,9 @@ impl Proposer {
         writes.iter().for_each(|write| self.replica.load.sample_write(write));
         keys.truncate(written);
         let known = writes.iter().map(known_timestamp).max();
-        let mut context = match self.prepare(keys.iter().map(|key| &key[..]), known).await {
-            Ok(context) => context,
+        let prepared = self.prepare(keys.iter().map(|key| &key[..]), known).await;
+        let (mut context, confirmation) = match prepared {
+            Ok(prepared) => prepared,
             Err(error) => return refuse_all(&error, waiters),
         };
         timers.iter().for_each(|timer| timer.end(Stage::Timestamp));
@@ -109,6 +110,12 @@ impl Proposer {
                 replica.ctx.pacer.note_queueing();
             }
             replica.ctx.commit_times.record(count, stamped.elapsed());
+            // Reads that wait for intents need no confirmation.
+            replica.intents.note_applied();
+            let applied = match applied {
+                Ok(applied) => replica.ctx.oracle.confirm(confirmation).await.map(|()| applied),
+                failed => failed,
+            };
             send_results(&replica, applied, writes, waiters);
             replica.intents.note_applied();
         };
