@@ -20,7 +20,8 @@ use isotherm_proto::internal::{
     RangeRequest, RangeRequests, RangeResponses, RequestTimes, range_request, range_response,
 };
 use isotherm_transport::{
-    QueueError, QueueReceiver, QueueSender, Recipient, connect_as, gather_with_pauses, queue,
+    QueueError, QueueReceiver, QueueSender, Recipient, StreamingCall, connect_as,
+    gather_with_pauses, queue,
 };
 use isotherm_types::limits;
 use isotherm_types::{NodeId, Origin, Timestamp};
@@ -254,10 +255,9 @@ async fn open_stream(
         Via::Socket(credentials) | Via::GatewaySocket(credentials) => credentials,
     };
     let channel = connect_as(address, &credentials).await.map_err(NoResponse::from_source)?;
-    let mut client = RangeServiceClient::new(channel.to(recipient))
-        .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
-    let responses = client.stream(requests).await.map_err(refused)?;
+    let mut client = RangeServiceClient::new(StreamingCall::new(channel.to(recipient), requests))
+        .max_decoding_message_size(limits::MESSAGE_BYTES_MAX);
+    let responses = client.stream(stream::empty::<RangeRequests>()).await.map_err(refused)?;
     Ok(responses.into_inner().boxed())
 }
 

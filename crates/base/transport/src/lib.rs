@@ -10,6 +10,7 @@
 //!
 //! * [`queue()`]: a queue with a limit in bytes;
 //! * [`gather()`]: batches the items of a queue into messages of limited size;
+//! * [`StreamingCall`]: encodes the messages of a long-lived stream without keeping a buffer;
 //! * `coalesced_writes.rs`: waits for other responses before a server writes to a connection;
 //! * [`Dispatch`]: passes each request of a server to its service;
 //! * `rights.rs`: which certificates may call which methods;
@@ -39,6 +40,7 @@ mod principal;
 mod process;
 mod queue;
 mod recipient;
+mod request_body;
 mod rights;
 mod server;
 mod session;
@@ -65,5 +67,6 @@ pub use principal::Principal;
 pub use process::process_service;
 pub use queue::{QueueClosed, QueueError, QueueReceiver, QueueSender, queue};
 pub use recipient::Recipient;
+pub use request_body::StreamingCall;
 pub use server::{bind, serve};
 pub use session::{StreamReceiver, StreamSender};

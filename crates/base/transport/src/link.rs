@@ -10,10 +10,11 @@ use crate::gather::gather;
 use crate::incarnations::AcceptedPeer;
 use crate::metrics as names;
 use crate::queue::{QueueReceiver, QueueSender, queue};
+use crate::request_body::StreamingCall;
 use crate::session::Sessions;
 use crate::{PeersOptions, TransportError};
 use bytes::Bytes;
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, stream};
 use isotherm_memory::ByteBudget;
 use isotherm_proto::internal::frame::Kind;
 use isotherm_proto::internal::raft_service_client::RaftServiceClient;
@@ -151,9 +152,6 @@ impl Keeper {
         &self,
         channel: &Channel,
     ) -> Result<(GrpcStream, Streaming<Frames>), String> {
-        let mut client = RaftServiceClient::new(channel.clone())
-            .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
         let (frames, waiting) = frame_queue();
         let hello = Header {
             cluster_id: self.options.cluster.load(Ordering::Acquire),
@@ -177,7 +175,9 @@ impl Keeper {
             }
             message
         });
-        match client.link(messages).await {
+        let mut client = RaftServiceClient::new(StreamingCall::of_link(channel.clone(), messages))
+            .max_decoding_message_size(limits::MESSAGE_BYTES_MAX);
+        match client.link(stream::empty::<Frames>()).await {
             Ok(opened) => {
                 let grpc_stream = GrpcStream { frames, sessions: Arc::default() };
                 Ok((grpc_stream, opened.into_inner()))
