@@ -38,6 +38,9 @@ const MEMBERSHIP: u8 = 2;
 /// Bytes of an entry before its body.
 const ENTRY_HEAD_BYTES: usize = 2 + 3 * 8;
 
+/// Size from which an entry is so large that its copies matter to the memory of a node.
+const LARGE_ENTRY_BYTES: usize = 4 << 20;
+
 /// Marks the records of this crate in [`Record`] (`sizes.rs`).
 pub struct RaftRecords;
 
@@ -83,6 +86,16 @@ pub fn encode_entry(entry: &Entry) -> Bytes {
     let mut out = BytesMut::with_capacity(entry_capacity(entry));
     put_entry(entry, &mut out);
     out.freeze()
+}
+
+/// Lets the command of a large `entry` use the memory of its log `record`, if that frees its own memory.
+pub(crate) fn share_record(entry: &mut Entry, record: &Bytes) {
+    if let EntryPayload::Normal(Command(command)) = &mut entry.payload
+        && record.len() >= LARGE_ENTRY_BYTES
+        && command.is_unique()
+    {
+        *command = record.slice(ENTRY_HEAD_BYTES..);
+    }
 }
 
 fn entry_capacity(entry: &Entry) -> usize {
@@ -179,10 +192,11 @@ pub fn encode_append(request: &AppendEntriesRequest) -> Bytes {
     out.freeze()
 }
 
-/// Decodes an append request. Copies the entries: the message can be part of a larger buffer that is shared
-/// with other groups, and one entry in a log's memory would keep all of it allocated.
-pub fn decode_append(mut bytes: &[u8]) -> Result<AppendEntriesRequest> {
+/// Decodes an append request. Copies all but large entries: the message can be part of a larger buffer that is
+/// shared with other groups, and one entry in a log's memory would keep all of it allocated.
+pub fn decode_append(message: &Bytes) -> Result<AppendEntriesRequest> {
     const WHAT: &str = "an append request";
+    let mut bytes = &message[..];
     let version = take(&mut bytes, 1, WHAT)?[0];
     if version != MESSAGE_VERSION {
         return Err(CodecError::Unknown { what: WHAT, found: version });
@@ -191,7 +205,10 @@ pub fn decode_append(mut bytes: &[u8]) -> Result<AppendEntriesRequest> {
     let mut entries = Vec::new();
     while !bytes.is_empty() {
         let entry = take_sized(&mut bytes, WHAT)?;
-        entries.push(decode_entry(Bytes::copy_from_slice(entry))?);
+        entries.push(decode_entry(match entry.len() >= LARGE_ENTRY_BYTES {
+            true => message.slice_ref(entry),
+            false => Bytes::copy_from_slice(entry),
+        })?);
     }
     let AppendHead { vote, prev_log_id, leader_commit } = head;
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
@@ -268,8 +285,33 @@ mod tests {
         assert_eq!(back.vote, request.vote);
         assert_eq!(back.prev_log_id, request.prev_log_id);
         assert_eq!(back.leader_commit, request.leader_commit);
-        assert!(decode_append(&bytes[..bytes.len() - 1]).is_err());
-        assert!(decode_append(&[]).is_err());
+        assert!(decode_append(&bytes.slice(..bytes.len() - 1)).is_err());
+        assert!(decode_append(&Bytes::new()).is_err());
+    }
+
+    fn command_lies_in(entry: &Entry, bytes: &[u8]) -> bool {
+        let range = bytes.as_ptr_range();
+        matches!(&entry.payload, EntryPayload::Normal(own) if range.contains(&own.0.as_ptr()))
+    }
+
+    #[test]
+    fn only_a_large_command_shares_its_record_or_its_message() {
+        for (bytes, is_shared) in [(LARGE_ENTRY_BYTES / 2, false), (LARGE_ENTRY_BYTES, true)] {
+            let mut proposed = entry(3, EntryPayload::Normal(Command(vec![7; bytes].into())));
+            let record = encode_entry(&proposed);
+            share_record(&mut proposed, &record);
+            assert_eq!(command_lies_in(&proposed, &record), is_shared);
+            let message = encode_append(&AppendEntriesRequest {
+                vote: Vote::new_committed(3, 2),
+                prev_log_id: None,
+                entries: vec![proposed],
+                leader_commit: None,
+            });
+            let mut received = decode_append(&message).unwrap().entries.remove(0);
+            share_record(&mut received, &record);
+            assert_eq!(command_lies_in(&received, &message), is_shared);
+            assert!(encode_entry(&received) == record);
+        }
     }
 
     #[test]

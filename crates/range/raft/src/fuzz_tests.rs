@@ -53,7 +53,7 @@ fn damaged_append_request_is_refused_or_read_the_same_again() {
         leader_commit: None,
     };
     fuzz("append_request", [encode_append(&request)], |input| {
-        if let Ok(request) = decode_append(input) {
+        if let Ok(request) = decode_append(&Bytes::copy_from_slice(input)) {
             let encoded = encode_append(&request);
             let again = decode_append(&encoded).expect("just encoded");
             assert_eq!(again.entries, request.entries);

@@ -2,7 +2,7 @@
 
 use super::sizes::LogSizes;
 use super::tail::Tail;
-use crate::entry_codec::{encode_entry, encode_message};
+use crate::entry_codec::{encode_entry, encode_message, share_record};
 use crate::types::{Entry, IoFlushed, LogId, Vote};
 use isotherm_storage::{Done, LogEngine, LogOp, LogRecord, ReplicaKey};
 use parking_lot::Mutex;
@@ -125,7 +125,8 @@ impl Shared {
             state.start = first.index;
         }
         let mut last = first.index;
-        for (entry, record) in entries.into_iter().zip(&records) {
+        for (mut entry, record) in entries.into_iter().zip(&records) {
+            share_record(&mut entry, &record.bytes);
             last = record.index;
             state.last = Some(entry.log_id);
             state.sizes.push(record.index, record.bytes.len());
