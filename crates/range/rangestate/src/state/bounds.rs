@@ -34,8 +34,8 @@ const _: () = assert!(
     (HARMLESS_OPS_MAX * VALUE_BYTES_MAX) as u64 <= REPLACED_BYTES_MAX
         && HARMLESS_OPS_MAX * scan_work(VALUE_BYTES_MAX) <= WORK_MAX
 );
-/// Keys that are read together while the sizes of their values are added up.
-const KEYS_PER_READ: usize = 16;
+/// Keys that are read together while the sizes of their values are added up. The engine holds all their values at once.
+const KEYS_PER_READ: usize = 8;
 /// Values up to this size are recorded as the result of a failed condition.
 const DEDUP_VALUE_BYTES_MAX: usize = 32;
 /// Maximum of the recorded result of one operation, in bytes: its kind, whether it was applied, and a small

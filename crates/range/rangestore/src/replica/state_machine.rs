@@ -133,7 +133,12 @@ impl RangeStateMachine {
         {
             ctx.pacer.note_foreground();
         }
+        // A few deletes can replace so many bytes that they are written in parts, and the later parts wait for flushes.
+        let may_replace_much =
+            work.iter().flat_map(|step| step.work.writes()).any(|w| w.ops.len() > NARROW_OPS_MAX)
+                && !self.replica.value_sizes.are_small();
         let is_slow = bytes >= LARGE_BYTES
+            || may_replace_much
             || work_bytes >= LARGE_WORK_BYTES
             || ops >= LARGE_OPS
             || ctx.write_stall.is_near();

@@ -18,6 +18,8 @@ pub struct DataBatch {
     /// the engine.
     locks: HashMap<Vec<u8>, LockChange>,
     bytes: usize,
+    /// The part of `bytes` that is in `history`.
+    history_bytes: usize,
     garbage: Garbage,
     deleted_spans: Vec<KeyRange>,
 }
@@ -70,7 +72,20 @@ impl DataBatch {
 
     pub(super) fn put_history(&mut self, key: Vec<u8>, row: Vec<u8>) {
         self.garbage.history_bytes += (key.len() + row.len()) as u64;
+        self.history_bytes += key.len() + row.len();
         self.put(HISTORY, key, row);
+    }
+
+    /// Moves the rows that it sets in `history` to a new batch, if they have more than `bytes_max`. Their garbage stays counted here.
+    pub(super) fn take_history_above(&mut self, bytes_max: usize) -> Option<Self> {
+        // A span that is deleted later would take those rows with it.
+        if self.history_bytes <= bytes_max || !self.deleted_spans.is_empty() {
+            return None;
+        }
+        let ops = self.ops.extract_if(.., |op| matches!(op, Op::Put(HISTORY, ..))).collect();
+        let bytes = std::mem::take(&mut self.history_bytes);
+        self.bytes -= bytes;
+        Some(Self { ops, bytes, history_bytes: bytes, ..Self::default() })
     }
 
     /// Sets a row of `lock`. It belongs to the span of `user_key`; `suffix` distinguishes the rows of one key.

@@ -3,16 +3,26 @@
 
 use super::{Change, ChangeWindow, DataBatch, DataEngine, DataOptions, DataSnapshot, Overlay};
 use isotherm_types::{Key, KeyRange, Timestamp, ValueKind};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 const KEYS: [&[u8]; 4] = [b"a", b"a\0", b"ab", b"b"];
 const LAST_TS: u64 = 40;
 
-/// Writes puts with and without a deadline, deletes and sweeps, often several at one timestamp.
 fn write_history(engine: &DataEngine, prefix: &[u8], random: &mut fastrand::Rng) -> Vec<Key> {
     let keys: Vec<Key> = KEYS.iter().map(|key| [prefix, *key].concat().into()).collect();
+    engine.write(random_batch(engine, &keys, 1..LAST_TS - 5, random)).unwrap();
+    keys
+}
+
+/// Puts with and without a deadline, deletes and sweeps, often several at one timestamp.
+fn random_batch(
+    engine: &DataEngine,
+    keys: &[Key],
+    timestamps: Range<u64>,
+    random: &mut fastrand::Rng,
+) -> DataBatch {
     let mut overlay = Overlay::new(engine);
-    for ts in 1..LAST_TS - 5 {
+    for ts in timestamps {
         for index in 0..random.u32(..3) {
             let (key, ts) = (&keys[random.usize(..keys.len())], Timestamp(ts));
             let value = format!("{}.{index}", ts.get()).into();
@@ -26,8 +36,7 @@ fn write_history(engine: &DataEngine, prefix: &[u8], random: &mut fastrand::Rng)
     }
     let mut batch = DataBatch::new();
     overlay.drain_into(&mut batch);
-    engine.write(batch).unwrap();
-    keys
+    batch
 }
 
 /// The changes as point reads show them.
@@ -103,4 +112,38 @@ fn changes_are_the_differences_between_reads_at_neighbouring_timestamps() {
         }
     }
     assert!(compared > 5_000 && cut > 10, "{compared} changes, {cut} pages that end within a key");
+}
+
+#[test]
+fn versions_that_go_ahead_of_their_batch_change_no_read() {
+    let tmp = tempfile::tempdir().unwrap();
+    let engine = DataEngine::open(tmp.path(), &DataOptions::default()).unwrap();
+    let (applied, mut ahead) = (LAST_TS - 6, 0);
+    for seed in 0..200 {
+        let (random, prefix) = (&mut fastrand::Rng::with_seed(seed), format!("{seed:03}/"));
+        let keys = write_history(&engine, prefix.as_bytes(), random);
+        let before = engine.snapshot();
+        let mut batch = random_batch(&engine, &keys, applied + 1..2 * LAST_TS, random);
+        let Some(history) = batch.take_history_above(0) else { continue };
+        engine.write(history).unwrap();
+        ahead += 1;
+        let snapshot = engine.snapshot();
+        for (key, at) in keys.iter().flat_map(|key| (0..=applied).map(move |at| (key, at))) {
+            let at = Some(Timestamp(at));
+            assert_eq!(snapshot.get(key, at).unwrap(), before.get(key, at).unwrap(), "seed {seed}");
+        }
+        for after in 0..applied {
+            let window = ChangeWindow {
+                after: Timestamp(after),
+                until: Timestamp(random.u64(after + 1..=applied)),
+                coalesce: random.bool(),
+                with_previous: random.bool(),
+                keys_only: false,
+            };
+            let span = KeyRange::prefix(prefix.as_bytes());
+            let (found, _) = in_pages(&snapshot, span, None, window, random.usize(1..1500));
+            assert_eq!(found, by_definition(&before, &keys, window), "seed {seed}: {window:?}");
+        }
+    }
+    assert!(ahead > 150, "{ahead}");
 }

@@ -5,12 +5,16 @@
 //! engine also keeps writes only in memory until its next flush, and after a crash the log replays all entries since then.
 //!
 //! A batch contains everything that its entries changed, and the progress of the range: the engine never has a part
-//! of an entry.
+//! of an entry that a read can see. Only megabytes of replaced versions go ahead of their batch (ADR 0074). A read looks into `history`
+//! only for a version that is older than the row in `live`, so it finds none of them before the batch is written.
 
 use super::row_memory::RowMemory;
 use super::{DataBatch, DataEngine, Garbage, Overlay, RowCount};
 use crate::key::LocalKey;
 use crate::{Result, StorageError};
+
+/// Most bytes of replaced versions that wait for their batch. An entry can replace 32 MiB, and a write to the engine copies them twice.
+pub(super) const HISTORY_BYTES_MAX: usize = 8 << 20;
 
 /// Adds garbage to encoded statistics.
 type AddGarbage = fn(&[u8], Garbage) -> Result<Vec<u8>>;
@@ -134,9 +138,13 @@ impl RowBuffer {
         }
         let mut batch = std::mem::take(&mut self.batch);
         self.progress.drain(..).for_each(|(key, row)| batch.put_local(&key, &row));
-        self.overlay.drain_into(&mut batch);
+        let drained = self.overlay.drain_with(&mut batch, |batch| {
+            let history = batch.take_history_above(HISTORY_BYTES_MAX);
+            history.map_or(Ok(()), |history| self.engine.write(history))
+        });
         self.garbage += batch.garbage();
-        let written = self.change_stats_in(&mut batch).and_then(|()| self.engine.write(batch));
+        let complete = drained.and_then(|()| self.change_stats_in(&mut batch));
+        let written = complete.and_then(|()| self.engine.write(batch));
         self.buffered.set(0);
         written.inspect_err(|error| self.broken = Some(error.to_string()))
     }

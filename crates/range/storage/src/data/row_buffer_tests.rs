@@ -1,5 +1,7 @@
 //! Tests of the changes that wait in memory, and of the rows that stay there.
 
+use super::row_buffer::HISTORY_BYTES_MAX;
+use super::tests::history_rows;
 use super::{DataEngine, DataOptions, InMemory, RowBuffer};
 use crate::{LocalKey, StorageError};
 use bytes::Bytes;
@@ -45,6 +47,24 @@ fn changes_reach_the_engine_together_with_the_progress() {
             Some(format!("v{ts}").into()),
             "every version is kept"
         );
+    }
+}
+
+#[test]
+fn entry_that_replaces_megabytes_keeps_every_version() {
+    let tmp = tempfile::tempdir().expect("tempdir");
+    let engine = open(tmp.path());
+    let mut rows = RowBuffer::new(&engine);
+    let (keys, large) = (["a", "b", "c", "d", "e"], "x".repeat(HISTORY_BYTES_MAX / 2));
+    for (ts, value) in [(1, &large[..]), (2, "new")] {
+        keys.iter().for_each(|key| set(&mut rows, key, value, ts));
+        rows.write().expect("in memory");
+    }
+    assert_eq!(history_rows(&engine), keys.len());
+    assert_eq!(rows.garbage().history_bytes as usize / large.len(), keys.len());
+    for key in keys {
+        assert!(value_at(&engine, key, 1).is_some_and(|old| old == large));
+        assert_eq!(value_at(&engine, key, 2), Some("new".into()));
     }
 }
 

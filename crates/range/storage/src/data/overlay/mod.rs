@@ -14,12 +14,17 @@ use foldhash::HashMap;
 use isotherm_types::{Key, RowChange, Timestamp, ValueKind};
 use removal::Removed;
 use std::collections::hash_map::Entry;
+use std::convert::Infallible;
 
 /// Memory that a row takes beside its key and its value, roughly, in bytes.
 const ROW_BYTES: usize = 200;
 
 /// Length up to which the list of changed keys keeps its memory.
 const CHANGED_KEPT: usize = 1024;
+/// The table of rows shrinks if it has space for more than this many times its rows.
+const SPARSE_FACTOR: usize = 8;
+/// Rows that are read beyond this size, before the next write, bypass the block cache. They would be in memory twice.
+const CACHED_READ_BYTES_MAX: usize = 4 << 20;
 /// A value counts as garbage in `live` if it is more than this many times as large as what replaces it.
 const MUCH_SMALLER: usize = 8;
 
@@ -204,7 +209,10 @@ impl Overlay {
         wanted.dedup();
         let encoded: Vec<Vec<u8>> = wanted.iter().map(|k| key::encode(k)).collect();
         let engine = self.engine.clone();
-        let found = engine.db.batched_multi_get_cf(engine.cf(LIVE), encoded.iter(), true);
+        let mut options = rocksdb::ReadOptions::default();
+        options.fill_cache(self.read_bytes <= CACHED_READ_BYTES_MAX);
+        let found =
+            engine.db.batched_multi_get_cf_opt(engine.cf(LIVE), encoded.iter(), true, &options);
         for (user_key, row) in wanted.into_iter().zip(found) {
             let current = row?.map(|bytes| Version::decode(&bytes)).transpose()?;
             self.keep(user_key, current);
@@ -373,6 +381,10 @@ impl Overlay {
             assert!(old.ts <= ts, "a version at {ts} cannot replace a newer one at {}", old.ts);
             if old.ts < ts {
                 bytes += user_key.len() + old_len;
+                // Most keys are replaced once, and the first push would make space for four versions.
+                if key_state.history.is_empty() {
+                    key_state.history.reserve_exact(1);
+                }
                 key_state.history.push((old, ts));
             }
         }
@@ -415,9 +427,21 @@ impl Overlay {
     /// Moves all pending writes into `batch`, in the order of their keys: the engine inserts neighbours faster than
     /// scattered rows.
     pub fn drain_into(&mut self, batch: &mut DataBatch) {
+        let Ok(()) = self.drain_with(batch, |_| Ok::<(), Infallible>(()));
+    }
+
+    /// As [`Overlay::drain_into`], and calls `after_key` with the batch after each key. After an error the overlay must not be used.
+    pub(super) fn drain_with<E>(
+        &mut self,
+        batch: &mut DataBatch,
+        mut after_key: impl FnMut(&mut DataBatch) -> std::result::Result<(), E>,
+    ) -> std::result::Result<(), E> {
         self.changed.sort_unstable();
         let safe_point = self.engine.safe_point();
-        std::mem::take(&mut self.removed).into_iter().for_each(|row| row.write(batch, safe_point));
+        for row in std::mem::take(&mut self.removed) {
+            row.write(batch, safe_point);
+            after_key(batch)?;
+        }
         for user_key in self.changed.drain(..) {
             let Entry::Occupied(mut row) = self.rows.entry(user_key) else {
                 unreachable!("a changed key is in use")
@@ -433,10 +457,16 @@ impl Overlay {
                 (key_state.changed, key_state.is_new, key_state.history) =
                     (false, false, Vec::new());
             }
+            after_key(batch)?;
         }
         self.changed.shrink_to(CHANGED_KEPT);
+        // The new rows of a large entry leave an empty table of megabytes, which no pool counts.
+        if self.rows.capacity() > SPARSE_FACTOR * self.rows.len().max(CHANGED_KEPT) {
+            self.rows.shrink_to(CHANGED_KEPT);
+        }
         (self.bytes, self.read_bytes) = (0, 0);
         self.age();
+        Ok(())
     }
 
     /// Forgets the rows that were not used since the last time, if the others take more than half of the memory that
