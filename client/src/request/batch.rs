@@ -12,6 +12,7 @@ use crate::{ClientError, ErrorKind};
 use futures::future::{BoxFuture, join_all};
 use isotherm_types::request::Write;
 use isotherm_types::{RangeId, WriteId};
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::time::Instant;
 
@@ -248,7 +249,10 @@ impl Batch<'_> {
             let len = cut_between_keys(self.writes, rest, len.min(self.piece_max));
             let (piece, later) = rest.split_at(len);
             rest = later;
-            let group: Vec<Action> = piece.iter().map(|at| self.writes[*at].clone()).collect();
+            let group: Cow<'_, [Action]> = match piece.len() == self.writes.len() {
+                true => Cow::Borrowed(self.writes),
+                false => piece.iter().map(|at| self.writes[*at].clone()).collect(),
+            };
             let batch = |request| Named::Batch { request, positions: piece };
             let named = self.request.map_or(by_client, batch);
             let unknown = piece.iter().any(|at| self.results[*at].is_some());
