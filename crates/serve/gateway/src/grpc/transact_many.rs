@@ -35,6 +35,8 @@ use tonic::{Request, Status};
 
 /// A message of a stream takes no further outcome from this size on. One outcome has little more than 2 MiB.
 const MESSAGE_BYTES: usize = 256 << 10;
+/// The transactions of a request up to this size share its message, whose memory is freed only when the call ends.
+const SHARED_BYTES_MAX: usize = 256 << 10;
 /// The transactions of a request that run at a time have this part of the pool of requests. Their leaders would refuse more.
 const WINDOW_DIVISOR: usize = 8;
 /// A transaction that runs for longer may be waiting for a key or a range, so it leaves the window to others.
@@ -47,7 +49,7 @@ type Checked = Result<Authorized<Transact>, Status>;
 pub(super) struct Transactions {
     /// Each with its deadline.
     all: Vec<(Checked, Option<Instant>)>,
-    /// The memory that was taken for each.
+    /// The memory that each frees when it ends.
     charges: Vec<usize>,
     admission: AdmittedCall,
 }
@@ -60,16 +62,21 @@ impl Transactions {
             .extensions_mut()
             .remove()
             .ok_or_else(|| refused(pb::Reason::Internal, "the call was not admitted"))?;
+        let is_large = request.get_ref().encoded_len() > SHARED_BYTES_MAX;
         let transactions = request.into_inner().transactions;
         if transactions.is_empty() {
             return Err(invalid("the request is empty: give at least one transaction"));
         }
         let mut charges = Vec::with_capacity(transactions.len());
-        let converted = Vec::from_iter(transactions.into_iter().map(|one| {
-            // Its keys and values are slices of the whole message, which the last transaction would keep alive.
-            let own = Bytes::from(one.encode_to_vec());
-            charges.push(own.len() + TRANSACTION_BYTES + one.operations.len() * OP_BYTES);
-            let one = pb::TransactRequest::decode(own).unwrap_or(one);
+        let converted = Vec::from_iter(transactions.into_iter().map(|mut one| {
+            let mut charge = TRANSACTION_BYTES + one.operations.len() * OP_BYTES;
+            if is_large {
+                // Its keys and values are slices of the whole message, which the last transaction would keep alive.
+                let own = Bytes::from(one.encode_to_vec());
+                charge += own.len();
+                one = pb::TransactRequest::decode(own).unwrap_or(one);
+            }
+            charges.push(charge);
             let limit =
                 one.timeout_ms.map(|ms| deadline::without_margin(Duration::from_millis(ms.into())));
             let deadline =
