@@ -15,7 +15,7 @@ use crate::{
     ColumnRead, Indexed, Part, Query, QueryError, Repeatable, RowSource, ScanReason, Slice,
 };
 use futures::future::join_all;
-use futures::{FutureExt, StreamExt, stream};
+use futures::{FutureExt, StreamExt};
 use isotherm_aggregate::{Job, JobPartial};
 use isotherm_memory::ByteBudget;
 use isotherm_totals::{FoundTotal, MissReason};
@@ -84,7 +84,7 @@ impl<S: RowSource> Reader<S> {
         let groups = grouped.map_or(1, |query| query.groups_max());
         let at_once =
             if no_index { threads } else { (INDEX_GROUPS / groups).min(INDEX_READS).max(threads) };
-        let work = stream::iter(parts).map(|part| reader.read_part(part));
+        let work = reader.source.confirm_leaders(parts, at).map(|part| reader.read_part(part));
         let done = Notify::new();
         let reading = work.buffer_unordered(at_once).for_each(|()| std::future::ready(()));
         tokio::join!(reading.map(|()| done.notify_one()), reader.send_idle_partials(&done));

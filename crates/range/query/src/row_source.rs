@@ -1,6 +1,7 @@
 //! Where the rows of a query come from.
 
 use crate::{Part, Repeatable, ScanReason, Slice, SliceResult};
+use futures::stream::{self, BoxStream, StreamExt};
 use isotherm_aggregate::{Partial, Query};
 use isotherm_plan::batch::Field;
 use isotherm_totals::{FoundTotal, KeptAnswer, MissReason};
@@ -51,6 +52,12 @@ pub trait RowSource: Send + Sync + 'static {
 
     /// Number of slices that are read at the same time.
     fn threads(&self) -> usize;
+
+    /// Confirms the leaders of all `parts` together, so that their reads at `at` do not each wait for a quorum. Yields every part
+    /// when that has ended for its range, whether it has succeeded or not.
+    fn confirm_leaders(&self, parts: Vec<Part>, _at: Timestamp) -> BoxStream<'_, Part> {
+        stream::iter(parts).boxed()
+    }
 
     /// Divides a large span, so that its parts can be read in parallel. Each part has about `part_bytes`, but
     /// there are at most as many parts as threads. Rows that are `cached` are read much faster.

@@ -25,6 +25,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 const LINK_SAMPLES: usize = 8;
 /// The same for the disk. Single syncs are slow on healthy disks, too.
 const DISK_SAMPLES: usize = 12;
+/// Reads choose their peers by this many samples, so that they leave a slow one within a second.
+const RECENT_SAMPLES: usize = 4;
 /// A peer is suspected with this many late answers, if one of them is recent.
 const LATE_SAMPLES: usize = 5;
 /// Linux waits at least 200 ms before it sends a lost packet again.
@@ -184,6 +186,15 @@ impl FailureDetector {
     /// Whether `peer` answers in time, or is this process.
     pub fn trusts(&self, peer: NodeId) -> bool {
         peer == self.me || self.state.lock().is(peer, Standing::Trusted)
+    }
+
+    /// The mean round trip of the last pings to `peer`; `None` if the newest one got no answer.
+    pub fn recent_round_trip(&self, peer: NodeId) -> Option<Duration> {
+        let state = self.state.lock();
+        let peer = state.peers.get(&peer)?;
+        peer.pings.front().filter(|ping| ping.is_answered())?;
+        let times = || peer.times().take(RECENT_SAMPLES);
+        Some(times().sum::<Duration>() / times().count() as u32)
     }
 
     /// See [`HealthReport::lag`].

@@ -37,6 +37,11 @@ faults! {
 
     /// Reads are served without ensuring leadership.
     SkipReadConfirmation = SKIP_READ_CONFIRMATION;
+    /// A node behaves as under `read.confirm lease`, whatever the setting says.
+    AlwaysLeases = ALWAYS_LEASES;
+    /// A confirmation by votes also serves reads at timestamps that were issued after it began.
+    ConfirmLaterReads = CONFIRM_LATER_READS,
+        found by confirmation_serves_only_timestamps_that_were_issued_before_it;
     /// A sleeping leader serves the read that wakes it as if its lease were still valid.
     LeaseWhileAsleep = LEASE_WHILE_ASLEEP;
     /// A request to a sleeping follower wakes the follower, instead of its leader first.

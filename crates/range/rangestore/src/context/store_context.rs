@@ -133,7 +133,7 @@ pub struct StoreContext {
     pub peer_free_space: PeerFreeSpace,
     /// How much disk space is left.
     free_space: RwLock<FreeSpace>,
-    /// The cluster setting; `tuning.read_quorum` can only make it stricter.
+    /// The cluster setting, and `true` until that is known; `tuning.read_quorum` can only make it stricter.
     pub read_quorum: AtomicBool,
     /// The bits of the cores beyond which the reads of one key make it hot.
     pub hot_cores: AtomicU64,
@@ -220,7 +220,7 @@ impl StoreContext {
             repairs: Mutex::default(),
             cluster_version: AtomicU16::new(ClusterVersion::FIRST.0),
             free_space: RwLock::default(),
-            read_quorum: AtomicBool::new(false),
+            read_quorum: AtomicBool::new(true),
             hot_cores: AtomicU64::new(f64::INFINITY.to_bits()),
         })
     }
@@ -242,7 +242,13 @@ impl StoreContext {
 
     /// Whether every read needs a quorum round instead of a lease.
     pub fn reads_by_quorum(&self) -> bool {
-        self.tuning.read_quorum || self.read_quorum.load(Ordering::Relaxed)
+        (self.tuning.read_quorum || self.read_quorum.load(Ordering::Relaxed))
+            && !self.faults.is_on(Fault::AlwaysLeases)
+    }
+
+    /// Whether a lease that has not ended by the clock of this node confirms a leader.
+    pub fn trusts_leases(&self) -> bool {
+        !self.reads_by_quorum() && !self.clock.was_suspended()
     }
 
     /// How far writes may rely on the lease of the oracle (ADR 0001).

@@ -81,7 +81,7 @@ impl FirstLook {
 /// What a read does to a sleeping range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WhenAsleep {
-    /// It wakes the range, so that the next reads have a lease.
+    /// It wakes the range, because further requests are likely.
     Wake,
     /// The range sleeps on, or may fall asleep: aggregates and watches read many ranges that have no other use.
     SleepOn,
@@ -115,6 +115,7 @@ impl Replica {
         }
         let found = self.read_checked(
             version,
+            latest.filter(|_| reads.iter().all(|read| read.at.is_some())),
             WhenAsleep::Wake,
             |span| reads.iter().all(|r| span.contains(&r.key)),
             || reads.iter().map(|r| KeyRange::point(&r.key)).collect(),
@@ -280,38 +281,31 @@ impl Replica {
                 }
             };
             let spans = || vec![span.clone()];
-            let key: Key =
-                match self.read_checked(version, when_asleep, &covers, spans, look).await? {
-                    Ok(taken) => return Ok(taken),
-                    Err(key) => key,
-                };
+            let key: Key = match self
+                .read_checked(version, Some(at), when_asleep, &covers, spans, look)
+                .await?
+            {
+                Ok(taken) => return Ok(taken),
+                Err(key) => key,
+            };
             let until = *until.get_or_insert_with(|| Instant::now() + WAIT_MAX);
             self.wait_for_writers(&key, at, until).await?;
         }
     }
 
     /// Calls `take`, which takes a part of the current state. Returns its result if this replica, as the leader, may
-    /// serve `spans` from it.
+    /// serve `spans` from it. `at` is the highest timestamp that is read; `None`: newest values are read.
     pub(super) async fn read_checked<T>(
         self: &Arc<Self>,
         version: u64,
+        at: Option<Timestamp>,
         when_asleep: WhenAsleep,
         covers: impl Fn(&KeyRange) -> bool,
         spans: impl Fn() -> Vec<KeyRange>,
         take: impl FnOnce() -> T,
     ) -> Result<T, RangeError> {
         let generation = self.generation.load(Ordering::Acquire);
-        let leadership = match when_asleep {
-            WhenAsleep::Wake => None,
-            WhenAsleep::SleepOn => match self.leased_leadership_unused() {
-                None => self.leadership_while_asleep().await,
-                leased => leased,
-            },
-        };
-        let leadership = match leadership {
-            Some(leadership) => leadership,
-            None => self.ensure_leadership().await?,
-        };
+        let leadership = self.confirm_read(at, when_asleep).await?;
         self.wait_for_rows().await;
         let taken = take();
         if self.generation.load(Ordering::Acquire) != generation {
@@ -436,7 +430,8 @@ mod tests {
             true
         };
         let (version, spans) = (range.epoch.version, || vec![KeyRange::all()]);
-        let read = replica.read_checked(version, WhenAsleep::Wake, covers, spans, || ()).await;
+        let read =
+            replica.read_checked(version, None, WhenAsleep::Wake, covers, spans, || ()).await;
         assert!(matches!(read, Err(RangeError::Busy { .. })), "{read:?}");
         cluster.stop().await;
     }

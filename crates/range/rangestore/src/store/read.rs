@@ -4,18 +4,23 @@ use super::Store;
 use crate::context::{Progress, RangeError, run_slice};
 use crate::replica::{Page, PageRead, PointRead, Replica};
 use crate::stage_timer::StageTimer;
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, StreamExt};
 use isotherm_pacer::{Class, Pacer};
 use isotherm_query::{
     ColumnRead, Indexed, Part, Repeatable, RowSource, ScanReason, Slice, SliceBudget, SliceResult,
 };
 use isotherm_storage::Row;
 use isotherm_totals::{FoundTotal, KeptAnswer, MissReason};
+use isotherm_types::limits::VOTE_CHECKS_MAX;
 use isotherm_types::{KeyRange, RangeId, Timestamp};
 use std::time::{Duration, Instant};
 use tracing::Instrument;
 
 /// The suggested pause after a page got no CPU time.
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
+/// How long a query waits for the oracle before its parts are read. Each of them then reports its own failure.
+const ORACLE_WAIT_MAX: Duration = Duration::from_millis(500);
 
 impl Store {
     /// The pacer of the node.
@@ -151,6 +156,19 @@ impl RowSource for Store {
 
     fn threads(&self) -> usize {
         self.ctx.pacer.threads()
+    }
+
+    fn confirm_leaders(&self, parts: Vec<Part>, at: Timestamp) -> BoxStream<'_, Part> {
+        let confirm = move |part: Part| async move {
+            if let Some(replica) = self.replica(part.range) {
+                replica.confirm_ahead(at).await;
+            }
+            part
+        };
+        let confirmed = stream::iter(parts).map(confirm).buffer_unordered(VOTE_CHECKS_MAX).boxed();
+        // First, because a confirmation serves only the timestamps that this node knows when it asks.
+        let issued = tokio::time::timeout(ORACLE_WAIT_MAX, self.ctx.oracle.check_issued(at));
+        issued.map(move |_| confirmed).flatten_stream().boxed()
     }
 
     async fn divide(

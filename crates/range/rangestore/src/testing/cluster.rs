@@ -212,6 +212,11 @@ impl Cluster {
         Ok(())
     }
 
+    /// Has all running stores rely on leases, as under `read.confirm lease`.
+    pub fn use_leases(&self) {
+        self.stores().for_each(|(_, store)| store.set_read_quorum(false));
+    }
+
     /// Shuts one store down.
     pub async fn stop_node(&mut self, node: u64) {
         self.net.detach(NodeId(node));

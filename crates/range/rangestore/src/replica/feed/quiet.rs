@@ -25,6 +25,9 @@ impl Replica {
         }
         let deadline = self.next_deadline(span, after)?;
         let deadline = if fault!(WatchSkipsDeadlines) { Timestamp::MAX } else { deadline };
+        if !self.hibernation.is_stopped_leader() {
+            return None;
+        }
         let (_, mut confirmed) = self.vote_quorum().await?;
         if fault!(WatchAsksOnlyLeader) {
             confirmed.clear();

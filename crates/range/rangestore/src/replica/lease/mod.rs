@@ -1,11 +1,13 @@
 //! When a leader may serve requests: how its leadership is confirmed, and what suspends its lease.
 
+mod confirm;
 mod read_index;
 mod vote_quorum;
 
 pub use read_index::Ensured;
 
 use super::{Instance, Replica};
+use confirm::Confirmed;
 use isotherm_types::ReplicaId;
 use parking_lot::Mutex;
 use read_index::ReadIndex;
@@ -16,6 +18,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 #[derive(Default)]
 pub struct Lease {
     read_index: Mutex<ReadIndex>,
+    /// The last confirmation by votes.
+    confirmed: Mutex<Option<Confirmed>>,
     /// Set before leadership is transferred. From then on the leader neither reads under its lease nor
     /// proposes.
     transferring: AtomicBool,

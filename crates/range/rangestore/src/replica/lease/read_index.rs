@@ -1,8 +1,8 @@
 //! Read index: ensures leadership for reads. One round serves every read that arrived before it began.
 //!
 //! The first round of a leadership ensures that everything that earlier leaders committed is applied here. Whatever is
-//! acknowledged later under this leadership was applied here before. From then on a lease alone is sufficient, which
-//! costs no round, until one of these events ([`Replica::break_lease`]):
+//! acknowledged later under this leadership was applied here before. From then on the votes of a quorum or a lease are
+//! sufficient (`confirm.rs`), until one of these events ([`Replica::break_lease`]):
 //! * a transfer of the leadership begins, because leases do not prevent that election;
 //! * the outcome of a write is unknown: it may be committed without being applied here.
 
@@ -85,35 +85,42 @@ impl Replica {
 
     /// The leadership that this replica holds by a lease, if that is sufficient for reads.
     pub(crate) fn leased_leadership(&self) -> Option<CommittedLeaderId> {
-        self.leased_leadership_unused().inspect(|_| self.touch())
+        let ensured = self.within_lease().filter(|_| self.ctx.trusts_leases())?;
+        self.touch();
+        Some(ensured.leadership)
     }
 
-    /// Like [`Self::leased_leadership`], for a read that does not keep the range awake.
-    pub(crate) fn leased_leadership_unused(&self) -> Option<CommittedLeaderId> {
-        let ensured = self.lease.read_index.lock().ensured?;
+    /// The ensured leadership, if by the clock of this node a quorum has responded to it within a lease.
+    pub(crate) fn within_lease(&self) -> Option<Ensured> {
+        let ensured = self.lease.ensured()?;
         let instance = self.instance()?;
         let is_leased = instance.generation == ensured.generation
             && self.hibernation.is_awake()
             && !self.hibernation.has_lapsed()
-            && instance.has_lease(ensured.leadership, self.lease());
+            && instance.has_lease(ensured.leadership, self.lease_period());
         // Checked after the lease: a transfer that begins later does not matter for this read.
-        (is_leased && self.is_valid(&ensured)).then_some(ensured.leadership)
+        (is_leased && self.is_valid(&ensured)).then_some(ensured)
+    }
+
+    /// Whether this replica knows of no end of `ensured`.
+    pub(super) fn still_leads(&self, ensured: &Ensured) -> bool {
+        let leadership = self.instance().and_then(|instance| instance.leadership());
+        leadership == Some(ensured.leadership) && self.is_valid(ensured)
     }
 
     /// Whether nothing has ended `ensured`. An instance that has failed keeps its lease, so the generation, which rises
     /// before the state is loaded again, is checked as well.
-    pub(super) fn is_valid(&self, ensured: &Ensured) -> bool {
+    fn is_valid(&self, ensured: &Ensured) -> bool {
         !self.is_transferring()
             && self.ctx.clock.pause_gate.is_open()
             && self.lease.breaks() == ensured.lease_breaks
             && self.generation.load(Ordering::Acquire) == ensured.generation
     }
 
-    /// How old the last response of a quorum may be for a read; zero: each read needs a round.
-    fn lease(&self) -> Duration {
-        match self.ctx.reads_by_quorum() || self.ctx.clock.was_suspended() {
-            true => Duration::ZERO,
-            false if self.ctx.faults.is_on(Fault::LongLeases) => self.ctx.timing.lease(),
+    /// How long a response of a quorum counts.
+    pub(super) fn lease_period(&self) -> Duration {
+        match self.ctx.faults.is_on(Fault::LongLeases) {
+            true => self.ctx.timing.lease(),
             false => self.ctx.timing.shortened().lease(),
         }
     }
@@ -157,8 +164,9 @@ impl Replica {
             return Ok(leadership);
         }
         let wait = Duration::from_millis(self.ctx.timing.election_max_ms);
+        let lease = if self.ctx.trusts_leases() { self.lease_period() } else { Duration::ZERO };
         // Whatever the reason of a failure: another replica may lead, and the client asks that one next.
-        let Ok(read_index) = instance.read_index(self.lease(), Some(wait)).await else {
+        let Ok(read_index) = instance.read_index(lease, Some(wait)).await else {
             return Err(self.not_leader(&instance));
         };
         let mut applied = self.applied.subscribe();

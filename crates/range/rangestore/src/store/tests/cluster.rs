@@ -311,6 +311,7 @@ async fn leadership_is_transferred_and_fails_over() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn isolated_leader_serves_no_reads_after_its_lease() {
     let cluster = Cluster::start(3, frequent_flushes()).await;
+    cluster.use_leases();
     let range = cluster.seed(&[("", "")]).await[0].id;
     cluster.write(vec![put("k", "old")]).await;
     let old = cluster.leader(range).await;

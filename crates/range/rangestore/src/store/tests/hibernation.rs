@@ -1,10 +1,11 @@
 //! Tests of hibernation: when idle groups sleep and wake, and who leads them then.
 
 use crate::context::{RangeError, StoreTuning};
-use crate::replica::PointRead;
+use crate::replica::{PointRead, Replica};
 use crate::store::Store;
 use crate::testing::{Cluster, put};
 use isotherm_raft::network::Method;
+use isotherm_raft::types::CommittedLeaderId;
 use isotherm_rangestate::command::WriteRequest;
 use isotherm_types::{Fault, Key, NodeId, RangeDescriptor, RangeId, ReplicaId};
 use std::sync::Arc;
@@ -129,6 +130,10 @@ async fn followers_that_slept_through_a_failed_transfer_elect_a_leader_for_a_rea
     cluster.stop().await;
 }
 
+async fn confirmed_by_votes(replica: &Arc<Replica>) -> Option<CommittedLeaderId> {
+    replica.vote_quorum().await.map(|(ensured, _)| ensured.leadership)
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sleeping_leader_is_confirmed_without_waking() {
     let cluster = Cluster::start(3, fast_hibernation()).await;
@@ -144,7 +149,7 @@ async fn sleeping_leader_is_confirmed_without_waking() {
     let sent = |range: &RangeDescriptor| cluster.net.frames_of(range.id);
     let before: Vec<_> = ranges.iter().map(sent).collect();
     for _ in 0..50 {
-        let confirmed = leaders.iter().map(|leader| leader.leadership_while_asleep());
+        let confirmed = leaders.iter().map(confirmed_by_votes);
         let confirmed = futures::future::join_all(confirmed).await;
         let held: Vec<_> = leaders.iter().map(|leader| leader.leadership()).collect();
         assert!(confirmed == held && held.iter().all(Option::is_some), "{confirmed:?} {held:?}");
@@ -162,9 +167,9 @@ async fn sleeping_leader_that_was_replaced_is_not_confirmed() {
     cluster.write(vec![put("k", "1")]).await;
     let former = wait_until_asleep(&cluster, range.id).await;
     let replica = cluster.store(former).replica(range.id).unwrap();
-    let leadership = replica.leadership_while_asleep().await.expect("a quorum confirms it");
+    let leadership = confirmed_by_votes(&replica).await.expect("a quorum confirms it");
     cluster.net.isolate(NodeId(former), true);
-    assert_eq!(replica.leadership_while_asleep().await, None, "no quorum responds");
+    assert_eq!(confirmed_by_votes(&replica).await, None, "no quorum responds");
     let others: Vec<_> = (1..=3).filter(|node| *node != former).collect();
     let is_led = |node: &u64| cluster.store(*node).replica(range.id).unwrap().status().is_leader;
     wait_until("another replica leads", || others.iter().any(is_led)).await;
@@ -176,7 +181,7 @@ async fn sleeping_leader_that_was_replaced_is_not_confirmed() {
     cluster.net.isolate(NodeId(former), false);
     // Until it hears of the new leader, and afterwards.
     for _ in 0..100 {
-        assert_eq!(replica.leadership_while_asleep().await, None);
+        assert_eq!(confirmed_by_votes(&replica).await, None);
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
     cluster.stop().await;

@@ -17,6 +17,7 @@ const TIMING: RaftTiming =
 async fn reads_stale_value(has_long_lease: bool) -> bool {
     let tuning = StoreTuning { hibernate_after: Duration::ZERO, ..StoreTuning::default() };
     let cluster = Cluster::with_timing(3, tuning, TIMING).await;
+    cluster.use_leases();
     cluster.seed(&[("", "")]).await;
     let old = cluster.leader(R).await;
     cluster.store(old).ctx.faults.set(Fault::LongLeases, has_long_lease.into());

@@ -365,6 +365,7 @@ async fn merge_waits_until_all_replicas_are_frozen() {
 /// one and overwrites a key of it. Returns the result of reading this key at the isolated leader.
 async fn read_during_merge(read_while_frozen: u64) -> Result<Option<String>, RangeError> {
     let cluster = Cluster::start(3, StoreTuning::default()).await;
+    cluster.use_leases();
     cluster.seed(&halves()).await;
     cluster.write(vec![put("z", "old")]).await;
     let old = cluster.leader(R).await;

@@ -5,6 +5,7 @@ mod catch_up;
 mod cluster;
 mod columns;
 mod compaction_pace;
+mod confirm;
 mod crash;
 mod damage;
 mod disk_budget;

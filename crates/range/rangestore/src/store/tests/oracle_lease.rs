@@ -15,6 +15,7 @@ const R: RangeId = RangeId(1);
 async fn start(nodes: u64, without: Option<Fault>) -> Cluster {
     let tuning = StoreTuning { hibernate_after: Duration::ZERO, ..StoreTuning::default() };
     let cluster = Cluster::start(nodes, tuning).await;
+    cluster.use_leases();
     cluster.seed(&[("", "")]).await;
     cluster.lead(R, 1).await;
     cluster.write(vec![put("k", "old")]).await;

@@ -22,6 +22,7 @@ fn page(span: KeyRange, at: Option<Timestamp>) -> PageRead {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn read_waits_for_write_with_earlier_timestamp() {
     let cluster = Cluster::start(3, StoreTuning::default()).await;
+    cluster.use_leases();
     cluster.seed(&[("", "")]).await;
     cluster.write(vec![put("k", "before"), put("other", "x")]).await;
     let range = cluster.locate(b"k");

@@ -208,6 +208,7 @@ async fn read_with_rebuilt_followers(
     without_withholding: bool,
 ) -> Result<Option<String>, RangeError> {
     let cluster = Cluster::start(3, StoreTuning::default()).await;
+    cluster.use_leases();
     cluster.seed(&[("", "")]).await;
     cluster.write(vec![put("k", "old")]).await;
     let old = cluster.leader(R).await;
@@ -340,6 +341,7 @@ async fn without_generations_old_worker_denies_applied_write() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lease_is_not_sufficient_after_failures_and_transfers() {
     let cluster = Cluster::start(3, StoreTuning::default()).await;
+    cluster.use_leases();
     cluster.seed(&[("", "")]).await;
     cluster.write(vec![put("k", "v")]).await;
     let leader = cluster.leader(R).await;
