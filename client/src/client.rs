@@ -162,15 +162,13 @@ impl Client {
         self.timestamp_with_retries().await
     }
 
-    /// A timestamp for a read that holds its results back until the timestamp is confirmed. Only the client inside of a node gets
-    /// it ahead of the quorum round. Not a stable API.
+    /// A timestamp for a read that holds its results back until the timestamp is confirmed. Not a stable API.
     #[doc(hidden)]
     pub async fn early_timestamp(&self) -> Result<EarlyTimestamp, ClientError> {
-        if let Some(early) = self.connection.local_early_timestamp().await {
+        if let Some(early) = self.connection.early_timestamp().await {
             return Ok(early);
         }
-        let at = self.timestamp_with_retries().await?;
-        Ok(EarlyTimestamp { at, is_confirmed: Box::pin(std::future::ready(true)) })
+        self.timestamp_with_retries().await.map(EarlyTimestamp::confirmed)
     }
 
     fn timestamp_with_retries(&self) -> BoxFuture<'_, Result<Timestamp, ClientError>> {

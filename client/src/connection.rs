@@ -4,6 +4,7 @@
 //! Operations are boxed as well: without it every crate that awaits one compiles all of it again.
 
 mod any_node;
+mod near_node;
 mod successor;
 
 use crate::call_error::{CallError, NoResponse};
@@ -65,6 +66,7 @@ pub(crate) struct Connection {
     links: Mutex<BTreeMap<(NodeId, Traffic), Arc<NodeLink>>>,
     /// Nodes that did not respond, and the time of the last failure.
     silent: Mutex<HashMap<NodeId, Instant>>,
+    distances: near_node::Distances,
     /// Nodes whose last request failed without a response, and the reason.
     troubles: Mutex<BTreeMap<NodeId, String>>,
     session: arc_swap::ArcSwapOption<Session>,
@@ -113,6 +115,7 @@ impl Connection {
             recent_rows: RecentRows::default(),
             links: Mutex::default(),
             silent: Mutex::default(),
+            distances: near_node::Distances::default(),
             troubles: Mutex::default(),
             session: arc_swap::ArcSwapOption::empty(),
             opening: SharedLookup::default(),

@@ -16,6 +16,12 @@ pub struct EarlyTimestamp {
     pub is_confirmed: BoxFuture<'static, bool>,
 }
 
+impl EarlyTimestamp {
+    pub(crate) fn confirmed(at: Timestamp) -> Self {
+        Self { at, is_confirmed: Box::pin(std::future::ready(true)) }
+    }
+}
+
 /// A node that a client reaches without a socket. For the client inside of a node; not a stable API.
 #[doc(hidden)]
 pub trait LocalNode: Send + Sync {

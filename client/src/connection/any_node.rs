@@ -22,7 +22,7 @@ use tonic::{Response, Status};
 
 const SESSION_TIMEOUT: Duration = Duration::from_secs(2);
 /// A request that any node can answer is sent to a further node after this time.
-const NEXT_AFTER: Duration = Duration::from_millis(300);
+pub(super) const NEXT_AFTER: Duration = Duration::from_millis(300);
 /// For this time a node that did not respond is tried after all others.
 const SILENT_FOR: Duration = Duration::from_secs(10);
 
@@ -41,7 +41,7 @@ impl Connection {
         Ok(nodes)
     }
 
-    fn shuffle(&self, mut nodes: Vec<NodeId>) -> Vec<NodeId> {
+    pub(super) fn shuffle(&self, mut nodes: Vec<NodeId>) -> Vec<NodeId> {
         fastrand::shuffle(&mut nodes);
         let mut silent = self.silent.lock();
         silent.retain(|_, since| since.elapsed() < SILENT_FOR);
@@ -142,9 +142,12 @@ impl Connection {
         })
     }
 
-    /// A timestamp of the own node ahead of its quorum round, if there is such a node and it responds in time.
-    pub async fn local_early_timestamp(&self) -> Option<EarlyTimestamp> {
-        let asked = self.local.get()?.early_timestamp();
+    /// A timestamp ahead of its quorum round: from the own node, or without one from a near node. `None` unless it comes in time.
+    pub async fn early_timestamp(&self) -> Option<EarlyTimestamp> {
+        let Some(local) = self.local.get() else {
+            return Some(Box::pin(self.near_early_timestamp()).await?.1);
+        };
+        let asked = local.early_timestamp();
         let early = tokio::time::timeout(NEXT_AFTER, asked).await.ok()??;
         self.observe_ts(early.at);
         Some(early)
@@ -191,7 +194,11 @@ impl Connection {
 
     /// A client for the public API of a node that has just answered as a member of this cluster, which that API cannot check.
     pub async fn any_gateway(&self) -> Result<(NodeId, KvClient<Channel>), ClientError> {
-        let (node, _) = self.timestamp_of_any_node("no node can take the query").await?;
+        let near = Box::pin(self.near_early_timestamp()).await.map(|(node, _)| node);
+        let node = match near {
+            Some(node) => node,
+            None => self.timestamp_of_any_node("no node can take the query").await?.0,
+        };
         Ok((node, KvClient::new(self.channel(node).await?)))
     }
 }

@@ -7,6 +7,7 @@ use super::query_memory::{Memory, QueryPool};
 use super::read::{check_at, unexpected_response};
 use super::types::{AggregateProgress, ColumnWork, RangeWork};
 use crate::client::Client;
+use crate::local_node::EarlyTimestamp;
 use crate::tracer::TracePart;
 use crate::{ClientError, ErrorKind, ScanOptions};
 use futures::future::BoxFuture;
@@ -15,6 +16,7 @@ use isotherm_aggregate::{
 };
 use isotherm_proto::internal::{AggregateQuery, AggregateRequest};
 use isotherm_types::{KeyRange, Timestamp};
+use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -108,6 +110,30 @@ impl Iterator for AggregatedGroups {
     }
 }
 
+/// Holds back the progress of an aggregate, which names its timestamp, until that is confirmed.
+struct ProgressGate<'a> {
+    progress: &'a mut (dyn FnMut(AggregateProgress) + Send),
+    is_open: bool,
+    /// The newest progress that was held back.
+    held: Option<AggregateProgress>,
+}
+
+impl ProgressGate<'_> {
+    fn report(&mut self, progress: AggregateProgress) {
+        match self.is_open {
+            true => (self.progress)(progress),
+            false => self.held = Some(progress),
+        }
+    }
+
+    fn open(&mut self) {
+        self.is_open = true;
+        if let Some(progress) = self.held.take() {
+            self.report(progress);
+        }
+    }
+}
+
 impl Client {
     /// Computes an aggregate. The timeout of the client applies to each step: the call fails if no further
     /// part of the span is completed within it. It also fails for [rows that it cannot use](ClientError::unusable_rows_at).
@@ -198,10 +224,10 @@ impl Client {
     }
 
     /// A timestamp for a read of `span`. A new client looks up the routes while it waits.
-    async fn timestamp_for(&self, span: &KeyRange) -> Result<Timestamp, ClientError> {
+    async fn timestamp_for(&self, span: &KeyRange) -> Result<EarlyTimestamp, ClientError> {
         // Otherwise the timestamp may come first, and a lookup that is dropped makes the client forget the meta leader.
         if !self.connection.router.nodes().is_empty() {
-            return self.timestamp().await;
+            return self.early_timestamp().await;
         }
         let routes = async {
             // The read repeats a lookup that fails.
@@ -210,7 +236,7 @@ impl Client {
         };
         tokio::select! {
             biased;
-            at = self.timestamp() => at,
+            at = self.timestamp() => at.map(EarlyTimestamp::confirmed),
             never = routes => never,
         }
     }
@@ -224,6 +250,7 @@ impl Client {
         Box::pin(self.sum_up(options, memory, progress))
     }
 
+    /// Computes while a quorum confirms the timestamp. Until then the caller learns nothing, not even the progress.
     async fn sum_up(
         &self,
         options: AggregateOptions,
@@ -233,14 +260,45 @@ impl Client {
         let query = Query::parse(&options.query)
             .map_err(|error| ClientError::from_source(ErrorKind::Invalid, error))?;
         check_at(options.at)?;
-        let at = match options.at {
-            Some(at) => at,
+        let EarlyTimestamp { at, mut is_confirmed } = match options.at {
+            Some(at) => EarlyTimestamp::confirmed(at),
             None => self.timestamp_for(&options.span).await?,
         };
+        let gate = Mutex::new(ProgressGate { progress, is_open: false, held: None });
+        let mut report = |progress: AggregateProgress| gate.lock().report(progress);
+        let mut early = Box::pin(self.sum_at(at, (&options, &query), memory, &mut report));
+        let (done, is_confirmed) = tokio::select! {
+            biased;
+            is_confirmed = &mut is_confirmed => (None, is_confirmed),
+            done = &mut early => (Some(done), is_confirmed.await),
+        };
+        let sum = if is_confirmed {
+            gate.lock().open();
+            match done {
+                Some(done) => done,
+                None => early.await,
+            }
+        } else {
+            drop((early, done));
+            gate.lock().held = None;
+            gate.lock().open();
+            let at = self.timestamp().await?;
+            Box::pin(self.sum_at(at, (&options, &query), memory, &mut report)).await
+        };
+        Ok((sum?, query.clone()))
+    }
+
+    async fn sum_at(
+        &self,
+        at: Timestamp,
+        (options, query): (&AggregateOptions, &Query),
+        memory: &mut Memory,
+        progress: &mut (dyn FnMut(AggregateProgress) + Send),
+    ) -> Result<Sum, ClientError> {
         self.mark(TracePart::Timestamp);
         let mut keeper = Keeper::new(self.clone(), options.at.is_some());
-        let tag = self.query_tag(text_of(&options));
-        let QueryText { functions, value, filter, group_by, groups_max } = options.query;
+        let tag = self.query_tag(text_of(options));
+        let QueryText { functions, value, filter, group_by, groups_max } = options.query.clone();
         let request = AggregateRequest {
             query: Some(AggregateQuery { functions, value, filter, group_by, groups_max }),
             at: at.get(),
@@ -262,16 +320,16 @@ impl Client {
             return Err(unexpected_response());
         };
         if let JobPartial::Totals(partial) = &done.partial
-            && partial.lacks_a_field(&query)
+            && partial.lacks_a_field(query)
         {
-            let names = Box::pin(self.field_names(options.span, at)).await;
-            let checked = partial.check_fields(&query, &names);
+            let names = Box::pin(self.field_names(options.span.clone(), at)).await;
+            let checked = partial.check_fields(query, &names);
             checked.map_err(|error| ClientError::of_rows(error.to_string(), at))?;
         }
         keeper.release().await;
         self.connection.observe_ts(at);
         self.mark(TracePart::Read);
-        Ok((*done, query))
+        Ok(*done)
     }
 
     /// The fields of the first rows of `span`. They only improve a message, so there are none if the rows cannot be read.

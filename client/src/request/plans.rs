@@ -8,6 +8,7 @@ use super::query_memory::StatementMemory;
 use super::read::{check_at, unexpected_response};
 use super::types::{ColumnWork, RangeWork};
 use crate::client::Client;
+use crate::local_node::EarlyTimestamp;
 use crate::query_tag::QueryTag;
 use crate::{ClientError, ErrorKind, ScanOptions};
 use futures::future::BoxFuture;
@@ -60,6 +61,25 @@ impl PlanReader {
         };
         let timeout = timeout.unwrap_or(Duration::MAX).min(client.timeout());
         Ok(Self { client, keeper, at, no_index, timeout })
+    }
+
+    /// A reader as of now whose timestamp may not be confirmed yet, and [that confirmation](EarlyTimestamp::is_confirmed).
+    pub async fn early(
+        client: Client,
+        no_index: bool,
+        timeout: Option<Duration>,
+    ) -> Result<(Self, BoxFuture<'static, bool>), ClientError> {
+        let keeper = Keeper::new(client.clone(), false);
+        let EarlyTimestamp { at, is_confirmed } = client.early_timestamp().await?;
+        let timeout = timeout.unwrap_or(Duration::MAX).min(client.timeout());
+        Ok((Self { client, keeper, at, no_index, timeout }, is_confirmed))
+    }
+
+    /// Moves this reader out, and leaves one with the same timestamp that has protected nothing yet.
+    pub fn take(&mut self) -> Self {
+        let (client, keeper) = (self.client.clone(), Keeper::new(self.client.clone(), true));
+        let stand_in = Self { client, keeper, ..*self };
+        std::mem::replace(self, stand_in)
     }
 
     /// Whether a node has refused a plan because of its format. It says so only in its message.

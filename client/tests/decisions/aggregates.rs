@@ -2,11 +2,13 @@
 
 use crate::scripted::{Reply, Scripted, range};
 use isotherm_client::aggregate::{Fold, Query, QueryText};
-use isotherm_client::{AggregateOptions, ClientError, ErrorKind};
+use isotherm_client::{AggregateOptions, AggregateProgress, ClientError, ErrorKind};
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{self as pb};
 use isotherm_types::KeyRange;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
 fn counting() -> QueryText {
@@ -279,4 +281,31 @@ async fn node_of_release_5_gets_the_second_rules_and_cannot_answer_a_condition()
     let rules: Vec<_> =
         cluster.state.aggregates().into_iter().map(|(_, request)| request.rules).collect();
     assert_eq!(rules, [2, 2]);
+}
+
+#[tokio::test]
+async fn caller_learns_nothing_of_a_timestamp_that_is_not_confirmed() {
+    for is_confirmed in [true, false] {
+        let script = |_: usize, _: u64, request: &pb::AggregateRequest| {
+            vec![rows("", "", request.at as usize % 100)]
+        };
+        let cluster = start(vec![range(1, "", "", 1)], script).await;
+        *cluster.state.confirms_early_timestamps.lock().unwrap() = Some(is_confirmed);
+        let deadline = Instant::now() + Duration::from_secs(60);
+        // A client takes a confirmed timestamp while it knows no node, or if the early one is slow.
+        loop {
+            let options = AggregateOptions { query: counting(), ..AggregateOptions::default() };
+            let mut reported = Vec::new();
+            let report = |progress: AggregateProgress| reported.push(progress.at);
+            let done = cluster.client.aggregate_with(options, report).await.unwrap();
+            assert_eq!((done.response.rows, reported), (done.at.get() % 100, vec![done.at]));
+            let early = cluster.state.early_timestamp.load(Ordering::SeqCst);
+            let is_early = done.at.get() == early;
+            assert!(is_confirmed || !is_early, "the result is at {}", done.at);
+            if early > 0 && is_early == is_confirmed {
+                break;
+            }
+            assert!(Instant::now() < deadline, "no early timestamp is used");
+        }
+    }
 }

@@ -5,7 +5,8 @@ use super::convert::{check_key, invalid, status};
 use super::range_stream::{self, Served};
 use super::ready::Ready;
 use crate::message_budget::MessageBudget;
-use futures::stream::BoxStream;
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
 use isotherm_gateway::grpc::ResponseStream;
 use isotherm_gateway::{Authorized, response_channel};
 use isotherm_index::IndexStatus;
@@ -13,7 +14,7 @@ use isotherm_pacer::Class;
 use isotherm_proto::internal::range_service_server::RangeService;
 use isotherm_proto::internal::{self as pb};
 use isotherm_query::{QueryError, ResultSink, UserShare};
-use isotherm_rangestore::RangeError;
+use isotherm_rangestore::{EarlyTimestamp, RangeError};
 use isotherm_transport::Principal;
 use isotherm_types::limits::{ADMIN_TIMEOUT, LISTED_BYTES_MAX, SPLIT_KEYS_MAX};
 use isotherm_types::{Key, NodeId, RangeId, SessionId};
@@ -88,6 +89,7 @@ impl RangeService for RangeRpc {
     type StreamStream = ResponseStream<pb::RangeResponses>;
     type AggregateStream = ResponseStream<pb::AggregateResponse>;
     type CopyPieceStream = ResponseStream<pb::CopyPieceResponse>;
+    type EarlyTimestampStream = BoxStream<'static, Result<pb::RangeTimestampResponse, Status>>;
 
     async fn stream(
         &self,
@@ -161,6 +163,20 @@ impl RangeService for RangeRpc {
         ready.check_cluster(request.into_inner().cluster_id)?;
         let ts = ready.timestamp().await?;
         Ok(Response::new(pb::RangeTimestampResponse { ts: ts.get() }))
+    }
+
+    async fn early_timestamp(
+        &self,
+        request: Request<pb::RangeTimestampRequest>,
+    ) -> Result<Response<Self::EarlyTimestampStream>, Status> {
+        let ready = self.ready()?;
+        ready.check_cluster(request.into_inner().cluster_id)?;
+        let EarlyTimestamp { ts, confirmation } = ready.early_timestamp().await?;
+        let response = pb::RangeTimestampResponse { ts: ts.get() };
+        // After a failed round the stream just ends, because an error could overtake the first message.
+        let confirmed = stream::once(confirmation)
+            .filter_map(move |confirmed| std::future::ready(confirmed.ok().map(|()| response)));
+        Ok(Response::new(stream::iter([response]).chain(confirmed).map(Ok).boxed()))
     }
 
     async fn split_range(

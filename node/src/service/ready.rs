@@ -4,6 +4,7 @@ use super::backup::PieceCopies;
 use super::transactions::Transactions;
 use crate::redis::FrontEnd;
 use crate::request_meter::RequestMeter;
+use futures::future::BoxFuture;
 use isotherm_admission::AdmissionController;
 use isotherm_client::Client;
 use isotherm_gateway::{RequestMemory, RunningQueries, StreamLimits};
@@ -11,7 +12,7 @@ use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
 use isotherm_proto::internal::error::Code;
 use isotherm_query::Executor;
-use isotherm_rangestore::{Store, TimestampSource};
+use isotherm_rangestore::{EarlyTimestamp, OracleError, Store, TimestampSource};
 use isotherm_transport::{Incarnations, MetaLink, Peers};
 use isotherm_types::limits::ADMIN_TIMEOUT;
 use isotherm_types::{ClusterId, Incarnation, NodeId, Timestamp};
@@ -56,6 +57,14 @@ pub struct Ready {
     pub stop: CancellationToken,
 }
 
+async fn of_oracle<T>(request: BoxFuture<'static, Result<T, OracleError>>) -> Result<T, WireError> {
+    let unavailable = |why: String| WireError::new(Code::Unavailable, why);
+    match tokio::time::timeout(ADMIN_TIMEOUT, request).await {
+        Ok(response) => response.map_err(|error| unavailable(error.to_string())),
+        Err(_) => Err(unavailable("the meta service did not answer in time".to_owned())),
+    }
+}
+
 impl Ready {
     /// Refuses a request for another cluster. `requested` 0: the client does not know its cluster yet.
     pub(super) fn check_cluster(&self, requested: u64) -> Result<(), WireError> {
@@ -71,12 +80,12 @@ impl Ready {
 
     /// Requests a timestamp; fails after [`ADMIN_TIMEOUT`].
     pub(super) async fn timestamp(&self) -> Result<Timestamp, WireError> {
-        let unavailable = |why: String| WireError::new(Code::Unavailable, why);
-        match tokio::time::timeout(ADMIN_TIMEOUT, self.oracle.timestamp()).await {
-            Ok(Ok(ts)) => Ok(ts),
-            Ok(Err(error)) => Err(unavailable(error.to_string())),
-            Err(_) => Err(unavailable("the meta service did not answer in time".to_owned())),
-        }
+        of_oracle(self.oracle.timestamp()).await
+    }
+
+    /// The same, ahead of its quorum round.
+    pub(super) async fn early_timestamp(&self) -> Result<EarlyTimestamp, WireError> {
+        of_oracle(self.oracle.early_timestamp()).await
     }
 
     /// Allocates `count` consecutive range ids and returns the first.

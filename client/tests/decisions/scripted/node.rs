@@ -73,6 +73,7 @@ impl RangeService for Node {
     type StreamStream = ReceiverStream<Result<pb::RangeResponses, Status>>;
     type AggregateStream = ReceiverStream<Result<pb::AggregateResponse, Status>>;
     type CopyPieceStream = ReceiverStream<Result<pb::CopyPieceResponse, Status>>;
+    type EarlyTimestampStream = ReceiverStream<Result<pb::RangeTimestampResponse, Status>>;
 
     async fn aggregate(
         &self,
@@ -124,6 +125,19 @@ impl RangeService for Node {
             std::future::pending::<()>().await;
         }
         Ok(Response::new(pb::RangeTimestampResponse { ts: self.state.tick() }))
+    }
+
+    async fn early_timestamp(
+        &self,
+        _: Request<pb::RangeTimestampRequest>,
+    ) -> Result<Response<Self::EarlyTimestampStream>, Status> {
+        let is_confirmed = *self.state.confirms_early_timestamps.lock().unwrap();
+        let is_confirmed = is_confirmed.ok_or_else(|| Status::unimplemented("an older node"))?;
+        let (outbound, responses) = mpsc::channel(2);
+        let response = pb::RangeTimestampResponse { ts: self.state.tick() };
+        self.state.early_timestamp.store(response.ts, Ordering::SeqCst);
+        (0..=u8::from(is_confirmed)).for_each(|_| outbound.try_send(Ok(response)).unwrap());
+        Ok(Response::new(ReceiverStream::new(responses)))
     }
 
     async fn split_range(

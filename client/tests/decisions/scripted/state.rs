@@ -29,6 +29,10 @@ pub struct State {
     pub is_meta_silent: AtomicBool,
     /// The node that answers no request for a timestamp (0: none), and how many it has got.
     pub node_without_timestamps: AtomicU64,
+    /// Whether the quorum confirms early timestamps; `None`: the nodes are too old to send any.
+    pub confirms_early_timestamps: Mutex<Option<bool>>,
+    /// The last one that was sent.
+    pub early_timestamp: AtomicU64,
     pub unanswered_timestamps: AtomicU64,
     /// The cluster ids of the meta service and of each node.
     pub meta_cluster: AtomicU64,
@@ -72,6 +76,8 @@ impl State {
             lookups: AtomicU64::new(0),
             is_meta_silent: AtomicBool::new(false),
             node_without_timestamps: AtomicU64::new(0),
+            confirms_early_timestamps: Mutex::default(),
+            early_timestamp: AtomicU64::new(0),
             unanswered_timestamps: AtomicU64::new(0),
             meta_cluster: AtomicU64::new(1),
             node_clusters: [AtomicU64::new(1), AtomicU64::new(1)],

@@ -55,6 +55,7 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
             ("Aggregate", Role::Client),
             ("OpenSession", Role::Client),
             ("Timestamp", Role::Client),
+            ("EarlyTimestamp", Role::Client),
             ("ListRoutes", Role::Client),
             ("SplitRange", Role::Admin),
             ("TransferLeader", Role::Admin),

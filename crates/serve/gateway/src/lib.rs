@@ -25,6 +25,7 @@ mod samples;
 mod spans;
 mod spill;
 mod sql;
+mod sql_ahead;
 mod sql_check;
 mod sql_step;
 mod statement_costs;

@@ -11,6 +11,7 @@ use crate::responses::ResponseSender;
 use crate::running::Running;
 use crate::samples::read_sample;
 use crate::spill::SpillSpace;
+use crate::sql_ahead::ReadAhead;
 use crate::sql_check::{confirm, readable};
 use crate::sql_step::{Execution, Step};
 use crate::statement_text::{
@@ -19,6 +20,7 @@ use crate::statement_text::{
 };
 use crate::tables::find_tables;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use isotherm_client::{
     Client, ClientError, ErrorKind, PlanReader, PlanResult, QueryTag, StatementMemory,
 };
@@ -94,6 +96,8 @@ pub struct SqlRun {
     columns: Vec<String>,
     /// `None` while another thread has it.
     execution: Option<Box<Execution>>,
+    /// The read of the first step, if that has begun already.
+    ahead: Option<ReadAhead>,
     /// `None` once it was tried.
     spill: Option<Arc<SpillSpace>>,
     samples: Samples,
@@ -165,13 +169,32 @@ impl Gateway {
         sender: &Principal,
         tag: QueryTag,
     ) -> Result<SqlRun, GatewayError> {
+        self.begin_query(request, sender, tag, true).await
+    }
+
+    /// The same for a statement that may never run. It reads nothing ahead.
+    pub(crate) async fn idle_query(
+        &self,
+        request: SqlRequest,
+        sender: &Principal,
+    ) -> Result<SqlRun, GatewayError> {
+        self.begin_query(request, sender, QueryTag::default(), false).await
+    }
+
+    async fn begin_query(
+        &self,
+        request: SqlRequest,
+        sender: &Principal,
+        tag: QueryTag,
+        reads_ahead: bool,
+    ) -> Result<SqlRun, GatewayError> {
         let text = request.sql.chars().take(QUERY_TAG_BYTES_MAX + 1).collect();
         let running = Arc::new(self.running().register(QueryTag { text, ..tag }, sender, true));
         let account = self.pacer().account_of(Class::Queries, running.user());
         tokio::select! {
             biased;
             error = running.stopped() => Err(error),
-            run = account.scope(self.plan_query(request, sender, running.clone())) => run,
+            run = account.scope(self.plan_query(request, sender, running.clone(), reads_ahead)) => run,
         }
     }
 
@@ -192,16 +215,22 @@ impl Gateway {
         }
     }
 
+    /// Plans a statement while a quorum confirms its timestamp, and again if that fails.
     async fn plan_query(
         &self,
         request: SqlRequest,
         sender: &Principal,
         running: Arc<Running>,
+        reads_ahead: bool,
     ) -> Result<SqlRun, GatewayError> {
         let SqlRequest { sql, parameters, at, no_index, timeout, namespace, postgres, tables } =
             request;
         Authorized::precheck(&Now, sender)?;
-        let reader = PlanReader::new(self.client.clone(), at, no_index, timeout).await?;
+        let new_reader = || PlanReader::new(self.client.clone(), at, no_index, timeout);
+        let (reader, confirmation) = match at {
+            Some(_) => (new_reader().await?, std::future::ready(true).boxed()),
+            None => PlanReader::early(self.client.clone(), no_index, timeout).await?,
+        };
         let tables = self.declarations.get(tables).await?;
         let context = Context {
             parameters,
@@ -212,6 +241,30 @@ impl Gateway {
             checkpoint: PACER_CHECKPOINT,
         };
         let text = Arc::new(Text { sql, context });
+        let mut planned =
+            Box::pin(self.plan_text(text.clone(), reader, sender, running.clone())).await;
+        // An error has to wait too, because it can depend on rows.
+        let is_confirmed = match &mut planned {
+            Ok(run) if reads_ahead && at.is_none() => run.read_during(confirmation).await,
+            _ => confirmation.await,
+        };
+        if is_confirmed {
+            return planned;
+        }
+        drop(planned);
+        let reader = new_reader().await?;
+        let context = Context { at: reader.at(), ..text.context.clone() };
+        let text = Arc::new(Text { sql: text.sql.clone(), context });
+        Box::pin(self.plan_text(text, reader, sender, running)).await
+    }
+
+    async fn plan_text(
+        &self,
+        text: Arc<Text>,
+        reader: PlanReader,
+        sender: &Principal,
+        running: Arc<Running>,
+    ) -> Result<SqlRun, GatewayError> {
         let memory = self.tree_memory(&text.sql, text.parameter_bytes()).await?;
         let (mut statement, mut memory) = text.clone().parse(memory).await?;
         check_visible(&statement, sender)?;
@@ -243,6 +296,7 @@ impl Gateway {
             is_explained: false,
             columns: EXPLAIN_COLUMNS.map(str::to_owned).into(),
             execution: None,
+            ahead: None,
             spill: self.spill.clone(),
             samples: Samples::default(),
             confirmed: Vec::new(),
@@ -263,6 +317,21 @@ impl Gateway {
 }
 
 impl SqlRun {
+    /// Begins the first read, and returns the result of `confirmation`.
+    async fn read_during(&mut self, confirmation: BoxFuture<'static, bool>) -> bool {
+        if self.mode == Mode::Rows
+            && let Some(execution) = &mut self.execution
+        {
+            let Execution { cursor, memory, .. } = &mut **execution;
+            let memory = (memory, StatementMemory::new(&self.gateway.pools.queries, false));
+            self.ahead = ReadAhead::begin(cursor, &mut self.reader, memory, self.running.tag());
+        }
+        match &mut self.ahead {
+            Some(ahead) => ahead.during(confirmation).await,
+            None => confirmation.await,
+        }
+    }
+
     async fn plan(&mut self, statement: Statement) -> Result<Cursor, GatewayError> {
         let mut unplanned = Some(statement);
         loop {
@@ -481,11 +550,13 @@ impl SqlRun {
         let Execution { cursor, memory, .. } = &mut *execution;
         let mut read = match cursor.next_read().filter(|_| !cursor.has_rows()) {
             Some((plan, Some(_))) => {
-                let spans = cursor.next_spans();
-                let read = self
-                    .reader
-                    .read(plan, spans, cursor.copies(), memory, self.running.tag())
-                    .await;
+                let read = match self.ahead.take() {
+                    Some(ahead) => ahead.finish(&mut self.reader, memory).await,
+                    None => {
+                        let (spans, tag) = (cursor.next_spans(), self.running.tag());
+                        self.reader.read(plan, spans, cursor.copies(), memory, tag).await
+                    }
+                };
                 let Some(read) = read.map_err(read_failed)? else {
                     return off_thread(move || Ok(execution.give_way())).await;
                 };

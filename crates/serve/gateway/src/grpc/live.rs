@@ -68,7 +68,7 @@ impl Live {
         if request.at.is_some() {
             return Err(GatewayError::invalid(AS_OF_NOW));
         }
-        let first = gateway.query(sql_request(request.clone())?, &sender).await?;
+        let first = gateway.idle_query(sql_request(request.clone())?, &sender).await?;
         // The keys of a statement can depend on the time, so each run is authorized, and only senders with the same rights share one.
         let name = format!("{:?} {request:?}", sender.peer()).into_bytes();
         let spans = first.spans();

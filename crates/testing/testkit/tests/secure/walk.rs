@@ -16,8 +16,9 @@ use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
 /// Methods that every user with some right may call. They neither take nor return keys of others; routes are clipped.
-const WITHOUT_KEYS: [&str; 14] = [
+const WITHOUT_KEYS: [&str; 15] = [
     "Timestamp",
+    "EarlyTimestamp",
     "Hold",
     "Release",
     "OpenSession",

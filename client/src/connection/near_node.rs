@@ -1,0 +1,95 @@
+//! Timestamps that a near node sends ahead of their quorum round, for a client outside of the nodes (ADR 0073).
+//!
+//! The time of that response includes the way from the client to the node, and from there to the meta leader. A statement or a
+//! total waits for both, so the client prefers the nodes for which it is short.
+
+use super::Connection;
+use super::any_node::NEXT_AFTER;
+use crate::local_node::EarlyTimestamp;
+use isotherm_proto::internal::RangeTimestampRequest;
+use isotherm_types::{NodeId, Timestamp};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use tokio::time::timeout;
+
+/// Nodes that are at most this much slower than the fastest one share the requests.
+const NEAR: Duration = Duration::from_millis(5);
+/// A far node is tried again after this time, because the meta leader can move.
+const MEASURED_FOR: Duration = Duration::from_secs(60);
+/// A node ends its own wait for the quorum round in less time.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// For each node, when it was last asked and how long it took.
+#[derive(Default)]
+pub(super) struct Distances(Mutex<BTreeMap<NodeId, (Instant, Duration)>>);
+
+impl Distances {
+    /// The first of `nodes` that is not known to be far.
+    fn first_near(&self, nodes: &[NodeId], now: Instant) -> Option<NodeId> {
+        let mut known = self.0.lock();
+        known.retain(|node, (at, _)| now < *at + MEASURED_FOR && nodes.contains(node));
+        let best = known.values().map(|(_, took)| *took).min().unwrap_or_default();
+        let is_near = |node: &NodeId| known.get(node).is_none_or(|(_, took)| *took <= best + NEAR);
+        nodes.iter().copied().find(is_near)
+    }
+
+    fn note(&self, node: NodeId, now: Instant, took: Duration) {
+        self.0.lock().insert(node, (now, took));
+    }
+}
+
+impl Connection {
+    /// A near node and its early timestamp. `None` if no node is known yet, or if the chosen one fails, is slow or is too old.
+    pub async fn near_early_timestamp(&self) -> Option<(NodeId, EarlyTimestamp)> {
+        let (mut nodes, began) = (self.shuffle(self.router.nodes()), Instant::now());
+        nodes.retain(|node| !self.silent.lock().contains_key(node));
+        let node = self.distances.first_near(&nodes, began)?;
+        // Until it responds, so that a failure and a dropped call count as slow.
+        self.distances.note(node, began, NEXT_AFTER);
+        let Ok(early) = timeout(NEXT_AFTER, self.early_timestamp_of(node)).await else {
+            self.note_silence(node, true);
+            return None;
+        };
+        let early = early?;
+        self.distances.note(node, began, began.elapsed());
+        self.note_trouble(node, None);
+        self.observe_ts(early.at);
+        Some((node, early))
+    }
+
+    async fn early_timestamp_of(&self, node: NodeId) -> Option<EarlyTimestamp> {
+        let request = RangeTimestampRequest { cluster_id: self.router.cluster() };
+        let mut rpc = self.rpc(node).await.ok()?;
+        let mut responses = rpc.early_timestamp(request).await.ok()?.into_inner();
+        let ts = responses.message().await.ok()??.ts;
+        // A task reads the stream to its end. A dropped stream is reset, and servers limit how often that may happen.
+        let confirmed = isotherm_task::spawn(timeout(CONFIRMATION_TIMEOUT, async move {
+            let second = responses.message().await.ok().flatten();
+            let _ = responses.message().await;
+            second.is_some_and(|second| second.ts == ts)
+        }));
+        let is_confirmed = Box::pin(async move { matches!(confirmed.await, Ok(Ok(true))) });
+        Some(EarlyTimestamp { at: Timestamp(ts), is_confirmed })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn far_node_is_skipped_until_its_measurement_is_old() {
+        let (distances, now) = (Distances::default(), Instant::now());
+        let nodes = [1, 2, 3].map(NodeId);
+        assert_eq!(distances.first_near(&nodes, now), Some(NodeId(1)));
+        distances.note(NodeId(1), now, NEAR * 8);
+        distances.note(NodeId(3), now, NEAR);
+        assert_eq!(distances.first_near(&nodes, now), Some(NodeId(2)), "it was never asked");
+        distances.note(NodeId(2), now, NEAR * 2);
+        assert_eq!(distances.first_near(&nodes, now), Some(NodeId(2)), "it is nearly as fast");
+        distances.note(NodeId(2), now, NEAR * 3);
+        assert_eq!(distances.first_near(&nodes, now), Some(NodeId(3)));
+        assert_eq!(distances.first_near(&nodes, now + MEASURED_FOR), Some(NodeId(1)));
+    }
+}
