@@ -13,14 +13,16 @@ use crate::workload::{Workload, create_dashboard_table};
 const REMOVAL_MAX: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Sets what `workload` needs and, with `idle_periods`, lets idle ranges hibernate soon.
+/// Sets what `workload` needs and, with `idle_periods`, lets idle ranges hibernate soon. Every third `seed` relies on leases.
 pub(crate) async fn prepare(
     client: &Client,
     workload: Workload,
     idle_periods: bool,
+    seed: u64,
 ) -> anyhow::Result<()> {
     let idle_periods = idle_periods.then_some(&("range.hibernate_after", "50ms"));
-    for (name, value) in workload.settings().iter().chain(idle_periods) {
+    let leases = seed.is_multiple_of(3).then_some(&("read.confirm", "lease"));
+    for (name, value) in workload.settings().iter().chain(idle_periods).chain(leases) {
         client.admin().set_setting(name, value).await.with_context(|| format!("set {name}"))?;
     }
     if workload == Workload::Dashboard {

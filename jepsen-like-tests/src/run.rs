@@ -103,7 +103,7 @@ async fn watched_work(
 ) -> anyhow::Result<Result<(), String>> {
     let meta = cluster.meta_addresses();
     let last = ClusterTarget::connect(&meta, Timeouts::Final)?;
-    prepare(last.client(), options.workload, options.pace.idle_periods).await?;
+    prepare(last.client(), options.workload, options.pace.idle_periods, options.seed).await?;
     if !options.watches {
         return work(options, cluster, last, recorder, report).await;
     }

@@ -2,8 +2,8 @@
 
 One load generator drives all systems. Each has 1,000,000 rows, of which gets and puts use 100,000. "Isotherm" is the Rust
 client, which sends batches to the leaders. "Isotherm, unary" is one `isotherm.v1` call per operation, over the same
-connections as for etcd, and is the like-for-like figure. Isotherm reads by the leader's lease, which relies on bounded
-clock drift; etcd confirms reads with a quorum. A single gRPC client uses another server in each round.
+connections as for etcd, and is the like-for-like figure. The description of each system says how it
+confirms its reads. A single gRPC client uses another server in each round.
 
 Isotherm has its default settings, unless a variant names its ranges.
 The sums run first and without writers, and come from cached columns.

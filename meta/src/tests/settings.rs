@@ -21,13 +21,13 @@ async fn settings_change_and_survive_a_restart() {
         value: value.into(),
         ..Default::default()
     };
-    first.service.set_setting(set("quorum")).await.unwrap();
+    first.service.set_setting(set("lease")).await.unwrap();
     assert_eq!(first.service.set_setting(set("no")).await.unwrap_err().code(), Code::Invalid);
     let registered = register(&first, 0, "node:1").await;
     first.close().await;
     let second = member(dir.path()).await;
     let settings = second.service.get_settings(Default::default()).unwrap().settings;
-    assert!(settings.iter().any(|s| s.name == "read.confirm" && s.value == "quorum"));
+    assert!(settings.iter().any(|s| s.name == "read.confirm" && s.value == "lease"));
     let again = register(&second, registered.node_id, "node:1").await;
     assert_eq!(again.cluster_id, registered.cluster_id);
     assert!(again.incarnation > registered.incarnation && again.ts > registered.ts);

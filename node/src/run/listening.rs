@@ -57,8 +57,6 @@ impl Listening {
         let opened = open_store(&self.process, identity, &services.peers, oracle.clone()).await;
         let store = opened.map_err(|error| damage::mark_if_damage(dir, error))?;
         damage::clear(dir)?;
-        // Without the meta service the setting is unknown: use the strict one.
-        store.set_read_quorum(!is_registered);
         start_evacuation(store.clone(), servers.clone());
         watch_pauses(store.clone(), services.peers.clone(), servers.clone());
         let registered = Arc::new(OnceLock::new());

@@ -88,7 +88,7 @@ impl System for Isotherm {
     type Client = Client;
     const NAME: &'static str = "Isotherm";
     const PROMISE: &'static str = "three nodes, three meta members, default settings; a write is synced by a \
-         majority; reads are linearizable by the leader's lease, without a quorum; the Rust client sends batches to the leaders";
+         majority; reads are linearizable, confirmed by a quorum; the Rust client sends batches to the leaders";
 
     fn label(&self) -> &'static str {
         self.name

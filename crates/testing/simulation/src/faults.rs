@@ -70,6 +70,8 @@ pub struct Faults {
     pub control: Control,
     pub rng: Rng,
     pub limit: EventLimit,
+    /// Whether half of the pauses also stop the clocks of their process. No lease survives that.
+    pub stops_clocks: bool,
 }
 
 impl Faults {
@@ -133,7 +135,10 @@ impl Faults {
                 group.iter().for_each(|host| self.control.send(Event::Start(*host)));
             }
             Kind::Pause => {
-                self.control.send(Event::Pause(victim));
+                self.control.send(match self.stops_clocks && self.rng.bool() {
+                    true => Event::PauseWithClocks(victim),
+                    false => Event::Pause(victim),
+                });
                 self.pause(2_500).await;
                 self.control.send(Event::Resume(victim));
             }

@@ -50,6 +50,10 @@ pub struct Host {
     pub wall_offset_ns: i64,
     /// The process is stopped, as by SIGSTOP.
     pub is_paused: bool,
+    /// Since when its clocks stand still.
+    clocks_stopped_at: Option<Duration>,
+    /// How long they have stood still since the start of the process.
+    clock_lag: Duration,
 }
 
 impl Host {
@@ -65,6 +69,8 @@ impl Host {
             next_run: Duration::ZERO,
             wall_offset_ns: 0,
             is_paused: false,
+            clocks_stopped_at: None,
+            clock_lag: Duration::ZERO,
         }
     }
 
@@ -75,8 +81,22 @@ impl Host {
         let local = LocalSet::new();
         local.spawn_local(main);
         self.process = Some(Process { main: local, runtime });
-        self.is_paused = false;
+        (self.is_paused, self.clocks_stopped_at, self.clock_lag) = (false, None, Duration::ZERO);
         Ok(())
+    }
+
+    /// Stops the process and all of its clocks, so that it cannot notice the pause.
+    pub fn pause_with_clocks(&mut self) {
+        self.is_paused = true;
+        self.clocks_stopped_at.get_or_insert_with(system::now);
+    }
+
+    /// Ends a pause.
+    pub fn resume(&mut self) {
+        self.is_paused = false;
+        if let Some(stopped_at) = self.clocks_stopped_at.take() {
+            self.clock_lag += system::now() - stopped_at;
+        }
     }
 
     /// Whether a process runs.
@@ -104,7 +124,7 @@ impl Host {
             TURN.set(Some(cx.waker().clone()));
             Poll::Pending
         });
-        system::with_wall_clock(self.wall_offset_ns, || {
+        system::with_clocks(self.clock_lag, self.wall_offset_ns, || {
             process.main.block_on(&process.runtime, turn);
         });
         set_current(0);

@@ -79,6 +79,11 @@ impl Life {
     }
 }
 
+/// Whether the life of `seed` sets `read.confirm lease`. The period shares no factor with those of other choices.
+pub fn uses_leases(seed: u64) -> bool {
+    seed % 7 >= 5
+}
+
 /// Runs a life. An error is a fault of the store, or of the simulation.
 pub fn live(Life { seed, events, situation }: Life) -> anyhow::Result<Summary> {
     system::simulate(seed);
@@ -111,6 +116,7 @@ pub fn live(Life { seed, events, situation }: Life) -> anyhow::Result<Summary> {
         seed,
         events: EventLimit::new(events),
         situation,
+        uses_leases: uses_leases(seed) && !matches!(situation, Some(Situation::StoppedLeader)),
         delay_max,
         work_max,
         keeps_log,
@@ -152,6 +158,7 @@ struct Scenario {
     seed: u64,
     events: EventLimit,
     situation: Option<Situation>,
+    uses_leases: bool,
     /// Longest delay of a message.
     delay_max: Duration,
     /// Longest duration of work that may wait for the disk.
@@ -168,6 +175,9 @@ impl Scenario {
         wait_for_ranges(&client, self.ranges).await.context("the cluster does not start")?;
         for (name, value) in self.workload.settings() {
             client.admin().set_setting(name, value).await.context(*name)?;
+        }
+        if self.uses_leases {
+            client.admin().set_setting("read.confirm", "lease").await?;
         }
         let mut targets = Vec::new();
         let is_fast = self.delay_max <= FAST;
@@ -240,7 +250,11 @@ impl Scenario {
             Sleeping { clients, control, nodes }.check(&mut self.rng).await?;
             return Ok("failure of a sleeping leader");
         }
-        let situation = self.situation.unwrap_or(Situation::any(&mut self.rng));
+        let situation = match self.situation.unwrap_or(Situation::any(&mut self.rng)) {
+            // The manual allows a lease to fail there.
+            Situation::StoppedLeader if self.uses_leases => Situation::RestartedVoter,
+            situation => situation,
+        };
         let cluster =
             QuietCluster::new(client, &self.control, &self.hosts, hibernates, self.keeps_log)
                 .await?;
@@ -258,7 +272,14 @@ impl Scenario {
         let (control, limit) = (self.control.clone(), self.events.clone());
         let leaders = Leaders::new(client.clone());
         let (hosts, rng) = (self.hosts.clone(), self.rng.fork());
-        let faults = Faults { hosts, leaders, control: control.clone(), rng, limit: limit.clone() };
+        let faults = Faults {
+            hosts,
+            leaders,
+            control: control.clone(),
+            rng,
+            limit: limit.clone(),
+            stops_clocks: !self.uses_leases,
+        };
         let (client, rng) = (client.clone(), self.rng.fork());
         let (delay_max, work_max) = (self.delay_max, self.work_max);
         let changes = Changes { client, rng, limit, control, delay_max, work_max };

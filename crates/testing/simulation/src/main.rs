@@ -14,6 +14,7 @@
 //! | `situations/returning_leader.rs` | a write has a timestamp of an earlier leadership | `leadership-stamp` |
 //! | `situations/slow_split.rs` | the disk of a leader hangs during a split | `split-gate` |
 //! | `situations/restarted_voter.rs` | a follower restarts during a lease | `vote-withholding` |
+//! | `situations/stopped_leader.rs` | a leader is paused together with its clocks, and replaced | `quorum-reads`, `confirmation-order` |
 //! | `situations/frozen_leader.rs` | a range is absorbed while its leader is cut off | `frozen-reads` |
 //! | `situations/late_absorb.rs` | the last step of a cancelled merge arrives late | `fence` |
 //! | `situations/pending_split.rs` | the child of a split that a node lacks absorbs its neighbour | `frozen-rows` |

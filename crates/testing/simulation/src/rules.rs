@@ -27,6 +27,7 @@ impl Rule {
         match self.name {
             SNAPSHOT_REFUSAL => Some(Situation::LateCreation),
             VOTE_WITHHOLDING => Some(Situation::RestartedVoter),
+            QUORUM_READS | CONFIRMATION_ORDER => Some(Situation::StoppedLeader),
             _ => None,
         }
     }
@@ -83,6 +84,8 @@ impl Rule {
 
 const SNAPSHOT_REFUSAL: &str = "snapshot-refusal";
 const VOTE_WITHHOLDING: &str = "vote-withholding";
+const QUORUM_READS: &str = "quorum-reads";
+const CONFIRMATION_ORDER: &str = "confirmation-order";
 const EXCLUSION: &str = "exclusion";
 const GENERATION: &str = "generation";
 const RECOVERY_FLOOR: &str = "recovery-floor";
@@ -117,6 +120,8 @@ const RULES: &[Rule] = &[
         switches: &[(Fault::AnyLeadership, 1), (Fault::HoldTsMs, 1000)],
     },
     Rule { name: "read-confirmation", switches: &[(Fault::SkipReadConfirmation, 1)] },
+    Rule { name: QUORUM_READS, switches: &[(Fault::AlwaysLeases, 1)] },
+    Rule { name: CONFIRMATION_ORDER, switches: &[(Fault::ConfirmLaterReads, 1)] },
     Rule { name: "unsent-reads", switches: &[(Fault::JoinSentRead, 1)] },
     Rule { name: "timestamp-confirmation", switches: &[(Fault::TsoSkipConfirm, 1)] },
     Rule { name: "dedup", switches: &[(Fault::NoDedup, 1)] },
@@ -125,10 +130,16 @@ const RULES: &[Rule] = &[
         switches: &[(Fault::NoSessionFloor, 1), (Fault::SessionRetentionMs, 500)],
     },
     Rule { name: "split-gate", switches: &[(Fault::NoSplitGate, 1)] },
-    Rule { name: "frozen-reads", switches: &[(Fault::ReadWhileFrozen, 1)] },
+    Rule {
+        name: "frozen-reads",
+        switches: &[(Fault::ReadWhileFrozen, 1), (Fault::AlwaysLeases, 1)],
+    },
     Rule { name: "freeze-wait", switches: &[(Fault::NoFreezeWait, 1)] },
     Rule { name: "fence", switches: &[(Fault::NoFence, 1), (Fault::HoldTsMs, 200)] },
-    Rule { name: VOTE_WITHHOLDING, switches: &[(Fault::NoVoteWithholding, 1)] },
+    Rule {
+        name: VOTE_WITHHOLDING,
+        switches: &[(Fault::NoVoteWithholding, 1), (Fault::AlwaysLeases, 1)],
+    },
     Rule { name: "current-map", switches: &[(Fault::TrustAnyMap, 1)] },
     Rule { name: "frozen-rows", switches: &[(Fault::ForgetPendingSplits, 1)] },
     Rule { name: SNAPSHOT_REFUSAL, switches: &[(Fault::AckRejectedSnapshots, 1)] },

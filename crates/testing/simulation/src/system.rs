@@ -20,6 +20,8 @@ thread_local! {
     static NOW_NS: Cell<u64> = const { Cell::new(0) };
     /// Difference of the wall clock of the process that is running, in nanoseconds.
     static WALL_OFFSET_NS: Cell<i64> = const { Cell::new(0) };
+    /// Nanoseconds for which all clocks of that process have stood still.
+    static LAG_NS: Cell<u64> = const { Cell::new(0) };
     /// Nanoseconds by which each reading advances the clock.
     static STEP_NS: Cell<u64> = const { Cell::new(0) };
     static RANDOM: Cell<u64> = const { Cell::new(0) };
@@ -50,10 +52,12 @@ pub fn advance(by: Duration) {
     NOW_NS.set(NOW_NS.get() + by.as_nanos() as u64);
 }
 
-/// Runs `turn` of a process whose wall clock differs by `wall_offset_ns`.
-pub fn with_wall_clock<T>(wall_offset_ns: i64, turn: impl FnOnce() -> T) -> T {
+/// Runs `turn` of a process whose clocks are all behind by `lag`, and whose wall clock also differs by `wall_offset_ns`.
+pub fn with_clocks<T>(lag: Duration, wall_offset_ns: i64, turn: impl FnOnce() -> T) -> T {
+    LAG_NS.set(lag.as_nanos() as u64);
     WALL_OFFSET_NS.set(wall_offset_ns);
     let output = turn();
+    LAG_NS.set(0);
     WALL_OFFSET_NS.set(0);
     output
 }
@@ -148,7 +152,7 @@ pub unsafe extern "C" fn clock_gettime(
         return unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) as libc::c_int };
     }
     NOW_NS.set(NOW_NS.get() + STEP_NS.get());
-    let now = start as u64 + NOW_NS.get();
+    let now = start as u64 + NOW_NS.get() - LAG_NS.get();
     let value = libc::timespec {
         tv_sec: (now / SECOND_NS) as libc::time_t,
         tv_nsec: (now % SECOND_NS) as libc::c_long,

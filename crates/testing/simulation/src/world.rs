@@ -69,6 +69,8 @@ pub enum Event {
     Start(HostId),
     /// Stops a process until it is resumed.
     Pause(HostId),
+    /// The same, but all of its clocks stand still meanwhile, as in a virtual machine that its host pauses.
+    PauseWithClocks(HostId),
     /// Resumes a process.
     Resume(HostId),
     /// Lets this much time pass while no host runs, as if all machines were suspended.
@@ -397,7 +399,8 @@ impl World {
             Event::KillInPlace(id, crash) => self.kill(id, crash, true)?,
             Event::Start(id) => self.start(id)?,
             Event::Pause(id) => self.host(id)?.is_paused = true,
-            Event::Resume(id) => self.host(id)?.is_paused = false,
+            Event::PauseWithClocks(id) => self.host(id)?.pause_with_clocks(),
+            Event::Resume(id) => self.host(id)?.resume(),
             Event::Suspend(time) => system::advance(time),
             Event::Cut(cuts) => self.network.set_cuts(cuts),
             Event::Reject(ways) => self.network.set_rejected(ways),

@@ -182,3 +182,15 @@ fn frozen_clocks_find_each_broken_rule_of_leased_timestamps() {
         assert!(output.contains(report), "{rule}: {output}");
     }
 }
+
+#[test]
+fn leader_that_was_stopped_with_its_clocks_returns_old_values_only_with_leases() {
+    for seed in ["1", "2", "3"] {
+        let output = seeds(&["--seed", seed, "--events", "0", "--situation", "stopped-leader"]);
+        assert!(output.status.success(), "{}", text(&output));
+    }
+    for rule in ["quorum-reads", "confirmation-order"] {
+        let output = text(&seeds(&["--without", rule, "--count", "3", "--keep-going"]));
+        assert!(output.contains("to a read after a write"), "{rule}: {output}");
+    }
+}

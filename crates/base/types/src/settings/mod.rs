@@ -202,11 +202,11 @@ settings! {
     }
     READ_CONFIRM: ReadConfirm {
         name: "read.confirm",
-        default: "lease",
+        default: "quorum",
         parse: str::parse,
-        help: "How a leader confirms that it leads before a read or a timestamp: `lease` trusts that monotonic \
-               clocks drift by less than 20 % and are not stopped with the machine, `quorum` asks a \
-               quorum each time: for virtual machines that their host pauses.",
+        help: "How a leader confirms that it leads before a read or a timestamp: `quorum` asks a quorum \
+               each time, and needs no clock. `lease` saves that round trip, but trusts that monotonic \
+               clocks drift by less than 20 % and are not stopped with a virtual machine.",
     }
     REDIS_PREFIXES: [Bytes; DATABASES] {
         name: "redis.prefixes",

@@ -106,6 +106,7 @@ async fn beside_random_faults(
         control: cluster.operator.control.clone(),
         rng: rng.fork(),
         limit: EventLimit::new(None),
+        stops_clocks: false,
     };
     let count = rng.usize(2..=5);
     let damage = async {

@@ -26,6 +26,7 @@ mod refusing_leader;
 mod restarted_voter;
 mod returning_leader;
 mod slow_split;
+mod stopped_leader;
 
 pub use quiet_cluster::QuietCluster;
 
@@ -47,10 +48,11 @@ pub enum Situation {
     RestartedVoter,
     ReturningLeader,
     SlowSplit,
+    StoppedLeader,
 }
 
 impl Situation {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 14] = [
         Self::DisturbedWatch,
         Self::DeposedOracle,
         Self::FrozenLeader,
@@ -64,6 +66,7 @@ impl Situation {
         Self::RestartedVoter,
         Self::ReturningLeader,
         Self::SlowSplit,
+        Self::StoppedLeader,
     ];
 
     /// A random situation.
@@ -87,6 +90,7 @@ impl Situation {
             Self::RestartedVoter => "restarted voter",
             Self::ReturningLeader => "returning leader",
             Self::SlowSplit => "slow split",
+            Self::StoppedLeader => "stopped leader",
         }
     }
 
@@ -106,6 +110,7 @@ impl Situation {
             Self::RestartedVoter => restarted_voter::check(cluster, rng).await,
             Self::ReturningLeader => returning_leader::check(cluster, rng).await,
             Self::SlowSplit => slow_split::check(cluster, rng).await,
+            Self::StoppedLeader => stopped_leader::check(cluster, rng).await,
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::event_limit::EventLimit;
 use crate::faults::Faults;
 use crate::journal;
 use crate::leaders::Leaders;
-use crate::life::{HIBERNATE_AFTER, wait_for_ranges};
+use crate::life::{HIBERNATE_AFTER, uses_leases, wait_for_ranges};
 use crate::network::HostId;
 use crate::operator::{RECOVERY_MAX, wait_for};
 use crate::planned::Planned;
@@ -82,7 +82,7 @@ pub fn live(seed: u64) -> anyhow::Result<Summary> {
     let life = Planned { seed, name: name.to_owned(), workload: name, metas, nodes: NODES };
     let mut summary = life.live(move |control, addresses, rng| {
         let hosts = [(1..=metas).collect(), (FIRST_NODE..FIRST_NODE + NODES).collect()];
-        Scenario { workload, addresses, hosts, control, rng }.run()
+        Scenario { workload, addresses, hosts, control, rng, uses_leases: uses_leases(seed) }.run()
     })?;
     summary.events = journal::with(|journal| journal.counts.clone());
     let metrics = MetricsHandle::install().render();
@@ -97,6 +97,7 @@ pub fn live(seed: u64) -> anyhow::Result<Summary> {
 }
 
 struct Scenario {
+    uses_leases: bool,
     /// `None`: the mixed one.
     workload: Option<Workload>,
     /// Addresses of the meta service.
@@ -162,6 +163,9 @@ impl Scenario {
         for (name, value) in self.workload.map(Workload::settings).unwrap_or_default() {
             client.admin().set_setting(name, value).await.context(*name)?;
         }
+        if self.uses_leases {
+            client.admin().set_setting("read.confirm", "lease").await?;
+        }
         if self.workload == Some(Workload::Dashboard) {
             create_dashboard_table(client).boxed_local().await?;
         }
@@ -180,6 +184,7 @@ impl Scenario {
             control: self.control.clone(),
             rng: self.rng.fork(),
             limit: EventLimit::new(None),
+            stops_clocks: !self.uses_leases,
         };
         let changes = Changes {
             client: client.clone(),
