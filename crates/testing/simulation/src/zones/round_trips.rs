@@ -1,4 +1,4 @@
-//! A life without faults that counts the round trips of usage events, whose leaders are all in the zone of the meta leader.
+//! A life without faults that counts the round trips of usage events and totals, whose leaders are all in the zone of the meta leader.
 
 use super::kind::ZoneFault;
 use super::layout::{MEMBERS, Placed, ZONES, zone_of_node};
@@ -10,7 +10,8 @@ use anyhow::{Context, ensure};
 use fastrand::Rng;
 use futures::FutureExt;
 use futures::future::try_join_all;
-use isotherm_client::{Action, Client, TransactOutcome};
+use isotherm_client::aggregate::QueryText;
+use isotherm_client::{Action, AggregateOptions, Client, TransactOutcome};
 use isotherm_jepsen::cluster_target::Timeouts;
 use isotherm_jepsen::lives::Summary;
 use isotherm_types::{Key, KeyRange};
@@ -30,8 +31,11 @@ const ALONE: u32 = 25;
 /// Number of events that begin at random times within [`LOAD_MS`]: 300 per second.
 const LOAD: u32 = 600;
 const LOAD_MS: u64 = 2_000;
+/// Number of totals of each kind, and their largest mean wait in round trips.
+const TOTALS: u32 = 10;
+const TOTAL_TRIPS_MAX: f64 = 1.3;
 
-/// Runs a life. It fails if events wait for more than their round trips.
+/// Runs a life. It fails if events or totals wait for more than their round trips.
 pub fn live(seed: u64) -> anyhow::Result<Summary> {
     let name = "round trips".to_owned();
     Planned { seed, name, workload: "events", metas: 3, nodes: NODES }.live_in(|world, mut rng| {
@@ -50,7 +54,8 @@ pub fn live(seed: u64) -> anyhow::Result<Summary> {
             let client = super::connect(Timeouts::Final)?.client().clone();
             let operator = Operator { client, control, members: MEMBERS.to_vec() };
             gather_leaders(&operator).boxed_local().await.context("at the start")?;
-            count(&operator.client, &mut rng).boxed_local().await
+            let events = count(&operator.client, &mut rng).boxed_local().await?;
+            count_totals(&operator.client).boxed_local().await.map(|()| events)
         })
     })
 }
@@ -67,13 +72,12 @@ async fn gather_leaders(operator: &Operator) -> anyhow::Result<()> {
         let key = Key::from([&range.descriptor.span.start()[..], &[1]].concat());
         client.put(key, "1").await?;
     }
-    for key in [EVENTS, COUNTER] {
+    for range in admin.ranges(&KeyRange::all()).await? {
         wait_for("a leader beside the meta leader", async || {
             let member = leaders.of_meta().await.context("no meta leader is known")?;
             let zone = usize::from(member - MEMBERS[0]);
             let mut hosts = leaders.hosts().await?.into_iter();
             let (to, _) = hosts.find(|(_, host)| zone_of_node(*host) == zone).context("no node")?;
-            let range = admin.range_of_key(key.as_bytes()).await?;
             anyhow::Ok(admin.transfer_leader(range.descriptor.id, to).await?)
         })
         .await?;
@@ -98,6 +102,29 @@ async fn count(client: &Client, rng: &mut Rng) -> anyhow::Result<usize> {
     }
     ensure!(too_slow.is_empty(), "events wait in queues: {}", too_slow.join("; "));
     Ok(LAYOUTS.len() * (ALONE + 2 * LOAD) as usize)
+}
+
+/// Measures aggregates over all ranges, and statements.
+async fn count_totals(client: &Client) -> anyhow::Result<()> {
+    let query = QueryText { functions: "count".to_owned(), ..QueryText::default() };
+    let options = AggregateOptions { query, ..AggregateOptions::default() };
+    for kind in ["aggregate", "SQL"] {
+        let mut trips = 0.0_f64;
+        // In the first half, the client finds the near node, and the leaders have their first read.
+        for number in 0..2 * TOTALS {
+            let began = Instant::now();
+            match kind {
+                "SQL" => drop(client.query("SELECT count(*) FROM events").await?),
+                _ => drop(client.aggregate(options.clone()).await?),
+            }
+            if number >= TOTALS {
+                trips += began.elapsed().div_duration_f64(ROUND_TRIP) / f64::from(TOTALS);
+            }
+        }
+        eprintln!("{kind}: {trips:.2} round trips");
+        ensure!(trips <= TOTAL_TRIPS_MAX, "{kind} waits for {trips:.2} round trips");
+    }
+    Ok(())
 }
 
 /// The mean number of round trips of events that do not wait for each other.
