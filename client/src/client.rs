@@ -127,6 +127,13 @@ impl Client {
         let _ = self.connection.local.set(node);
     }
 
+    /// The requests and queries that this client and its clones have sent to nodes, without the steps of transactions and without
+    /// watches. For the client inside of a node; not a stable API.
+    #[doc(hidden)]
+    pub fn requests_sent(&self) -> u64 {
+        self.connection.requests_sent.load(Ordering::Relaxed)
+    }
+
     /// Tells the nodes that all requests of this client and its clones belong to an import or a restore, whose writes would
     /// otherwise yield to its own reads. Call it before the first operation. Not a stable API.
     #[doc(hidden)]

@@ -60,6 +60,8 @@ pub(crate) struct Connection {
     pub local: OnceLock<Arc<dyn LocalNode>>,
     /// See [`crate::Client::dedicate_to_bulk_work`].
     pub for_bulk_work: AtomicBool,
+    /// See [`crate::Client::requests_sent`].
+    pub requests_sent: AtomicU64,
     pub shared_reads: Arc<SharedReads>,
     pub relays: Relays,
     pub recent_rows: RecentRows,
@@ -110,6 +112,7 @@ impl Connection {
             step_budget: RetryBudget::new(),
             local: OnceLock::new(),
             for_bulk_work: AtomicBool::new(false),
+            requests_sent: AtomicU64::new(0),
             shared_reads: Arc::default(),
             relays: Relays::default(),
             recent_rows: RecentRows::default(),
@@ -253,6 +256,9 @@ impl Connection {
             | range_request::Body::ListWakes(_) => Traffic::Watches,
             _ => Traffic::Requests,
         };
+        if traffic == Traffic::Requests {
+            self.requests_sent.fetch_add(1, Ordering::Relaxed);
+        }
         let mut links = self.links.lock();
         if let Some(link) = links.get(&(node, traffic))
             && !link.is_down()
@@ -298,6 +304,7 @@ impl Connection {
     }
 
     async fn connect(&self, node: NodeId) -> Result<RangeServiceClient<Channel>, ClientError> {
+        self.requests_sent.fetch_add(1, Ordering::Relaxed);
         Ok(RangeServiceClient::new(self.channel(node).await?)
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX))

@@ -61,7 +61,7 @@ impl Parts {
     ) -> Self {
         let Connectors { peers, members, history, nodes } = connections;
         let registry = Arc::new(Registry::new(meta.clone()));
-        let roster = Arc::new(Roster::new(meta.clone(), members.clone(), zone));
+        let roster = Arc::new(Roster::new(meta.clone(), members.clone(), zone.clone()));
         let links = Arc::new(LinkWatch::new(meta.clone(), roster.clone()));
         let log_positions = Arc::new(LogPositions::new(meta.clone(), registry.clone()));
         let leaders = Arc::new(RangeLeaders::new(meta.clone(), registry.clone(), nodes));
@@ -97,6 +97,7 @@ impl Parts {
                 leaders,
                 operations.clone(),
                 recorder.clone(),
+                zone,
             )),
             problems: Arc::new(Problems::new(
                 meta.clone(),

@@ -15,13 +15,15 @@ use crate::redis::FrontEnd;
 use crate::registration::{StartRecord, is_final};
 use crate::reports::{Collected, ReportTracker, ReportedChanges};
 use crate::request_meter::RequestMeter;
+use crate::request_rates::RateMeter;
 use isotherm_admission::AdmissionController;
+use isotherm_client::Client;
 use isotherm_gateway::{Declarations, RunningQueries};
 use isotherm_net::Policy;
 use isotherm_proto::WireError;
 use isotherm_proto::internal::error::Code;
 use isotherm_proto::internal::{
-    HeartbeatRequest, HeartbeatResponse, RegisterNodeRequest, TransactionWaits,
+    ColumnMemory, HeartbeatRequest, HeartbeatResponse, RegisterNodeRequest, TransactionWaits,
 };
 use isotherm_rangestore::{RangeWaits, Store, StoreError};
 use isotherm_storage::{KnownPeer, LogEngine, RocksLog};
@@ -66,6 +68,8 @@ pub struct HeartbeatTask {
     pub log: Arc<RocksLog>,
     pub meta: Arc<MetaLink>,
     pub peers: Peers,
+    /// The client of the gRPC and PostgreSQL ports.
+    pub client: Client,
     pub redis: Arc<FrontEnd>,
     pub postgres: Arc<PostgresHost>,
     pub disk: Arc<Disk>,
@@ -102,6 +106,7 @@ impl HeartbeatTask {
         let mut catalog = CatalogCopy::default();
         let mut activity =
             ActivityMeter::new(self.requests.clone(), self.admission.clone(), self.running.clone());
+        let mut rates = RateMeter::new(Instant::now());
         loop {
             if self.state.report_all.swap(false, Ordering::AcqRel) {
                 reports.forget();
@@ -116,6 +121,7 @@ impl HeartbeatTask {
                     &reports,
                     &mut catalog,
                     &mut activity,
+                    &mut rates,
                 ))
                 .await
             {
@@ -175,6 +181,7 @@ impl HeartbeatTask {
         reports: &ReportTracker,
         catalog: &mut CatalogCopy,
         activity: &mut ActivityMeter,
+        rates: &mut RateMeter,
     ) -> Result<(Duration, ReportedChanges), WireError> {
         let Collected { replicas, leaders, reports, has_more, mut changes } =
             reports.collect(&self.store, count).await;
@@ -182,6 +189,9 @@ impl HeartbeatTask {
         let repairs = self.store.repairs();
         // The memory of the machine would make two simulations differ.
         let memory_bytes = (!isotherm_task::is_simulated()).then(resident_bytes).flatten();
+        let activity = activity.take(&self.store, &self.log, &waits);
+        let entered = self.client.requests_sent() + self.redis.commands_answered();
+        let columns = self.store.column_memory();
         let request = HeartbeatRequest {
             node_id: self.node.get(),
             incarnation: self.incarnation.get(),
@@ -212,7 +222,13 @@ impl HeartbeatTask {
             catalog_digest: catalog.digest.clone(),
             copy_revision: Some(catalog.revision),
             damaged_ranges: self.damaged_ranges(),
-            activity: Some((&activity.take(&self.store, &self.log, &waits)).into()),
+            activity: Some((&activity).into()),
+            requests: Some(rates.measure(entered, activity.writes.timed().count, Instant::now())),
+            columns: Some(ColumnMemory {
+                used_bytes: columns.used_bytes,
+                limit_bytes: columns.limit_bytes,
+                is_short: columns.is_short,
+            }),
             stuck_job: stuck_job(self.store.pacer()),
             memory_bytes: memory_bytes.unwrap_or(0),
             log_waiting_ms: self.log.waiting().as_millis() as u64,

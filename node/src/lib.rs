@@ -14,7 +14,7 @@
 //! | `meta_members` | the stored members of the meta service |
 //! | `reports` | the ranges in a heartbeat: those that changed |
 //! | `loads` | CPU load of the node and of its ranges |
-//! | `request_meter`, `activity` | latencies, failures and waits, for heartbeats |
+//! | `request_meter`, `request_rates`, `activity` | rates, latencies, failures and waits, for heartbeats |
 //! | `meta_backup` | what the node keeps for a recovery of the meta service |
 //! | `disk`, `disk_usage` | the free-space watermarks, and the size of the data directory |
 //! | `damage` | damaged data directories |
@@ -50,6 +50,7 @@ mod redis;
 mod registration;
 mod reports;
 mod request_meter;
+mod request_rates;
 mod run;
 mod service;
 mod step_sender;

@@ -44,6 +44,9 @@ pub async fn status(global: &Global) -> Result<(), Failure> {
             output::line(&format!(
                 "ranges: {total} total, {unavailable} unavailable, {under} under-replicated"
             ))?;
+            if let Some(why) = &health.leaders {
+                output::line(&format!("leaders: {why}"))?;
+            }
             if let Some(line) = health.replicas.and_then(|count| replica_progress(count, total)) {
                 output::line(&line)?;
             }

@@ -91,6 +91,8 @@ pub struct ClusterHealth {
     pub zones: Option<Zones>,
     /// The zones of the meta members, as far as they are known.
     pub member_zones: BTreeMap<NodeId, String>,
+    /// Why the leaders of written ranges are gathered or spread, as text for operators; `None` without a lasting load.
+    pub leaders: Option<String>,
     /// Up to 16 ranges with unfinished transactions, the oldest first.
     pub waits: Vec<TransactionWaits>,
     /// What an operator should know although it leaves the cluster healthy, such as refused Redis scripts.
@@ -144,6 +146,7 @@ impl Admin<'_> {
             status.member_zones.into_iter().map(|m| (NodeId(m.id), m.zone)).collect();
         let waits = waits_of(status.waits);
         let warnings = status.warnings;
+        let leaders = Some(status.leaders).filter(|text| !text.is_empty());
         let clocks_ms = status.clocks.iter().map(|c| (NodeId(c.id), c.unix_ms)).collect();
         let status = ClusterStatus {
             cluster_id: ClusterId(status.cluster_id),
@@ -162,6 +165,7 @@ impl Admin<'_> {
             replicas,
             zones,
             member_zones,
+            leaders,
             waits,
             warnings,
             clocks_ms,

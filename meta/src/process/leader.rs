@@ -8,6 +8,7 @@ use crate::membership::drive_members;
 use crate::metrics as names;
 use crate::parts::Parts;
 use crate::request_error::RequestError;
+use crate::scheduling::MetaLeaderMover;
 use crate::state::Founding;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -20,15 +21,17 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 pub(crate) struct Leader {
     parts: Parts,
     founder: Founder,
+    mover: MetaLeaderMover,
 }
 
 impl Leader {
     /// `configured`: the initial layout of the cluster, if this member founds it. `is_automatic`: no operator
     /// asked for its number of ranges.
     pub(crate) fn new(parts: Parts, configured: Founding, is_automatic: bool) -> Self {
-        let Parts { meta, oracle, registry, upgrader, .. } = parts.clone();
+        let Parts { meta, oracle, registry, upgrader, members, links, roster, .. } = parts.clone();
+        let mover = MetaLeaderMover::new(meta.clone(), members, links, roster);
         let founder = Founder::new(meta, oracle, registry, upgrader, configured, is_automatic);
-        Self { parts, founder }
+        Self { parts, founder, mover }
     }
 
     /// Runs until `stop`.
@@ -91,6 +94,7 @@ impl Leader {
             self.parts.upgrader.raise_to_oldest(term),
             operations.drive(term),
             dispatcher.run(term),
+            self.mover.run(&self.parts.dispatcher),
             Backups::new(&self.parts).run(),
             self.parts.voters.run(),
             registry.judge_health(),

@@ -4,7 +4,7 @@ use super::leaders::LeaderReport;
 use super::loads::Load;
 use isotherm_types::activity::Activity;
 use isotherm_types::health::HealthReport;
-use isotherm_types::load::CpuPool;
+use isotherm_types::load::{ColumnMemory, CpuPool, RequestRates};
 use isotherm_types::{
     ClusterVersion, Incarnation, Key, NodeId, RangeDescriptor, RangeId, ReplicaId,
 };
@@ -82,6 +82,9 @@ pub struct Heartbeat {
     pub machine: Option<CpuPool>,
     /// The quota of its control group.
     pub quota: Option<CpuPool>,
+    /// `None`: not reported.
+    pub requests: Option<RequestRates>,
+    pub columns: ColumnMemory,
     /// The newest cluster version that the node supports.
     pub supports: ClusterVersion,
     /// The cluster version that the node knows.

@@ -39,6 +39,8 @@ pub(crate) struct Dispatcher {
     scheduler: Mutex<Scheduler>,
     journal: Mutex<Journal>,
     recorder: Arc<Recorder>,
+    /// The zone of this member.
+    zone: Option<String>,
     /// The last view that the scheduler saw; `None`: it decides nothing yet.
     last_view: Mutex<Option<ClusterView>>,
 }
@@ -74,6 +76,7 @@ impl Dispatcher {
         leaders: Arc<RangeLeaders>,
         operations: Arc<Driver>,
         recorder: Arc<Recorder>,
+        zone: Option<String>,
     ) -> Self {
         Self {
             meta: meta.clone(),
@@ -82,13 +85,14 @@ impl Dispatcher {
             scheduler: Mutex::default(),
             journal: Mutex::default(),
             recorder,
+            zone,
             last_view: Mutex::default(),
         }
     }
 
     /// Schedules as the leader of `term`, until dropped.
     pub(crate) async fn run(self: Arc<Self>, term: u64) {
-        let mut views = Views::new(Instant::now());
+        let mut views = Views::new(Instant::now(), self.zone.clone());
         let mut running: JoinSet<Executed> = JoinSet::new();
         *self.scheduler.lock() = Scheduler::new(self.meta.settings().scheduler.clone());
         *self.last_view.lock() = None;
@@ -241,6 +245,16 @@ impl Dispatcher {
     pub(crate) fn explain(&self, range: RangeId) -> Option<Vec<Decision>> {
         let view = self.last_view.lock();
         Some(self.scheduler.lock().explain(view.as_ref()?, range))
+    }
+
+    /// Why the leaders of written ranges stand where they do; `None` without a lasting load.
+    pub(crate) fn leaders_summary(&self) -> Option<String> {
+        self.scheduler.lock().leaders_summary().map(str::to_owned)
+    }
+
+    /// The zone to which the leadership of the meta service should move now.
+    pub(crate) fn meta_zone(&self) -> Option<String> {
+        self.scheduler.lock().meta_zone().map(str::to_owned)
     }
 
     /// Earlier decisions about `range`, the newest first.

@@ -4,7 +4,8 @@ use crate::operations::now_ms;
 use crate::registry::{HEARTBEAT, NodeState, RangeHealth, Registry, View};
 use crate::state::NodeIntent;
 use isotherm_scheduler::{
-    ClusterView, DesiredState, Liveness, NodeView, PendingMerge, PendingMove, RangeView,
+    ClusterView, ColumnMemory, DesiredState, Liveness, NodeView, PendingMerge, PendingMove,
+    RangeView,
 };
 use isotherm_types::{NodeId, RangeDescriptor, RangeId};
 use std::collections::{BTreeMap, HashMap};
@@ -22,6 +23,8 @@ const QUIET_AFTER: Duration = HEARTBEAT.saturating_mul(3);
 pub(crate) struct Views {
     /// Zero of the clock.
     began: Instant,
+    /// The zone of this member.
+    zone: Option<String>,
     /// Descriptors of the last view. Unchanged ones are shared with the next.
     known: HashMap<RangeId, Arc<RangeDescriptor>>,
     /// Since when the leader of a range has not heard of the replica that is being built on a node.
@@ -29,8 +32,8 @@ pub(crate) struct Views {
 }
 
 impl Views {
-    pub(crate) fn new(now: Instant) -> Self {
-        Self { began: now, known: HashMap::new(), stalled: HashMap::new() }
+    pub(crate) fn new(now: Instant, zone: Option<String>) -> Self {
+        Self { began: now, zone, known: HashMap::new(), stalled: HashMap::new() }
     }
 
     /// `at` on the clock of the views, in milliseconds.
@@ -83,6 +86,7 @@ impl Views {
             merges: merges.collect(),
             replicas_wanted: wanted,
             replicas_max: state.replicas_max(),
+            meta_zone: self.zone.clone(),
         })
     }
 
@@ -131,6 +135,8 @@ impl Views {
             load_cores: heartbeat.load,
             machine: heartbeat.machine,
             quota: heartbeat.quota,
+            requests: heartbeat.requests,
+            columns: heartbeat.columns,
             disk_total_bytes: heartbeat.disk_total_bytes,
             disk_free_bytes: heartbeat.disk_free_bytes,
             is_read_only: heartbeat.read_only,
@@ -157,6 +163,8 @@ impl Views {
             load_cores: 0.0,
             machine: None,
             quota: None,
+            requests: None,
+            columns: ColumnMemory::default(),
             disk_total_bytes: 0,
             disk_free_bytes: 0,
             is_read_only: false,

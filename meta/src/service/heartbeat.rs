@@ -79,6 +79,8 @@ fn node_report(request: pb::HeartbeatRequest) -> Result<NodeReport, WireError> {
         capacity_cores: request.capacity_cores,
         machine: request.machine.and_then(loads::received_pool),
         quota: request.quota.and_then(loads::received_pool),
+        requests: request.requests.map(loads::received_rates),
+        columns: request.columns.map(loads::received_columns).unwrap_or_default(),
         supports: ClusterVersion::from_wire(request.supports_version),
         replicas_behind: request.replicas_behind,
         knows: ClusterVersion::from_wire(request.knows_version),

@@ -11,6 +11,7 @@ use crate::warnings::warnings;
 use crate::zones::ZoneReport;
 use isotherm_proto::WireError;
 use isotherm_proto::internal as pb;
+use isotherm_types::limits::cut_text;
 use isotherm_types::{ClusterId, NodeId};
 use std::collections::HashMap;
 
@@ -58,6 +59,8 @@ impl Service {
     pub(crate) async fn status(&self) -> Result<pb::StatusResponse, WireError> {
         self.parts.meta.ensure_leading().await?;
         let not_voting = self.parts.voters.not_voting();
+        let mut leaders = self.parts.dispatcher.leaders_summary().unwrap_or_default();
+        cut_text(&mut leaders);
         let view = self.parts.registry.view();
         let states = view.node_states();
         let ranges = view.range_counts(&states);
@@ -78,6 +81,7 @@ impl Service {
             bootstrapped: view.state.is_bootstrapped(),
             problems: self.parts.problems.find(&view, &states, &ranges, &not_voting),
             warnings,
+            leaders,
             zones: zones.map(zones_message),
             member_zones: member_zones(self.parts.roster.zones()),
             leader: self.parts.meta.me().get(),

@@ -15,7 +15,7 @@ async fn silent_node_is_quiet_before_it_counts_as_down() {
     let dir = tempfile::tempdir().unwrap();
     let member = member(dir.path()).await;
     let nodes = bootstrapped(&member).await;
-    let mut views = Views::new(Instant::now());
+    let mut views = Views::new(Instant::now(), None);
     let silent = NodeId(nodes[2].node_id);
     let mut seen = Vec::new();
     let began = Instant::now();

@@ -77,6 +77,11 @@ impl FrontEnd {
         self.server.get().map_or(0, RedisServer::scripts_refused)
     }
 
+    /// How many commands have entered at the port. Scripts that other nodes forward are not among them.
+    pub fn commands_answered(&self) -> u64 {
+        self.server.get().map_or(0, RedisServer::commands_answered)
+    }
+
     /// Runs the scripts that another node has forwarded, and returns the response. `None`: this node is starting.
     pub async fn run_scripts(&self, scripts: Bytes) -> Option<Bytes> {
         Some(self.server()?.answer(Topic::Script, scripts).await)

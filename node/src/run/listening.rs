@@ -81,6 +81,7 @@ impl Listening {
             log: log.clone(),
             meta: meta.clone(),
             peers: services.peers.clone(),
+            client: services.client.clone(),
             redis: services.redis.clone(),
             postgres: services.postgres_host.clone(),
             disk,

@@ -67,7 +67,7 @@ pub struct Services {
     inbox: Inbox,
     range_rpc: RangeRpc,
     /// Executes the requests of the gateway, sends the steps of transactions, and reads the rows of backups.
-    client: Client,
+    pub client: Client,
     memory: RequestMemory,
     stream_idle: Duration,
 }

@@ -143,3 +143,25 @@ pub struct CpuPool {
     /// What all processes use of it, averaged over about a second; 0 if that is not known.
     pub busy_cores: f64,
 }
+
+/// The requests of one node, averaged over about five seconds.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub struct RequestRates {
+    /// Requests per second that enter the cluster at its ports, wherever their leaders are.
+    pub entered: f64,
+    /// Requests per second with writes that its leaders serve, without bulk writes.
+    pub writes: f64,
+    /// For how long it has served writes without a break.
+    pub written_ms: u64,
+}
+
+/// The memory of one node for cached columns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ColumnMemory {
+    /// The bytes in use.
+    pub used_bytes: u64,
+    /// The bytes that it may use.
+    pub limit_bytes: u64,
+    /// Whether the columns of a query have not fitted lately.
+    pub is_short: bool,
+}

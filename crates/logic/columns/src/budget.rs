@@ -77,6 +77,16 @@ impl CacheBudget {
         self.used.load(Relaxed)
     }
 
+    /// The bytes that may be used.
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+
+    /// Whether the columns of a query have not fitted lately.
+    pub fn was_short(&self) -> bool {
+        self.limit > 0 && self.grace_end.load(Relaxed) > self.now()
+    }
+
     /// To be called every second. Returns whether idle columns should be evicted now.
     pub fn tick(&self) -> bool {
         if self.ticks.fetch_add(1, Relaxed).is_multiple_of(IDLE_TICKS) {

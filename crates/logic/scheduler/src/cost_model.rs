@@ -28,6 +28,11 @@ pub(crate) struct Placed {
 }
 
 impl Placed {
+    /// What it costs its leader more than a follower.
+    pub fn leading_cores(&self) -> f64 {
+        self.cost.cores() - self.cost.replicated_cores() * self.follower_share
+    }
+
     /// What it costs the member `n`.
     pub fn cores_on(&self, n: u32) -> f64 {
         if n == self.leader {
@@ -63,10 +68,13 @@ pub(crate) struct CostModel {
 impl CostModel {
     /// `None` if the threshold alone decides: the operator has set it, or a node does not report its machine.
     pub fn of(round: &SchedulingRound<'_>) -> Option<Self> {
+        if round.settings.splits_by_threshold { None } else { Self::measured(round) }
+    }
+
+    /// `None` if a node does not report its machine.
+    pub fn measured(round: &SchedulingRound<'_>) -> Option<Self> {
         let nodes = || round.nodes.iter().map(|node_state| node_state.view);
-        if round.settings.splits_by_threshold
-            || nodes().any(|node| node.liveness == Liveness::Up && node.machine.is_none())
-        {
+        if nodes().any(|node| node.liveness == Liveness::Up && node.machine.is_none()) {
             return None;
         }
         let (led, followed) = led_and_followed_cores(round);
@@ -129,7 +137,7 @@ impl CostModel {
     }
 
     /// The highest utilization of node `n` and its pools, if it had `cores` more load.
-    fn utilization(&self, n: u32, cores: f64) -> f64 {
+    pub fn utilization(&self, n: u32, cores: f64) -> f64 {
         let needs = self.needs.get(n as usize).into_iter().flatten().map(|&r| self.resources[r]);
         needs.map(|resource| resource.utilization() + cores / resource.cores).fold(0.0, f64::max)
     }

@@ -17,6 +17,8 @@ pub enum Rule {
     Split,
     /// Merges cold neighbours, and warm ones that are cheaper as one range.
     Merge,
+    /// Gathers the leaders of written ranges where the requests enter, and spreads them when their node runs short.
+    Gather,
     /// Spreads the leaders of hot ranges over nodes.
     LeaderLoad,
     /// Spreads the replicas of hot ranges over nodes.
@@ -25,6 +27,13 @@ pub enum Rule {
     Count,
     /// Balances disk usage.
     Disk,
+}
+
+impl Rule {
+    /// Whether a range that this rule takes from a node should not return there soon.
+    pub(crate) fn is_balancing(self) -> bool {
+        self > Self::Evacuate && self != Self::Gather
+    }
 }
 
 /// A change that the meta service carries out.

@@ -3,6 +3,7 @@
 use crate::format::{Bytes, Percent, Seconds};
 use crate::memory::{Memory, threshold};
 use crate::round::SchedulingRound;
+use crate::rules::gather;
 use crate::rules::placement::spread;
 use crate::rules::split::shared_reads;
 use crate::{ClusterView, Decision, Rule, Settings};
@@ -34,6 +35,7 @@ pub(crate) fn add_missing(
         (Rule::Placement, labels(&round, i)),
         (Rule::Split, load_and_size(&round, i)),
         (Rule::Merge, cold(&round, i)),
+        (Rule::Gather, gather::why_not(&round)),
         (Rule::LeaderLoad, leader(&round, i)),
         (Rule::ReplicaLoad, "hand-overs are enough to even out load".to_owned()),
         (Rule::Count, counts(&round, i)),

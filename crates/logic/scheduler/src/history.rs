@@ -11,6 +11,8 @@ const SMOOTHING_MS: f64 = 3000.0;
 /// For how long a growing end counts as moving after its sample has shown that. A sample covers about two seconds, in which
 /// ids with a coarse time may not move.
 const MOVING_MS: u64 = 10_000;
+/// An average never reaches zero, so fewer operations per second count as none.
+const USED_RATE: f64 = 0.05;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RangeHistory {
@@ -35,6 +37,9 @@ pub(crate) struct RangeHistory {
     pub hot_since_ms: Option<u64>,
     /// Since when both load averages are cold.
     pub cold_since_ms: Option<u64>,
+    /// When it was last seen to be written, and to be read.
+    pub written_ms: Option<u64>,
+    pub read_ms: Option<u64>,
     /// When its leader changed last.
     pub leader_since_ms: Option<u64>,
     /// When it was last split, or created by a split, for whatever reason.
@@ -77,10 +82,12 @@ impl RangeHistory {
 
     /// Whether it left `node` less than `return_after_ms` ago. A return would be thrashing.
     pub fn left_recently(&self, node: NodeId, now_ms: u64, settings: &Settings) -> bool {
-        let is_recent = |&(left, at): &(NodeId, u64)| {
-            left == node && now_ms.saturating_sub(at) < settings.return_after_ms
-        };
-        self.left.iter().any(is_recent)
+        self.left_within(node, now_ms, settings.return_after_ms)
+    }
+
+    /// Whether it left `node`, or found it not ready, less than `within_ms` ago.
+    pub fn left_within(&self, node: NodeId, now_ms: u64, within_ms: u64) -> bool {
+        self.left.iter().any(|&(left, at)| left == node && now_ms.saturating_sub(at) < within_ms)
     }
 
     /// Records that it left `node` for balance.
@@ -129,6 +136,8 @@ impl RangeHistory {
             self.cores += (load.fast.cores - self.cores) * by;
         }
         self.is_frozen = now < self.cooldown_until_ms;
+        self.written_ms = (load.slow.writes > USED_RATE).then_some(now).or(self.written_ms);
+        self.read_ms = (load.slow.reads > USED_RATE).then_some(now).or(self.read_ms);
         let is_cold = load.fast.cores.max(load.slow.cores) < settings.cold_cores;
         self.cold_since_ms = if is_cold { self.cold_since_ms.or(Some(now)) } else { None };
         let is_hot = load.fast.cores > 0.0 && load.fast.cores > threshold(range, view, settings);

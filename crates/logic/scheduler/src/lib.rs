@@ -12,6 +12,7 @@ mod domains;
 mod expected_change;
 mod explain;
 mod format;
+mod gathering;
 mod history;
 mod memory;
 mod moving_end;
@@ -26,7 +27,9 @@ mod view;
 
 pub use decision::{Action, Decision, Rule};
 pub use domains::FailureDomains;
-pub use isotherm_types::load::{CpuPool, HotKey, KeySample, RangeCost, RangeLoad, Rates};
+pub use isotherm_types::load::{
+    ColumnMemory, CpuPool, HotKey, KeySample, RangeCost, RangeLoad, Rates, RequestRates,
+};
 pub use scheduler::Scheduler;
 pub use settings::Settings;
 pub use view::{

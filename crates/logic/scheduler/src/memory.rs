@@ -3,6 +3,7 @@
 
 use crate::column_use::ColumnUse;
 use crate::format::Seconds;
+use crate::gathering::Gathering;
 pub(crate) use crate::history::{RangeHistory, threshold};
 use crate::trials::Trials;
 use crate::{Action, ClusterView, PendingMove, RangeView, Rule, Settings};
@@ -57,6 +58,7 @@ pub(crate) struct Memory {
     /// Index of the range at which the next search for badly placed replicas starts.
     pub cursor: usize,
     pub trials: Trials,
+    pub gathering: Gathering,
     /// Since when the bottleneck of each hot range is saturated.
     pub saturated_since: HashMap<RangeId, u64>,
     /// Since when a gain is predicted for the merge of two warm ranges, each with its version.
@@ -291,8 +293,7 @@ impl Memory {
                 }
                 Action::Transfer { to, .. } => {
                     if range.leader == Some(to) {
-                        let is_balancing = order.rule > Rule::Evacuate;
-                        return done(order.from.filter(|_| is_balancing));
+                        return done(order.from.filter(|_| order.rule.is_balancing()));
                     }
                     if age < ORDER_MS {
                         return true;
@@ -300,8 +301,7 @@ impl Memory {
                 }
                 Action::Move { from, to, .. } => {
                     if has(to) && !has(from) && !is_pending {
-                        let is_balancing = order.rule > Rule::Evacuate;
-                        return done(is_balancing.then_some(from));
+                        return done(order.rule.is_balancing().then_some(from));
                     }
                     if is_pending || age < ORDER_MS {
                         return true;

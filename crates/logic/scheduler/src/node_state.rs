@@ -2,6 +2,7 @@
 
 use crate::{DesiredState, Liveness, NodeView, Settings};
 use isotherm_types::NodeId;
+use isotherm_types::labels::zone_of;
 
 /// One node in one scheduling round.
 #[derive(Debug)]
@@ -54,6 +55,10 @@ impl<'a> NodeState<'a> {
 
     pub fn id(&self) -> NodeId {
         self.view.id
+    }
+
+    pub fn zone(&self) -> Option<&'a str> {
+        zone_of(&self.view.labels)
     }
 
     /// Whether both nodes are known to have the same address.

@@ -33,13 +33,15 @@ pub(crate) struct SchedulingRound<'a> {
     pub cores: Vec<f64>,
     /// Whether an action may be ordered for a range: it has a leader, and no other change is pending.
     pub is_free: Vec<bool>,
+    /// Whether the leader of a range is gathered. It then counts with its load, but not among the leaders of its node.
+    pub is_gathered: Vec<bool>,
     pub decisions: Vec<Decision>,
     pending: HashMap<RangeId, &'a PendingMove>,
     merging: HashMap<RangeId, &'a PendingMerge>,
     offsets: Vec<u32>,
     members: Vec<u32>,
     pub(crate) ordinals: HashMap<NodeId, u32>,
-    declined: [usize; 9],
+    declined: [usize; 10],
     /// Number of values of each label, the most significant label first.
     pub label_values: Vec<usize>,
     /// Whether the last label is the host of the node.
@@ -63,13 +65,14 @@ impl<'a> SchedulingRound<'a> {
             leaders: Vec::with_capacity(view.ranges.len()),
             cores: Vec::with_capacity(view.ranges.len()),
             is_free: Vec::with_capacity(view.ranges.len()),
+            is_gathered: vec![false; view.ranges.len()],
             decisions: Vec::new(),
             pending: view.moves.iter().map(|m| (m.range, m)).collect(),
             merging: view.merges.iter().flat_map(|m| [(m.left, m), (m.right, m)]).collect(),
             offsets: vec![0],
             members: Vec::with_capacity(view.ranges.len() * 3),
             ordinals: (0..).zip(view.nodes.keys()).map(|(number, &id)| (id, number)).collect(),
-            declined: [0; 9],
+            declined: [0; 10],
             label_values: Vec::new(),
             has_hosts: false,
         };
@@ -278,7 +281,7 @@ impl<'a> SchedulingRound<'a> {
             from: range.leader,
             pieces: Vec::<Piece>::new(),
             leads: false,
-            can_wait: matches!(rule, Rule::LeaderLoad | Rule::Count),
+            can_wait: matches!(rule, Rule::Gather | Rule::LeaderLoad | Rule::Count),
         };
         more(&mut order);
         let leader = self.leaders[i];

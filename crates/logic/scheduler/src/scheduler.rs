@@ -3,8 +3,8 @@
 use crate::memory::Memory;
 use crate::round::SchedulingRound;
 use crate::rules::{
-    count, disk, evacuate, leader_load, merge, placement, repair, replica_load, split, surplus,
-    trial, warm_merge,
+    count, disk, evacuate, gather, leader_load, merge, placement, repair, replica_load, split,
+    surplus, trial, warm_merge,
 };
 use crate::{Action, ClusterView, Decision, Settings};
 use isotherm_types::RangeId;
@@ -60,6 +60,16 @@ impl Scheduler {
         self.memory.postpone_order(action, now_ms);
     }
 
+    /// Why the leaders of written ranges stand where they do; `None` without a lasting load.
+    pub fn leaders_summary(&self) -> Option<&str> {
+        self.memory.gathering.summary.as_deref()
+    }
+
+    /// The zone to which the meta leader should move now, because the leaders of ranges have gathered there.
+    pub fn meta_zone(&self) -> Option<&str> {
+        self.memory.gathering.meta_zone.as_deref()
+    }
+
     /// What every rule decides about one range in `view`. Changes no state.
     pub fn explain(&self, view: &ClusterView, range: RangeId) -> Vec<Decision> {
         let mut copy = self.clone();
@@ -84,6 +94,7 @@ impl Scheduler {
         self.memory.observe(view, &self.settings);
         if !self.settings.enabled {
             self.memory.trials.discard_running(view.now_ms);
+            self.memory.gathering.end();
             return Vec::new();
         }
         let settings = self.settings.grown(view);
@@ -102,7 +113,7 @@ impl Scheduler {
             rule(&mut round);
         }
         if round.memory.warm_up_left_ms(view.now_ms, &self.settings) == 0 {
-            for rule in [leader_load::run, replica_load::run, count::run, disk::run] {
+            for rule in [gather::run, leader_load::run, replica_load::run, count::run, disk::run] {
                 rule(&mut round);
             }
         }

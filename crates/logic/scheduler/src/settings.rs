@@ -65,6 +65,14 @@ pub struct Settings {
     pub return_after_ms: u64,
     /// A node whose disk usage exceeds this share receives no replicas.
     pub disk_full: f64,
+    /// The zone that the operator wants leaders to gather in.
+    pub leader_zone: Option<String>,
+    /// Leaders gather, or go to another site, after the reason has lasted this long.
+    pub gather_after_ms: u64,
+    /// Leaders gather only on nodes whose predicted utilization is lower, or no higher than before.
+    pub gather_below: f64,
+    /// Gathered leaders may spread at this utilization.
+    pub spread_above: f64,
 }
 
 impl Settings {
@@ -125,6 +133,10 @@ impl Settings {
             merges_at_once: 4,
             return_after_ms: 60_000,
             disk_full: 0.95,
+            leader_zone: settings::LEADERS_ZONE.get(changed),
+            gather_after_ms: 20_000,
+            gather_below: 0.6,
+            spread_above: SATURATED,
         }
     }
 }

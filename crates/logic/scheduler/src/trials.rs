@@ -90,17 +90,22 @@ impl Trial {
         self.predicted.is_none() && self.is_running() && self.phase != Phase::Undoing
     }
 
-    fn backoff_left_ms(&self, now_ms: u64) -> u64 {
+    pub fn backoff_left_ms(&self, now_ms: u64) -> u64 {
         let pause = BACKOFF.pause(self.failures.saturating_sub(1)).as_millis() as u64;
         if self.phase == Phase::Failed { pause.saturating_sub(self.age_ms(now_ms)) } else { 0 }
     }
 
     /// Both gains and the state, for reasons.
     pub fn describe(&self, now_ms: u64) -> String {
+        self.describe_as(&format!("{} pieces", self.boundaries.len() + 1), now_ms)
+    }
+
+    /// Like [`Self::describe`], for the trial of `what`.
+    pub fn describe_as(&self, what: &str, now_ms: u64) -> String {
         let predicted = self.predicted.map(|gain| format!(", predicted gain {}", Gain(gain)));
         let measured = self.measured.map(|gain| format!(", measured gain {}", Gain(gain)));
         let state = match self.phase {
-            Phase::Placing if self.predicted.is_some() => "the pieces go to their nodes",
+            Phase::Placing if !self.targets.is_empty() => "the pieces go to their nodes",
             Phase::Placing | Phase::Settling | Phase::Measuring { .. } => "being measured",
             Phase::Undoing => "being undone",
             Phase::Kept => "kept",
@@ -110,8 +115,7 @@ impl Trial {
         let left = self.backoff_left_ms(now_ms);
         let pause = (left > 0).then(|| format!(", no further trial for {}", Seconds(left)));
         format!(
-            "trial of {} pieces{}{}: {state}{}",
-            self.boundaries.len() + 1,
+            "trial of {what}{}{}: {state}{}",
             predicted.unwrap_or_default(),
             measured.unwrap_or_default(),
             pause.unwrap_or_default()

@@ -1,6 +1,6 @@
 //! Known state of the cluster at one instant.
 
-use crate::{CpuPool, RangeCost, RangeLoad};
+use crate::{ColumnMemory, CpuPool, RangeCost, RangeLoad, RequestRates};
 use isotherm_types::health::Impairment;
 use isotherm_types::{Key, NodeId, RangeDescriptor, RangeId, ReplicaId};
 use std::collections::BTreeMap;
@@ -54,6 +54,10 @@ pub struct NodeView {
     pub machine: Option<CpuPool>,
     /// The quota of its control group, if that is less than the machine has.
     pub quota: Option<CpuPool>,
+    /// Its requests; `None` if it does not report them.
+    pub requests: Option<RequestRates>,
+    /// Its memory for cached columns.
+    pub columns: ColumnMemory,
     /// Size of the disk.
     pub disk_total_bytes: u64,
     /// Free space on the disk.
@@ -159,4 +163,6 @@ pub struct ClusterView {
     /// Replicas beyond this number are removed; `None`: none is. Unlike `replicas_wanted`, it does not depend on
     /// the nodes: only an operator gives up copies.
     pub replicas_max: Option<usize>,
+    /// The zone of the meta leader, if it has one.
+    pub meta_zone: Option<String>,
 }

@@ -369,6 +369,11 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Within(18 * SENTENCE + 3 * (TEXT_BYTES_MAX + 8)),
         "meta/src/warnings.rs",
     ),
+    (
+        "isotherm.internal.v1.StatusResponse.leaders",
+        Bytes(TEXT_BYTES_MAX),
+        "meta/src/service/status.rs",
+    ),
     ("isotherm.internal.v1.StatusResponse.member_zones", Items(MEMBERS_MAX), "meta/src/config.rs"),
     ("isotherm.internal.v1.ListMembersResponse.zones", Items(MEMBERS_MAX), "meta/src/config.rs"),
     ("isotherm.internal.v1.MembersResponse.zone", Bytes(LABEL_BYTES_MAX), "meta/src/config.rs"),

@@ -92,6 +92,7 @@ pub fn status(health: &ClusterHealth) -> Value {
             "to_remove": count.to_remove,
         })),
         "zones": zones,
+        "leaders": health.leaders,
         "tolerated_failures": {
             "nodes": redundancy.map(|r| r.tolerated_node_failures),
             "meta_members": redundancy.map(|r| r.tolerated_member_failures),

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use std::time::{Duration, SystemTime};
 use value::{
     boolean, duration, duration_or_off, hibernation, latency, millis, number, replicas, rfc3339,
-    size, text, time,
+    size, text, time, zone,
 };
 
 /// Defines a [`Setting`] for each entry, and lists it in [`DEFINITIONS`].
@@ -106,6 +106,13 @@ settings! {
         parse: duration,
         help: "How long overwritten and deleted values can still be read at their time, such as \
                `10m` or `1h 30m`; from 1s to 30d. Reads that take longer hold them themselves.",
+    }
+    LEADERS_ZONE: Option<String> {
+        name: "leaders.zone",
+        default: "",
+        parse: zone,
+        help: "The zone in which the leaders of written ranges and the meta leader gather, as long as its nodes can \
+               carry the load. If this is empty, they gather where most requests enter.",
     }
     MERGE_AFTER_MS: u64 {
         name: "merge.after",

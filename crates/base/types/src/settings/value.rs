@@ -1,5 +1,6 @@
 //! Values of settings as operators write them. The errors say what is wrong with a value.
 
+use crate::limits::LABEL_BYTES_MAX;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::{Duration, SystemTime};
@@ -35,6 +36,14 @@ impl FromStr for ReadConfirm {
 
 pub fn text(value: &str) -> Result<String, String> {
     Ok(value.to_owned())
+}
+
+/// The name of a zone, or nothing.
+pub fn zone(value: &str) -> Result<Option<String>, String> {
+    if value.len() > LABEL_BYTES_MAX {
+        return Err(format!("the name of a zone has at most {LABEL_BYTES_MAX} bytes"));
+    }
+    Ok((!value.is_empty()).then(|| value.to_owned()))
 }
 
 pub fn replicas(value: &str) -> Result<usize, String> {

@@ -97,7 +97,8 @@ fn leaders(round: &mut SchedulingRound<'_>) {
     let mut led: Vec<Vec<u32>> = vec![Vec::new(); round.nodes.len()];
     let is_over = flags(round, &over);
     for (i, &leader) in (0u32..).zip(&round.leaders) {
-        if is_over.get(leader as usize).copied().unwrap_or(false) && round.is_free[i as usize] {
+        let may_go = round.is_free[i as usize] && !round.is_gathered[i as usize];
+        if is_over.get(leader as usize).copied().unwrap_or(false) && may_go {
             led[leader as usize].push(i);
         }
     }
@@ -189,7 +190,8 @@ fn supply_stranded(round: &mut SchedulingRound<'_>) {
         return;
     }
     let is_spare = |&i: &usize| {
-        round.node(round.leaders[i]).is_some_and(|node| node.leaders as f64 > fair.mean)
+        !round.is_gathered[i]
+            && round.node(round.leaders[i]).is_some_and(|node| node.leaders as f64 > fair.mean)
     };
     let mut spare: Vec<usize> = (0..round.view.ranges.len()).filter(is_spare).collect();
     let members: Vec<u32> = spare.iter().flat_map(|&i| round.members(i)).copied().collect();

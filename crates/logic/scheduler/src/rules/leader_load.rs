@@ -49,7 +49,7 @@ pub(crate) fn run(round: &mut SchedulingRound<'_>) {
     }
 }
 
-/// The ranges that each of `nodes` leads, by node index, the hottest first.
+/// The ranges that each of `nodes` leads, by node index, the hottest first. Gathered ones are left out.
 pub(crate) fn ranges_led_by(
     round: &SchedulingRound<'_>,
     nodes: impl Iterator<Item = u32>,
@@ -60,7 +60,9 @@ pub(crate) fn ranges_led_by(
     }
     let mut led: Vec<Vec<u32>> = vec![Vec::new(); round.nodes.len()];
     for (i, &leader) in (0u32..).zip(&round.leaders) {
-        if is_wanted.get(leader as usize).copied().unwrap_or(false) {
+        if is_wanted.get(leader as usize).copied().unwrap_or(false)
+            && !round.is_gathered[i as usize]
+        {
             led[leader as usize].push(i);
         }
     }

@@ -109,6 +109,20 @@ fn advance(
                 trial.enter(Phase::Settling, now);
             }
         }
+        _ => observe(round, model, trial, pieces),
+    }
+}
+
+/// Measures `pieces` once they are in place, and then judges the trial.
+pub(super) fn observe(
+    round: &SchedulingRound<'_>,
+    model: Option<&CostModel>,
+    trial: &mut Trial,
+    pieces: Range<usize>,
+) {
+    let now = round.view.now_ms;
+    let age = trial.age_ms(now);
+    match trial.phase {
         Phase::Settling if age >= round.settings.cooldown_ms => {
             trial.enter(Phase::Measuring { sum: Measurement::default(), views: 0 }, now);
         }
@@ -133,7 +147,7 @@ fn advance(
                 }
             }
         }
-        Phase::Settling | Phase::Kept | Phase::Failed | Phase::Discarded => {}
+        _ => {}
     }
 }
 

@@ -4,7 +4,7 @@
 use super::demand::ClosedLoop;
 use super::simulation::{REPORT_MS, Simulation};
 use super::world::{TICK_MS, key, numbers};
-use crate::{CpuPool, KeySample, RangeCost, Rates};
+use crate::{CpuPool, KeySample, RangeCost, Rates, RequestRates};
 use std::collections::BTreeMap;
 
 /// CPU seconds of a leader.
@@ -56,7 +56,7 @@ impl Simulation {
         let of_machine = of_nodes.values().sum::<f64>() + CLIENT;
         let limits = of_nodes.values().map(|cost| self.setup.capacity / cost);
         let limit = limits.fold(load.machine_cores / of_machine, f64::min) * USABLE;
-        self.throughput = limit.min(f64::from(load.clients) / LATENCY);
+        self.throughput = limit.min(f64::from(load.clients) / LATENCY).min(self.rate_max);
         let rate = self.throughput * (0.95 + 0.1 * self.random.f64());
         let over = |ms: f64| move |old: f64, new: f64| old + (new - old) * TICK_MS as f64 / ms;
         let (fast, slow) = (over(1000.0), over(10_000.0));
@@ -68,6 +68,17 @@ impl Simulation {
             let quota =
                 CpuPool { id: id.0, cores: node.capacity_cores, busy_cores: node.load_cores };
             node.quota = (quota.cores < load.machine_cores).then_some(quota);
+            let Some(callers) = &self.callers else { continue };
+            let ranges = self.view.ranges.iter().zip(&shares);
+            let led: f64 =
+                ranges.filter(|(r, _)| r.leader == Some(*id)).map(|(_, share)| share).sum();
+            let entered = if callers.contains(id) { rate / callers.len() as f64 } else { 0.0 };
+            let (writes, before) = (rate * led * load.writes, node.requests.unwrap_or_default());
+            node.requests = Some(RequestRates {
+                entered: over(5000.0)(before.entered, entered),
+                writes: over(5000.0)(before.writes, writes),
+                written_ms: if writes > 0.0 { before.written_ms + TICK_MS } else { 0 },
+            });
         }
         let now = self.now_ms();
         for (range, share) in self.view.ranges.iter_mut().zip(shares) {

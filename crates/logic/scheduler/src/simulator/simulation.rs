@@ -49,7 +49,12 @@ pub struct Simulation {
     pub dashboard: Option<Dashboard>,
     /// Requests per second of the closed loop.
     pub throughput: f64,
-    pub(super) scheduler: Scheduler,
+    /// The requests per second beyond which the closed loop asks for no more.
+    pub rate_max: f64,
+    /// The nodes at which its requests enter, in equal shares. `None`: nodes report no requests.
+    pub callers: Option<Vec<NodeId>>,
+    /// A test replaces it to simulate a new meta leader.
+    pub scheduler: Scheduler,
     pub(super) setup: Setup,
     pub(super) random: fastrand::Rng,
     pub(super) actual: Vec<ActualLoad>,
@@ -74,6 +79,7 @@ impl Simulation {
             merges: Vec::new(),
             replicas_wanted: setup.replicas,
             replicas_max: Some(setup.replicas),
+            meta_zone: None,
         };
         let mut run = Self {
             actual: vec![ActualLoad::default(); view.ranges.len()],
@@ -88,6 +94,8 @@ impl Simulation {
             closed_loop: None,
             dashboard: None,
             throughput: 0.0,
+            rate_max: f64::INFINITY,
+            callers: None,
             view,
             demand,
             scheduler,

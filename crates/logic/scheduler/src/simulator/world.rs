@@ -1,6 +1,6 @@
 //! What a simulated cluster is made of: its initial state, its keys, and the actual load of a range.
 
-use crate::{DesiredState, Liveness, NodeView, RangeCost, RangeLoad, RangeView};
+use crate::{ColumnMemory, DesiredState, Liveness, NodeView, RangeCost, RangeLoad, RangeView};
 use isotherm_types::{Key, KeyRange, NodeId, RangeDescriptor, RangeId};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -71,6 +71,8 @@ impl Setup {
             load_cores: 0.0,
             machine: None,
             quota: None,
+            requests: None,
+            columns: ColumnMemory::default(),
             disk_total_bytes: 1 << 40,
             disk_free_bytes: 1 << 40,
             is_read_only: false,

@@ -187,6 +187,7 @@ fn every_range_can_be_explained_and_explaining_changes_nothing() {
          Placement: leave r2: nodes have no labels
          Split: leave r2: 0.02 cores of 0.25: not hot; 12 MiB of 256 MiB: not large
          Merge: leave r2: 0.02 cores, cold is below 0.01
+         Gather: leave r2: not all nodes report where requests enter
          LeaderLoad: leave r2: its leader n2 carries 2 %, the mean is 1 % and differences up to 2 % are even
          ReplicaLoad: leave r2: hand-overs are enough to even out load
          Count: leave r2: replicas are even: n2 has 3, n3 has 3, n1 has 3, the mean is 3.0

@@ -4,6 +4,7 @@ mod balance;
 mod damage;
 mod dashboard;
 mod gains;
+mod gathering;
 mod health;
 mod memory;
 mod merges;

@@ -1,8 +1,9 @@
 //! Random views, also inconsistent ones: decisions must be valid and made without a panic.
 
 use crate::{
-    Action, ClusterView, CpuPool, Decision, DesiredState, KeySample, Liveness, NodeView,
-    PendingMerge, PendingMove, RangeCost, RangeLoad, RangeView, Rates, Scheduler, Settings,
+    Action, ClusterView, ColumnMemory, CpuPool, Decision, DesiredState, KeySample, Liveness,
+    NodeView, PendingMerge, PendingMove, RangeCost, RangeLoad, RangeView, Rates, RequestRates,
+    Scheduler, Settings,
 };
 use isotherm_types::{
     Key, KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole,
@@ -38,7 +39,7 @@ fn node(id: u64) -> impl Strategy<Value = NodeView> {
         1 => Just(DesiredState::Draining),
         1 => Just(DesiredState::Decommissioning),
     ];
-    let labels = prop::collection::btree_map("[zr]", "[abc]", 0..3);
+    let labels = prop::collection::btree_map("zone|r", "[abc]", 0..3);
     let disk = (bytes(), bytes(), prop::bool::weighted(0.1), prop::bool::weighted(0.1));
     (prop::option::of("[a-f]"), liveness, intent, labels, cores(), cores(), disk).prop_map(
         move |(address, liveness, intent, labels, capacity_cores, load_cores, disk)| NodeView {
@@ -55,6 +56,16 @@ fn node(id: u64) -> impl Strategy<Value = NodeView> {
                 cores: capacity_cores,
                 busy_cores: 0.0,
             }),
+            requests: Some(RequestRates {
+                entered: 10.0 * load_cores,
+                writes: 9.0,
+                written_ms: disk.1,
+            }),
+            columns: ColumnMemory {
+                used_bytes: disk.1,
+                limit_bytes: disk.0,
+                is_short: disk.1 > disk.0,
+            },
             disk_total_bytes: disk.0,
             disk_free_bytes: disk.1,
             is_read_only: disk.2,
@@ -221,6 +232,7 @@ fn view() -> impl Strategy<Value = ClusterView> {
                 .collect(),
             replicas_wanted,
             replicas_max: (ids < 500).then_some(replicas_wanted),
+            meta_zone: ids.is_multiple_of(2).then(|| "a".to_owned()),
         },
     )
 }

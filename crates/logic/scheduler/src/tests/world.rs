@@ -1,8 +1,8 @@
 //! A scripted cluster with its own clock, for tests.
 
 use crate::{
-    Action, ClusterView, Decision, DesiredState, KeySample, Liveness, NodeView, PendingMove,
-    RangeCost, RangeLoad, RangeView, Rates, Rule, Scheduler, Settings,
+    Action, ClusterView, ColumnMemory, Decision, DesiredState, KeySample, Liveness, NodeView,
+    PendingMove, RangeCost, RangeLoad, RangeView, Rates, Rule, Scheduler, Settings,
 };
 use isotherm_types::{
     Key, KeyRange, NodeId, RangeDescriptor, RangeId, ReplicaDescriptor, ReplicaId, ReplicaRole,
@@ -50,6 +50,8 @@ impl World {
             load_cores: 0.0,
             machine: None,
             quota: None,
+            requests: None,
+            columns: ColumnMemory::default(),
             disk_total_bytes: 100 << 30,
             disk_free_bytes: 90 << 30,
             is_read_only: false,

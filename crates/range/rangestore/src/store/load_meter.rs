@@ -8,7 +8,7 @@ use super::Store;
 use crate::load::Counted;
 use crate::replica::MANY_COLUMN_ROWS;
 use isotherm_proto::internal::ColumnState;
-use isotherm_types::load::{HotKey, RangeCost, Rates};
+use isotherm_types::load::{ColumnMemory, HotKey, RangeCost, Rates};
 use isotherm_types::{NodeId, RangeId};
 use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -97,6 +97,18 @@ impl RangeAverages {
             slow,
             cost: RangeCost::default(),
             has_columns: false,
+        }
+    }
+}
+
+impl Store {
+    /// The memory for cached columns, for the scheduler.
+    pub fn column_memory(&self) -> ColumnMemory {
+        let budget = &self.ctx.columns;
+        ColumnMemory {
+            used_bytes: budget.used() as u64,
+            limit_bytes: budget.limit() as u64,
+            is_short: budget.was_short(),
         }
     }
 }

@@ -82,6 +82,11 @@ impl RedisServer {
         open.set(0.0);
     }
 
+    /// How many commands of its own clients it has answered.
+    pub fn commands_answered(&self) -> u64 {
+        self.shared.commands_answered()
+    }
+
     /// How many scripts the setting `redis.scripts` has refused lately.
     pub fn scripts_refused(&self) -> u64 {
         self.shared.scripts.refused()

@@ -9,7 +9,7 @@ use isotherm_admission::PipelineAdmission;
 use isotherm_gateway::Gateway;
 use isotherm_memory::Pool;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicUsize};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering::Relaxed};
 use tokio::time::Instant;
 
 /// What a user may queue even on a small node, up to a quarter of the request memory.
@@ -53,5 +53,10 @@ impl Shared {
             open: AtomicI64::new(0),
             answered: AtomicUsize::new(0),
         }
+    }
+
+    /// The commands that all sessions have answered.
+    pub fn commands_answered(&self) -> u64 {
+        self.answered.load(Relaxed) as u64
     }
 }

@@ -145,7 +145,7 @@ pub const RUNNING: &[Row] = &[
     row(
         "status",
         0,
-        "{\"bootstrapped\":true,\"cluster_id\":\"#\",\"healthy\":true,\"meta\":{\"leader\":1,\"members\":[{…}]},\
+        "{\"bootstrapped\":true,\"cluster_id\":\"#\",\"healthy\":true,\"leaders\":null,\"meta\":{\"leader\":1,\"members\":[{…}]},\
          \"nodes\":[{\"address\":…}],\"problems\":[],\"ranges\":{\"replicas_catching_up\":0,\"total\":2,\
          \"unavailable\":0,\"under_replicated\":0},\"replicas\":{\"configured\":#,…},\
          \"tolerated_failures\":{\"meta_members\":0,\"nodes\":#},\"transaction_waits\":[],\"warnings\":[],\"zones\":null}\n",
