@@ -177,6 +177,7 @@ fn frozen_clocks_find_each_broken_rule_of_leased_timestamps() {
         ("lease-reads", "Return: the snapshot at"),
         ("lease-takeover", "Takeover: the snapshot at"),
         ("lease-prepares", "Commit: a transaction is not atomic"),
+        ("write-confirmation", "Pause: a write was acknowledged at"),
     ] {
         let output = text(&seeds(&["--without", rule, "--count", "2", "--keep-going"]));
         assert!(output.contains(report), "{rule}: {output}");

@@ -24,6 +24,8 @@ pub struct History {
     /// The keys of each write, and its timestamp if it was acknowledged.
     writes: Vec<(Vec<Key>, Option<Timestamp>)>,
     snapshots: Vec<Snapshot>,
+    /// Timestamps of acknowledged writes, each with one that was issued before the write began.
+    ordered: Vec<(Timestamp, Timestamp)>,
 }
 
 /// What the leader of `span` has served for the timestamp `at`.
@@ -37,7 +39,7 @@ struct Snapshot {
 
 impl History {
     pub fn new(session: OpenSessionResponse) -> Self {
-        Self { session, writes: Vec::new(), snapshots: Vec::new() }
+        Self { session, writes: Vec::new(), snapshots: Vec::new(), ordered: Vec::new() }
     }
 
     /// Number of acknowledged writes.
@@ -76,6 +78,20 @@ impl History {
         ts
     }
 
+    /// Like [`Self::write`], for a write that may be acknowledged only above the timestamp `issued`.
+    pub async fn write_after(&mut self, leader: &Leadership<'_>, prefix: &str, issued: Timestamp) {
+        let acknowledged = self.write(leader, &[prefix]).await;
+        self.ordered.extend(acknowledged.map(|ts| (ts, issued)));
+    }
+
+    /// Whether the last snapshot has the last write.
+    pub fn has_served_last_write(&self) -> bool {
+        let (Some((keys, _)), Some(snapshot)) = (self.writes.last(), self.snapshots.last()) else {
+            return false;
+        };
+        snapshot.rows.iter().any(|(key, _)| keys.contains(key))
+    }
+
     /// Has `leader` serve a scan of its range, and a round of a watch. Each fits into one page.
     pub async fn read(&mut self, leader: &Leadership<'_>, at: Timestamp) -> anyhow::Result<()> {
         let (node, range, span) = (leader.node, &leader.range, &leader.range.span);
@@ -98,6 +114,9 @@ impl History {
 
     /// Fails if the cluster has broken a promise. Call it after the repair.
     pub async fn check(&self, client: &Client) -> anyhow::Result<()> {
+        for (ts, issued) in &self.ordered {
+            ensure!(ts > issued, "a write was acknowledged at {ts}, but began after {issued}");
+        }
         let end = wait_for("a timestamp", async || anyhow::Ok(client.timestamp().await?)).await?;
         let all = wait_for("a scan", async || rows_at(client, KeyRange::all(), end).await).await?;
         for (keys, acknowledged) in &self.writes {

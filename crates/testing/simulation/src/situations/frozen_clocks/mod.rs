@@ -81,6 +81,8 @@ async fn start(operator: &Operator) -> anyhow::Result<()> {
 
 /// Builds `plot` until it comes about, and checks every attempt. Returns the number of acknowledged writes of the last one.
 async fn check(plot: Plot, cluster: &QuietCluster<'_>, rng: &mut Rng) -> anyhow::Result<usize> {
+    cluster.client.admin().set_setting("read.confirm", plot.read_confirm()).await?;
+    sleep(SETTLE).await;
     let mut misses = Vec::new();
     for _ in 0..ATTEMPTS_MAX {
         let session = async || cluster.nodes[0].open_session().await.context("it is refused");

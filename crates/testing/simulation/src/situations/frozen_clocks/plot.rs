@@ -46,10 +46,17 @@ pub enum Plot {
     Takeover,
     /// It has served the snapshot itself, returns to the deposed leader, and writes.
     Return,
+    /// It was paused together with the deposed leader and all of their clocks, and writes. That takes effect, but is not confirmed.
+    Pause,
 }
 
 impl Plot {
-    pub const ALL: [Self; 3] = [Self::Commit, Self::Takeover, Self::Return];
+    pub const ALL: [Self; 4] = [Self::Commit, Self::Takeover, Self::Return, Self::Pause];
+
+    /// The value of `read.confirm` that it needs.
+    pub fn read_confirm(self) -> &'static str {
+        if self == Self::Pause { "quorum" } else { "lease" }
+    }
 
     /// Leaves the faults in place. An error only says why the plot has not come about.
     pub async fn build(
@@ -77,6 +84,13 @@ impl Plot {
         history.write(&primary, &[PRIMARY, OTHER]).await.context("no commit before the cut")?;
         sleep_until(cut_at).await;
         isolate(cluster, old, &others).await?;
+        if self == Self::Pause {
+            let at = pause_until_successor(cluster, [old, stale.host], &others).await?;
+            history.write_after(&primary, PRIMARY, at).await;
+            history.read(&primary, at).await?;
+            ensure!(history.has_served_last_write(), "the node gets no stale timestamp");
+            return Ok(());
+        }
         let at = first_timestamp(&others).await?;
 
         if self == Self::Return {
@@ -143,6 +157,22 @@ async fn first_timestamp(members: &[HostId]) -> anyhow::Result<Timestamp> {
         sleep(PAUSE).await;
     }
     bail!("no successor in time")
+}
+
+/// Pauses `hosts` with their clocks until one of `members` issues a timestamp, and returns that.
+async fn pause_until_successor(
+    cluster: &QuietCluster<'_>,
+    hosts: [HostId; 2],
+    members: &[HostId],
+) -> anyhow::Result<Timestamp> {
+    for host in hosts {
+        cluster.control.send(Event::PauseWithClocks(host));
+    }
+    let at = first_timestamp(members).await;
+    for host in hosts {
+        cluster.control.send(Event::Resume(host));
+    }
+    at
 }
 
 /// The write for which `old` offers a timestamp that is too low. By the rules the node then waits for a confirmed one.
