@@ -20,6 +20,9 @@ const PROMPT_ROUNDS: usize = 2;
 const ROUND_INTERVAL: Duration = Duration::from_millis(1);
 /// Maximum rounds in flight.
 const ROUNDS_MAX: usize = 128;
+/// A round needs a heartbeat that is at most this old. A node asks for leased timestamps for 250 ms after a round, which a slow clock
+/// can stretch to 313 ms. That must end within the 500 ms for which members elect no successor after a heartbeat.
+const HEARTBEAT_AGE_MAX: Duration = Duration::from_millis(180);
 /// Maximum requests per round.
 const BATCH_MAX: usize = 1024;
 /// How long a request may wait for a window.
@@ -111,7 +114,7 @@ async fn ensure_leadership(shared: &Shared) -> Result<u64, OracleRefusal> {
     }
     let deadline = Instant::now() + UNDECIDED_TIMEOUT;
     loop {
-        let result = shared.group.confirm_term().await;
+        let result = shared.group.confirm_term(HEARTBEAT_AGE_MAX).await;
         // For moments no leader is known although this member may still lead: try again, in a new
         // round.
         let is_undecided = result == Err(GroupError::NotLeader { leader: None })

@@ -7,7 +7,8 @@ use isotherm_types::{RaftTiming, Timestamp};
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
-/// Least time between the start of a request and the end of the lease. With less, its response would often come too late.
+/// Least time between the start of a request and the end of the lease. With less, its response would often come too late. The
+/// rounds of the oracle also rely on it, because they accept a heartbeat from before the request.
 const MARGIN: Duration = Duration::from_millis(150);
 
 /// What a node knows about the lease of the oracle.

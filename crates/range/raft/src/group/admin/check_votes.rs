@@ -22,11 +22,13 @@ const LATE_MARGIN: Duration = Duration::from_millis(10);
 
 impl<M: StateMachine> Group<M> {
     /// The term in which this member leads, confirmed by a quorum after this call began. It costs less than
-    /// [`Self::ensure_leadership`], but entries of earlier leaders may not be applied yet.
-    pub async fn confirm_term(&self) -> Result<u64, GroupError> {
+    /// [`Self::ensure_leadership`], but entries of earlier leaders may not be applied yet. After a success, the lease of this
+    /// member is from a heartbeat that was sent at most `age_max` before this call.
+    pub async fn confirm_term(&self, age_max: Duration) -> Result<u64, GroupError> {
         let instance = self.running()?;
+        let leased = instance.leadership().filter(|of| instance.has_lease(*of, age_max));
         let (Some(leadership), Some((members, round_trip))) =
-            (instance.leadership(), self.nearest_quorum(&instance))
+            (leased, self.nearest_quorum(&instance))
         else {
             return self.ensure_leadership().await;
         };
