@@ -167,11 +167,6 @@ impl FailureDetector {
         self.state.lock().peers.retain(|peer, _| keep(*peer));
     }
 
-    /// The usual round trip to `peer`, if it has answered recently.
-    pub fn round_trip_to(&self, peer: NodeId) -> Option<Duration> {
-        self.state.lock().peers.get(&peer)?.round_trip()
-    }
-
     /// Whether the answers of `peer` are often too late.
     pub fn suspects(&self, peer: NodeId) -> bool {
         self.state.lock().is(peer, Standing::Suspected)

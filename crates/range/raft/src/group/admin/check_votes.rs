@@ -61,13 +61,14 @@ impl<M: StateMachine> Group<M> {
         let heartbeat = Duration::from_millis(self.timing.heartbeat_ms);
         let mut others = Vec::new();
         for (id, silence) in silences.into_iter().filter(|(id, _)| id.get() != self.member.get()) {
-            let round_trip = self.detector.round_trip_to(NodeId(id.get())).unwrap_or_default();
-            let is_silent = silence.is_none_or(|silence| silence > (heartbeat + round_trip) * 2);
+            let round_trip = self.detector.recent_round_trip(NodeId(id.get()));
+            let silence_max = (heartbeat + round_trip.unwrap_or_default()) * 2;
+            let is_silent = silence.is_none_or(|silence| silence > silence_max);
             others.push((is_silent, round_trip, id.get()));
         }
-        others.sort_unstable();
+        others.sort_by_key(|(is_silent, trip, id)| (*is_silent, trip.is_none(), *trip, *id));
         let asked = others.get(..voters / 2)?;
-        let round_trip = asked.iter().map(|(_, round_trip, _)| *round_trip).max();
+        let round_trip = asked.iter().filter_map(|(_, round_trip, _)| *round_trip).max();
         Some((asked.iter().map(|(_, _, id)| *id).collect(), round_trip.unwrap_or_default()))
     }
 
