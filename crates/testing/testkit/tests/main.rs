@@ -36,6 +36,7 @@ mod foreign_members;
 mod frozen_leader;
 mod full_and_hanging_disks;
 mod gateway;
+mod gathering;
 mod golden;
 mod growth;
 mod healing;
