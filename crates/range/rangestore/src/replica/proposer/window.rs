@@ -9,12 +9,18 @@
 //! processors and disks. So the entries are as large as the same load would make them without the distance.
 
 use crate::context::StoreTuning;
+use isotherm_raft::log_store::READ_BYTES_MAX;
+use isotherm_rangestate::sizes::{SHARED_ENTRY_BYTES_MAX, SHARED_ENTRY_OPS_MAX};
 use std::time::{Duration, Instant};
 
 /// Most entries in flight on a slow link.
 pub const ENTRIES_MAX: usize = 64;
-/// No entry begins beyond the slots while those in flight have the operations or the bytes of this number of full entries.
-const FULL_ENTRIES_MAX: usize = 4;
+/// No entry begins beyond the slots while those in flight have this weight of operations …
+const OPS_MAX: usize = 4 * SHARED_ENTRY_OPS_MAX;
+/// … or these bytes.
+const BYTES_MAX: usize = 2 * SHARED_ENTRY_BYTES_MAX;
+// A follower with a full disk accepts inherited entries only in one request. That needs space for one more entry, and for framing.
+const _: () = assert!(BYTES_MAX + 2 * SHARED_ENTRY_BYTES_MAX <= READ_BYTES_MAX);
 /// A shorter round trip is below the resolution of timers.
 const ROUND_TRIP_MIN: Duration = Duration::from_millis(2);
 /// An entry is overdue after this multiple of the usual time.
@@ -69,18 +75,16 @@ impl EntryWindow {
         self.round_trip >= ROUND_TRIP_MIN.max(self.work_time / 3)
     }
 
-    fn is_full(&self, tuning: &StoreTuning) -> bool {
+    fn is_full(&self) -> bool {
         let sizes = || self.entries.iter().map(|entry| entry.size);
         self.entries.len() >= ENTRIES_MAX
-            || sizes().map(|size| size.ops).sum::<usize>()
-                >= FULL_ENTRIES_MAX * tuning.entry_ops_max
-            || sizes().map(|size| size.bytes).sum::<usize>()
-                >= FULL_ENTRIES_MAX * tuning.entry_bytes_max
+            || sizes().map(|size| size.ops).sum::<usize>() >= OPS_MAX
+            || sizes().map(|size| size.bytes).sum::<usize>() >= BYTES_MAX
     }
 
     /// The condition for an entry that begins `now`.
     pub fn opening(&self, now: Instant, tuning: &StoreTuning) -> Opening {
-        let frees_slots = self.is_link_slow() && !self.is_full(tuning);
+        let frees_slots = self.is_link_slow() && !self.is_full();
         // Overdue entries wait for more than the link. If the quorum is lost, each further one would get an unknown outcome.
         let overdue_after = (self.round_trip + self.work_time) * OVERDUE_FACTOR;
         let (mut slots, mut writes, mut changes_at) = (0_usize, 0_usize, None);
@@ -110,11 +114,8 @@ impl EntryWindow {
     pub fn end(&mut self, number: u64, now: Instant) {
         let Some(at) = self.entries.iter().position(|entry| entry.number == number) else { return };
         let took = now.saturating_duration_since(self.entries.remove(at).began);
-        if self.round_trip >= ROUND_TRIP_MIN {
-            // Clipped, so that one lost packet or one election does not delay the next entries.
-            let work =
-                took.saturating_sub(self.round_trip).min(self.work_time * 2 + ROUND_TRIP_MIN);
-            self.work_time = (self.work_time * 7 + work) / 8;
-        }
+        // Clipped, so that one lost packet or one election does not delay the next entries.
+        let work = took.saturating_sub(self.round_trip).min(self.work_time * 2 + ROUND_TRIP_MIN);
+        self.work_time = (self.work_time * 7 + work) / 8;
     }
 }

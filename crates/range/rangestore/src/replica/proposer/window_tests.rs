@@ -123,7 +123,7 @@ fn entries_on_a_slow_link_are_limited_in_number_operations_and_bytes() {
     };
     assert_eq!(admitted(puts(1)), ENTRIES_MAX);
     assert_eq!(admitted(puts(512)), 4);
-    assert_eq!(admitted(EntrySize { bytes: 128 << 10, ..puts(1) }), 8);
+    assert_eq!(admitted(EntrySize { bytes: 128 << 10, ..puts(1) }), 4);
     assert_eq!(admitted(EntrySize { bytes: 8 << 20, ..puts(1) }), 2);
 }
 
