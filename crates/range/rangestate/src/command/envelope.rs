@@ -7,7 +7,7 @@
 //! ([`crate::state::AppliedState::apply_version`]). An entry of the log raises it, so that every replica
 //! changes its rules at the same entry.
 
-use super::WriteRequest;
+use super::{WriteRequest, shared_values};
 use isotherm_types::{
     ClusterVersion, Key, RangeDescriptor, RangeEpoch, RangeId, ReplicaId, Timestamp,
 };
@@ -179,15 +179,20 @@ impl Envelope {
     /// Decodes a log entry, and refuses one that this software cannot apply.
     pub fn decode(bytes: &[u8]) -> Result<Self, EnvelopeError> {
         let envelope: Self = isotherm_codec::decode(bytes).map_err(EnvelopeError::Decode)?;
-        let known = ClusterVersion::newest();
-        if envelope.apply_version > known || envelope.flags != 0 {
-            return Err(EnvelopeError::Unknown {
-                found: envelope.apply_version,
-                flags: envelope.flags,
-                known,
-            });
+        envelope.if_known()
+    }
+
+    /// As [`Self::decode`], but the values of a request of at least [`super::SHARING_BYTES_MIN`] can be slices of `bytes`.
+    pub fn decode_sharing(bytes: &bytes::Bytes) -> Result<Self, EnvelopeError> {
+        shared_values::decode(bytes).map_or_else(|| Self::decode(bytes), Self::if_known)
+    }
+
+    fn if_known(self) -> Result<Self, EnvelopeError> {
+        let (found, flags, known) = (self.apply_version, self.flags, ClusterVersion::newest());
+        if found > known || flags != 0 {
+            return Err(EnvelopeError::Unknown { found, flags, known });
         }
-        Ok(envelope)
+        Ok(self)
     }
 }
 

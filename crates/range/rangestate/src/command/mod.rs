@@ -7,6 +7,7 @@
 mod envelope;
 mod peek;
 mod reply;
+mod shared_values;
 #[cfg(test)]
 mod stored_tests;
 mod write;
@@ -18,5 +19,7 @@ pub use envelope::{
 };
 pub use peek::has_writes;
 pub use reply::{NotApplied, RangeReply, TooLarge, WriteReply};
+pub use shared_values::SHARING_BYTES_MIN;
+pub(crate) use shared_values::detach;
 pub use write::{WriteOutcome, WriteRequest};
 pub use write_op::WriteOp;

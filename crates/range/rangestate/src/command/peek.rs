@@ -3,7 +3,7 @@
 use isotherm_types::{ClusterVersion, Timestamp};
 
 /// The fields of an envelope, and the number of the variant of its body.
-type Head = (ClusterVersion, u64, Timestamp, Timestamp, u32, u32);
+pub(super) type Head = (ClusterVersion, u64, Timestamp, Timestamp, u32, u32);
 
 /// Whether an encoded [`Envelope`](super::Envelope) contains client writes.
 pub fn has_writes(entry: &[u8]) -> bool {

@@ -2,7 +2,7 @@
 
 use super::entry::OpenEntry;
 use super::evaluate::{evaluate, evaluate_all, met};
-use crate::command::{OpResult, WriteOp, WriteReply};
+use crate::command::{OpResult, WriteOp, WriteReply, detach};
 use crate::locks::{GuardOutcome, Intent, ResultId, Usage, check_guards};
 use crate::ops::Op;
 use crate::txn::{Position, TxnOp};
@@ -75,11 +75,12 @@ impl OpenEntry<'_> {
         first: u32,
     ) -> Result<Vec<OpResult>, StorageError> {
         let mut results = Vec::with_capacity(ops.len());
-        for (index, WriteOp { number, write: op }) in (first..).zip(ops) {
+        for (index, WriteOp { number, write: mut op }) in (first..).zip(ops) {
             if !self.table.has_intent_before(op.key(), self.ts) {
                 results.push(evaluate(op, self.overlay, self.ts, index)?);
                 continue;
             }
+            detach(&mut op);
             let at = Position { ts: self.ts, index };
             let id = ResultId::of_write(session, at, number);
             let (key, result) = (op.key().clone(), op.queued_result());

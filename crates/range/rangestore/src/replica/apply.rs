@@ -9,7 +9,7 @@
 use super::Replica;
 use super::publish::{publish_absorbed, publish_own, publish_split};
 use super::state_lock::StateGuard;
-use isotherm_rangestate::command::{RangeReply, WriteRequest};
+use isotherm_rangestate::command::{RangeReply, SHARING_BYTES_MIN, WriteRequest};
 use isotherm_rangestate::state::{
     ApplyRules, ReplicaState, Step, Structural, TxnFaults, lacks_frozen_range,
 };
@@ -97,7 +97,13 @@ pub fn apply_plain(
             consumer.as_mut_slice(),
         )
     };
-    let applied = replica.rows.change(tuning.row_buffer_bytes, apply);
+    let applied = replica.rows.change(tuning.row_buffer_bytes, apply).and_then(|applied| {
+        // A row that stays in memory would keep the whole entry with which it shares its value.
+        if bytes >= SHARING_BYTES_MIN as u64 {
+            replica.rows.write_and_forget()?;
+        }
+        Ok(applied)
+    });
     let (replies, structural) = applied.map_err(|e| replica.apply_failed(e))?;
     recorder.end(&state);
     assert!(structural.is_none(), "splits and merges are applied as structural changes");

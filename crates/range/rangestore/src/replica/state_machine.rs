@@ -184,7 +184,7 @@ pub(super) fn decode(entry: &Entry) -> io::Result<Work> {
         EntryPayload::Blank => Work::Blank,
         EntryPayload::Membership(m) => Work::Membership(m.clone()),
         EntryPayload::Normal(command) => {
-            Work::Envelope(Envelope::decode(&command.0).map_err(io::Error::other)?)
+            Work::Envelope(Envelope::decode_sharing(&command.0).map_err(io::Error::other)?)
         }
     })
 }
