@@ -5,6 +5,10 @@ use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Optio
 use std::sync::Arc;
 use std::time::Duration;
 
+/// From this size on, a record is flushed into a file of its own. A table would copy it twice at the flush, and three times at each
+/// compaction.
+pub(super) const BLOB_BYTES_MIN: usize = 4 << 20;
+
 /// Called when a write to the log has failed.
 pub type OnFatal = Arc<dyn Fn(&StorageError) + Send + Sync>;
 
@@ -81,6 +85,10 @@ impl LogOptions {
         o.set_compression_type(DBCompressionType::None);
         o.set_write_buffer_size(self.write_buffer_bytes);
         o.set_max_write_buffer_number(4);
+        o.set_enable_blob_files(true);
+        o.set_min_blob_size(BLOB_BYTES_MIN as u64);
+        // With one record in each file, the compaction that drops a record deletes its file, and no file needs rewriting.
+        o.set_blob_file_size(BLOB_BYTES_MIN as u64);
         // These bound the space that a compaction takes, also by allocating its next file in advance.
         o.set_target_file_size_base(self.write_buffer_bytes as u64);
         o.set_max_bytes_for_level_base(16 * self.write_buffer_bytes as u64);

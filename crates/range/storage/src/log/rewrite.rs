@@ -59,6 +59,8 @@ fn wipe_write_ahead_files(log: &dyn LogEngine, db: &DB) -> Result<Option<u64>> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use crate::log::options::BLOB_BYTES_MIN;
+    use crate::rewrite::numbered_files;
     use crate::{LogEngine, LogOp, LogOptions, LogRecord, ReplicaKey, RocksLog};
     use std::path::Path;
 
@@ -68,6 +70,29 @@ mod tests {
             let bytes = std::fs::read(file).unwrap_or_default();
             memchr::memmem::find(&bytes, text.as_bytes()).is_some()
         })
+    }
+
+    #[test]
+    fn large_entry_has_a_file_of_its_own_until_it_is_purged() {
+        let (dir, replica) = (tempfile::tempdir().unwrap(), ReplicaKey::default());
+        let log = RocksLog::open(dir.path(), LogOptions::default()).unwrap();
+        let large = |index: u64, text: &str| LogRecord {
+            index,
+            bytes: text.repeat(BLOB_BYTES_MIN / text.len() + 1).into(),
+        };
+        let records = vec![large(1, "forget me "), large(2, "keep this ")];
+        log.submit(LogOp::Append { replica, records, done: Box::new(drop) });
+        let blobs = || numbered_files(dir.path(), ".blob").unwrap().len();
+        assert!((0..10).any(|_| log.rewrite().unwrap()));
+        assert_eq!(blobs(), 2);
+        assert!(log.stored_bytes() >= 2 * BLOB_BYTES_MIN as u64);
+        log.submit(LogOp::Purge { replica, upto: 1, purged: vec![1] });
+        assert!((0..10).any(|_| log.rewrite().unwrap()));
+        // Closing waits for the threads that delete files.
+        drop(log);
+        assert!(blobs() == 1 && !has(dir.path(), "forget me"));
+        let log = RocksLog::open(dir.path(), LogOptions::default()).unwrap();
+        assert!(log.entries(replica, 1, 3, usize::MAX).unwrap() == [large(2, "keep this ")]);
     }
 
     #[test]

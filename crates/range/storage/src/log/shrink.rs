@@ -22,8 +22,11 @@ pub(super) struct Shrinker {
     running: Mutex<()>,
 }
 
+/// Size of the tables, and of the files with their large records.
 fn table_bytes(db: &DB) -> u64 {
-    db.property_int_value(properties::LIVE_SST_FILES_SIZE).ok().flatten().unwrap_or(0)
+    let tables = db.property_int_value(properties::LIVE_SST_FILES_SIZE);
+    let blobs = db.property_int_value("rocksdb.live-blob-file-size");
+    [tables, blobs].into_iter().flatten().flatten().sum()
 }
 
 /// See [`LogEngine::stored_bytes`].
@@ -74,7 +77,7 @@ impl Shrinker {
             needed +=
                 db.get_approximate_sizes(&[Range::new(&start, &end)]).into_iter().sum::<u64>();
         }
-        // What is still needed gets rewritten.
+        // What is still needed gets rewritten. Large records are not, so they do not count as needed.
         if bytes.saturating_sub(needed) >= bytes_min.max(needed) {
             let memtables = stored_bytes(db).saturating_sub(bytes);
             if files::free_bytes(db.path())? < 2 * (needed + memtables) {

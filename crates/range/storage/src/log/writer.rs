@@ -3,7 +3,7 @@
 use super::engine::{Done, LogOp, LogRecord, ReplicaKey, StateKind};
 use super::groups::{Mark, Secret};
 use super::keys;
-use super::options::LogOptions;
+use super::options::{BLOB_BYTES_MIN, LogOptions};
 use super::pending::{Pending, Seq};
 use super::progress::Progress;
 use crate::metrics as names;
@@ -140,7 +140,12 @@ impl Writer {
         {
             self.fail(error);
         }
+        let is_large = group.bytes >= BLOB_BYTES_MIN.max(self.options.write_buffer_bytes);
         isotherm_task::wake_together(|| self.finish(group));
+        // RocksDB flushes a full memtable only at the next write, and the entries need its memory for their apply.
+        if is_large && self.must_announce() {
+            self.announce();
+        }
         stop
     }
 
