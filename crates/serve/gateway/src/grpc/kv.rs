@@ -249,17 +249,16 @@ fn aggregate(r: pb::AggregateRequest) -> Result<AggregateOptions, Malformed> {
 }
 
 fn batch(r: pb::BatchRequest) -> Result<Batch, Malformed> {
-    let writes: Vec<_> = r.writes.into_iter().map(batch_write).collect();
-    if let Some(Err(why)) = writes.iter().find(|write| write.is_err()) {
-        let keys = writes.iter().map(|write| {
-            write.as_ref().map_or(KeyRange::all(), |(write, _)| KeyRange::point(write.key()))
-        });
-        return Err(Malformed {
-            uses: keys.map(|keys| (Access::Write, keys)).collect(),
-            why: why.clone(),
-        });
+    let mut batch = Batch { writes: Vec::with_capacity(r.writes.len()), id: None };
+    let mut writes = r.writes.into_iter().map(batch_write);
+    let converted = writes.try_for_each(|write| write.map(|write| batch.writes.push(write)));
+    if let Err(why) = converted {
+        let rest = writes
+            .map(|write| write.map_or(KeyRange::all(), |(write, _)| KeyRange::point(write.key())));
+        let mut uses = batch.uses();
+        uses.extend([KeyRange::all()].into_iter().chain(rest).map(|keys| (Access::Write, keys)));
+        return Err(Malformed { uses, why });
     }
-    let mut batch = Batch { writes: writes.into_iter().flatten().collect(), id: None };
     let id = request_id(&r.request_id, r.request_since);
     batch.id = id.map_err(|why| Malformed { uses: batch.uses(), why })?;
     Ok(batch)
