@@ -5,6 +5,7 @@
 
 use super::Connection;
 use super::any_node::NEXT_AFTER;
+use crate::if_dropped::IfDropped;
 use crate::local_node::EarlyTimestamp;
 use isotherm_proto::internal::RangeTimestampRequest;
 use isotherm_types::{NodeId, Timestamp};
@@ -20,7 +21,7 @@ const MEASURED_FOR: Duration = Duration::from_secs(60);
 /// A node ends its own wait for the quorum round in less time.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// For each node, when it was last asked and how long it took.
+/// For each node, when its measurement began, and its fastest response since.
 #[derive(Default)]
 pub(super) struct Distances(Mutex<BTreeMap<NodeId, (Instant, Duration)>>);
 
@@ -35,7 +36,9 @@ impl Distances {
     }
 
     fn note(&self, node: NodeId, now: Instant, took: Duration) {
-        self.0.lock().insert(node, (now, took));
+        let mut known = self.0.lock();
+        let (_, fastest) = known.entry(node).or_insert((now, took));
+        *fastest = took.min(*fastest);
     }
 }
 
@@ -45,13 +48,10 @@ impl Connection {
         let (mut nodes, began) = (self.shuffle(self.router.nodes()), Instant::now());
         nodes.retain(|node| !self.silent.lock().contains_key(node));
         let node = self.distances.first_near(&nodes, began)?;
-        // Until it responds, so that a failure and a dropped call count as slow.
-        self.distances.note(node, began, NEXT_AFTER);
-        let Ok(early) = timeout(NEXT_AFTER, self.early_timestamp_of(node)).await else {
-            self.note_silence(node, true);
-            return None;
-        };
-        let early = early?;
+        // A failure says nothing about the distance, because an election of the meta service causes one too.
+        let waiting = IfDropped::new(|| self.note_silence(node, true));
+        let early = timeout(NEXT_AFTER, self.early_timestamp_of(node)).await.ok()??;
+        waiting.disarm();
         self.distances.note(node, began, began.elapsed());
         self.note_trouble(node, None);
         self.observe_ts(early.at);
@@ -88,7 +88,9 @@ mod tests {
         assert_eq!(distances.first_near(&nodes, now), Some(NodeId(2)), "it was never asked");
         distances.note(NodeId(2), now, NEAR * 2);
         assert_eq!(distances.first_near(&nodes, now), Some(NodeId(2)), "it is nearly as fast");
-        distances.note(NodeId(2), now, NEAR * 3);
+        distances.note(NodeId(2), now, NEAR * 9);
+        assert_eq!(distances.first_near(&nodes, now), Some(NodeId(2)), "it was slow only once");
+        distances.note(NodeId(3), now, Duration::ZERO);
         assert_eq!(distances.first_near(&nodes, now), Some(NodeId(3)));
         assert_eq!(distances.first_near(&nodes, now + MEASURED_FOR), Some(NodeId(1)));
     }
