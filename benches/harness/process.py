@@ -75,16 +75,6 @@ def background_files(pid: int, name: str) -> Iterator[str]:
                 yield (task / name).read_text()
 
 
-def background_bytes(pid: int) -> int:
-    """The bytes that flushes and compactions have written."""
-    return sum(int(dict(line.split(": ") for line in text.splitlines())["wchar"]) for text in background_files(pid, "io"))
-
-
-def background_cpu_seconds(pid: int) -> float:
-    ticks = sum(int(field) for text in background_files(pid, "stat") for field in text.rpartition(") ")[2].split()[11:13])
-    return ticks / os.sysconf("SC_CLK_TCK")
-
-
 def family_cpu_seconds(parents: Collection[int]) -> float:
     """The CPU time of processes and their children, including children that have ended."""
 
