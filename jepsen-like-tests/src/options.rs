@@ -159,12 +159,12 @@ impl RunOptions {
         variables.chain(columns).chain(self.node_env.clone()).collect()
     }
 
-    /// Data is written to tables soon if tables are to be damaged.
+    /// Data is written to tables soon if tables are to be damaged. With the default interval, a short run would meet no flush.
     fn env(&self) -> BTreeMap<String, String> {
         let damages =
             self.nemesis.iter().any(|f| matches!(f, Fault::Flip | Fault::Rot | Fault::DiskError));
-        let interval = ("ISOTHERM_FLUSH_INTERVAL".to_owned(), "1s".to_owned());
-        damages.then_some(interval).into_iter().collect()
+        let interval = if damages { "1s" } else { "10s" };
+        BTreeMap::from([("ISOTHERM_FLUSH_INTERVAL".to_owned(), interval.to_owned())])
     }
 
     pub(crate) fn needs_disks(&self) -> bool {

@@ -50,7 +50,7 @@ pub struct StoreTuning {
     pub row_buffer_bytes: usize,
     /// The data is flushed when this many bytes are only in memory …
     pub flush_bytes: u64,
-    /// … or when some data has been only in memory for this time.
+    /// … or when some data has been only in memory for this time. Without steady writes it can be earlier.
     pub flush_interval: Duration,
     /// Bytes of log that each range keeps for slow followers, in addition to the entries that recovery needs.
     pub log_retain_bytes: u64,
@@ -132,7 +132,7 @@ impl Default for StoreTuning {
             apply_bytes_max: 4 << 20,
             row_buffer_bytes: 256 << 10,
             flush_bytes: 64 << 20,
-            flush_interval: Duration::from_secs(10),
+            flush_interval: Duration::from_secs(30),
             log_retain_bytes: 64 << 20,
             log_retain_node_bytes: 1 << 30,
             session_retention: Duration::from_secs(60),

@@ -20,6 +20,35 @@ const LOG_BYTES_DISK_LOW: u64 = 64 << 10;
 /// Interval at which the memory use of the data engine is reported to the metrics.
 const MEMORY_METRICS_INTERVAL: Duration = Duration::from_secs(5);
 
+/// No flush is brought forward to less than this time after the first write that it covers.
+const EARLY_FLUSH_AGE_MIN: Duration = Duration::from_secs(10);
+
+/// The data that are only in memory.
+#[derive(Debug, Clone, Copy)]
+struct UnflushedData {
+    /// Time since the first write.
+    age: Duration,
+    memtable_bytes: u64,
+    /// Includes what RocksDB has flushed by itself, because that purges no log.
+    written_bytes: u64,
+    /// Whether entries were applied since the last check.
+    is_growing: bool,
+    is_disk_low: bool,
+}
+
+impl UnflushedData {
+    /// A compaction of level 0 costs about the same however small its files are, so steady writes get the whole interval. Otherwise
+    /// the wait would only keep the log long (ADR 0075).
+    fn is_flush_due(self, tuning: &StoreTuning) -> bool {
+        let gains_by_waiting =
+            self.is_growing && self.written_bytes < tuning.flush_bytes && !self.is_disk_low;
+        let is_old = self.age >= EARLY_FLUSH_AGE_MIN.max(tuning.flush_interval / 3);
+        self.memtable_bytes >= tuning.flush_bytes
+            || self.age >= tuning.flush_interval
+            || (is_old && !gains_by_waiting)
+    }
+}
+
 /// For each range, the timestamp below which its deduplication records are no longer needed.
 type Floors = HashMap<RangeId, Timestamp>;
 
@@ -45,6 +74,7 @@ impl Flusher {
             .clamp(Duration::from_millis(20), Duration::from_millis(500));
         let mut clean_since = Instant::now();
         let mut was_disk_low = false;
+        let mut last_applied = 0;
         let mut memory_reported: Option<Instant> = None;
         while stop.run_until_cancelled(tokio::time::sleep(interval)).await.is_some() {
             if memory_reported.is_none_or(|at| at.elapsed() >= MEMORY_METRICS_INTERVAL) {
@@ -60,14 +90,23 @@ impl Flusher {
                 continue;
             }
             was_disk_low = is_disk_low;
-            let unflushed = self.ctx.data.unflushed_bytes();
+            let replicas = self.replicas.all();
             let dirty = self.ctx.data.chunks().needs_flush()
-                || self.replicas.all().iter().any(|r| r.applied_index() > r.durable_index());
+                || replicas.iter().any(|r| r.applied_index() > r.durable_index());
+            let applied =
+                replicas.into_iter().map(|r| r.applied_index()).fold(0, u64::wrapping_add);
             if !dirty {
                 clean_since = Instant::now();
                 continue;
             }
-            if unflushed < tuning.flush_bytes && clean_since.elapsed() < tuning.flush_interval {
+            let unflushed = UnflushedData {
+                age: clean_since.elapsed(),
+                memtable_bytes: self.ctx.data.unflushed_bytes(),
+                written_bytes: self.ctx.data.bytes_since_flush(),
+                is_growing: std::mem::replace(&mut last_applied, applied) != applied,
+                is_disk_low,
+            };
+            if !unflushed.is_flush_due(&tuning) {
                 continue;
             }
             clean_since = Instant::now();
@@ -180,6 +219,34 @@ fn collect_session_rows(data: &DataEngine, replicas: &[Arc<Replica>], collected:
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_steady_writes_wait_the_whole_interval_for_their_flush() {
+        let usual = StoreTuning::default();
+        let due_after = |data: UnflushedData, tuning: &StoreTuning| {
+            let aged = |seconds| UnflushedData { age: Duration::from_secs(seconds), ..data };
+            (0..).find(|seconds| aged(*seconds).is_flush_due(tuning))
+        };
+        let steady = UnflushedData {
+            age: Duration::ZERO,
+            memtable_bytes: 1 << 20,
+            written_bytes: 1 << 20,
+            is_growing: true,
+            is_disk_low: false,
+        };
+        let ended = UnflushedData { is_growing: false, ..steady };
+        for (data, seconds) in [
+            (steady, 30),
+            (ended, 10),
+            (UnflushedData { is_disk_low: true, ..steady }, 10),
+            (UnflushedData { written_bytes: usual.flush_bytes, ..steady }, 10),
+            (UnflushedData { memtable_bytes: usual.flush_bytes, ..steady }, 0),
+        ] {
+            assert_eq!(due_after(data, &usual), Some(seconds), "{data:?}");
+        }
+        let short = StoreTuning { flush_interval: Duration::from_secs(3), ..usual };
+        assert_eq!([steady, ended].map(|data| due_after(data, &short)), [Some(3); 2]);
+    }
 
     #[test]
     fn logs_for_followers_after_a_snapshot_stay_within_the_limit_of_the_node() {

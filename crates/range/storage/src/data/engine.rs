@@ -377,10 +377,15 @@ impl DataEngine {
 
     /// The disk space that the rows in row buffers and memtables will take, in bytes.
     pub fn pending_bytes(&self) -> u64 {
-        let (buffered, flushed) =
-            (self.buffered.used() as u64, self.flushed.load(Ordering::SeqCst));
+        let buffered = self.buffered.used() as u64;
         // The counters miss RocksDB's own flushes, and memtables grow by large blocks.
-        buffered + (self.written.load(Ordering::SeqCst) - flushed).min(self.unflushed_bytes())
+        buffered + self.bytes_since_flush().min(self.unflushed_bytes())
+    }
+
+    /// The bytes of the rows that no call of [`Self::flush`] has covered.
+    pub fn bytes_since_flush(&self) -> u64 {
+        let flushed = self.flushed.load(Ordering::SeqCst);
+        self.written.load(Ordering::SeqCst) - flushed
     }
 
     /// Whether a flush is running. Never true in a simulation, because it depends on RocksDB's threads.
