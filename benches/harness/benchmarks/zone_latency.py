@@ -56,6 +56,7 @@ class Callers:
         wait_until(f"there are {RANGES} ranges", lambda: len(cluster.leaders()) == RANGES, 30)
         cluster.place(meters.placement(RANGES, ZONES))
         wait_until("the meta leader moves", partial(cluster.succeeds, "meta", "transfer-leader", ZONES[1]), 30)
+        wait_until("the nodes report to the new meta leader", partial(cluster.succeeds, "status"), 30)
 
     def offer(self, rate: int, seconds: int) -> Command:
         return loads.start(self.cluster, *self.flags, "--resume", "--rates", f"{rate}:{seconds}", "--report-seconds", seconds)
