@@ -94,6 +94,7 @@ impl OracleStream {
             callers,
             unanswered: Vec::new(),
             patience: PATIENCE_MIN,
+            refused_since: None,
             notice: notice.clone(),
             is_down: is_down.clone(),
             down_since: down_since.clone(),
@@ -169,6 +170,8 @@ struct Task {
     unanswered: Vec<Caller>,
     /// See [`PATIENCE_MIN`].
     patience: Duration,
+    /// The first of the refusals that a handover has caused since the last other response.
+    refused_since: Option<Instant>,
     notice: Arc<ExpiryNotice>,
     is_down: Arc<AtomicBool>,
     down_since: Arc<Mutex<Instant>>,
@@ -184,7 +187,7 @@ struct Stream {
 
 /// Why a stream has ended.
 enum End {
-    /// Its member has a successor, which the link knows.
+    /// The link has learned who leads, and the callers are kept for a stream to that member.
     Replaced,
     Broken(String),
 }
@@ -254,7 +257,6 @@ impl Task {
     async fn serve(&mut self, stream: Stream) -> End {
         let Stream { requests, mut responses, generation, member } = stream;
         let (meta, newest) = (self.meta.clone(), self.meta.generation());
-        let mut has_served = false;
         let mut in_flight: VecDeque<Request> = VecDeque::new();
         let mut next = 1;
         let mut request = TimestampsRequest {
@@ -298,15 +300,9 @@ impl Task {
                         if let Err(error) = newest.admit(generation) {
                             break error;
                         }
-                        let is_refused = response.error.as_ref().is_some_and(|error| error.code() == Code::NotLeader);
-                        // Not on a new stream: members that name each other would keep the callers waiting.
-                        if is_refused && has_served {
-                            if tokio::time::timeout(DOWN_AFTER, meta.successor(None)).await.is_ok() {
-                                return self.carry_over(in_flight);
-                            }
-                            self.mark_down("it has no leader");
+                        if self.follow_handover(&response).await {
+                            return self.carry_over(in_flight);
                         }
-                        has_served = true;
                         if response.is_early {
                             deliver_early(&response, &mut in_flight);
                         } else if let Err(error) = self.deliver(response, &mut in_flight) {
@@ -354,6 +350,26 @@ impl Task {
             let _ = caller.response.send(Err(OracleError(error.clone())));
         }
         End::Broken(error)
+    }
+
+    /// Waits until most members name a leader, if `response` is the refusal of one that resigns or takes over. Returns whether
+    /// the callers should try there. They do so for at most [`DOWN_AFTER`].
+    async fn follow_handover(&mut self, response: &TimestampsResponse) -> bool {
+        let refusal = response.error.as_ref().filter(|error| {
+            error.code() == Code::NotLeader
+                || (error.code() == Code::Unavailable && error.retry_after_ms > 0)
+        });
+        let Some(refusal) = refusal.filter(|_| !self.is_down.load(Ordering::Acquire)) else {
+            self.refused_since = None;
+            return false;
+        };
+        let deadline = *self.refused_since.get_or_insert_with(Instant::now) + DOWN_AFTER;
+        let has_leader =
+            tokio::time::timeout_at(deadline.into(), self.meta.successor(None)).await.is_ok();
+        if !has_leader {
+            self.mark_down(&refusal.message);
+        }
+        has_leader
     }
 
     /// Keeps the callers of the requests `in_flight` for the next stream.
