@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
+from harness.cluster import result
 from harness.process import require
 from harness.results import Figures, Series
 from harness.run import Run
@@ -108,7 +109,10 @@ async def observe(cluster: ZonedCluster, case: Case, limit_s: int, is_stopped: C
     zones = cluster.zones_from_meta_leader()
     faulty = case.faulty(zones)
     healthy = [zone for zone in zones if zone not in faulty]
-    cluster.home, leading = healthy[0], zones[:1] if case.layout == "all" else zones
+    is_gathered = case.layout == "all"
+    cluster.home, leading = healthy[0], zones[:1] if is_gathered else zones
+    # The scheduler would spread the leaders, because the load has not lasted yet.
+    cluster.schedule(not is_gathered)
     cluster.split()
     cluster.lead_from(leading)
     async with aclosing(Probes(cluster, ZONES if case.fault == "link" else healthy)) as probes:
@@ -121,6 +125,7 @@ async def observe(cluster: ZonedCluster, case: Case, limit_s: int, is_stopped: C
         (cluster.logs / "fault.log").write_text(f"{datetime.now().astimezone().isoformat()} {facts}\n")
         start = time.monotonic()
         case.begin(cluster, faulty)
+        resumed = cluster.start("config", "set", "scheduler.enabled", "true", "--timeout", "60s") if is_gathered else None
         probes.spawn(probes.watch_status(faulty))
         while True:
             await asyncio.sleep(0.5)
@@ -131,6 +136,8 @@ async def observe(cluster: ZonedCluster, case: Case, limit_s: int, is_stopped: C
             if held == times or end - start >= limit_s:
                 break
         probes.write(cluster.logs / "probes.log", start)
+    if resumed:
+        result(resumed)
     cluster.verify()
     return {name: held.get(name, limit_s) for name in times} | {"normal p50, ms": normal_s * 1000}
 
