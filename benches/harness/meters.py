@@ -12,7 +12,6 @@ from harness import loads, peers
 from harness.cluster import REPLICAS, Cluster, Command, Json, result
 from harness.process import (
     COMMAND_MAX_S,
-    background_cpu_seconds,
     cpu_seconds,
     family_cpu_seconds,
     require,
@@ -121,11 +120,7 @@ class Isotherm:
         }
 
     def cpu(self) -> Figures:
-        return {
-            NODES_CPU: self.cluster.cpu_seconds(),
-            "of flushes and compactions, µs": sum(background_cpu_seconds(node["pid"]) for node in self.cluster.nodes()),
-            "of meta, µs": self.cluster.cpu_seconds("meta"),
-        }
+        return {NODES_CPU: self.cluster.cpu_seconds(), "of meta, µs": self.cluster.cpu_seconds("meta")}
 
     def start(self, load: Load, seconds: int, timeout: str = loads.TIMEOUT) -> Command:
         flags = ["--resume", *self.layout, *load.flags(seconds), *(["--accept-delays"] if load.rate else [])]

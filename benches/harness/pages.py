@@ -65,8 +65,7 @@ IN_README = list(dict.fromkeys(name for name, *_ in HEADLINES))
 UNPUBLISHED = {
     # This difference to a new node includes the Raft log, whose size varies so much that the figure can be negative.
     "expiry": {"MB after"},
-    "meter": {"timestamp requests", "TCP packets", "of meta, µs", "of the load generator, µs", "ranges afterwards"}
-    | {"of flushes and compactions, µs"},
+    "meter": {"timestamp requests", "TCP packets", "of meta, µs", "of the load generator, µs", "ranges afterwards"},
     "column-writes": {"chunks built", "rows from memory", "from disk", "scanned"},
     "dashboard-faults": {"answers", "rows from memory", "patches", "chunks built", "chunks merged", "chunks dropped"},
     "soak": {"max, ms", "other nodes, MiB", "meta member, MiB", "follower, MiB", "disk of a node, MB", "of the backup"}

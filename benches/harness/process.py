@@ -67,14 +67,6 @@ def cpu_seconds(pid: int) -> float:
     return time.clock_gettime(~pid << 3 | 2)
 
 
-def background_files(pid: int, name: str) -> Iterator[str]:
-    """A file of each thread of RocksDB's flushes and compactions. These threads never end."""
-    for task in Path(f"/proc/{pid}/task").iterdir():
-        with suppress(FileNotFoundError, ProcessLookupError):
-            if (task / "comm").read_text().startswith("rocksdb:"):
-                yield (task / name).read_text()
-
-
 def family_cpu_seconds(parents: Collection[int]) -> float:
     """The CPU time of processes and their children, including children that have ended."""
 
