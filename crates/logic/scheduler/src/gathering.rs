@@ -53,8 +53,6 @@ impl Streak {
 /// The memory of the rule that gathers leaders.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Gathering {
-    /// Whether the rule has seen a view under this meta leader.
-    pub has_run: bool,
     /// The cluster takes enough writes.
     pub loaded: Streak,
     /// `None` until that has lasted.
@@ -88,7 +86,7 @@ pub(crate) struct Gathering {
 impl Gathering {
     /// Releases all leaders, and waits for a lasting load again.
     pub fn end(&mut self) {
-        *self = Self { has_run: true, ..Self::default() };
+        *self = Self::default();
     }
 
     /// Sets the extent, and the transfers that lead to it.

@@ -84,6 +84,11 @@ impl Memory {
         })
     }
 
+    /// Milliseconds since the first view.
+    pub fn age_ms(&self, now_ms: u64) -> u64 {
+        self.first_view_ms.map_or(0, |first_view| now_ms.saturating_sub(first_view))
+    }
+
     /// Skips the warm-up.
     #[cfg(test)]
     pub fn without_warm_up(mut self) -> Self {

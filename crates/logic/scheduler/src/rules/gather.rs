@@ -26,6 +26,8 @@ const SMALL_BYTES: u64 = 32 << 20;
 const STAY_MS: u64 = 15_000;
 /// How long the reason for a move of the meta leader must last, beyond the time that the leaders of ranges have waited.
 const META_AFTER_MS: u64 = 15_000;
+/// For this long a new meta leader takes the age of the load from the nodes, whose first reports may be incomplete.
+const NEW_MS: u64 = 15_000;
 
 /// Keeps the leaders of used ranges together, as far as their nodes can carry them.
 pub(crate) fn run(round: &mut SchedulingRound<'_>) {
@@ -80,7 +82,7 @@ fn advance(round: &mut SchedulingRound<'_>, state: &mut Gathering) -> Option<()>
     let (now, after_ms) = (round.view.now_ms, round.settings.gather_after_ms);
     let (rates, ranges) = (reported_rates(round)?, used_ranges(round)?);
     let written_ms = rates.iter().map(|rates| rates.written_ms).max()?;
-    if !std::mem::replace(&mut state.has_run, true) {
+    if state.site.is_none() && round.memory.age_ms(now) < NEW_MS {
         // A new meta leader would otherwise spread what the last one has gathered.
         state.loaded = Streak::of(written_ms, now);
     }
