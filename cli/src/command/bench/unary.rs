@@ -32,7 +32,10 @@ impl Unary {
 
     pub async fn connect(client: &Client) -> Result<Self, Failure> {
         let mut nodes = Vec::new();
-        for node in client.admin().nodes().await?.iter().filter(|node| node.state == NodeState::Up)
+        // A new meta leader has not heard of any node for a moment, and the scheduler moves it under load.
+        let may_be_up = [NodeState::Up, NodeState::Unknown];
+        for node in
+            client.admin().nodes().await?.iter().filter(|node| may_be_up.contains(&node.state))
         {
             let channel =
                 channel(&node.address).map_err(|e| Failure::new(UNREACHABLE, e.to_string()))?;

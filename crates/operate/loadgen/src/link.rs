@@ -221,7 +221,10 @@ impl Links {
         let unreachable = |why: String| ClientError::new(ErrorKind::Unreachable, why);
         let nodes = client.admin().nodes().await?;
         let mut links = Vec::new();
-        for node in nodes.iter().filter(|node| node.state == NodeState::Up).cycle().take(count) {
+        // A new meta leader has not heard of any node for a moment, and the scheduler moves it under load.
+        let may_be_up = [NodeState::Up, NodeState::Unknown];
+        for node in nodes.iter().filter(|node| may_be_up.contains(&node.state)).cycle().take(count)
+        {
             let channel = channel(&node.address).map_err(|error| unreachable(error.to_string()))?;
             links.push(Link::Grpc(Box::new(KvClient::new(channel)), Some(deadline)));
         }
