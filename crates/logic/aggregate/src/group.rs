@@ -2,7 +2,7 @@
 
 use crate::layout::{Layout, ROWS};
 use isotherm_plan::sink::{Accumulator, Distinct, FloatMoments, Groups, Moments, Quantiles};
-use isotherm_plan::value::{Exact, Value};
+use isotherm_plan::value::Exact;
 
 /// One group of a partial.
 #[derive(Clone, Copy)]
@@ -81,10 +81,10 @@ impl<'p> Group<'p> {
     }
 
     /// The minimum and the maximum, if the query has them, and the group has numbers.
-    pub fn bounds(self) -> [Option<&'p Exact>; 2] {
+    pub fn bounds(self) -> [Option<Exact>; 2] {
         self.layout.bounds.map(|at| {
             let Accumulator::Extreme(extreme) = self.state(at)? else { return None };
-            if let Value::Number(bound) = &extreme.0 { Some(bound) } else { None }
+            extreme.number()
         })
     }
 

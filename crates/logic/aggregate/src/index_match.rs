@@ -172,7 +172,7 @@ pub(crate) fn convert(
         if group.skipped() > 0 || key == Some(Value::Invalid) {
             return None;
         }
-        let [min, max] = group.bounds().map(Option::<&_>::cloned);
+        let [min, max] = group.bounds();
         let (sum, squares) = (Some(group.sum()), group.moments().map(Moments::squares));
         let summary = Summary { rows: group.rows(), sum, squares, min, max };
         partial.add_summary(key.as_slice(), &summary, plan).ok()?;

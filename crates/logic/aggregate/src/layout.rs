@@ -10,9 +10,9 @@ pub(crate) const ROWS: usize = 0;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Layout {
     pub states: Vec<State>,
-    /// The count of the rows without a number. A query has it, and `sums`, if any of its functions needs numbers.
+    /// The count of the rows without a number. A query has it if any of its functions needs numbers.
     pub skipped: Option<usize>,
-    /// A sum of decimals, their moments if it `has_squares`, or those of doubles if it `is_float`.
+    /// A sum of decimals, their moments if it `has_squares`, or those of doubles if it `is_float`. Bounds and quantiles need none.
     pub sums: Option<usize>,
     /// The minimum and the maximum. Doubles are given to them as [ordinals](crate::number::ordinal).
     pub bounds: [Option<usize>; 2],
@@ -37,6 +37,7 @@ impl Layout {
         let has = |function| functions.any(|own| own == function);
         let (has_numbers, has_squares) =
             (functions.any(Function::is_numeric), has(Function::Stddev));
+        let has_sums = has(Function::Sum) || has(Function::Avg) || has_squares;
         let has_quantiles = functions.any(|own| matches!(own, Function::Quantile(_)));
         let digest_skips = functions.iter().find_map(|own| match own {
             Function::Digest(skips) => Some(skips as usize),
@@ -44,7 +45,7 @@ impl Layout {
         });
         Self {
             skipped: add(has_numbers, State::Count),
-            sums: add(has_numbers, if has_squares { State::Stddev } else { State::Sum }),
+            sums: add(has_sums, if has_squares { State::Stddev } else { State::Sum }),
             bounds: [add(has(Function::Min), State::Min), add(has(Function::Max), State::Max)],
             // One sketch gives all quantiles.
             quantiles: add(has_quantiles, State::ApproxQuantile(0)),
@@ -58,7 +59,7 @@ impl Layout {
     }
 
     pub fn has_numbers(&self) -> bool {
-        self.sums.is_some()
+        self.skipped.is_some()
     }
 
     /// The accumulators that take each decimal, with their functions.

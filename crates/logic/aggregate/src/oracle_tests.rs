@@ -107,7 +107,7 @@ impl<'r> Row<'r> {
             return None;
         }
         let is_skipped = !number.as_ref().is_some_and(Number::is_summable);
-        partial.add_counts(group, [1, is_skipped.into()], query).expect("few groups");
+        partial.add_counts(group, [1, is_skipped.into()], query);
         let mut digest = Digest::default();
         digest.add_typed(self.key, self.value, self.kind, None, &mut Vec::new());
         partial
@@ -142,7 +142,7 @@ impl<'r> Row<'r> {
                 partial
                     .add_state(group, layout.sums, Accumulator::Floats(sums.into()), query)
                     .expect("few groups");
-                let bounds = [ordinal(float); 2].map(|bound| Some(bound.into()));
+                let bounds = [ordinal(float); 2].map(Into::into);
                 partial.add_bounds(group, bounds, query).expect("few groups");
             }
             _ => {}

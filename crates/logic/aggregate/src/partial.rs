@@ -5,7 +5,7 @@ use crate::group::{Group, count_of, name_of, write_key};
 use crate::layout::ROWS;
 use crate::{AggregateError, Query, Result};
 use isotherm_plan::sink::{Accumulator, Groups};
-use isotherm_plan::value::{Exact, Value};
+use isotherm_plan::value::Exact;
 
 /// Partials with more groups than this are not merged on async threads.
 const GROUPS_INLINE_MAX: usize = 1_000;
@@ -35,7 +35,7 @@ impl Partial {
         let mut partial = Self::new();
         if rows > 0 {
             let total = partial.find(None, query, &mut Vec::new())?;
-            partial.add_counts(total, [rows, 0], query)?;
+            partial.add_counts(total, [rows, 0], query);
         }
         Ok(partial)
     }
@@ -82,6 +82,14 @@ impl Partial {
         if self.groups() > max { Err(AggregateError::TooManyGroups { max }) } else { Ok(()) }
     }
 
+    /// Allocates the table for this number of `groups` at once, if it has none yet.
+    pub(crate) fn reserve(&mut self, groups: usize, query: &Query) {
+        if self.groups() == 0 && groups > 0 {
+            let groups = groups.min(query.groups_max);
+            self.groups = Groups::with_capacity(groups, 0, query.layout.states.len());
+        }
+    }
+
     /// Returns the number of the group `name`, which is created if it is new. `buffer` is reused between calls.
     #[inline]
     pub(crate) fn find(
@@ -97,6 +105,7 @@ impl Partial {
     }
 
     /// Merges a state into the accumulator `at` of a group, if the query has one there.
+    #[inline(always)]
     pub(crate) fn add_state(
         &mut self,
         group: u32,
@@ -109,32 +118,39 @@ impl Partial {
         merged.map_err(AggregateError::of_groups)
     }
 
-    /// Counts rows of a group, and those of them that are skipped.
-    pub(crate) fn add_counts(
+    /// Adds a number to the accumulator `at` of a group, if the query has one there.
+    #[inline(always)]
+    pub(crate) fn add_number(
         &mut self,
         group: u32,
-        [rows, skipped]: [u64; 2],
+        at: Option<usize>,
+        number: Exact,
         query: &Query,
     ) -> Result<()> {
-        self.add_state(group, Some(ROWS), Accumulator::Count(rows), query)?;
-        self.add_state(group, query.layout.skipped, Accumulator::Count(skipped), query)
+        let Some(at) = at else { return Ok(()) };
+        let added = self.groups.add_number(at, query.layout.states[at], group, number);
+        added.map_err(AggregateError::of_groups)
+    }
+
+    /// Counts rows of a group, and those of them that are skipped.
+    #[inline]
+    pub(crate) fn add_counts(&mut self, group: u32, [rows, skipped]: [u64; 2], query: &Query) {
+        self.groups.add_count(ROWS, group, rows);
+        if let Some(at) = query.layout.skipped.filter(|_| skipped > 0) {
+            self.groups.add_count(at, group, skipped);
+        }
     }
 
     /// Adds the minimum and the maximum of some numbers to a group, as far as the query has them.
+    #[inline(always)]
     pub(crate) fn add_bounds(
         &mut self,
         group: u32,
-        bounds: [Option<Exact>; 2],
+        [min, max]: [Exact; 2],
         query: &Query,
     ) -> Result<()> {
-        for (at, bound) in query.layout.bounds.into_iter().zip(bounds) {
-            if let Some((at, bound)) = at.zip(bound) {
-                let state =
-                    Accumulator::of_extreme(query.layout.states[at], Value::Number(bound), 1);
-                self.add_state(group, Some(at), state, query)?;
-            }
-        }
-        Ok(())
+        self.add_number(group, query.layout.bounds[0], min, query)?;
+        self.add_number(group, query.layout.bounds[1], max, query)
     }
 
     /// Adds the partial of other rows under the same query.

@@ -88,8 +88,9 @@ impl Partial {
         if !query.is_grouped() && self.groups() == 0 {
             self.find(None, query, &mut Vec::new()).expect("one group is allowed");
         }
-        let mut order = Vec::from_iter(0..self.groups() as u32);
-        order.sort_unstable_by_key(|group| self.groups.key(*group));
+        let mut names = Vec::from_iter(self.names().zip(0_u32..));
+        names.sort_unstable_by_key(|(name, _)| *name);
+        let order = Vec::from_iter(names.iter().map(|(_, group)| *group));
         let (rows, skipped) = (self.rows(), self.iter(query).map(Group::skipped).sum());
         Finishing {
             rows,
@@ -112,10 +113,11 @@ fn figure(function: Function, group: Group<'_>) -> Option<Figure> {
         (Function::Quantile(millionths), _) => {
             return group.quantiles()?.quantile(millionths).map(float);
         }
-        (Function::Min | Function::Max, floats) => {
-            let bound = group.bounds()[usize::from(function == Function::Max)]?;
-            if floats.is_some() {
-                return Some(float(double(bound)));
+        (Function::Min | Function::Max, _) => {
+            let [min, max] = group.bounds();
+            let bound = if function == Function::Min { min } else { max }?;
+            if group.layout.is_float {
+                return Some(float(double(&bound)));
             }
             bound.to_string()
         }

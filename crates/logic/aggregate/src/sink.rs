@@ -132,10 +132,10 @@ impl<'p> Sink<'p> {
 
     pub fn add_numbers(&mut self, numbers: Numbers) -> Result<()> {
         self.skip(numbers.skipped.into_iter())?;
-        match self.query.layout.sums {
-            Some(sums) if numbers.is_float => self.add_floats(sums, &numbers.floats),
-            Some(_) => self.add_decimals(&numbers.decimals),
-            None => Ok(()),
+        match numbers.is_float {
+            _ if !self.query.layout.has_numbers() => Ok(()),
+            true => self.add_floats(&numbers.floats),
+            false => self.add_decimals(&numbers.decimals),
         }
     }
 
@@ -165,11 +165,13 @@ impl<'p> Sink<'p> {
         self.add_vector(&Vector::Wide(Wide { units, scale, nulls }))
     }
 
-    fn add_floats(&mut self, sums: usize, floats: &[f64]) -> Result<()> {
+    fn add_floats(&mut self, floats: &[f64]) -> Result<()> {
         let query = self.query;
         let layout = &query.layout;
-        let added = self.partial.groups.add_floats(sums, layout.has_squares, &self.rows, floats);
-        added.map_err(AggregateError::of_groups)?;
+        if let Some(at) = layout.sums {
+            let added = self.partial.groups.add_floats(at, layout.has_squares, &self.rows, floats);
+            added.map_err(AggregateError::of_groups)?;
+        }
         if layout.bounds != [None; 2] {
             let has_nulls = floats.iter().any(|float| float.is_nan());
             let ordinals = Vector::Integers(Integers {

@@ -12,17 +12,18 @@ use isotherm_plan::sink::{
     Accumulator, COUNT_MAX, Distinct, FloatMoments, FloatSum, MEMORY_MAX, Moments, Quantiles,
 };
 use isotherm_plan::value::Exact;
-use num_bigint::{BigInt, Sign};
+use num_bigint::BigInt;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 
 /// The number of the rules that partials are computed by, and their first byte. A request has to name it, or else a node of
 /// release 5 computes by older rules.
 pub const RULES: u8 = 2;
 
 #[derive(Serialize, Deserialize)]
-struct SentGroup {
-    name: Option<Vec<u8>>,
+struct SentGroup<'p> {
+    name: Option<Cow<'p, [u8]>>,
     rows: u64,
     skipped: u64,
     /// The count of the numbers, their sums and bounds, and their sketch.
@@ -30,7 +31,7 @@ struct SentGroup {
     distinct: Option<Box<Distinct>>,
 }
 
-/// A bound that the query lacks is the farthest value, which loses against any other.
+/// A sum that the query lacks is 0. A bound that it lacks is the farthest value, which loses against any other.
 #[derive(Serialize, Deserialize)]
 enum Sums {
     /// In units of 10⁻¹⁸, and squares of those. The lowest bits come first.
@@ -121,13 +122,15 @@ fn fixed_sums(group: Group<'_>) -> Option<Sums> {
     };
     let mut squares = group.layout.has_squares.then_some([0; 5]);
     if let Some((limbs, moments)) = squares.as_mut().zip(group.moments()) {
-        let fits = |units: &BigInt| units.bits() <= 254 + carries && units.sign() != Sign::Minus;
-        let units = moments.squares().units(2 * PLACES).filter(fits)?;
-        limbs.iter_mut().zip(units.iter_u64_digits()).for_each(|(limb, digit)| *limb = digit);
+        // Their 254 bits and the carries end in one of the last two limbs.
+        let fits = |[.., low, high]: &[u64; 5]| {
+            (u128::from(*high) << 64 | u128::from(*low)) >> (62 + carries) == 0
+        };
+        *limbs = moments.limbs(PLACES).filter(fits)?;
     }
     let mut bounds = NO_BOUNDS;
     for (sent, bound) in bounds.iter_mut().zip(group.bounds()) {
-        *sent = bound.map_or(Some(*sent), fixed)?;
+        *sent = bound.as_ref().map_or(Some(*sent), fixed)?;
     }
     Some(Sums::Decimal { sum, squares, bounds })
 }
@@ -137,21 +140,22 @@ fn wide_sums(group: Group<'_>) -> Option<WideSums> {
         Some(moments) => Some(Limbs::of(&moments.squares(), true)?),
         None => None,
     };
-    let bounds = group.bounds().map(|bound| bound.map(BigDecimal::from).unwrap_or_default());
+    let bounds =
+        group.bounds().map(|bound| bound.as_ref().map(BigDecimal::from).unwrap_or_default());
     Some(WideSums { count: group.numbers(), sum: Limbs::of(&group.sum(), false)?, squares, bounds })
 }
 
-impl SentGroup {
+impl<'p> SentGroup<'p> {
     /// Decimals that do not fit are added to `wide`.
-    fn of(group: Group<'_>, wide: &mut Vec<(usize, WideSums)>) -> Result<Self> {
+    fn of(group: Group<'p>, wide: &mut Vec<(usize, WideSums)>) -> Result<Self> {
         let layout = group.layout;
         let sums = if !layout.has_numbers() {
             None
         } else if layout.is_float {
             let FloatMoments { sum, squares, infinite } =
                 group.floats().cloned().unwrap_or_else(|| FloatMoments::new(layout.has_squares));
-            let [min, max] = group.bounds();
-            let bounds = [min.map_or(f64::INFINITY, double), max.map_or(f64::NEG_INFINITY, double)];
+            let [min, max] = group.bounds().map(|bound| bound.as_ref().map(double));
+            let bounds = [min.unwrap_or(f64::INFINITY), max.unwrap_or(f64::NEG_INFINITY)];
             Some(Sums::Float { sum, squares, bounds, infinite })
         } else if let Some(sums) = fixed_sums(group) {
             Some(sums)
@@ -164,7 +168,7 @@ impl SentGroup {
         let quantiles =
             layout.quantiles.map(|_| Box::new(group.quantiles().cloned().unwrap_or_default()));
         Ok(Self {
-            name: group.name().map(<[u8]>::to_vec),
+            name: group.name().map(Cow::Borrowed),
             rows: group.rows(),
             skipped: group.skipped(),
             numbers: sums.map(|sums| (group.numbers(), sums, quantiles)),
@@ -197,7 +201,7 @@ impl SentGroup {
                     == layout.quantiles.map(|_| true)
         };
         self.rows <= COUNT_MAX
-            && self.numbers.as_ref().map(has_numbers) == layout.sums.map(|_| true)
+            && self.numbers.as_ref().map(has_numbers) == layout.has_numbers().then_some(true)
             && self.distinct.is_some() == layout.distinct.is_some()
     }
 }
@@ -232,10 +236,11 @@ impl Partial {
         if format != RULES {
             return Err(malformed(format!("unknown format {format}")));
         }
-        let (groups, wide): (Vec<SentGroup>, Vec<(usize, WideSums)>) =
+        let (groups, wide): (Vec<SentGroup<'static>>, Vec<(usize, WideSums)>) =
             (take(&mut rest)?, take(&mut rest)?);
         let (mut partial, mut wide, mut key) =
             (Self::new(), wide.into_iter().peekable(), Vec::new());
+        partial.reserve(groups.len(), query);
         for (at, sent) in groups.into_iter().enumerate() {
             require(
                 sent.fits(&query.layout),
@@ -243,7 +248,7 @@ impl Partial {
             )?;
             let group = partial.find(sent.name.as_deref(), query, &mut key)?;
             require(group as usize == at, "it has a group twice")?;
-            partial.add_counts(group, [sent.rows, sent.skipped], query)?;
+            partial.add_counts(group, [sent.rows, sent.skipped], query);
             if let Some((mut count, sums, quantiles)) = sent.numbers {
                 if let Some((_, wide)) =
                     wide.next_if(|(own, _)| *own == at && !query.layout.is_float)
@@ -274,27 +279,28 @@ impl Partial {
     }
 
     fn add_sums(&mut self, group: u32, count: u64, sums: Sums, query: &Query) -> Result<()> {
-        let (state, bounds) = match sums {
+        let at = query.layout.sums;
+        let bounds = match sums {
             Sums::Decimal { sum: (low, high), squares, bounds } => {
                 let sum = if (low as i128) >> 127 == i128::from(high) {
                     Exact::new(low as i128, PLACES)
                 } else {
                     Exact::of_big((BigInt::from(high) << 128_u32) + low, -i64::from(PLACES))
                 };
-                let state = match squares {
-                    Some(limbs) => {
-                        Accumulator::Moments(Moments::of_limbs(count, sum, limbs, PLACES).into())
-                    }
-                    None => Accumulator::Sum(sum),
-                };
-                (state, bounds.map(|units| Some(Exact::new(units, PLACES))))
+                if let Some(limbs) = squares {
+                    let sums = Moments::of_limbs(count, sum, limbs, PLACES);
+                    self.add_state(group, at, Accumulator::Moments(sums.into()), query)?;
+                } else {
+                    self.add_number(group, at, sum, query)?;
+                }
+                bounds.map(|units| Exact::new(units, PLACES))
             }
             Sums::Float { sum, squares, bounds, infinite } => {
-                let state = Accumulator::Floats(FloatMoments { sum, squares, infinite }.into());
-                (state, bounds.map(|bound| Some(Exact::from(ordinal(bound)))))
+                let sums = FloatMoments { sum, squares, infinite };
+                self.add_state(group, at, Accumulator::Floats(sums.into()), query)?;
+                bounds.map(|bound| Exact::from(ordinal(bound)))
             }
         };
-        self.add_state(group, query.layout.sums, state, query)?;
         self.add_bounds(group, bounds, query)
     }
 
@@ -314,7 +320,7 @@ impl Partial {
         };
         let [min, max] = wide.bounds.each_ref().map(|bound| read(bound.to_exact()));
         self.add_state(group, query.layout.sums, state, query)?;
-        self.add_bounds(group, [Some(min?), Some(max?)], query)
+        self.add_bounds(group, [min?, max?], query)
     }
 }
 

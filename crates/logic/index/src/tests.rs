@@ -125,7 +125,7 @@ proptest! {
         during in prop::collection::vec((0u8..40, prop::option::weighted(0.6, -9i8..9)), 0..20),
         after in prop::collection::vec((0u8..60, prop::option::weighted(0.6, -9i8..9)), 0..80),
         leaf_rows in 1u64..8,
-        reads in prop::collection::vec((0u8..62, 0u8..62, 0usize..60, 0usize..4), 30),
+        reads in prop::collection::vec((0u8..62, 0u8..62, 0usize..60, 0usize..5), 30),
         is_grouped in any::<bool>(),
         source in prop::sample::select(&["text", "f64"][..]),
     ) {
@@ -141,7 +141,7 @@ proptest! {
         let mut known = 0;
         for (a, b, ago, functions) in reads {
             let Ok(span) = KeyRange::new(bound(a.min(b)), bound(a.max(b))) else { continue };
-            let functions = ["count", "sum,avg", "min,max", "stddev"][functions];
+            let functions = ["count", "sum,avg", "min,max", "sum,min,max", "stddev"][functions];
             let query = query_of(source, functions, group_by);
             let version = (model.versions.len() - 1).saturating_sub(ago);
             known += model.check(&span, version, &query);

@@ -286,7 +286,7 @@ async fn results_have_exactly_the_rows_of_their_spans_whichever_slice_fails() {
 
 #[tokio::test]
 async fn slow_fold_with_many_groups_reports_progress_and_counts_each_row_once() {
-    const ROWS: u32 = 90_000;
+    const ROWS: u32 = 140_000;
     let (memory, _slices) = Memory::new(ROWS);
     let memory = Arc::new(Memory { slice_time: SOON, gate: Semaphore::new(1), ..memory });
     let text = QueryText {

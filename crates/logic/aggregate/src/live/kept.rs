@@ -26,7 +26,7 @@ impl Kept {
 /// What a query takes of an aggregate that is not grouped. Queries with the same value have the same results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LiveResults {
-    numbers: bool,
+    sums: bool,
     squares: bool,
     min: bool,
     max: bool,
@@ -40,7 +40,7 @@ impl LiveResults {
     pub fn of(query: &Query) -> Self {
         let has = |function| query.functions.any(|f| f == function);
         Self {
-            numbers: query.functions.any(Function::is_numeric),
+            sums: query.layout.sums.is_some(),
             squares: has(Function::Stddev),
             min: has(Function::Min),
             max: has(Function::Max),

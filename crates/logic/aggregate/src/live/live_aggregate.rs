@@ -164,6 +164,7 @@ impl LiveAggregate {
         if !tallies.is_empty() {
             self.note_fields(partial, query, undone);
         }
+        partial.reserve(tallies.len(), query);
         let mut key = Vec::new();
         for (name, tally) in tallies {
             let group = partial.find(name.as_deref(), query, &mut key)?;

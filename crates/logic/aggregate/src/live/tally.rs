@@ -64,8 +64,7 @@ impl Tally {
                 let Some(units) = fixed(value) else { return count(&mut self.wide) };
                 match sums {
                     Accumulator::Moments(sums) => sums.change(value, adds),
-                    Accumulator::Sum(sum) if adds => *sum = sum.plus(value),
-                    Accumulator::Sum(sum) => *sum = sum.plus(&value.negated()),
+                    Accumulator::Sum(sum) => sum.change(value, adds),
                     _ => unreachable!("one source gives numbers of one kind"),
                 }
                 if !is_bigint(units) {
@@ -104,27 +103,31 @@ impl Tally {
     pub fn merge_into(&self, partial: &mut Partial, group: u32, query: &Query) -> Result<()> {
         let layout = &query.layout;
         let unfit = if query.needs_integers { self.non_integers } else { 0 };
-        partial.add_counts(group, [self.rows, self.skipped + unfit], query)?;
+        partial.add_counts(group, [self.rows, self.skipped + unfit], query);
         if !layout.has_numbers() || self.rows == self.skipped {
             return Ok(());
         }
-        let sums = match &self.sums {
-            Accumulator::Moments(sums) if !layout.has_squares => Accumulator::Sum(sums.sum()),
-            Accumulator::Floats(sums) if !layout.has_squares => {
-                let (sum, infinite) = (sums.sum.clone(), sums.infinite);
-                Accumulator::Floats(FloatMoments { sum, squares: None, infinite }.into())
+        match &self.sums {
+            _ if layout.sums.is_none() => {}
+            Accumulator::Sum(sum) => partial.add_number(group, layout.sums, sum.clone(), query)?,
+            Accumulator::Moments(sums) if !layout.has_squares => {
+                partial.add_number(group, layout.sums, sums.sum(), query)?
             }
-            sums => sums.clone(),
-        };
-        partial.add_state(group, layout.sums, sums, query)?;
-        let bounds = [0, 1].map(|side| {
-            let Least::Value(least) = layout.bounds[side].map(|_| self.least(side))? else {
-                return None;
-            };
-            let scale = if layout.is_float { 0 } else { PLACES };
-            Some(Exact::new(if side == 0 { least } else { !least }, scale))
-        });
-        partial.add_bounds(group, bounds, query)
+            Accumulator::Floats(sums) if !layout.has_squares => {
+                let sums =
+                    FloatMoments { sum: sums.sum.clone(), squares: None, infinite: sums.infinite };
+                partial.add_state(group, layout.sums, Accumulator::Floats(sums.into()), query)?
+            }
+            sums => partial.add_state(group, layout.sums, sums.clone(), query)?,
+        }
+        let scale = if layout.is_float { 0 } else { PLACES };
+        for (side, at) in layout.bounds.into_iter().enumerate().filter(|(_, at)| at.is_some()) {
+            if let Least::Value(least) = self.least(side) {
+                let bound = Exact::new(if side == 0 { least } else { !least }, scale);
+                partial.add_number(group, at, bound, query)?;
+            }
+        }
+        Ok(())
     }
 
     /// Whether some decimals have no [`fixed`] form.

@@ -1,5 +1,6 @@
 //! The state of an aggregate function for one group.
 
+use super::extremum::{Extremum, is_better};
 use super::float_moments::FloatMoments;
 use super::function::Function;
 use super::limits::COUNT_MAX;
@@ -31,8 +32,7 @@ pub enum Accumulator {
     Empty,
     Count(u64),
     Sum(Exact),
-    /// The minimum or maximum so far, and the number of values that were not numbers.
-    Extreme(Box<(Value, u64)>),
+    Extreme(Extremum),
     Moments(Box<Moments>),
     /// How often each encoded value occurs.
     Values(Box<Occurrences>),
@@ -83,21 +83,13 @@ impl Ranked {
     }
 }
 
-fn is_better(function: Function, value: &Value, best: &Value) -> bool {
-    match [value, best].map(|value| matches!(value, Value::Number(_))) {
-        [is_number, other] if is_number != other => is_number,
-        _ if function.is_min() => value < best,
-        _ => value > best,
-    }
-}
-
 impl Accumulator {
     /// The state after `count` values of one type, of which `value` is the best.
     pub fn of_extreme(function: Function, value: Value, count: u64) -> Self {
         let others = |value: &Value| if let Value::Number(_) = value { 0 } else { count };
         if let Function::Min | Function::Max = function {
             let others = others(&value);
-            return Self::Extreme(Box::new((value, others)));
+            return Self::Extreme((value, others).into());
         }
         let ordinal = value.ordinal();
         let value = if value == ordinal { Value::Null } else { value };
@@ -193,12 +185,9 @@ impl Accumulator {
         }
         match (self, value) {
             (Self::Count(count), _) => *count += 1,
-            (Self::Sum(sum), Value::Number(number)) => *sum = sum.plus(number),
+            (Self::Sum(sum), Value::Number(number)) => sum.change(number, true),
             (Self::Extreme(extreme), _) => {
-                extreme.1 += u64::from(!matches!(value, Value::Number(_)));
-                if is_better(function, value, &extreme.0) {
-                    extreme.0 = value.clone();
-                }
+                extreme.add(function, value, u64::from(!matches!(value, Value::Number(_))))
             }
             (Self::Moments(sums), Value::Number(number)) => sums.change(number, true),
             (own @ Self::Ranked(_), _) => own.rank(function, value.ordinal(), 1, || value.clone()),
@@ -213,30 +202,52 @@ impl Accumulator {
     /// Adds `units / 10^scale` to a state of numbers if its memory stays the same; returns whether it did.
     #[inline(always)]
     pub(super) fn try_add(&mut self, function: Function, units: i128, scale: u32) -> bool {
-        match self {
-            Self::Sum(sum) => sum.try_add(units, scale),
-            Self::Moments(sums) => sums.try_change(units, scale, true),
-            Self::Extreme(extreme) => match &mut extreme.0 {
-                Value::Number(best) => {
-                    let order = match best.small() {
-                        Some((own, places)) if places == scale => units.cmp(&own),
-                        _ => Exact::new(units, scale).cmp(best),
-                    };
-                    let is_better = if matches!(function, Function::Min) {
-                        order.is_lt()
-                    } else {
-                        order.is_gt()
-                    };
-                    let is_done = !is_better || best.small().is_some();
-                    if is_better && is_done {
-                        *best = Exact::new(units, scale);
-                    }
-                    is_done
-                }
-                _ => false,
-            },
+        match (function, self) {
+            (Function::Sum, Self::Sum(sum)) => sum.try_add(units, scale),
+            (Function::Stddev, Self::Moments(sums)) => sums.try_change(units, scale, true),
+            (Function::Min | Function::Max, Self::Extreme(extreme)) => {
+                extreme.try_add(matches!(function, Function::Min), units, scale)
+            }
+            (Function::Sum, own @ Self::Empty) => {
+                *own = Self::Sum(Exact::new(units, scale));
+                true
+            }
+            (Function::Min | Function::Max, own @ Self::Empty) => {
+                *own = Self::Extreme(Extremum::of_units(units, scale));
+                true
+            }
             _ => false,
         }
+    }
+
+    /// Adds to the state of [`Function::Count`].
+    #[inline(always)]
+    pub(super) fn add_count(&mut self, more: u64) {
+        match self {
+            Self::Count(count) => *count += more,
+            empty => *empty = Self::Count(more),
+        }
+    }
+
+    /// Merges another state if both are inline and stay so; returns whether it did.
+    #[inline(always)]
+    pub(super) fn try_merge(&mut self, function: Function, other: &Self) -> bool {
+        match (self, other) {
+            (_, Self::Empty) => {}
+            (own @ (Self::Empty | Self::Count(_)), Self::Count(more)) => own.add_count(*more),
+            (Self::Digest(own), Self::Digest(other)) => *own = own.wrapping_add(*other),
+            (own, Self::Sum(sum)) if let Some((units, scale)) = sum.small() => {
+                return own.try_add(Function::Sum, units, scale);
+            }
+            (own, Self::Extreme(other))
+                if let (Function::Min | Function::Max, Some((units, scale))) =
+                    (function, other.small()) =>
+            {
+                return own.try_add(function, units, scale);
+            }
+            _ => return false,
+        }
+        true
     }
 
     pub(crate) fn merge(&mut self, function: Function, other: Self) -> Result<()> {
@@ -246,10 +257,7 @@ impl Accumulator {
             (Self::Count(own), Self::Count(other)) => *own += other,
             (Self::Sum(own), Self::Sum(other)) => *own = own.plus(&other),
             (Self::Extreme(own), Self::Extreme(other)) => {
-                own.1 += other.1;
-                if is_better(function, &other.0, &own.0) {
-                    own.0 = other.0;
-                }
+                own.add(function, &other.value(), other.others())
             }
             (Self::Moments(own), Self::Moments(other)) => own.merge(&other, true),
             (Self::Floats(own), Self::Floats(other)) => own.merge(&other),
@@ -289,7 +297,9 @@ impl Accumulator {
             | (Self::Set(_), Function::CountSet)
             | (Self::Distinct(_), Function::ApproxCountDistinct) => true,
             (Self::Count(count), Function::Count) => *count <= COUNT_MAX,
-            (Self::Extreme(extreme), Function::Min | Function::Max) => extreme.1 <= COUNT_MAX,
+            (Self::Extreme(extreme), Function::Min | Function::Max) => {
+                extreme.others() <= COUNT_MAX
+            }
             (Self::Ranked(ranked), Function::MinTyped | Function::MaxTyped) => {
                 ranked.others <= COUNT_MAX
             }
@@ -329,10 +339,7 @@ impl Accumulator {
         match self {
             Self::Empty | Self::Count(_) | Self::Digest(_) => 0,
             Self::Sum(sum) => sum.kept_bytes(),
-            Self::Extreme(extreme) => match &extreme.0 {
-                Value::Number(best) => size_of_val(&**extreme) + best.kept_bytes(),
-                best => size_of_val(&**extreme) + best.heap_bytes(),
-            },
+            Self::Extreme(extreme) => extreme.heap_bytes(),
             Self::Moments(sums) => sums.size_bytes(),
             Self::Floats(sums) => sums.size_bytes(),
             Self::Ranked(ranked) => {
@@ -351,7 +358,7 @@ impl Accumulator {
     /// How many values the result leaves out because of their type.
     pub(crate) fn left_out(&self) -> u64 {
         match self {
-            Self::Extreme(extreme) if matches!(extreme.0, Value::Number(_)) => extreme.1,
+            Self::Extreme(extreme) if extreme.number().is_some() => extreme.others(),
             Self::Ranked(ranked) if matches!(ranked.ordinal, Value::Number(_)) => ranked.others,
             Self::Chosen(chosen) => chosen.left_out(),
             _ => 0,
@@ -369,7 +376,7 @@ impl Accumulator {
             ) => 0.into(),
             (Self::Count(count), _) => (*count).into(),
             (Self::Sum(sum), _) => Value::Number(sum.clone()),
-            (Self::Extreme(extreme), _) => extreme.0.clone(),
+            (Self::Extreme(extreme), _) => extreme.value(),
             (Self::Ranked(ranked), _) if ranked.value.is_null() => ranked.ordinal.clone(),
             (Self::Ranked(ranked), _) => ranked.value.clone(),
             (Self::Set(set), _) => (set.count() as u64).into(),

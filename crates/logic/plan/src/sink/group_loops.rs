@@ -74,6 +74,27 @@ fn sums(groups: &[u32], values: impl Iterator<Item = i64>) -> [i64; FEW] {
     partials.map(|partials| partials.iter().sum())
 }
 
+/// Adds numbers in place, from the row `start` on. Returns the first row whose state needs other memory for that.
+#[inline(always)]
+fn add_in_place<T: Copy + Into<i128>>(
+    states: &mut [Accumulator],
+    function: Function,
+    groups: &[u32],
+    (values, nulls, scale): Numbers<'_, T>,
+    start: usize,
+) -> Option<usize> {
+    let (values, mut row) = (&values[..groups.len()], start);
+    while row < groups.len() {
+        if nulls.is_none_or(|nulls| !nulls[row])
+            && !states[groups[row] as usize].try_add(function, values[row].into(), scale)
+        {
+            return Some(row);
+        }
+        row += 1;
+    }
+    None
+}
+
 impl Groups {
     /// Prepares the loops over a batch whose rows are in these groups.
     pub fn assign(&self, of_rows: Vec<u32>) -> Assignment {
@@ -184,20 +205,11 @@ impl Groups {
                 Accumulator::Count(sizes[group] as u64)
             });
         }
-        if range.len() == 1 {
-            return self.merge_state(
-                aggregate,
-                range.start,
-                Function::Count,
-                Accumulator::Count(groups.len() as u64),
-            );
-        }
         let states = &mut self.states[aggregate][..];
-        for group in groups {
-            match &mut states[*group as usize] {
-                Accumulator::Count(count) => *count += 1,
-                empty => *empty = Accumulator::Count(1),
-            }
+        if range.len() == 1 {
+            states[range.start as usize].add_count(groups.len() as u64);
+        } else {
+            groups.iter().for_each(|group| states[*group as usize].add_count(1));
         }
         Ok(())
     }
@@ -291,31 +303,52 @@ impl Groups {
         aggregate: usize,
         function: Function,
         groups: &[u32],
-        (values, nulls, scale): Numbers<'_, T>,
+        numbers @ (values, _, scale): Numbers<'_, T>,
     ) -> Result<()> {
         // Each addition to a sum beyond 128 bits allocates, so such a sum gets one per batch.
         let mut deferred = BTreeMap::<u32, i128>::new();
-        let mut states = &mut self.states[aggregate][..];
-        for (row, (group, value)) in groups.iter().zip(values).enumerate() {
-            let state = &mut states[*group as usize];
-            let units: i128 = (*value).into();
-            if nulls.is_some_and(|nulls| nulls[row]) || state.try_add(function, units, scale) {
-                continue;
-            }
-            if matches!(state, Accumulator::Sum(sum) if sum.small().is_none()) {
-                *deferred.entry(*group).or_default() += units;
+        let mut start = 0;
+        loop {
+            let states = &mut self.states[aggregate][..];
+            // Each constant gets a loop of its own.
+            let stopped = match function {
+                Function::Sum => add_in_place(states, Function::Sum, groups, numbers, start),
+                Function::Min => add_in_place(states, Function::Min, groups, numbers, start),
+                Function::Max => add_in_place(states, Function::Max, groups, numbers, start),
+                other => add_in_place(states, other, groups, numbers, start),
+            };
+            let Some(row) = stopped else { break };
+            let (group, units) = (groups[row], values[row].into());
+            if matches!(&states[group as usize], Accumulator::Sum(sum) if sum.small().is_none()) {
+                *deferred.entry(group).or_default() += units;
             } else {
-                self.add_number(aggregate, function, *group, Exact::new(units, scale))?;
-                states = &mut self.states[aggregate][..];
+                self.add_on_heap(aggregate, function, group, Exact::new(units, scale))?;
             }
+            start = row + 1;
         }
         deferred.into_iter().try_for_each(|(group, units)| {
-            self.add_number(aggregate, function, group, Exact::new(units, scale))
+            self.add_on_heap(aggregate, function, group, Exact::new(units, scale))
         })
     }
 
     /// Adds one number to an aggregate of a group.
+    #[inline(always)]
     pub fn add_number(
+        &mut self,
+        aggregate: usize,
+        function: Function,
+        group: u32,
+        number: Exact,
+    ) -> Result<()> {
+        let state = &mut self.states[aggregate][group as usize];
+        if number.small().is_some_and(|(units, scale)| state.try_add(function, units, scale)) {
+            return Ok(());
+        }
+        self.add_on_heap(aggregate, function, group, number)
+    }
+
+    /// Adds a number to a state whose memory can change.
+    fn add_on_heap(
         &mut self,
         aggregate: usize,
         function: Function,

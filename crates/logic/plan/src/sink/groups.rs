@@ -40,6 +40,13 @@ fn group_bytes(key: &[u8], aggregates: usize) -> usize {
 }
 
 impl Groups {
+    /// An empty table with capacity for this number of `groups`, whose keys have `key_bytes` together.
+    pub fn with_capacity(groups: usize, key_bytes: usize, aggregates: usize) -> Self {
+        let states = (0..aggregates).map(|_| Vec::with_capacity(groups)).collect();
+        Self { keys: ByteSet::with_capacity(groups, key_bytes), states, ..Self::default() }
+    }
+
+    #[inline]
     fn check_memory(&self) -> Result<()> {
         if self.bytes > MEMORY_MAX && self.bytes > self.allowed_bytes {
             return Err(PlanError::Limit(
@@ -79,8 +86,10 @@ impl Groups {
         let (group, is_new) = self.keys.insert(key);
         if is_new {
             self.bytes += group_bytes(key, aggregates);
-            // Many tables have a single group.
-            self.states.resize_with(aggregates, || Vec::with_capacity(1));
+            if self.states.len() != aggregates {
+                // Many tables have a single group.
+                self.states.resize_with(aggregates, || Vec::with_capacity(1));
+            }
             self.states.iter_mut().for_each(|states| states.push(Accumulator::Empty));
             self.check_memory()?;
         }
@@ -102,8 +111,29 @@ impl Groups {
         self.check_memory()
     }
 
+    /// Adds to a count of a group.
+    #[inline(always)]
+    pub fn add_count(&mut self, aggregate: usize, group: u32, count: u64) {
+        self.states[aggregate][group as usize].add_count(count);
+    }
+
     /// Adds the state of other values to one accumulator.
+    #[inline(always)]
     pub fn merge_state(
+        &mut self,
+        aggregate: usize,
+        group: u32,
+        function: Function,
+        other: Accumulator,
+    ) -> Result<()> {
+        if self.states[aggregate][group as usize].try_merge(function, &other) {
+            return Ok(());
+        }
+        self.merge_on_heap(aggregate, group, function, other)
+    }
+
+    /// Merges states whose memory can change.
+    fn merge_on_heap(
         &mut self,
         aggregate: usize,
         group: u32,
@@ -139,6 +169,14 @@ impl Groups {
         if self.bytes < other.bytes {
             std::mem::swap(self, &mut other);
         }
+        if other.count() == 1 {
+            // A total without groups needs none of the lists below.
+            let group = self.find(other.key(0), aggregates.len())?;
+            let mut states = other.states.iter_mut().filter_map(Vec::pop).enumerate();
+            return states.try_for_each(|(at, state)| {
+                self.merge_state(at, group, aggregates[at].into(), state)
+            });
+        }
         let mut states = Vec::from_iter(other.states.into_iter().map(Vec::into_iter));
         let mut keys = other.keys.iter();
         while keys.len() > 0 {
@@ -149,8 +187,9 @@ impl Groups {
                 .collect::<Result<_>>()?;
             self.prefetch(&groups);
             for (at, states) in states.iter_mut().enumerate() {
+                let function = aggregates[at].into();
                 for (group, state) in groups.iter().zip(states) {
-                    self.merge_state(at, *group, aggregates[at].into(), state)?;
+                    self.merge_state(at, *group, function, state)?;
                 }
             }
         }
@@ -175,9 +214,7 @@ impl Groups {
                 let bytes = group_bytes(key, aggregates.len());
                 if parts.last().is_none_or(|last| last.bytes + bytes > bytes_max) {
                     let count = (bytes_max / bytes).min(self.keys.count() - group);
-                    let keys = ByteSet::with_capacity(count, count * key.len());
-                    let states = aggregates.iter().map(|_| Vec::with_capacity(count)).collect();
-                    parts.push(Self { keys, states, ..Self::default() });
+                    parts.push(Self::with_capacity(count, count * key.len(), aggregates.len()));
                 }
                 let part = parts.last_mut().expect("one was just added");
                 part.keys.insert(key);

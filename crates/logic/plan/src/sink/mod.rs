@@ -2,6 +2,7 @@
 
 mod accumulator;
 mod best;
+mod extremum;
 mod float_moments;
 mod float_sum;
 mod function;
@@ -28,6 +29,7 @@ mod winners;
 pub use accumulator::{Accumulator, Summary};
 pub(crate) use best::Best;
 pub use best::Ranking;
+pub use extremum::Extremum;
 pub use float_moments::FloatMoments;
 pub use float_sum::FloatSum;
 pub use function::{Aggregate, Function};

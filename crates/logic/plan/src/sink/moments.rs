@@ -1,6 +1,6 @@
 //! The exact sums of decimals and of their squares, which give a standard deviation.
 
-use crate::value::Exact;
+use crate::value::{Exact, POWERS};
 use num_bigint::BigInt;
 use serde::{Deserialize, Serialize};
 
@@ -43,21 +43,52 @@ impl Moments {
         Self { count, sum: units.unwrap_or(0), squares, scale, spilled }
     }
 
-    fn fixed_squares(&self) -> BigInt {
-        BigInt::from_signed_bytes_le(self.squares.map(u64::to_le_bytes).as_flattened())
+    fn fixed_squares(&self) -> Exact {
+        let scale = 2 * self.scale;
+        if let [low, high, 0, 0, 0] = self.squares
+            && let Ok(high) = i64::try_from(high)
+        {
+            return Exact::new(i128::from(high) << 64 | i128::from(low), scale);
+        }
+        let bytes = self.squares.map(u64::to_le_bytes);
+        Exact::of_big(BigInt::from_signed_bytes_le(bytes.as_flattened()), -i64::from(scale))
+    }
+
+    /// The fixed squares at a `scale` that is no smaller, if they fit into their limbs.
+    fn fixed_limbs(&self, scale: u32) -> Option<[u64; 5]> {
+        let (mut limbs, mut places) = (self.squares, 2 * scale.checked_sub(self.scale)?);
+        while places > 0 && limbs != [0; 5] {
+            let (step, mut carry) = (places.min(u64::MAX.ilog10()), 0);
+            for limb in &mut limbs {
+                (*limb, carry) = limb.carrying_mul(POWERS[step as usize] as u64, carry);
+            }
+            // Negative squares, which a removal can leave beside spilled ones, also overflow.
+            if carry != 0 {
+                return None;
+            }
+            places -= step;
+        }
+        Some(limbs)
+    }
+
+    /// The sum of the squares as [`Self::of_limbs`] takes it, if it is a multiple of that unit, and fits.
+    pub fn limbs(&self, scale: u32) -> Option<[u64; 5]> {
+        self.fixed_limbs(scale).filter(|_| self.spilled.is_none()).or_else(|| {
+            let units = self.squares().units(2 * scale)?.to_biguint()?;
+            let mut limbs = units.iter_u64_digits();
+            (limbs.len() <= 5).then(|| std::array::from_fn(|_| limbs.next().unwrap_or(0)))
+        })
     }
 
     /// Brings the fixed widths to a `scale` that is no smaller, if they can take that; returns whether they have it.
     fn rescale(&mut self, scale: u32) -> bool {
-        let Some(sum) = Exact::new(self.sum, self.scale).small_units(scale) else { return false };
-        if scale != self.scale && self.squares != [0; 5] {
-            let units = self.fixed_squares() * BigInt::from(10).pow(2 * (scale - self.scale));
-            let Some(units) = units.to_biguint().filter(|units| units.bits() <= 256) else {
-                return false;
-            };
-            let mut limbs = units.iter_u64_digits();
-            self.squares = std::array::from_fn(|_| limbs.next().unwrap_or(0));
+        if scale == self.scale {
+            return true;
         }
+        let Some(sum) = Exact::new(self.sum, self.scale).small_units(scale) else { return false };
+        // The last limb is left for the carries of later additions.
+        let Some(squares @ [.., 0]) = self.fixed_limbs(scale) else { return false };
+        self.squares = squares;
         (self.sum, self.scale) = (sum, scale);
         true
     }
@@ -136,7 +167,7 @@ impl Moments {
 
     /// The sum of their squares.
     pub fn squares(&self) -> Exact {
-        self.with_spilled(Exact::of_big(self.fixed_squares(), -2 * i64::from(self.scale)), 1)
+        self.with_spilled(self.fixed_squares(), 1)
     }
 
     /// The standard deviation of the numbers as a sample; `None` for fewer than two.
@@ -165,6 +196,7 @@ impl From<Moments> for (u64, Exact, Exact) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use num_bigint::Sign;
     use proptest::prelude::*;
 
     fn number() -> impl Strategy<Value = (i128, u32)> {
@@ -192,6 +224,12 @@ mod tests {
             all.merge(&parts[2], false);
             for ((units, scale), _) in numbers.into_iter().filter(|(_, part)| *part == 3) {
                 all.change(&Exact::new(units, scale), false);
+            }
+            for scale in [2, 18, 40] {
+                let units = Exact::of_big(squares.clone(), -80).units(2 * scale);
+                let bytes = all.limbs(scale).map(|limbs| limbs.map(u64::to_le_bytes));
+                let found = bytes.map(|bytes| BigInt::from_bytes_le(Sign::Plus, bytes.as_flattened()));
+                prop_assert_eq!(found, units.filter(|units| units.bits() <= 320));
             }
             let expected = (count, Exact::of_big(sum, -40), Exact::of_big(squares, -80));
             prop_assert_eq!(<(u64, Exact, Exact)>::from(all), expected);

@@ -249,15 +249,30 @@ impl Exact {
     }
 
     /// Adds `units / 10^scale` if that needs neither more places nor more bits; returns whether it did.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn try_add(&mut self, units: i128, scale: u32) -> bool {
         match &mut self.0 {
-            Form::Small(sum, own) if *own >= scale => {
+            Form::Small(sum, own) if *own == scale => {
+                sum.checked_add(units).map(|new| *sum = new).is_some()
+            }
+            Form::Small(sum, own) if *own > scale => {
                 let new = shifted(units, *own - scale).and_then(|units| sum.checked_add(units));
                 new.map(|new| *sum = new).is_some()
             }
             _ => false,
         }
+    }
+
+    /// Adds another number, or subtracts it.
+    #[inline]
+    pub fn change(&mut self, other: &Self, adds: bool) {
+        if let Some((units, scale)) = other.small()
+            && let Some(units) = if adds { Some(units) } else { units.checked_neg() }
+            && self.try_add(units, scale)
+        {
+            return;
+        }
+        *self = if adds { self.plus(other) } else { self.plus(&other.negated()) };
     }
 
     /// The product.
