@@ -105,7 +105,7 @@ impl Replica {
             self.ctx.oracle.check_issued(at).await?;
             reads.iter().filter_map(|r| r.at).try_for_each(|at| self.ctx.safe_point.check(at))?;
             // After the timestamp was issued: a batch that begins later gets a higher one.
-            self.pending.wait_for_all_pending(self.pending.next_batch(), at).await;
+            self.pending.wait_for_all_pending(self.first_batch_above(at), at).await;
         }
         if let Some(last) = last_write {
             self.pending.wait_through(last).await;
@@ -195,7 +195,7 @@ impl Replica {
             None => self.ctx.oracle.timestamp().await?,
         };
         // After the timestamp was issued: a batch that begins later gets a higher one.
-        let before = self.pending.next_batch();
+        let before = self.first_batch_above(at);
         self.ctx.safe_point.check(at)?;
         let span = self.descriptor().span.intersect(span);
         let Some(span) = span else { return Err(self.epoch_mismatch()) };
@@ -252,7 +252,7 @@ impl Replica {
         self.ctx.oracle.check_issued(at).await?;
         self.ctx.safe_point.check(at)?;
         // After the timestamp was issued: a batch that begins later gets a higher one.
-        self.wait_for_pending_until(self.pending.next_batch(), at).await
+        self.wait_for_pending_until(self.first_batch_above(at), at).await
     }
 
     /// Like [`Self::read_checked`], but calls `take` only when no intent can change `span` at or below `at`. The caller
@@ -414,6 +414,30 @@ mod tests {
         let look = tokio::time::timeout(Duration::from_secs(10), group).await;
         assert_eq!(look.expect("no wait for the later write").unwrap().rows.len(), reads.len());
         replica.pending.finish(later);
+        cluster.stop().await;
+    }
+
+    #[tokio::test]
+    async fn read_at_a_confirmed_timestamp_waits_for_no_later_write() {
+        let cluster = Cluster::start(3, StoreTuning::default()).await;
+        let range = cluster.seed(&[("", "")]).await.remove(0);
+        let replica = cluster.store(1).replica(range.id).unwrap();
+        let at = replica.ctx.oracle.timestamp().await.unwrap();
+        let deadline = Instant::now() + Duration::from_secs(30);
+        // The first read of a leadership takes a round of the read index, and only the next one the votes.
+        let write = loop {
+            cluster.lead(range.id, 1).await;
+            cluster.read("k", Some(at)).await;
+            let write = replica.pending.begin(std::iter::empty());
+            if replica.wait_for_writes_until(at).now_or_never().is_some() {
+                break write;
+            }
+            replica.pending.finish(write);
+            assert!(Instant::now() < deadline, "each read waits for the newest write");
+        };
+        let later = replica.ctx.oracle.timestamp().await.unwrap();
+        assert!(replica.wait_for_writes_until(later).now_or_never().is_none());
+        replica.pending.finish(write);
         cluster.stop().await;
     }
 

@@ -9,8 +9,8 @@
 //! Under `read.confirm quorum` a clock can only cause a further question here, and never save one.
 
 use super::read_index::{Ensured, ReadIndexResult};
-use crate::replica::Replica;
 use crate::replica::read::WhenAsleep;
+use crate::replica::{BatchNumber, Replica};
 use isotherm_raft::types::CommittedLeaderId;
 use isotherm_types::{Fault, Timestamp};
 use std::sync::Arc;
@@ -22,6 +22,8 @@ pub(super) struct Confirmed {
     ensured: Ensured,
     /// The newest timestamp that this node knew before it asked.
     until: Timestamp,
+    /// The first batch of writes that began afterwards.
+    next_batch: BatchNumber,
     began: Instant,
 }
 
@@ -46,6 +48,16 @@ impl Replica {
         }
     }
 
+    /// The first batch that is certain to get a timestamp above `at`, because it begins after this node has learned of `at`. So
+    /// the slices of a query do not each wait for the timestamps of the newest writes.
+    pub(in crate::replica) fn first_batch_above(&self, at: Timestamp) -> BatchNumber {
+        let last = *self.lease.confirmed.lock();
+        match last.filter(|last| at <= last.until) {
+            Some(last) => last.next_batch,
+            None => self.pending.next_batch(),
+        }
+    }
+
     async fn confirm_without_round(
         self: &Arc<Self>,
         at: Option<Timestamp>,
@@ -67,18 +79,19 @@ impl Replica {
         if let Some(leadership) = at.and_then(|at| self.confirmed_until(at, leased.is_some())) {
             return Some(leadership);
         }
-        let (until, began) = (self.ctx.oracle.newest(), Instant::now());
+        let until = self.ctx.oracle.newest();
+        let (next_batch, began) = (self.pending.next_batch(), Instant::now());
         let (ensured, _) = self.vote_quorum().await?;
         let mut last = self.lease.confirmed.lock();
         if last.is_none_or(|last| last.ensured != ensured || last.until <= until) {
-            *last = Some(Confirmed { ensured, until, began });
+            *last = Some(Confirmed { ensured, until, next_batch, began });
         }
         Some(ensured.leadership)
     }
 
     /// The leadership whose last confirmation serves a read at `at`.
     fn confirmed_until(&self, at: Timestamp, has_lease: bool) -> Option<CommittedLeaderId> {
-        let Confirmed { ensured, until, began } = (*self.lease.confirmed.lock())?;
+        let Confirmed { ensured, until, began, .. } = (*self.lease.confirmed.lock())?;
         let is_covered = at <= until || self.ctx.faults.is_on(Fault::ConfirmLaterReads);
         // A leader that is cut off would stay correct, but its readers would wait in vain for the intents that they meet.
         let is_recent = has_lease || began.elapsed() < self.lease_period();
