@@ -11,6 +11,8 @@ use tokio::runtime::Handle;
 
 /// Deeper levels can lag far behind while level 0 looks fine. RocksDB delays writes from 64 GiB on.
 const BACKLOG_BYTES_MAX: u64 = 16 << 30;
+/// The files in level 0 that start a compaction of the log.
+const LOG_TRIGGER_FILES: u64 = 4;
 
 /// The step of a compaction that a thread runs.
 #[derive(Clone, Copy, Default)]
@@ -59,11 +61,11 @@ pub(super) fn counted_part(ctx: &StoreContext) -> f64 {
     {
         return 0.0;
     }
-    // The compactions of the log wait for the same thread. Four files start one, and from eight on a snapshot waits.
-    match ctx.data.level_0_files().max(ctx.log.level_0_files()) {
-        ..=5 => 1.0,
-        6 => 0.5,
-        7 => 0.25,
-        8.. => 0.0,
+    // The compactions of the log wait for the same thread. From a lag of four files on, a snapshot waits.
+    match ctx.data.level_0_lag().max(ctx.log.level_0_files().saturating_sub(LOG_TRIGGER_FILES)) {
+        ..=1 => 1.0,
+        2 => 0.5,
+        3 => 0.25,
+        4.. => 0.0,
     }
 }

@@ -10,7 +10,7 @@ use super::row_memory::{RowMemory, RowMemoryTotal};
 use super::step_progress::HookSlot;
 use super::suspects::{self, Suspects};
 use super::unflushed::Unflushed;
-use super::{DataBatch, DataSnapshot, Garbage, tables};
+use super::{DataBatch, DataSnapshot, Garbage, tables, write_stall};
 use crate::key::{LocalKey, bounds};
 use crate::metrics as names;
 use crate::{Result, StorageError};
@@ -46,7 +46,7 @@ const ZSTD: [(&str, &str); 2] = [
 const OVERLAP_FILES: u64 = 2;
 /// The files that one step of a compaction or of an ingest may take. RocksDB's 25 would need more than the reserve of a disk.
 pub(super) const STEP_FILES: u64 = 8;
-/// The free space in which every compaction fits: RocksDB stops writes at 36 files in level 0.
+/// The free space in which every compaction fits: RocksDB stops writes at 40 files in level 0.
 pub const COMPACTION_BYTES_MAX: u64 = 4 << 30;
 
 /// Settings of the data engine.
@@ -164,6 +164,7 @@ fn cf_options(
         _ => options.write_buffer_bytes,
     });
     cf.set_max_write_buffer_number(MEMTABLES_PER_FAMILY);
+    write_stall::limit_level_0(name, &mut cf);
     cf.set_target_file_size_base(options.file_bytes);
     cf.set_max_bytes_for_level_base(options.file_bytes * BASE_LEVEL_FILES);
     cf.set_max_compaction_bytes(options.file_bytes * OVERLAP_FILES);

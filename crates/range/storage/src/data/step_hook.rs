@@ -88,7 +88,7 @@ mod tests {
             engine.write(batch).unwrap();
             engine.flush().unwrap();
         }
-        assert_eq!(engine.level_0_files(), 2);
+        assert_eq!(engine.level_0_files(LIVE), 2);
         let (sender, seen) = mpsc::channel();
         let _hook = engine.watch_steps(move |event| sender.send(event).unwrap());
         engine.collect_tombstones(&KeyRange::all());

@@ -1,8 +1,9 @@
 //! Whether RocksDB makes writers wait for its flushes and compactions.
 
 use super::DataEngine;
-use super::database::{AGG, ALL};
+use super::database::{AGG, ALL, HISTORY, LIVE};
 use super::engine::STEP_FILES;
+use rocksdb::Options;
 use rocksdb::properties::{
     ESTIMATE_PENDING_COMPACTION_BYTES, NUM_IMMUTABLE_MEM_TABLE, PropName, num_files_at_level,
 };
@@ -11,16 +12,41 @@ use std::time::{Duration, Instant};
 
 /// RocksDB delays writes from three full memtables of a column family on …
 const FULL_MEMTABLES: u64 = 2;
-/// … and from 20 files in its level 0.
-const LEVEL_0_FILES: u64 = 16;
+/// … and from [`DELAYING_LAG`] on.
+const NEARLY_DELAYING_LAG: u64 = 12;
+/// The values of [`DataEngine::level_0_lag`] at which RocksDB delays and stops writes. Its defaults have the same distances.
+const DELAYING_LAG: u64 = 16;
+const STOPPING_LAG: u64 = 32;
 /// Time after its beginning in which an ingest may wait for compactions. It is well within the time limit of a snapshot.
 const COMPACTION_WAIT_MAX: Duration = Duration::from_secs(5 * 60);
 
+/// The number of files in level 0 that starts a compaction. It rewrites the whole level below if keys are scattered, so rows wait for
+/// twice as many files as usual (ADR 0075). The other families have mostly garbage, or are read without the block cache.
+fn level_0_trigger(family: &str) -> u64 {
+    if matches!(family, LIVE | HISTORY) { 8 } else { 4 }
+}
+
+/// Sets when the files in level 0 of `family` are compacted, and when they hold writes back.
+pub(super) fn limit_level_0(family: &str, options: &mut Options) {
+    let trigger = level_0_trigger(family);
+    options.set_level_zero_file_num_compaction_trigger(trigger as i32);
+    options.set_level_zero_slowdown_writes_trigger((trigger + DELAYING_LAG) as i32);
+    options.set_level_zero_stop_writes_trigger((trigger + STOPPING_LAG) as i32);
+}
+
 impl DataEngine {
-    /// The most files that a column family has in level 0. RocksDB wants to compact them from four on.
-    pub fn level_0_files(&self) -> u64 {
-        let property = num_files_at_level(0);
-        self.of_compacted_families(&property).max().unwrap_or(0)
+    /// The most files that a column family has in level 0 beyond those that start its compaction.
+    pub fn level_0_lag(&self) -> u64 {
+        self.compacted_families().map(|family| self.level_0_lag_of(family)).max().unwrap_or(0)
+    }
+
+    fn level_0_lag_of(&self, family: &str) -> u64 {
+        self.level_0_files(family).saturating_sub(level_0_trigger(family))
+    }
+
+    pub(super) fn level_0_files(&self, family: &str) -> u64 {
+        let files = self.db.property_int_value_cf(self.cf(family), num_files_at_level(0));
+        files.ok().flatten().unwrap_or(0)
     }
 
     /// What RocksDB has to compact until all levels have their size, by its estimate.
@@ -29,12 +55,15 @@ impl DataEngine {
     }
 
     /// Leaves out the damaged ones. Their files stay in level 0, where they stall nothing.
-    fn of_compacted_families(&self, property: &PropName) -> impl Iterator<Item = u64> {
+    fn compacted_families(&self) -> impl Iterator<Item = &'static str> {
         let is_given_up = |family: &str| {
             (family == AGG && self.chunks().is_damaged()) || self.suspects.blocks(family)
         };
-        let families = ALL.into_iter().filter(move |family| !is_given_up(family));
-        families.filter_map(move |family| {
+        ALL.into_iter().filter(move |family| !is_given_up(family))
+    }
+
+    fn of_compacted_families(&self, property: &PropName) -> impl Iterator<Item = u64> {
+        self.compacted_families().filter_map(move |family| {
             self.db.property_int_value_cf(self.cf(family), property).ok().flatten()
         })
     }
@@ -42,12 +71,10 @@ impl DataEngine {
     /// Waits until level 0 of a column family can take a step of files without a stall. RocksDB stalls nothing while its
     /// compactions are off. Blocking.
     pub(super) fn wait_for_level_0(&self, family: &str, begun: Instant) {
-        let files =
-            || self.db.property_int_value_cf(self.cf(family), "rocksdb.num-files-at-level0");
         while !isotherm_task::is_simulated()
             && self.compacts.load(Ordering::Relaxed)
             && !self.suspects.blocks(family)
-            && files().ok().flatten().is_some_and(|files| files + STEP_FILES >= LEVEL_0_FILES)
+            && self.level_0_lag_of(family) + STEP_FILES >= NEARLY_DELAYING_LAG
             && begun.elapsed() < COMPACTION_WAIT_MAX
         {
             isotherm_task::pause_thread(Duration::from_millis(10));
@@ -68,7 +95,7 @@ impl DataEngine {
             || self
                 .of_compacted_families(NUM_IMMUTABLE_MEM_TABLE)
                 .any(|full| full >= FULL_MEMTABLES)
-            || self.level_0_files() >= LEVEL_0_FILES
+            || self.level_0_lag() >= NEARLY_DELAYING_LAG
     }
 }
 
@@ -85,6 +112,7 @@ mod tests {
     fn files_that_pile_up_in_level_0_announce_a_write_stall() {
         pile_up(LOCAL, |batch| batch.put_local(&LocalKey::Applied(RangeId(1)), b"1"));
         pile_up(LOCK, |batch| batch.put_lock(b"k", b"", vec![1]));
+        pile_up(LIVE, |batch| batch.put_live(b"k".to_vec(), vec![1]));
     }
 
     #[test]
@@ -107,7 +135,7 @@ mod tests {
         let tmp = tempfile::tempdir().unwrap();
         let data = DataEngine::open(tmp.path(), &DataOptions::default()).unwrap();
         data.db.set_options_cf(data.cf(family), &[("disable_auto_compactions", "true")]).unwrap();
-        for _ in 0..LEVEL_0_FILES {
+        for _ in 0..level_0_trigger(family) + NEARLY_DELAYING_LAG {
             assert!(!data.is_near_write_stall());
             let mut batch = DataBatch::new();
             write(&mut batch);

@@ -12,7 +12,7 @@ async fn compactions_are_charged_less_as_they_lag_and_fully_again_afterwards() {
     let (store, mut parts) = (cluster.store(1).clone(), BTreeMap::new());
     let ctx = store.ctx.clone();
     ctx.data.set_compacts(false).unwrap();
-    for _ in 0..8 {
+    for _ in 0..12 {
         let value = "v".repeat(40_000);
         cluster.write(Vec::from_iter((0..16).map(|key| put(&format!("{key}"), &value)))).await;
         let store = store.clone();
@@ -21,10 +21,10 @@ async fn compactions_are_charged_less_as_they_lag_and_fully_again_afterwards() {
             store.ctx.data.flush().unwrap();
         };
         isotherm_task::blocking(flush).await.unwrap();
-        let (files, part) = (ctx.data.level_0_files(), counted_part(&ctx));
+        let (lag, part) = (ctx.data.level_0_lag(), counted_part(&ctx));
         // The store also flushes by itself.
-        if files == ctx.data.level_0_files() {
-            parts.insert(files, part);
+        if lag == ctx.data.level_0_lag() {
+            parts.insert(lag, part);
         }
     }
     let parts = Vec::from_iter(parts.into_values());
