@@ -25,7 +25,7 @@ WORK = {
     "chunks merged": (BUILDS, '"patches"'),
     "chunks dropped": ("isotherm_column_drops_total", ""),
 }
-# A kill loses the chunks since the last flush, which begins after 10 seconds.
+# A kill loses the chunks since the last flush, which begins after 10 seconds unless writes go on.
 FLUSH_S = 12
 # The states are a second old, and followers learn of a query later than their leader.
 STABLE_S = 3

@@ -20,7 +20,7 @@ from harness.run import Run, Variant
 
 CLIENTS, SECONDS, BUSIEST_S = 256, 600, 10
 FAMILIES = ("live", "history", "local")
-# Longer than the interval between two flushes.
+# Longer than the wait for the flush after the last write.
 QUIET_S, SETTLE_MAX_S = 15, 600
 
 

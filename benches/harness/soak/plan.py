@@ -5,7 +5,7 @@ from harness.process import require
 from harness.run import Run
 
 SECONDS_MIN, BURST_FACTOR = 20, 3
-# The time for measuring the top rate, as a multiple of the warm-up. It covers three compactions of level 0.
+# The time for measuring the top rate, as a multiple of the warm-up. It covers several flushes.
 TOP_WARM_UPS = 6
 # With these times, the second and the last quarter each have a killed member, a killed node and a burst.
 KILL_PHASE, BURSTS_AT = 0.55, (0.34, 0.84)
