@@ -195,7 +195,7 @@ pub struct Node {
     /// after the disk was checked. Refused unless every range of the node has a quorum without it
     #[arg(long, env = "ISOTHERM_CLEAR_DAMAGE", help_heading = "Tuning")]
     pub clear_damage: bool,
-    /// Trust no lease: confirm every read by a quorum round, and every timestamp before it is used
+    /// Confirm every read by a quorum, also under `read.confirm lease`
     #[arg(long, env = "ISOTHERM_READ_QUORUM", help_heading = "Tuning")]
     pub read_quorum: bool,
     /// End a response stream from which the client reads nothing for this long, from 1ms to 1day [default:

@@ -210,7 +210,7 @@ const LEASE_RULES: &[Rule] = &[
     Rule { name: "lease-reads", switches: &[(Fault::LeaseBelowReads, 1)] },
     Rule { name: "lease-takeover", switches: &[(Fault::LeaseAtOnce, 1)] },
     Rule { name: "lease-prepares", switches: &[(Fault::LeaseBelowPrepares, 1)] },
-    Rule { name: "write-confirmation", switches: &[(Fault::AckUnconfirmed, 1)] },
+    Rule { name: "write-confirmation", switches: &[(Fault::ProposeUnconfirmed, 1)] },
 ];
 
 fn all() -> impl Iterator<Item = &'static Rule> {

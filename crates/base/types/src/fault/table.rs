@@ -68,8 +68,10 @@ faults! {
     LeaseAtOnce = LEASE_AT_ONCE;
     /// A Commit takes a leased timestamp below those of its Prepares.
     LeaseBelowPrepares = LEASE_BELOW_PREPARES;
-    /// A write is acknowledged without the confirmation of its timestamp.
-    AckUnconfirmed = ACK_UNCONFIRMED;
+    /// Under `read.confirm quorum`, a write is proposed without a quorum round of the oracle.
+    ProposeUnconfirmed = PROPOSE_UNCONFIRMED;
+    /// A write relies on a quorum round of the oracle from before a get that has missed it.
+    RoundBeforeGets = ROUND_BEFORE_GETS;
     /// The clock of a node stands still for the lease of the oracle.
     FrozenNodeClock = FROZEN_NODE_CLOCK;
     /// Milliseconds that the proposer waits between getting a timestamp and proposing under it.

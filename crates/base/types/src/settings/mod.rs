@@ -212,7 +212,7 @@ settings! {
         default: "quorum",
         parse: str::parse,
         help: "How a leader confirms that it leads before a read or a timestamp: `quorum` asks a quorum \
-               each time. `lease` saves that round trip, but trusts that monotonic \
+               each time, and needs no clock. `lease` saves that round trip, but trusts that monotonic \
                clocks drift by less than 20 % and are not stopped with a virtual machine.",
     }
     REDIS_PREFIXES: [Bytes; DATABASES] {

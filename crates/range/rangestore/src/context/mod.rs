@@ -6,6 +6,7 @@
 //! | `options.rs`, `error.rs` | options of a store; errors of ranges and of the store |
 //! | `progress.rs` | requests that wait without holding up their group |
 //! | `oracle_client.rs`, `oracle_lease.rs` | timestamps of the meta service; when they need no quorum |
+//! | `latest_gets.rs` | the keys that were read since the last quorum round of the oracle |
 //! | `rounds.rs` | lets the ranges propose together |
 //! | `clock.rs` | time since the store was opened, and whether leases can be trusted |
 //! | `safe_point.rs` | the oldest timestamp that can be read |
@@ -32,6 +33,7 @@ mod disk_budget;
 mod erasure_watches;
 mod error;
 mod events;
+mod latest_gets;
 mod liveness;
 mod options;
 mod oracle_client;
@@ -61,9 +63,7 @@ pub use error::{RangeError, StoreError, Wait};
 pub use events::{Events, StoreEvent};
 pub use liveness::{LivenessChange, Ping, StoreLiveness};
 pub use options::{FreeSpace, StoreOptions, StoreTuning};
-pub use oracle_client::{
-    Confirmation, EarlyTimestamp, LeaseUse, OracleClient, OracleError, TimestampSource,
-};
+pub use oracle_client::{EarlyTimestamp, OracleClient, OracleError, TimestampSource};
 pub use payload::{Payload, decode_message, decode_payload, encode_payload};
 pub use peer_free_space::PeerFreeSpace;
 pub use progress::Progress;

@@ -93,7 +93,7 @@ pub struct StoreTuning {
     pub scrub_interval: Duration,
     /// Read rate of the scrub.
     pub scrub_bytes_per_second: u64,
-    /// Every read needs a quorum round instead of a lease, and so does every timestamp before it is used.
+    /// Every read needs a quorum round instead of a lease.
     pub read_quorum: bool,
     /// Idle time after which groups hibernate, until the cluster's setting replaces it; zero: never.
     pub hibernate_after: Duration,

@@ -1,7 +1,8 @@
 //! Timestamps of the meta service.
 
 use super::RangeError;
-use super::oracle_lease::{OracleLease, Renewal};
+use super::latest_gets::LatestGets;
+use super::oracle_lease::OracleLease;
 use crate::faults::Faults;
 use crate::metrics as names;
 use futures::future::BoxFuture;
@@ -66,21 +67,6 @@ impl EarlyTimestamp {
 #[error("no timestamp from the meta service: {0}")]
 pub struct OracleError(pub String);
 
-/// How far the timestamp of an entry of writes relies on the lease of the oracle.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LeaseUse {
-    /// Not at all: a quorum confirms the timestamp first.
-    None,
-    /// For the proposal. A quorum confirms the timestamp meanwhile, and the results wait for that.
-    Proposal,
-    /// For the proposal and the results.
-    Results,
-}
-
-/// The quorum round that the results of an entry still have to wait for, if there is one.
-#[derive(Default)]
-pub struct Confirmation(Option<(BoxFuture<'static, Result<(), OracleError>>, Renewal)>);
-
 /// Requests timestamps, each within a time limit, and knows the newest one.
 pub struct OracleClient {
     source: Arc<dyn TimestampSource>,
@@ -88,18 +74,27 @@ pub struct OracleClient {
     newest: AtomicU64,
     /// When leased timestamps count.
     pub lease: OracleLease,
+    /// The keys whose writes need a new quorum round.
+    pub gets: LatestGets,
 }
 
 impl OracleClient {
     /// Creates a client of `source`. A request fails after `timeout`.
     pub fn new(source: Arc<dyn TimestampSource>, timeout: Duration) -> Self {
-        Self { source, timeout, newest: AtomicU64::new(0), lease: OracleLease::default() }
+        Self {
+            source,
+            timeout,
+            newest: AtomicU64::new(0),
+            lease: OracleLease::default(),
+            gets: LatestGets::default(),
+        }
     }
 
     /// A timestamp that a quorum has confirmed: it lies above all that were issued before this call.
     pub async fn timestamp(&self) -> Result<Timestamp, RangeError> {
-        let renewal = self.lease.begin_renewal();
+        let (renewal, round) = (self.lease.begin_renewal(), self.gets.begin_round());
         let ts = self.receive(self.source.timestamp()).await?;
+        self.gets.end_round(round);
         self.lease.renew(&renewal);
         Ok(ts)
     }
@@ -107,49 +102,35 @@ impl OracleClient {
     /// A timestamp for writes that are pending already, which may be leased. Whatever the clocks do, it lies above all that this node knew
     /// before the call, and so above every read that has not waited for these writes ([`Self::check_issued`]). It also lies
     /// `above` a further timestamp, if that was issued.
-    pub async fn timestamp_for_writes(
+    ///
+    /// `is_confirmed`: the order of these writes needs no further round (`proposer/confirmation.rs`), and so no clock either.
+    pub async fn leased_timestamp(
         &self,
-        lease_use: LeaseUse,
         above: Timestamp,
+        is_confirmed: bool,
         faults: &Faults,
-    ) -> Result<(Timestamp, Confirmation), RangeError> {
-        let is_frozen = faults.is_on(Fault::FrozenNodeClock);
-        let terms = self.lease.terms().filter(|_| lease_use != LeaseUse::None);
-        if let Some(terms) = terms.filter(|terms| is_frozen || !terms.is_ending()) {
+    ) -> Result<Timestamp, RangeError> {
+        let is_timeless = is_confirmed || faults.is_on(Fault::FrozenNodeClock);
+        if let Some(terms) = self.lease.terms().filter(|terms| is_timeless || !terms.is_ending()) {
             // After the terms, so that it covers the timestamp that has renewed them.
             let floor = match faults.is_on(Fault::LeaseBelowReads) {
                 false => terms.floor.max(self.newest()),
                 true => terms.floor,
             };
-            let (ts, round) = if lease_use == LeaseUse::Results {
-                (self.receive(self.source.leased_timestamp()).await?, None)
-            } else {
-                let renewal = self.lease.begin_renewal();
-                let early = self.early_timestamp().await?;
-                (early.ts, Some((early.confirmation, renewal)))
+            let ts = match is_confirmed {
+                // A leased response would wait behind those of the rounds in flight.
+                true => self.early_timestamp().await?.ts,
+                false => self.receive(self.source.leased_timestamp()).await?,
             };
-            if ts > floor.max(above) && (is_frozen || Instant::now() < terms.end) {
-                let round = round.filter(|_| !faults.is_on(Fault::AckUnconfirmed));
-                return Ok((ts, Confirmation(round)));
+            if ts > floor.max(above) && (is_timeless || Instant::now() < terms.end) {
+                return Ok(ts);
             }
         }
-        Ok((self.timestamp().await?, Confirmation::default()))
+        self.timestamp().await
     }
 
-    /// Waits until the results of an entry may be returned. The entry has taken effect, so a failure is
-    /// [`RangeError::Indeterminate`]. It also ends the lease, because the oracle may have been replaced.
-    pub async fn confirm(&self, confirmation: Confirmation) -> Result<(), RangeError> {
-        let Some((round, renewal)) = confirmation.0 else { return Ok(()) };
-        if let Err(error) = self.within_timeout(round).await {
-            tracing::debug!(%error, "the timestamp of an entry was not confirmed");
-            self.lease.revoke();
-            return Err(RangeError::Indeterminate);
-        }
-        self.lease.renew(&renewal);
-        Ok(())
-    }
-
-    async fn early_timestamp(&self) -> Result<EarlyTimestamp, RangeError> {
+    /// A timestamp ahead of its quorum round. Writes that become pending afterwards get higher ones.
+    pub async fn early_timestamp(&self) -> Result<EarlyTimestamp, RangeError> {
         let early = self.within_timeout(self.source.early_timestamp()).await?;
         self.newest.fetch_max(early.ts.get(), Ordering::AcqRel);
         Ok(early)

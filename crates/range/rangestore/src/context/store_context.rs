@@ -1,9 +1,9 @@
 //! The services that all replicas of a node share.
 
 use super::{
-    Claims, Clock, DataFlushes, DiskBudget, ErasureWatches, Events, FreeSpace, LeaseUse,
-    OracleClient, PeerFreeSpace, Rounds, SafePoint, SharedTotals, SpanTable, StoreLiveness,
-    StoreOptions, StoreTuning, TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
+    Claims, Clock, DataFlushes, DiskBudget, ErasureWatches, Events, FreeSpace, OracleClient,
+    PeerFreeSpace, Rounds, SafePoint, SharedTotals, SpanTable, StoreLiveness, StoreOptions,
+    StoreTuning, TimestampSource, VoteChecks, Wakes, Watchers, WriteStall,
 };
 use crate::faults::Faults;
 use isotherm_flow::RateLimiter;
@@ -249,17 +249,6 @@ impl StoreContext {
     /// Whether a lease that has not ended by the clock of this node confirms a leader.
     pub fn trusts_leases(&self) -> bool {
         !self.reads_by_quorum() && !self.clock.was_suspended()
-    }
-
-    /// How far writes may rely on the lease of the oracle (ADR 0001).
-    pub fn oracle_lease_use(&self) -> LeaseUse {
-        if self.tuning.read_quorum || self.clock.was_suspended() {
-            LeaseUse::None
-        } else if self.reads_by_quorum() {
-            LeaseUse::Proposal
-        } else {
-            LeaseUse::Results
-        }
     }
 
     /// Whether damage stops the whole node.

@@ -89,21 +89,15 @@ impl Store {
         {
             announced.await?;
         }
-        let outcome = replica.queue_writes(version, requests, Instant::now() + timeout, timer)?;
-        let outcome = tokio::time::timeout(timeout, outcome);
-        match outcome.instrument(replica.request_span("write")).await {
-            Ok(Ok(Ok(mut results))) => {
-                for result in &mut results {
-                    if let Progress::Done(Err(error)) = result {
-                        *error = self.with_neighbours(error.clone());
-                    }
-                }
-                Ok(results)
+        let outcome = replica.write_confirmed(version, requests, Instant::now() + timeout, timer);
+        let outcome = outcome.instrument(replica.request_span("write")).await;
+        let mut results = outcome.map_err(|error| self.with_neighbours(error))?;
+        for result in &mut results {
+            if let Progress::Done(Err(error)) = result {
+                *error = self.with_neighbours(error.clone());
             }
-            Ok(Ok(Err(error))) => Err(self.with_neighbours(error)),
-            // The proposer stopped, or the timeout has passed: the batch may have been proposed.
-            Ok(Err(_)) | Err(_) => Err(RangeError::Indeterminate),
         }
+        Ok(results)
     }
 }
 

@@ -33,8 +33,6 @@ pub struct Oracle {
     next: AtomicU64,
     /// While this lock is held for writing, no timestamp arrives.
     pub gate: Arc<tokio::sync::RwLock<()>>,
-    /// While this lock is held for writing, no early timestamp is confirmed.
-    pub confirmation_gate: Arc<tokio::sync::RwLock<()>>,
     /// Whether the oracle reports itself as unavailable.
     pub is_down: AtomicBool,
     /// The next leased timestamp of a deposed oracle; 0: there is none.
@@ -74,9 +72,8 @@ impl TimestampSource for Oracle {
 
     fn early_timestamp(&self) -> BoxFuture<'static, Result<EarlyTimestamp, OracleError>> {
         let is_deposed = self.deposed_next.load(Ordering::SeqCst) != 0;
-        let (ts, gate) = (self.leased_timestamp(), self.confirmation_gate.clone());
+        let ts = self.leased_timestamp();
         let confirmation = Box::pin(async move {
-            let _open = gate.read().await;
             if is_deposed { Err(OracleError("it was replaced".to_owned())) } else { Ok(()) }
         });
         Box::pin(async move { Ok(EarlyTimestamp { ts: ts.await?, confirmation }) })
@@ -159,7 +156,6 @@ impl Cluster {
                 deposed_next: AtomicU64::new(0),
                 next: AtomicU64::new(1),
                 gate: Arc::default(),
-                confirmation_gate: Arc::default(),
                 is_down: AtomicBool::new(false),
             }),
             timing,

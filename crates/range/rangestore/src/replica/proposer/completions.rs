@@ -8,8 +8,7 @@ use tokio::sync::mpsc;
 /// Waits until an entry is applied, and sends its results.
 type Completion = BoxFuture<'static, ()>;
 
-/// Takes one future per entry in flight; their limit bounds the channel. A future then also waits for the confirmation of its
-/// timestamp, of which the node has a limited number in flight.
+/// Takes one future per entry in flight; their limit bounds the channel.
 pub type Completions = mpsc::UnboundedSender<Completion>;
 
 /// Runs the completions that arrive, until their sender is gone and all have ended.

@@ -3,12 +3,13 @@
 //! Life of a batch: wait until an entry may begin (`in_flight.rs`, `context/rounds.rs`) → collect the queued writes → refuse those
 //! that cannot be served (nothing is proposed yet, so every refusal is safe to retry elsewhere) → add the
 //! batch to `pending` → request ONE timestamp → propose ONE entry under the leadership that was held when the
-//! timestamp was requested → send the results when the entry is applied here and its timestamp is confirmed. Several entries are in flight.
+//! timestamp was requested → send the results when the entry is applied here. Several entries are in flight.
 //! They are proposed in the order in which their timestamps were requested, because one task does both.
 //!
 //! | file | what |
 //! |---|---|
 //! | `proposal.rs` | requests to the proposer, and queueing them |
+//! | `confirmation.rs` | where writes wait for the quorum of the meta service |
 //! | `writes.rs` | client writes: one entry for many |
 //! | `parking.rs`, `queued.rs` | writes that a transaction blocks; results of those that are queued behind one |
 //! | `reservations.rs` | writes that are held for an optimistic transaction |
@@ -21,6 +22,7 @@
 
 mod changes;
 mod completions;
+mod confirmation;
 mod deferral;
 mod in_flight;
 mod limits;
@@ -42,7 +44,7 @@ pub use proposal::{Proposal, ProposalQueue};
 pub use window::ENTRIES_MAX as IN_FLIGHT_ENTRIES_MAX;
 
 use super::{BatchNumber, Instance, Replica};
-use crate::context::{BaseTime, Confirmation, RangeError};
+use crate::context::{BaseTime, RangeError};
 use crate::stage_timer::{StageTimer, time_commit};
 use completions::Completions;
 use in_flight::InflightEntries;
@@ -204,18 +206,14 @@ impl Proposer {
         self.buffered.pop_front().or_else(|| self.queue.try_recv().ok())
     }
 
-    /// Like [`Self::prepare`], for an entry without writes. Its timestamp is confirmed.
-    async fn prepare_change(&mut self) -> Result<ProposalContext, RangeError> {
-        Ok(self.prepare(std::iter::empty(), None).await?.0)
-    }
-
     /// Adds a batch to `pending` and requests its timestamp, under the current leadership. With `lease_above`, a leased
-    /// timestamp above that one may do, and the results have to wait for the returned confirmation.
+    /// timestamp above that one may do: if leases are trusted, or if no write `needs_round`.
     async fn prepare<'a>(
         &mut self,
         keys: impl Iterator<Item = &'a [u8]>,
         lease_above: Option<Timestamp>,
-    ) -> Result<(ProposalContext, Confirmation), RangeError> {
+        needs_round: impl FnOnce() -> bool,
+    ) -> Result<ProposalContext, RangeError> {
         let replica = &self.replica;
         let Some(instance) = replica.instance() else {
             return Err(RangeError::NotLeader { leader: None });
@@ -232,27 +230,26 @@ impl Proposer {
         // It may have fallen asleep meanwhile, and cannot from now on. Watches rely on a wake before the timestamp.
         replica.touch();
         let (ctx, tenure) = (&replica.ctx, Some((leadership, replica.descriptor().epoch.version)));
-        let accepts_lease = self.confirmed == tenure || ctx.faults.is_on(Fault::LeaseAtOnce);
+        // After `pending`, for which later gets wait.
+        let needs_round = needs_round();
+        let accepts_lease = (self.confirmed == tenure || ctx.faults.is_on(Fault::LeaseAtOnce))
+            && (ctx.trusts_leases() || !needs_round);
+        let is_confirmed = !needs_round && ctx.reads_by_quorum();
         let mut lease_above = lease_above.filter(|_| accepts_lease);
         loop {
             let ts = match lease_above.take() {
-                Some(above) => {
-                    ctx.oracle
-                        .timestamp_for_writes(ctx.oracle_lease_use(), above, &ctx.faults)
-                        .await
-                }
-                None => ctx.oracle.timestamp().await.map(|ts| (ts, Confirmation::default())),
+                Some(above) => ctx.oracle.leased_timestamp(above, is_confirmed, &ctx.faults).await,
+                None => ctx.oracle.timestamp().await,
             };
             match ts {
                 // An entry whose timestamp is not above the last proposed one would be a no-op.
-                Ok((ts, _)) if ts <= self.last_proposed => continue,
-                Ok((ts, confirmation)) => {
+                Ok(ts) if ts <= self.last_proposed => continue,
+                Ok(ts) => {
                     self.confirmed = tenure;
                     replica.pending.set_ts(number, ts);
                     replica.ctx.faults.after_timestamp().await;
                     let timers = Vec::new();
-                    let context = ProposalContext { number, ts, leadership, instance, timers };
-                    return Ok((context, confirmation));
+                    return Ok(ProposalContext { number, ts, leadership, instance, timers });
                 }
                 Err(error) => {
                     replica.pending.finish(number);

@@ -37,6 +37,8 @@ pub struct WriteProposal {
     pub(super) timer: Option<Arc<StageTimer>>,
     /// The place of a parked write that is proposed again.
     pub(super) ticket: Option<u64>,
+    /// Whether its entry has to wait for a quorum of the meta service, unless leases are trusted.
+    pub(super) needs_round: bool,
     pub(super) _queued: QueuedGuard,
 }
 
@@ -66,6 +68,8 @@ pub struct Sent {
     pub deadline: Instant,
     /// Its place, if it is parked and was proposed again.
     pub ticket: Option<u64>,
+    /// Whether its entry has to wait for a quorum of the meta service, unless leases are trusted.
+    pub needs_round: bool,
 }
 
 /// A parked write that is to be proposed again.
@@ -128,6 +132,7 @@ impl Replica {
         version: u64,
         requests: Vec<WriteRequest>,
         deadline: Instant,
+        needs_round: bool,
         timer: Option<Arc<StageTimer>>,
     ) -> Result<oneshot::Receiver<Result<WriteResults, RangeError>>, RangeError> {
         let count = requests.len();
@@ -141,6 +146,7 @@ impl Replica {
             response,
             timer,
             ticket: None,
+            needs_round,
             _queued: queued,
         };
         match self.proposals.sender.try_send(Proposal::Write(group)) {
@@ -161,10 +167,7 @@ impl Replica {
         timeout: Duration,
     ) -> Result<WriteOutcome, RangeError> {
         let requests = vec![WriteRequest::step(step)];
-        let results = self.queue_writes(version, requests, Instant::now() + timeout, None)?;
-        let Ok(Ok(results)) = tokio::time::timeout(timeout, results).await else {
-            return Err(RangeError::Indeterminate);
-        };
+        let results = self.write_confirmed(version, requests, Instant::now() + timeout, None).await;
         let result = results?.pop().ok_or(RangeError::Indeterminate)?;
         result.finish().await
     }
@@ -181,10 +184,18 @@ impl Replica {
             let _ = response.send(Err(self.refuse_as_busy(1)));
             return;
         };
-        let Sent { version, deadline, ticket } = sent;
+        let Sent { version, deadline, ticket, needs_round } = sent;
         let (requests, timer) = (vec![request], None);
-        let group =
-            WriteProposal { version, requests, deadline, response, timer, ticket, _queued: queued };
+        let group = WriteProposal {
+            version,
+            requests,
+            deadline,
+            response,
+            timer,
+            ticket,
+            needs_round,
+            _queued: queued,
+        };
         permit.send(Proposal::Write(group));
         self.proposals.in_flight.note_queued(self.queued_writes());
     }

@@ -71,7 +71,7 @@ impl EntryWindow {
     }
 
     /// Whether the link is a good part of the wait. Pings are late on an overloaded node too, but its entries are far later.
-    fn is_link_slow(&self) -> bool {
+    pub fn is_link_slow(&self) -> bool {
         self.round_trip >= ROUND_TRIP_MIN.max(self.work_time / 3)
     }
 

@@ -84,9 +84,12 @@ impl Proposer {
         writes.iter().for_each(|write| self.replica.load.sample_write(write));
         keys.truncate(written);
         let known = writes.iter().map(known_timestamp).max();
-        let prepared = self.prepare(keys.iter().map(|key| &key[..]), known).await;
-        let (mut context, confirmation) = match prepared {
-            Ok(prepared) => prepared,
+        let (replica, was_asked) =
+            (self.replica.clone(), waiters.iter().any(|w| w.sent.needs_round));
+        let needs_round = || was_asked || writes.iter().any(|write| replica.follows_a_get(write));
+        let prepared = self.prepare(keys.iter().map(|key| &key[..]), known, needs_round).await;
+        let mut context = match prepared {
+            Ok(context) => context,
             Err(error) => return refuse_all(&error, waiters),
         };
         timers.iter().for_each(|timer| timer.end(Stage::Timestamp));
@@ -99,7 +102,6 @@ impl Proposer {
             Ok(applied) => applied,
             Err(error) => return refuse_all(&error, waiters),
         };
-        let replica = self.replica.clone();
         let finish = async move {
             let applied = applied.await;
             drop(in_flight);
@@ -110,12 +112,6 @@ impl Proposer {
                 replica.ctx.pacer.note_queueing();
             }
             replica.ctx.commit_times.record(count, stamped.elapsed());
-            // Reads that wait for intents need no confirmation.
-            replica.intents.note_applied();
-            let applied = match applied {
-                Ok(applied) => replica.ctx.oracle.confirm(confirmation).await.map(|()| applied),
-                failed => failed,
-            };
             send_results(&replica, applied, writes, waiters);
             replica.intents.note_applied();
         };
@@ -196,7 +192,12 @@ impl Proposer {
         descriptor: &RangeDescriptor,
         batch: &mut Batch,
     ) -> bool {
-        let sent = Sent { version: group.version, deadline: group.deadline, ticket: group.ticket };
+        let sent = Sent {
+            version: group.version,
+            deadline: group.deadline,
+            ticket: group.ticket,
+            needs_round: group.needs_round,
+        };
         let mut waiter = Waiter { response: group.response, proposed: 0, others: Vec::new(), sent };
         let may_be_reserved =
             sent.ticket.is_none() && self.replica.proposals.reservations.are_any();
@@ -347,7 +348,8 @@ fn propose_later<T: Send>(
         let requests = vec![request];
         // The space of its first admission was returned when it was held.
         let _disk_space = replica.admit_to_disk(&requests).await?;
-        let results = replica.queue_writes(sent.version, requests, sent.deadline, None)?;
+        let results =
+            replica.queue_writes(sent.version, requests, sent.deadline, sent.needs_round, None)?;
         let Ok(Ok(results)) = timeout_at(sent.deadline.into(), results).await else {
             return Err(RangeError::Indeterminate);
         };

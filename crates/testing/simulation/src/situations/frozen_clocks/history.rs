@@ -78,18 +78,16 @@ impl History {
         ts
     }
 
-    /// Like [`Self::write`], for a write that may be acknowledged only above the timestamp `issued`.
-    pub async fn write_after(&mut self, leader: &Leadership<'_>, prefix: &str, issued: Timestamp) {
+    /// Like [`Self::write`], for a write that has to lie above the timestamp `issued`. Returns whether it was acknowledged.
+    pub async fn write_after(
+        &mut self,
+        leader: &Leadership<'_>,
+        prefix: &str,
+        issued: Timestamp,
+    ) -> bool {
         let acknowledged = self.write(leader, &[prefix]).await;
         self.ordered.extend(acknowledged.map(|ts| (ts, issued)));
-    }
-
-    /// Whether the last snapshot has the last write.
-    pub fn has_served_last_write(&self) -> bool {
-        let (Some((keys, _)), Some(snapshot)) = (self.writes.last(), self.snapshots.last()) else {
-            return false;
-        };
-        snapshot.rows.iter().any(|(key, _)| keys.contains(key))
+        acknowledged.is_some()
     }
 
     /// Has `leader` serve a scan of its range, and a round of a watch. Each fits into one page.

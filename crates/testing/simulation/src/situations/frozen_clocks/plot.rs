@@ -46,7 +46,7 @@ pub enum Plot {
     Takeover,
     /// It has served the snapshot itself, returns to the deposed leader, and writes.
     Return,
-    /// It was paused together with the deposed leader and all of their clocks, and writes. That takes effect, but is not confirmed.
+    /// It was paused together with the deposed leader and all of their clocks, and writes.
     Pause,
 }
 
@@ -86,9 +86,9 @@ impl Plot {
         isolate(cluster, old, &others).await?;
         if self == Self::Pause {
             let at = pause_until_successor(cluster, [old, stale.host], &others).await?;
-            history.write_after(&primary, PRIMARY, at).await;
-            history.read(&primary, at).await?;
-            ensure!(history.has_served_last_write(), "the node gets no stale timestamp");
+            let offered = timestamp_of(&connect(old)?).await;
+            ensure!(offered.is_some_and(|ts| ts < at), "the deposed leader has given up too early");
+            ensure!(history.write_after(&primary, PRIMARY, at).await, "the write is refused");
             return Ok(());
         }
         let at = first_timestamp(&others).await?;
