@@ -22,6 +22,8 @@ const MEMORY_METRICS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// No flush is brought forward to less than this time after the first write that it covers.
 const EARLY_FLUSH_AGE_MIN: Duration = Duration::from_secs(10);
+/// Writes count as steady unless they pause for this time. A client may send one batch each second.
+const WRITE_PAUSE: Duration = Duration::from_secs(2);
 
 /// The data that are only in memory.
 #[derive(Debug, Clone, Copy)]
@@ -31,7 +33,7 @@ struct UnflushedData {
     memtable_bytes: u64,
     /// Includes what RocksDB has flushed by itself, because that purges no log.
     written_bytes: u64,
-    /// Whether entries were applied since the last check.
+    /// Whether entries were applied within [`WRITE_PAUSE`].
     is_growing: bool,
     is_disk_low: bool,
 }
@@ -74,7 +76,7 @@ impl Flusher {
             .clamp(Duration::from_millis(20), Duration::from_millis(500));
         let mut clean_since = Instant::now();
         let mut was_disk_low = false;
-        let mut last_applied = 0;
+        let (mut last_applied, mut applied_at) = (0, Instant::now());
         let mut memory_reported: Option<Instant> = None;
         while stop.run_until_cancelled(tokio::time::sleep(interval)).await.is_some() {
             if memory_reported.is_none_or(|at| at.elapsed() >= MEMORY_METRICS_INTERVAL) {
@@ -95,6 +97,9 @@ impl Flusher {
                 || replicas.iter().any(|r| r.applied_index() > r.durable_index());
             let applied =
                 replicas.into_iter().map(|r| r.applied_index()).fold(0, u64::wrapping_add);
+            if std::mem::replace(&mut last_applied, applied) != applied {
+                applied_at = Instant::now();
+            }
             if !dirty {
                 clean_since = Instant::now();
                 continue;
@@ -103,7 +108,7 @@ impl Flusher {
                 age: clean_since.elapsed(),
                 memtable_bytes: self.ctx.data.unflushed_bytes(),
                 written_bytes: self.ctx.data.bytes_since_flush(),
-                is_growing: std::mem::replace(&mut last_applied, applied) != applied,
+                is_growing: applied_at.elapsed() < WRITE_PAUSE,
                 is_disk_low,
             };
             if !unflushed.is_flush_due(&tuning) {
