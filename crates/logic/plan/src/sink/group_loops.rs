@@ -341,7 +341,9 @@ impl Groups {
         number: Exact,
     ) -> Result<()> {
         let state = &mut self.states[aggregate][group as usize];
-        if number.small().is_some_and(|(units, scale)| state.try_add(function, units, scale)) {
+        if let Some((units, scale)) = number.small()
+            && state.try_add(function, units, scale)
+        {
             return Ok(());
         }
         self.add_on_heap(aggregate, function, group, number)

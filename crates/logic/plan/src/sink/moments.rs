@@ -43,6 +43,10 @@ impl Moments {
         Self { count, sum: units.unwrap_or(0), squares, scale, spilled }
     }
 
+    fn of_spilled(count: u64, sums: [Exact; 2]) -> Self {
+        Self { count, spilled: Some(Box::new(sums)), ..Self::default() }
+    }
+
     fn fixed_squares(&self) -> Exact {
         let scale = 2 * self.scale;
         if let [low, high, 0, 0, 0] = self.squares
@@ -114,7 +118,7 @@ impl Moments {
                 return;
             }
             if self.sum != 0 || self.squares != [0; 5] {
-                *self = Self::from((self.count, self.sum(), self.squares()));
+                *self = Self::of_spilled(self.count, [self.sum(), self.squares()]);
             }
             self.scale = scale;
             if self.try_change(units, scale, adds) {
@@ -183,7 +187,12 @@ impl Moments {
 
 impl From<(u64, Exact, Exact)> for Moments {
     fn from((count, sum, squares): (u64, Exact, Exact)) -> Self {
-        Self { count, spilled: Some(Box::new([sum, squares])), ..Self::default() }
+        match sum.small().zip(squares.small()) {
+            Some(((_, scale), (units @ 0.., places))) if places == 2 * scale => {
+                Self::of_limbs(count, sum, [units as u64, (units >> 64) as u64, 0, 0, 0], scale)
+            }
+            _ => Self::of_spilled(count, [sum, squares]),
+        }
     }
 }
 
@@ -220,6 +229,8 @@ mod tests {
                     (count, sum, squares) = (count + 1, sum + &units, squares + &units * &units);
                 }
             }
+            // The first part is sent.
+            parts[0] = <(u64, Exact, Exact)>::from(parts[0].clone()).into();
             parts.iter().for_each(|part| all.merge(part, true));
             all.merge(&parts[2], false);
             for ((units, scale), _) in numbers.into_iter().filter(|(_, part)| *part == 3) {

@@ -95,19 +95,20 @@ pub fn format_digits(digits: &str, exponent: i64, negative: bool) -> String {
     }
     let exponent = exponent + (digits.len() - kept.len()) as i64;
     let top = exponent + kept.len() as i64;
-    let plain = match (exponent, top) {
-        (0.., _) => format!("{kept}{}", "0".repeat(exponent as usize)),
-        (_, 1..) => format!("{}.{}", &kept[..top as usize], &kept[top as usize..]),
-        _ => format!("0.{}{kept}", "0".repeat(top.unsigned_abs() as usize)),
-    };
     let sign = if negative { "-" } else { "" };
+    // `concat` allocates once, and takes a fraction of the time of `format!`.
+    let plain = match (exponent, top) {
+        (0.., _) => [sign, kept, &"0".repeat(exponent as usize)].concat(),
+        (_, 1..) => [sign, &kept[..top as usize], ".", &kept[top as usize..]].concat(),
+        _ => [sign, "0.", &"0".repeat(top.unsigned_abs() as usize), kept].concat(),
+    };
     if exponent < -PLACES || top > WHOLE_MAX {
         let (first, rest) = kept.split_at(1);
         let point = if rest.is_empty() { "" } else { "." };
-        let short = format!("{first}{point}{rest}e{}", top - 1);
+        let short = format!("{sign}{first}{point}{rest}e{}", top - 1);
         if short.len() + EXPONENT_SAVES < plain.len() {
-            return format!("{sign}{short}");
+            return short;
         }
     }
-    format!("{sign}{plain}")
+    plain
 }
