@@ -162,7 +162,7 @@ impl<'q> Fold<'q> {
             && !query.needs_integers
             && let Some(decimals) = spelled::numbers(column, rows.selection())
         {
-            return sink.add_packed(&decimals);
+            return sink.add_packed(decimals);
         }
         let (mut numbers, mut buffer) = (Numbers::with_capacity(layout, rows.rows()), Vec::new());
         for at in 0..rows.rows() {

@@ -28,35 +28,42 @@ pub(crate) fn name_of(key: &[u8]) -> Option<&[u8]> {
     key.get(1..)
 }
 
+#[inline]
 pub(crate) fn count_of(state: &Accumulator) -> u64 {
     if let Accumulator::Count(count) = state { *count } else { 0 }
 }
 
 impl<'p> Group<'p> {
+    #[inline]
     fn state(self, at: Option<usize>) -> Option<&'p Accumulator> {
         Some(self.groups.state(at?, self.number))
     }
 
     /// `None` is the group `null`.
+    #[inline]
     pub fn name(self) -> Option<&'p [u8]> {
         name_of(self.groups.key(self.number))
     }
 
+    #[inline]
     pub fn rows(self) -> u64 {
         count_of(self.groups.state(ROWS, self.number))
     }
 
     /// The count of rows without a number although a function needs one.
+    #[inline]
     pub fn skipped(self) -> u64 {
         self.state(self.layout.skipped).map_or(0, count_of)
     }
 
     /// The count of its numbers.
+    #[inline]
     pub fn numbers(self) -> u64 {
         self.rows() - self.skipped()
     }
 
     /// The sum of its decimals.
+    #[inline]
     pub fn sum(self) -> Exact {
         match self.state(self.layout.sums) {
             Some(Accumulator::Sum(sum)) => sum.clone(),
@@ -64,6 +71,7 @@ impl<'p> Group<'p> {
         }
     }
 
+    #[inline]
     pub fn moments(self) -> Option<&'p Moments> {
         if let Accumulator::Moments(sums) = self.state(self.layout.sums)? {
             Some(sums)
@@ -81,11 +89,18 @@ impl<'p> Group<'p> {
     }
 
     /// The minimum and the maximum, if the query has them, and the group has numbers.
+    #[inline]
     pub fn bounds(self) -> [Option<Exact>; 2] {
-        self.layout.bounds.map(|at| {
-            let Accumulator::Extreme(extreme) = self.state(at)? else { return None };
-            extreme.number()
-        })
+        [self.bound(0), self.bound(1)]
+    }
+
+    /// The first or the second of the [bounds](Self::bounds).
+    #[inline]
+    pub fn bound(self, side: usize) -> Option<Exact> {
+        let Accumulator::Extreme(extreme) = self.state(self.layout.bounds[side])? else {
+            return None;
+        };
+        extreme.number()
     }
 
     pub fn quantiles(self) -> Option<&'p Quantiles> {

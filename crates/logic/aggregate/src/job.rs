@@ -288,8 +288,13 @@ impl JobPartial {
     /// See [`Partial::split`].
     pub fn split(self, bytes_max: usize, job: &Job) -> Result<Vec<Self>> {
         Ok(match job {
-            Job::Totals(_) => {
-                self.into_totals().split(bytes_max).into_iter().map(Self::Totals).collect()
+            Job::Totals(query) => {
+                let partial = self.into_totals();
+                // A split leaves space for the longest encoding, and copies every group.
+                if partial.size_bytes() <= bytes_max && partial.has_fixed_widths(query) {
+                    return Ok(vec![Self::Totals(partial)]);
+                }
+                partial.split(bytes_max).into_iter().map(Self::Totals).collect()
             }
             Job::Select(plan, _) => lift(self.into_select().split(bytes_max, plan))?
                 .into_iter()

@@ -114,8 +114,7 @@ fn figure(function: Function, group: Group<'_>) -> Option<Figure> {
             return group.quantiles()?.quantile(millionths).map(float);
         }
         (Function::Min | Function::Max, _) => {
-            let [min, max] = group.bounds();
-            let bound = if function == Function::Min { min } else { max }?;
+            let bound = group.bound(usize::from(function == Function::Max))?;
             if group.layout.is_float {
                 return Some(float(double(&bound)));
             }

@@ -47,6 +47,16 @@ impl Numbers {
     }
 }
 
+/// Removes the values of the null rows. It has no branch, because nulls are hard to predict.
+fn remove_nulls<T: Copy>(values: &mut Vec<T>, nulls: &[bool]) {
+    let mut kept = 0;
+    for (row, is_null) in nulls.iter().enumerate() {
+        values[kept] = values[row];
+        kept += usize::from(!is_null);
+    }
+    values.truncate(kept);
+}
+
 /// The groups of the rows of one batch.
 pub(crate) struct Sink<'p> {
     partial: &'p mut Partial,
@@ -123,11 +133,24 @@ impl<'p> Sink<'p> {
     }
 
     /// Adds the decimals of a packed column, and counts its nulls as skipped.
-    pub fn add_packed(&mut self, decimals: &Vector) -> Result<()> {
-        if let Some(nulls) = decimals.nulls(self.rows.groups().len()) {
+    pub fn add_packed(mut self, mut decimals: Vector) -> Result<()> {
+        // The nulls are removed once, because the loops of all functions are quicker without them.
+        let nulls = match &mut decimals {
+            Vector::Integers(Integers { values, nulls, .. }) => {
+                nulls.take().inspect(|nulls| remove_nulls(values, nulls))
+            }
+            Vector::Wide(Wide { units, nulls, .. }) => {
+                nulls.take().inspect(|nulls| remove_nulls(units, nulls))
+            }
+            _ => unreachable!("packed numbers are integers or wide"),
+        };
+        if let Some(nulls) = nulls {
             self.skip((0..nulls.len()).filter(|row| nulls[*row]))?;
+            let mut groups = self.rows.groups().to_vec();
+            remove_nulls(&mut groups, &nulls);
+            self.rows = self.partial.groups.assign(groups);
         }
-        self.add_vector(decimals)
+        self.add_vector(&decimals)
     }
 
     pub fn add_numbers(&mut self, numbers: Numbers) -> Result<()> {

@@ -128,6 +128,19 @@ fn growth_of_sketches_counts_toward_the_size_of_a_partial() {
 }
 
 #[test]
+fn partial_is_split_only_if_its_encoding_may_exceed_a_message() {
+    let keys = Vec::from_iter((0..100).map(|n| format!("{n:03}")));
+    for (value, is_whole) in [("-1.5", true), ("-1e-300", false)] {
+        let query = query("sum,min,max", "text", "", "prefix:3");
+        let partial = fold(&query, keys.iter().map(|key| (key.as_str(), value)));
+        let (bytes_max, job) = (partial.size_bytes(), crate::Job::Totals(query.into()));
+        let parts = crate::JobPartial::Totals(partial).split(bytes_max, &job).unwrap();
+        assert_eq!(parts.len() == 1, is_whole, "{value}");
+        assert!(parts.into_iter().all(|part| part.encode(&job).unwrap().len() <= bytes_max));
+    }
+}
+
+#[test]
 fn quantiles_and_distinct_are_within_their_error() {
     let values: Vec<String> = (1..=20_000).map(|v| v.to_string()).collect();
     let query = query("distinct,p0,p50,p99,p99.9,p100", "text", "", "");

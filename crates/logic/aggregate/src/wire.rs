@@ -12,18 +12,32 @@ use isotherm_plan::sink::{
     Accumulator, COUNT_MAX, Distinct, FloatMoments, FloatSum, MEMORY_MAX, Moments, Quantiles,
 };
 use isotherm_plan::value::Exact;
+use isotherm_types::Key;
 use num_bigint::BigInt;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use std::borrow::Cow;
+use serde::{Deserialize, Serialize, Serializer};
+use std::io::BufWriter;
 
 /// The number of the rules that partials are computed by, and their first byte. A request has to name it, or else a node of
 /// release 5 computes by older rules.
 pub const RULES: u8 = 2;
 
+/// The buffer in which the fields of a partial are collected, in bytes.
+const WRITER_BYTES: usize = 1024;
+
+/// The name of a group. A plain slice has the same encoding, but is written byte by byte.
+struct Name<'p>(&'p [u8]);
+
+impl Serialize for Name<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self.0)
+    }
+}
+
+/// `N` is a [`Name`] when the group is written, and a [`Key`] when it is read.
 #[derive(Serialize, Deserialize)]
-struct SentGroup<'p> {
-    name: Option<Cow<'p, [u8]>>,
+struct SentGroup<N> {
+    name: Option<N>,
     rows: u64,
     skipped: u64,
     /// The count of the numbers, their sums and bounds, and their sketch.
@@ -110,6 +124,7 @@ fn require(holds: bool, otherwise: &str) -> Result<()> {
 
 /// The decimals of a group in the fixed widths. They must take no more bits than as many values of 128 bits could, because
 /// release 5 merges in those widths.
+#[inline]
 fn fixed_sums(group: Group<'_>) -> Option<Sums> {
     let (sum, carries) = (group.sum(), u64::from(group.numbers().max(1).ilog2()));
     let sum = match sum.small_units(PLACES) {
@@ -129,8 +144,10 @@ fn fixed_sums(group: Group<'_>) -> Option<Sums> {
         *limbs = moments.limbs(PLACES).filter(fits)?;
     }
     let mut bounds = NO_BOUNDS;
-    for (sent, bound) in bounds.iter_mut().zip(group.bounds()) {
-        *sent = bound.as_ref().map_or(Some(*sent), fixed)?;
+    for (side, sent) in bounds.iter_mut().enumerate() {
+        if let Some(bound) = group.bound(side) {
+            *sent = fixed(&bound)?;
+        }
     }
     Some(Sums::Decimal { sum, squares, bounds })
 }
@@ -145,7 +162,7 @@ fn wide_sums(group: Group<'_>) -> Option<WideSums> {
     Some(WideSums { count: group.numbers(), sum: Limbs::of(&group.sum(), false)?, squares, bounds })
 }
 
-impl<'p> SentGroup<'p> {
+impl<'p> SentGroup<Name<'p>> {
     /// Decimals that do not fit are added to `wide`.
     fn of(group: Group<'p>, wide: &mut Vec<(usize, WideSums)>) -> Result<Self> {
         let layout = group.layout;
@@ -168,7 +185,7 @@ impl<'p> SentGroup<'p> {
         let quantiles =
             layout.quantiles.map(|_| Box::new(group.quantiles().cloned().unwrap_or_default()));
         Ok(Self {
-            name: group.name().map(Cow::Borrowed),
+            name: group.name().map(Name),
             rows: group.rows(),
             skipped: group.skipped(),
             numbers: sums.map(|sums| (group.numbers(), sums, quantiles)),
@@ -177,7 +194,9 @@ impl<'p> SentGroup<'p> {
                 .map(|_| Box::new(group.distinct().cloned().unwrap_or_default())),
         })
     }
+}
 
+impl SentGroup<Key> {
     /// Whether it has the states of this layout, and they can be merged with others.
     fn fits(&self, layout: &Layout) -> bool {
         let has_numbers = |(count, sums, quantiles): &(u64, Sums, Option<Box<Quantiles>>)| {
@@ -213,17 +232,25 @@ fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T> {
 }
 
 impl Partial {
+    /// Whether no group needs the appendix, so that it takes no more bytes when it is encoded than in memory.
+    pub(crate) fn has_fixed_widths(&self, query: &Query) -> bool {
+        query.layout.is_float || self.iter(query).all(|group| fixed_sums(group).is_some())
+    }
+
     /// The bytes that a node sends.
     pub fn encode(&self, query: &Query) -> Result<Vec<u8>> {
-        let (mut bytes, mut wide, config) = (vec![RULES], Vec::new(), bincode::config::standard());
+        // Most fields have one byte, for which a vector would call `memcpy`.
+        let mut writer = BufWriter::with_capacity(WRITER_BYTES, vec![RULES]);
+        let (mut wide, config) = (Vec::new(), bincode::config::standard());
         // A list is its length and its items.
-        bincode::serde::encode_into_std_write(self.groups(), &mut bytes, config)
+        bincode::serde::encode_into_std_write(self.groups(), &mut writer, config)
             .map_err(malformed)?;
         for group in self.iter(query) {
             let sent = SentGroup::of(group, &mut wide)?;
-            bincode::serde::encode_into_std_write(sent, &mut bytes, config).map_err(malformed)?;
+            bincode::serde::encode_into_std_write(&sent, &mut writer, config).map_err(malformed)?;
         }
-        bincode::serde::encode_into_std_write(wide, &mut bytes, config).map_err(malformed)?;
+        bincode::serde::encode_into_std_write(wide, &mut writer, config).map_err(malformed)?;
+        let mut bytes = writer.into_inner().map_err(malformed)?;
         if query.layout.digest.is_some() {
             self.iter(query).for_each(|group| bytes.extend(group.digest().to_be_bytes()));
         }
@@ -236,7 +263,7 @@ impl Partial {
         if format != RULES {
             return Err(malformed(format!("unknown format {format}")));
         }
-        let (groups, wide): (Vec<SentGroup<'static>>, Vec<(usize, WideSums)>) =
+        let (groups, wide): (Vec<SentGroup<Key>>, Vec<(usize, WideSums)>) =
             (take(&mut rest)?, take(&mut rest)?);
         let (mut partial, mut wide, mut key) =
             (Self::new(), wide.into_iter().peekable(), Vec::new());
