@@ -252,7 +252,7 @@ impl<'q> Fold<'q> {
         groups.map_err(AggregateError::of_plan)
     }
 
-    #[inline]
+    #[inline(always)]
     fn group(&mut self, name: Option<&[u8]>) -> Result<u32> {
         if let Some(last) = self.last
             && name_of(self.partial.groups.key(last)) == name

@@ -34,7 +34,7 @@ pub(crate) fn count_of(state: &Accumulator) -> u64 {
 }
 
 impl<'p> Group<'p> {
-    #[inline]
+    #[inline(always)]
     fn state(self, at: Option<usize>) -> Option<&'p Accumulator> {
         Some(self.groups.state(at?, self.number))
     }
@@ -45,25 +45,25 @@ impl<'p> Group<'p> {
         name_of(self.groups.key(self.number))
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn rows(self) -> u64 {
         count_of(self.groups.state(ROWS, self.number))
     }
 
     /// The count of rows without a number although a function needs one.
-    #[inline]
+    #[inline(always)]
     pub fn skipped(self) -> u64 {
         self.state(self.layout.skipped).map_or(0, count_of)
     }
 
     /// The count of its numbers.
-    #[inline]
+    #[inline(always)]
     pub fn numbers(self) -> u64 {
         self.rows() - self.skipped()
     }
 
     /// The sum of its decimals.
-    #[inline]
+    #[inline(always)]
     pub fn sum(self) -> Exact {
         match self.state(self.layout.sums) {
             Some(Accumulator::Sum(sum)) => sum.clone(),
@@ -95,7 +95,7 @@ impl<'p> Group<'p> {
     }
 
     /// The first or the second of the [bounds](Self::bounds).
-    #[inline]
+    #[inline(always)]
     pub fn bound(self, side: usize) -> Option<Exact> {
         let Accumulator::Extreme(extreme) = self.state(self.layout.bounds[side])? else {
             return None;

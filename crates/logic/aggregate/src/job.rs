@@ -290,11 +290,12 @@ impl JobPartial {
         Ok(match job {
             Job::Totals(query) => {
                 let partial = self.into_totals();
-                // A split leaves space for the longest encoding, and copies every group.
-                if partial.size_bytes() <= bytes_max && partial.has_fixed_widths(query) {
-                    return Ok(vec![Self::Totals(partial)]);
-                }
-                partial.split(bytes_max).into_iter().map(Self::Totals).collect()
+                let parts = if partial.fits_into(bytes_max, query) {
+                    vec![partial]
+                } else {
+                    partial.split(bytes_max)
+                };
+                parts.into_iter().map(Self::Totals).collect()
             }
             Job::Select(plan, _) => lift(self.into_select().split(bytes_max, plan))?
                 .into_iter()

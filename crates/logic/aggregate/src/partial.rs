@@ -179,6 +179,13 @@ impl Partial {
         Ok(())
     }
 
+    /// Whether it is encoded in at most about `bytes_max` bytes. [`Self::split`] assumes the longest encoding, and copies every group.
+    pub(crate) fn fits_into(&self, bytes_max: usize, query: &Query) -> bool {
+        let bytes = self.groups.size_bytes();
+        bytes <= bytes_max / ENCODED_FACTOR_MAX
+            || (bytes <= bytes_max && self.has_fixed_widths(query))
+    }
+
     /// Splits this into at least one partial, each of which is encoded in at most about `bytes_max` bytes.
     pub fn split(self, bytes_max: usize) -> Vec<Self> {
         let bytes_max = bytes_max / ENCODED_FACTOR_MAX;

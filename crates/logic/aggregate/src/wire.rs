@@ -126,20 +126,22 @@ fn require(holds: bool, otherwise: &str) -> Result<()> {
 /// release 5 merges in those widths.
 #[inline]
 fn fixed_sums(group: Group<'_>) -> Option<Sums> {
-    let (sum, carries) = (group.sum(), u64::from(group.numbers().max(1).ilog2()));
+    let (sum, carries) = (group.sum(), || u64::from(group.numbers().max(1).ilog2()));
     let sum = match sum.small_units(PLACES) {
         Some(units) => (units as u128, (units >> 127) as i64),
         None => {
-            let units = sum.units(PLACES).filter(|units| units.bits() <= 127 + carries)?;
+            let units = sum.units(PLACES).filter(|units| units.bits() <= 127 + carries())?;
             let low = u128::try_from(&units & BigInt::from(u128::MAX)).ok()?;
             (low, i64::try_from(units >> 128_u32).ok()?)
         }
     };
     let mut squares = group.layout.has_squares.then_some([0; 5]);
-    if let Some((limbs, moments)) = squares.as_mut().zip(group.moments()) {
+    if let Some(limbs) = &mut squares
+        && let Some(moments) = group.moments()
+    {
         // Their 254 bits and the carries end in one of the last two limbs.
         let fits = |[.., low, high]: &[u64; 5]| {
-            (u128::from(*high) << 64 | u128::from(*low)) >> (62 + carries) == 0
+            (u128::from(*high) << 64 | u128::from(*low)) >> (62 + carries()) == 0
         };
         *limbs = moments.limbs(PLACES).filter(fits)?;
     }

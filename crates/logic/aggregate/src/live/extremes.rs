@@ -61,6 +61,7 @@ impl Extremes {
         }
     }
 
+    #[inline]
     pub fn least(&self) -> Least {
         match (self.values[..self.len].first(), self.has_more) {
             (Some(least), _) => Least::Value(*least),

@@ -88,6 +88,7 @@ impl Tally {
     }
 
     /// The minimum for 0, and the complement of the maximum for 1.
+    #[inline]
     fn least(&self, side: usize) -> Least {
         self.extremes.as_ref().map_or(Least::None, |both| both[side].least())
     }
@@ -121,11 +122,15 @@ impl Tally {
             sums => partial.add_state(group, layout.sums, sums.clone(), query)?,
         }
         let scale = if layout.is_float { 0 } else { PLACES };
-        for (side, at) in layout.bounds.into_iter().enumerate().filter(|(_, at)| at.is_some()) {
-            if let Least::Value(least) = self.least(side) {
-                let bound = Exact::new(if side == 0 { least } else { !least }, scale);
-                partial.add_number(group, at, bound, query)?;
-            }
+        if let [at @ Some(_), _] = layout.bounds
+            && let Least::Value(min) = self.least(0)
+        {
+            partial.add_number(group, at, Exact::new(min, scale), query)?;
+        }
+        if let [_, at @ Some(_)] = layout.bounds
+            && let Least::Value(max) = self.least(1)
+        {
+            partial.add_number(group, at, Exact::new(!max, scale), query)?;
         }
         Ok(())
     }

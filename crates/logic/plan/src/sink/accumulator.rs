@@ -199,6 +199,13 @@ impl Accumulator {
         }
     }
 
+    /// Replaces [`Self::Empty`]. An assignment would call the destructor, which costs more than the addition of a row.
+    #[inline(always)]
+    fn fill(&mut self, state: Self) {
+        debug_assert!(matches!(self, Self::Empty));
+        std::mem::forget(std::mem::replace(self, state));
+    }
+
     /// Adds `units / 10^scale` to a state of numbers if its memory stays the same; returns whether it did.
     #[inline(always)]
     pub(super) fn try_add(&mut self, function: Function, units: i128, scale: u32) -> bool {
@@ -209,11 +216,11 @@ impl Accumulator {
                 extreme.try_add(matches!(function, Function::Min), units, scale)
             }
             (Function::Sum, own @ Self::Empty) => {
-                *own = Self::Sum(Exact::new(units, scale));
+                own.fill(Self::Sum(Exact::new(units, scale)));
                 true
             }
             (Function::Min | Function::Max, own @ Self::Empty) => {
-                *own = Self::Extreme(Extremum::of_units(units, scale));
+                own.fill(Self::Extreme(Extremum::of_units(units, scale)));
                 true
             }
             _ => false,
@@ -225,7 +232,8 @@ impl Accumulator {
     pub(super) fn add_count(&mut self, more: u64) {
         match self {
             Self::Count(count) => *count += more,
-            empty => *empty = Self::Count(more),
+            Self::Empty => self.fill(Self::Count(more)),
+            _ => unreachable!("a count has no other state"),
         }
     }
 

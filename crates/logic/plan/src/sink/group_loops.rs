@@ -95,6 +95,29 @@ fn add_in_place<T: Copy + Into<i128>>(
     None
 }
 
+/// The least or the greatest number of each of `count` groups, and whether the group has none.
+#[inline(never)]
+fn best_numbers<T: Copy + Default + Ord, const IS_MIN: bool>(
+    count: usize,
+    groups: &[u32],
+    (values, nulls, _): Numbers<'_, T>,
+) -> (Vec<T>, Vec<bool>) {
+    if count == 1 && nulls.is_none() {
+        let all = values.iter().copied();
+        let only = if IS_MIN { all.min() } else { all.max() };
+        return (vec![only.unwrap_or_default()], vec![only.is_none()]);
+    }
+    let mut best = vec![(T::default(), true); count];
+    for (row, (group, value)) in groups.iter().zip(values).enumerate() {
+        let (best, is_empty) = &mut best[*group as usize];
+        let is_better = if IS_MIN { *value < *best } else { *value > *best };
+        if (is_better || *is_empty) && nulls.is_none_or(|nulls| !nulls[row]) {
+            (*best, *is_empty) = (*value, false);
+        }
+    }
+    best.into_iter().unzip()
+}
+
 impl Groups {
     /// Prepares the loops over a batch whose rows are in these groups.
     pub fn assign(&self, of_rows: Vec<u32>) -> Assignment {
@@ -273,26 +296,15 @@ impl Groups {
         aggregate: usize,
         function: Function,
         groups: &[u32],
-        numbers @ (values, nulls, scale): Numbers<'_, T>,
+        numbers @ (.., scale): Numbers<'_, T>,
     ) -> Result<()> {
         if !function.is_extreme() || 2 * self.count() > groups.len() {
             return self.add_each(aggregate, function, groups, numbers);
         }
-        let (mut best, mut is_empty) = (vec![T::default(); self.count()], vec![true; self.count()]);
-        let is_min = function.is_min();
-        if self.count() == 1 && nulls.is_none() {
-            let all = values.iter().copied();
-            let only = if is_min { all.min() } else { all.max() };
-            (best[0], is_empty[0]) = (only.unwrap_or_default(), only.is_none());
-        } else {
-            for (row, (group, value)) in groups.iter().zip(values).enumerate() {
-                let (group, value) = (*group as usize, *value);
-                let is_better = if is_min { value < best[group] } else { value > best[group] };
-                if (is_better || is_empty[group]) && nulls.is_none_or(|nulls| !nulls[row]) {
-                    (best[group], is_empty[group]) = (value, false);
-                }
-            }
-        }
+        let (best, is_empty) = match function.is_min() {
+            true => best_numbers::<T, true>(self.count(), groups, numbers),
+            false => best_numbers::<T, false>(self.count(), groups, numbers),
+        };
         let all = Vec::from_iter(0..self.count() as u32);
         self.add_each(aggregate, function, &all, (&best[..], Some(&is_empty[..]), scale))
     }

@@ -127,6 +127,8 @@ impl Groups {
         other: Accumulator,
     ) -> Result<()> {
         if self.states[aggregate][group as usize].try_merge(function, &other) {
+            // An inline state owns no memory, and its destructor would cost more than the merge.
+            std::mem::forget(other);
             return Ok(());
         }
         self.merge_on_heap(aggregate, group, function, other)
