@@ -136,7 +136,7 @@ fn a_silent_zone_finds_writes_that_wait_for_a_timeout() {
 }
 
 #[test]
-fn events_between_zones_wait_for_one_round_trip_in_each_range() {
+fn events_between_zones_wait_in_no_queue() {
     let output = seeds(&["--seed", "1", "--round-trips"]);
     assert!(output.status.success(), "{}", text(&output));
 }

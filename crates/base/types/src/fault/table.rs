@@ -78,7 +78,7 @@ faults! {
     HoldTsMs = HOLD_TS_MS;
     /// An entry keeps its slot while it crosses a slow link.
     SlotsIgnoreLinks = SLOTS_IGNORE_LINKS,
-        found by events_between_zones_wait_for_one_round_trip_in_each_range;
+        found by events_between_zones_wait_in_no_queue;
     /// Milliseconds that applying a split takes before its flush, as on a slow disk.
     StallSplitMs = STALL_SPLIT_MS;
     /// The leader serves reads of a span that it has proposed to split off.

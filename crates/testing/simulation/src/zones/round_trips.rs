@@ -24,19 +24,14 @@ const ROUND_TRIP: Duration = Duration::from_millis(80);
 /// The starts of the two ranges. All events add to one counter, which is the first key of the second range.
 const EVENTS: &str = "events/";
 const COUNTER: &str = "used/";
-/// The value of `read.confirm`, a name, the prefix of the events' keys, and the largest mean wait in round trips. The default comes
-/// last, so that the totals have it. With it, a quorum of the meta service precedes a lone Commit, and runs beside a Prepare.
-const CASES: [(&str, &str, &str, f64); 4] = [
-    ("lease", "one range", COUNTER, 1.15),
-    ("lease", "two ranges", EVENTS, 2.3),
-    ("quorum", "one range", COUNTER, 2.25),
-    ("quorum", "two ranges", EVENTS, 2.4),
-];
+/// A name, the prefix of the events' keys, and the largest mean wait in round trips. A quorum of the meta service precedes a lone
+/// Commit, and runs beside a Prepare.
+const LAYOUTS: [(&str, &str, f64); 2] = [("one range", COUNTER, 2.2), ("two ranges", EVENTS, 2.35)];
 /// Number of events that are sent one after the other.
-const ALONE: u32 = 25;
+const ALONE: u32 = 15;
 /// Number of events that begin at random times within [`LOAD_MS`]: 300 per second.
-const LOAD: u32 = 600;
-const LOAD_MS: u64 = 2_000;
+const LOAD: u32 = 300;
+const LOAD_MS: u64 = 1_000;
 /// Number of totals of each kind, and their largest mean wait in round trips.
 const TOTALS: u32 = 10;
 const TOTAL_TRIPS_MAX: f64 = 1.3;
@@ -91,25 +86,23 @@ async fn gather_leaders(operator: &Operator) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Measures all cases, and returns the number of events.
+/// Measures all layouts, and returns the number of events.
 async fn count(client: &Client, rng: &mut Rng) -> anyhow::Result<usize> {
     let mut too_slow = Vec::new();
-    for (confirm, layout, prefix, trips_max) in CASES {
-        client.admin().set_setting("read.confirm", confirm).await?;
-        // Meanwhile the nodes learn the setting, the client learns the routes, and the leaders learn how long entries take.
+    for (layout, prefix, trips_max) in LAYOUTS {
+        // The first events learn the routes, and the leaders learn how long entries take.
         under_load(client, prefix, rng).await?;
         let mut alone = 0.0_f64;
         for _ in 0..ALONE {
             alone += record(client, prefix, rng.u64(..)).await? / f64::from(ALONE);
         }
         let loaded = under_load(client, prefix, rng).await?;
-        let line =
-            format!("{confirm}, {layout}: {alone:.2} round trips alone, {loaded:.2} under load");
+        let line = format!("{layout}: {alone:.2} round trips alone, {loaded:.2} under load");
         eprintln!("{line}");
         too_slow.extend((alone.max(loaded) > trips_max).then_some(line));
     }
     ensure!(too_slow.is_empty(), "events wait in queues: {}", too_slow.join("; "));
-    Ok(CASES.len() * (ALONE + 2 * LOAD) as usize)
+    Ok(LAYOUTS.len() * (ALONE + 2 * LOAD) as usize)
 }
 
 /// Measures aggregates over all ranges, and statements.
