@@ -191,7 +191,7 @@ fn leader_that_was_stopped_with_its_clocks_returns_old_values_only_with_leases()
         assert!(output.status.success(), "{}", text(&output));
     }
     for rule in ["quorum-reads", "confirmation-order"] {
-        let output = text(&seeds(&["--without", rule, "--count", "3", "--keep-going"]));
+        let output = text(&seeds(&["--without", rule, "--count", "4", "--keep-going"]));
         assert!(output.contains("to a read after a write"), "{rule}: {output}");
     }
 }

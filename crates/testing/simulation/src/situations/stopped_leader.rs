@@ -2,10 +2,12 @@
 
 use super::chosen_range::{ChosenRange, NEW, check_read};
 use super::leadership::Leadership;
+use super::node::POLL;
 use super::quiet_cluster::QuietCluster;
 use crate::world::Event;
 use fastrand::Rng;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
 
 /// Longest time until followers have replaced their leader.
 const FAILOVER_MAX: Duration = Duration::from_secs(4);
@@ -20,8 +22,13 @@ pub async fn check(cluster: &QuietCluster<'_>, rng: &mut Rng) -> anyhow::Result<
     // Otherwise the first message that it reads would tell it of its successor.
     cluster.isolate(leader, followers);
     let Some(next) = Leadership::wait(followers, key, FAILOVER_MAX).await else { return Ok(()) };
-    if !next.node.put(&next.range, key, NEW).await {
-        return Ok(());
+    let deadline = Instant::now() + FAILOVER_MAX;
+    // A leader refuses writes in the first moment after its election.
+    while !next.node.put(&next.range, key, NEW).await {
+        if Instant::now() >= deadline {
+            return Ok(());
+        }
+        sleep(POLL).await;
     }
     let at = cluster.client.timestamp().await.ok();
     cluster.control.send(Event::Resume(leader.host));
