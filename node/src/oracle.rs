@@ -472,12 +472,19 @@ async fn until_late(
 
 /// Opens a stream of timestamps to the meta leader.
 async fn connect(meta: Arc<MetaLink>) -> Result<Stream, String> {
-    let mut leader = meta.leader().await.map_err(|e| e.to_string())?;
-    let (generation, member) = (meta.generation().number(), meta.leader_id());
-    let (requests, sent) = mpsc::channel(IN_FLIGHT_MAX);
-    let opened = leader.timestamps(ReceiverStream::new(sent));
-    let opened = tokio::time::timeout(CONNECT_TIMEOUT, opened).await;
-    let opened = opened.map_err(|_| "no response in time".to_owned())?;
-    let responses = opened.map_err(|s| s.message().to_owned())?.into_inner();
-    Ok(Stream { requests, responses, generation, member })
+    loop {
+        let mut leader = meta.leader().await.map_err(|e| e.to_string())?;
+        let (generation, member) = (meta.generation().number(), meta.leader_id());
+        let (requests, sent) = mpsc::channel(IN_FLIGHT_MAX);
+        let opened = leader.timestamps(ReceiverStream::new(sent));
+        // The members name a silent leader until they have elected the next one.
+        let opened = tokio::select! {
+            biased;
+            opened = tokio::time::timeout(CONNECT_TIMEOUT, opened) => opened,
+            true = until_late(&meta, member, Some(Instant::now()), PATIENCE_MIN) => continue,
+        };
+        let opened = opened.map_err(|_| "no response in time".to_owned())?;
+        let responses = opened.map_err(|s| s.message().to_owned())?.into_inner();
+        return Ok(Stream { requests, responses, generation, member });
+    }
 }
