@@ -7,7 +7,7 @@
 //! ([`crate::state::AppliedState::apply_version`]). An entry of the log raises it, so that every replica
 //! changes its rules at the same entry.
 
-use super::{WriteRequest, shared_values};
+use super::WriteRequest;
 use isotherm_types::{
     ClusterVersion, Key, RangeDescriptor, RangeEpoch, RangeId, ReplicaId, Timestamp,
 };
@@ -182,12 +182,7 @@ impl Envelope {
         envelope.if_known()
     }
 
-    /// As [`Self::decode`], but the values of a request of at least [`super::SHARING_BYTES_MIN`] can be slices of `bytes`.
-    pub fn decode_sharing(bytes: &bytes::Bytes) -> Result<Self, EnvelopeError> {
-        shared_values::decode(bytes).map_or_else(|| Self::decode(bytes), Self::if_known)
-    }
-
-    fn if_known(self) -> Result<Self, EnvelopeError> {
+    pub(super) fn if_known(self) -> Result<Self, EnvelopeError> {
         let (found, flags, known) = (self.apply_version, self.flags, ClusterVersion::newest());
         if found > known || flags != 0 {
             return Err(EnvelopeError::Unknown { found, flags, known });

@@ -3,7 +3,7 @@
 //! Each such value keeps the whole entry in memory. So whatever outlasts the apply of the entry has to copy it, or to drop it.
 
 use super::peek::Head;
-use super::{Body, Envelope, WriteEntry, WriteOp, WriteRequest};
+use super::{Body, Envelope, EnvelopeError, WriteEntry, WriteOp, WriteRequest};
 use crate::ops::{Cas, Op, Put};
 use bytes::Bytes;
 use isotherm_codec as codec;
@@ -14,8 +14,15 @@ use serde::de::DeserializeOwned;
 /// Only a request with at least this many bytes of keys and values shares them with its entry.
 pub const SHARING_BYTES_MIN: usize = 4 << 20;
 
+impl Envelope {
+    /// As [`Self::decode`], but the values of a request of at least [`SHARING_BYTES_MIN`] can be slices of `bytes`.
+    pub fn decode_sharing(bytes: &Bytes) -> Result<Self, EnvelopeError> {
+        decode_large(bytes).map_or_else(|| Self::decode(bytes), Self::if_known)
+    }
+}
+
 /// `None` if `entry` has anything but one large request, or is malformed.
-pub(super) fn decode(entry: &Bytes) -> Option<Envelope> {
+fn decode_large(entry: &Bytes) -> Option<Envelope> {
     if entry.len() < SHARING_BYTES_MIN || !codec::is_record(entry) {
         return None;
     }
