@@ -23,15 +23,12 @@ use tonic::{Request, Status};
 use tonic_prost::ProstDecoder;
 
 const GROWTH_MIB_MAX: u64 = 64;
-/// A batch is one log entry, of which the log, apply and RocksDB make about ten copies.
-const BATCH_GROWTH_MIB_MAX: u64 = 100;
 const REDIS_ARGUMENTS_MAX: usize = 128 << 10;
 const POSTGRES_MESSAGE_BYTES_MAX: usize = 256 << 10;
 
 /// A node with 512 MiB, and the requests that have raised its peak memory too far.
 struct Node {
     operator: Operated,
-    growth_mib_max: u64,
     excesses: Vec<String>,
 }
 
@@ -41,7 +38,7 @@ impl Node {
         let options = ClusterOptions { member_args: [(FIRST, args)].into(), ..one_node() };
         let operator = Operated::start_empty(options).await;
         operator.eventually_ok("put ready 1");
-        Self { operator, growth_mib_max: GROWTH_MIB_MAX, excesses: Vec::new() }
+        Self { operator, excesses: Vec::new() }
     }
 
     async fn channel(&self) -> Channel {
@@ -56,7 +53,7 @@ impl Node {
         let grown = peak_mib(cluster, FIRST).saturating_sub(before);
         let line = format!("{name}: {grown} MiB more than {before} MiB");
         println!("{line}");
-        self.excesses.extend((grown > self.growth_mib_max).then_some(line));
+        self.excesses.extend((grown > GROWTH_MIB_MAX).then_some(line));
         response
     }
 
@@ -179,11 +176,14 @@ fn transaction(puts: &[pb::PutWrite]) -> pb::TransactRequest {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn largest_valid_batches_take_bounded_memory() {
-    for count in [8, BATCH_OPS_MAX] {
-        let mut node = Node { growth_mib_max: BATCH_GROWTH_MIB_MAX, ..Node::start().await };
+async fn largest_batches_of_new_rows_take_little_memory() {
+    // By default the allocator keeps freed blocks below 8 MiB for a while, so a smaller batch could take more.
+    for (count, bytes) in
+        [(7, 7_000_000), (8, REQUEST_BYTES_MAX), (BATCH_OPS_MAX, REQUEST_BYTES_MAX)]
+    {
+        let mut node = Node::start().await;
         let mut kv = KvClient::new(node.channel().await);
-        let kinds = puts(count, REQUEST_BYTES_MAX).into_iter().map(pb::batch_write::Kind::Put);
+        let kinds = puts(count, bytes).into_iter().map(pb::batch_write::Kind::Put);
         let writes = kinds.map(|kind| pb::BatchWrite { kind: Some(kind) }).collect();
         let call = kv.batch(pb::BatchRequest { writes, ..Default::default() });
         let response = node.measure(&format!("Batch of {count}"), call).await;
