@@ -10,7 +10,7 @@ use super::row_memory::{RowMemory, RowMemoryTotal};
 use super::step_progress::HookSlot;
 use super::suspects::{self, Suspects};
 use super::unflushed::Unflushed;
-use super::{DataBatch, DataSnapshot, Garbage, tables, write_stall};
+use super::{DataBatch, DataSnapshot, Garbage, level_0, tables};
 use crate::key::{LocalKey, bounds};
 use crate::metrics as names;
 use crate::{Result, StorageError};
@@ -164,7 +164,7 @@ fn cf_options(
         _ => options.write_buffer_bytes,
     });
     cf.set_max_write_buffer_number(MEMTABLES_PER_FAMILY);
-    write_stall::limit_level_0(name, &mut cf);
+    level_0::limit_level_0(name, &mut cf);
     cf.set_target_file_size_base(options.file_bytes);
     cf.set_max_bytes_for_level_base(options.file_bytes * BASE_LEVEL_FILES);
     cf.set_max_compaction_bytes(options.file_bytes * OVERLAP_FILES);

@@ -45,6 +45,7 @@ mod export;
 #[cfg(test)]
 mod fuzz_tests;
 mod garbage;
+mod level_0;
 mod live_rows;
 #[cfg(test)]
 mod lock_tests;

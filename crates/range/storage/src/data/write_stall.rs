@@ -1,9 +1,9 @@
 //! Whether RocksDB makes writers wait for its flushes and compactions.
 
 use super::DataEngine;
-use super::database::{AGG, ALL, HISTORY, LIVE};
+use super::database::{AGG, ALL};
 use super::engine::STEP_FILES;
-use rocksdb::Options;
+use super::level_0::level_0_trigger;
 use rocksdb::properties::{
     ESTIMATE_PENDING_COMPACTION_BYTES, NUM_IMMUTABLE_MEM_TABLE, PropName, num_files_at_level,
 };
@@ -12,27 +12,10 @@ use std::time::{Duration, Instant};
 
 /// RocksDB delays writes from three full memtables of a column family on …
 const FULL_MEMTABLES: u64 = 2;
-/// … and from [`DELAYING_LAG`] on.
+/// … and from `DELAYING_LAG` in `level_0.rs` on.
 const NEARLY_DELAYING_LAG: u64 = 12;
-/// The values of [`DataEngine::level_0_lag`] at which RocksDB delays and stops writes. Its defaults have the same distances.
-const DELAYING_LAG: u64 = 16;
-const STOPPING_LAG: u64 = 32;
 /// Time after its beginning in which an ingest may wait for compactions. It is well within the time limit of a snapshot.
 const COMPACTION_WAIT_MAX: Duration = Duration::from_secs(5 * 60);
-
-/// The number of files in level 0 that starts a compaction. It rewrites the whole level below if keys are scattered, so rows wait for
-/// twice as many files as usual (ADR 0075). The other families have mostly garbage, or are read without the block cache.
-fn level_0_trigger(family: &str) -> u64 {
-    if matches!(family, LIVE | HISTORY) { 8 } else { 4 }
-}
-
-/// Sets when the files in level 0 of `family` are compacted, and when they hold writes back.
-pub(super) fn limit_level_0(family: &str, options: &mut Options) {
-    let trigger = level_0_trigger(family);
-    options.set_level_zero_file_num_compaction_trigger(trigger as i32);
-    options.set_level_zero_slowdown_writes_trigger((trigger + DELAYING_LAG) as i32);
-    options.set_level_zero_stop_writes_trigger((trigger + STOPPING_LAG) as i32);
-}
 
 impl DataEngine {
     /// The most files that a column family has in level 0 beyond those that start its compaction.
@@ -103,7 +86,7 @@ impl DataEngine {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::data::database::{LOCAL, LOCK};
+    use crate::data::database::{LIVE, LOCAL, LOCK};
     use crate::data::tests::{apply, open};
     use crate::{DataBatch, DataOptions, LocalKey};
     use isotherm_types::{KeyRange, RangeId};
