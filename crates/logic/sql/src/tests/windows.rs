@@ -118,7 +118,12 @@ fn cost(call: &str) -> (usize, usize) {
 fn long_frames_take_linear_work_and_report_their_memory() {
     let short = cost("max(x) OVER (ROWS BETWEEN CURRENT ROW AND 1 FOLLOWING)");
     let long = cost("max(x) OVER (ROWS BETWEEN CURRENT ROW AND 3000 FOLLOWING)");
-    assert!(long.0 < short.0 + 20 && long.1 > short.1, "{long:?} against {short:?}");
+    assert!(long.0 < short.0 + 20, "{long:?} against {short:?}");
+    // The states of `max` are too small to raise the peak of this statement.
+    let [few, many] = [1, 3900].map(|rows| {
+        cost(&format!("stddev(x) OVER (ROWS BETWEEN CURRENT ROW AND {rows} FOLLOWING)"))
+    });
+    assert!(many.1 > few.1, "{many:?} against {few:?}");
     let repeated = cost("count(DISTINCT x) OVER (ROWS 20 PRECEDING)");
     assert!(repeated.0 > short.0 + 40, "{repeated:?} against {short:?}");
 }
