@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
+use tonic::{Code, Status};
 
 /// Nodes that are at most this much slower than the fastest one share the requests.
 const NEAR: Duration = Duration::from_millis(5);
@@ -21,14 +22,21 @@ const MEASURED_FOR: Duration = Duration::from_secs(60);
 /// A node ends its own wait for the quorum round in less time.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// For each node, when its measurement began, and its fastest response since.
 #[derive(Default)]
-pub(super) struct Distances(Mutex<BTreeMap<NodeId, (Instant, Duration)>>);
+pub(super) struct Distances {
+    /// For each node, when its measurement began, and its fastest response since.
+    known: Mutex<BTreeMap<NodeId, (Instant, Duration)>>,
+    /// When a node has last refused the method.
+    refused: Mutex<Option<Instant>>,
+}
 
 impl Distances {
     /// The first of `nodes` that is not known to be far.
     fn first_near(&self, nodes: &[NodeId], now: Instant) -> Option<NodeId> {
-        let mut known = self.0.lock();
+        if self.was_refused(now) {
+            return None;
+        }
+        let mut known = self.known.lock();
         known.retain(|node, (at, _)| now < *at + MEASURED_FOR && nodes.contains(node));
         let best = known.values().map(|(_, took)| *took).min().unwrap_or_default();
         let is_near = |node: &NodeId| known.get(node).is_none_or(|(_, took)| *took <= best + NEAR);
@@ -36,9 +44,20 @@ impl Distances {
     }
 
     fn note(&self, node: NodeId, now: Instant, took: Duration) {
-        let mut known = self.0.lock();
+        let mut known = self.known.lock();
         let (_, fastest) = known.entry(node).or_insert((now, took));
         *fastest = took.min(*fastest);
+    }
+
+    /// During an upgrade an older node refuses the method, and writes each refusal to its audit log.
+    fn note_failure(&self, status: &Status, now: Instant) {
+        if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) {
+            *self.refused.lock() = Some(now);
+        }
+    }
+
+    fn was_refused(&self, now: Instant) -> bool {
+        self.refused.lock().is_some_and(|at| now < at + MEASURED_FOR)
     }
 }
 
@@ -50,8 +69,11 @@ impl Connection {
         let node = self.distances.first_near(&nodes, began)?;
         // A failure says nothing about the distance, because an election of the meta service causes one too.
         let waiting = IfDropped::new(|| self.note_silence(node, true));
-        let early = timeout(NEXT_AFTER, self.early_timestamp_of(node)).await.ok()??;
-        waiting.disarm();
+        let early = timeout(NEXT_AFTER, self.early_timestamp_of(node)).await.ok()?;
+        if early.is_some() || self.distances.was_refused(began) {
+            waiting.disarm();
+        }
+        let early = early?;
         self.distances.note(node, began, began.elapsed());
         self.note_trouble(node, None);
         self.observe_ts(early.at);
@@ -61,7 +83,9 @@ impl Connection {
     async fn early_timestamp_of(&self, node: NodeId) -> Option<EarlyTimestamp> {
         let request = RangeTimestampRequest { cluster_id: self.router.cluster() };
         let mut rpc = self.rpc(node).await.ok()?;
-        let mut responses = rpc.early_timestamp(request).await.ok()?.into_inner();
+        let note_failure = |status: &Status| self.distances.note_failure(status, Instant::now());
+        let responses = rpc.early_timestamp(request).await.inspect_err(note_failure);
+        let mut responses = responses.ok()?.into_inner();
         let ts = responses.message().await.ok()??.ts;
         // A task reads the stream to its end. A dropped stream is reset, and servers limit how often that may happen.
         let confirmed = isotherm_task::spawn(timeout(CONFIRMATION_TIMEOUT, async move {
@@ -77,6 +101,16 @@ impl Connection {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_node_is_asked_for_a_while_after_a_refusal() {
+        let (distances, now, nodes) = (Distances::default(), Instant::now(), [NodeId(1)]);
+        distances.note_failure(&Status::unavailable("an election"), now);
+        assert_eq!(distances.first_near(&nodes, now), Some(NodeId(1)));
+        distances.note_failure(&Status::permission_denied("an unknown method"), now);
+        assert_eq!(distances.first_near(&nodes, now), None);
+        assert_eq!(distances.first_near(&nodes, now + MEASURED_FOR), Some(NodeId(1)));
+    }
 
     #[test]
     fn far_node_is_skipped_until_its_measurement_is_old() {
