@@ -140,8 +140,10 @@ impl Admin<'_> {
     fn leaders(&self) -> BoxFuture<'_, Result<Vec<LedReplicas>, ClientError>> {
         Box::pin(async move {
             let nodes = self.nodes().await?;
-            let is_up =
-                |node: &&NodeStatus| matches!(node.state, NodeState::Up | NodeState::ReadOnly);
+            // A new meta leader has not heard of any node for a moment.
+            let is_up = |node: &&NodeStatus| {
+                matches!(node.state, NodeState::Up | NodeState::ReadOnly | NodeState::Unknown)
+            };
             let replicas = nodes.iter().filter(is_up).map(|node| self.led_replicas(node.id));
             Ok(futures::future::join_all(replicas).await.into_iter().flatten().collect())
         })

@@ -12,7 +12,10 @@ impl Admin<'_> {
     #[doc(hidden)]
     pub async fn nodes_without_tables(&self, digest: u64) -> Result<Vec<NodeId>, ClientError> {
         let mut nodes = self.nodes().await?;
-        nodes.retain(|node| matches!(node.state, NodeState::Up | NodeState::ReadOnly));
+        // A new meta leader has not heard of any node for a moment.
+        nodes.retain(|node| {
+            matches!(node.state, NodeState::Up | NodeState::ReadOnly | NodeState::Unknown)
+        });
         let lacking = async |node| {
             let answer = tokio::time::timeout(2 * META_TIMEOUT, self.run_with_tables(node, digest));
             answer.await.ok().flatten().is_none().then_some(node)
