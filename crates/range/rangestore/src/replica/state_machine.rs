@@ -133,7 +133,7 @@ impl RangeStateMachine {
         {
             ctx.pacer.note_foreground();
         }
-        // A few deletes can replace so many bytes that they are written in parts, and the later parts wait for flushes.
+        // A few deletes can replace megabytes. These are written in parts, and the later parts wait for flushes.
         let may_replace_much =
             work.iter().flat_map(|step| step.work.writes()).any(|w| w.ops.len() > NARROW_OPS_MAX)
                 && !self.replica.value_sizes.are_small();
