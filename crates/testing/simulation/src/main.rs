@@ -100,8 +100,8 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 use tracing_subscriber::prelude::*;
 
-/// Longest real time of a life, which usually takes two seconds.
-const REAL_TIME_MAX: Duration = Duration::from_secs(120);
+/// Longest real time of a life. It needs a few seconds of a core, but beside other tests its low priority can stretch that to minutes.
+const REAL_TIME_MAX: Duration = Duration::from_secs(600);
 
 /// Most seeds of one run: days of two cores. The runner keeps them in a list.
 const SEEDS_MAX: u64 = 1_000_000;
