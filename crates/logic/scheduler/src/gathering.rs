@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 pub(crate) struct Site {
     pub node: NodeId,
     pub zone: Option<String>,
-    /// Whether its zone is so much better than the zone of the meta leader that a pause of all writes pays.
+    /// Whether the meta leader should move to the zone of this site, although the move pauses all writes.
     pub attracts_meta: bool,
     /// The rest of a sentence after "because".
     pub why: String,
