@@ -25,7 +25,7 @@ pub use copy::{CopyFormat, CopyOptions};
 pub use datum::Datum;
 pub use decode::decode;
 pub use encode::encode;
-pub use error::{PgError, SqlState};
+pub use error::{ErrorField, PgError, SqlState};
 pub use format::WireFormat;
 pub use interval::interval_parts;
 pub use rows::RowEncoder;

@@ -5,7 +5,7 @@ use crate::frames::{self, HEADER_BYTES, Incoming, LENGTH_BYTES, MESSAGE_BYTES_MA
 use bytes::BytesMut;
 use isotherm_memory::BufferAccount;
 use isotherm_net::{Buffered, Connection, READ_BYTES, is_secured};
-use isotherm_pgtypes::{PgError, SqlState};
+use isotherm_pgtypes::{ErrorField, PgError, SqlState};
 use pgwire::messages::Message;
 use pgwire::messages::response::{ErrorResponse, NoticeResponse};
 use std::future::poll_fn;
@@ -267,8 +267,21 @@ impl Socket {
     }
 }
 
-fn fields(severity: &str, PgError { state, message }: &PgError) -> Vec<(u8, String)> {
+fn fields(severity: &str, error: &PgError) -> Vec<(u8, String)> {
     // A zero byte from a row would end the field.
-    let message = message[..message.floor_char_boundary(REPORT_BYTES_MAX)].replace('\0', "\\0");
-    vec![(b'S', severity.into()), (b'V', severity.into()), (b'C', state.0.into()), (b'M', message)]
+    let shown =
+        |text: &str| text[..text.floor_char_boundary(REPORT_BYTES_MAX)].replace('\0', "\\0");
+    let mut fields = vec![
+        (b'S', severity.into()),
+        (b'V', severity.into()),
+        (b'C', error.state.0.into()),
+        (b'M', shown(&error.message)),
+    ];
+    for (field, text) in &error.fields {
+        if *field == ErrorField::Table {
+            fields.push((b's', "public".into()));
+        }
+        fields.push((*field as u8, shown(text)));
+    }
+    fields
 }
