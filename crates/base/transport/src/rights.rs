@@ -36,6 +36,8 @@ const RIGHTS: &[(&str, &[(&str, Role)])] = &[
             ("Scan", Role::Client),
             ("Aggregate", Role::Client),
             ("Query", Role::Client),
+            ("Insert", Role::Client),
+            ("Execute", Role::Client),
             ("Watch", Role::Client),
             ("WatchAggregate", Role::Client),
             ("WatchQuery", Role::Client),

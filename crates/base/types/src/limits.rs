@@ -32,6 +32,10 @@ pub const TRANSACTION_OPS_MAX: usize = 2000;
 pub const TRANSACTIONS_MAX: usize = 5000;
 /// … and most operations of them all.
 pub const TRANSACTIONS_OPS_MAX: usize = 50_000;
+/// Most values in all rows of one `Insert`, which has at most [`TRANSACTIONS_MAX`] rows.
+pub const INSERT_VALUES_MAX: usize = 200_000;
+/// Most statements of one `Execute`.
+pub const EXECUTE_STATEMENTS_MAX: usize = 1000;
 /// Largest value that a failed guard returns, in bytes.
 pub const SEEN_BYTES_MAX: usize = 4 * 1024;
 /// Most different keys in one transaction.

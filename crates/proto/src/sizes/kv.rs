@@ -4,14 +4,17 @@ use super::bound::Bound::{Bytes, Cut, Items, Texts, Within};
 use super::bound::{FieldLimit, MessageLimit};
 use super::common::{CHANGE, ONE_WRITE, OP_FRAMING, PAGE, WORD, WRITES};
 use isotherm_types::limits::{
-    BATCH_OPS_MAX, BOUND_BYTES_MAX, CHANGE_PAGE_BYTES, FILTER_BYTES_MAX, FUNCTIONS_MAX,
-    GET_MANY_BYTES_MAX, GET_MANY_KEYS_MAX, GROUPS_BYTES_MAX, INDEXES_MAX, KEY_BYTES_MAX,
-    OUTCOME_BYTES_MAX, OUTCOMES_BYTES_MAX, QUERY_TEXT_BYTES_MAX, REQUEST_BYTES_MAX,
+    BATCH_OPS_MAX, BOUND_BYTES_MAX, CHANGE_PAGE_BYTES, EXECUTE_STATEMENTS_MAX, FILTER_BYTES_MAX,
+    FUNCTIONS_MAX, GET_MANY_BYTES_MAX, GET_MANY_KEYS_MAX, GROUPS_BYTES_MAX, INDEXES_MAX,
+    KEY_BYTES_MAX, OUTCOME_BYTES_MAX, OUTCOMES_BYTES_MAX, QUERY_TEXT_BYTES_MAX, REQUEST_BYTES_MAX,
     SCAN_PAGE_KEYS_MAX, SEEN_BYTES_MAX, SETTING_BYTES_MAX, SQL_BYTES_MAX, SQL_COLUMNS_MAX,
     SQL_NAME_BYTES_MAX, SQL_PAGE_BYTES, SQL_PARAMETERS_BYTES_MAX, SQL_PARAMETERS_MAX,
     SQL_ROW_BYTES_MAX, SQL_WARNINGS_MAX, TEXT_BYTES_MAX, TRANSACTION_BYTES_MAX,
     TRANSACTION_OPS_MAX, TRANSACTIONS_MAX, TRANSACTIONS_OPS_MAX, VALUE_BYTES_MAX,
 };
+
+const INSERT: &str = "crates/serve/gateway/src/grpc/insert.rs";
+const EXECUTE: &str = "crates/serve/gateway/src/grpc/execute.rs";
 
 pub(super) const FIELDS: &[FieldLimit] = &[
     ("isotherm.v1.GetRequest.key", Bytes(KEY_BYTES_MAX), "client/src/limits.rs"),
@@ -247,6 +250,25 @@ pub(super) const FIELDS: &[FieldLimit] = &[
     ),
     ("isotherm.v1.QueryWarning.code", Bytes(WORD), "crates/logic/sql/src/warning.rs"),
     ("isotherm.v1.QueryWarning.message", Bytes(TEXT_BYTES_MAX), "crates/logic/sql/src/warning.rs"),
+    ("isotherm.v1.InsertRequest.table", Bytes(SQL_NAME_BYTES_MAX), INSERT),
+    ("isotherm.v1.InsertRequest.columns", Texts(SQL_COLUMNS_MAX, SQL_NAME_BYTES_MAX), INSERT),
+    ("isotherm.v1.InsertRequest.rows", Items(TRANSACTIONS_MAX), INSERT),
+    ("isotherm.v1.InsertRow.values", Items(SQL_COLUMNS_MAX), "one per column"),
+    ("isotherm.v1.InsertRow.defaults", Items(SQL_COLUMNS_MAX), "at most one per column"),
+    ("isotherm.v1.InsertResponse.outcomes", Items(TRANSACTIONS_MAX), "one per row"),
+    ("isotherm.v1.OverLimit.counter", Bytes(SQL_NAME_BYTES_MAX), "the name of a counter"),
+    ("isotherm.v1.OverLimit.remaining", Bytes(2 * WORD), "the digits of a counter"),
+    ("isotherm.v1.OverLimit.message", Bytes(OUTCOME_BYTES_MAX), INSERT),
+    ("isotherm.v1.InvalidRow.sqlstate", Bytes(5), "a code of PostgreSQL"),
+    ("isotherm.v1.InvalidRow.message", Bytes(OUTCOME_BYTES_MAX), INSERT),
+    ("isotherm.v1.ExecuteRequest.statements", Items(EXECUTE_STATEMENTS_MAX), EXECUTE),
+    ("isotherm.v1.ExecuteStatement.sql", Bytes(SQL_BYTES_MAX), "crates/logic/sql/src/parse.rs"),
+    (
+        "isotherm.v1.ExecuteStatement.parameters",
+        Within(SQL_PARAMETERS_BYTES_MAX + SQL_PARAMETERS_MAX * 2 * WORD),
+        "crates/logic/sql/src/statement.rs",
+    ),
+    ("isotherm.v1.StatementDone.command", Bytes(WORD), "the name of a statement"),
     ("isotherm.v1.Index.name", Bytes(SETTING_BYTES_MAX), "crates/logic/index/src/definition.rs"),
     (
         "isotherm.v1.Index.start_key",
@@ -315,6 +337,26 @@ pub(super) const WHOLE: &[MessageLimit] = &[
         "isotherm.v1.TransactEachResponse",
         4 << 20,
         "256 KiB and one more outcome: crates/serve/gateway/src/grpc/transact_many.rs",
+    ),
+    (
+        "isotherm.v1.InsertRequest",
+        REQUEST_BYTES_MAX,
+        "all rows together: crates/serve/gateway/src/grpc/insert.rs",
+    ),
+    (
+        "isotherm.v1.InsertRow",
+        REQUEST_BYTES_MAX,
+        "it is a part of a request: crates/serve/gateway/src/grpc/insert.rs",
+    ),
+    (
+        "isotherm.v1.InsertResponse",
+        OUTCOMES_BYTES_MAX + TRANSACTIONS_MAX * 2 * OP_FRAMING,
+        "names and messages together: crates/serve/gateway/src/grpc/insert.rs",
+    ),
+    (
+        "isotherm.v1.ExecuteRequest",
+        REQUEST_BYTES_MAX,
+        "all statements together: crates/serve/gateway/src/grpc/execute.rs",
     ),
     (
         "isotherm.v1.ScanPage",

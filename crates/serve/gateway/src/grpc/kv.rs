@@ -40,6 +40,7 @@ impl Kv for KvGateway {
     type ScanStream = ResponseStream<pb::ScanPage, Status>;
     type AggregateStream = ResponseStream<pb::AggregateResponse, Status>;
     type QueryStream = ResponseStream<pb::QueryResponse, Status>;
+    type ExecuteStream = ResponseStream<pb::ExecuteResponse, Status>;
     type WatchStream = ResponseStream<pb::WatchResponse, Status>;
     type TransactEachStream = transact_many::Outcomes;
     type WatchAggregateStream = Self::AggregateStream;
@@ -189,6 +190,14 @@ impl Kv for KvGateway {
 
     async fn query(&self, r: Request<pb::QueryRequest>) -> Reply<Self::QueryStream> {
         Ok(Response::new(query::start(self.0.clone(), r)))
+    }
+
+    async fn insert(&self, _: Request<pb::InsertRequest>) -> Reply<pb::InsertResponse> {
+        Err(Status::unimplemented("Insert"))
+    }
+
+    async fn execute(&self, _: Request<pb::ExecuteRequest>) -> Reply<Self::ExecuteStream> {
+        Err(Status::unimplemented("Execute"))
     }
 
     async fn watch(&self, r: Request<pb::WatchRequest>) -> Reply<Self::WatchStream> {
