@@ -1,4 +1,4 @@
-//! The options of `COPY TO`, and how they protect the text of a field.
+//! The options of `COPY`, and how they protect the text of a field.
 
 use crate::error::{PgError, SqlState};
 use crate::fault::excerpt;
@@ -18,16 +18,21 @@ pub enum CopyFormat {
     Binary,
 }
 
-/// Checked options of `COPY TO`.
+/// Checked options of `COPY`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CopyOptions {
-    layout: CopyFormat,
+    pub(crate) layout: CopyFormat,
     pub(crate) has_header: bool,
+    /// The header must have the names of the columns.
+    pub(crate) matches_header: bool,
     pub(crate) delimiter: u8,
     pub(crate) null: String,
-    quote: u8,
-    escape: u8,
+    pub(crate) quote: u8,
+    pub(crate) escape: u8,
     pub(crate) quotes_all: bool,
+    /// The columns in which the text of null is null even in quotes, and those in which it is text even without them.
+    pub(crate) force_null: Vec<String>,
+    pub(crate) force_not_null: Vec<String>,
 }
 
 fn require(holds: bool, state: SqlState, rule: &str) -> Result<(), PgError> {
@@ -38,8 +43,31 @@ const INVALID: SqlState = SqlState::INVALID_PARAMETER_VALUE;
 const UNSUPPORTED: SqlState = SqlState::FEATURE_NOT_SUPPORTED;
 
 impl CopyOptions {
-    /// Takes names in lower case, and values without their quotes.
+    /// The options of `COPY TO`. Takes names in lower case, and values without their quotes.
     pub fn new(options: &[(String, Option<String>)]) -> Result<Self, PgError> {
+        let this = Self::checked(options)?;
+        require(!this.matches_header, UNSUPPORTED, "TO cannot match a header")?;
+        Ok(this)
+    }
+
+    /// The options of `COPY FROM`, with the columns that `FORCE_NULL` and `FORCE_NOT_NULL` list.
+    pub fn for_input(
+        options: &[(String, Option<String>)],
+        force_null: Vec<String>,
+        force_not_null: Vec<String>,
+    ) -> Result<Self, PgError> {
+        let this = Self { force_null, force_not_null, ..Self::checked(options)? };
+        require(!this.quotes_all, UNSUPPORTED, "FROM cannot force quotes")?;
+        require(
+            this.layout == CopyFormat::Csv
+                || this.force_null.is_empty() && this.force_not_null.is_empty(),
+            UNSUPPORTED,
+            "force_null and force_not_null need the format csv",
+        )?;
+        Ok(this)
+    }
+
+    fn checked(options: &[(String, Option<String>)]) -> Result<Self, PgError> {
         let find = |name: &str| options.iter().find(|own| own.0 == name)?.1.as_deref();
         let (layout, delimiter, null) =
             match &*find("format").unwrap_or("text").to_ascii_lowercase() {
@@ -56,11 +84,14 @@ impl CopyOptions {
         let mut this = Self {
             layout,
             has_header: false,
+            matches_header: false,
             delimiter,
             null: null.to_owned(),
             quote: b'"',
             escape: b'"',
             quotes_all: false,
+            force_null: Vec::new(),
+            force_not_null: Vec::new(),
         };
         for (at, (name, value)) in options.iter().enumerate() {
             this.set(name, value.as_deref())?;
@@ -82,6 +113,11 @@ impl CopyOptions {
             [byte] => Ok(*byte),
             _ => Err(error(UNSUPPORTED, "must be a single one-byte character")),
         };
+        let flag = || match &*value.unwrap_or("true").to_ascii_lowercase() {
+            "true" | "on" | "1" => Ok(true),
+            "false" | "off" | "0" => Ok(false),
+            _ => Err(error(SqlState::SYNTAX_ERROR, "must be true or false")),
+        };
         match name {
             "delimiter" | "null" if self.layout == CopyFormat::Binary => {
                 return Err(error(SqlState::SYNTAX_ERROR, "needs the format text or csv"));
@@ -90,13 +126,12 @@ impl CopyOptions {
                 return Err(error(UNSUPPORTED, "needs the format csv"));
             }
             "format" => _ = text()?,
-            "header" => {
-                self.has_header = match &*value.unwrap_or("true").to_ascii_lowercase() {
-                    "true" | "on" | "1" => true,
-                    "false" | "off" | "0" => false,
-                    _ => return Err(error(SqlState::SYNTAX_ERROR, "must be true or false")),
-                }
+            "header" if value.is_some_and(|value| value.eq_ignore_ascii_case("match")) => {
+                (self.has_header, self.matches_header) = (true, true);
             }
+            "header" => self.has_header = flag()?,
+            // It only saves PostgreSQL work.
+            "freeze" => _ = flag()?,
             "delimiter" => self.delimiter = byte()?,
             "null" => self.null = text()?.to_owned(),
             "quote" => self.quote = byte()?,
@@ -108,7 +143,7 @@ impl CopyOptions {
                 _ => return Err(error(UNSUPPORTED, "must be UTF8")),
             },
             _ => {
-                let rule = "not recognized: use format, header, delimiter, null, quote, escape, force_quote or encoding";
+                let rule = "not recognized: use format, header, delimiter, null, quote, escape, force_quote, force_null, force_not_null or encoding";
                 return Err(error(SqlState::SYNTAX_ERROR, rule));
             }
         }

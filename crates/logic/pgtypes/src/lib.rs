@@ -3,6 +3,7 @@
 mod array;
 mod bytes;
 mod copy;
+mod copy_in;
 mod datum;
 mod decode;
 mod encode;
@@ -22,6 +23,7 @@ mod types;
 mod zone;
 
 pub use copy::{CopyFormat, CopyOptions};
+pub use copy_in::CopyReader;
 pub use datum::Datum;
 pub use decode::decode;
 pub use encode::encode;

@@ -11,7 +11,7 @@ use crate::zone::Zone;
 use isotherm_plan::value::Value;
 
 /// The signature, no flags, and no extension.
-const BINARY_HEADER: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
+pub(crate) const BINARY_HEADER: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
 
 /// Encodes the rows of one result.
 #[derive(Debug, Clone)]

@@ -96,7 +96,7 @@ fn copies_have_the_bytes_of_postgres() {
 #[test]
 fn ambiguous_or_unknown_copy_options_are_refused() {
     for (state, all) in [
-        ("42601", "freeze|header, header|header 2|null|format binary, null x"),
+        ("42601", "thaw|header, header|header 2|null|format binary, null x"),
         ("22023", "format json|delimiter n|null \n|format csv, delimiter \""),
         (
             "0A000",
