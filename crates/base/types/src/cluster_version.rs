@@ -68,6 +68,8 @@ impl ClusterVersion {
     pub const WRITE_DIGESTS: Self = Self(13);
     /// A declared column can have the type `timestamp`. Older nodes would ignore its table.
     pub const LOCAL_TIMES: Self = Self::WRITE_DIGESTS;
+    /// Ranges change the groups of counters, and take the large transactions of writes by table.
+    pub const COUNTERS: Self = Self::WRITE_DIGESTS;
     /// Only for upgrade tests: processes with fault switches support this version in addition. It adds one log
     /// entry type, a checksum request in another format.
     pub const REHEARSAL: Self = Self(14);

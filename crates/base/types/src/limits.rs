@@ -47,6 +47,12 @@ pub const TRANSACTION_BYTES_MAX: usize = 2 * 1024 * 1024;
 pub const BULK_OPS_MAX: usize = 10_000;
 /// Largest bulk transaction, in bytes. Its keys alone have at most [`TRANSACTION_BYTES_MAX`].
 pub const BULK_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Most rows that one write by table changes.
+pub const TABLE_WRITE_ROWS_MAX: usize = 10_000;
+/// Most operations of a write by table: a check and a write for each row, and those on counters. It returns no results.
+pub const TABLE_WRITE_OPS_MAX: usize = 5 * TABLE_WRITE_ROWS_MAX;
+/// Largest write by table, in bytes. Its different keys have at most [`TRANSACTION_BYTES_MAX`].
+pub const TABLE_WRITE_BYTES_MAX: usize = 6 * 1024 * 1024;
 /// Longest time to live, in milliseconds: 100 years. The shortest is 1.
 pub const TTL_MS_MAX: u64 = 36_525 * 24 * 60 * 60 * 1000;
 /// Largest difference at which two clocks, or a clock and the timestamps, count as equal.

@@ -2,7 +2,8 @@
 
 use crate::Key;
 use crate::limits::{
-    BULK_BYTES_MAX, BULK_OPS_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX,
+    BULK_BYTES_MAX, BULK_OPS_MAX, TABLE_WRITE_BYTES_MAX, TABLE_WRITE_OPS_MAX,
+    TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX,
 };
 use std::collections::BTreeSet;
 
@@ -43,6 +44,23 @@ impl TransactionSize {
             (self.ops, "sets and deletes", BULK_OPS_MAX),
             (self.bytes, "bytes", BULK_BYTES_MAX),
             (self.key_bytes, "bytes of keys", TRANSACTION_BYTES_MAX),
+        ])
+    }
+
+    /// Checks the operations of a write by table, as [`Self::new`] and [`Self::check`] do for other transactions.
+    pub fn check_table_write<'a>(
+        keys: impl ExactSizeIterator<Item = &'a Key> + Clone,
+        bytes: usize,
+    ) -> Result<(), String> {
+        if keys.len() <= TRANSACTION_KEYS_MAX && bytes <= TRANSACTION_BYTES_MAX {
+            return Ok(());
+        }
+        let (ops, primary) = (keys.len(), keys.clone().next().map_or(0, Key::len));
+        let key_bytes = BTreeSet::from_iter(keys).iter().map(|key| key.len().max(primary)).sum();
+        within([
+            (ops, "operations on rows and counters", TABLE_WRITE_OPS_MAX),
+            (bytes, "bytes", TABLE_WRITE_BYTES_MAX),
+            (key_bytes, "bytes of keys", TRANSACTION_BYTES_MAX),
         ])
     }
 }

@@ -74,6 +74,7 @@ impl ValueOp {
             Self::HashDelete(fields) => hash_ops::delete(row, &fields),
             Self::HashIncr { field, by } => hash_ops::incr(row, &field, by),
             Self::HashIncrFloat { field, by } => hash_ops::incr_float(row, &field, &by),
+            Self::Tally(tally) => tally.evaluate(row),
             Self::Add { by, min, max, expiry } => {
                 let sum = string_ops::sum_within(row, by, min, max)?;
                 let kept = row.and_then(|row| row.expires_at);

@@ -50,6 +50,15 @@ pub(crate) fn ops() -> Vec<(ValueOp, Vec<u8>)> {
             ValueOp::Add { by: -1, min: Some(0), max: None, expiry: Some(Expiry::AfterMs(7)) },
             vec![1, 25, 1, 1, 0, 0, 1, 0, 7],
         ),
+        (
+            ValueOp::Tally(crate::Tally(vec![crate::Addend {
+                by: crate::Total { values: 0, sum: -1 },
+                scale: None,
+                min: None,
+                max: Some(2),
+            }])),
+            vec![1, 26, 1, 0, 1, 0, 0, 1, 4],
+        ),
     ]
 }
 

@@ -10,6 +10,7 @@
 //! | `stored`, `op`, `result` | rows, the operations of Redis commands, and their results |
 //! | `evaluate` | what each operation does, with `string_ops` and `hash_ops` |
 //! | [`hash`] | the encoding of hashes |
+//! | `tally` | the row of a group of a counter, and the operation that changes it |
 //! | `integer`, `float` | numbers as text |
 //! | `work` | how long each operation takes |
 //! | [`sizes`] | the largest encoded sizes |
@@ -30,6 +31,7 @@ mod result;
 pub mod sizes;
 mod stored;
 mod string_ops;
+mod tally;
 #[cfg(test)]
 mod tests;
 mod work;
@@ -39,4 +41,5 @@ pub use integer::parse_integer;
 pub use op::{Deadline, ExpireIf, Presence, ValueOp};
 pub use result::{ValueError, ValueResult};
 pub use stored::{Change, Stored};
+pub use tally::{Addend, Tally, Total, decimal_text};
 pub use work::scan_work;

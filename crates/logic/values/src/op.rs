@@ -3,6 +3,7 @@
 use crate::hash;
 use crate::limits::{FLOAT_BYTES_MAX, INTEGER_BYTES_MAX, ITEM_BYTES};
 use crate::stored::Stored;
+use crate::tally::Tally;
 use bytes::Bytes;
 use isotherm_types::limits::{HASH_BYTES_MAX, VALUE_BYTES_MAX};
 use isotherm_types::{Expiry, ValueKind};
@@ -148,6 +149,8 @@ pub enum ValueOp {
         /// The deadline for a row that has none.
         expiry: Option<Expiry>,
     },
+    /// Changes a group of a counter. Unlike all others it is a guard, and no Redis command sends it.
+    Tally(Tally),
 }
 
 impl ValueOp {
@@ -227,6 +230,7 @@ impl ValueOp {
             Self::HashFieldLength(field) | Self::HashIncr { field, .. } => field.len(),
             Self::HashIncrFloat { field, by } => field.len() + by.len(),
             Self::Add { .. } => 3 * size_of::<i64>(),
+            Self::Tally(tally) => tally.argument_bytes(),
             Self::HashGet(fields) | Self::HashDelete(fields) => {
                 fields.iter().map(|field| ITEM_BYTES + field.len()).sum()
             }
@@ -256,6 +260,7 @@ impl ValueOp {
             Self::Set { value, .. } | Self::Replace(Stored { value, .. }) => value.len(),
             Self::Incr(_) | Self::Add { .. } => INTEGER_BYTES_MAX,
             Self::IncrFloat(_) => FLOAT_BYTES_MAX,
+            Self::Tally(tally) => tally.written_bytes_max(),
             Self::Append(_)
             | Self::SetRange { .. }
             | Self::GetExpire(_)
@@ -309,6 +314,7 @@ impl ValueOp {
             Self::HashIncr { .. } => "hash_incr",
             Self::HashIncrFloat { .. } => "hash_incr_float",
             Self::Add { .. } => "bounded_incr",
+            Self::Tally(_) => "tally",
         }
     }
 
@@ -326,6 +332,7 @@ impl ValueOp {
             Self::Replace(Stored { value, kind: ValueKind::Hash, .. }) => {
                 hash::check(value).map_err(|error| error.to_string())
             }
+            Self::Tally(tally) => tally.validate(),
             _ => Ok(()),
         }
     }

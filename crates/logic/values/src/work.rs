@@ -74,6 +74,7 @@ impl ValueOp {
             | Self::SetRange { .. }
             | Self::Incr(_)
             | Self::Add { .. }
+            | Self::Tally(_)
             | Self::Replace(_) => 0,
         }
     }

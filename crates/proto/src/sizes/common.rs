@@ -3,9 +3,9 @@
 use super::bound::Bound::{Bytes, Cut, Items, Within};
 use super::bound::{FieldLimit, MessageLimit};
 use isotherm_types::limits::{
-    ADDRESS_BYTES_MAX, BATCH_OPS_MAX, BOUND_BYTES_MAX, BULK_OPS_MAX, ERROR_DESCRIPTORS_MAX,
-    KEY_BYTES_MAX, LISTED_BYTES_MAX, NODES_MAX, RECOVERY_RANGES_MAX, REPLICAS_MAX,
-    REQUEST_BYTES_MAX, SCAN_PAGE_BYTES_MAX, SCAN_PAGE_KEYS_MAX, TEXT_BYTES_MAX,
+    ADDRESS_BYTES_MAX, BATCH_OPS_MAX, BOUND_BYTES_MAX, ERROR_DESCRIPTORS_MAX, KEY_BYTES_MAX,
+    LISTED_BYTES_MAX, NODES_MAX, RECOVERY_RANGES_MAX, REPLICAS_MAX, REQUEST_BYTES_MAX,
+    SCAN_PAGE_BYTES_MAX, SCAN_PAGE_KEYS_MAX, TABLE_WRITE_OPS_MAX, TEXT_BYTES_MAX,
     TRANSACTION_BYTES_MAX, VALUE_BYTES_MAX,
 };
 
@@ -26,7 +26,7 @@ pub(super) const CHANGE: usize = KEY_BYTES_MAX + 2 * VALUE_BYTES_MAX + 96;
 /// A range descriptor, whose bounds are keys.
 pub(super) const DESCRIPTOR: usize = 2 * (KEY_BYTES_MAX + 3) + REPLICAS_MAX * 26 + 64;
 /// The keys of a transaction, each with a tag and a length.
-const TRANSACTION_KEYS: usize = TRANSACTION_BYTES_MAX + BULK_OPS_MAX * 3;
+const TRANSACTION_KEYS: usize = TRANSACTION_BYTES_MAX + TABLE_WRITE_OPS_MAX * 3;
 
 pub(super) const FIELDS: &[FieldLimit] = &[
     ("isotherm.internal.v1.RecoveryState.excluded", Items(NODES_MAX), "meta/src/state/recovery.rs"),

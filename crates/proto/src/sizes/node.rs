@@ -11,8 +11,8 @@ use isotherm_types::limits::{
     PAYLOAD_BYTES_MAX, PIECES_BYTES_MAX, PLACE_BYTES_MAX, PLAN_BYTES_MAX, QUERY_TEXT_BYTES_MAX,
     RANGE_RESPONSE_BYTES_MAX, RANGE_RESPONSES_BYTES_MAX, RANGES_MAX, READ_KEYS_MAX, REPLICAS_MAX,
     REPLICATED_RANGES_MAX, REQUEST_BYTES_MAX, ROUTES_MAX, SCAN_PAGE_KEYS_MAX, SEEN_BYTES_MAX,
-    SETTING_BYTES_MAX, SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX, VALUE_BYTES_MAX, VOTE_CHECKS_MAX,
-    WAKES_MAX, WANTED_RANGES_MAX, WANTS_BYTES_MAX,
+    SETTING_BYTES_MAX, SLEEP_ORDERS_MAX, SPLIT_KEYS_MAX, TABLE_WRITE_OPS_MAX, VALUE_BYTES_MAX,
+    VOTE_CHECKS_MAX, WAKES_MAX, WANTED_RANGES_MAX, WANTS_BYTES_MAX,
 };
 
 pub(super) const FIELDS: &[FieldLimit] = &[
@@ -133,7 +133,11 @@ pub(super) const FIELDS: &[FieldLimit] = &[
         Cut(PIECES_BYTES_MAX),
         "crates/range/query/src/limits.rs",
     ),
-    ("isotherm.internal.v1.WriteBatch.ops", Items(BATCH_OPS_MAX), "node/src/service/convert.rs"),
+    (
+        "isotherm.internal.v1.WriteBatch.ops",
+        Items(TABLE_WRITE_OPS_MAX),
+        "node/src/service/convert.rs",
+    ),
     (
         "isotherm.internal.v1.NumberedBatch.numbers",
         Items(BATCH_OPS_MAX),

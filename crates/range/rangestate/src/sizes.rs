@@ -9,13 +9,13 @@ use crate::state::{
     ABSORBED_MAX, AppliedState, BeforeMerges, CountedRows, DEDUP_OP_BYTES, DedupRow,
     EarliestDeadline, ORIGINS_MAX, RangeStats,
 };
-use crate::txn::{STEP_KEYS_MAX, StepReply, TxnStep};
+use crate::txn::{STEP_KEYS_MAX, StepReply, TABLE_WRITE_STEP_BYTES_MAX, TxnStep};
 use isotherm_codec::{list_bytes, sized_bytes, uint_bytes};
 use isotherm_raft::sizes::{DESCRIPTOR, OPTION_LOG_ID, STORED_MEMBERSHIP};
 use isotherm_types::RangeDescriptor;
 use isotherm_types::limits::{
     BATCH_OPS_MAX, BULK_BYTES_MAX, BULK_OPS_MAX, KEY_BYTES_MAX, REPLICAS_MAX, REQUEST_BYTES_MAX,
-    SPLIT_KEYS_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_OPS_MAX,
+    SPLIT_KEYS_MAX, TABLE_WRITE_OPS_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_OPS_MAX,
 };
 
 /// Identifies the records of this crate in `isotherm_codec::records!`.
@@ -77,12 +77,17 @@ const BULK_OPS: usize = BULK_BYTES_MAX + list_bytes(BULK_OPS_MAX, OP);
 const BULK_KEYS: usize = TRANSACTION_BYTES_MAX + list_bytes(BULK_OPS_MAX, KEY - KEY_BYTES_MAX);
 // So a bulk transaction has no larger record than another one.
 const _: () = assert!(BULK_KEYS <= STEP_KEYS);
+/// The same for a write by table.
+const TABLE_WRITE: usize =
+    TABLE_WRITE_STEP_BYTES_MAX + list_bytes(TABLE_WRITE_OPS_MAX, OP) + TABLE_WRITE_KEY_LENGTHS;
+const TABLE_WRITE_KEY_LENGTHS: usize = list_bytes(TABLE_WRITE_OPS_MAX, KEY - KEY_BYTES_MAX);
+const _: () = assert!(TRANSACTION_BYTES_MAX + TABLE_WRITE_KEY_LENGTHS <= STEP_KEYS);
 /// An encoded [`TxnStep`]. A Commit is the largest.
 pub const TXN_STEP: usize = VERSION
     + 1
     + ATTEMPT
     + 6 * U64
-    + larger(TXN_OPS + STEP_KEYS, BULK_OPS + BULK_KEYS)
+    + larger(larger(TXN_OPS + STEP_KEYS, BULK_OPS + BULK_KEYS), TABLE_WRITE)
     + 1
     + U64
     + 1;
@@ -117,11 +122,11 @@ isotherm_codec::records! {
     RangeStats = VERSION + 3 * U64 + 1, "three numbers and a flag";
     DedupRow = DEDUP_ROW => usize::MAX,
         "16,384 operations of a numbered batch, 36 bytes each (`state/bounds.rs`), and their identities and digests; ranges at cluster version 2 keep whole results";
-    TxnStep = TXN_STEP, "4 MiB in 10,000 sets and deletes, and 2 MiB of other keys (`ops/step.rs`)";
+    TxnStep = TXN_STEP, "6.5 MiB in the 50,000 operations of a write by table and its other keys (`ops/step.rs`)";
     StepReply = STEP_REPLY, "10,000 results with 4 MiB of values (`locks/awaited.rs`)";
     Intent = INTENT => usize::MAX, "the operations of a request on one key, and the first key of their transaction";
     TxnRecord = VERSION + 4 * U64 + KEY + 1 + POSITION + STEP_KEYS => usize::MAX,
-        "the first key and 1,000 prepared keys, or 10,000 with 2 MiB (`ops/step.rs`)";
+        "the first key and 1,000 prepared keys, or 50,000 with 2 MiB (`ops/step.rs`)";
 }
 
 #[cfg(test)]

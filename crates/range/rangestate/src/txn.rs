@@ -4,7 +4,9 @@ pub use crate::ops::attempt::{
     Age, Attempt, AttemptId, Conflict, GuardFailure, GuardReason, Position, Settlement, TxnOutcome,
 };
 pub use crate::ops::result::StepReply;
-pub use crate::ops::step::{REMOVE_KEYS_MAX, STEP_KEYS_MAX, TxnOp, TxnStep};
+pub use crate::ops::step::{
+    REMOVE_KEYS_MAX, STEP_KEYS_MAX, TABLE_WRITE_STEP_BYTES_MAX, TxnOp, TxnStep,
+};
 
 use crate::ops::Op;
 use crate::ops::stored_form::InStep;

@@ -239,6 +239,10 @@ faults! {
     LoneCommitAsNew = LONE_COMMIT_AS_NEW;
     /// A request with many transactions returns their outcomes in the order in which they have ended.
     OutcomesByArrival = OUTCOMES_BY_ARRIVAL;
+    /// A write by table trusts the bound that its node has cached.
+    BoundsNotGuarded = BOUNDS_NOT_GUARDED;
+    /// The build of a counter adds the sums of its snapshot, without taking off what writers have added before that.
+    BuildIgnoresWriters = BUILD_IGNORES_WRITERS;
     /// One in this many coordinators ends between two steps, without a response.
     CoordinatorStops = COORDINATOR_STOPS;
     /// One in this many steps is delayed, or duplicated later, by up to 15 seconds.

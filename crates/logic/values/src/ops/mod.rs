@@ -197,6 +197,7 @@ impl Op {
         match self {
             Self::Check(check) => check.failure(row),
             Self::Add(add) => add.failure(row),
+            Self::Value(_) => self.as_tally()?.failure(row),
             // No wildcard: a new guard that is forgotten here would always hold.
             Self::Put(_)
             | Self::Delete(_)
@@ -206,8 +207,23 @@ impl Op {
             | Self::RemoveVersion(_)
             | Self::SetExpiry(_)
             | Self::Get(_)
-            | Self::Value(_)
             | Self::Txn(_) => None,
+        }
+    }
+
+    /// Its tally, if it changes a group of a counter.
+    #[inline]
+    pub fn as_tally(&self) -> Option<&crate::Tally> {
+        let Self::Value(value) = self else { return None };
+        if let crate::ValueOp::Tally(tally) = &*value.op { Some(tally) } else { None }
+    }
+
+    /// Whether a [write by table](isotherm_types::limits::TABLE_WRITE_OPS_MAX) may contain it.
+    pub fn is_allowed_in_table_write(&self) -> bool {
+        use crate::ValueOp::{Replace, Tally};
+        match self {
+            Self::Value(value) => matches!(*value.op, Tally(_) | Replace(_)),
+            other => matches!(other, Self::Put(_) | Self::Delete(_) | Self::Check(_)),
         }
     }
 

@@ -3,8 +3,8 @@
 use super::attempt::{Attempt, AttemptId, GuardFailure, Position};
 use super::{Bounds, Dump, Op};
 use isotherm_types::limits::{
-    BULK_BYTES_MAX, BULK_OPS_MAX, KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX,
-    TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
+    BULK_BYTES_MAX, BULK_OPS_MAX, KEY_BYTES_MAX, TABLE_WRITE_BYTES_MAX, TABLE_WRITE_OPS_MAX,
+    TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX,
 };
 use isotherm_types::{ClusterVersion, Key, Timestamp, WriteId};
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,9 @@ pub const STEP_KEYS_MAX: usize = TRANSACTION_KEYS_MAX;
 
 /// Most keys of a Remove. Together they have at most as many bytes as those of a transaction.
 pub const REMOVE_KEYS_MAX: usize = 4096;
+
+/// Most bytes of operations and other keys in a step of a write by table. After a split and a merge, a key can be among both.
+pub const TABLE_WRITE_STEP_BYTES_MAX: usize = TABLE_WRITE_BYTES_MAX + (512 << 10);
 
 /// One operation of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -167,7 +170,7 @@ impl TxnStep {
     pub fn is_within_limits(&self) -> bool {
         let is_valid =
             |op: &Op| !matches!(op, Op::Txn(_)) && op.bounds().written_bytes <= VALUE_BYTES_MAX;
-        (self.has_usual_size() || self.fits_bulk_transaction())
+        (self.has_usual_size() || self.fits_bulk_transaction() || self.fits_table_write())
             && self.ops().iter().all(|op| is_valid(&op.op))
             && self.keys().chain(self.foreign_keys()).all(|key| key.len() <= KEY_BYTES_MAX)
     }
@@ -177,8 +180,10 @@ impl TxnStep {
             ClusterVersion::LARGE_RANGES
         } else if self.has_usual_size() {
             ClusterVersion::TRANSACTIONS
-        } else {
+        } else if self.fits_bulk_transaction() {
             ClusterVersion::CONTAINMENT
+        } else {
+            ClusterVersion::COUNTERS
         };
         self.ops().iter().map(|op| op.op.since()).fold(own, ClusterVersion::max)
     }
@@ -211,6 +216,20 @@ impl TxnStep {
             && keys.iter().map(Key::len).sum::<usize>() <= TRANSACTION_BYTES_MAX
             && self.op_bytes() <= BULK_BYTES_MAX
             && self.ops().iter().all(|op| op.op.is_allowed_in_bulk())
+    }
+
+    fn fits_table_write(&self) -> bool {
+        let keys = match self {
+            Self::Resolve { keys, results, .. } if results.is_empty() => &keys[..],
+            Self::Prepare { .. } | Self::Commit { wants_results: false, .. } => self.foreign_keys(),
+            _ => return false,
+        };
+        let key_bytes: usize = keys.iter().map(Key::len).sum();
+        keys.len().max(self.ops().len()) <= TABLE_WRITE_OPS_MAX
+            && key_bytes <= TRANSACTION_BYTES_MAX
+            && self.op_bytes() <= TABLE_WRITE_BYTES_MAX
+            && key_bytes + self.op_bytes() <= TABLE_WRITE_STEP_BYTES_MAX
+            && self.ops().iter().all(|op| op.op.is_allowed_in_table_write())
     }
 
     fn op_bytes(&self) -> usize {

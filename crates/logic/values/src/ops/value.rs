@@ -5,7 +5,7 @@ use crate::{Change, Presence, Stored, ValueOp, ValueResult};
 use isotherm_types::limits::{HASH_BYTES_MAX, VALUE_BYTES_MAX};
 use isotherm_types::{ClusterVersion, Expiry, Key, Timestamp};
 
-/// Reads or changes a string or a hash. A refusal is a result, and cancels no transaction.
+/// Reads or changes a string or a hash. A refusal is a result, and only a tally cancels its transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Value {
     /// Key to read or write.
@@ -62,6 +62,7 @@ impl Operation for Value {
     fn since(&self) -> ClusterVersion {
         match *self.op {
             ValueOp::Add { .. } => ClusterVersion::BOUNDED_INCREMENTS,
+            ValueOp::Tally(_) => ClusterVersion::COUNTERS,
             _ => ClusterVersion::VALUE_OPS,
         }
     }
@@ -69,6 +70,8 @@ impl Operation for Value {
     fn conflict_class(&self) -> ConflictClass {
         match *self.op {
             ValueOp::Add { by, .. } => ConflictClass::Increment(by),
+            // Its amounts have an escrow test of their own.
+            ValueOp::Tally(_) => ConflictClass::Add(0),
             _ if self.op.is_read_only() => ConflictClass::Read,
             _ => ConflictClass::Write,
         }
@@ -102,7 +105,11 @@ impl Operation for Value {
             argument_bytes: self.op.argument_bytes(),
             written_bytes,
             may_return_value: self.op.may_return_value(),
-            frees_disk_space: self.op.only_removes(),
+            frees_disk_space: match &*self.op {
+                // Otherwise a full disk would keep the rows of a table with a counter.
+                ValueOp::Tally(tally) => tally.0.first().is_some_and(|count| count.by.sum < 0),
+                other => other.only_removes(),
+            },
             copies_value: only_expires || self.rewritten_bytes_max() > 0,
             scans_value: false,
         }

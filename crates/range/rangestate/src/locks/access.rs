@@ -9,6 +9,8 @@ pub struct OpCounts {
     adds: i32,
     increments: i32,
     other_writes: i32,
+    /// The adds that change a group of a counter.
+    pub(super) tallies: i32,
     /// Operations that may set a deadline.
     pub(super) expiring: i32,
     /// Sum of the negative amounts.
@@ -42,6 +44,7 @@ impl OpCounts {
             ConflictClass::Increment(_) => self.increments += times,
             ConflictClass::Write => self.other_writes += times,
         }
+        self.tallies += times * i32::from(op.as_tally().is_some());
         self.expiring += times * i32::from(op.expiry().is_some());
         self.down += amount(op).min(0) * i128::from(times);
         self.up += amount(op).max(0) * i128::from(times);

@@ -11,6 +11,7 @@ use crate::txn::{GuardFailure, TxnOp};
 use bytes::Bytes;
 use isotherm_types::limits::SEEN_BYTES_MAX;
 use isotherm_types::{Expiry, Timestamp, ValueKind};
+use isotherm_values::Tally;
 
 /// The value of the key of a failed guard, or `None` if it was absent.
 pub(crate) type Seen = Option<Bytes>;
@@ -54,7 +55,26 @@ pub(crate) fn check_guards(
     if sets_deadline || expired_at.is_some_and(|at| queue.starts_before(at)) {
         return GuardOutcome::Blocked;
     }
+    if access.tallies + queue.access.tallies > 0 {
+        return escrow_of_tallies(queue, row.as_ref(), ops);
+    }
     escrow(queue, row.as_ref(), ops, &access)
+}
+
+/// Admits `ops` if they and the queue are tallies that hold in any order. Otherwise they wait for an exact test.
+fn escrow_of_tallies(queue: &Queue, row: Option<&Row>, ops: &[TxnOp]) -> GuardOutcome {
+    /// The test visits every intent.
+    const INTENTS_MAX: usize = 256;
+    if queue.count() >= INTENTS_MAX {
+        return GuardOutcome::Blocked;
+    }
+    let all = queue.intents().flat_map(|intent| &intent.ops).chain(ops);
+    match all.map(|op| op.op.as_tally()).collect::<Option<Vec<_>>>() {
+        Some(all) if Tally::hold_in_any_order(&all, row) => {
+            GuardOutcome::Hold(row.and_then(|row| row.expires_at))
+        }
+        _ => GuardOutcome::Blocked,
+    }
 }
 
 /// Tests the guards among `ops` against a row that no other request changes before them.
