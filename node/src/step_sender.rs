@@ -71,7 +71,6 @@ impl StepSender {
         let encoded = isotherm_codec::encode(step).into();
         let (reply, has_doubt) =
             self.client.send_step(lowest, highest, encoded, holds_keys, timeout).await;
-        self.store.note_remote_reply(step);
         is_in_doubt |= has_doubt;
         let reply = match reply {
             Ok(Some((reply, ts))) => match isotherm_codec::decode::<StepReply, _>(&reply) {

@@ -6,7 +6,6 @@
 //! | `options.rs`, `error.rs` | options of a store; errors of ranges and of the store |
 //! | `progress.rs` | requests that wait without holding up their group |
 //! | `oracle_client.rs`, `oracle_lease.rs` | timestamps of the meta service; when they need no quorum |
-//! | `latest_gets.rs` | the keys that were read since the last quorum round of the oracle |
 //! | `rounds.rs` | lets the ranges propose together |
 //! | `clock.rs` | time since the store was opened, and whether leases can be trusted |
 //! | `safe_point.rs` | the oldest timestamp that can be read |
@@ -33,7 +32,6 @@ mod disk_budget;
 mod erasure_watches;
 mod error;
 mod events;
-mod latest_gets;
 mod liveness;
 mod options;
 mod oracle_client;

@@ -1,7 +1,6 @@
 //! Timestamps of the meta service.
 
 use super::RangeError;
-use super::latest_gets::LatestGets;
 use super::oracle_lease::OracleLease;
 use crate::faults::Faults;
 use crate::metrics as names;
@@ -74,27 +73,18 @@ pub struct OracleClient {
     newest: AtomicU64,
     /// When leased timestamps count.
     pub lease: OracleLease,
-    /// The keys whose writes need a new quorum round.
-    pub gets: LatestGets,
 }
 
 impl OracleClient {
     /// Creates a client of `source`. A request fails after `timeout`.
     pub fn new(source: Arc<dyn TimestampSource>, timeout: Duration) -> Self {
-        Self {
-            source,
-            timeout,
-            newest: AtomicU64::new(0),
-            lease: OracleLease::default(),
-            gets: LatestGets::default(),
-        }
+        Self { source, timeout, newest: AtomicU64::new(0), lease: OracleLease::default() }
     }
 
     /// A timestamp that a quorum has confirmed: it lies above all that were issued before this call.
     pub async fn timestamp(&self) -> Result<Timestamp, RangeError> {
-        let (renewal, round) = (self.lease.begin_renewal(), self.gets.begin_round());
+        let renewal = self.lease.begin_renewal();
         let ts = self.receive(self.source.timestamp()).await?;
-        self.gets.end_round(round);
         self.lease.renew(&renewal);
         Ok(ts)
     }
@@ -103,7 +93,7 @@ impl OracleClient {
     /// before the call, and so above every read that has not waited for these writes ([`Self::check_issued`]). It also lies
     /// `above` a further timestamp, if that was issued.
     ///
-    /// `is_confirmed`: the order of these writes needs no further round (`proposer/confirmation.rs`), and so no clock either.
+    /// `is_confirmed`: the order of these writes needs no round (`proposer/confirmation.rs`), and so no clock either.
     pub async fn leased_timestamp(
         &self,
         above: Timestamp,

@@ -99,9 +99,6 @@ impl Replica {
         let reads = &reads[..reads.len().min(RESPONSE_ROWS)];
         // The group waits once. Later writes are concurrent with all of its reads, and a hot key always has some.
         let newest = reads.iter().filter(|read| read.at.is_none());
-        if self.ctx.reads_by_quorum() && !self.ctx.faults.is_on(Fault::RoundBeforeGets) {
-            newest.clone().for_each(|read| self.ctx.oracle.gets.note(&read.key));
-        }
         let last_write = self.pending.last_write_of(newest.map(|read| &read.key[..]));
         let latest = reads.iter().filter_map(|read| read.at).max();
         if let Some(at) = latest {

@@ -76,13 +76,6 @@ impl Store {
         }
     }
 
-    /// Called with the reply of another node to `step`. Before the intents of a Prepare, that node may have served gets of their keys.
-    pub fn note_remote_reply(&self, step: &TxnStep) {
-        if matches!(step, TxnStep::Prepare { .. }) {
-            step.keys().for_each(|key| self.ctx.oracle.gets.note(key));
-        }
-    }
-
     /// Called before a step from another node is queued. Only that node has seen the timestamps of the Prepares of a Commit.
     pub fn note_remote_step(&self, step: &TxnStep) {
         if matches!(step, TxnStep::Commit { others, .. } if !others.is_empty()) {

@@ -89,7 +89,7 @@ impl Store {
         {
             announced.await?;
         }
-        let outcome = replica.write_confirmed(version, requests, Instant::now() + timeout, timer);
+        let outcome = replica.write(version, requests, Instant::now() + timeout, timer);
         let outcome = outcome.instrument(replica.request_span("write")).await;
         let mut results = outcome.map_err(|error| self.with_neighbours(error))?;
         for result in &mut results {

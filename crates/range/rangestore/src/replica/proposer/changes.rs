@@ -28,7 +28,7 @@ impl Proposer {
             .map_err(|e| RangeError::Internal(e.to_string()))?
             .map_err(|e| RangeError::Internal(e.to_string()))?;
         let version = split.epoch.version;
-        let context = self.prepare(std::iter::empty(), None, || true).await?;
+        let context = self.prepare(std::iter::empty(), None, true).await?;
         self.replica.gate.close(context.leadership.term, leaving);
         let applied = match self.propose(context, version, Body::Split(split)).await {
             Ok(applied) => applied.await,
@@ -71,7 +71,7 @@ impl Proposer {
             return;
         }
         let version = self.replica.descriptor().epoch.version;
-        let proposed = match self.prepare(std::iter::empty(), None, || true).await {
+        let proposed = match self.prepare(std::iter::empty(), None, true).await {
             Ok(context) => self.propose(context, version, Body::Raise(to)).await,
             Err(error) => Err(error),
         };
@@ -109,7 +109,7 @@ impl Proposer {
 
     async fn propose_and_wait(&mut self, body: Body) -> Applied {
         let version = self.replica.descriptor().epoch.version;
-        let context = self.prepare(std::iter::empty(), None, || true).await?;
+        let context = self.prepare(std::iter::empty(), None, true).await?;
         self.propose(context, version, body).await?.await
     }
 }

@@ -78,7 +78,6 @@ mod tests {
             response: oneshot::channel().0,
             timer: None,
             ticket: None,
-            needs_round: false,
             _queued: replica.proposals.in_flight.queue(1, usize::MAX).unwrap(),
         }));
         // The runtime gets no turn between these polls, so no timer ends the wait.

@@ -9,7 +9,7 @@
 //! | file | what |
 //! |---|---|
 //! | `proposal.rs` | requests to the proposer, and queueing them |
-//! | `confirmation.rs` | where writes wait for the quorum of the meta service |
+//! | `confirmation.rs` | how a quorum of the meta service confirms the order of an entry |
 //! | `writes.rs` | client writes: one entry for many |
 //! | `parking.rs`, `queued.rs` | writes that a transaction blocks; results of those that are queued behind one |
 //! | `reservations.rs` | writes that are held for an optimistic transaction |
@@ -212,7 +212,7 @@ impl Proposer {
         &mut self,
         keys: impl Iterator<Item = &'a [u8]>,
         lease_above: Option<Timestamp>,
-        needs_round: impl FnOnce() -> bool,
+        needs_round: bool,
     ) -> Result<ProposalContext, RangeError> {
         let replica = &self.replica;
         let Some(instance) = replica.instance() else {
@@ -230,8 +230,7 @@ impl Proposer {
         // It may have fallen asleep meanwhile, and cannot from now on. Watches rely on a wake before the timestamp.
         replica.touch();
         let (ctx, tenure) = (&replica.ctx, Some((leadership, replica.descriptor().epoch.version)));
-        // After `pending`, for which later gets wait.
-        let needs_round = needs_round();
+        let needs_round = needs_round && !ctx.faults.is_on(Fault::ProposeUnconfirmed);
         let accepts_lease = (self.confirmed == tenure || ctx.faults.is_on(Fault::LeaseAtOnce))
             && (ctx.trusts_leases() || !needs_round);
         let is_confirmed = !needs_round && ctx.reads_by_quorum();

@@ -29,12 +29,7 @@ fn park(
     conflict: Option<Conflict>,
 ) -> Progress<WriteOutcome> {
     let deadline = Instant::now() + HOUR;
-    parking.park(
-        request,
-        Sent { version: 1, deadline, ticket: None, needs_round: true },
-        conflict,
-        deadline,
-    )
+    parking.park(request, Sent { version: 1, deadline, ticket: None }, conflict, deadline)
 }
 
 /// Advances a second from now, while the `locked` keys have intents.

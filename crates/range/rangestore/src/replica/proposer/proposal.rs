@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout_at;
 
 /// A Resolve with more keys is worth an entry of its own.
 const TIDIED_KEYS_MAX: usize = 8;
@@ -37,8 +38,6 @@ pub struct WriteProposal {
     pub(super) timer: Option<Arc<StageTimer>>,
     /// The place of a parked write that is proposed again.
     pub(super) ticket: Option<u64>,
-    /// Whether its entry has to wait for a quorum of the meta service, unless leases are trusted.
-    pub(super) needs_round: bool,
     pub(super) _queued: QueuedGuard,
 }
 
@@ -68,8 +67,6 @@ pub struct Sent {
     pub deadline: Instant,
     /// Its place, if it is parked and was proposed again.
     pub ticket: Option<u64>,
-    /// Whether its entry has to wait for a quorum of the meta service, unless leases are trusted.
-    pub needs_round: bool,
 }
 
 /// A parked write that is to be proposed again.
@@ -125,6 +122,22 @@ impl Proposal {
 }
 
 impl Replica {
+    /// Proposes `requests` above all timestamps that were issued before this call, and returns when their entry is applied.
+    pub(crate) async fn write(
+        &self,
+        version: u64,
+        requests: Vec<WriteRequest>,
+        deadline: Instant,
+        timer: Option<Arc<StageTimer>>,
+    ) -> Result<WriteResults, RangeError> {
+        let results = self.queue_writes(version, requests, deadline, timer)?;
+        // Otherwise the proposer has stopped, or the timeout has passed: the writes may have been proposed.
+        let Ok(Ok(results)) = timeout_at(deadline.into(), results).await else {
+            return Err(RangeError::Indeterminate);
+        };
+        results
+    }
+
     /// Queues `requests`, which were routed by `version` of the range and are not proposed after `deadline`.
     /// The receiver gets the results; if its sender is gone, the outcome is unknown. A `timer` notes the stages.
     pub(crate) fn queue_writes(
@@ -132,7 +145,6 @@ impl Replica {
         version: u64,
         requests: Vec<WriteRequest>,
         deadline: Instant,
-        needs_round: bool,
         timer: Option<Arc<StageTimer>>,
     ) -> Result<oneshot::Receiver<Result<WriteResults, RangeError>>, RangeError> {
         let count = requests.len();
@@ -146,7 +158,6 @@ impl Replica {
             response,
             timer,
             ticket: None,
-            needs_round,
             _queued: queued,
         };
         match self.proposals.sender.try_send(Proposal::Write(group)) {
@@ -167,7 +178,7 @@ impl Replica {
         timeout: Duration,
     ) -> Result<WriteOutcome, RangeError> {
         let requests = vec![WriteRequest::step(step)];
-        let results = self.write_confirmed(version, requests, Instant::now() + timeout, None).await;
+        let results = self.write(version, requests, Instant::now() + timeout, None).await;
         let result = results?.pop().ok_or(RangeError::Indeterminate)?;
         result.finish().await
     }
@@ -184,18 +195,10 @@ impl Replica {
             let _ = response.send(Err(self.refuse_as_busy(1)));
             return;
         };
-        let Sent { version, deadline, ticket, needs_round } = sent;
+        let Sent { version, deadline, ticket } = sent;
         let (requests, timer) = (vec![request], None);
-        let group = WriteProposal {
-            version,
-            requests,
-            deadline,
-            response,
-            timer,
-            ticket,
-            needs_round,
-            _queued: queued,
-        };
+        let group =
+            WriteProposal { version, requests, deadline, response, timer, ticket, _queued: queued };
         permit.send(Proposal::Write(group));
         self.proposals.in_flight.note_queued(self.queued_writes());
     }

@@ -1,6 +1,7 @@
 //! Client writes: many of them in one entry.
 
 use super::completions::Completions;
+use super::confirmation::needs_round;
 use super::limits::weight;
 use super::parking::no_capacity;
 use super::proposal::{Response, Sent, WriteProposal, WriteResults};
@@ -84,9 +85,7 @@ impl Proposer {
         writes.iter().for_each(|write| self.replica.load.sample_write(write));
         keys.truncate(written);
         let known = writes.iter().map(known_timestamp).max();
-        let (replica, was_asked) =
-            (self.replica.clone(), waiters.iter().any(|w| w.sent.needs_round));
-        let needs_round = || was_asked || writes.iter().any(|write| replica.follows_a_get(write));
+        let (replica, needs_round) = (self.replica.clone(), writes.iter().any(needs_round));
         let prepared = self.prepare(keys.iter().map(|key| &key[..]), known, needs_round).await;
         let mut context = match prepared {
             Ok(context) => context,
@@ -192,12 +191,7 @@ impl Proposer {
         descriptor: &RangeDescriptor,
         batch: &mut Batch,
     ) -> bool {
-        let sent = Sent {
-            version: group.version,
-            deadline: group.deadline,
-            ticket: group.ticket,
-            needs_round: group.needs_round,
-        };
+        let sent = Sent { version: group.version, deadline: group.deadline, ticket: group.ticket };
         let mut waiter = Waiter { response: group.response, proposed: 0, others: Vec::new(), sent };
         let may_be_reserved =
             sent.ticket.is_none() && self.replica.proposals.reservations.are_any();
@@ -348,11 +342,7 @@ fn propose_later<T: Send>(
         let requests = vec![request];
         // The space of its first admission was returned when it was held.
         let _disk_space = replica.admit_to_disk(&requests).await?;
-        let results =
-            replica.queue_writes(sent.version, requests, sent.deadline, sent.needs_round, None)?;
-        let Ok(Ok(results)) = timeout_at(sent.deadline.into(), results).await else {
-            return Err(RangeError::Indeterminate);
-        };
+        let results = replica.write(sent.version, requests, sent.deadline, None).await;
         drop(key_lock);
         results?.pop().ok_or(RangeError::Indeterminate)?.finish().await
     }))
