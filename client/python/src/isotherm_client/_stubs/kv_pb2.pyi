@@ -902,3 +902,97 @@ class QueryWarning(_message.Message):
     message: str
     count: int
     def __init__(self, code: _Optional[str] = ..., message: _Optional[str] = ..., count: _Optional[int] = ...) -> None: ...
+
+class InsertRequest(_message.Message):
+    __slots__ = ("table", "columns", "rows")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    COLUMNS_FIELD_NUMBER: _ClassVar[int]
+    ROWS_FIELD_NUMBER: _ClassVar[int]
+    table: str
+    columns: _containers.RepeatedScalarFieldContainer[str]
+    rows: _containers.RepeatedCompositeFieldContainer[InsertRow]
+    def __init__(self, table: _Optional[str] = ..., columns: _Optional[_Iterable[str]] = ..., rows: _Optional[_Iterable[_Union[InsertRow, _Mapping]]] = ...) -> None: ...
+
+class InsertRow(_message.Message):
+    __slots__ = ("values", "defaults")
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    DEFAULTS_FIELD_NUMBER: _ClassVar[int]
+    values: _containers.RepeatedCompositeFieldContainer[SqlValue]
+    defaults: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, values: _Optional[_Iterable[_Union[SqlValue, _Mapping]]] = ..., defaults: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class InsertResponse(_message.Message):
+    __slots__ = ("outcomes",)
+    OUTCOMES_FIELD_NUMBER: _ClassVar[int]
+    outcomes: _containers.RepeatedCompositeFieldContainer[InsertOutcome]
+    def __init__(self, outcomes: _Optional[_Iterable[_Union[InsertOutcome, _Mapping]]] = ...) -> None: ...
+
+class InsertOutcome(_message.Message):
+    __slots__ = ("stored", "duplicate", "over_limit", "invalid", "failure")
+    STORED_FIELD_NUMBER: _ClassVar[int]
+    DUPLICATE_FIELD_NUMBER: _ClassVar[int]
+    OVER_LIMIT_FIELD_NUMBER: _ClassVar[int]
+    INVALID_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    stored: int
+    duplicate: bool
+    over_limit: OverLimit
+    invalid: InvalidRow
+    failure: WriteFailure
+    def __init__(self, stored: _Optional[int] = ..., duplicate: bool = ..., over_limit: _Optional[_Union[OverLimit, _Mapping]] = ..., invalid: _Optional[_Union[InvalidRow, _Mapping]] = ..., failure: _Optional[_Union[WriteFailure, _Mapping]] = ...) -> None: ...
+
+class OverLimit(_message.Message):
+    __slots__ = ("counter", "remaining", "message")
+    COUNTER_FIELD_NUMBER: _ClassVar[int]
+    REMAINING_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    counter: str
+    remaining: str
+    message: str
+    def __init__(self, counter: _Optional[str] = ..., remaining: _Optional[str] = ..., message: _Optional[str] = ...) -> None: ...
+
+class InvalidRow(_message.Message):
+    __slots__ = ("sqlstate", "message")
+    SQLSTATE_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    sqlstate: str
+    message: str
+    def __init__(self, sqlstate: _Optional[str] = ..., message: _Optional[str] = ...) -> None: ...
+
+class ExecuteRequest(_message.Message):
+    __slots__ = ("statements", "in_parts")
+    STATEMENTS_FIELD_NUMBER: _ClassVar[int]
+    IN_PARTS_FIELD_NUMBER: _ClassVar[int]
+    statements: _containers.RepeatedCompositeFieldContainer[ExecuteStatement]
+    in_parts: bool
+    def __init__(self, statements: _Optional[_Iterable[_Union[ExecuteStatement, _Mapping]]] = ..., in_parts: bool = ...) -> None: ...
+
+class ExecuteStatement(_message.Message):
+    __slots__ = ("sql", "parameters")
+    SQL_FIELD_NUMBER: _ClassVar[int]
+    PARAMETERS_FIELD_NUMBER: _ClassVar[int]
+    sql: str
+    parameters: _containers.RepeatedCompositeFieldContainer[SqlValue]
+    def __init__(self, sql: _Optional[str] = ..., parameters: _Optional[_Iterable[_Union[SqlValue, _Mapping]]] = ...) -> None: ...
+
+class ExecuteResponse(_message.Message):
+    __slots__ = ("header", "rows", "done", "progress", "committed")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    ROWS_FIELD_NUMBER: _ClassVar[int]
+    DONE_FIELD_NUMBER: _ClassVar[int]
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    COMMITTED_FIELD_NUMBER: _ClassVar[int]
+    header: QueryHeader
+    rows: QueryRows
+    done: StatementDone
+    progress: int
+    committed: bool
+    def __init__(self, header: _Optional[_Union[QueryHeader, _Mapping]] = ..., rows: _Optional[_Union[QueryRows, _Mapping]] = ..., done: _Optional[_Union[StatementDone, _Mapping]] = ..., progress: _Optional[int] = ..., committed: bool = ...) -> None: ...
+
+class StatementDone(_message.Message):
+    __slots__ = ("command", "count")
+    COMMAND_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    command: str
+    count: int
+    def __init__(self, command: _Optional[str] = ..., count: _Optional[int] = ...) -> None: ...
