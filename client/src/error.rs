@@ -80,6 +80,21 @@ impl fmt::Display for UnusableRows {
 
 impl Error for UnusableRows {}
 
+/// See [`ClientError::sqlstate`].
+#[derive(Debug)]
+struct SqlError {
+    message: String,
+    sqlstate: String,
+}
+
+impl fmt::Display for SqlError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl Error for SqlError {}
+
 impl fmt::Display for ClientError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
@@ -128,6 +143,16 @@ impl ClientError {
     /// the rows. The kind is then [`ErrorKind::Invalid`], and the same request succeeds when the rows are corrected.
     pub fn unusable_rows_at(&self) -> Option<Timestamp> {
         self.source.as_deref()?.downcast_ref().map(|rows: &UnusableRows| rows.at)
+    }
+
+    /// PostgreSQL's code for an error of a SQL statement, such as `23505` for a duplicate key.
+    pub fn sqlstate(&self) -> Option<&str> {
+        self.source.as_deref()?.downcast_ref().map(|error: &SqlError| error.sqlstate.as_str())
+    }
+
+    pub(crate) fn of_sql(kind: ErrorKind, message: &str, sqlstate: &str) -> Self {
+        let (message, sqlstate) = (message.to_owned(), sqlstate.to_owned());
+        Self::from_source(kind, SqlError { message, sqlstate })
     }
 
     pub(crate) fn of_rows(message: String, at: Timestamp) -> Self {

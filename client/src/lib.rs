@@ -125,6 +125,7 @@ pub use request::{
     Concurrent, DeleteKind, DeleteProgress, PlanReader, PlanResult, QueryPool, RowReader,
     StatementMemory, check_transactions,
 };
+pub use request::{Executed, Insert, RowOutcome};
 pub use size_limit::SizeLimit;
 pub use tracer::{Trace, TracePart, Tracer};
 #[doc(hidden)]

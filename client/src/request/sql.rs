@@ -6,22 +6,22 @@
 use super::read::{check_at, unexpected_response};
 use super::sql_progress::Progress;
 use super::sql_value::SqlValue;
-use crate::call_error::{CallError, NoResponse};
+use super::status::{error_of, is_passing};
+use crate::call_error::NoResponse;
 use crate::client::Client;
 use crate::retry::Next;
 use crate::{ClientError, ErrorKind};
 use futures::future::BoxFuture;
 use isotherm_proto::internal::QueryTag;
+use isotherm_proto::v1;
 use isotherm_proto::v1::query_response::Part;
-use isotherm_proto::v1::{self, Reason};
 use isotherm_proto::{QUERY_TAG_HEADER, READABLE_HEADER, TABLES_HEADER};
 use isotherm_types::{NodeId, Timestamp};
 use prost::Message;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
+use tonic::Streaming;
 use tonic::metadata::MetadataValue;
-use tonic::{Code, Status, Streaming};
-use tonic_types::StatusExt;
 
 /// Time limit for the next message. A node sends one more often than that while it works.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(3);
@@ -33,7 +33,7 @@ pub(crate) const COLLECTED_BYTES_MAX: usize = 256 << 20;
 pub struct Sql(pub(crate) v1::QueryRequest);
 
 impl Sql {
-    /// `SELECT`, `EXPLAIN [ANALYZE] SELECT`, `DESCRIBE`, or `SHOW TABLES`.
+    /// `SELECT`, `EXPLAIN [ANALYZE] SELECT`, `DESCRIBE`, or `SHOW TABLES`. [`Client::execute`] also takes statements that write.
     pub fn new(text: impl Into<String>) -> Self {
         Self(v1::QueryRequest { sql: text.into(), ..v1::QueryRequest::default() })
     }
@@ -121,11 +121,7 @@ impl Client {
         Box::pin(async move {
             let (mut stream, mut rows, mut bytes) = (opening.await?, Vec::new(), 0);
             while let Some(more) = stream.next_rows().await? {
-                bytes += more
-                    .iter()
-                    .flatten()
-                    .map(|value| size_of_val(value) + value.as_bytes().map_or(0, <[u8]>::len))
-                    .sum::<usize>();
+                bytes += memory_of(&more);
                 if bytes > COLLECTED_BYTES_MAX {
                     return Err(ClientError::new(
                         ErrorKind::TooLarge,
@@ -218,12 +214,8 @@ impl QueryStream {
             let since = if has_worked { Instant::now() } else { started };
             let attempts = attempts
                 .get_or_insert_with(|| connection.attempts_until(since + connection.timeout()));
-            let is_passing = matches!(
-                error.kind,
-                ErrorKind::Unreachable | ErrorKind::Unavailable | ErrorKind::Busy
-            );
             self.progress.check()?;
-            if !is_passing
+            if !is_passing(&error)
                 || !attempts.again(Next::AfterPause(error.retry_after.unwrap_or_default())).await
             {
                 return Err(error);
@@ -300,6 +292,11 @@ impl QueryStream {
     }
 }
 
+pub(super) fn memory_of(rows: &[Vec<SqlValue>]) -> usize {
+    let bytes = |value: &SqlValue| size_of_val(value) + value.as_bytes().map_or(0, <[u8]>::len);
+    rows.iter().flatten().map(bytes).sum()
+}
+
 pub(crate) fn values_of(row: v1::QueryRow) -> Vec<SqlValue> {
     row.values.into_iter().map(SqlValue::of_message).collect()
 }
@@ -313,39 +310,4 @@ pub(crate) fn summary_of(
 
 pub(crate) fn silent(node: NodeId) -> ClientError {
     ClientError { kind: ErrorKind::Unreachable, ..NoResponse::timed_out(node).into() }
-}
-
-/// The error in a status of the public API.
-pub(crate) fn error_of(status: Status) -> ClientError {
-    if matches!(status.code(), Code::PermissionDenied | Code::Unauthenticated) {
-        return ClientError::new(ErrorKind::Condition, status.message());
-    }
-    let Some(info) = status.get_details_error_info() else {
-        return match CallError::from(status) {
-            CallError::NoResponse(error) => {
-                ClientError { kind: ErrorKind::Unreachable, ..error.into() }
-            }
-            returned => returned.into(),
-        };
-    };
-    let kind = match Reason::from_str_name(&format!("REASON_{}", info.reason)) {
-        Some(Reason::Invalid) => ErrorKind::Invalid,
-        Some(Reason::TooLarge) => ErrorKind::TooLarge,
-        Some(Reason::Condition) => ErrorKind::Condition,
-        Some(Reason::Busy) => ErrorKind::Busy,
-        Some(Reason::NoQuorum) => ErrorKind::Unavailable,
-        Some(Reason::Unreachable | Reason::NotRead) => ErrorKind::Unreachable,
-        Some(Reason::SnapshotTooOld) => ErrorKind::SnapshotTooOld,
-        Some(Reason::TimestampTooNew) => ErrorKind::TsTooNew,
-        _ => ErrorKind::Internal,
-    };
-    ClientError {
-        retry_after: status.get_details_retry_info().and_then(|retry| retry.retry_delay),
-        safe_point: info
-            .metadata
-            .get("safe_point")
-            .and_then(|point| point.parse().ok())
-            .map(Timestamp),
-        ..ClientError::new(kind, status.message())
-    }
 }
