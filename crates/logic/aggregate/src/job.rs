@@ -5,7 +5,7 @@
 use crate::{AggregateError, Fold, Partial, Query, Result, index_match};
 use isotherm_plan::batch::{Batch, BatchBuilder, Field, Outline};
 use isotherm_plan::spelled::CellGroups;
-use isotherm_plan::{self as plan, Plan, Progress, Sink};
+use isotherm_plan::{self as plan, Plan, Progress, Selection, Sink};
 use isotherm_types::{Timestamp, ValueKind};
 
 /// Partials of plans up to this size take less time to handle than to hand to another thread.
@@ -100,9 +100,15 @@ impl Job {
         let (fields, weight) = match self {
             Self::Totals(query) if query.layout.digest.is_some() => return None,
             Self::Totals(query) => (&query.lowered.fields, query.lowered.program.weight()),
+            Self::Select(plan, _) if plan.needs_stored_rows() => return None,
             Self::Select(plan, _) => (&plan.fields, plan.weight()),
         };
-        (!self.is_paged() && weight <= Batch::EXPRESSIONS_MAX).then_some((fields, weight))
+        (weight <= Batch::EXPRESSIONS_MAX).then_some((fields, weight))
+    }
+
+    /// What tells a scan which rows it need not read.
+    pub fn selection(&self) -> Option<Selection> {
+        if let Self::Select(plan, _) = self { Selection::of(plan) } else { None }
     }
 
     /// Continues a fold of this job.
@@ -143,11 +149,12 @@ impl JobFold<'_> {
         value: &[u8],
         kind: ValueKind,
         expires_at: Option<Timestamp>,
+        written_at: Timestamp,
     ) -> Result<bool> {
         match self {
             Self::Totals(fold) => fold.push(key, value, kind, expires_at).map(|()| true),
             Self::Select(plan, pending, fold, progress) => {
-                if lift(pending.push(key, value, kind))? {
+                if lift(pending.push_version(key, value, kind, Some(written_at)))? {
                     lift(fold.add_within(plan, &pending.take(), *progress))?;
                 }
                 Ok(!fold.is_complete())

@@ -7,7 +7,7 @@ use crate::tail::{Tail, TailChange};
 use isotherm_plan::batch::Field;
 use isotherm_types::{Fault, Key, KeyRange, RowChange, Timestamp};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
@@ -15,6 +15,8 @@ use std::sync::Arc;
 const WATCHED_MAX: usize = 16_384;
 /// Most chunks that a read takes with one lock and one search.
 const FOUND_MAX: usize = 32;
+/// Most tables that are remembered as dense.
+const DENSE_MAX: usize = 32;
 
 /// The cached columns of a replica. They are no part of its replicated state.
 #[derive(Default)]
@@ -29,6 +31,8 @@ struct State {
     watches: BTreeMap<u64, Watch>,
     tickets: u64,
     demand: Demand,
+    /// The tables that a sample has shown to be dense, each with the depth of its span and the tick of that sample.
+    dense: VecDeque<(Key, usize, u64)>,
 }
 
 /// Collects the changes that the snapshot of a read may lack, for the tails of the chunks that the read builds.
@@ -173,6 +177,19 @@ impl ColumnCache {
         let demand = &mut self.0.lock().demand;
         demand.advance(budget.now());
         demand.note(span, fields, idle_hours);
+    }
+
+    /// Whether a sample of the last minute has shown that a table with this shape is dense in spans of this depth.
+    pub(crate) fn is_dense(&self, (shape, depth): (&Key, usize), budget: &CacheBudget) -> bool {
+        let (dense, now) = (&self.0.lock().dense, budget.now());
+        dense.iter().any(|own| (&own.0, own.1) == (shape, depth) && now < own.2 + IDLE_TICKS)
+    }
+
+    pub(crate) fn note_dense(&self, (shape, depth): (&Key, usize), budget: &CacheBudget) {
+        let dense = &mut self.0.lock().dense;
+        dense.truncate(DENSE_MAX - 1);
+        // Copied, because the shape can share the buffer of a request.
+        dense.push_front((Key::copy_from_slice(shape), depth, budget.now()));
     }
 
     fn take_from(&self, start: &Key) -> BTreeMap<Key, Chunk> {

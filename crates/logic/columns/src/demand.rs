@@ -41,7 +41,7 @@ fn is_stored(field: &Field) -> bool {
             (1..=Want::FIELD_BYTES_MAX).contains(&bytes.sum())
         }
         Field::Value | Field::StringValue => true,
-        Field::Key | Field::Unlisted | Field::Broken => false,
+        Field::Key | Field::Unlisted | Field::Broken | Field::WrittenAt => false,
     }
 }
 

@@ -14,6 +14,7 @@
 //! | `read.rs`, `fill.rs` | reads a span from memory, from chunks on disk, and from stored rows |
 //! | `format.rs`, `disk.rs`, `load.rs`, `image.rs` | chunks on disk: their bytes, how they are read, and how they are made |
 //! | `skip.rs`, `bounds.rs`, `summary.rs` | skips chunks by the bounds of their columns, in memory and on disk |
+//! | `search.rs`, `filter.rs` | scans a table in key order, past the keys of other tables and the chunks that a filter rules out |
 //! | `demand.rs` | the spans and fields that are worth storing |
 //! | `check.rs` | compares a chunk with the stored rows |
 //! | `budget.rs`, `usage.rs` | the memory of a node, and which columns deserve it |
@@ -31,6 +32,7 @@ mod disk;
 #[cfg(test)]
 mod disk_tests;
 mod fill;
+mod filter;
 mod format;
 #[cfg(test)]
 mod format_tests;
@@ -43,6 +45,9 @@ mod load;
 mod miss;
 mod read;
 mod rows;
+mod search;
+#[cfg(test)]
+mod search_tests;
 mod segment;
 mod skip;
 #[cfg(test)]
@@ -64,4 +69,5 @@ pub use demand::Want;
 pub use image::{Image, lacks_fields};
 pub use miss::Miss;
 pub use read::{Read, ReadOutcome};
+pub use search::Search;
 pub use source::{Consumer, DiskChunk, Memo, RowSnapshot, RowVersion, SnapshotRow};

@@ -17,6 +17,7 @@ pub enum Miss {
     TooLarge,
     Unlisted,
     Wrong,
+    Sparse,
 }
 
 impl Miss {
@@ -38,6 +39,7 @@ impl Miss {
             ),
             Self::TooLarge => ("too_large", "a field is too large to be cached"),
             Self::Unlisted => ("unlisted", "some rows may have a field that * leaves out"),
+            Self::Sparse => ("sparse", "the rows lie among far more rows of other tables"),
             Self::Wrong => ("wrong", "the columns differed from the rows"),
         }
     }

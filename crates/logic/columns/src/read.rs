@@ -19,11 +19,11 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// Fewer rows than a chunk's size divided by this number are cached only beside other chunks.
-const SMALLEST_PART: usize = 4;
+pub(crate) const SMALLEST_PART: usize = 4;
 /// The cost that is reported for a chunk: enough for the consumer to look at its clock.
-const CHUNK_COST: u64 = 1 << 20;
+pub(crate) const CHUNK_COST: u64 = 1 << 20;
 /// The cost that is reported for a skipped chunk.
-const SKIP_COST: u64 = 1 << 9;
+pub(crate) const SKIP_COST: u64 = 1 << 9;
 
 /// One read of a snapshot.
 pub struct Read<'a, S, C> {
@@ -60,6 +60,8 @@ pub struct ReadOutcome {
     pub chunk_starts: Vec<Key>,
     /// Visible rows that the consumer has skipped by the bounds of their columns. The other counts exclude them.
     pub skipped_rows: u64,
+    /// The rows of the chunks on disk of which a column was read for a filter.
+    pub filtered_rows: u64,
     /// Why other rows did not come from chunks.
     pub why: Option<Miss>,
     /// Whether a chunk differed from the stored rows, which were used in its place.
@@ -70,7 +72,7 @@ pub struct ReadOutcome {
 
 impl ReadOutcome {
     #[inline]
-    fn count(&mut self, row: &SnapshotRow<'_>) {
+    pub(crate) fn count(&mut self, row: &SnapshotRow<'_>) {
         self.scanned_rows += u64::from(row.visible.is_some());
         self.bytes += row.visible.map_or(0, |version| row.key.len() + version.value.len()) as u64;
     }

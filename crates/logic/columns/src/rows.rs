@@ -17,14 +17,14 @@ const USUAL_NAME_BYTES_MAX: usize = 64;
 pub(crate) struct Rows {
     keys: Cells,
     values: Cells,
-    traits: Vec<(ValueKind, Option<Timestamp>)>,
+    traits: Vec<(ValueKind, Option<Timestamp>, Timestamp)>,
 }
 
 impl Rows {
     pub fn push(&mut self, key: &[u8], version: RowVersion<'_>) {
         self.keys.push(Cell::Plain(key));
         self.values.push(Cell::Plain(version.value));
-        self.traits.push((version.kind, version.expires_at));
+        self.traits.push((version.kind, version.expires_at, version.written_at));
     }
 
     pub fn count(&self) -> usize {
@@ -38,11 +38,11 @@ impl Rows {
     }
 
     pub fn get(&self, at: usize) -> (&[u8], RowVersion<'_>) {
-        let ([key, value], (kind, expires_at)) = (
+        let ([key, value], (kind, expires_at, written_at)) = (
             [&self.keys, &self.values].map(|cells| cells.get(at).bytes().unwrap_or_default()),
             self.traits[at],
         );
-        (key, RowVersion { value, kind, expires_at })
+        (key, RowVersion { value, kind, expires_at, written_at })
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], RowVersion<'_>)> {

@@ -16,6 +16,7 @@ pub struct RowVersion<'a> {
     pub value: &'a [u8],
     pub kind: ValueKind,
     pub expires_at: Option<Timestamp>,
+    pub written_at: Timestamp,
 }
 
 /// A key in a snapshot.

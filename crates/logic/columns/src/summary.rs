@@ -1,6 +1,7 @@
 //! What a read has to know of a chunk on disk to skip it. It is far smaller than a column, and stays with the chunk.
 
 use crate::budget::{CacheBudget, SummaryCharge};
+use crate::filter::Filters;
 use crate::format::ChunkHeader;
 use crate::segment::{ColumnLookup, ColumnSegment};
 use crate::source::{Consumer, DiskChunk};
@@ -10,14 +11,15 @@ use std::ops::Range;
 use std::sync::Arc;
 
 /// The summary of a chunk. The file of a chunk never changes, so it is never out of date.
-struct Summary {
+pub(crate) struct Summary {
     /// Without patches, the chunk shows all its rows at these timestamps.
-    times: Range<Timestamp>,
-    rows: usize,
+    pub times: Range<Timestamp>,
+    pub rows: usize,
     /// A segment with neither columns nor deadlines.
-    fields: ColumnSegment,
+    pub fields: ColumnSegment,
     /// Empty in the first format.
     bounds: Vec<Bounds>,
+    pub filters: Filters,
     charge: Option<SummaryCharge>,
 }
 
@@ -29,7 +31,7 @@ impl Summary {
         let of_bounds: usize = bounds.iter().map(Bounds::size_bytes).sum();
         let charge = budget.charge_summary(size_of::<Self>() + outline.size_bytes() + of_bounds);
         budget.share(&mut outline.fields);
-        Some(Self { times, rows, fields: outline, bounds, charge })
+        Some(Self { times, rows, fields: outline, bounds, filters: Filters::default(), charge })
     }
 
     fn skip(
@@ -46,6 +48,24 @@ impl Summary {
     }
 }
 
+/// Calls `work` with the summary of a chunk, and keeps that if there is memory for it.
+pub(crate) fn with_summary<T>(
+    chunk: &dyn DiskChunk,
+    budget: &Arc<CacheBudget>,
+    work: impl FnOnce(&Summary) -> Option<T>,
+) -> Option<T> {
+    if let Some(known) = chunk.memo().get() {
+        return work(known.downcast_ref()?);
+    }
+    let summary = Summary::of(chunk, budget)?;
+    let result = work(&summary);
+    if summary.charge.is_some() {
+        // Another read may have been quicker.
+        let _ = chunk.memo().set(Box::new(summary));
+    }
+    result
+}
+
 /// Lets the `consumer` skip a whole chunk at `at`. Returns the number of its rows if it has.
 pub(crate) fn skip(
     chunk: &dyn DiskChunk,
@@ -56,14 +76,5 @@ pub(crate) fn skip(
     if chunk.may_have_patches() {
         return None;
     }
-    if let Some(known) = chunk.memo().get() {
-        return known.downcast_ref::<Summary>()?.skip(at, lookup, consumer);
-    }
-    let summary = Summary::of(chunk, budget)?;
-    let rows = summary.skip(at, lookup, consumer);
-    if summary.charge.is_some() {
-        // Another read may have been quicker.
-        let _ = chunk.memo().set(Box::new(summary));
-    }
-    rows
+    with_summary(chunk, budget, |summary| summary.skip(at, lookup, consumer))
 }

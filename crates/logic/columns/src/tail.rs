@@ -83,11 +83,11 @@ impl Tail {
 pub(crate) fn effect<'a>(changes: impl Iterator<Item = &'a TailChange>) -> (Vec<&'a [u8]>, Rows) {
     let (mut last, mut rows) = (BTreeMap::new(), Rows::default());
     for change in changes {
-        last.insert(change.key(), &change.row);
+        last.insert(change.key(), change);
     }
-    for (key, row) in &last {
+    for (&key, &&TailChange { ts: written_at, ref row }) in &last {
         if let Some((kind, expires_at)) = row.new {
-            rows.push(key, RowVersion { value: &row.bytes[key.len()..], kind, expires_at });
+            rows.push(key, RowVersion { value: &row.bytes[key.len()..], kind, expires_at, written_at });
         }
     }
     (last.into_keys().collect(), rows)

@@ -19,6 +19,8 @@ const FIRST_FORMAT: u8 = 1;
 const SECOND_FORMAT: u8 = 2;
 /// Only of plans, and only with further operations.
 const THIRD_FORMAT: u8 = 3;
+/// Only of plans that use what release 5 lacks.
+const FOURTH_FORMAT: u8 = 4;
 /// A fold recurses through the joins.
 const JOINS_MAX: usize = 128;
 /// The number of rounds of joins that count as one for the size of a batch. Most of them end at a quick condition.
@@ -89,7 +91,7 @@ pub(crate) fn encode(value: &impl Serialize, appendix: Option<&impl Serialize>) 
 pub(crate) fn decode<T: DeserializeOwned, A: DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<(T, Option<A>)> {
-    let [format @ FIRST_FORMAT..=THIRD_FORMAT, rest @ ..] = bytes else {
+    let [format @ FIRST_FORMAT..=FOURTH_FORMAT, rest @ ..] = bytes else {
         return Err(PlanError::TooNew);
     };
     let (value, read) = decode_prefix(rest, MEMORY_MAX).map_err(PlanError::malformed)?;
@@ -134,7 +136,9 @@ impl Plan {
     pub fn encode(&self) -> Result<Vec<u8>> {
         let mut bytes = encode(self, Some(&(&self.checks, &self.joins)))?;
         let is_newer = |expr: &Expr| matches!(expr, Expr::Call(op, _) if op.needs_third_format());
-        if self.program.0.iter().any(is_newer) {
+        if self.reads_write_times() {
+            bytes[0] = FOURTH_FORMAT;
+        } else if self.program.0.iter().any(is_newer) {
             bytes[0] = THIRD_FORMAT;
         }
         check_size(&bytes, self.table_bytes()).map(|()| bytes)
@@ -158,6 +162,16 @@ impl Plan {
             "an unusable sink",
         )
         .map(|()| plan)
+    }
+
+    /// Whether it reads [`Field::WrittenAt`], which only the stored rows have.
+    pub fn reads_write_times(&self) -> bool {
+        self.fields.contains(&Field::WrittenAt)
+    }
+
+    /// Whether cached columns cannot stand in for the stored rows, because it needs their order or their timestamps.
+    pub fn needs_stored_rows(&self) -> bool {
+        matches!(self.sink, Sink::Page { .. }) || self.reads_write_times()
     }
 
     /// Most rows that its joins make of one.

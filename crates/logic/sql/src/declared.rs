@@ -98,6 +98,9 @@ impl Graph {
     /// The declared type of a node, if it is a column of a declared table.
     pub fn declared_type(&self, node: &Node) -> Option<ColumnType> {
         let Node::Field(table, field) = node else { return None };
+        if *field == Field::WrittenAt {
+            return Some(ColumnType::Bigint);
+        }
         self.declared.get(table)?.get(field).copied()
     }
 

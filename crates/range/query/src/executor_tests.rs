@@ -96,6 +96,7 @@ impl RowSnapshot for Numbered {
                     value: b"1",
                     kind: Default::default(),
                     expires_at: None,
+                    written_at: at,
                 });
                 see(SnapshotRow { key, visible, newest: visible, changed_at: at, cost: 64 })
                     .is_break()

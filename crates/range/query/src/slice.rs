@@ -4,7 +4,7 @@ use crate::results::Work;
 use crate::stride::{Stride, StrideMeter};
 use crate::{Part, SliceBudget};
 use isotherm_aggregate::{AggregateError, Job, JobFold, PausedFold};
-use isotherm_columns::{Consumer, Miss, Read, ReadOutcome, ReadTicket, RowSnapshot, RowVersion};
+use isotherm_columns::{Consumer, Miss, Read, ReadOutcome, ReadTicket, RowSnapshot, RowVersion, Search};
 use isotherm_memory::ByteBudget;
 use isotherm_plan::PlanError;
 use isotherm_plan::batch::{Batch, Field, Outline};
@@ -35,12 +35,14 @@ pub struct Slice {
 }
 
 impl Slice {
-    /// Whether it can use cached columns, or else why not.
+    /// Whether it can use cached columns or their filters, or else why not.
     pub fn takes_columns(&self) -> Result<(), Miss> {
         if self.no_index {
             Err(Miss::Bypassed)
         } else if self.stride != Stride::Full {
             Err(Miss::TooHeavy)
+        } else if self.aggregate.selection().is_some_and(|own| own.is_search()) {
+            Ok(())
         } else {
             self.aggregate.columns().map(drop).ok_or(Miss::NeedsRows)
         }
@@ -85,8 +87,15 @@ impl Slice {
             is_full: false,
             wants_more: Ok(true),
         };
-        let (rest, outcome) = match ticket.ok().zip(self.aggregate.columns()) {
-            Some((ticket, (fields, weight))) => {
+        let selection = self.aggregate.selection();
+        let columns = match (ticket, self.aggregate.columns(), &selection) {
+            (Err(miss), ..) => Err(miss),
+            (_, None, _) => Err(Miss::NeedsRows),
+            (Ok(ticket), _, Some(table)) if ticket.is_sparse(stored, span, table)? => Err(Miss::Sparse),
+            (Ok(ticket), Some(columns), _) => Ok((ticket, columns)),
+        };
+        let (rest, outcome) = match (columns, &selection) {
+            (Ok((ticket, (fields, weight))), _) => {
                 let mut read = Read {
                     ticket,
                     stored,
@@ -99,8 +108,14 @@ impl Slice {
                 };
                 (read.run(span.clone())?, read.outcome)
             }
-            None => {
-                let mut outcome = ReadOutcome { why: ticket.err(), ..ReadOutcome::default() };
+            (Err(miss), Some(selection)) => {
+                let outcome = ReadOutcome { why: Some(miss), ..ReadOutcome::default() };
+                let (ticket, consumer) = (ticket.ok(), &mut fold);
+                let mut search = Search { ticket, stored, at, selection, verifies, consumer, outcome };
+                (search.run(span.clone())?, search.outcome)
+            }
+            (Err(miss), None) => {
+                let mut outcome = ReadOutcome { why: Some(miss), ..ReadOutcome::default() };
                 (
                     outcome.scan(stored, span, at, &mut fold)?.and_then(|last| span.after(&last)),
                     outcome,
@@ -109,13 +124,19 @@ impl Slice {
         };
         let result = fold.wants_more.and_then(|_| fold.fold.pause()).map(|paused| {
             let rest = rest.filter(|_| !paused.is_complete());
-            let (rows, ReadOutcome { bytes, cached_rows, why, .. }) = (fold.rows, &outcome);
-            let miss = why.filter(|_| rows > *cached_rows);
+            // A search that fills its pages gains nothing from filters.
+            if let (Ok(ticket), Some(selection), false) = (ticket, &selection, paused.is_complete()) {
+                ticket.want_filters(span, selection, &outcome);
+            }
+            let ReadOutcome { bytes, filtered_rows, why, .. } = &outcome;
+            let [rows, cached_rows, disk_rows] =
+                [fold.rows, outcome.cached_rows, outcome.disk_rows].map(|own| own + filtered_rows);
+            let miss = why.filter(|_| rows > cached_rows);
             let work = Work {
                 rows,
                 bytes: *bytes,
-                cached_rows: *cached_rows,
-                disk_rows: outcome.disk_rows,
+                cached_rows,
+                disk_rows,
                 skipped_rows: outcome.skipped_rows,
                 miss,
                 took: started.elapsed().saturating_sub(isotherm_pacer::paused_time()),
@@ -154,7 +175,8 @@ impl Consumer for SliceFold<'_, '_, '_> {
     fn row(&mut self, key: &[u8], version: RowVersion<'_>) {
         if self.wants_more.is_ok() {
             self.rows += 1;
-            self.wants_more = self.fold.push(key, version.value, version.kind, version.expires_at);
+            let RowVersion { value, kind, expires_at, written_at } = version;
+            self.wants_more = self.fold.push(key, value, kind, expires_at, written_at);
             if self.rows.is_multiple_of(MEASURED_ROWS) {
                 self.measure();
             }

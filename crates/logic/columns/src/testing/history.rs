@@ -130,6 +130,7 @@ fn version(change: &RowChange) -> Option<RowVersion<'_>> {
         value: change.new.as_ref()?,
         kind: change.new_kind,
         expires_at: change.expires_at,
+        written_at: change.ts,
     })
 }
 

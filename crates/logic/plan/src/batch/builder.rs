@@ -9,7 +9,7 @@ use super::member_names::MemberNames;
 use super::packed::Packed;
 use super::rows::{Batch, limits};
 use crate::error::{PlanError, Result};
-use isotherm_types::ValueKind;
+use isotherm_types::{Timestamp, ValueKind};
 use std::sync::Arc;
 
 /// Most bytes of the fields of one row. Only paths that overlap can reach it.
@@ -24,6 +24,7 @@ enum Source {
     Slot(usize),
     Unlisted { has_value: bool },
     Broken,
+    WrittenAt,
 }
 
 /// Whether a value was meant to be a JSON object, be it valid or not.
@@ -37,7 +38,8 @@ pub struct BatchBuilder {
     extractor: Option<Extractor>,
     places: Places,
     columns: Vec<(Source, Cells)>,
-    hash_as_json: Vec<u8>,
+    /// Holds a cell that is no part of the row as it is stored.
+    spelled: Vec<u8>,
     rows: usize,
     bytes: usize,
     rows_max: usize,
@@ -51,6 +53,7 @@ impl BatchBuilder {
         let source = |(at, field): (usize, &Field)| match field {
             Field::Key => Source::Key,
             Field::Value => Source::Value,
+            Field::WrittenAt => Source::WrittenAt,
             Field::StringValue => Source::StringValue,
             Field::Path(steps, records) => {
                 Source::Slot(extractor.get_or_insert_default().add(steps, *records))
@@ -75,7 +78,7 @@ impl BatchBuilder {
             extractor,
             places: Places::default(),
             columns,
-            hash_as_json: Vec::new(),
+            spelled: Vec::new(),
             rows: 0,
             bytes: 0,
             rows_max,
@@ -114,6 +117,18 @@ impl BatchBuilder {
     /// Adds a row, and returns whether the batch is full. After an error the builder is of no use.
     #[inline]
     pub fn push(&mut self, key: &[u8], value: &[u8], kind: ValueKind) -> Result<bool> {
+        self.push_version(key, value, kind, None)
+    }
+
+    /// Like [`Self::push`], with the timestamp that [`Field::WrittenAt`] needs.
+    #[inline]
+    pub fn push_version(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        kind: ValueKind,
+        written_at: Option<Timestamp>,
+    ) -> Result<bool> {
         let is_record =
             self.extractor.as_ref().is_some_and(|paths| paths.find(value, kind, &mut self.places));
         if !is_record && let Some((_, names)) = &mut self.places.names {
@@ -127,15 +142,20 @@ impl BatchBuilder {
                     Cell::Plain(value)
                 }
                 (Source::Value, _) => {
-                    self.hash_as_json.clear();
-                    json::of_hash(value, &mut self.hash_as_json);
-                    Cell::Plain(&self.hash_as_json)
+                    self.spelled.clear();
+                    json::of_hash(value, &mut self.spelled);
+                    Cell::Plain(&self.spelled)
                 }
                 (Source::Unlisted { .. }, _) if is_record => {
                     self.places.unlisted.as_deref().map_or(Cell::Missing, Cell::Plain)
                 }
                 (Source::Unlisted { has_value: false }, _) => Cell::Plain(b"_value"),
                 (Source::Broken, _) if !is_record && begins_like_object(value) => Cell::Plain(key),
+                (Source::WrittenAt, _) => {
+                    let at = written_at.ok_or_else(|| PlanError::malformed("a row has no time"))?;
+                    self.spelled = at.to_string().into_bytes();
+                    Cell::Json(&self.spelled)
+                }
                 _ => Cell::Missing,
             };
             self.bytes += cell.bytes().map_or(0, <[u8]>::len);

@@ -18,6 +18,8 @@ pub enum Field {
     Unlisted,
     /// The key, if the value begins like a JSON object but is none. No path finds anything in such a row.
     Broken,
+    /// The timestamp of the write that the row comes from. It is read from the stored rows, and never cached.
+    WrittenAt,
 }
 
 /// A step of a path.

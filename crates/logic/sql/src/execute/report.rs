@@ -8,6 +8,7 @@ use crate::sample::{Sample, Samples};
 use crate::span::Keys;
 use crate::unknown;
 use crate::warning::Warning;
+use isotherm_plan::Selection;
 use isotherm_types::KeyRange;
 use std::sync::Arc;
 
@@ -27,7 +28,9 @@ impl Run {
 
     /// The positions and the names of the fields that no row has.
     fn unseen(&self, pass: &Pass, passed: &PassStats) -> Vec<(usize, &String)> {
-        let unseen = pass.expected.difference(&passed.seen).filter(|_| passed.rows > 0);
+        // A search skips rows as far as its nodes have filters, and its result must not depend on that.
+        let is_search = || Selection::of(&self.planned.plan).is_some_and(|own| own.is_search());
+        let unseen = pass.expected.difference(&passed.seen).filter(|_| passed.rows > 0 && !is_search());
         unseen.filter_map(|at| Some((*at, self.planned.field_names[*at].as_ref()?))).collect()
     }
 

@@ -32,6 +32,9 @@ pub(super) fn is_built_in(step: &Step) -> bool {
     is_named(step, "_key") || is_named(step, "_value")
 }
 
+/// The column that every declared table has, unless it declares one with this name.
+pub(super) const WRITTEN_AT: &str = "_written_at";
+
 pub(super) fn field(path: &[Step]) -> Field {
     Field::Path(path.to_vec(), Records::All)
 }
@@ -90,7 +93,9 @@ impl Lowering {
     pub(super) fn has(&mut self, relation: &Relation, name: &Step) -> bool {
         !relation.columns_named(name).is_empty()
             || relation.table.is_some_and(|table| {
-                is_built_in(name) || self.is_sampled(table, std::slice::from_ref(name))
+                is_built_in(name)
+                    || (relation.is_declared && is_named(name, WRITTEN_AT))
+                    || self.is_sampled(table, std::slice::from_ref(name))
             })
     }
 
@@ -253,6 +258,12 @@ impl Lowering {
                 [first, ..] if is_named(first, "_value") => Node::Field(table, field(rest)),
                 _ => Node::Field(table, field(steps)),
             },
+            (None, None)
+                if let (Some(table), [only]) = (relation.table, steps)
+                    && is_named(only, WRITTEN_AT) =>
+            {
+                Node::Field(table, Field::WrittenAt)
+            }
             (None, None) if relation.is_blank => Node::Constant(Value::Null),
             (None, None) => {
                 let name = excerpt(String::from_utf8_lossy(steps[0].name().unwrap_or_default()));

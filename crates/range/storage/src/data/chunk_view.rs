@@ -87,6 +87,7 @@ impl ChunkView<'_> {
                 value: visible.map(|(value, ..)| value),
                 kind: visible.map_or(ValueKind::String, |(_, kind, _)| kind),
                 expires_at: visible.and_then(|(.., deadline)| deadline),
+                written_at: older.as_ref().map_or(row.ts, |older| older.ts),
                 changed_at: row.ts,
                 newest,
                 cost: cost(bytes.len(), row.ts > at),

@@ -22,6 +22,8 @@ pub struct Visited<'a> {
     pub kind: ValueKind,
     /// Deadline of that value.
     pub expires_at: Option<Timestamp>,
+    /// When that value was written.
+    pub written_at: Timestamp,
     /// When the row was last written or deleted.
     pub changed_at: Timestamp,
     /// Value, type and deadline since then, expired or not; `None` after a delete.
@@ -89,6 +91,7 @@ impl DataSnapshot {
                     value,
                     kind,
                     expires_at,
+                    written_at: changed_at,
                     changed_at,
                     newest,
                     cost: cost(bytes.len(), false),
@@ -108,6 +111,7 @@ impl DataSnapshot {
                     value,
                     kind,
                     expires_at,
+                    written_at: row.map_or(changed_at, |row| row.ts),
                     changed_at,
                     newest,
                     cost: cost(read, true),

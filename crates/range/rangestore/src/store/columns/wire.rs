@@ -37,7 +37,7 @@ fn field_message(field: &Field) -> Option<pb::WantedField> {
         Field::Path(steps, Records::All) => (WantedKind::Path, steps.as_slice()),
         Field::Path(steps, Records::Json) => (WantedKind::JsonPath, steps.as_slice()),
         Field::Path(steps, Records::Hashes) => (WantedKind::HashPath, steps.as_slice()),
-        Field::Key | Field::Unlisted | Field::Broken => return None,
+        Field::Key | Field::Unlisted | Field::Broken | Field::WrittenAt => return None,
     };
     let sent = |step: &Step| match step {
         Step::Exact(name) => SentStep::Exact(name.clone().into()),
