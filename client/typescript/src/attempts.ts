@@ -6,6 +6,7 @@ import { RetryBudget } from './budget.js';
 import { ABORTED, caught, Failure } from './failure.js';
 import { Joiner } from './joining.js';
 import type { CallOptions, ClientOptions } from './options.js';
+import { Kv } from './stubs/isotherm/v1/kv_pb.js';
 import { type Method, Transport } from './transport.js';
 import { timeoutMs } from './values.js';
 
@@ -22,6 +23,8 @@ const LAST_RETRY_MAX_MS = 1500;
 const TIMESTAMP_RENEWAL_MS = 1000;
 const TIMESTAMP_AGE_MAX_MS = 3000;
 const SLOW_MS = 1000;
+// A node counts as alive for this long after an answer.
+const ALIVE_MS = 100;
 // A name gets a new channel this long after a failure, unless any node has answered meanwhile.
 const DOUBT_MAX_MS = 1000;
 const ADDRESS = /^(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}$/;
@@ -132,6 +135,20 @@ export class Attempts {
       if (error instanceof Failure) this.noteFailure(method, error);
       throw error;
     }
+  }
+
+  /**
+   * Makes sure that the node is alive, before a call that cannot be repeated. Throws a `Failure`. gRPC does not say
+   * whether a failed call was sent, so a node that has long been dead would leave its outcome unknown.
+   */
+  async probe(method: DescMethod): Promise<void> {
+    const answeredAt = this.session.answeredAt.get(`${this.address}/${method.name}`) ?? -Infinity;
+    if (performance.now() - answeredAt > ALIVE_MS) await this.send(Kv.method.timestamp, {});
+  }
+
+  /** Lets later calls go to the next node. */
+  leave(): void {
+    this.session.leave(this.#node);
   }
 
   /** To be called before each attempt. gRPC does not look a name up while any server keeps its connection. */

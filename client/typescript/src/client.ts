@@ -1,5 +1,7 @@
 import { type Attempts, Session } from './attempts.js';
 import { FORGOTTEN, type IsothermError, OutcomeUnknownError } from './errors.js';
+import { execute, type Executed, type Statement } from './execute.js';
+import { insert, type RowOutcome } from './insert.js';
 import { type Call, checkOptions } from './known-options.js';
 import * as op from './op.js';
 import type * as Options from './options.js';
@@ -164,7 +166,7 @@ export class Client {
     return scan.entries(this.#attempts('scan', options), scan.request(prefix, options));
   }
 
-  /** Runs a SQL statement, with the values of `$1`, `$2` and so on. Its warnings go to `process.emitWarning`. */
+  /** Runs a SQL query, with the values of `$1`, `$2` and so on. Its warnings go to `process.emitWarning`. */
   async query(
     statement: string,
     parameters: readonly sql.Parameter[] = [],
@@ -174,6 +176,37 @@ export class Client {
     const mode = { isLive: false };
     for await (const result of sql.results(this.#attempts('query', options), request, mode)) return result;
     throw new Error('the results of a query end only with an error');
+  }
+
+  /**
+   * Inserts up to 5,000 rows into a declared table, and returns the outcome of each. It is safe to repeat. A column that
+   * a row lacks gets its default. If the call throws `NotAppliedError`, it has stored no row.
+   */
+  async insert(table: string, rows: readonly object[], options: Options.CallOptions = {}): Promise<RowOutcome[]> {
+    return insert(this.#attempts('insert', options), table, rows);
+  }
+
+  /** Runs a SQL statement that may write. Of several statements in one text, it returns the result of the last. */
+  async execute(
+    statement: string,
+    parameters: readonly sql.Parameter[] = [],
+    options: Options.ExecuteOptions = {},
+  ): Promise<Executed> {
+    const request = sql.request(statement, parameters);
+    const last = (await execute(this.#attempts('execute', options), [request], options.inParts === true)).at(-1);
+    if (!last) throw new Error('a node commits only after a statement');
+    return last;
+  }
+
+  /** Runs statements as one transaction. Each is a text, or an array of a text and its parameters. */
+  async executeBlock(statements: readonly Statement[], options: Options.CallOptions = {}): Promise<Executed[]> {
+    const given: unknown = statements;
+    if (!Array.isArray(given)) throw new TypeError('give an array of statements, or use execute for a single one');
+    const requests = statements.map((one) => {
+      const [text, ...parameters] = typeof one === 'object' ? one : [one];
+      return sql.request(text, parameters);
+    });
+    return execute(this.#attempts('executeBlock', options), requests, false);
   }
 
   /** The result of a statement now, and again when it is different or the stream was broken. It can have an `error`. */

@@ -3,6 +3,9 @@ export const FORGOTTEN = Symbol('FORGOTTEN');
 
 /** A call has failed. `reason` is a name such as `TOO_LARGE`. */
 export class IsothermError extends Error {
+  /** PostgreSQL's code for an error of a SQL statement, such as `23505`. */
+  declare readonly sqlstate?: string;
+
   constructor(
     message: string,
     readonly reason: string,

@@ -30,6 +30,7 @@ const DOUBTS = new Set(['NO_RESPONSE', ...[...REFUSALS].map((code) => status[cod
 /** One attempt has failed. `mayBeApplied` is about this attempt alone. */
 export class Failure extends Error {
   isFromStranger = false;
+  sqlstate: string | undefined;
 
   constructor(
     readonly reason: string,
@@ -61,6 +62,10 @@ export class Failure extends Error {
 
   /** The error for the program. `unknown`: this attempt of a write, or an earlier one, may have been applied. */
   error(unknown = false): IsothermError {
+    return Object.assign(this.#error(unknown), this.sqlstate ? { sqlstate: this.sqlstate } : {});
+  }
+
+  #error(unknown: boolean): IsothermError {
     const { message, reason, cause } = this;
     const options = cause === undefined ? undefined : { cause };
     if (unknown) {
@@ -98,7 +103,9 @@ export function ofStatus(address: string, error: ServiceError): Failure {
   }
   // For an expired request, "unknown" refers to earlier attempts, which the caller knows better.
   const mayBeApplied = info.metadata.applied !== 'no' && info.reason !== EXPIRED;
-  return new Failure(info.reason, message, mayBeApplied, retry?.retryDelay ? durationMs(retry.retryDelay) : 0);
+  const failure = new Failure(info.reason, message, mayBeApplied, retry?.retryDelay ? durationMs(retry.retryDelay) : 0);
+  failure.sqlstate = info.metadata.sqlstate;
+  return failure;
 }
 
 function detailsOf(error: ServiceError) {

@@ -11,6 +11,8 @@ export {
   SnapshotTooOldError,
   UnavailableError,
 } from './errors.js';
+export type { Executed, Statement } from './execute.js';
+export type { RowOutcome } from './insert.js';
 export { Decimal } from './json.js';
 export * as op from './op.js';
 export type { Operation, Write } from './op.js';

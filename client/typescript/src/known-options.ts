@@ -8,6 +8,7 @@ type Name = keyof (Options.ClientOptions &
   Options.Expiry &
   Options.Bounds &
   Options.TransactOptions &
+  Options.ExecuteOptions &
   Options.ScanOptions &
   Options.WatchOptions);
 
@@ -54,6 +55,9 @@ const RULES = {
   transact: [[...CALL, 'results'], COUNTS],
   transactMany: [[...CALL, 'results'], COUNTS],
   transaction: [CALL, COUNTS],
+  insert: [CALL],
+  execute: [[...CALL, 'inParts']],
+  executeBlock: [CALL],
   'op.put': [['ttlMs'], SETS],
   'op.compareAndSet': [['ttlMs'], SETS],
   'op.increment': [['ttlMs'], COUNTS],

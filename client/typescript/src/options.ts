@@ -38,6 +38,11 @@ export interface TransactOptions extends CallOptions {
   results?: boolean | undefined;
 }
 
+export interface ExecuteOptions extends CallOptions {
+  /** Lets the statement write any number of rows, but not atomically. `timeoutMs` then limits each part. */
+  inParts?: boolean | undefined;
+}
+
 export interface ScanOptions extends ReadOptions {
   /** The first key, with its prefix. */
   start?: Key | undefined;

@@ -21,16 +21,11 @@ export interface QueryWarning {
   count: bigint;
 }
 
-/** The rows at the timestamp `at`. */
-export class QueryResult {
-  /** Set while the rows make a live query fail. Its columns, rows and warnings then throw this. */
-  declare readonly error?: NotAppliedError;
-
+/** The columns and the rows of a result. */
+export class Rows {
   constructor(
     readonly columns: string[],
     readonly rows: SqlValue[][],
-    readonly warnings: QueryWarning[],
-    readonly at: bigint,
   ) {}
 
   /** The rows by the names of their columns, with each `Decimal` rounded to a `number`. */
@@ -43,6 +38,21 @@ export class QueryResult {
     }
     const cell = (value: SqlValue = null) => (options?.floats && value instanceof Decimal ? Number(String(value)) : value);
     return this.rows.map((row) => Object.fromEntries(this.columns.map((name, at) => [name, cell(row[at])])));
+  }
+}
+
+/** The rows at the timestamp `at`. */
+export class QueryResult extends Rows {
+  /** Set while the rows make a live query fail. Its columns, rows and warnings then throw this. */
+  declare readonly error?: NotAppliedError;
+
+  constructor(
+    columns: string[],
+    rows: SqlValue[][],
+    readonly warnings: QueryWarning[],
+    readonly at: bigint,
+  ) {
+    super(columns, rows);
   }
 }
 
@@ -108,7 +118,7 @@ export async function* results(
   }
 }
 
-function parameter(name: string, value: Parameter): MessageInitShape<typeof pb.SqlValueSchema>['kind'] {
+export function parameter(name: string, value: Parameter): MessageInitShape<typeof pb.SqlValueSchema>['kind'] {
   if (value === null) return undefined;
   if (typeof value === 'boolean') return { case: 'boolean', value };
   if (typeof value === 'string') return { case: 'text', value: wellFormed(value, name) };
@@ -123,7 +133,7 @@ function parameter(name: string, value: Parameter): MessageInitShape<typeof pb.S
   throw new TypeError(`${name} is ${kindOf(value)}: give null, a boolean, a number, text, bytes or a Date`);
 }
 
-function valueOf({ kind }: pb.SqlValue): SqlValue {
+export function valueOf({ kind }: pb.SqlValue): SqlValue {
   if (kind.case === 'number') return new Decimal(kind.value);
   return kind.case === 'binary' ? buffer(kind.value) : (kind.value ?? null);
 }

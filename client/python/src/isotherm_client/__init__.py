@@ -14,6 +14,8 @@ from ._errors import (
     SnapshotTooOldError,
     UnavailableError,
 )
+from ._execute import Executed, Statement
+from ._insert import RowOutcome
 from ._reads import Entry
 from ._sql import Parameter, QueryResult, QueryWarning
 from ._transaction import AsyncTransaction
@@ -35,6 +37,7 @@ __all__ = [
     "Credentials",
     "Duration",
     "Entry",
+    "Executed",
     "GuardFailedError",
     "IncompleteBatchError",
     "IsothermError",
@@ -45,8 +48,10 @@ __all__ = [
     "Parameter",
     "QueryResult",
     "QueryWarning",
+    "RowOutcome",
     "SnapshotTooOldError",
     "SqlWarning",
+    "Statement",
     "Transaction",
     "UnavailableError",
     "Value",

@@ -1,5 +1,6 @@
 """Where and when the next attempt of a call is made."""
 
+import math
 import os
 import random
 import re
@@ -11,6 +12,7 @@ from google.protobuf.message import Message
 
 from ._budget import RetryBudget
 from ._failure import Failure
+from ._stubs import kv_pb2 as pb
 from ._transport import Transport
 from ._values import Duration, seconds
 
@@ -23,6 +25,8 @@ LAST_RETRY_PART, LAST_RETRY_MAX_S = 0.75, 1.5
 # One write renews a timestamp of the first age. Meanwhile the others use it, up to the second.
 TIMESTAMP_RENEWAL_S, TIMESTAMP_AGE_MAX_S = 1, 3
 SLOW_S = 1
+# A node counts as alive for this long after an answer.
+ALIVE_S = 0.1
 # A name gets a new channel this long after a failure, unless any node has answered meanwhile.
 DOUBT_MAX_S = 1
 ADDRESS = re.compile(r"(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}")
@@ -115,6 +119,18 @@ class Attempts:
             raise
         self.note_answer(method)
         return reply
+
+    async def probe(self, method: str) -> None:
+        """Makes sure that the node is alive, before a call that cannot be repeated. Raises `Failure`.
+
+        gRPC does not say whether a failed call was sent, so a node that has long been dead would leave its outcome unknown.
+        """
+        if time.monotonic() - self.session.answered_at.get((self._node, method), -math.inf) > ALIVE_S:
+            await self.send("Timestamp", pb.TimestampRequest(), pb.TimestampResponse)
+
+    def leave(self) -> None:
+        """Lets later calls go to the next node."""
+        self.session.leave(self._node)
 
     def follow_name(self) -> None:
         """To be called before each attempt.

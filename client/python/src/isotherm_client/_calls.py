@@ -1,10 +1,12 @@
 """The methods that both clients have."""
 
 import math
-from collections.abc import AsyncGenerator, Iterable
+from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import aclosing
 from typing import Any
 
+from . import _execute as execute
+from . import _insert as insert
 from . import _reads as reads
 from . import _scan as scan
 from . import _sql as sql_
@@ -14,6 +16,8 @@ from . import _writes as writes
 from . import op
 from ._attempts import Session
 from ._errors import IsothermError, OutcomeUnknownError
+from ._execute import Executed, Statement
+from ._insert import RowOutcome
 from ._reads import Entry
 from ._sql import Parameter, QueryResult
 from ._stubs import kv_pb2 as pb
@@ -198,13 +202,38 @@ class Calls:
         at: int | None = None,
         timeout: Duration | None = None,
     ) -> QueryResult:
-        """Runs a SQL statement, whose $1, $2 and so on are the further arguments.
+        """Runs a SQL query, whose $1, $2 and so on are the further arguments.
 
         It fails if a name or a value would make the result wrong. Its warnings are issued as SqlWarning.
         """
         request = sql_.request(sql, parameters, values.optional_integer(at, "at", UINT64))
         async with aclosing(sql_.results(self._session.attempts(timeout), request, live=False)) as results:
             return await anext(results)
+
+    async def insert(
+        self, table: str, rows: Iterable[Mapping[str, Any]], *, timeout: Duration | None = None
+    ) -> list[RowOutcome]:
+        """Inserts up to 5,000 rows into a declared table, and returns the outcome of each. It is safe to repeat.
+
+        A column that a row lacks gets its default. If the call raises NotAppliedError, it has stored no row.
+        """
+        return await insert.insert(self._session.attempts(timeout), table, rows)
+
+    async def execute(
+        self, sql: str, *parameters: Parameter, in_parts: bool = False, timeout: Duration | None = None
+    ) -> Executed:
+        """Runs a SQL statement that may write. Of several statements in one text, it returns the result of the last.
+
+        With `in_parts` it can write any number of rows, but not atomically, and `timeout` limits each part.
+        """
+        attempts = self._session.attempts(timeout)
+        return (await execute.run(attempts, [(sql, *parameters)], in_parts=in_parts))[-1]
+
+    async def execute_block(
+        self, statements: Iterable[Statement], *, timeout: Duration | None = None
+    ) -> list[Executed]:
+        """Runs statements as one transaction. Each is a text, or a tuple of a text and its parameters."""
+        return await execute.run(self._session.attempts(timeout), statements, in_parts=False)
 
     def watch_query(
         self, sql: str, *parameters: Parameter, timeout: Duration | None = None

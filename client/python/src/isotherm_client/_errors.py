@@ -9,6 +9,9 @@ from ._values import FORGOTTEN, Forgotten
 class IsothermError(Exception):
     """A call has failed. `reason` is a name such as "TOO_LARGE"."""
 
+    sqlstate: str | None = None
+    """PostgreSQL's code for an error of a SQL statement, such as "23505"."""
+
     def __init__(self, message: str, reason: str = "") -> None:
         super().__init__(message)
         self.reason = reason

@@ -47,6 +47,7 @@ class Failure(Exception):
     pause: float = 0
     is_timeout: bool = False
     is_from_stranger: bool = False
+    sqlstate: str | None = None
 
     def __str__(self) -> str:
         return self.message
@@ -67,12 +68,16 @@ class Failure(Exception):
 
     def error(self, *, unknown: bool = False) -> IsothermError:
         """The error for the program. `unknown`: this attempt of a write, or an earlier one, may have been applied."""
+        error: IsothermError
         if unknown:
             # The message of a refusal can say that nothing was written.
             scope = "" if self.may_be_applied else "an earlier attempt has no result, and only the last was refused: "
-            return OutcomeUnknownError(f"the write may have been applied: {scope}{self.message}", self.reason)
-        kind = UnavailableError if self.is_temporary else ERRORS.get(self.reason, NotAppliedError)
-        return kind(self.message, self.reason)
+            error = OutcomeUnknownError(f"the write may have been applied: {scope}{self.message}", self.reason)
+        else:
+            kind = UnavailableError if self.is_temporary else ERRORS.get(self.reason, NotAppliedError)
+            error = kind(self.message, self.reason)
+        error.sqlstate = self.sqlstate
+        return error
 
 
 def no_response(message: str, *, is_timeout: bool = False) -> Failure:
@@ -101,7 +106,8 @@ def of_status(address: str, code: grpc.StatusCode, text: str | None, trailers: I
         return no_response(f"no response from {address}: {message}", is_timeout=code in TIMEOUTS)
     # For an expired request, "unknown" refers to earlier attempts, which the caller knows better.
     may_be_applied = info.metadata.get("applied") != "no" and info.reason != EXPIRED
-    return Failure(info.reason, message, may_be_applied, retry.retry_delay.ToNanoseconds() / 1e9)
+    pause = retry.retry_delay.ToNanoseconds() / 1e9
+    return Failure(info.reason, message, may_be_applied, pause, sqlstate=info.metadata.get("sqlstate"))
 
 
 def of_write(failure: pb.WriteFailure) -> Failure:

@@ -44,9 +44,7 @@ class QueryResult:
 
     def records(self, *, floats: bool = False) -> list[dict[str, Any]]:
         """The rows by the names of their columns. With `floats`, a whole number is an int, and any other a float."""
-        if len(set(self.columns)) < len(self.columns):
-            raise ValueError(f"several of the columns {self.columns} have one name: rename them with AS")
-        return [dict(zip(self.columns, map(_rounded, row) if floats else row, strict=True)) for row in self.rows]
+        return records_of(self.columns, self.rows, floats=floats)
 
     def to_pandas(self, *, floats: bool = False) -> "pandas.DataFrame":
         """The rows as a frame. Numbers stay exact, unless `floats` rounds them to float64."""
@@ -78,7 +76,8 @@ class _Failure(QueryResult):
 def request(sql: str, parameters: Sequence[Parameter], at: int | None = None) -> pb.QueryRequest:
     if not isinstance(sql, str):
         raise TypeError(f"the statement must be str, not {type(sql).__name__}")
-    return pb.QueryRequest(sql=sql, parameters=[_parameter(n, one) for n, one in enumerate(parameters, 1)], at=at)
+    converted = [parameter(f"the parameter ${number}", one) for number, one in enumerate(parameters, 1)]
+    return pb.QueryRequest(sql=sql, parameters=converted, at=at)
 
 
 async def results(attempts: Attempts, request: pb.QueryRequest, *, live: bool) -> AsyncGenerator[QueryResult, None]:
@@ -94,7 +93,7 @@ async def results(attempts: Attempts, request: pb.QueryRequest, *, live: bool) -
                 header, rows, size = message.header, [], 0
                 if not live:
                     request.at = header.at
-            rows += [tuple(map(_value, row.values)) for row in message.rows.rows]
+            rows += rows_of(message.rows)
             size += message.ByteSize()
             if size > COLLECTED_BYTES_MAX:
                 raise NotAppliedError("the result has more than 256 MiB: select fewer rows, or scan", "TOO_LARGE")
@@ -114,13 +113,23 @@ async def results(attempts: Attempts, request: pb.QueryRequest, *, live: bool) -
                 yield result
 
 
+def rows_of(page: pb.QueryRows) -> list[tuple[Any, ...]]:
+    return [tuple(map(_value, row.values)) for row in page.rows]
+
+
+def records_of(columns: list[str], rows: list[tuple[Any, ...]], *, floats: bool) -> list[dict[str, Any]]:
+    if len(set(columns)) < len(columns):
+        raise ValueError(f"several of the columns {columns} have one name: rename them with AS")
+    return [dict(zip(columns, map(_rounded, row) if floats else row, strict=True)) for row in rows]
+
+
 def _rounded(value: object) -> object:
     if not isinstance(value, Decimal):
         return value
     return int(value) if value == int(value) else float(value)
 
 
-def _parameter(number: int, given: Parameter) -> pb.SqlValue:
+def parameter(name: str, given: Parameter) -> pb.SqlValue:
     value = builtin(given)
     match value:
         case None:
@@ -134,14 +143,12 @@ def _parameter(number: int, given: Parameter) -> pb.SqlValue:
         case bytes():
             return pb.SqlValue(binary=value)
         case datetime() if value.utcoffset() is None:
-            raise ValueError(f"the parameter ${number} has no time zone: give it one, such as tzinfo=datetime.UTC")
+            raise ValueError(f"{name} has no time zone: give it one, such as tzinfo=datetime.UTC")
         case datetime():
             return pb.SqlValue(timestamp=value.astimezone(UTC).isoformat())
         case date():
             return pb.SqlValue(date=value.isoformat())
-    raise TypeError(
-        f"the parameter ${number} is a {type(value).__name__}: give each number, text or time as an argument of its own"
-    )
+    raise TypeError(f"{name} is a {type(value).__name__}: give each number, text or time as an argument of its own")
 
 
 def _value(value: pb.SqlValue) -> object:
