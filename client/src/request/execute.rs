@@ -36,13 +36,13 @@ impl Client {
     ///
     /// After [`ErrorKind::Indeterminate`] it may have been applied, and calling again runs it a second time. The timeout of the
     /// client applies to each step, so it does not end a statement on which a node is working.
-    pub fn execute(&self, sql: impl Into<Sql>) -> BoxFuture<'_, Result<Executed, ClientError>> {
-        let running = self.execute_block(vec![sql.into()]);
+    pub fn execute_sql(&self, sql: impl Into<Sql>) -> BoxFuture<'_, Result<Executed, ClientError>> {
+        let running = self.execute_sql_block(vec![sql.into()]);
         Box::pin(async move { running.await?.pop().ok_or_else(unexpected_response) })
     }
 
-    /// Runs statements as one transaction, and returns the result of each. Errors are those of [`Self::execute`].
-    pub fn execute_block(
+    /// Runs statements as one transaction, and returns the result of each. Errors are those of [`Self::execute_sql`].
+    pub fn execute_sql_block(
         &self,
         statements: Vec<Sql>,
     ) -> BoxFuture<'_, Result<Vec<Executed>, ClientError>> {
@@ -51,7 +51,7 @@ impl Client {
 
     /// Runs a statement of any number of rows, in parts that are committed one by one. `progress` gets the number of rows that
     /// are committed so far. If it fails after a part, the error is [`ErrorKind::Indeterminate`].
-    pub fn execute_in_parts<'a>(
+    pub fn execute_sql_in_parts<'a>(
         &'a self,
         sql: impl Into<Sql>,
         mut progress: impl FnMut(u64) + Send + 'a,

@@ -33,7 +33,7 @@ pub(crate) const COLLECTED_BYTES_MAX: usize = 256 << 20;
 pub struct Sql(pub(crate) v1::QueryRequest);
 
 impl Sql {
-    /// `SELECT`, `EXPLAIN [ANALYZE] SELECT`, `DESCRIBE`, or `SHOW TABLES`. [`Client::execute`] also takes statements that write.
+    /// `SELECT`, `EXPLAIN [ANALYZE] SELECT`, `DESCRIBE`, or `SHOW TABLES`. [`Client::execute_sql`] also takes statements that write.
     pub fn new(text: impl Into<String>) -> Self {
         Self(v1::QueryRequest { sql: text.into(), ..v1::QueryRequest::default() })
     }
